@@ -29,6 +29,8 @@ def handle(groups: rpc.ConsumerGroupsStub, event: pb.ConsumeResponse, released: 
             release(event.revoked, pb.RELEASE_HAND_OVER)
         case "shard_ended":
             release(event.shard_ended, pb.RELEASE_FINISH)
+        case "unreadable":
+            print(event.unreadable.error.message, file=sys.stderr)
 
 
 def main(address: str, stream: str, group: str, worker: str) -> None:

@@ -30,6 +30,8 @@ pub enum ErrorKind {
     UnknownOutcome,
     /// The retries reached their time limit. A record may have been written.
     TimedOut,
+    /// No replica can read the next records of a shard. The message names them, and the position after them.
+    Corrupt,
     /// Anything else, such as an exceeded quota.
     Other,
 }
@@ -83,6 +85,7 @@ impl From<proto::Error> for Error {
             "ProvisionedThroughputExceededException" | "KMSThrottlingException" => ErrorKind::Throttled,
             "LimitExceededException" if retry_after.is_some() => ErrorKind::Throttled,
             "LeaseLostException" => ErrorKind::LeaseLost,
+            "CorruptRecordsException" => ErrorKind::Corrupt,
             "ServiceUnavailable" => ErrorKind::Unavailable,
             "InternalFailure" => ErrorKind::UnknownOutcome,
             _ => ErrorKind::Other,

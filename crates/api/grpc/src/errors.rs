@@ -116,7 +116,9 @@ pub(crate) const fn status_code(code: ErrorCode) -> Code {
         | ErrorCode::KmsInvalidState
         | ErrorCode::KmsNotFound
         | ErrorCode::KmsOptInRequired
+        | ErrorCode::NumberSettled
         | ErrorCode::ResourceInUse => Code::FailedPrecondition,
+        ErrorCode::CorruptRecords => Code::DataLoss,
         ErrorCode::LeaseLost => Code::Aborted,
         ErrorCode::InternalFailure => Code::Internal,
         ErrorCode::InvalidArgument | ErrorCode::Serialization | ErrorCode::Validation => Code::InvalidArgument,

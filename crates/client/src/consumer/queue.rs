@@ -3,8 +3,8 @@
 //! All leases of a worker share one Consume call, so a full queue must not stop the session for long. The session then
 //! drops the shard's records and notes the gap, and the lease reads the gap with a Follow call when it gets there.
 
-use crate::Position;
 use crate::proto::Record;
+use crate::{Error, Position};
 use std::collections::VecDeque;
 
 /// The memory that a record takes in addition to its data and key.
@@ -16,6 +16,8 @@ pub(super) enum Item {
     Records(Vec<Record>, u64),
     /// The sequence numbers of the first and the last dropped record.
     Gap(String, String),
+    /// The next records are corrupt.
+    Corrupt(Error),
     /// The end of a closed shard.
     End,
 }
@@ -68,7 +70,7 @@ impl Queue {
         match self.items.front()? {
             Item::End => return Some(Item::End),
             Item::Records(records, _) => self.bytes -= bytes(records),
-            Item::Gap(..) => {}
+            Item::Gap(..) | Item::Corrupt(_) => {}
         }
         self.items.pop_front()
     }

@@ -31,6 +31,9 @@ macro_rules! error_codes {
 error_codes! {
     /// The caller is not authorized.
     AccessDenied = ("AccessDeniedException", 400);
+    /// No replica can read the next records of a shard. AWS has no such code. It is a client error, because SDKs retry
+    /// server errors and may hide their message, and KCL moves its position after some of the codes that it knows.
+    CorruptRecords = ("CorruptRecordsException", 400);
     /// The iterator is older than five minutes.
     ExpiredIterator = ("ExpiredIteratorException", 400);
     /// The page token is older than five minutes.
@@ -60,6 +63,8 @@ error_codes! {
     LimitExceeded = ("LimitExceededException", 400);
     /// The request is unsigned.
     MissingAuthenticationToken = ("MissingAuthenticationTokenException", 400);
+    /// A writer sent a number that it had promised not to send again. Only gRPC returns it.
+    NumberSettled = ("NumberSettledException", 400);
     /// A shard's rate is exceeded. The message names the rate and the retry delay.
     ProvisionedThroughputExceeded = ("ProvisionedThroughputExceededException", 400);
     /// The body exceeds the server's limit.

@@ -1,7 +1,7 @@
 //! The error of calls between roles.
 
 use anabranch_limiter::Bucket;
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{Counter, GroupId, NodeId};
 use std::time::Duration;
 
 /// Why a call was not served.
@@ -40,6 +40,14 @@ pub enum NodeError {
     /// Stored bytes are corrupt or unreadable. They are never served (I2).
     #[error("corrupt: {reason}")]
     Corrupt {
+        /// The cause and its location.
+        reason: String,
+    },
+    /// No record can be read from the requested counter up to `next`. From a leader, every voter has confirmed that.
+    #[error("corrupt records: {reason}")]
+    CorruptRecords {
+        /// Where a read can continue.
+        next: Counter,
         /// The cause and its location.
         reason: String,
     },

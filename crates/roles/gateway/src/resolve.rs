@@ -2,9 +2,9 @@
 
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, ErrorCode, RequestContext, StreamSelector, messages};
-use anabranch_catalog::{StreamMap, StreamStatus};
+use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::NodeError;
-use anabranch_types::{ShardId, StreamName};
+use anabranch_types::{Counter, SequenceNumber, ShardId, StreamName, Timestamp};
 use std::sync::Arc;
 
 /// The stream name in `selector`.
@@ -121,7 +121,7 @@ pub(crate) fn node_failed(error: &NodeError) -> ApiError {
             tracing::warn!(%error, "no leader was found for a call");
             messages::not_yet(format!("group {group} has no leader"))
         }
-        NodeError::Unknown { .. } | NodeError::Corrupt { .. } => {
+        NodeError::Unknown { .. } | NodeError::Corrupt { .. } | NodeError::CorruptRecords { .. } => {
             tracing::warn!(%error, "call failed inside the cluster");
             ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
         }
@@ -142,4 +142,33 @@ pub(crate) fn read_failed(error: &NodeError) -> ApiError {
         return messages::not_yet("no node responded");
     }
     node_failed(error)
+}
+
+/// Like [`read_failed`], for a read of `shard` at `from`. An error about corruption names the records.
+pub(crate) fn shard_read_failed(error: &NodeError, stream: &StreamName, shard: &Shard, from: Counter) -> ApiError {
+    let number = |counter| SequenceNumber::of_record(shard.epoch(), counter, Timestamp::EPOCH);
+    let (id, first) = (shard.id, number(from));
+    match error {
+        NodeError::CorruptRecords { next, reason } => {
+            // A read at this number starts after it too. KCL continues at its checkpoint, not after it.
+            let last = number(next.previous()).just_after();
+            tracing::error!(%stream, shard = %id, %first, %last, reason, "no replica can read a range of records");
+            let message = format!(
+                "The records of {id} in stream {stream} from sequence number {first} to {last} are corrupt on every \
+                 replica. To skip them, continue after sequence number {last}. For a consumer group, run `anabranch \
+                 consumer skip {stream} GROUP --through {last}`."
+            );
+            ApiError::new(ErrorCode::CorruptRecords, message)
+        }
+        NodeError::Corrupt { reason } => {
+            tracing::warn!(%stream, shard = %id, %first, reason, "no available replica can read the next records");
+            let message = format!(
+                "The records of {id} in stream {stream} from sequence number {first} cannot be read now, because a \
+                 replica is corrupt or its disk fails. A good copy may still exist. Check `anabranch status`, start \
+                 the nodes that are down, and retry."
+            );
+            ApiError::new(ErrorCode::InternalFailure, message)
+        }
+        error => read_failed(error),
+    }
 }

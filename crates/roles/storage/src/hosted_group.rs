@@ -16,7 +16,7 @@ use crate::shared_state::{CurrentState, SharedState};
 use crate::usage::Traffic;
 
 use anabranch_catalog::ReplicaCondition;
-use anabranch_cluster::{GroupReport, NodeError, ShardKey, Writable};
+use anabranch_cluster::{GroupReport, NodeError, Router, ShardKey, Writable};
 use anabranch_consensus::{BarrierError, Group, GroupOptions, ProposeError, TransferError};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_shard::{Init, Outcome, ShardNo};
@@ -25,7 +25,7 @@ use anabranch_types::{GroupId, NodeId, ReplicaId, StreamUid};
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -48,6 +48,8 @@ pub struct HostedGroup {
     /// Set only in the coordination group.
     pub(crate) coordination: OnceLock<Coordination>,
     pub(crate) writable: Writable,
+    /// Reaches the other replicas. It is weak, because the router holds this node's storage role.
+    pub(crate) router: Weak<Router>,
     /// Whether the log's disk was stalled at the last check.
     pub(crate) log_hangs: AtomicBool,
     pub(crate) env: Env,
@@ -79,6 +81,7 @@ impl HostedGroup {
     /// [`HostError`] if the state cannot be read or the group does not start.
     pub(crate) async fn start(
         parts: HostParts,
+        router: Weak<Router>,
         env: Env,
         options: StorageOptions,
         group_options: &GroupOptions,
@@ -112,6 +115,7 @@ impl HostedGroup {
             plaintext: PlaintextFence::default(),
             coordination: OnceLock::new(),
             writable,
+            router,
             log_hangs,
             env,
             options,
@@ -295,14 +299,15 @@ where
     L: FnOnce() -> Result<T, NodeError> + Send + 'static,
 {
     let found = anabranch_runtime::blocking(read).await.map_err(|error| join_failed(&error)).flatten();
-    let (is_corrupt, reason) = match found {
-        Err(NodeError::Corrupt { reason }) => (true, reason),
-        Err(NodeError::Unknown { reason }) => (false, reason),
+    let (is_corrupt, next, reason) = match found {
+        Err(NodeError::CorruptRecords { next, reason }) => (true, Some(next), reason),
+        Err(NodeError::Corrupt { reason }) => (true, None, reason),
+        Err(NodeError::Unknown { reason }) => (false, None, reason),
         found => return found,
     };
     let offer = || async {
         let (id, replica) = (group.id(), group.replica_id());
-        tracing::error!(group = %id, %replica, reason, "cannot read stored records; handing over leadership");
+        tracing::error!(group = %id, %replica, reason, "cannot read stored records; another replica should lead");
         group.hand_over(HANDOVER_TIMEOUT).await;
         reason.clone()
     };
@@ -311,5 +316,8 @@ where
     } else {
         offer().await;
     }
-    Err(NodeError::Corrupt { reason })
+    Err(match next {
+        Some(next) => NodeError::CorruptRecords { next, reason },
+        None => NodeError::Corrupt { reason },
+    })
 }

@@ -1,11 +1,15 @@
 //! Finds the counter at which a LATEST or AT_TIMESTAMP iterator begins.
 
 use crate::hosted_group::HostedGroup;
-use crate::read::run_search;
-use crate::read::scan_permits;
-use anabranch_cluster::{NodeError, ReadStart, ShardKey};
-use anabranch_types::Counter;
+use crate::read::{read_any_copy, run_search, scan_permits};
+use anabranch_cluster::{Attempt, NodeError, ReadRequest, ReadStart, ShardKey};
+use anabranch_shard::{ChunkKey, ShardNo, TimeSearch};
+use anabranch_types::{Counter, Timestamp};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The highest arrival time of a chunk key.
+const NEVER: Timestamp = Timestamp::from_millis((1 << 48) - 1);
 
 pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
     let no_such_shard = || NodeError::NoSuchShard { group: host.id() };
@@ -13,12 +17,12 @@ pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart
     host.read_barrier().await?;
     let shared = host.current.load();
     let published = shared.published();
-    let search = {
+    let (no, search) = {
         let state = shared.state.read();
         let shard = state.shard(shard.stream, shard.shard).ok_or_else(no_such_shard)?;
         match start {
             ReadStart::Latest => return Ok(state.latest()),
-            ReadStart::AtTimestamp(at) => state.time_search(shard.no, at).ok_or_else(no_such_shard)?,
+            ReadStart::AtTimestamp(at) => (shard.no, state.time_search(shard.no, at).ok_or_else(no_such_shard)?),
         }
     };
     let busy = || NodeError::Unavailable { reason: "the disk is busy with other reads".to_owned() };
@@ -27,11 +31,54 @@ pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart
     // Dropped with this future, which signals the detached search to stop.
     let caller = Arc::new(());
     let waiting = Arc::downgrade(&caller);
+    let mut own = search.clone();
     let scan = move || {
         let _permit = permit;
-        run_search(&*store, search, &waiting)
+        run_search(&*store, &mut own, &waiting).map(|()| own.result())
     };
-    let found = host.read_store(&shared, scan).await?;
+    let found = match host.read_store(&shared, scan).await {
+        Err(NodeError::Corrupt { .. }) => search_any_copy(host, (shard, no), search, published).await?,
+        found => found?,
+    };
     // The search may have missed a record that is being applied. Do not skip past it.
     Ok(found.min(published))
+}
+
+/// Runs `search` with reads, which find an intact copy. Corrupt records count as recent enough unless a later record
+/// is too old. The result can therefore lie at corrupt records, but never skips those that the reader may want.
+async fn search_any_copy(
+    host: &HostedGroup,
+    (shard, no): (ShardKey, ShardNo),
+    mut search: TimeSearch,
+    published: Counter,
+) -> Result<Counter, NodeError> {
+    let (group, wait_max, attempt) = (host.id(), Duration::ZERO, Attempt::First);
+    while let Some(step) = search.probe() {
+        let (mut from, mut key) = (step.start, None);
+        while from < published {
+            let request =
+                ReadRequest { group, shard, from, records_max: 1, bytes_max: 1, wait_max, subscription: None, attempt };
+            from = match read_any_copy(host, request).await {
+                Ok(reply) => {
+                    let Some(record) = reply.records.first() else {
+                        from = reply.next;
+                        continue;
+                    };
+                    // A shard's records in one log entry share their arrival time.
+                    let last = Counter::from_bits(record.counter.bits() | 0xffff).expect("it still has 63 bits");
+                    key = Some(ChunkKey { shard: no, last, arrival: record.arrival });
+                    break;
+                }
+                Err(NodeError::CorruptRecords { next, .. }) => {
+                    key = Some(ChunkKey { shard: no, last: next, arrival: NEVER });
+                    next
+                }
+                Err(error) => return Err(error),
+            };
+        }
+        let key = key.map(|key| key.encode());
+        let found = search.found(key.as_ref().map(|key| &key[..]));
+        found.map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
+    }
+    Ok(search.result())
 }

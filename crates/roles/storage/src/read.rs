@@ -1,6 +1,8 @@
 //! The read path. Returns only records that are committed (I5) and not expired (I11).
 
 pub(crate) mod barrier;
+mod corrupt_range;
+mod replicas;
 pub(crate) mod scan_permits;
 pub(crate) mod tip;
 pub(crate) mod waiters;
@@ -12,7 +14,7 @@ use crate::shared_state::SharedState;
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, RecordOut, SubscriptionRead};
 use anabranch_limiter::Bucket;
 use anabranch_runtime::{BudgetExhausted, Clock, MemoryBudget};
-use anabranch_shard::{ReadPlan, ReadStep, Shard, ShardNo, ShardState, TimeSearch};
+use anabranch_shard::{ChunkKey, ReadPlan, ReadStep, Shard, ShardNo, ShardState, TimeSearch};
 use anabranch_store::{Direction, Family, Store, StoreError};
 use anabranch_types::{Counter, Timestamp};
 
@@ -51,15 +53,41 @@ pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<Rea
     if request.attempt == Attempt::First {
         budget.admit(host, no)?;
     }
-    let reply = match empty_reply(&shared, no, from) {
-        Some(nothing) => nothing,
-        None => scan_with_retry(host, &shared, no, request, &budget).await?.ok_or_else(no_such_shard)?,
-    };
+    let own = read_own_copy(host, &shared, no, request, &budget).await;
+    let reply = replicas::or_other_copy(host, request, own).await?;
     let bytes = reply.records.iter().map(RecordOut::counted_bytes).sum();
     budget.charge(host, no, bytes)?;
     host.traffic.add(bytes);
     metrics::read_served(reply.records.len(), bytes);
     Ok(reply)
+}
+
+/// Reads what this replica has applied, without a barrier or a budget.
+pub(crate) async fn read_replica(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
+    let shared = host.current.load();
+    let no = shared.state.read().shard(request.shard.stream, request.shard.shard).map(|shard| shard.no);
+    let no = no.ok_or(NodeError::NoSuchShard { group: host.id() })?;
+    read_own_copy(host, &shared, no, request, &ReadBudget::LongPoll).await
+}
+
+/// Like [`read_replica`], on the leader and from any replica that has the records.
+pub(crate) async fn read_any_copy(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
+    replicas::or_other_copy(host, request, read_replica(host, request).await).await
+}
+
+async fn read_own_copy(
+    host: &HostedGroup,
+    shared: &Arc<SharedState>,
+    no: ShardNo,
+    request: ReadRequest,
+    budget: &ReadBudget,
+) -> Result<ReadReply, NodeError> {
+    match empty_reply(shared, no, request.from) {
+        Some(nothing) => Ok(nothing),
+        None => {
+            scan_with_retry(host, shared, no, request, budget).await?.ok_or(NodeError::NoSuchShard { group: host.id() })
+        }
+    }
 }
 
 enum ReadBudget {
@@ -253,6 +281,8 @@ struct ScanProgress<'a> {
     bytes: u64,
     /// Bytes of the chunks copied so far.
     held: usize,
+    /// No record below this counter is left to read.
+    passed: Counter,
     /// Why the scan stopped before the end of the shard.
     stopped: Option<Stopped>,
 }
@@ -286,17 +316,17 @@ fn scan(
     let published = shared.published();
     // The state may be ahead of the store, and a batch may land between two of the scans below. Leave everything at or
     // above `published` to the next read, so that nothing is skipped (I5).
-    let mut from = first_visible(shared, no, request.from, limit)?.min(published).max(request.from);
+    let from = first_visible(shared, no, request.from, limit)?.min(published).max(request.from);
     let (plan, sealed) = {
         let state = shared.state.read();
         let Some(shard) = state.shard_by_no(no) else { return Ok(None) };
         (state.read_plan(no, from).expect("the shard was found above"), ends_below(shard, published))
     };
-    let mut found = ScanProgress { memory, limit, records: Vec::new(), bytes: 0, held: 0, stopped: None };
+    let mut found = ScanProgress { memory, limit, records: Vec::new(), bytes: 0, held: 0, passed: from, stopped: None };
     for (nth, step) in plan.steps.iter().enumerate() {
+        found.passed = found.passed.max(step.start.min(published));
         // Unindexed buckets may hold nothing of the shard. The next read continues after those that were searched.
         if nth > 0 && limit.is_over() {
-            from = step.start.min(published);
             found.stopped = Some(Stopped::Late);
             break;
         }
@@ -307,29 +337,42 @@ fn scan(
         match scanned {
             // An unknown bucket was just dropped or is about to be created. It has no visible records.
             Ok(()) | Err(StoreError::UnknownBucket { .. }) => {}
-            Err(error) if found.records.is_empty() => return Err(store_failed(error)),
+            Err(error) if found.records.is_empty() && !matches!(error, StoreError::Corrupt { .. }) => {
+                return Err(store_failed(error));
+            }
             Err(error) => found.stopped = Some(Stopped::Corrupt(error.to_string())),
+        }
+        // Records before the corruption are returned. The next read starts at it and fails.
+        if let (Some(Stopped::Corrupt(reason)), []) = (&found.stopped, &found.records[..]) {
+            let corrupt = || NodeError::Corrupt { reason: reason.clone() };
+            let end = corrupt_range::find_end(&*shared.store, (&plan, step), found.passed, &limit.caller);
+            let end = end.ok_or_else(corrupt)?;
+            let next = end.next.min(published);
+            match (next > found.passed, end.has_expired) {
+                (true, false) => return Err(NodeError::CorruptRecords { next, reason: reason.clone() }),
+                (true, true) => found.passed = next,
+                // The store read ahead of the expired chunks that were skipped.
+                (false, _) if found.held > 0 && found.passed > request.from => {}
+                (false, _) => return Err(corrupt()),
+            }
         }
         if found.stopped.is_some() {
             break;
         }
     }
-    let after_last = found.records.last().map(|record| record.counter.next());
+    let next = found.records.last().map_or(found.passed, |record| record.counter.next()).max(request.from);
     match found.stopped {
-        // Records before the corruption are returned. The next read starts at it and fails.
-        Some(Stopped::Corrupt(reason)) if found.records.is_empty() => Err(NodeError::Corrupt { reason }),
-        Some(Stopped::NoMemory(spent)) if found.records.is_empty() => {
+        Some(Stopped::NoMemory(spent)) if found.records.is_empty() && found.held == 0 => {
             Err(NodeError::Unavailable { reason: spent.to_string() })
         }
         Some(Stopped::Full | Stopped::Late | Stopped::NoMemory(_) | Stopped::Corrupt(_)) => {
-            let next = after_last.unwrap_or(from).max(request.from);
             let behind = found.records.last().map_or(0, |record| now.millis_since(record.arrival));
             // A truncated reply is behind, however recent its last record is.
             let millis_behind_latest = behind.max(1);
             Ok(Some(ReadReply { records: found.records, next, millis_behind_latest, ended: false }))
         }
         None => {
-            let next = after_last.unwrap_or(from).max(published).max(request.from);
+            let next = next.max(published);
             Ok(Some(ReadReply { records: found.records, next, millis_behind_latest: 0, ended: sealed }))
         }
     }
@@ -385,6 +428,9 @@ fn collect_chunk(
         found.bytes += bytes;
         found.records.push(out);
     }
+    if let Ok(key) = ChunkKey::decode(key) {
+        found.passed = found.passed.max(key.last.next().min(published));
+    }
     // Check before the store reads the next chunk.
     if found.is_late() {
         found.stopped = Some(Stopped::Late);
@@ -395,8 +441,12 @@ fn collect_chunk(
 
 /// The counter to scan from, skipping expired records without reading them.
 fn first_visible(shared: &SharedState, no: ShardNo, from: Counter, limit: &ScanLimit) -> Result<Counter, NodeError> {
-    let search = shared.state.read().horizon_search(no, from);
-    search.map_or(Ok(from), |search| run_search(&*shared.store, search, &limit.caller))
+    let Some(mut search) = shared.state.read().horizon_search(no, from) else { return Ok(from) };
+    match run_search(&*shared.store, &mut search, &limit.caller) {
+        // The corrupt block may lie far ahead. The scan skips the remaining expired records by itself.
+        Ok(()) | Err(NodeError::Corrupt { .. }) => Ok(search.result()),
+        Err(error) => Err(error),
+    }
 }
 
 /// The first key of a range. `None` if the range is empty or its bucket does not exist.
@@ -414,7 +464,7 @@ fn first_key(store: &dyn Store, step: &ReadStep) -> Result<Option<Vec<u8>>, Node
 }
 
 /// Runs a time search against the store, for as long as `caller` waits.
-pub(crate) fn run_search(store: &dyn Store, mut search: TimeSearch, caller: &Weak<()>) -> Result<Counter, NodeError> {
+pub(crate) fn run_search(store: &dyn Store, search: &mut TimeSearch, caller: &Weak<()>) -> Result<(), NodeError> {
     while let Some(step) = search.probe() {
         if caller.strong_count() == 0 {
             return Err(NodeError::Unavailable { reason: "the search was cancelled".to_owned() });
@@ -422,5 +472,5 @@ pub(crate) fn run_search(store: &dyn Store, mut search: TimeSearch, caller: &Wea
         let first = first_key(store, &step)?;
         search.found(first.as_deref()).map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
     }
-    Ok(search.result())
+    Ok(())
 }

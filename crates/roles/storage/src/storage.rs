@@ -56,15 +56,18 @@ impl Storage {
         Storage { groups, stopped, verifications, options, group_options, is_stopping: AtomicBool::new(false), env }
     }
 
-    /// Opens and starts a replica, and begins serving it. `router` is used to query other nodes' clocks. Tasks spawned
-    /// in the result's `env` end with the replica.
+    /// Opens and starts a replica, and begins serving it. `router` is used to query other nodes' clocks and replicas.
+    /// Tasks spawned in the result's `env` end with the replica.
     ///
     /// # Errors
     /// [`HostError`] if the replica does not start.
     pub async fn host(&self, parts: HostParts, router: Router) -> Result<Arc<HostedGroup>, HostError> {
         let env = self.env.in_group("replica");
         let (log, store) = (parts.log.clone(), Arc::clone(&parts.store));
-        let host = match HostedGroup::start(parts, env.clone(), self.options.clone(), &self.group_options).await {
+        let (shared_router, options) = (Arc::new(router.clone()), self.options.clone());
+        let started =
+            HostedGroup::start(parts, Arc::downgrade(&shared_router), env.clone(), options, &self.group_options);
+        let host = match started.await {
             Ok(host) => Arc::new(host),
             Err(error) if stopped::is_corrupt(&log, &*store) => return Err(HostError::Corrupt(Box::new(error))),
             Err(error) => return Err(error),
@@ -75,7 +78,10 @@ impl Storage {
         env.tasks.spawn("reclaim", OnFailure::ShutDown, maintenance::reclaim::run(Arc::clone(&host)));
         self.groups.write().insert(host.id(), Arc::clone(&host));
         let (watched, groups, stopped) = (Arc::clone(&host), Arc::clone(&self.groups), Arc::clone(&self.stopped));
-        env.tasks.spawn("group", OnFailure::ShutDown, async move { watch(&watched, &log, &groups, &stopped).await });
+        env.tasks.spawn("group", OnFailure::ShutDown, async move {
+            let _router = shared_router;
+            watch(&watched, &log, &groups, &stopped).await
+        });
         Ok(host)
     }
 
@@ -201,6 +207,10 @@ impl StorageNode for Storage {
 
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
         Box::pin(async move { read::read(&*self.host_of(request.group)?, request).await })
+    }
+
+    fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        Box::pin(async move { read::read_replica(&*self.host_of(request.group)?, request).await })
     }
 
     fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {

@@ -51,7 +51,7 @@ impl Files {
 
     /// Whether compaction is safe: no file is known to be corrupt, and the disk has `space_bytes` free.
     pub(super) fn can_compact(&self, space_bytes: u64) -> bool {
-        !self.corrupt && directory::available_bytes(&self.dir) >= space_bytes
+        !self.corrupt && !self.has_found_corruption() && directory::available_bytes(&self.dir) >= space_bytes
     }
 
     /// Marks the store as corrupt for later opens, as long as any of `tables` exists.

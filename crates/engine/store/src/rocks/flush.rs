@@ -127,7 +127,7 @@ impl RocksStore {
             if let Err(error) = self.db.set_options_cf(&family, &option) {
                 tracing::warn!(dir = %self.dir().display(), %error, "cannot change the compaction setting of a bucket");
             } else if is_disabled {
-                tracing::info!(dir = %self.dir().display(), needed, "a bucket is not compacted until the disk has space");
+                tracing::info!(dir = %self.dir().display(), needed, "a bucket is not compacted while the disk lacks space or the store is corrupt");
                 disabled.insert(*bucket);
             } else {
                 disabled.remove(bucket);
@@ -324,24 +324,39 @@ mod tests {
         assert!(is_compacted(), "{:?}", store.stats());
     }
 
-    #[test]
-    fn corruption_found_by_compaction_stops_a_store_once_and_ends_with_its_bucket() {
-        let temporary = tempfile::tempdir().expect("temporary directory");
-        let flush_one = |store: &RocksStore, index: i32| {
-            let mut batch = Batch::new();
-            batch.create_bucket(1);
-            batch.put(Family::Bucket(1), &index.to_be_bytes(), b"record");
-            store.write(batch).and_then(|()| store.flush())
-        };
-        let store = open(temporary.path());
+    fn flush_one(store: &RocksStore, index: i32) -> Result<(), StoreError> {
+        let mut batch = Batch::new();
+        batch.create_bucket(1);
+        batch.put(Family::Bucket(1), &index.to_be_bytes(), b"record");
+        store.write(batch).and_then(|()| store.flush())
+    }
+
+    fn with_corrupt_bucket(dir: &std::path::Path) -> RocksStore {
+        let store = open(dir);
         flush_one(&store, 0).expect("written");
         let bucket = store.buckets.read()[&1].name();
         let tables = store.db.live_files().expect("listed");
         let table = tables.iter().find(|table| table.column_family_name == bucket).expect("it was flushed");
-        let path = temporary.path().join(table.name.trim_start_matches('/'));
+        let path = dir.join(table.name.trim_start_matches('/'));
         let mut content = std::fs::read(&path).expect("readable");
         content[0] ^= 1;
         std::fs::write(&path, content).expect("written");
+        store
+    }
+
+    #[test]
+    fn corruption_found_by_a_read_keeps_compaction_from_stopping_the_store() {
+        let temporary = tempfile::tempdir().expect("temporary directory");
+        let store = with_corrupt_bucket(temporary.path());
+        store.get(Family::Bucket(1), &0_i32.to_be_bytes()).expect_err("the block is corrupt");
+        (1..=BUCKET_FILES_MAX).try_for_each(|index| flush_one(&store, index)).expect("written");
+        store.db.wait_for_compact(&WaitForCompactOptions::default()).expect("compaction is disabled");
+    }
+
+    #[test]
+    fn corruption_found_by_compaction_stops_a_store_once_and_ends_with_its_bucket() {
+        let temporary = tempfile::tempdir().expect("temporary directory");
+        let store = with_corrupt_bucket(temporary.path());
 
         // Compaction runs in the background, so any of these writes may report its failure.
         let _ = (1..=BUCKET_FILES_MAX).try_for_each(|index| flush_one(&store, index));

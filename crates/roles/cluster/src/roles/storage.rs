@@ -5,8 +5,8 @@ use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, WallTimes};
 use anabranch_catalog::{Ending, Shard};
 use anabranch_limiter::Bucket;
 use anabranch_types::{
-    AccountId, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, ReplicaId, RequestId, ShardId, StreamName,
-    StreamUid, Timestamp, record_bytes,
+    AccountId, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordId, ReplicaId, RequestId, ShardId,
+    StreamName, StreamUid, Timestamp, record_bytes,
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -41,8 +41,10 @@ impl PutRecordIn {
 #[derive(Debug, Clone)]
 pub struct PutItem {
     pub shard: ShardKey,
-    /// Its records, at least one.
+    /// Its records, at least one unless the request is a lookup.
     pub records: Vec<PutRecordIn>,
+    /// The identity of each record (I13). Either all items of a request have them, or none.
+    pub ids: Vec<RecordId>,
 }
 
 /// Records of one client call for one group. The gateway calls this a part.
@@ -55,6 +57,17 @@ pub struct PutRequest {
     pub issued: Timestamp,
     /// One per shard.
     pub items: Vec<PutItem>,
+}
+
+impl PutRequest {
+    pub fn has_ids(&self) -> bool {
+        self.items.iter().any(|item| !item.ids.is_empty())
+    }
+
+    /// Whether it has identities without records. It then only queries what closed shards know about them.
+    pub fn is_lookup(&self) -> bool {
+        self.has_ids() && self.items.iter().all(|item| item.records.is_empty())
+    }
 }
 
 /// Whether an earlier attempt of the same request may have been applied.
@@ -74,6 +87,10 @@ pub enum RecordResult {
         counter: Counter,
         arrival: Timestamp,
     },
+    /// An earlier call stored a record with the same identity, at this location.
+    Repeated { counter: Counter, arrival: Timestamp, is_encrypted: bool },
+    /// Not written: its writer has promised not to send this number again.
+    Settled,
     /// Not written: the shard's budget is exhausted.
     Throttled {
         /// The exhausted budget.
@@ -93,7 +110,7 @@ pub enum RecordResult {
 /// One list of results per item, in request order.
 #[derive(Debug, Clone)]
 pub struct PutReply {
-    /// Same shape as [`PutRequest::items`] and their records.
+    /// Same shape as [`PutRequest::items`] and their records, or their identities in a lookup.
     pub results: Vec<Vec<RecordResult>>,
 }
 
@@ -201,8 +218,8 @@ pub struct StateHash {
 }
 
 /// A node that hosts replication groups. A node that does not lead the group returns [`NodeError::NotLeader`], except
-/// from [`StorageNode::report`], [`StorageNode::state_hash`], [`StorageNode::wall_times`] and
-/// [`StorageNode::query_metrics`].
+/// from [`StorageNode::read_replica`], [`StorageNode::report`], [`StorageNode::state_hash`],
+/// [`StorageNode::wall_times`] and [`StorageNode::query_metrics`].
 ///
 /// `anabranch-storage` implements it for this node, and `wire/client/remote_storage.rs` for other nodes.
 pub trait StorageNode: Send + Sync + 'static {
@@ -212,6 +229,12 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Reads records: sees everything acknowledged before the call began. A long poll that does not start a
     /// subscription may miss what another leader acknowledged just before. The next read returns those records.
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>>;
+
+    /// Reads the records that this node's replica has applied, for a leader that cannot read its own. It neither waits
+    /// nor uses a budget.
+    fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::NotLeader { group: request.group, leader: None })))
+    }
 
     /// Finds the counter to start reading at.
     fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>>;

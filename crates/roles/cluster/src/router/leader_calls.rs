@@ -181,7 +181,8 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                 | NodeError::Throttled { .. }
                 | NodeError::SubscriptionInUse { .. }
                 | NodeError::SubscriptionTakenOver
-                | NodeError::Corrupt { .. } => {
+                | NodeError::Corrupt { .. }
+                | NodeError::CorruptRecords { .. } => {
                     self.cache_leader(group, target);
                     return Err(error);
                 }

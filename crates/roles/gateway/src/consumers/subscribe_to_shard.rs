@@ -42,7 +42,8 @@ pub(crate) async fn subscribe_to_shard(
             error @ (NodeError::NotLeader { .. }
             | NodeError::Unknown { .. }
             | NodeError::Unavailable { .. }
-            | NodeError::Corrupt { .. }),
-        ) => Err(resolve::read_failed(&error)),
+            | NodeError::Corrupt { .. }
+            | NodeError::CorruptRecords { .. }),
+        ) => Err(resolve::shard_read_failed(&error, &map.stream.name, &shard, next)),
     }
 }

@@ -8,7 +8,7 @@ use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_event;
 use crate::records::get_records::children;
-use crate::resolve::node_failed;
+use crate::resolve::shard_read_failed;
 use anabranch_api::{
     ApiError, Call, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, Subscription, messages,
 };
@@ -115,8 +115,8 @@ impl ShardSubscription {
     /// Returns the next event, or `None` at the end. Cancel-safe: undelivered records are read again.
     ///
     /// # Errors
-    /// `ResourceNotFound` if the consumer is gone, `ResourceInUse` if another subscription took over, `InternalFailure`
-    /// if the shard cannot be read. Each ends the subscription.
+    /// `ResourceNotFound` if the consumer is gone, `ResourceInUse` if another subscription took over, `CorruptRecords`
+    /// or `InternalFailure` if the shard cannot be read. Each ends the subscription.
     async fn next(&mut self, gateway: &Gateway) -> Result<Option<SubscribeToShardEvent>, ApiError> {
         while !self.is_over && gateway.env.clock.monotonic() < self.ends_at {
             match self.step(gateway).await {
@@ -159,7 +159,9 @@ impl ShardSubscription {
                 let stream = &self.target.arn.stream;
                 Err(messages::shard_absent(self.target.shard.id, &stream.name, stream.account))
             }
-            Err(error @ NodeError::Corrupt { .. }) => Err(node_failed(&error)),
+            Err(error @ (NodeError::Corrupt { .. } | NodeError::CorruptRecords { .. })) => {
+                Err(shard_read_failed(&error, &self.target.arn.stream.name, &self.target.shard, self.next))
+            }
             Err(error @ (NodeError::NotLeader { .. } | NodeError::Unknown { .. } | NodeError::Unavailable { .. })) => {
                 self.retry_later(gateway, &error).await
             }

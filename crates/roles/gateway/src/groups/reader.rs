@@ -5,7 +5,7 @@ use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_read;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
-use crate::resolve::node_failed;
+use crate::resolve::shard_read_failed;
 use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
@@ -62,23 +62,30 @@ impl Reader {
     pub async fn run(mut self, mut sender: mpsc::Sender<Message>) {
         // A start time can be slightly in the future, and then resolves to the tip.
         let not_before = if let Position::Timestamp(time) = self.position { time } else { Timestamp::EPOCH };
+        let mut reported = None;
         while self.is_wanted.strong_count() > 0 {
             let message = match self.read(not_before).await {
                 Ok(None) => continue,
-                Ok(Some(event)) => Message::Read(self.lease, event),
+                Ok(Some(event)) => {
+                    reported = None;
+                    Message::Read(self.lease, event)
+                }
                 // An unavailable shard must not stop the worker's other shards. An expired one soon loses its lease.
                 Err(error) if matches!(error.code, ErrorCode::ServiceUnavailable | ErrorCode::ResourceNotFound) => {
                     self.shared.gateway.env.sleep(RETRY_PAUSE).await;
                     continue;
                 }
-                // Corruption is logged where it is found, and another replica may take over.
-                Err(error) if error.code == ErrorCode::InternalFailure => {
-                    self.shared.gateway.env.sleep(READ_WAIT).await;
-                    continue;
+                // The worker's other shards continue here too. A replica may return, or the records may expire.
+                Err(error) if matches!(error.code, ErrorCode::CorruptRecords | ErrorCode::InternalFailure) => {
+                    if reported.replace(error.clone()).as_ref() == Some(&error) {
+                        self.shared.gateway.env.sleep(READ_WAIT).await;
+                        continue;
+                    }
+                    Message::Read(self.lease, GroupEvent::Unreadable(self.lease, error))
                 }
                 Err(error) => Message::Failed(error),
             };
-            let is_last = !matches!(message, Message::Read(_, GroupEvent::Records { .. }));
+            let is_last = !matches!(message, Message::Read(_, GroupEvent::Records { .. } | GroupEvent::Unreadable(..)));
             if sender.send(message).await.is_err() || is_last {
                 return;
             }
@@ -113,7 +120,9 @@ impl Reader {
         }
         let mut reply = match reply {
             Ok(reply) => reply,
-            Err(error @ NodeError::Corrupt { .. }) => return Err(node_failed(&error)),
+            Err(error @ (NodeError::Corrupt { .. } | NodeError::CorruptRecords { .. })) => {
+                return Err(shard_read_failed(&error, &map.stream.name, &shard, from));
+            }
             Err(error) => {
                 let pause =
                     if let NodeError::Throttled { retry_after, .. } = error { retry_after } else { RETRY_PAUSE };

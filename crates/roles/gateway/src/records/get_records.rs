@@ -70,7 +70,7 @@ pub(crate) async fn read(
         NodeError::Throttled { bucket, retry_after } => {
             messages::rate_exceeded(position.shard, &position.name, context.account, bucket, retry_after)
         }
-        error => resolve::read_failed(&error),
+        error => resolve::shard_read_failed(&error, &position.name, shard, position.next),
     })?;
     let records = encryption::decrypt_records(gateway, position.stream, shard, &mut reply).await?;
     let is_over = reply.ended && is_over(gateway, &position, &records, waits_until).await;

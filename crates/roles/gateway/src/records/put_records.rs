@@ -4,7 +4,7 @@
 
 use super::backlog::BacklogPermit;
 use super::route::{self, Part};
-use super::{parking, plaintext};
+use super::{identities, parking, plaintext};
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::PutMeter;
@@ -50,10 +50,27 @@ pub(crate) async fn put(
     let mut results: Vec<Option<PutResult>> = vec![None; entries.len()];
     let deadline = gateway.deadline(context, gateway.options.put_timeout);
     let mut map = Arc::clone(map);
+    let (ids, mut request_id) = (identities::of_call(gateway, context, &map, entries.len()), context.request_id);
+    #[cfg(feature = "planted-bugs")]
+    let ids = planted::as_request_id(context, ids, &mut request_id);
     // Encrypt once, so that a retry sends identical bytes to whichever shard it reaches.
-    let records = encryption::encrypt_records(gateway, &map, route::records(entries), deadline).await?;
-    let mut parts = route::split(&map, records, context.request_id, gateway.now());
+    let mut records = encryption::encrypt_records(gateway, &map, route::records(entries), deadline).await?;
     loop {
+        let found = match identities::find_in_ancestors(gateway, &map, &ids, &records, deadline).await {
+            Ok(found) => found,
+            Err(error) if results.iter().all(Option::is_none) => return Err(ancestor_failed(&error)),
+            // The records keep the error that their closed shard gave them.
+            Err(_) => break,
+        };
+        if !found.is_empty() {
+            records.iter().for_each(|(position, _)| results[*position] = None);
+            for (position, shard, result) in found {
+                results[position] = Some(to_result(context.account, &map, (shard, false), result));
+                meter.count_repeated(result);
+            }
+            records.retain(|(position, _)| results[*position].is_none());
+        }
+        let mut parts = route::split(&map, std::mem::take(&mut records), &ids, request_id, gateway.now());
         let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, deadline))).await;
         // Only the first iteration can fail the whole call. After it, some records may be written.
         if results.iter().all(Option::is_none)
@@ -61,7 +78,7 @@ pub(crate) async fn put(
         {
             return Err(not_acknowledged(error));
         }
-        let (mut shards, mut records, mut parked) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let (mut shards, mut parked) = (BTreeSet::new(), Vec::new());
         for (part, sent) in parts.iter().zip(sent) {
             let reply = sent.reply.as_ref();
             if let Ok(reply) = reply {
@@ -87,8 +104,7 @@ pub(crate) async fn put(
         records.sort_unstable_by_key(|(position, _)| *position);
         // Use a new request id. The child may be in the parent's group, which would deduplicate the old id and report
         // the shard closed again.
-        let request_id = RequestId(gateway.env.random.u128());
-        parts = route::split(&map, records, request_id, gateway.now());
+        request_id = RequestId(gateway.env.random.u128());
     }
     Ok(results.into_iter().map(|result| result.expect("every record was routed to one part")).collect())
 }
@@ -197,11 +213,17 @@ fn to_result(
     (shard, is_encrypted): (ShardId, bool),
     result: RecordResult,
 ) -> PutResult {
+    let stored = |counter, arrival, is_encrypted| {
+        let epoch = map.shard(shard).expect("the record was routed to a shard of this map").epoch();
+        Ok(PutRecordOutput { shard, sequence_number: SequenceNumber::of_record(epoch, counter, arrival), is_encrypted })
+    };
     match result {
-        RecordResult::Stored { counter, arrival } => {
-            let epoch = map.shard(shard).expect("the record was routed to a shard of this map").epoch();
-            let sequence_number = SequenceNumber::of_record(epoch, counter, arrival);
-            Ok(PutRecordOutput { shard, sequence_number, is_encrypted })
+        RecordResult::Stored { counter, arrival } => stored(counter, arrival, is_encrypted),
+        RecordResult::Repeated { counter, arrival, is_encrypted } => stored(counter, arrival, is_encrypted),
+        RecordResult::Settled => {
+            let message = "The record's number is below its writer's settled_below, so it may have been stored and \
+                           forgotten. To store it anyway, send it with a new number.";
+            Err(ApiError::new(ErrorCode::NumberSettled, message))
         }
         RecordResult::Throttled { bucket, retry_after } => {
             Err(messages::rate_exceeded(shard, &map.stream.name, account, bucket, retry_after))
@@ -228,8 +250,15 @@ fn not_acknowledged(error: &NodeError) -> ApiError {
         | NodeError::Throttled { .. }
         | NodeError::SubscriptionInUse { .. }
         | NodeError::SubscriptionTakenOver
-        | NodeError::Corrupt { .. } => internal_failure(),
+        | NodeError::Corrupt { .. }
+        | NodeError::CorruptRecords { .. } => internal_failure(),
     }
+}
+
+/// The error of a call that wrote nothing, because it could not rule out a duplicate.
+fn ancestor_failed(error: &NodeError) -> ApiError {
+    let message = format!("Service temporarily unavailable: cannot query a recently closed shard: {error}. Retry.");
+    ApiError::new(ErrorCode::ServiceUnavailable, message)
 }
 
 fn internal_failure() -> ApiError {
@@ -260,6 +289,23 @@ pub(crate) fn record_bytes_max(gateway: &Gateway, context: &RequestContext, stre
     let name = resolve::stream_name(context, stream).ok()?;
     let view = gateway.view.load();
     view.map.stream_named(context.account, &name).map(|map| map.stream.max_record_bytes)
+}
+
+#[cfg(feature = "planted-bugs")]
+mod planted {
+    use anabranch_api::{Numbering, RequestContext};
+    use anabranch_runtime::planted::{Bug, is_planted};
+    use anabranch_types::{RecordId, RequestId};
+
+    pub fn as_request_id(context: &RequestContext, ids: Vec<RecordId>, request_id: &mut RequestId) -> Vec<RecordId> {
+        match context.numbering {
+            Numbering::ByPosition(writer) if is_planted(Bug::InvocationAsRequestId) => {
+                *request_id = RequestId(writer.0);
+                Vec::new()
+            }
+            _ => ids,
+        }
+    }
 }
 
 #[cfg(test)]

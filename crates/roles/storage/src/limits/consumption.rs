@@ -30,6 +30,8 @@ pub(crate) fn is_recent(shared: &SharedState, shard: ShardNo, now: Timestamp) ->
 /// The scan stops at the first instant whose writes alone exhaust `limits`, because earlier ones hardly matter. This
 /// also bounds the scan after a clock was ahead, when many records share one timestamp.
 ///
+/// Corruption ends the scan too. A budget that is too generous for a moment is better than a shard that takes no puts.
+///
 /// # Errors
 /// [`NodeError`] if the store cannot be read.
 pub(crate) fn recent_writes(
@@ -69,12 +71,12 @@ pub(crate) fn recent_writes(
         });
         match scanned {
             Ok(()) | Err(StoreError::UnknownBucket { .. }) => {}
+            Err(StoreError::Corrupt { .. }) => break,
             Err(error) => return Err(store_failed(error)),
         }
         if !matches!(keep_scanning, Ok(true)) {
             break;
         }
     }
-    keep_scanning.map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
     Ok(by_moment.into_values().collect())
 }

@@ -3,8 +3,8 @@
 use crate::doubles::TestStore;
 use anabranch_catalog::{Parents, ReplicaCondition, Shard};
 use anabranch_cluster::{
-    Attempt, NewShards, NodeError, PutItem, PutRecordIn, PutRequest, ReadReply, ReadRequest, Router, ShardKey,
-    StorageNode, Writable,
+    Attempt, NewShards, NodeError, Nodes, PutItem, PutRecordIn, PutRequest, ReadReply, ReadRequest, ReadStart, Router,
+    ShardKey, StorageNode, Writable,
 };
 use anabranch_consensus::{
     AppendMessage, AppendResponses, Group, GroupOptions, MessageKind, Peer, Replica, ReplicaError, SnapshotOptions,
@@ -18,7 +18,7 @@ use anabranch_store::{
 };
 use anabranch_types::{
     AccountId, Counter, GroupId, HashKey, HashKeyRange, MapVersion, NodeId, PartitionKey, ReplicaId, RequestId,
-    ShardId, StreamName, StreamUid,
+    ShardId, StreamName, StreamUid, Timestamp,
 };
 use anabranch_walog::{Options, Walog};
 use bytes::Bytes;
@@ -26,12 +26,12 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -92,6 +92,24 @@ impl Transport for LocalTransport {
     }
 }
 
+/// The storage roles that can call each other.
+#[derive(Clone, Default)]
+struct Reachable(Arc<Mutex<BTreeMap<NodeId, Weak<Storage>>>>);
+
+impl Nodes<dyn StorageNode> for Reachable {
+    fn candidates(&self, _: GroupId) -> Vec<NodeId> {
+        Vec::new()
+    }
+
+    fn node(&self, node: NodeId) -> Option<Arc<dyn StorageNode>> {
+        Some(self.0.lock().get(&node)?.upgrade()?)
+    }
+
+    fn present(&self) -> BTreeSet<NodeId> {
+        BTreeSet::new()
+    }
+}
+
 struct Node {
     storage: Arc<Storage>,
     store: Arc<TestStore>,
@@ -100,7 +118,7 @@ struct Node {
 }
 
 impl Node {
-    async fn start(dir: &Path, id: u64, transport: &LocalTransport) -> Node {
+    async fn start(dir: &Path, id: u64, transport: &LocalTransport, reachable: &Reachable) -> Node {
         let env = Env::system();
         let segments = Options { segment_bytes: 4 << 20, entry_bytes_max: 2 << 20, ..Options::default() };
         let log = Walog::open(Arc::new(StdFs), &dir.join("log"), segments).unwrap();
@@ -129,8 +147,8 @@ impl Node {
             home: Some(Arc::new(home)),
             writable: Writable::new(),
         };
-        let no_nodes: BTreeMap<NodeId, Arc<dyn StorageNode>> = BTreeMap::new();
-        let host = storage.host(parts, Router::new(no_nodes, env.clone())).await.unwrap();
+        reachable.0.lock().insert(NodeId(id), Arc::downgrade(&storage));
+        let host = storage.host(parts, Router::new(reachable.clone(), env.clone())).await.unwrap();
         transport.0.lock().insert(replica, Arc::new(host.group().clone()));
         Node { storage, store, log, env }
     }
@@ -183,11 +201,16 @@ impl Node {
 
     /// Flips a bit in each chunk of records, as a bad disk does.
     fn corrupt(&self) {
-        let mut batch = Batch::new();
+        self.corrupt_chunks(|_| true);
+    }
+
+    /// The same for some chunks, numbered from 0.
+    fn corrupt_chunks(&self, is_hit: impl Fn(usize) -> bool) {
+        let (mut batch, mut numbers) = (Batch::new(), 0..);
         for family in self.store.buckets().into_iter().map(Family::Bucket) {
             let flip = &mut |key: &[u8], value: &[u8]| {
                 let mut value = value.to_vec();
-                *value.last_mut().unwrap() ^= 1;
+                *value.last_mut().unwrap() ^= u8::from(is_hit(numbers.next().unwrap()));
                 batch.put(family, key, &value);
                 ControlFlow::Continue(())
             };
@@ -219,13 +242,18 @@ fn from_the_beginning() -> ReadRequest {
 struct Cluster {
     nodes: Vec<Node>,
     transport: LocalTransport,
+    reachable: Reachable,
     dir: TempDir,
 }
 
 impl Cluster {
     async fn start(count: u64) -> Cluster {
-        let mut cluster =
-            Cluster { nodes: Vec::new(), transport: LocalTransport::default(), dir: tempfile::tempdir().unwrap() };
+        let mut cluster = Cluster {
+            nodes: Vec::new(),
+            transport: LocalTransport::default(),
+            reachable: Reachable::default(),
+            dir: tempfile::tempdir().unwrap(),
+        };
         for _ in 0..count {
             cluster.join().await;
         }
@@ -235,7 +263,7 @@ impl Cluster {
     /// Adds a node and waits until it votes.
     async fn join(&mut self) {
         let id = self.nodes.len() as u64 + 1;
-        self.nodes.push(Node::start(&self.dir.path().join(id.to_string()), id, &self.transport).await);
+        self.nodes.push(Node::start(&self.dir.path().join(id.to_string()), id, &self.transport, &self.reachable).await);
         if id == 1 {
             return;
         }
@@ -278,7 +306,7 @@ impl Cluster {
             let partition_key = Some(PartitionKey::new("key".to_owned()).unwrap());
             let data = Bytes::copy_from_slice(text.as_bytes());
             let record = PutRecordIn { hash_key: HashKey::MIN, partition_key, data };
-            let items = vec![PutItem { shard: SHARD, records: vec![record] }];
+            let items = vec![PutItem { shard: SHARD, records: vec![record], ids: Vec::new() }];
             let request = PutRequest { group: GROUP, request_id: RequestId(number), issued: now, items };
             storage.put(Arc::new(request), Attempt::First).await.unwrap();
         }
@@ -286,12 +314,43 @@ impl Cluster {
 
     /// Reads as a gateway does, wherever the leader is.
     async fn read(&self) -> Result<ReadReply, NodeError> {
-        let request = from_the_beginning();
+        self.call(|node| async move { node.read(from_the_beginning()).await }).await
+    }
+
+    /// Reads from `from` to the tip, or to an error.
+    async fn read_on(&self, mut from: Counter) -> (Vec<Bytes>, Option<NodeError>) {
+        let mut data = Vec::new();
+        loop {
+            let request = ReadRequest { from, attempt: Attempt::Retry, ..from_the_beginning() };
+            let reply = match self.call(|node| async move { node.read(request).await }).await {
+                Ok(reply) => reply,
+                Err(error) => return (data, Some(error)),
+            };
+            data.extend(reply.records.into_iter().map(|record| record.data));
+            if reply.millis_behind_latest == 0 {
+                return (data, None);
+            }
+            from = reply.next;
+        }
+    }
+
+    /// Waits until every store has all records.
+    async fn settle(&self) {
+        let applied = self.nodes[0].group().status().applied_index;
+        for node in &self.nodes {
+            node.purge(applied).await;
+        }
+    }
+
+    async fn call<T, F>(&self, operation: impl Fn(Arc<dyn StorageNode>) -> F) -> Result<T, NodeError>
+    where
+        F: Future<Output = Result<T, NodeError>>,
+    {
         let deadline = self.nodes[0].env.clock.monotonic() + TIMEOUT;
         let roles =
             (1..).zip(&self.nodes).map(|(id, node)| (NodeId(id), Arc::clone(&node.storage) as Arc<dyn StorageNode>));
         let router = Router::new(roles.collect::<BTreeMap<_, _>>(), self.nodes[0].env.clone());
-        router.call(GROUP, deadline, |node| async move { node.read(request).await }).await
+        router.call(GROUP, deadline, operation).await
     }
 
     async fn stop(self) {
@@ -359,7 +418,7 @@ async fn i2_corruption_in_the_only_replica_is_returned_to_the_reader() {
     cluster.put(&["gone"]).await;
     cluster.nodes[0].corrupt();
     let result = cluster.read().await;
-    assert!(matches!(result, Err(NodeError::Corrupt { .. })), "{result:?}");
+    assert!(matches!(result, Err(NodeError::CorruptRecords { .. })), "{result:?}");
     assert!(cluster.nodes[0].storage.reports()[0].leads());
     cluster.stop().await;
 }
@@ -370,10 +429,7 @@ async fn i2_undetected_corruption_does_not_spread_through_a_snapshot() {
     // Large enough for a block of its own. Installing a snapshot reads only the newest record.
     let old = "whole".repeat(8 << 10);
     cluster.put(&[old.as_str(), "newer"]).await;
-    let applied = cluster.nodes[0].group().status().applied_index;
-    for node in &cluster.nodes {
-        node.purge(applied).await;
-    }
+    cluster.settle().await;
     flip_a_bit(&cluster.dir.path().join("1/groups/00001"));
 
     cluster.join().await;
@@ -389,10 +445,7 @@ async fn i2_undetected_corruption_does_not_spread_through_a_snapshot() {
 async fn a_replica_that_failed_to_create_a_snapshot_does_not_lead_again() {
     let mut cluster = Cluster::start(2).await;
     cluster.put(&["whole"]).await;
-    let applied = cluster.nodes[0].group().status().applied_index;
-    for node in &cluster.nodes {
-        node.purge(applied).await;
-    }
+    cluster.settle().await;
     cluster.nodes[0].store.is_failing.store(true, Ordering::Relaxed);
     cluster.join().await;
     let report = cluster.nodes[0].storage.reports().remove(0);
@@ -404,10 +457,7 @@ async fn a_replica_that_failed_to_create_a_snapshot_does_not_lead_again() {
 async fn a_verification_finds_the_corruption_of_a_follower_and_confirms_an_intact_replica() {
     let cluster = Cluster::start(2).await;
     cluster.put(&["whole".repeat(8 << 10).as_str(), "newer"]).await;
-    let applied = cluster.nodes[0].group().status().applied_index;
-    for node in &cluster.nodes {
-        node.purge(applied).await;
-    }
+    cluster.settle().await;
     flip_a_bit(&cluster.dir.path().join("2/groups/00001"));
     for (node, expected) in cluster.nodes.iter().zip([ReplicaCondition::Verified, ReplicaCondition::Corrupt]) {
         node.storage.verify(GROUP).await.unwrap();
@@ -425,5 +475,29 @@ async fn corruption_that_stops_one_replica_of_three_does_not_stop_its_node() {
     assert_eq!(node.condition().await, ReplicaCondition::Stopped);
     assert!(node.env.tasks.failure().now_or_never().is_none(), "no task asks the node to shut down");
     assert_eq!(cluster.read().await.unwrap().records[0].data, "whole");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn i2_only_the_records_that_every_replica_has_found_corrupt_count_as_lost() {
+    let cluster = Cluster::start(3).await;
+    cluster.put(&["0", "1", "2", "3", "4", "5", "6", "7"]).await;
+    cluster.settle().await;
+    for (node, chunks) in cluster.nodes.iter().zip([[0, 1, 4, 5, 6], [0, 2, 3, 4, 5], [1, 2, 4, 5, 7]]) {
+        node.corrupt_chunks(|chunk| chunks.contains(&chunk));
+    }
+    let (before, error) = cluster.read_on(Counter::ZERO).await;
+    assert_eq!(before, ["0", "1", "2", "3"]);
+    let Some(NodeError::CorruptRecords { next, .. }) = error else { panic!("{error:?}") };
+    let (after, error) = cluster.read_on(next).await;
+    assert!(after == ["6", "7"] && error.is_none(), "{after:?}, {error:?}");
+
+    let start = ReadStart::AtTimestamp(Timestamp::EPOCH);
+    let first = cluster.call(|node| async move { node.locate(GROUP, SHARD, start).await }).await.unwrap();
+    assert_eq!(cluster.read_on(first).await.0, before);
+
+    cluster.reachable.0.lock().clear();
+    let (_, error) = cluster.read_on(next.previous()).await;
+    assert!(matches!(error, Some(NodeError::Corrupt { .. })), "a silent replica may have them: {error:?}");
     cluster.stop().await;
 }

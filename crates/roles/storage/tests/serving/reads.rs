@@ -207,7 +207,7 @@ async fn records_before_corruption_are_returned_and_the_next_read_fails() {
     assert_eq!(texts(&before), ["good"]);
     assert!(before.millis_behind_latest > 0, "there is more");
     let reported = world.storage.read(read_of(FIRST, before.next)).await;
-    assert!(matches!(reported, Err(NodeError::Corrupt { .. })), "{reported:?}");
+    assert!(matches!(reported, Err(NodeError::CorruptRecords { .. })), "{reported:?}");
     world.crash().await;
 }
 

@@ -13,6 +13,8 @@ pub struct ReadStep {
     pub bucket: BucketId,
     /// No chunk in the range ends below this counter.
     pub start: Counter,
+    /// Above the counter of every record in the range.
+    pub end: Counter,
     /// The first key.
     pub from: [u8; CHUNK_KEY_BYTES],
     /// Above the last key.
@@ -21,8 +23,8 @@ pub struct ReadStep {
 
 impl ReadStep {
     /// The chunks of `shard` in `bucket`, from the one that holds `start`.
-    pub(crate) fn new(bucket: BucketId, shard: ShardNo, start: Counter) -> Self {
-        ReadStep { bucket, start, from: ChunkKey::seek(shard, start), to: ChunkKey::end_of(shard) }
+    pub(crate) fn new(bucket: BucketId, shard: ShardNo, start: Counter, end: Counter) -> Self {
+        ReadStep { bucket, start, end, from: ChunkKey::seek(shard, start), to: ChunkKey::end_of(shard) }
     }
 }
 
@@ -67,7 +69,7 @@ impl GroupState {
         let steps = self
             .extents_to_read(found)
             .filter(|extent| extent.last >= from && extent.arrival >= visible_from)
-            .map(|extent| ReadStep::new(extent.bucket, shard, from.max(extent.first)))
+            .map(|extent| ReadStep::new(extent.bucket, shard, from.max(extent.first), extent.last.next()))
             .collect();
         Some(ReadPlan { shard, from, visible_from, steps })
     }

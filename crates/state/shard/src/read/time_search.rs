@@ -40,7 +40,7 @@ impl TimeSearch {
     /// The next range whose first key is needed. `None` when the search is over.
     pub fn probe(&self) -> Option<ReadStep> {
         let range = self.ranges.front().filter(|range| range.low < range.high)?;
-        Some(ReadStep::new(range.bucket, self.shard, range.middle()))
+        Some(ReadStep::new(range.bucket, self.shard, range.middle(), Counter::END))
     }
 
     /// Supplies the first key of the probed range, or `None` if it is empty.

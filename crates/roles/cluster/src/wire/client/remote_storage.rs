@@ -142,6 +142,18 @@ impl StorageNode for RemoteStorage {
         .boxed()
     }
 
+    fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        async move {
+            let charge = MessageCharge::new(self.links.common.options.memory.open());
+            let call = |mut client: Client, mut request: Request<ReadMessage>| async move {
+                request.extensions_mut().insert(charge.clone());
+                client.read_replica(request).await.map(|reply| charged(reply, &charge))
+            };
+            self.call(request.group, codec::read_out(request), call, codec::read_reply_in).await
+        }
+        .boxed()
+    }
+
     fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {
         async move {
             let call =

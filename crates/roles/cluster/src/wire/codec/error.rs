@@ -1,6 +1,6 @@
 //! [`NodeError`] and budgets.
 
-use super::{CodecError, needed, span_in, span_out};
+use super::{CodecError, counter_in, needed, span_in, span_out};
 use crate::error::NodeError;
 use anabranch_limiter::Bucket;
 use anabranch_proto::peer::v1 as proto;
@@ -8,6 +8,7 @@ use anabranch_types::{GroupId, NodeId};
 use proto::node_error::Kind;
 
 pub(in crate::wire) fn error_out(error: NodeError) -> proto::NodeError {
+    let readable_from = if let NodeError::CorruptRecords { next, .. } = error { Some(next.bits()) } else { None };
     let kind = match error {
         NodeError::NotLeader { group, leader } => {
             Kind::NotLeader(proto::NotLeader { group: group.0, leader: leader.map(|node| node.0) })
@@ -18,9 +19,9 @@ pub(in crate::wire) fn error_out(error: NodeError) -> proto::NodeError {
         NodeError::Throttled { bucket, retry_after } => Kind::Throttled(throttled_out(bucket, retry_after)),
         NodeError::SubscriptionInUse { retry_after } => Kind::SubscriptionInUse(span_out(retry_after)),
         NodeError::SubscriptionTakenOver => Kind::SubscriptionTakenOver(proto::Empty {}),
-        NodeError::Corrupt { reason } => Kind::Damaged(reason),
+        NodeError::Corrupt { reason } | NodeError::CorruptRecords { reason, .. } => Kind::Damaged(reason),
     };
-    proto::NodeError { kind: Some(kind) }
+    proto::NodeError { kind: Some(kind), readable_from }
 }
 
 pub(in crate::wire) fn error_in(error: proto::NodeError) -> Result<NodeError, CodecError> {
@@ -39,7 +40,10 @@ pub(in crate::wire) fn error_in(error: proto::NodeError) -> Result<NodeError, Co
             NodeError::SubscriptionInUse { retry_after: span_in(Some(retry_after), "retry after")? }
         }
         Kind::SubscriptionTakenOver(proto::Empty {}) => NodeError::SubscriptionTakenOver,
-        Kind::Damaged(reason) => NodeError::Corrupt { reason },
+        Kind::Damaged(reason) => match error.readable_from {
+            Some(next) => NodeError::CorruptRecords { next: counter_in(next, "readable from")?, reason },
+            None => NodeError::Corrupt { reason },
+        },
     })
 }
 

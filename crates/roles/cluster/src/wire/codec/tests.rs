@@ -65,6 +65,7 @@ fn error() -> impl Strategy<Value = NodeError> {
         any::<Duration>().prop_map(|retry_after| NodeError::SubscriptionInUse { retry_after }),
         Just(NodeError::SubscriptionTakenOver),
         ".*".prop_map(|reason| NodeError::Corrupt { reason }),
+        (counter(), ".*").prop_map(|(next, reason)| NodeError::CorruptRecords { next, reason }),
     ]
 }
 
@@ -72,6 +73,12 @@ fn record_result() -> impl Strategy<Value = RecordResult> {
     prop_oneof![
         (counter(), timestamp()).prop_map(|(counter, arrival)| RecordResult::Stored { counter, arrival }),
         (bucket(), any::<Duration>()).prop_map(|(bucket, retry_after)| RecordResult::Throttled { bucket, retry_after }),
+        (counter(), timestamp(), any::<bool>()).prop_map(|(counter, arrival, is_encrypted)| RecordResult::Repeated {
+            counter,
+            arrival,
+            is_encrypted
+        }),
+        Just(RecordResult::Settled),
         Just(RecordResult::Closed),
         Just(RecordResult::Misrouted),
         Just(RecordResult::TooOld),
@@ -84,9 +91,30 @@ fn put_request() -> impl Strategy<Value = PutRequest> {
         .prop_map(|record| (None, Bytes::from(record)));
     let record = (any::<u128>(), prop_oneof![plain, encrypted])
         .prop_map(|(hash_key, (partition_key, data))| PutRecordIn { hash_key: HashKey(hash_key), partition_key, data });
-    let item = (shard_key(), vec(record, 1..4)).prop_map(|(shard, records)| PutItem { shard, records });
-    (any::<u32>(), any::<u128>(), timestamp(), vec(item, 0..4)).prop_map(|(group, request_id, issued, items)| {
-        PutRequest { group: GroupId(group), request_id: RequestId(request_id), issued, items }
+    let id = (0..2u128, any::<u64>(), 0..2u64).prop_map(|(writer, number, settled_below)| anabranch_types::RecordId {
+        writer: anabranch_types::WriterId(writer),
+        number,
+        settled_below,
+    });
+    let item = (shard_key(), vec((record, id), 1..4)).prop_map(|(shard, records)| {
+        let (records, ids) = records.into_iter().unzip();
+        PutItem { shard, records, ids }
+    });
+    let items = (vec(item, 0..4), 0..3).prop_map(|(mut items, kind)| {
+        for item in &mut items {
+            match kind {
+                0 => item.ids.clear(),
+                1 => item.records.clear(),
+                _ => {}
+            }
+        }
+        items
+    });
+    (any::<u32>(), any::<u128>(), timestamp(), items).prop_map(|(group, request_id, issued, items)| PutRequest {
+        group: GroupId(group),
+        request_id: RequestId(request_id),
+        issued,
+        items,
     })
 }
 
@@ -298,7 +326,8 @@ proptest! {
 fn good_put() -> proto::PutRequest {
     let record =
         proto::PutRecord { hash_key: Some(uint128(1)), partition_key: Some("key".to_owned()), data: Bytes::new() };
-    let item = proto::PutItem { shard: Some(proto::ShardKey { stream: 1, shard: 0 }), records: vec![record] };
+    let item =
+        proto::PutItem { shard: Some(proto::ShardKey { stream: 1, shard: 0 }), records: vec![record], ids: Vec::new() };
     proto::PutRequest {
         group: 1,
         request_id: Some(uint128(2)),

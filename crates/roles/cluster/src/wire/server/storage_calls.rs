@@ -24,6 +24,11 @@ impl StorageCalls for LocalStorage {
         Ok(Response::new(codec::read_reply_out(self.0.get()?.read(request).await)))
     }
 
+    async fn read_replica(&self, request: Request<proto::ReadRequest>) -> Result<Response<proto::ReadReply>, Status> {
+        let request = codec::read_in(request.into_inner()).map_err(malformed)?;
+        Ok(Response::new(codec::read_reply_out(self.0.get()?.read_replica(request).await)))
+    }
+
     async fn locate(&self, request: Request<proto::LocateRequest>) -> Result<Response<proto::LocateReply>, Status> {
         let (group, shard, start) = codec::locate_in(request.into_inner()).map_err(malformed)?;
         Ok(Response::new(codec::locate_reply_out(self.0.get()?.locate(group, shard, start).await)))

@@ -1,0 +1,67 @@
+//! Reads from the other replicas when the leader cannot read its own copy.
+//!
+//! Applied records are committed on every replica, so a follower needs no barrier to serve them (I5). Records count as
+//! corrupt only if every voter has found them so. A voter that is silent or lags may still have a good copy.
+
+use crate::hosted_group::HostedGroup;
+use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
+use anabranch_types::Timestamp;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use std::time::Duration;
+
+/// Below the router's two-second attempt timeout, so that the caller learns why the read failed.
+const TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Every replica responds at once, and all but one reply are dropped.
+const BYTES_MAX: u64 = 1 << 20;
+
+/// Returns `own`, the result of the leader's scan, unless it failed on this node's disk.
+///
+/// # Errors
+/// [`NodeError::CorruptRecords`] if no voter has the next records. [`NodeError::Corrupt`] if that is not certain.
+pub(super) async fn or_other_copy(
+    host: &HostedGroup,
+    request: ReadRequest,
+    own: Result<ReadReply, NodeError>,
+) -> Result<ReadReply, NodeError> {
+    let (mut corrupt_until, mut reason) = match own {
+        Err(NodeError::CorruptRecords { next, reason }) => (Some(next), reason),
+        Err(NodeError::Corrupt { reason }) => (None, reason),
+        other => return other,
+    };
+    // The failed scan may have passed leadership on.
+    host.check_leader()?;
+    let request = ReadRequest { bytes_max: request.bytes_max.min(BYTES_MAX), ..request };
+    let (status, router) = (host.group.status(), host.router.upgrade());
+    let others = status.voters.iter().filter(|voter| **voter != status.replica);
+    let reads = others.map(|voter| {
+        let node = status.node_of(*voter).zip(router.as_ref()).and_then(|(node, router)| router.node(node));
+        async move { (voter, async { tokio::time::timeout(TIMEOUT, node?.read_replica(request)).await.ok() }.await) }
+    });
+    let mut reads: FuturesUnordered<_> = reads.collect();
+    while let Some((voter, result)) = reads.next().await {
+        match result {
+            Some(Ok(reply)) if reply.next > request.from => return Ok(as_from_leader(host, &request, reply)),
+            Some(Err(NodeError::CorruptRecords { next, .. })) if next > request.from => {
+                corrupt_until = corrupt_until.map(|until| until.min(next));
+            }
+            _ => (corrupt_until, reason) = (None, format!("{reason}; replica {voter} is unavailable or lags")),
+        }
+    }
+    Err(match corrupt_until {
+        Some(next) => NodeError::CorruptRecords { next, reason },
+        None => NodeError::Corrupt { reason },
+    })
+}
+
+/// A follower may lag, so it knows neither the tip nor all that has expired (I11).
+fn as_from_leader(host: &HostedGroup, request: &ReadRequest, mut reply: ReadReply) -> ReadReply {
+    let shared = host.current.load();
+    let state = shared.state.read();
+    let plan =
+        state.shard(request.shard.stream, request.shard.shard).and_then(|shard| state.read_plan(shard.no, reply.next));
+    let visible_from = plan.as_ref().map_or(Timestamp::EPOCH, |plan| plan.visible_from);
+    reply.records.retain(|record| record.arrival >= visible_from);
+    let is_behind = plan.is_some_and(|plan| !plan.steps.is_empty());
+    ReadReply { millis_behind_latest: reply.millis_behind_latest.max(is_behind.into()), ..reply }
+}
