@@ -57,12 +57,24 @@ def a_request_past_the_work_limit_is_rejected_and_changes_nothing(own_node):
     assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == len(KEYS) - 1
 
 
-def a_write_from_before_feature_level_12_is_replayed_without_the_limit(start_node, tmp_path):
-    older = start_node("--feature-level", "11", data_dir=tmp_path / "upgraded")
-    _with_items(older, {"S": "x" * 400_000}).transact_write_items(TransactItems=_deletions())
+def before_feature_level_12_the_leader_rejects_a_write_past_the_limit(start_node):
+    db = _with_items(start_node("--feature-level", "11"), {"S": "x" * 400_000})
+    _rejected("work limit of 64 MiB", db.transact_write_items, TransactItems=_deletions())
+    db.transact_write_items(TransactItems=_deletions()[:1])
+    assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == len(KEYS) - 1
+
+
+def an_item_from_before_the_limits_on_memory_is_replayed_and_read_whole(start_node, tmp_path):
+    def maps(count):
+        return {"L": [{"M": {"a": {"NULL": True}}}] * count}
+
+    older = start_node("--feature-level", "12", data_dir=tmp_path / "upgraded")
+    _with_items(older, {"NULL": True}).put_item(TableName=TABLE, Item=KEYS[0] | {"a": maps(5000)})
     older.kill()
     db = _client(start_node(data_dir=tmp_path / "upgraded"))
-    assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == 0
+    assert db.get_item(TableName=TABLE, Key=KEYS[0])["Item"]["a"] == maps(5000)
+    _rejected("4 MiB in memory", db.put_item, TableName=TABLE, Item=KEYS[1] | {"a": maps(5000)})
+    _rejected("8 MiB in memory", db.put_item, TableName=TABLE, Item=KEYS[1] | {"a": maps(9000)})
 
 
 def items_that_are_far_larger_when_decoded_are_returned_whole(own_node):

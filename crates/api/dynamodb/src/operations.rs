@@ -5,7 +5,7 @@ mod settings;
 mod tables;
 mod writes;
 
-use anabranch_table::limits::{MAX_ITEM_BYTES, MAX_OPERATION_BYTES, PAGE_BYTES};
+use anabranch_table::limits::{MAX_ITEM_BYTES, MAX_OPERATION_BYTES, MAX_OPERATION_WEIGHT, PAGE_BYTES};
 use anabranch_table::{Command, Query, Response, TableError};
 use anabranch_types::{AccountId, Region};
 
@@ -66,12 +66,18 @@ impl Operation {
     /// Compiles a request body.
     pub fn parse(&'static self, body: &[u8], scope: Scope) -> Result<(Action, Renderer)> {
         let Plan { action, render } = Params::from_body(body)?.read(|params| (self.compile)(params, &scope))?;
-        let encoded_bytes = match &action {
-            Action::Command(command) => encoded_size(command),
-            Action::Query(query) => encoded_size(query),
+        let (encoded_bytes, weight) = match &action {
+            Action::Command(command) => (encoded_size(command), command.weight()),
+            Action::Query(query) => (encoded_size(query), query.weight()),
         };
         if encoded_bytes > MAX_OPERATION_BYTES {
             return Err(invalid!("The request exceeds the limit of {} MiB of data", MAX_OPERATION_BYTES >> 20));
+        }
+        if weight > MAX_OPERATION_WEIGHT {
+            return Err(invalid!(
+                "The request exceeds the limit of {} MiB in memory; use fewer maps, sets, values or operands",
+                MAX_OPERATION_WEIGHT >> 20
+            ));
         }
         Ok((action, Renderer { operation: self, scope, render, request_bytes: encoded_bytes }))
     }

@@ -12,6 +12,7 @@ pub(crate) use export::export;
 pub(crate) use state::CoordinationState;
 
 use crate::hosted_group::HostedGroup;
+use anabranch_catalog::TABLE_WORK_LEVEL;
 use anabranch_cluster::{NodeError, Router, ViewWatch};
 use anabranch_coordination::{Command, Query, Reply, Request, decode, encode};
 use anabranch_lease::{Coordinator, GroupKey, Leases, WorkerId};
@@ -23,6 +24,7 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 /// The table queries and large messages that are processed at a time. This bounds their CPU and their decoded items.
+/// They are decoded under the state's read lock, so their memory never adds to that of an apply.
 const WORK_SLOTS: usize = 2;
 /// Larger messages are decoded on the blocking pool. The replies to a full batch of lease renewals are smaller.
 const INLINE_BYTES: usize = 32 << 10;
@@ -34,6 +36,7 @@ pub(crate) struct Coordination {
     coordinator: Mutex<(u64, Coordinator)>,
     snapshot: export::HeldSnapshot,
     work_slots: Arc<Semaphore>,
+    view: ViewWatch,
 }
 
 /// Lets `host` serve as the coordination group until the replica stops.
@@ -44,6 +47,7 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
         coordinator: Mutex::default(),
         snapshot: Default::default(),
         work_slots: Arc::new(Semaphore::new(WORK_SLOTS)),
+        view: view.clone(),
     });
     let (host, env) = (Arc::clone(host), host.env.clone());
     let stopping = env.tasks.stopping();
@@ -57,12 +61,24 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
 pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes, NodeError> {
     host.check_leader()?;
     host.check_writable()?;
-    let encoded = request.clone();
-    let lease_key = move || {
-        decode(&encoded)
-            .map(|Request { command, .. }| if let Command::Lease(key, _) = command { Some(key) } else { None })
+    let lease_key = |Request { command, .. }| if let Command::Lease(key, _) = command { Some(key) } else { None };
+    // Below this level, replicas apply an entry whatever it costs.
+    let checks_work = host.coordination()?.view.load().feature_level < TABLE_WORK_LEVEL;
+    let decoded = if request.len() <= INLINE_BYTES && !checks_work {
+        decode(&request).map(|request| (None, lease_key(request)))
+    } else {
+        let (shared, encoded) = (host.current.load(), request.clone());
+        let check = move || {
+            let state = shared.coordination.read();
+            let request: Request = decode(&encoded)?;
+            Ok((checks_work.then(|| state.reject_expensive(&request)).flatten(), lease_key(request)))
+        };
+        table_work(host, check).await?
     };
-    let key = sized_work(host, request.len(), lease_key).await?.map_err(malformed)?;
+    let (rejection, key) = decoded.map_err(malformed)?;
+    if let Some(rejection) = rejection {
+        return Ok(encode(&rejection));
+    }
     let executed = host.coordination()?.batcher.submit(request).await?;
     if let (Some(key), Some(Reply::Done(Some(worker)) | Reply::Revoked(worker))) = (key, &executed.reply) {
         renew(host, &key, *worker).await?;
@@ -73,9 +89,7 @@ pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes,
 /// Evaluates an encoded [`Query`] and returns the encoded reply.
 pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, NodeError> {
     // A table query waits in its encoded form, which can be a hundred times smaller.
-    let (bytes, copy) = (encoded.len(), encoded.clone());
-    let unless_table = move || decode(&copy).map(|query| Some(query).filter(|query| !matches!(query, Query::Table(_))));
-    let query = sized_work(host, bytes, unless_table).await?.map_err(malformed)?;
+    let query = (!Query::is_table(&encoded)).then(|| decode::<Query>(&encoded)).transpose().map_err(malformed)?;
     host.read_barrier().await?;
     let shared = host.current.load();
     let Some(query) = query else {

@@ -7,8 +7,11 @@ use serde::Deserialize;
 pub(super) const BUDGET_BYTES_MIN: u64 = 176 * MIB;
 /// The largest budget that is derived from a limit. The rest serves better as page cache.
 const DERIVED_BUDGET_BYTES_MAX: u64 = 4_096 * MIB;
-/// Memory outside the budget and the block cache: 64 MiB each for the program, tables and CloudWatch metrics.
-const OVERHEAD_BYTES: u64 = 192 * MIB;
+/// Memory outside the budget and the block cache: 64 MiB each for the program and CloudWatch metrics, and 144 MiB for
+/// full tables with their costliest requests (crates/state/coordination/tests/memory.rs).
+const OVERHEAD_BYTES: u64 = 272 * MIB;
+/// A limit that is short by no more than this only causes a warning. It suffices while the tables are small.
+const SHORTAGE_BYTES_MAX: u64 = 80 * MIB;
 
 /// The table as it is deserialized.
 #[derive(Deserialize, Default)]
@@ -26,8 +29,9 @@ impl MemoryFile {
     /// The budget is omitted, and the smallest one does not fit in `limit`.
     pub(super) fn resolve(&self, limit: Option<u64>) -> Result<MemoryConfig, Violation> {
         let memory = self.fitted(limit);
+        let is_far_too_small = memory.excess(limit.map(|limit| limit.saturating_add(SHORTAGE_BYTES_MAX))).is_some();
         match memory.excess(limit) {
-            Some(excess) if self.budget_bytes.is_none() => {
+            Some(excess) if self.budget_bytes.is_none() && is_far_too_small => {
                 Err(Violation { key: "memory", element: 0, rule: format!("{excess}. Raise the limit").into() })
             }
             Some(_) | None => Ok(memory),
@@ -40,7 +44,8 @@ impl MemoryFile {
         // Half of the limit remains for the overhead and for the page cache, which counts towards the limit.
         let derived = |limit: u64| {
             let least = BUDGET_BYTES_MIN.max(self.memtable_bytes.unwrap_or(0).saturating_mul(4));
-            (limit / 2).saturating_sub(block_cache_bytes).min(DERIVED_BUDGET_BYTES_MAX).max(least)
+            let half = (limit / 2).min(limit.saturating_sub(OVERHEAD_BYTES));
+            half.saturating_sub(block_cache_bytes).min(DERIVED_BUDGET_BYTES_MAX).max(least)
         };
         let budget_bytes = self.budget_bytes.or(limit.map(derived)).unwrap_or(defaults.budget_bytes);
         let memtable_bytes = self.memtable_bytes.unwrap_or(defaults.memtable_bytes.min(budget_bytes / 4));
@@ -84,7 +89,7 @@ mod tests {
         let file = MemoryFile::default();
         assert_eq!(file.resolve(None).ok(), Some(MemoryConfig::default()));
         let budgets = [432, 512, 1_024, 65_536].map(|limit| resolved(&file, limit));
-        assert_eq!(budgets, [Ok((176, 44)), Ok((192, 48)), Ok((448, 96)), Ok((4_096, 96))]);
+        assert_eq!(budgets, [Ok((176, 44)), Ok((176, 44)), Ok((448, 96)), Ok((4_096, 96))]);
         let memtable = MemoryFile { memtable_bytes: Some(96 * MIB), ..file };
         assert_eq!(resolved(&memtable, 700), Ok((384, 96)));
     }
@@ -92,7 +97,7 @@ mod tests {
     #[test]
     fn a_small_limit_is_an_error_unless_the_budget_is_set() {
         let error = resolved(&MemoryFile::default(), 256).expect_err("too small");
-        assert!(error.contains("is 256 MiB, but the node needs 432 MiB"), "{error}");
+        assert!(error.contains("is 256 MiB, but the node needs 512 MiB"), "{error}");
         let set = MemoryFile { budget_bytes: Some(256 * MIB), ..MemoryFile::default() };
         assert_eq!(resolved(&set, 256), Ok((256, 64)));
     }
@@ -100,6 +105,6 @@ mod tests {
     #[test]
     fn a_development_node_only_lowers_its_budget() {
         let budget = |limit_mib: u64| MemoryConfig::default_within(Some(limit_mib * MIB)).budget_bytes / MIB;
-        assert_eq!([256, 512, 8_192].map(budget), [176, 192, 384]);
+        assert_eq!([256, 512, 8_192].map(budget), [176, 176, 384]);
     }
 }

@@ -66,3 +66,5 @@ pub const STREAM_RESTORE_LEVEL: u16 = 13;
 pub const IDEMPOTENCE_LEVEL: u16 = 13;
 /// The catalog records the groups without a majority. New shards avoid them, and deletions do not wait for them.
 pub(crate) const OUTAGE_LEVEL: u16 = 13;
+/// The memory of table items, definitions and client tokens is bounded.
+pub const TABLE_MEMORY_LEVEL: u16 = 13;

@@ -26,6 +26,7 @@ mod tables;
 mod tests;
 mod update;
 mod value;
+mod weight;
 mod work;
 
 pub use access::Access;
@@ -37,7 +38,7 @@ pub use number::Number;
 pub use path::{Path, Step};
 pub use query::{Get, KeyCondition, Query, Read, Segment, Select};
 pub use response::{Page, Response, TableDescription, TableError, Usage};
-pub use row::RowChange;
+pub use row::{RowChange, table_of_item};
 pub use tables::Tables;
 pub use update::{Term, Update, UpdateAction};
 pub use value::{Item, Value, ValueType, item_size};

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_types::Timestamp;
 
-use crate::definition::{IndexDefinition, TableDefinition};
-use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_EXPIRY_AGE};
+use crate::definition::{IndexDefinition, IndexProjection, TableDefinition};
+use crate::limits::{
+    ENTRY_OVERHEAD_BYTES, INDEX_OVERHEAD_BYTES, MAX_EXPIRY_AGE, NAME_OVERHEAD_BYTES, QUOTA_BYTES, TABLE_OVERHEAD_BYTES,
+};
 use crate::response::{Response, TableDescription, TableError, Usage};
 use crate::row;
 use crate::value::{Item, SLOT_WEIGHT, Value, item_size, item_weight};
@@ -70,21 +72,30 @@ impl Footprint {
 }
 
 impl Derived {
-    /// Stops early past the quota, which bounds the memory of a change that will be rejected.
-    pub fn new(
-        definition: &TableDefinition,
-        items: &BTreeMap<Vec<u8>, Box<[u8]>>,
-        work: &Work,
-    ) -> Result<Self, TableError> {
+    pub fn new(definition: &TableDefinition, items: &BTreeMap<Vec<u8>, Box<[u8]>>) -> Self {
         let indexes = definition.indexes.iter().map(|_| Index::default()).collect();
         let mut derived = Derived { indexes, ..Derived::default() };
         for (key, stored) in items {
-            derived.add(key, examine(definition, key, stored, work)?.1);
-            if derived.charge > crate::limits::QUOTA_BYTES {
+            let examined = examine(definition, key, stored, &Work::unbounded());
+            derived.add(key, examined.expect("the work has no limit").1);
+        }
+        derived
+    }
+
+    /// The `charge` that [`Derived::new`] would have, computed without its memory. Stops early past the quota.
+    pub fn charge_of(
+        definition: &TableDefinition,
+        items: &BTreeMap<Vec<u8>, Box<[u8]>>,
+        work: &Work,
+    ) -> Result<u64, TableError> {
+        let mut charge = 0;
+        for (key, stored) in items {
+            charge += examine(definition, key, stored, work)?.1.charge;
+            if charge > QUOTA_BYTES {
                 break;
             }
         }
-        Ok(derived)
+        Ok(charge)
     }
 
     fn add(&mut self, key: &[u8], footprint: Footprint) {
@@ -133,7 +144,7 @@ impl Table {
     pub fn new(definition: TableDefinition, created_millis: u64) -> Result<Self, TableError> {
         definition.validate()?;
         let items = BTreeMap::new();
-        Ok(Table { derived: Derived::new(&definition, &items, &Work::unbounded())?, definition, created_millis, items })
+        Ok(Table { derived: Derived::new(&definition, &items), definition, created_millis, items })
     }
 
     /// Returns the key and value of the definition's row.
@@ -185,6 +196,15 @@ impl Table {
 
 pub(crate) fn definition_charge(definition: &TableDefinition) -> u64 {
     row::encode(definition).len() as u64 + ENTRY_OVERHEAD_BYTES
+}
+
+/// The memory of a decoded definition and of the first nodes of its trees, beyond [`definition_charge`].
+pub(crate) fn definition_overhead(definition: &TableDefinition) -> u64 {
+    let projected =
+        |index: &IndexDefinition| if let IndexProjection::Keys(names) = &index.projection { names.len() } else { 0 };
+    let names =
+        definition.attributes.len() + definition.tags.len() + definition.indexes.iter().map(projected).sum::<usize>();
+    TABLE_OVERHEAD_BYTES + definition.indexes.len() as u64 * INDEX_OVERHEAD_BYTES + names as u64 * NAME_OVERHEAD_BYTES
 }
 
 fn examine(

@@ -15,8 +15,11 @@ use crate::definition::TableDefinition;
 use crate::limits::{EXPIRY_BATCH, MAX_REBUILD_WORK_BYTES, MAX_TABLES, QUOTA_BYTES};
 use crate::response::{Response, TableError, invalid};
 use crate::row::{self, RowChange};
-use crate::table::{Derived, Footprint, Replacement, Table, definition_charge};
+use crate::table::{Derived, Footprint, Replacement, Table, definition_charge, definition_overhead};
 use crate::work::Work;
+
+/// Spare capacity for the other rows of a log entry. Without it, they would double the list of a large table's rows.
+const ROWS_AFTER_DELETE: usize = 1024;
 
 /// All tables, in memory.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -24,6 +27,8 @@ pub struct Tables {
     tables: BTreeMap<String, Table>,
     tokens: Tokens,
     used_bytes: u64,
+    /// The overhead of all definitions. It counts against the quota only under [`Work::with_memory_limits`].
+    overhead_bytes: u64,
 }
 
 impl Tables {
@@ -48,7 +53,7 @@ impl Tables {
         changes: &mut Vec<RowChange>,
     ) -> Result<Response, TableError> {
         match command {
-            Command::CreateTable(definition) => self.create_table(definition, now, changes),
+            Command::CreateTable(definition) => self.create_table(definition, now, work, changes),
             Command::ChangeTable(name, list) => self.change_table(&name, list, work, changes),
             Command::DeleteTable(name) => self.delete_table(&name, changes),
             Command::Write(write, returned) => self.write(&write, returned, work, changes),
@@ -57,7 +62,7 @@ impl Tables {
         }
     }
 
-    /// Returns how much of [`QUOTA_BYTES`] is in use.
+    /// Returns how much of [`QUOTA_BYTES`] is in use, without the overhead of definitions.
     pub fn used_bytes(&self) -> u64 {
         self.used_bytes
     }
@@ -134,8 +139,9 @@ impl Tables {
     }
 
     /// Rejects a change that grows the tables past the quota.
-    fn check_quota(&self, released: u64, taken: u64) -> Result<(), TableError> {
-        if taken > released && self.used_bytes + (taken - released) > QUOTA_BYTES {
+    fn check_quota(&self, released: u64, taken: u64, work: &Work) -> Result<(), TableError> {
+        let used = self.used_bytes + if work.limits_memory { self.overhead_bytes } else { 0 };
+        if taken > released && used + (taken - released) > QUOTA_BYTES {
             return Err(TableError::QuotaExceeded);
         }
         Ok(())
@@ -143,12 +149,14 @@ impl Tables {
 
     fn insert_table(&mut self, table: Table) {
         self.used_bytes += table.charge();
+        self.overhead_bytes += definition_overhead(&table.definition);
         self.tables.insert(table.definition.name.clone(), table);
     }
 
     fn remove_table(&mut self, name: &str) -> Table {
         let table = self.tables.remove(name).expect("the caller found the table");
         self.used_bytes -= table.charge();
+        self.overhead_bytes -= definition_overhead(&table.definition);
         table
     }
 
@@ -171,6 +179,7 @@ impl Tables {
         &mut self,
         definition: TableDefinition,
         now: Timestamp,
+        work: &Work,
         changes: &mut Vec<RowChange>,
     ) -> Result<Response, TableError> {
         let table = Table::new(definition, now.as_millis())?;
@@ -180,7 +189,7 @@ impl Tables {
         if self.tables.len() >= MAX_TABLES {
             return Err(TableError::LimitExceeded(format!("The quota of {MAX_TABLES} tables is used; delete a table")));
         }
-        self.check_quota(0, table.charge())?;
+        self.check_quota(0, table.charge() + overhead(&table.definition, work), work)?;
         Ok(self.store_table(table, changes))
     }
 
@@ -198,12 +207,20 @@ impl Tables {
         let mut definition = table.definition.clone();
         list.into_iter().try_for_each(|change| definition.change(change))?;
         definition.validate()?;
-        let work = work.with_limit(MAX_REBUILD_WORK_BYTES);
-        let derived = rederive.then(|| Derived::new(&definition, &table.items, &work)).transpose()?;
-        let charge = definition_charge(&definition) + derived.as_ref().unwrap_or(&table.derived).charge;
-        self.check_quota(table.charge(), charge)?;
-        let old = self.remove_table(name);
-        Ok(self.store_table(Table { definition, derived: derived.unwrap_or(old.derived), ..old }, changes))
+        let items_charge = if rederive {
+            Derived::charge_of(&definition, &table.items, &work.with_limit(MAX_REBUILD_WORK_BYTES))?
+        } else {
+            table.derived.charge
+        };
+        let taken = definition_charge(&definition) + overhead(&definition, work) + items_charge;
+        self.check_quota(table.charge() + overhead(&table.definition, work), taken, work)?;
+        let mut table = Table { definition, ..self.remove_table(name) };
+        if rederive {
+            // Free the old indexes first, so that both never exist together.
+            table.derived = Derived::default();
+            table.derived = Derived::new(&table.definition, &table.items);
+        }
+        Ok(self.store_table(table, changes))
     }
 
     fn delete_table(&mut self, name: &str, changes: &mut Vec<RowChange>) -> Result<Response, TableError> {
@@ -214,8 +231,16 @@ impl Tables {
             ));
         }
         let table = self.remove_table(name);
-        changes.extend(table.items.keys().map(|key| (row::item_key(name, key), None)));
+        let description = table.describe();
+        // Each item is freed as the key of its row is created.
+        drop(table.derived);
+        changes.reserve(table.items.len() + ROWS_AFTER_DELETE);
+        changes.extend(table.items.into_keys().map(|key| (row::item_key(name, &key), None)));
         changes.push((row::definition_key(name), None));
-        Ok(table.describe())
+        Ok(description)
     }
+}
+
+fn overhead(definition: &TableDefinition, work: &Work) -> u64 {
+    if work.limits_memory { definition_overhead(definition) } else { 0 }
 }

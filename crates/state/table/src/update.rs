@@ -8,7 +8,7 @@ use crate::limits::MAX_ITEM_BYTES;
 use crate::path::{Path, Step};
 use crate::response::{TableError, invalid};
 use crate::value::{Item, Value, item_weight};
-use crate::work::Work;
+use crate::work::{Work, too_heavy};
 
 /// The work of moving an element of a list, which does not touch its content.
 const MOVE_WEIGHT: usize = 4;
@@ -56,8 +56,14 @@ impl Update {
     }
 }
 
-pub(crate) fn apply(old: &Item, updates: &[Update], work: &Work) -> Result<Item, TableError> {
-    let mut budget = MAX_ITEM_BYTES;
+/// What the terms of an update may still copy. A short expression can name a large attribute many times.
+struct CopyBudget {
+    bytes: usize,
+    weight: usize,
+}
+
+pub(crate) fn apply(old: &Item, updates: &[Update], weight_max: usize, work: &Work) -> Result<Item, TableError> {
+    let mut budget = CopyBudget { bytes: MAX_ITEM_BYTES, weight: weight_max };
     let mut results = Vec::new();
     for Update { path, action } in updates {
         let result = match (action, path.get(old)) {
@@ -115,8 +121,7 @@ fn store(item: &mut Item, path: &Path, value: Option<Value>, existed: bool, work
 }
 
 impl Term {
-    /// `budget` bounds the bytes copied, since a short expression can name a large attribute many times.
-    fn evaluate(&self, item: &Item, budget: &mut usize, work: &Work) -> Result<Value, TableError> {
+    fn evaluate(&self, item: &Item, budget: &mut CopyBudget, work: &Work) -> Result<Value, TableError> {
         let source = match self {
             Term::Value(value) => value,
             Term::Path(path) => path.get(item).ok_or_else(|| {
@@ -139,8 +144,10 @@ impl Term {
                 };
             }
         };
-        *budget = budget.checked_sub(source.size()).ok_or_else(too_large)?;
-        work.charge(|| source.weight())?;
+        budget.bytes = budget.bytes.checked_sub(source.size()).ok_or_else(too_large)?;
+        let weight = source.weight();
+        work.charge(|| weight)?;
+        budget.weight = budget.weight.checked_sub(weight).ok_or_else(too_heavy)?;
         Ok(source.clone())
     }
 }

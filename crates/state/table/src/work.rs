@@ -5,30 +5,43 @@
 
 use std::cell::Cell;
 
-use crate::limits::MAX_WORK_BYTES;
+use crate::limits::{MAX_ITEM_WEIGHT, MAX_WORK_BYTES};
 use crate::response::{TableError, invalid};
+use crate::value::{Item, item_weight};
 
 /// The work that one request has done.
 #[derive(Debug)]
 pub struct Work {
     limit_bytes: Option<usize>,
     used_bytes: Cell<usize>,
+    /// Whether the limits of feature level 13 apply: on the weight of items, on definitions and on tokens.
+    pub(crate) limits_memory: bool,
 }
 
 impl Work {
     /// Allows [`MAX_WORK_BYTES`].
     pub fn bounded() -> Self {
-        Work { limit_bytes: Some(MAX_WORK_BYTES), used_bytes: Cell::new(0) }
+        Work { limit_bytes: Some(MAX_WORK_BYTES), ..Work::unbounded() }
+    }
+
+    /// Like [`Work::bounded`], with the limits on memory of feature level 13.
+    pub fn with_memory_limits() -> Self {
+        Work { limits_memory: true, ..Work::bounded() }
     }
 
     /// For commands that were logged before feature level 12.
     pub fn unbounded() -> Self {
-        Work { limit_bytes: None, used_bytes: Cell::new(0) }
+        Work { limit_bytes: None, used_bytes: Cell::new(0), limits_memory: false }
     }
 
     /// Returns a new count with another limit, unless this one has none.
     pub(crate) fn with_limit(&self, bytes: usize) -> Self {
-        Work { limit_bytes: self.limit_bytes.and(Some(bytes)), used_bytes: Cell::new(0) }
+        Work { limit_bytes: self.limit_bytes.and(Some(bytes)), ..Work::unbounded() }
+    }
+
+    /// The weight that an item may have after a write. One that is already past the limit can change, but not grow.
+    pub(crate) fn item_weight_max(&self, old: Option<&Item>) -> usize {
+        if self.limits_memory { old.map_or(0, item_weight).max(MAX_ITEM_WEIGHT) } else { usize::MAX }
     }
 
     /// Adds to the count, and returns whether it is within the limit. Weighing is work too, so it stops at the limit.
@@ -63,4 +76,11 @@ impl Work {
             _ => Ok(()),
         }
     }
+}
+
+pub(crate) fn too_heavy() -> TableError {
+    invalid!(
+        "The item exceeds the limit of {} MiB in memory; use fewer maps, sets and values, or store them as one string",
+        MAX_ITEM_WEIGHT >> 20
+    )
 }

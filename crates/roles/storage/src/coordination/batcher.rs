@@ -1,7 +1,7 @@
 //! Group commit for coordination writes: the requests that arrive while one entry commits share the next entry.
 
 use crate::hosted_group::HostedGroup;
-use anabranch_catalog::TABLE_WORK_LEVEL;
+use anabranch_catalog::{TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL};
 use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_coordination::{Entry, EntryVersion, Executed, decode};
 use bytes::Bytes;
@@ -64,8 +64,11 @@ async fn propose_batches(host: Arc<HostedGroup>, view: ViewWatch, mut queue: mps
 }
 
 async fn propose(host: &HostedGroup, view: &ViewWatch, requests: Vec<Bytes>) -> Result<Vec<Executed>, NodeError> {
-    let version =
-        if view.load().feature_level >= TABLE_WORK_LEVEL { EntryVersion::Bounded } else { EntryVersion::Unbounded };
+    let version = match view.load().feature_level {
+        TABLE_MEMORY_LEVEL.. => EntryVersion::BoundedMemory,
+        TABLE_WORK_LEVEL.. => EntryVersion::Bounded,
+        _ => EntryVersion::Unbounded,
+    };
     let entry = Entry::encode(version, host.env.now(), &requests);
     drop(requests);
     let proposed = host.group.propose(entry).await.map_err(|error| host.propose_failed(error))?;

@@ -6,7 +6,6 @@
 use crate::backup::PAGE_BYTES;
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, pack};
-use anabranch_coordination::encode;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::time::Duration;
@@ -22,12 +21,18 @@ pub(crate) async fn export(host: &HostedGroup, id: u128, offset: u64) -> Result<
     let held = &host.coordination()?.snapshot;
     let snapshot = if offset == 0 {
         host.read_barrier().await?;
-        let shared = host.current.load();
+        let (shared, memory) = (host.current.load(), host.options.memory.clone());
+        let no_memory = |bytes: usize| NodeError::Unavailable {
+            reason: format!(
+                "the tables' leader has no {} MiB of memory free to export them. Retry, or raise memory.budget_bytes",
+                bytes.div_ceil(1 << 20)
+            ),
+        };
         let encoded = anabranch_runtime::blocking(move || {
-            let snapshot = shared.coordination.read().snapshot();
-            encode(&snapshot)
+            shared.coordination.read().encode_snapshot(|bytes| memory.charge(bytes).map_err(|_| no_memory(bytes)))
         });
-        Some(encoded.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })?)
+        let (bytes, charge) = encoded.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })??;
+        Some(charge.hold(bytes))
     } else {
         held.lock().take_if(|(held, ..)| *held == id).map(|(_, snapshot, _)| snapshot)
     };

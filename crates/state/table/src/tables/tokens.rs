@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_types::Timestamp;
 
-use crate::limits::{EXPIRY_BATCH, MAX_TOKENS, TOKEN_LIFETIME};
+use crate::limits::{EXPIRY_BATCH, TOKEN_LIFETIME};
 use crate::row::{self, RowChange};
 
 /// The MD5 of a transaction's encoded writes.
@@ -29,8 +29,15 @@ impl Tokens {
         self.by_expiry.insert((entry.0, token));
     }
 
-    pub fn record(&mut self, token: String, digest: WritesDigest, now: Timestamp, changes: &mut Vec<RowChange>) {
-        if self.by_token.len() >= MAX_TOKENS {
+    pub fn record(
+        &mut self,
+        token: String,
+        digest: WritesDigest,
+        now: Timestamp,
+        tokens_max: usize,
+        changes: &mut Vec<RowChange>,
+    ) {
+        if self.by_token.len() >= tokens_max {
             self.remove_oldest(changes);
         }
         let entry = (now.plus(TOKEN_LIFETIME).as_millis(), digest);

@@ -6,18 +6,34 @@ use anabranch_types::Timestamp;
 use md5::{Digest, Md5};
 
 use super::Tables;
-use crate::command::{ReturnValues, Write, WriteAction};
+use crate::command::{Command, ReturnValues, Write, WriteAction};
 use crate::encoded::EncodedItem;
-use crate::limits::{MAX_ITEM_BYTES, MAX_OPERATION_BYTES, MAX_VALUE_DEPTH, PAGE_BYTES};
+use crate::limits::{
+    MAX_ITEM_BYTES, MAX_OPERATION_BYTES, MAX_TOKENS, MAX_TOKENS_BEFORE_MEMORY_LIMITS, MAX_VALUE_DEPTH, PAGE_BYTES,
+};
 use crate::path::project;
 use crate::response::{Response, TableError, invalid, invalid_parameter};
 use crate::row::{self, RowChange};
 use crate::table::{Footprint, Replacement, Table};
 use crate::update::{self, UpdateAction};
-use crate::value::{Item, item_size};
-use crate::work::Work;
+use crate::value::{Item, item_size, item_weight};
+use crate::work::{Work, too_heavy};
 
 impl Tables {
+    /// Evaluates the item writes of `command` without changing anything.
+    ///
+    /// # Errors
+    /// Only if they exceed [`Work::bounded`].
+    pub fn check_work(&self, command: &Command) -> Result<(), TableError> {
+        let writes = match command {
+            Command::Write(write, _) => std::slice::from_ref(&**write),
+            Command::BatchWrite(writes) | Command::TransactWrite { writes, .. } => writes.as_slice(),
+            Command::CreateTable(_) | Command::ChangeTable(..) | Command::DeleteTable(_) => &[],
+        };
+        let work = Work::bounded();
+        self.plan_all(writes, &work, "").map(drop).or_else(|_| work.check())
+    }
+
     pub(super) fn write(
         &mut self,
         write: &Write,
@@ -27,7 +43,7 @@ impl Tables {
     ) -> Result<Response, TableError> {
         let table = self.table(&write.table)?;
         let (replacement, attributes) = table.plan(write, table.target(&write.action)?, returned, work)?;
-        self.commit_all(Vec::from_iter(replacement.map(|replacement| (write, replacement))), changes)?;
+        self.commit_all(Vec::from_iter(replacement.map(|replacement| (write, replacement))), work, changes)?;
         Ok(Response::Item(attributes))
     }
 
@@ -41,7 +57,7 @@ impl Tables {
         if let Some(error) = errors.into_iter().flatten().next() {
             return Err(error);
         }
-        self.commit_all(planned, changes)?;
+        self.commit_all(planned, work, changes)?;
         Ok(Response::Done)
     }
 
@@ -62,9 +78,10 @@ impl Tables {
         if errors.iter().any(Option::is_some) {
             return Err(TableError::TransactionCanceled(errors));
         }
-        self.commit_all(planned, changes)?;
+        self.commit_all(planned, work, changes)?;
         if let Some(token) = token {
-            self.tokens.record(token, digest, now, changes);
+            let tokens_max = if work.limits_memory { MAX_TOKENS } else { MAX_TOKENS_BEFORE_MEMORY_LIMITS };
+            self.tokens.record(token, digest, now, tokens_max, changes);
         }
         Ok(Response::Done)
     }
@@ -106,10 +123,15 @@ impl Tables {
         Ok((planned, errors))
     }
 
-    fn commit_all(&mut self, planned: Planned<'_>, changes: &mut Vec<RowChange>) -> Result<(), TableError> {
+    fn commit_all(
+        &mut self,
+        planned: Planned<'_>,
+        work: &Work,
+        changes: &mut Vec<RowChange>,
+    ) -> Result<(), TableError> {
         let charges = planned.iter().map(|(_, replacement)| replacement.charges());
         let (released, taken) = charges.fold((0, 0), |sum, charge| (sum.0 + charge.0, sum.1 + charge.1));
-        self.check_quota(released, taken)?;
+        self.check_quota(released, taken, work)?;
         for (write, replacement) in planned {
             self.commit(&write.table, replacement, changes);
         }
@@ -175,11 +197,12 @@ impl Table {
                 old.filter(|_| write.return_old_on_failure).as_ref().map(EncodedItem::new),
             ));
         }
+        let weight_max = work.item_weight_max(old.as_ref());
         let (new, updates) = match &write.action {
             WriteAction::Put(item) => (Some(item.clone()), [].as_slice()),
             WriteAction::Update(key, updates) => {
                 let base = old.as_ref().unwrap_or(key);
-                let item = update::apply(base, updates, work)?;
+                let item = update::apply(base, updates, weight_max, work)?;
                 if item_size(&item) > MAX_ITEM_BYTES {
                     return Err(update::too_large());
                 }
@@ -190,6 +213,9 @@ impl Table {
             WriteAction::Delete(_) => (None, [].as_slice()),
             WriteAction::Check(_) => return Ok((None, None)),
         };
+        if new.as_ref().is_some_and(|item| item_weight(item) > weight_max) {
+            return Err(too_heavy());
+        }
         let replacement = (old != new).then(|| {
             let new = new.as_ref().map(|item| {
                 let stored = row::encode(item);

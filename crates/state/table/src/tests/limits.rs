@@ -130,10 +130,10 @@ fn a_token_past_the_limit_evicts_the_oldest() {
     let mut replica = Replica::with_table(definition("t"));
     replica.apply(increment(1, "oldest")).unwrap();
     let entry = row::encode(&(u64::MAX, [0u8; 16]));
-    for n in 1..MAX_TOKENS {
+    for n in 1..MAX_TOKENS_BEFORE_MEMORY_LIMITS {
         replica.tables.load_row(&row::token_key(&n.to_string()), &entry).unwrap();
     }
     replica.apply(increment(1, "newest")).unwrap();
     assert!(!replica.store.contains_key(&row::token_key("oldest")));
-    assert_eq!(replica.tables.rows().count(), 2 + MAX_TOKENS);
+    assert_eq!(replica.tables.rows().count(), 2 + MAX_TOKENS_BEFORE_MEMORY_LIMITS);
 }

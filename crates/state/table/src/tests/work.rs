@@ -99,3 +99,32 @@ fn items_that_weigh_more_than_the_limit_can_be_read_and_deleted_and_expire_one_b
     replica.expire();
     assert_eq!(replica.store.len(), 2, "the table and one item remain");
 }
+
+#[test]
+fn under_memory_limits_no_item_grows_past_its_weight_but_a_heavier_one_can_change() {
+    let mut replica = with_items(1, &small_maps(5_000));
+    let mut apply = |action| {
+        replica.tables.apply_within(single(action), Timestamp::EPOCH, &Work::with_memory_limits(), &mut Vec::new())
+    };
+    let set = |n, name, term| {
+        WriteAction::Update(key(n), vec![Update { path: Path::new(name), action: UpdateAction::Set(term) }])
+    };
+    apply(set(0, "v", Term::Value(number(2)))).unwrap();
+    apply(set(1, "a", Term::Value(small_maps(4_000)))).unwrap();
+    let put = WriteAction::Put(key(2).into_iter().chain(item([("a", small_maps(5_000))])).collect());
+    for growing in [set(0, "b", Term::Value(number(1))), set(1, "b", Term::Path(Path::new("a"))), put] {
+        assert!(apply(growing).unwrap_err().to_string().contains("4 MiB in memory"));
+    }
+}
+
+#[test]
+fn the_check_before_a_proposal_rejects_only_what_is_past_the_limit() {
+    let replica = with_items(1, &large_text());
+    let check = |times| {
+        let write = Write { condition: examining(times), ..write(WriteAction::Delete(key(0))) };
+        replica.tables.check_work(&Command::Write(Box::new(write), ReturnValues::None))
+    };
+    assert_eq!(check(166), Ok(()));
+    assert_past_the_limit(check(167).map(|()| Response::Done));
+    assert_eq!(Tables::default().check_work(&single(WriteAction::Delete(key(0)))), Ok(()));
+}
