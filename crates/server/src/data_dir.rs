@@ -7,7 +7,7 @@
 //! bootstrapped    an empty marker: the node has had the catalog, so a missing catalog means data loss
 //! restored-ID/    the files of a gateway that was restored from an old copy and has joined again
 //! ```
-//! The other files in the directory belong to other crates.
+//! The other files in the directory belong to other crates. `anabranch backup salvage` reads the lock and the identity too.
 
 mod error;
 mod identity;

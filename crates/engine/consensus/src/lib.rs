@@ -30,6 +30,7 @@ pub use group::{Group, Proposed};
 pub use log::in_flight::{Admission, InFlight};
 pub use machine::applied_row::AppliedRowError;
 pub use machine::pages::{Export, Import, ImportProgress, ImportStep, Pages, ReadPage};
+pub use machine::replay::replay;
 pub use machine::{AppliedState, CheckpointJob, Committed, FlushJob, Machine, Payload};
 pub use message::MessageError;
 pub use replica::{Replica, ReplicaError, ReplicaResponses};

@@ -3,6 +3,7 @@
 pub(crate) mod adapter;
 pub(crate) mod applied_row;
 pub(crate) mod pages;
+pub(crate) mod replay;
 
 use crate::error::MachineError;
 use crate::machine::pages::Pages;

@@ -9,6 +9,7 @@
 mod files;
 mod flush;
 mod ledger;
+mod linked;
 mod open;
 mod options;
 mod read;

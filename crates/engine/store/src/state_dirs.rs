@@ -140,7 +140,11 @@ impl StateDirs {
         self.parent.join(format!("{}.state", self.name))
     }
 
-    fn current_dir(&self) -> Result<PathBuf, StateDirsError> {
+    /// Returns the current directory, which may not exist, and changes nothing.
+    ///
+    /// # Errors
+    /// [`StateDirsError`].
+    pub fn current_dir(&self) -> Result<PathBuf, StateDirsError> {
         let path = self.pointer();
         let stored = match fs::read_to_string(&path) {
             Ok(content) => content,

@@ -162,9 +162,15 @@ impl Group {
         (base.index >= first && Some(base) != self.purged).then_some((first, base.index))
     }
 
-    /// Stops serving the group and drops its entries.
+    /// Drops the entries of a quarantined group.
+    pub(crate) fn drop_if_quarantined(&mut self) {
+        if self.quarantine.is_some() {
+            self.slots.clear();
+        }
+    }
+
+    /// Stops serving the group.
     pub(crate) fn quarantine(&mut self, quarantine: Quarantine) {
-        self.slots.clear();
         self.quarantine.get_or_insert(quarantine);
     }
 }

@@ -22,6 +22,7 @@ mod group;
 mod group_log;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod read_only;
 mod recovery;
 mod shared;
 mod staging;

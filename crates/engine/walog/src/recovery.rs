@@ -21,6 +21,7 @@ use crate::error::OpenError;
 use crate::format::layout::{BLOCK_BYTES, Location, SEGMENT_START};
 use crate::format::segment_header::{FORMAT, FileName, HeaderFault, SegmentHeader};
 use crate::group::Group;
+use crate::read_only::ReadOnlyFs;
 use crate::recovery::replay::Replay;
 use crate::recovery::scan::{PlantedBugs, Scanned, SegmentImage};
 use crate::staging::Staging;
@@ -59,11 +60,18 @@ struct Recovery<'a> {
     fs: &'a dyn Fs,
     dir: &'a Path,
     options: &'a Options,
+    /// Whether quarantined groups keep the entries before their corruption.
+    is_read_only: bool,
 }
 
 /// Reads the log in `dir`, creating the directory if necessary.
 pub(crate) fn recover(fs: &dyn Fs, dir: &Path, options: &Options) -> Result<Recovered, OpenError> {
-    Recovery { fs, dir, options }.run()
+    Recovery { fs, dir, options, is_read_only: false }.run()
+}
+
+/// Reads the log in `dir` without changing it.
+pub(crate) fn recover_read_only(dir: &Path, options: &Options) -> Result<Recovered, OpenError> {
+    Recovery { fs: &ReadOnlyFs, dir, options, is_read_only: true }.run()
 }
 
 impl Recovery<'_> {
@@ -202,7 +210,10 @@ impl Recovery<'_> {
             Some(_) | None => end.segment.saturating_sub(1),
         };
         self.rewrite_tail(end, tail, segment_bytes, last_batch, any_corruption)?;
-        let replayed = replay.finish(end);
+        let mut replayed = replay.finish(end);
+        if !self.is_read_only {
+            replayed.groups.values_mut().for_each(Group::drop_if_quarantined);
+        }
         for (number, segment) in &mut segments {
             segment.keep |= replayed.kept.contains(number);
         }

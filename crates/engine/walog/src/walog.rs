@@ -15,7 +15,8 @@ use crate::disk::{Disk, Prepared};
 use crate::entry::Quarantine;
 use crate::error::OpenError;
 use crate::group_log::GroupLog;
-use crate::recovery::{Recovered, recover};
+use crate::read_only::ReadOnlyFs;
+use crate::recovery::{Recovered, recover, recover_read_only};
 use crate::shared::{Class, Shared};
 use crate::state::State;
 use crate::stats::{Counters, Space, Stats};
@@ -51,20 +52,40 @@ impl Walog {
         Self::assemble(fs, dir, options, false)
     }
 
+    /// Opens the log of a stopped node for reading, and changes no file. Returns the corruption that it has found. A
+    /// corrupt group is not quarantined, and ends before its first corrupt frame.
+    ///
+    /// # Errors
+    /// Those of [`Walog::open`].
+    pub fn open_read_only(dir: &Path) -> Result<(Walog, Vec<Quarantine>), OpenError> {
+        let options = Options::default();
+        let mut recovered = recover_read_only(dir, &options)?;
+        let groups = recovered.groups.values_mut().filter_map(|group| group.quarantine.take());
+        let corrupt = groups.chain(recovered.unknown.take()).collect();
+        let walog = Self::of(recovered, Arc::new(ReadOnlyFs), dir, options, false);
+        walog.shared.state.lock().closing = true;
+        Ok((walog, corrupt))
+    }
+
     fn assemble(fs: Arc<dyn Fs>, dir: &Path, options: Options, threaded: bool) -> Result<(Walog, Driver), OpenError> {
         options.check()?;
-        let options = Arc::new(options);
         let recovered = recover(&*fs, dir, &options)?;
+        let fresh = recovered.segments.is_empty();
+        let walog = Self::of(recovered, fs, dir, options, threaded);
+        let mut driver = Driver { shared: Arc::clone(&walog.shared) };
+        first_batch(&walog.shared, &mut driver, fresh)?;
+        Ok((walog, driver))
+    }
+
+    fn of(recovered: Recovered, fs: Arc<dyn Fs>, dir: &Path, options: Options, threaded: bool) -> Walog {
+        let options = Arc::new(options);
         let mut disk = Disk::new(fs, dir, Arc::clone(&options), recovered.salt, recovered.spares.clone());
         disk.resume(recovered.durable.segment, recovered.head_file.clone(), recovered.next_batch - 1);
-        let fresh = recovered.segments.is_empty();
         let state = Mutex::new(State::recovered(recovered, Arc::clone(&options)));
         let (disk, dir) = (Mutex::new(disk), dir.to_owned());
         let (work, queue_space) = (Condvar::new(), Condvar::new());
         let shared = Arc::new(Shared { state, disk, work, queue_space, threaded, options, dir });
-        let mut driver = Driver { shared: Arc::clone(&shared) };
-        first_batch(&shared, &mut driver, fresh)?;
-        Ok((Walog { shared, thread: Arc::new(Mutex::new(None)) }, driver))
+        Walog { shared, thread: Arc::new(Mutex::new(None)) }
     }
 
     /// The handle of one group. A group that was never written to is empty.

@@ -26,7 +26,7 @@ pub enum Fault {
     Missing,
     #[error("is corrupt ({0})")]
     Corrupt(String),
-    #[error("is corrupt or too new: it has format version {0}, this build reads {VERSION}", VERSION = crate::repository::VERSION)]
+    #[error("is corrupt or too new: it has format version {0}, which this build cannot read")]
     Version(u8),
 }
 

@@ -3,9 +3,10 @@
 use crate::error::{BackupError, unreadable};
 use anabranch_catalog::{Image, StreamMap};
 use anabranch_coordination::Snapshot;
-use anabranch_types::{ClusterId, Counter, ShardId, StreamUid, Timestamp};
+use anabranch_types::{ClusterId, Counter, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -53,6 +54,28 @@ pub(crate) struct Records {
     pub segments: Vec<Segment>,
     /// The shards that have unexpired records in the segments.
     pub shards: BTreeMap<ShardId, Position>,
+    /// Stored after the other fields of its object, and only in format version 2.
+    #[serde(skip)]
+    pub unread: Vec<Unread>,
+}
+
+/// A gap: the chunks of a shard that end in `from..until`, which no replica could read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Unread {
+    pub stream: String,
+    pub shard: ShardEpoch,
+    /// Right after the shard's previous record in the backup, or zero.
+    pub from: Counter,
+    pub until: Counter,
+}
+
+/// A gap, as the commands print it. Its records have sequence numbers from `from` up to but excluding `until`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct MissingRange {
+    pub stream: String,
+    pub shard_id: String,
+    pub from: String,
+    pub until: String,
 }
 
 /// An object with chunks of one stream.
@@ -100,9 +123,15 @@ pub struct Summary {
     pub records: u64,
     /// The size of its objects, including those that it shares with other backups.
     pub bytes: u64,
+    /// The records that could not be read from the cluster.
+    pub missing: Vec<MissingRange>,
 }
 
 impl Manifest {
+    pub fn has_gaps(&self) -> bool {
+        self.streams.values().any(|records| !records.unread.is_empty())
+    }
+
     pub fn objects(&self) -> impl Iterator<Item = &ObjectRef> {
         self.segments().map(|segment| &segment.object).chain([&self.state])
     }
@@ -122,7 +151,33 @@ impl Manifest {
             consumer_groups: self.consumer_groups,
             records: self.segments().map(|segment| segment.records).sum(),
             bytes: self.objects().map(|object| object.bytes).sum(),
+            missing: self.streams.values().flat_map(|records| &records.unread).map(Unread::describe).collect(),
         }
+    }
+}
+
+impl Unread {
+    /// Adds a gap to `gaps`. One with the same start is extended instead.
+    pub fn note(gaps: &mut Vec<Unread>, stream: &StreamMap, shard: ShardId, range: Range<Counter>) {
+        let Some(shard) = stream.shard(shard).map(|shard| shard.epoch()).filter(|_| !range.is_empty()) else { return };
+        match gaps.iter_mut().find(|gap| (gap.shard, gap.from) == (shard, range.start)) {
+            Some(gap) => gap.until = gap.until.max(range.end),
+            None => {
+                gaps.push(Unread { stream: stream.stream.name.to_string(), shard, from: range.start, until: range.end })
+            }
+        }
+    }
+
+    /// Whether it starts before the shard's position. The next export from that position covers any other gap.
+    pub fn is_interior(&self, positions: &BTreeMap<ShardId, Position>) -> bool {
+        positions.get(&self.shard.shard).is_some_and(|position| self.from <= position.last)
+    }
+
+    fn describe(&self) -> MissingRange {
+        let [from, until] =
+            [self.from, self.until].map(|at| SequenceNumber::of_record(self.shard, at, Timestamp::EPOCH));
+        let (stream, shard_id) = (self.stream.clone(), self.shard.shard.to_string());
+        MissingRange { stream, shard_id, from: from.to_string(), until: until.to_string() }
     }
 }
 
@@ -144,7 +199,7 @@ pub(crate) fn stream_of(uid: StreamUid, image: &[u8]) -> Result<Arc<StreamMap>, 
 /// The last millisecond that RFC 3339 can express.
 const TIME_MAX_MS: u64 = 253_402_300_799_999;
 
-fn rfc3339(time: Timestamp) -> String {
+pub(crate) fn rfc3339(time: Timestamp) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.as_millis().min(TIME_MAX_MS))).to_string()
 }
 

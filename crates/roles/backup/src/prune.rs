@@ -59,6 +59,7 @@ struct Backup {
     created: Timestamp,
     /// As far as `backup verify` has found.
     is_corrupt: bool,
+    has_gaps: bool,
 }
 
 impl Job<'_> {
@@ -101,7 +102,12 @@ impl Job<'_> {
             let manifest = survivable(self.repository.manifest(&id).await)?;
             let backup = |manifest: Manifest| {
                 let is_corrupt = manifest.objects().any(|object| corrupt.contains_key(&object.name));
-                Backup { cluster: manifest.cluster, created: manifest.created, is_corrupt }
+                Backup {
+                    cluster: manifest.cluster,
+                    created: manifest.created,
+                    is_corrupt,
+                    has_gaps: manifest.has_gaps(),
+                }
             };
             owners.insert(id, manifest.ok().map(backup));
         }
@@ -136,9 +142,13 @@ impl Job<'_> {
         let own = own.filter_map(|(id, backup)| Some((id.as_str(), backup.filter(|of| Some(of.cluster) == cluster)?)));
         let own: Vec<(&str, Backup)> = own.collect();
         let intact = own.iter().rfind(|(_, backup)| !backup.is_corrupt).map(|(id, _)| *id);
+        let whole = own.iter().filter(|(_, backup)| !backup.has_gaps);
+        let whole = whole.max_by_key(|(id, backup)| (!backup.is_corrupt, *id)).map(|(id, _)| *id);
         for id in options.keep.expired(&own, self.env.clock.wall().min(lock.acquired())) {
             if Some(id) == intact {
                 self.warn(format!("kept backup {id}, because all newer ones are corrupt"));
+            } else if Some(id) == whole {
+                self.warn(format!("kept backup {id}, because all newer ones have gaps or are corrupt"));
             } else if is_pinned(lock, id) {
                 (self.report)(&format!(
                     "kept backup {id} for an unfinished restore, or for records that the cluster lost"

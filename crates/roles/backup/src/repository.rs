@@ -2,13 +2,14 @@
 
 use crate::error::{BackupError, Fault, failed, survivable};
 use crate::location::{self, Clients, S3Options};
-use crate::manifest::{Claim, Manifest, ObjectRef, State, Streams, Summary, is_id};
+use crate::manifest::{Claim, Manifest, ObjectRef, State, Streams, Summary, Unread, is_id};
 use anabranch_cluster::{pack, unpack};
-use anabranch_types::Timestamp;
+use anabranch_types::{StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 
@@ -30,7 +31,9 @@ pub(crate) const SKIPPED: &str = "skipped-";
 pub(crate) const PIN: &str = "pin-";
 
 const MAGIC: [u8; 4] = *b"ANBK";
-pub(crate) const VERSION: u8 = 1;
+const VERSION: u8 = 1;
+/// The version of a manifest with gaps. A build that would ignore them rejects it.
+const VERSION_WITH_GAPS: u8 = 2;
 /// The magic, the version and the checksum.
 const HEADER_BYTES: usize = 9;
 /// An object is read into memory. No backup writes one of nearly this size.
@@ -90,11 +93,41 @@ impl Repository {
     }
 
     pub(crate) async fn manifest(&self, id: &str) -> Result<Manifest, BackupError> {
-        self.read_value(&format!("{MANIFESTS}/{id}")).await
+        self.read_with_gaps(&format!("{MANIFESTS}/{id}"), |manifest: &mut Manifest| &mut manifest.streams).await
     }
 
     pub(crate) async fn write_manifest(&self, manifest: &Manifest) -> Result<(), BackupError> {
-        self.write(format!("{MANIFESTS}/{}", manifest.id), pack(manifest, &[])).await.map(drop)
+        self.write_with_gaps(format!("{MANIFESTS}/{}", manifest.id), manifest, &manifest.streams).await
+    }
+
+    /// Writes a value that holds `streams`, and then their gaps if they have any.
+    pub(crate) async fn write_with_gaps(
+        &self,
+        name: String,
+        value: &impl Serialize,
+        streams: &Streams,
+    ) -> Result<(), BackupError> {
+        let gaps = streams.iter().map(|(uid, records)| (uid, &records.unread)).filter(|(_, gaps)| !gaps.is_empty());
+        let gaps: BTreeMap<_, _> = gaps.collect();
+        let (version, rest) =
+            if gaps.is_empty() { (VERSION, Bytes::new()) } else { (VERSION_WITH_GAPS, pack(&gaps, &[])) };
+        self.write_as(version, name, pack(value, &rest)).await.map(drop)
+    }
+
+    async fn read_with_gaps<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        streams: fn(&mut T) -> &mut Streams,
+    ) -> Result<T, BackupError> {
+        let (version, _, body) = self.read_any(name, VERSION_WITH_GAPS).await?;
+        let (mut value, rest) = unpack::<T>(&body).map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
+        // The checksum does not cover the version, so the gaps count with either.
+        if version == VERSION_WITH_GAPS || !rest.is_empty() {
+            for (uid, gaps) in self.decode::<BTreeMap<StreamUid, Vec<Unread>>>(name, &rest)? {
+                streams(&mut value).entry(uid).or_default().unread = gaps;
+            }
+        }
+        Ok(value)
     }
 
     pub(crate) async fn state(&self, manifest: &Manifest) -> Result<State, BackupError> {
@@ -103,7 +136,7 @@ impl Repository {
 
     /// The cluster of an interrupted backup, and the records that it has uploaded.
     pub(crate) async fn unfinished(&self) -> Result<Option<(u128, Streams)>, BackupError> {
-        Ok(survivable(self.read_value(UNFINISHED).await)?.ok())
+        Ok(survivable(self.read_with_gaps(UNFINISHED, |value: &mut (u128, Streams)| &mut value.1).await)?.ok())
     }
 
     /// Makes later restores choose a higher recovery generation. `ids` are the current backups.
@@ -170,8 +203,12 @@ impl Repository {
 
     /// Stores an object atomically and durably.
     pub(crate) async fn write(&self, name: String, body: Bytes) -> Result<ObjectRef, BackupError> {
+        self.write_as(VERSION, name, body).await
+    }
+
+    async fn write_as(&self, version: u8, name: String, body: Bytes) -> Result<ObjectRef, BackupError> {
         let (bytes, checksum) = ((HEADER_BYTES + body.len()) as u64, crc32c::crc32c(&body));
-        let header = [&MAGIC[..], &[VERSION][..], &checksum.to_be_bytes()[..]].concat();
+        let header = [&MAGIC[..], &[version][..], &checksum.to_be_bytes()[..]].concat();
         let payload = PutPayload::from_iter([Bytes::from(header), body]);
         self.store.puts.put(&Path::from(name.as_str()), payload).await.map_err(|error| self.failed(&error))?;
         Ok(ObjectRef { name, bytes, checksum })
@@ -179,20 +216,21 @@ impl Repository {
 
     /// Reads the body of an object that a manifest names.
     pub(crate) async fn read(&self, object: &ObjectRef) -> Result<Bytes, BackupError> {
-        let (checksum, body) = self.read_any(&object.name).await?;
+        let (_, checksum, body) = self.read_any(&object.name, VERSION).await?;
         if checksum == object.checksum { Ok(body) } else { Err(self.corrupt(&object.name, "it was replaced")) }
     }
 
     /// Reads an object that holds one value.
     pub(crate) async fn read_value<T: DeserializeOwned>(&self, name: &str) -> Result<T, BackupError> {
-        self.decode(name, &self.read_any(name).await?.1)
+        self.decode(name, &self.read_any(name, VERSION).await?.2)
     }
 
     fn decode<T: DeserializeOwned>(&self, name: &str, body: &Bytes) -> Result<T, BackupError> {
         unpack::<T>(body).map(|(value, _)| value).map_err(|_| self.corrupt(name, "it cannot be decoded"))
     }
 
-    async fn read_any(&self, name: &str) -> Result<(u32, Bytes), BackupError> {
+    /// Returns the version, which is at most `newest`, the checksum and the body.
+    async fn read_any(&self, name: &str, newest: u8) -> Result<(u8, u32, Bytes), BackupError> {
         let object = match self.store.others.get(&Path::from(name)).await {
             Ok(found) if found.meta.size > OBJECT_BYTES_MAX => {
                 return Err(self.corrupt(name, format!("it has more than {OBJECT_BYTES_MAX} bytes")));
@@ -205,13 +243,13 @@ impl Repository {
             return Err(self.corrupt(name, "it has no header"));
         }
         let version = object[MAGIC.len()];
-        if version != VERSION {
+        if !(VERSION..=newest).contains(&version) {
             return Err(self.fault(name, Fault::Version(version)));
         }
         let body = object.slice(HEADER_BYTES..);
         let checksum = crc32c::crc32c(&body);
         if object[..HEADER_BYTES].ends_with(&checksum.to_be_bytes()) {
-            Ok((checksum, body))
+            Ok((version, checksum, body))
         } else {
             Err(self.corrupt(name, "its checksum does not match"))
         }

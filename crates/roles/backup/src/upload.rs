@@ -1,21 +1,21 @@
 //! Copies the records that a location lacks from the cluster into segments.
 
-use crate::call::Call;
+use crate::call::{Call, UNKNOWN_CALL};
 use crate::continuous::Merges;
 use crate::create::Start;
 use crate::error::{BackupError, unreadable};
-use crate::gap::Hole;
 use crate::job::{Job, mebibytes};
-use crate::manifest::{ObjectRef, Position, Records, Segment, Streams};
+use crate::manifest::{ObjectRef, Position, Records, Segment, Streams, Unread};
 use crate::node::{Node, SHARDS_AT_ONCE};
 use crate::repository::{OBJECTS, UNFINISHED};
 use crate::segment::OpenSegment;
 use anabranch_catalog::{Image, StreamMap};
-use anabranch_cluster::{ChunkPage, pack};
+use anabranch_cluster::{ChunkPage, ReadablePage};
 use anabranch_shard::StoredChunk;
 use anabranch_types::{Counter, ShardId, StreamUid};
 use bytes::Bytes;
 use futures::future::try_join_all;
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -24,8 +24,10 @@ const SAVE_AFTER_SEGMENTS: u64 = 8;
 
 /// The objects of one backup.
 pub(crate) struct Upload<'a> {
-    job: &'a Job<'a>,
+    pub job: &'a Job<'a>,
     node: &'a dyn Node,
+    /// Whether the node lacks [`Call::ExportReadable`].
+    is_old: Cell<bool>,
     pub start: &'a Start,
     pub streams: Streams,
     /// `Some` in a continuous backup.
@@ -52,8 +54,21 @@ struct Cursor {
 impl<'a> Upload<'a> {
     /// `streams` are the records that the location has.
     pub fn new(job: &'a Job<'a>, node: &'a dyn Node, start: &'a Start, streams: Streams) -> Self {
-        let (merges, retentions, has_diverged, objects, records, bytes, saved_at) = Default::default();
-        Upload { job, node, start, streams, merges, retentions, has_diverged, objects, records, bytes, saved_at }
+        let (is_old, merges, retentions, has_diverged, objects, records, bytes, saved_at) = Default::default();
+        Upload {
+            job,
+            node,
+            is_old,
+            start,
+            streams,
+            merges,
+            retentions,
+            has_diverged,
+            objects,
+            records,
+            bytes,
+            saved_at,
+        }
     }
 
     pub async fn object(&mut self, body: Bytes) -> Result<ObjectRef, BackupError> {
@@ -78,7 +93,12 @@ impl<'a> Upload<'a> {
         let stream = map.stream(uid).ok_or_else(|| unreadable("an image lacks its stream"))?;
         let label = format!("stream {} of {} ({})", nth + 1, self.start.cluster.streams.len(), stream.stream.name);
         self.retentions.insert(uid, stream.stream.retention);
-        let is_repaired = self.repair(uid, &label).await?;
+        let repaired = self.repair(stream, &label).await?;
+        if repaired.is_none() {
+            (self.job.report)(&format!("{label} has many corrupt objects; uploading it again"));
+            self.streams.remove(&uid);
+        }
+        let is_repaired = self.fill_gaps(stream).await? || repaired != Some(false);
         if let Some(merges) = &mut self.merges {
             merges.begin(uid, self.streams.entry(uid).or_default(), is_repaired);
         }
@@ -86,8 +106,12 @@ impl<'a> Upload<'a> {
         let segment_bytes = self.job.segment_bytes;
         let earlier = self.merges.as_mut().and_then(|merges| merges.due(uid, &self.streams[&uid], segment_bytes));
         if let Some(earlier) = earlier {
-            self.streams.insert(uid, earlier);
+            let unmerged = self.streams.insert(uid, earlier).unwrap_or_default();
             self.extend_or_replace(stream, &label).await?;
+            // The small segments may have the only intact copy of some records.
+            if self.streams[&uid].unread != unmerged.unread {
+                self.streams.insert(uid, unmerged);
+            }
             self.merges.iter_mut().for_each(|merges| merges.settle(uid, &self.streams[&uid]));
         }
         // The newest records may be encrypted with a data key that was created after the image.
@@ -96,48 +120,75 @@ impl<'a> Upload<'a> {
 
     async fn extend_or_replace(&mut self, stream: &StreamMap, label: &str) -> Result<(), BackupError> {
         let uid = stream.stream.uid;
-        if !self.extend(stream, label).await? {
+        if !self.extend(stream, |_| true, label).await? {
             self.job.warn(format!("{label} differs from the last backup; uploading it again"));
             self.has_diverged = true;
             self.streams.remove(&uid);
-            self.extend(stream, label).await?;
+            self.extend(stream, |_| true, label).await?;
             self.merges.iter_mut().for_each(|merges| merges.settle(uid, &self.streams[&uid]));
         }
         Ok(())
     }
 
-    async fn export(&self, uid: StreamUid, cursor: Cursor) -> Result<(ChunkPage, Vec<StoredChunk>), BackupError> {
-        let (page, list) = self.node.query(Call::ExportChunks(uid, cursor.shard, cursor.from), &[]).await?;
-        Ok((page, StoredChunk::read_list(&list).map_err(unreadable)?))
+    pub async fn export(
+        &self,
+        uid: StreamUid,
+        shard: ShardId,
+        from: Counter,
+    ) -> Result<(ReadablePage, Vec<StoredChunk>), BackupError> {
+        let chunks = |list: Bytes| StoredChunk::read_list(&list).map_err(unreadable);
+        if !self.is_old.get() {
+            match self.node.query(Call::ExportReadable(uid, shard, from), &[]).await {
+                Ok((read, list)) => return Ok((read, chunks(list)?)),
+                Err(error) if error.to_string().contains(UNKNOWN_CALL) => self.is_old.set(true),
+                Err(error) => return Err(error),
+            }
+        }
+        let (page, list) = self.node.query::<ChunkPage>(Call::ExportChunks(uid, shard, from), &[]).await?;
+        Ok((page.into(), chunks(list)?))
     }
 
     /// A continuous backup doubles the size, so that a stream has at most one object per usual segment.
-    fn is_full(&self, segment: &OpenSegment) -> bool {
+    pub fn is_full(&self, segment: &OpenSegment) -> bool {
         segment.body.len() as u64 >= self.job.segment_bytes << u8::from(self.merges.is_some())
     }
 
-    /// Uploads the records that follow those of the last backup. Returns false if the cluster does not have the last
-    /// record of that backup, as after its data directory was replaced by an older copy.
-    async fn extend(&mut self, stream: &StreamMap, label: &str) -> Result<bool, BackupError> {
+    /// Uploads the records that follow those of the last backup, in the shards that `is_wanted` selects. Returns false
+    /// if the cluster does not have the last record of that backup, as after its data directory was replaced by an
+    /// older copy.
+    pub async fn extend(
+        &mut self,
+        stream: &StreamMap,
+        is_wanted: impl Fn(ShardId) -> bool,
+        label: &str,
+    ) -> Result<bool, BackupError> {
         let uid = stream.stream.uid;
-        let known = &mut self.streams.entry(uid).or_default().shards;
+        let Records { shards: known, unread, .. } = self.streams.entry(uid).or_default();
         known.retain(|shard, _| stream.shard(*shard).is_some());
+        let is_kept = |gap: &Unread| gap.is_interior(known) || !is_wanted(gap.shard.shard);
+        unread.retain(|gap| stream.shard(gap.shard.shard).is_some() && is_kept(gap));
         let start = |shard: ShardId| Cursor {
             shard,
             from: known.get(&shard).map_or(Counter::ZERO, |position| position.last),
             until: None,
         };
-        let mut pending: VecDeque<Cursor> = stream.shards().iter().map(|shard| start(shard.id)).collect();
+        let wanted = stream.shards().iter().map(|shard| shard.id).filter(|shard| is_wanted(*shard));
+        let mut pending: VecDeque<Cursor> = wanted.map(start).collect();
         let mut segment = OpenSegment::default();
         while !pending.is_empty() {
             let left = pending.len();
             self.job.progress(|| format!("{label}: {left} shards left, {} uploaded", mebibytes(self.bytes)));
             let cursors: Vec<Cursor> = pending.drain(..left.min(SHARDS_AT_ONCE)).collect();
-            let pages = try_join_all(cursors.iter().map(|cursor| self.export(uid, *cursor))).await?;
-            for (cursor, (page, chunks)) in cursors.into_iter().zip(pages) {
+            let pages = try_join_all(cursors.iter().map(|cursor| self.export(uid, cursor.shard, cursor.from))).await?;
+            for (cursor, (ReadablePage { page, is_gap }, chunks)) in cursors.into_iter().zip(pages) {
                 let records = self.streams.entry(uid).or_default();
-                let Some(new) = advance(records, cursor, &page, &chunks) else { return Ok(false) };
-                segment.add(cursor.shard, new);
+                if is_gap {
+                    let from = records.shards.get(&cursor.shard).map_or(Counter::ZERO, |known| known.last.next());
+                    Unread::note(&mut records.unread, stream, cursor.shard, from..page.next);
+                } else {
+                    let Some(new) = advance(records, cursor, &page, &chunks) else { return Ok(false) };
+                    segment.add(cursor.shard, new);
+                }
                 let until = cursor.until.unwrap_or(page.tip);
                 if page.next < until {
                     pending.push_front(Cursor { from: page.next, until: Some(until), ..cursor });
@@ -150,63 +201,14 @@ impl<'a> Upload<'a> {
                 self.save_progress().await?;
             }
         }
-        self.streams.entry(uid).or_default().forget_expired();
+        let records = self.streams.entry(uid).or_default();
+        records.unread.sort_by_key(|gap| (gap.shard.shard, gap.from));
+        records.forget_expired();
         Ok(true)
-    }
-
-    /// Replaces the segments that `backup verify` has found corrupt. Returns whether there were any.
-    async fn repair(&mut self, uid: StreamUid, label: &str) -> Result<bool, BackupError> {
-        let corrupt = &self.start.corrupt;
-        let is_corrupt = |segment: &Segment| corrupt.contains_key(&segment.object.name);
-        let records = self.streams.get(&uid).filter(|records| records.segments.iter().any(is_corrupt));
-        let Some(records) = records.cloned() else { return Ok(false) };
-        (self.job.report)(&format!("{label}: uploading the records of corrupt objects again"));
-        // Neighbouring corrupt segments share holes, and each is filled once.
-        let (mut segments, mut filled) = (Vec::new(), BTreeMap::new());
-        for segment in records.segments {
-            match corrupt.get(&segment.object.name) {
-                None => segments.push(segment),
-                Some(Some(holes)) => segments.extend(self.fill(uid, holes, &mut filled).await?),
-                Some(None) => {
-                    self.streams.remove(&uid);
-                    return Ok(true);
-                }
-            }
-        }
-        self.streams.insert(uid, Records { segments, ..records });
-        Ok(true)
-    }
-
-    /// Uploads the chunks in `holes` that are above their shard's counter in `filled`, and raises that.
-    async fn fill(
-        &mut self,
-        uid: StreamUid,
-        holes: &[Hole],
-        filled: &mut BTreeMap<ShardId, Counter>,
-    ) -> Result<Vec<Segment>, BackupError> {
-        let (mut segments, mut segment) = (Vec::new(), OpenSegment::default());
-        for hole in holes {
-            let done = filled.insert(hole.shard, hole.through).max(hole.after.map(|(counter, _)| counter));
-            let mut from = done.map_or(Counter::ZERO, Counter::next);
-            while from <= hole.through {
-                let (page, mut chunks) = self.export(uid, Cursor { shard: hole.shard, from, until: None }).await?;
-                chunks.retain(|chunk| (from..=hole.through).contains(&chunk.last()));
-                segment.add(hole.shard, &chunks);
-                if self.is_full(&segment) {
-                    segments.extend(self.store(std::mem::take(&mut segment)).await?);
-                }
-                if page.next >= page.tip {
-                    break;
-                }
-                from = page.next;
-            }
-        }
-        segments.extend(self.store(segment).await?);
-        Ok(segments)
     }
 
     /// Returns `None` for an empty segment.
-    async fn store(&mut self, segment: OpenSegment) -> Result<Option<Segment>, BackupError> {
+    pub async fn store(&mut self, segment: OpenSegment) -> Result<Option<Segment>, BackupError> {
         let OpenSegment { body, records, first, last_arrival } = segment;
         let Some(first) = first else { return Ok(None) };
         let object = self.object(body.into()).await?;
@@ -217,8 +219,8 @@ impl<'a> Upload<'a> {
     async fn save_progress(&mut self) -> Result<(), BackupError> {
         if self.bytes - self.saved_at >= SAVE_AFTER_SEGMENTS * self.job.segment_bytes {
             self.saved_at = self.bytes;
-            let progress = pack(&(self.start.cluster.id, &self.streams), &[]);
-            self.job.repository.write(UNFINISHED.to_owned(), progress).await?;
+            let progress = (self.start.cluster.id, &self.streams);
+            self.job.repository.write_with_gaps(UNFINISHED.to_owned(), &progress, &self.streams).await?;
         }
         Ok(())
     }
@@ -234,10 +236,12 @@ fn advance<'a>(
     page: &ChunkPage,
     mut chunks: &'a [StoredChunk],
 ) -> Option<&'a [StoredChunk]> {
-    let visible_from = page.visible_from;
+    let mut visible_from = page.visible_from;
     if let Some(known) = records.shards.get_mut(&cursor.shard) {
+        // A replica that lags has expired less.
+        visible_from = visible_from.max(known.visible_from);
         known.visible_from = visible_from;
-        if cursor.until.is_none() && known.arrival >= visible_from {
+        if cursor.until.is_none() && known.arrival >= page.visible_from {
             let (first, rest) = chunks.split_first()?;
             chunks = ((first.last(), first.arrival()) == (known.last, known.arrival)).then_some(rest)?;
         }

@@ -3,7 +3,7 @@
 use crate::error::{BackupError, Fault, failed, survivable, unreadable};
 use crate::gap::{Hole, Spans, holes, spans};
 use crate::job::{Job, mebibytes};
-use crate::manifest::{Manifest, ObjectRef, State, stream_of};
+use crate::manifest::{Manifest, MissingRange, ObjectRef, State, stream_of};
 use crate::repository::{CORRUPT, MANIFESTS};
 use crate::segment::pages;
 use anabranch_cluster::pack;
@@ -29,6 +29,8 @@ pub struct Verified {
     pub objects: u64,
     pub bytes: u64,
     pub corrupt: Vec<CorruptObject>,
+    /// The gaps of each backup that has any, by its id.
+    pub missing: BTreeMap<String, Vec<MissingRange>>,
 }
 
 /// An object that is missing or is not what was written.
@@ -140,6 +142,7 @@ impl Verification<'_> {
                 return Ok(());
             }
         };
+        self.verified.missing.extend(manifest.has_gaps().then(|| (id.to_owned(), manifest.summary().missing)));
         let state = self.state(&manifest).await?;
         self.read_segments(&manifest).await?;
         // A backup that was pruned meanwhile loses its objects, which is no fault.

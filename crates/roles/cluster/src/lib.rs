@@ -28,7 +28,7 @@ pub use error::NodeError;
 pub use lineage::lineage;
 pub use membership::reconcile_members;
 pub use node_identity::NodeIdentity;
-pub use roles::backup::{BackupCall, ChunkPage, pack, unpack};
+pub use roles::backup::{BackupCall, ChunkPage, ReadablePage, pack, unpack};
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
 pub use roles::reports::{GroupReport, MemberReport, NodeUsage, ReplicaUsage, StreamLoad, WallTimes};

@@ -7,7 +7,7 @@ mod data_keys;
 mod decrypt;
 mod encrypt;
 mod kms_errors;
-mod record_format;
+pub(crate) mod record_format;
 mod rotation;
 mod start_stream_encryption;
 mod stop_stream_encryption;

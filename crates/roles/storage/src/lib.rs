@@ -31,6 +31,7 @@ mod stopped;
 mod storage;
 mod usage;
 
+pub use backup::contents::Contents;
 pub use config::StorageOptions;
 pub use error::{HostError, OpenError};
 pub use hosted_group::{HostParts, HostedGroup};

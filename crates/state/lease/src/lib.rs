@@ -25,7 +25,7 @@ pub use group::{Checkpoint, Epoch, Group, GroupKey, Lease, Position, Start, Work
 pub use leases::Leases;
 pub use lineage::ShardInfo;
 pub use query::{Assignment, GroupSummary};
-pub use rows::{CorruptRow, RowChange};
+pub use rows::{CorruptRow, RowChange, RowKey};
 
 #[cfg(test)]
 mod tests;

@@ -51,8 +51,14 @@ impl StoredChunk {
     /// # Errors
     /// [`ChunkError`] when it is not what was written.
     pub fn verify(&self) -> Result<(), ChunkError> {
+        self.records()?.try_for_each(|record| record.map(drop))
+    }
+
+    /// # Errors
+    /// As [`StoredChunk::verify`].
+    pub fn records(&self) -> Result<ChunkReader, ChunkError> {
         let key = ChunkKey { shard: ShardNo(0), last: self.last, arrival: self.arrival };
-        ChunkReader::open(&key.encode(), self.value.clone())?.try_for_each(|record| record.map(drop))
+        ChunkReader::open(&key.encode(), self.value.clone())
     }
 
     /// Appends it to a list.

@@ -21,6 +21,11 @@ pub(crate) fn item_key(table: &str, key: &[u8]) -> Vec<u8> {
     [&[ITEM], table.as_bytes(), &[0], key].concat()
 }
 
+/// The table of the row with this key, if the row is an item.
+pub fn table_of_item(row_key: &[u8]) -> Option<&str> {
+    str::from_utf8(row_key.strip_prefix(&[ITEM])?.split(|byte| *byte == 0).next()?).ok()
+}
+
 pub(crate) fn token_key(token: &str) -> Vec<u8> {
     [&[TOKEN], token.as_bytes()].concat()
 }

@@ -120,3 +120,20 @@ async fn the_older_of_two_series_ends_and_neither_pushes_out_the_history() {
     assert!(matches!(select(newer, pin!(place.env.sleep(20 * INTERVAL))).await, Either::Right(_)));
     assert_eq!(place.ids().await[0], first);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_merge_keeps_records_that_became_unreadable_and_a_gap_ends_no_series() {
+    let (place, source, mut whole) = (in_memory(), Cluster::with_chunks(1), String::new());
+    run((&place, &source), (4 << 10, 20), async |round, created| {
+        let lacks = if round > 10 { 2 } else { 0 };
+        assert_eq!((created.backup.records, created.backup.missing.len()), (1 + 5 * round - lacks, lacks as usize));
+        source.write(5);
+        match round {
+            2 => source.0.borrow_mut().unreadable = 4..7,
+            10 => (source.0.borrow_mut().unreadable, whole) = (53..55, created.backup.id),
+            _ => {}
+        }
+    })
+    .await;
+    assert_eq!(place.restored(Some(&whole)).await.len(), 51);
+}

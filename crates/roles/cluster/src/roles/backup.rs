@@ -28,6 +28,9 @@ pub enum BackupCall {
     /// Appends the chunks in the payload that the shard lacks. The reply is an `Option<Counter>`: the shard's newest
     /// record before the call.
     ImportChunks(StreamUid, ShardId),
+    /// Like `ExportChunks`, but any replica serves it from the entries that it has applied, and corruption is not an
+    /// error. The reply is a [`ReadablePage`] with the chunks as its payload.
+    ExportReadable(StreamUid, ShardId, Counter),
 }
 
 /// Describes the chunks that one call exported.
@@ -39,6 +42,20 @@ pub struct ChunkPage {
     pub tip: Counter,
     /// The shard's records that arrived before this have expired.
     pub visible_from: Timestamp,
+}
+
+/// A page of chunks, or a range that cannot be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadablePage {
+    pub page: ChunkPage,
+    /// Whether the records up to the next page are unreadable. The page then has no chunks.
+    pub is_gap: bool,
+}
+
+impl From<ChunkPage> for ReadablePage {
+    fn from(page: ChunkPage) -> Self {
+        ReadablePage { page, is_gap: false }
+    }
 }
 
 /// Encodes a message.

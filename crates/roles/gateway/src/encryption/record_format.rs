@@ -60,6 +60,11 @@ pub(crate) struct Encryptor {
     start: [u8; START],
 }
 
+/// The data key of an encrypted record, unless its header is unreadable.
+pub fn data_key_of(record: &[u8]) -> Option<DataKeyId> {
+    RecordKeyId::of(record).ok().map(|id| id.data_key)
+}
+
 impl RecordKeyId {
     /// Parses a record's header.
     ///

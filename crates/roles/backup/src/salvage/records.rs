@@ -1,0 +1,214 @@
+//! Adds the survivors' records to those of the newest backup.
+
+use super::report::{ShardEnd, Source};
+use super::streams::StreamMaps;
+use super::survivors::{Replica, blocking};
+use super::{Origin, Survivors};
+use crate::call::{Call, best_page};
+use crate::error::{BackupError, failed, unreadable};
+use crate::manifest::{Position, rfc3339};
+use crate::node::Node;
+use crate::refill::split;
+use crate::upload::Upload;
+use anabranch_catalog::{Shard, StreamMap};
+use anabranch_cluster::{ChunkPage, ReadablePage, pack, unpack};
+use anabranch_gateway::data_key_of;
+use anabranch_shard::{ShardState, StoredChunk};
+use anabranch_types::{Counter, SequenceNumber, ShardId, StreamUid, Timestamp};
+use bytes::Bytes;
+use futures::future::LocalBoxFuture;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Serves the exports of an [`Upload`] from the survivors.
+pub(super) struct Reader<'a> {
+    pub survivors: &'a Survivors,
+    pub streams: StreamMaps,
+    /// The shards whose export has ended at a record with an unknown data key.
+    undecryptable: RefCell<BTreeSet<(StreamUid, ShardId)>>,
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(survivors: &'a Survivors, streams: StreamMaps) -> Self {
+        Reader { survivors, streams, undecryptable: RefCell::default() }
+    }
+
+    /// The replicas that have the shard, newest first, each with its row.
+    fn replicas(&self, uid: StreamUid, id: ShardId) -> impl Iterator<Item = (&'a Replica, anabranch_shard::Shard)> {
+        let epoch = self.streams.get(&uid).and_then(|stream| stream.shard(id)).map(Shard::epoch);
+        self.survivors.replicas.iter().filter_map(move |replica| {
+            let row = replica.contents.state(|state| state.shard(uid, id).cloned());
+            Some((replica, row.filter(|row| Some(row.epoch) == epoch)?))
+        })
+    }
+
+    /// Reads from the newest replica. The others only fill its gaps, because their last entries may be outdated.
+    async fn page(&self, uid: StreamUid, shard: ShardId, from: Counter) -> Result<(ReadablePage, Bytes), BackupError> {
+        let mut pages: Vec<(ReadablePage, Bytes)> = Vec::new();
+        for (replica, _) in self.replicas(uid, shard) {
+            let contents = replica.contents.clone();
+            pages.extend(blocking(move || contents.export(uid, shard, from)).await?);
+            if pages.len() == 1 && !pages[0].0.is_gap {
+                return Ok(pages.remove(0));
+            }
+        }
+        let nothing = ChunkPage { next: from, tip: Counter::ZERO, visible_from: Timestamp::EPOCH };
+        let tip = pages.first().map_or(Counter::ZERO, |(newest, _)| newest.page.tip);
+        let (mut best, chunks) = best_page(from, pages).unwrap_or((ReadablePage::from(nothing), Bytes::new()));
+        best.page.tip = tip;
+        Ok((best, chunks))
+    }
+
+    /// Ends the shard before a record whose data key the catalog lacks. No cluster could ever decrypt it.
+    async fn export(&self, uid: StreamUid, shard: ShardId, from: Counter) -> Result<Bytes, BackupError> {
+        let (mut read, list) = self.page(uid, shard, from).await?;
+        let chunks = StoredChunk::read_list(&list).map_err(unreadable)?;
+        let lacks_key = |chunk: &StoredChunk| {
+            let records = chunk.records().into_iter().flatten().flatten();
+            let mut keys =
+                records.filter(|record| record.partition_key.is_none()).filter_map(|of| data_key_of(&of.data));
+            keys.any(|key| self.streams[&uid].data_key(key).is_none())
+        };
+        let Some(end) = chunks.iter().position(|chunk| chunk.last() > from && lacks_key(chunk)) else {
+            return Ok(pack(&read, &list));
+        };
+        self.undecryptable.borrow_mut().insert((uid, shard));
+        let mut list = Vec::new();
+        chunks[..end].iter().for_each(|chunk| chunk.write(&mut list));
+        read.page.next = read.page.tip;
+        Ok(pack(&read, &list))
+    }
+
+    /// Whether the shard's newest replica has, or has had, the chunk that ends at `last`.
+    async fn has(
+        &self,
+        uid: StreamUid,
+        shard: ShardId,
+        last: Counter,
+        arrival: Timestamp,
+    ) -> Result<bool, BackupError> {
+        let (read, list) = self.page(uid, shard, last).await?;
+        let chunks = StoredChunk::read_list(&list).map_err(unreadable)?;
+        let is_first = chunks.first().is_some_and(|first| (first.last(), first.arrival()) == (last, arrival));
+        Ok(last < read.page.tip && (is_first || read.is_gap || arrival < read.page.visible_from))
+    }
+}
+
+impl Node for Reader<'_> {
+    fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
+        Box::pin(async move {
+            match unpack(&message).map_err(unreadable)? {
+                (Call::ExportReadable(uid, shard, from), _) => self.export(uid, shard, from).await,
+                (call, _) => unreachable!("an upload of records does not call {call:?}"),
+            }
+        })
+    }
+}
+
+impl Upload<'_> {
+    pub(super) async fn salvage_stream(
+        &mut self,
+        reader: &Reader<'_>,
+        stream: &StreamMap,
+        origin: &mut Origin,
+        label: &str,
+    ) -> Result<Vec<ShardEnd>, BackupError> {
+        let uid = stream.stream.uid;
+        if self.repair(stream, label).await?.is_none() {
+            self.job.warn(format!("{label} has too many corrupt objects to replace: salvage to a new location too"));
+        }
+        let mut sources = BTreeMap::new();
+        for (nth, shard) in stream.shards().iter().enumerate() {
+            self.job.progress(|| format!("{label}: comparing shard {} of {}", nth + 1, stream.shards().len()));
+            sources.insert(shard.id, self.source(reader, uid, shard, origin).await?);
+        }
+        self.fill_gaps(stream).await?;
+        let is_ahead = |shard| matches!(sources[&shard], Source::Survivor | Source::Sealed);
+        if !self.extend(stream, is_ahead, label).await? {
+            return failed(format!("{label} has changed while it was read: stop whatever writes to the directories"));
+        }
+        let (positions, undecryptable) = (&self.streams[&uid].shards, reader.undecryptable.borrow());
+        let ends = stream.shards().iter().map(|shard| {
+            let last = positions.get(&shard.id);
+            let number = |last: &Position| SequenceNumber::of_record(shard.epoch(), last.last, last.arrival);
+            ShardEnd {
+                stream: stream.stream.name.to_string(),
+                shard_id: shard.id.to_string(),
+                last_sequence_number: last.map(|last| number(last).to_string()),
+                last_arrival: last.map(|last| rfc3339(last.arrival)),
+                source: if undecryptable.contains(&(uid, shard.id)) { Source::UnknownKey } else { sources[&shard.id] },
+            }
+        });
+        Ok(ends.collect())
+    }
+
+    /// Decides whether the shard's newest replica continues the backup.
+    async fn source(
+        &mut self,
+        reader: &Reader<'_>,
+        uid: StreamUid,
+        &Shard { id: shard, group, .. }: &Shard,
+        origin: &mut Origin,
+    ) -> Result<Source, BackupError> {
+        let earlier = origin.replicas.get(&(uid, shard)).copied();
+        let known = self.streams.entry(uid).or_default().shards.get(&shard).copied();
+        let Some((replica, row)) = reader.replicas(uid, shard).next() else {
+            // The log of a replica can end before the shard's creation.
+            return Ok(match reader.survivors.replicas.iter().find(|replica| replica.group == group) {
+                None if earlier.is_none() => Source::NoSurvivor,
+                Some(replica) if earlier.is_none() && known.is_none() => {
+                    origin.replicas.insert((uid, shard), replica.end);
+                    Source::Survivor
+                }
+                _ => Source::Backup,
+            });
+        };
+        if let Some(known) = known
+            && !reader.has(uid, shard, known.last, known.arrival).await?
+        {
+            if earlier.is_none_or(|earlier| earlier >= replica.end) {
+                // Later records without the backup's last one mean a directory that was restored from an old copy.
+                let has_later = row.newest.is_some_and(|newest| newest.arrival > known.arrival);
+                return Ok(if has_later && earlier.is_none() { Source::Diverged } else { Source::Backup });
+            }
+            if !self.rewind(reader, uid, shard, known).await? {
+                return Ok(Source::Diverged);
+            }
+        }
+        origin.replicas.insert((uid, shard), replica.end.max(earlier.unwrap_or_default()));
+        Ok(if row.state == ShardState::Open { Source::Survivor } else { Source::Sealed })
+    }
+
+    /// Removes the chunks at the shard's end that an earlier salvage took from an older replica, and that a later leader
+    /// has overwritten. They were never acknowledged. Returns false if a segment is unreadable.
+    async fn rewind(
+        &mut self,
+        reader: &Reader<'_>,
+        uid: StreamUid,
+        shard: ShardId,
+        known: Position,
+    ) -> Result<bool, BackupError> {
+        let (mut records, mut shared) = (self.streams[&uid].clone(), None);
+        for place in (0..records.segments.len()).rev() {
+            let Some(pages) = self.read_pages(&records.segments[place]).await? else { return Ok(false) };
+            for chunk in pages.iter().filter(|(of, _)| *of == shard).flat_map(|(_, chunks)| chunks).rev() {
+                if reader.has(uid, shard, chunk.last(), chunk.arrival()).await? {
+                    shared = Some(Position { last: chunk.last(), arrival: chunk.arrival(), ..known });
+                    break;
+                }
+            }
+            let (kept, removed) = split(&pages, shard, shared.map_or(Counter::ZERO, |shared| shared.last.next()));
+            if removed.first.is_some() {
+                let kept = self.store(kept).await?;
+                drop(records.segments.splice(place..=place, kept));
+            }
+            if shared.is_some() {
+                break;
+            }
+        }
+        records.shards.remove(&shard);
+        records.shards.extend(shared.map(|shared| (shard, shared)));
+        self.streams.insert(uid, records);
+        Ok(true)
+    }
+}

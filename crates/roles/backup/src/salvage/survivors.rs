@@ -1,0 +1,245 @@
+//! Reads the data directories of stopped nodes, and changes nothing in them. The server crate's `data_dir.rs` has their
+//! layout.
+//!
+//! Each replica's log is applied to a linked copy of its store in a temporary directory.
+
+use super::LogEnd;
+use crate::error::{BackupError, failed};
+use crate::job::Job;
+use anabranch_catalog::ShardMap;
+use anabranch_consensus::{Machine, replay};
+use anabranch_coordination::Entry;
+use anabranch_metadata::CatalogMachine;
+use anabranch_shard::GroupState;
+use anabranch_storage::{Contents, ShardMachine};
+use anabranch_store::{RocksStore, SharedOptions, SharedResources, StateDirs, Store, StoreOptions};
+use anabranch_types::{ClusterId, GroupId, Timestamp};
+use anabranch_walog::{GroupLog, Walog};
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::fs::{File, TryLockError};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tempfile::TempDir;
+
+/// The newest format of a data directory that this module can read.
+const DIRECTORY_FORMAT: i64 = 2;
+/// Per store. All replicas are open at once, and each is read in order.
+const OPEN_FILES_MAX: u32 = 32;
+
+/// The replicas of the stopped nodes of one cluster. No node can start on their directories until this is dropped.
+pub struct Survivors {
+    pub(super) cluster: ClusterId,
+    /// The newest catalog. It is empty if none is readable.
+    pub(super) catalog: Arc<ShardMap>,
+    /// Newest first.
+    pub(super) replicas: Vec<Replica>,
+    /// The parts that could not be read.
+    pub(super) problems: Vec<String>,
+    scratch: TempDir,
+    _locks: Vec<File>,
+}
+
+/// A replica of a data group or of the coordination group.
+pub(super) struct Replica {
+    pub dir: String,
+    pub group: GroupId,
+    pub end: LogEnd,
+    pub contents: Contents,
+    /// When the tables or consumer groups last changed, if it holds them.
+    pub changed: Timestamp,
+}
+
+/// The files of one replica.
+struct Files {
+    dirs: StateDirs,
+    log: Option<GroupLog>,
+    scratch: PathBuf,
+    shared: Arc<SharedResources>,
+}
+
+type Opening<M> = fn(Arc<dyn Store>) -> Result<M, Box<dyn Error>>;
+
+impl Survivors {
+    /// Locks and reads `dirs`.
+    ///
+    /// # Errors
+    /// [`BackupError::Failed`] unless they are the directories of stopped nodes of one cluster. Corruption is not an
+    /// error.
+    pub async fn open(job: &Job<'_>, dirs: &[PathBuf]) -> Result<Self, BackupError> {
+        let (clusters, locks): (Vec<ClusterId>, Vec<Option<File>>) =
+            dirs.iter().map(|dir| Ok((cluster_of(dir)?, lock(dir)?))).collect::<Result<_, BackupError>>()?;
+        let Some(&cluster) = clusters.first() else { return failed("no data directory was given") };
+        if let Some((dir, other)) = dirs.iter().zip(&clusters).find(|(_, other)| **other != cluster) {
+            let (first, dir) = (dirs[0].display(), dir.display());
+            return failed(format!(
+                "{first} belongs to cluster {cluster} and {dir} to {other}: pass those of only one"
+            ));
+        }
+        let scratch = tempfile::Builder::new().prefix("anabranch-salvage-").permissions(private()).tempdir();
+        let scratch = scratch.or_else(|error| failed(format!("cannot create a directory in TMPDIR: {error}")))?;
+        let shared = SharedResources::new(&SharedOptions::default()).or_else(|error| failed(error.to_string()))?;
+        let (catalog, replicas, problems) = Default::default();
+        let _locks = locks.into_iter().flatten().collect();
+        let mut all = Survivors { cluster, catalog, replicas, problems, scratch, _locks };
+        let (shared, mut newest) = (Arc::new(shared), (0, 0));
+        for (nth, dir) in dirs.iter().enumerate() {
+            (job.report)(&format!("reading {}", dir.display()));
+            if let Some((end, catalog)) = all.add(job, (nth, dir), &shared).await?.filter(|(end, _)| *end > newest) {
+                (newest, all.catalog) = (end, catalog);
+            }
+        }
+        all.replicas.sort_by_key(|replica| std::cmp::Reverse(replica.end));
+        match all.catalog.restore().filter(|_| all.catalog.is_restoring()) {
+            Some(begun) => failed(format!("the cluster was still restoring backup {}: restore it again", begun.backup)),
+            None => Ok(all),
+        }
+    }
+
+    /// Adds the replicas of the `nth` directory, and returns its catalog.
+    async fn add(
+        &mut self,
+        job: &Job<'_>,
+        (nth, dir): (usize, &Path),
+        shared: &Arc<SharedResources>,
+    ) -> Result<Option<(LogEnd, Arc<ShardMap>)>, BackupError> {
+        let (name, log_dir, stores) = (dir.display().to_string(), dir.join("log"), dir.join("groups"));
+        let (log, mut faults) = match blocking(move || Walog::open_read_only(&log_dir)).await? {
+            Ok((log, corrupt)) => {
+                let faults = corrupt.iter().map(|found| {
+                    let group = found.group.map_or("a group".to_owned(), |group| format!("group {group}"));
+                    format!("the log of {group} is readable only up to byte {} of {}", found.position, found.file)
+                });
+                (Some(log), faults.collect())
+            }
+            Err(error) => (None, vec![format!("its log is unreadable: {}", causes(&error))]),
+        };
+        let mut groups: BTreeSet<GroupId> = log.iter().flat_map(Walog::groups).collect();
+        let names = std::fs::read_dir(&stores).into_iter().flatten().flatten().map(|entry| entry.file_name());
+        groups.extend(names.filter_map(|name| name.to_str()?.split('.').next()?.parse().ok()).map(GroupId));
+        let (first, mut catalog) = (self.replicas.len(), None);
+        for group in groups {
+            job.progress(|| format!("{name}: applying the log of group {group}"));
+            let files = Files {
+                dirs: StateDirs::new(&stores, &format!("{:05}", group.0)),
+                log: log.as_ref().map(|log| log.group(group)),
+                scratch: self.scratch.path().join(format!("{nth}-{group}")),
+                shared: Arc::clone(shared),
+            };
+            let found = if group == GroupId::METADATA {
+                let load = move || files.load(|store| Ok(CatalogMachine::open(store, None)?));
+                let (machine, found) = blocking(load).await?;
+                catalog = machine.map(|machine| (end_of(&machine), Arc::clone(&machine.view().load().map)));
+                found
+            } else {
+                let dir = name.clone();
+                let (replica, found) = blocking(move || files.replica(dir, group)).await?;
+                // A replica that was still waiting for its snapshot has nothing.
+                self.replicas.extend(replica.filter(|replica| replica.end > (0, 0)));
+                found
+            };
+            faults.extend(found.iter().map(|fault| format!("group {group} is incomplete: {fault}")));
+        }
+        // A log without table writes does not date the tables, but the node was in its groups until its last tick.
+        let own = &mut self.replicas[first..];
+        let tick = own.iter().map(|replica| replica.contents.state(GroupState::trim_clock)).max().unwrap_or_default();
+        own.iter_mut().filter(|replica| replica.changed == Timestamp::EPOCH).for_each(|replica| replica.changed = tick);
+        self.problems.extend(faults.into_iter().map(|fault| format!("{name}: {fault}")));
+        Ok(catalog)
+    }
+
+    /// The highest recovery generation that the cluster has used. A data group can be ahead of the catalog.
+    pub(super) fn generation(&self) -> u8 {
+        let groups = self.replicas.iter().map(|replica| replica.contents.state(GroupState::generation));
+        groups.chain(self.catalog.restore().map(|restore| restore.generation)).max().unwrap_or(0)
+    }
+
+    /// The newest replica of the coordination group.
+    pub(super) fn coordination(&self) -> Option<&Replica> {
+        self.replicas.iter().find(|replica| replica.contents.is_coordination())
+    }
+}
+
+impl Files {
+    /// Returns the machine with as much of the log as it accepts, and the faults.
+    fn load<M: Machine>(&self, open: Opening<M>) -> (Option<M>, Vec<String>) {
+        let options = StoreOptions { open_files_max: OPEN_FILES_MAX, ..StoreOptions::default() };
+        let stored = || -> Result<M, Box<dyn Error>> {
+            open(Arc::new(RocksStore::open_linked(&self.dirs.current_dir()?, &self.scratch, &options, &self.shared)?))
+        };
+        // The log of a young group is still whole, and replaces its store.
+        let empty = || -> Result<M, Box<dyn Error>> {
+            open(Arc::new(RocksStore::open(&self.scratch.with_extension("empty"), &options, &self.shared)?))
+        };
+        let mut faults = Vec::new();
+        let machine = stored().or_else(|error| {
+            faults.push(format!("its store is unreadable: {}", causes(&*error)));
+            empty()
+        });
+        let mut machine = machine.ok();
+        if let (Some(machine), Some(log)) = (&mut machine, &self.log) {
+            match replay(log, machine) {
+                Err(error) => faults.push(format!("its log cannot be applied: {error}")),
+                Ok(()) if machine.applied().last.is_some() => faults.clear(),
+                Ok(()) => {}
+            }
+        }
+        (machine, faults)
+    }
+
+    fn replica(&self, dir: String, group: GroupId) -> (Option<Replica>, Vec<String>) {
+        let (machine, faults) = self.load(|store| Ok(ShardMachine::open(store, None)?));
+        let replica = machine.map(|machine| {
+            let (end, contents) = (end_of(&machine), Contents::from(machine));
+            let log = self.log.as_ref().filter(|_| contents.is_coordination());
+            let entries = (0..=end.1).rev().map_while(|index| log?.read(index..index + 1, 0).ok()?.pop());
+            let changed = entries.filter_map(|entry| Entry::time_of(&entry.body)).next().unwrap_or_default();
+            Replica { dir, group, end, contents, changed }
+        });
+        (replica, faults)
+    }
+}
+
+fn end_of(machine: &impl Machine) -> LogEnd {
+    machine.applied().last.map_or((0, 0), |last| (last.term, last.index))
+}
+
+fn cluster_of(dir: &Path) -> Result<ClusterId, BackupError> {
+    let path = dir.join("identity.toml");
+    let read = || -> Result<ClusterId, Box<dyn Error>> {
+        let identity: toml::Table = std::fs::read_to_string(&path)?.parse()?;
+        if identity.get("format").and_then(toml::Value::as_integer) > Some(DIRECTORY_FORMAT) {
+            return Err("a newer build has written it".into());
+        }
+        let id = identity.get("cluster_id").and_then(toml::Value::as_str).ok_or("it has no cluster_id")?;
+        Ok(ClusterId(u128::from_str_radix(id, 16)?))
+    };
+    let remedy = "pass the data directory of a node, as a user that can read it";
+    read().or_else(|error| failed(format!("cannot read {}: {error}; {remedy}", path.display())))
+}
+
+/// Takes a shared lock, which needs no write access and excludes a node. A copy of a directory may have no lock file.
+fn lock(dir: &Path) -> Result<Option<File>, BackupError> {
+    let path = dir.join("LOCK");
+    let locked = File::open(&path).map_err(TryLockError::Error).and_then(|file| file.try_lock_shared().map(|()| file));
+    match locked {
+        Ok(file) => Ok(Some(file)),
+        Err(TryLockError::Error(error)) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(TryLockError::Error(error)) => failed(format!("cannot lock {}: {error}", path.display())),
+        Err(TryLockError::WouldBlock) => failed(format!("a node is running on {}: stop it first", dir.display())),
+    }
+}
+
+/// The temporary directory holds records.
+fn private() -> std::fs::Permissions {
+    std::os::unix::fs::PermissionsExt::from_mode(0o700)
+}
+
+fn causes(error: &(dyn Error + 'static)) -> String {
+    let causes = std::iter::successors(Some(error), |cause| (*cause).source());
+    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
+
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, BackupError> {
+    anabranch_runtime::blocking(work).await.or_else(|error| failed(format!("cannot read a survivor: {error}")))
+}

@@ -1,0 +1,110 @@
+//! Serves the calls that read the cluster for a backup.
+
+use super::{BackupService, CallFailed, PAGE_TIME, rejected};
+use crate::call::best_page;
+use anabranch_catalog::{Image, RESTORE_REMEDY, RoundStage, ShardMap, StreamMap, StreamStatus};
+use anabranch_cluster::{BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, pack, unpack};
+use anabranch_coordination::{Snapshot, encode};
+use anabranch_types::{Counter, GroupId, NodeId, ShardId, StreamUid, Timestamp};
+use bytes::Bytes;
+use futures::future::{Either, join_all, select};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long an export waits for a reshard that is sealing its parents. That normally takes milliseconds.
+const SEALING_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl BackupService {
+    pub(super) async fn export_coordination(&self, snapshot: u128, offset: u64) -> Result<Bytes, CallFailed> {
+        let map = self.newest_map().await?;
+        if map.is_restoring() {
+            return Err(rejected(format!("a restore is in progress; if it has stopped, {RESTORE_REMEDY}")));
+        }
+        let Some(group) = map.coordination_group() else {
+            let empty = encode(&Snapshot::default());
+            return Ok(pack(&Some(empty.len() as u64), &empty));
+        };
+        Ok(self.call_group(group, BackupCall::ExportCoordination { snapshot, offset }, &[]).await?)
+    }
+
+    /// An image omits a pending reshard. So this waits for one that may have sealed its parents, whose end a consumer
+    /// may already have checkpointed. Rounds that begin after this call are younger than the backup's checkpoints.
+    pub(super) async fn export_stream(&self, uid: StreamUid) -> Result<Bytes, CallFailed> {
+        let version = self.metadata.version().await?;
+        let is_settled = move |view: &ClusterView| {
+            let round = served(&view.map, uid).and_then(|stream| stream.round());
+            round.is_none_or(|round| round.stage != RoundStage::Sealing || round.id > version)
+        };
+        let view = self.view.wait_within(SEALING_TIMEOUT, is_settled).await;
+        let view = view.ok_or_else(|| CallFailed::Unavailable(format!("stream {uid} is being resharded")))?;
+        let image = served(&view.map, uid).map(|stream| Image::of_stream(stream).encode());
+        Ok(pack(&image.is_some(), &image.unwrap_or_default()))
+    }
+
+    /// The inner result is that of the shard's leader.
+    pub(super) async fn export_chunks(
+        &self,
+        uid: StreamUid,
+        shard: ShardId,
+        from: Counter,
+    ) -> Result<Result<Bytes, NodeError>, CallFailed> {
+        let gone = ChunkPage { next: Counter::END, tip: Counter::END, visible_from: Timestamp::from_millis(u64::MAX) };
+        let Some(group) = self.find(move |map| group_of(map, uid, shard)).await? else {
+            return Ok(Ok(pack(&gone, &[])));
+        };
+        let exported = self.call_group(group, BackupCall::ExportChunks(uid, shard, from), &[]).await;
+        if matches!(exported, Err(NodeError::NoSuchShard { .. })) {
+            let map = self.newest_map().await?;
+            if group_of(&map, uid, shard).is_none() {
+                return Ok(Ok(pack(&gone, &[])));
+            }
+        }
+        Ok(exported)
+    }
+
+    /// If the leader finds corruption, this queries every member. They may be corrupt in different places.
+    pub(super) async fn export_readable(
+        &self,
+        uid: StreamUid,
+        shard: ShardId,
+        from: Counter,
+    ) -> Result<Bytes, CallFailed> {
+        let corruption = match self.export_chunks(uid, shard, from).await? {
+            Err(error @ NodeError::Corrupt { .. }) => error,
+            exported => {
+                let (page, chunks) = unpack::<ChunkPage>(&exported?)?;
+                return Ok(pack(&ReadablePage::from(page), &chunks));
+            }
+        };
+        let map = self.newest_map().await?;
+        let group = group_of(&map, uid, shard).and_then(|group| map.group(group)).ok_or(corruption.clone())?;
+        let (id, call) = (group.id, BackupCall::ExportReadable(uid, shard, from));
+        let nodes: Vec<NodeId> = group.members().map(|member| member.node).collect();
+        let calls: Vec<_> = nodes.into_iter().map(|node| self.read_replica(node, id, call)).collect();
+        let pages: Vec<_> = join_all(calls).await.into_iter().flatten().collect();
+        // The leader has the highest tip, which is above every acknowledged record.
+        let tip = pages.iter().map(|(read, _)| read.page.tip).max().unwrap_or(from);
+        let (mut read, chunks) = best_page(from, pages).ok_or(corruption)?;
+        read.page.tip = tip;
+        Ok(pack(&read, &chunks))
+    }
+
+    /// Returns `None` if the node is down, busy or of an older build.
+    async fn read_replica(&self, node: NodeId, group: GroupId, call: BackupCall) -> Option<(ReadablePage, Bytes)> {
+        let node = self.router.node(node)?;
+        match select(node.backup(group, pack(&call, &[])), pin!(self.env.sleep(PAGE_TIME))).await {
+            Either::Left((reply, _)) => unpack(&reply.ok()?).ok(),
+            Either::Right(_) => None,
+        }
+    }
+}
+
+fn group_of(map: &ShardMap, uid: StreamUid, shard: ShardId) -> Option<GroupId> {
+    Some(served(map, uid)?.shard(shard)?.group)
+}
+
+/// The stream, unless it is being created or deleted.
+fn served(map: &ShardMap, uid: StreamUid) -> Option<&Arc<StreamMap>> {
+    map.stream(uid).filter(|stream| matches!(stream.stream.status, StreamStatus::Active | StreamStatus::Updating))
+}

@@ -1,0 +1,170 @@
+//! Reads a shard's chunks from one replica, a page at a time.
+
+use super::{PAGE_BYTES, corrupt};
+use crate::error::store_failed;
+use crate::hosted_group::HostedGroup;
+use crate::read::scan_permits;
+use crate::shared_state::SharedState;
+use anabranch_cluster::{ChunkPage, NodeError, ReadablePage, pack};
+use anabranch_shard::{ChunkError, ChunkKey, ReadPlan, ReadStep, StoredChunk};
+use anabranch_store::{Direction, Family, Store, StoreError};
+use anabranch_types::{Counter, ShardId, StreamUid};
+use bytes::Bytes;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// A read of one page.
+pub(super) struct Export {
+    store: Arc<dyn Store>,
+    plan: ReadPlan,
+    /// For each step of the plan, a counter above its last record.
+    ends: Vec<Counter>,
+    tip: Counter,
+}
+
+/// The chunks of one page, while they are read.
+#[derive(Default)]
+struct Page {
+    chunks: Vec<u8>,
+    /// Includes expired chunks, so that skipping them is bounded too.
+    read_bytes: usize,
+    /// The last counter that was read.
+    last: Option<Counter>,
+    /// The last counter of the first chunk that did not fit.
+    rest: Option<Counter>,
+}
+
+impl Export {
+    /// Returns `None` if the replica has no such shard.
+    pub fn plan(shared: &SharedState, stream: StreamUid, shard: ShardId, from: Counter) -> Option<Self> {
+        // Read before the plan, so that the plan and the store have everything below it.
+        let tip = shared.published();
+        let state = shared.state.read();
+        let shard = state.shard(stream, shard)?;
+        let plan = state.read_plan(shard.no, from)?;
+        let end = |step: &ReadStep| {
+            let extent = shard.extents.iter().find(|extent| extent.bucket == step.bucket).map(|extent| extent.last);
+            extent.or(shard.newest.map(|newest| newest.last)).map_or(tip, Counter::next).min(tip)
+        };
+        let next_starts = plan.steps.iter().skip(1).map(|step| step.start).chain([tip]);
+        let ends = plan.steps.iter().zip(next_starts).map(|(step, next)| end(step).min(next)).collect();
+        Some(Export { store: Arc::clone(&shared.store), plan, ends, tip })
+    }
+
+    /// Runs `read` on the blocking pool, unless the plan is empty.
+    pub async fn run(
+        host: &HostedGroup,
+        (stream, shard, from): (StreamUid, ShardId, Counter),
+        read: fn(&Export) -> Result<Bytes, NodeError>,
+    ) -> Result<Bytes, NodeError> {
+        let shared = host.current.load();
+        let export = Export::plan(&shared, stream, shard, from).ok_or(NodeError::NoSuchShard { group: host.id() })?;
+        if export.plan.steps.is_empty() {
+            return read(&export);
+        }
+        let busy = || NodeError::Unavailable { reason: "the disk is busy with other reads".to_owned() };
+        let permit = scan_permits::next(&host.options.scans).await.ok_or_else(busy)?;
+        let read = move || {
+            let _permit = permit;
+            read(&export)
+        };
+        host.read_store(&shared, read).await
+    }
+
+    /// Returns an encoded [`ChunkPage`] with its chunks.
+    pub fn whole(&self) -> Result<Bytes, NodeError> {
+        let mut page = Page::default();
+        self.fill(&mut page).map_err(|(_, error)| error)?;
+        Ok(pack(&self.header(page.rest), &page.chunks))
+    }
+
+    /// Returns the chunks up to the first unreadable one. If there are none, the page is the unreadable range.
+    pub fn readable(&self) -> (ReadablePage, Vec<u8>) {
+        let mut page = Page::default();
+        let (next, is_gap) = match (self.fill(&mut page), page.last) {
+            (Ok(()), _) => (page.rest, false),
+            (Err(_), Some(last)) => (Some(last.next()), false),
+            (Err((nth, _)), None) => {
+                let (step, end) = (&self.plan.steps[nth], self.ends[nth]);
+                if step.start < end { (Some(self.next_readable(step, end)), true) } else { (None, false) }
+            }
+        };
+        (ReadablePage { page: self.header(next), is_gap }, page.chunks)
+    }
+
+    fn header(&self, next: Option<Counter>) -> ChunkPage {
+        let next = next.unwrap_or(self.tip.max(self.plan.from));
+        ChunkPage { next, tip: self.tip, visible_from: self.plan.visible_from }
+    }
+
+    /// An error comes with the number of its step.
+    fn fill(&self, page: &mut Page) -> Result<(), (usize, NodeError)> {
+        for (nth, step) in self.plan.steps.iter().enumerate() {
+            let flow = self.scan(step, &step.from, |key, value| self.add(page, key, value));
+            if flow.map_err(|error| (nth, error))?.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn scan(
+        &self,
+        step: &ReadStep,
+        from: &[u8],
+        mut visit: impl FnMut(ChunkKey, &[u8]) -> Result<ControlFlow<()>, ChunkError>,
+    ) -> Result<ControlFlow<()>, NodeError> {
+        let (family, mut visited) = (Family::Bucket(step.bucket.0), Ok(ControlFlow::Continue(())));
+        let scanned = self.store.scan(family, from, &step.to, Direction::Ascending, &mut |key, value| {
+            visited = ChunkKey::decode(key).map_err(ChunkError::from).and_then(|key| visit(key, value));
+            *visited.as_ref().unwrap_or(&ControlFlow::Break(()))
+        });
+        match scanned {
+            // An unknown bucket was just dropped or is about to be created. It has no visible records below the tip.
+            Ok(()) | Err(StoreError::UnknownBucket { .. }) => visited.map_err(corrupt),
+            Err(error) => Err(store_failed(error)),
+        }
+    }
+
+    fn add(&self, page: &mut Page, key: ChunkKey, value: &[u8]) -> Result<ControlFlow<()>, ChunkError> {
+        if key.last >= self.tip {
+            return Ok(ControlFlow::Break(()));
+        }
+        if page.read_bytes > 0 && page.read_bytes + value.len() > PAGE_BYTES {
+            page.rest = Some(key.last);
+            return Ok(ControlFlow::Break(()));
+        }
+        page.read_bytes += anabranch_shard::CHUNK_KEY_BYTES + value.len();
+        if let Some(chunk) = self.open(key, value)? {
+            chunk.write(&mut page.chunks);
+        }
+        page.last = Some(key.last);
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Returns `None` if the chunk has expired.
+    fn open(&self, key: ChunkKey, value: &[u8]) -> Result<Option<StoredChunk>, ChunkError> {
+        if key.arrival < self.plan.visible_from {
+            return Ok(None);
+        }
+        let chunk = StoredChunk::new(key.last, key.arrival, Bytes::copy_from_slice(value))?;
+        chunk.verify().map(|()| Some(chunk))
+    }
+
+    /// The counter at which the unreadable range at the start of `step` ends. An iterator cannot pass a corrupt block,
+    /// so this seeks. The distance doubles from 1, which finds the nearest end if there are several such blocks.
+    fn next_readable(&self, step: &ReadStep, end: Counter) -> Counter {
+        let counter = |bits| Counter::from_bits(bits).expect("it is at most `end`");
+        let is_readable = |bits| {
+            let from = ChunkKey::seek(self.plan.shard, counter(bits));
+            self.scan(step, &from, |key, value| self.open(key, value).map(|_| ControlFlow::Break(()))).is_ok()
+        };
+        let (mut bad, mut good, mut distance) = (step.start.bits(), end.bits(), 1u64);
+        while good - bad > 1 {
+            let probe = bad + distance.min((good - bad) / 2);
+            *if is_readable(probe) { &mut good } else { &mut bad } = probe;
+            distance = distance.saturating_mul(2);
+        }
+        counter(good)
+    }
+}

@@ -1,0 +1,52 @@
+//! `anabranch backup salvage`.
+
+use super::text;
+use crate::admin::ClientArgs;
+use crate::output::note;
+use anabranch_backup::{Job, Salvaged, ShardEnd, Source, Survivors};
+use anyhow::ensure;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::path::PathBuf;
+
+const UNKNOWN: &str = "A survivor may have lagged, and cannot know by how much. Acknowledged records after the last one \
+    of a shard that is not sealed may be lost, and so may later streams, shards and checkpoints. The last records may \
+    include some that were never acknowledged.";
+
+pub(super) async fn run(job: &Job<'_>, dirs: &[PathBuf], take_over: bool, client: &ClientArgs) -> anyhow::Result<()> {
+    // Every log segment and store is open at once. If the limit stays too low, the report names the unread parts.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _unchanged = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let salvaged = job.salvage(&Survivors::open(job, dirs).await?, take_over).await?;
+    client.print(&salvaged, &describe(&salvaged))?;
+    note(UNKNOWN);
+    salvaged.problems.iter().for_each(|problem| note(&format!("WARNING: {problem}")));
+    let backup = &salvaged.created.backup;
+    let is_whole = salvaged.problems.is_empty() && backup.missing.is_empty();
+    ensure!(is_whole, "backup {} exists and can be restored, but lacks the parts listed above", backup.id);
+    Ok(())
+}
+
+fn describe(salvaged: &Salvaged) -> String {
+    let width = salvaged.shards.iter().map(|shard| shard.stream.len()).fold("STREAM".len(), usize::max);
+    let row = |[stream, shard, source, arrival, number]: [&str; 5]| {
+        format!("{stream:<width$}  {shard:<20}  {source:<11}  {arrival:<24}  {number}\n")
+    };
+    let mut lines = row(["STREAM", "SHARD", "SOURCE", "LAST ARRIVAL", "LAST SEQUENCE NUMBER"]);
+    for ShardEnd { stream, shard_id, last_sequence_number, last_arrival, source } in &salvaged.shards {
+        let source = match source {
+            Source::Sealed => "sealed",
+            Source::Survivor => "survivor",
+            Source::Backup => "backup",
+            Source::NoSurvivor => "no_survivor",
+            Source::UnknownKey => "unknown_key",
+            Source::Diverged => "diverged",
+        };
+        let [arrival, number] = [last_arrival, last_sequence_number].map(|last| last.as_deref().unwrap_or("-"));
+        lines += &row([stream, shard_id, source, arrival, number]);
+    }
+    if let (Some(from), Some(time)) = (&salvaged.tables_from, &salvaged.tables_time) {
+        lines += &format!("tables and consumer groups are from {from}, as of {time}\n");
+    }
+    lines.extend(salvaged.reset_checkpoints.iter().map(|change| format!("{change}\n")));
+    lines + &text::created(&salvaged.created)
+}
