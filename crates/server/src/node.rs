@@ -280,6 +280,7 @@ fn storage_options(config: &NodeConfig, stores: &Stores, memory: &MemoryShares) 
     let (flush_after_bytes, memory) = (stores.flush_after_bytes(), memory.requests.clone());
     let mut options = StorageOptions { limits, flush_after_bytes, memory, ..StorageOptions::default() };
     options.policy.bucket_bytes = config.storage.bucket_bytes;
+    options.set_memory_budget(config.memory.budget_bytes);
     options.scrub = stores.scrub_options(config);
     options
 }

@@ -4,7 +4,7 @@ use crate::auth::Caller;
 use crate::charged_body::{CallMemory, RequestBody};
 use crate::errors::CallError;
 use crate::options::GrpcOptions;
-use anabranch_api::{Kinesis, RequestContext};
+use anabranch_api::{Kinesis, Numbering, RequestContext};
 use anabranch_runtime::Env;
 use anabranch_types::RequestId;
 use std::sync::Arc;
@@ -56,6 +56,7 @@ impl Call {
             account: self.shared.options.account,
             region: self.caller.region.clone(),
             deadline,
+            numbering: Numbering::None,
         }
     }
 

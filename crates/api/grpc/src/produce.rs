@@ -9,5 +9,6 @@ mod sequencer;
 mod session;
 #[cfg(test)]
 mod tests;
+mod writers;
 
 pub(crate) use session::run;

@@ -36,6 +36,7 @@ mod tests;
 mod text;
 mod tls;
 mod unauthenticated;
+mod writer_id;
 
 pub use admin::{AdminHandler, AdminRoutes, BACKUP_PATH, admin_error};
 pub use backend::Backend;
@@ -50,3 +51,4 @@ pub use service::{Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 pub use sigv4::{Credentials, SecretKey, Signer, Verification, Verifier};
 pub use text::shortened;
 pub use tls::{InvalidTlsName, TlsError, TlsIdentity, TlsName, read_authorities, read_certificates, read_key};
+pub use writer_id::writer_id;

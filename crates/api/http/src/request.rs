@@ -9,10 +9,10 @@ use crate::metrics::{self, GaugeGuard};
 use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, full_body};
 use crate::server::HttpServer;
 use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service};
-use crate::sigv4::Signer;
+use crate::sigv4::{BodyHash, Signer};
 use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates};
-use anabranch_api::{ApiError, ErrorCode, Principal, RequestContext};
+use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
 use anabranch_runtime::{Charge, Env};
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_failure};
@@ -162,7 +162,7 @@ impl HttpServer {
         let progress = BodyProgress::Complete { bytes: bytes.len() };
         let reply = match claim.and_then(|claim| self.verifier.verify_claim(head, claim, &hash)) {
             Ok(signer) => match self.decompress(exchange, bytes, &mut charge) {
-                Ok(bytes) => self.call(exchange, signer, bytes, charge).await,
+                Ok(bytes) => self.call(exchange, signer, bytes, &hash, charge).await,
                 Err(error) => exchange.reject(Rejection::Other(error)),
             },
             // A compressed body would look malformed to the service, and that error could hide this one.
@@ -220,7 +220,14 @@ impl HttpServer {
         Err(ApiError::new(ErrorCode::AccessDenied, message))
     }
 
-    async fn call(&self, exchange: &Exchange<'_>, signer: Signer, body: Bytes, charge: Charge) -> Reply {
+    async fn call(
+        &self,
+        exchange: &Exchange<'_>,
+        signer: Signer,
+        body: Bytes,
+        hash: &BodyHash,
+        charge: Charge,
+    ) -> Reply {
         let Exchange { service, head, connection, request_id, operation } = *exchange;
         connection.authenticated.set();
         let timeout = self.options.timeouts.request;
@@ -231,9 +238,11 @@ impl HttpServer {
             account: self.options.account,
             region: signer.region,
             deadline: self.env.clock.monotonic() + timeout,
+            numbering: Numbering::None,
         };
         let (env, memory) = (&self.api_env, &self.options.memory);
-        let call = service.call(Call { head, body, context, env, memory, connection: &connection.close });
+        let body_hash = self.verifier.needs_body_hash().then_some(hash);
+        let call = service.call(Call { head, body, body_hash, context, env, memory, connection: &connection.close });
         match tokio::time::timeout(timeout + DEADLINE_GRACE, call).await {
             Ok(reply) => charge_reply(exchange, reply, charge),
             Err(_) => exchange.reject(Rejection::Other(timed_out(operation))),

@@ -80,6 +80,8 @@ pub struct Call<'a> {
     pub head: &'a Parts,
     /// The whole body. The server has decompressed gzip, and ignores any other `Content-Encoding`.
     pub body: Bytes,
+    /// The SHA-256 of the body as it was sent, if the server verifies signatures.
+    pub body_hash: Option<&'a [u8; 32]>,
     /// The caller, request id and deadline.
     pub context: RequestContext,
     /// The clock and randomness. Its task group starts stopping when the node drains.

@@ -11,6 +11,7 @@ mod checks;
 mod encoding;
 mod errors;
 mod event_stream;
+mod invocation;
 pub mod kinesis;
 mod model;
 mod service;

@@ -3,7 +3,8 @@
 use crate::checks::{self, Checked};
 use crate::errors::WireError;
 use crate::event_stream::{self, Events};
-use crate::kinesis::{self, Output};
+use crate::invocation;
+use crate::kinesis::{self, Operation, Output};
 use anabranch_api::Kinesis;
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 use anabranch_types::RequestId;
@@ -19,7 +20,10 @@ impl KinesisService {
         KinesisService { backend }
     }
 
-    async fn serve(&self, call: Call<'_>) -> Result<Reply, WireError> {
+    async fn serve(&self, mut call: Call<'_>) -> Result<Reply, WireError> {
+        if matches!(checks::operation(call.head), Some(Operation::PutRecord | Operation::PutRecords)) {
+            call.context.numbering = invocation::numbering(&call);
+        }
         let Checked { operation, body } = checks::check(call.head, call.body)?;
         let encoding = body.encoding;
         let encoded = |error| WireError::Api(error, encoding);

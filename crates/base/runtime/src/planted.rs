@@ -44,10 +44,16 @@ pub enum Bug {
     ChildBeforeParent,
     /// A node continues although a peer remembers a higher epoch of it.
     IgnoresEpochs,
+    /// An SDK's invocation id is used as the request id, instead of identities of records.
+    InvocationAsRequestId,
+    /// A shard takes every number below a writer's highest for stored.
+    KeepsHighestNumber,
+    /// A resent record is not looked up in the ancestors of its shard.
+    SkipsAncestors,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 18] = [
+    pub const ALL: [Bug; 21] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -66,6 +72,9 @@ impl Bug {
         Bug::NoFencing,
         Bug::ChildBeforeParent,
         Bug::IgnoresEpochs,
+        Bug::InvocationAsRequestId,
+        Bug::KeepsHighestNumber,
+        Bug::SkipsAncestors,
     ];
 }
 

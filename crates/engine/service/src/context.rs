@@ -1,6 +1,6 @@
 //! The caller and the parameters that accompany every request.
 
-use anabranch_types::{AccountId, Region, RequestId};
+use anabranch_types::{AccountId, RecordId, Region, RequestId, WriterId};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +40,18 @@ impl Principal {
     }
 }
 
+/// The identities of a put's records, by which a client's retry is recognised (I13).
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Numbering {
+    /// They have none, so a retry stores them again.
+    #[default]
+    None,
+    /// The call is their writer, and their positions are their numbers.
+    ByPosition(WriterId),
+    /// One per record.
+    Given(Arc<[RecordId]>),
+}
+
 /// A request's id, caller and deadline. It is passed to every operation.
 #[derive(Debug, Clone)]
 pub struct RequestContext {
@@ -52,6 +64,8 @@ pub struct RequestContext {
     pub region: Region,
     /// The time since node start (`Clock::monotonic`) after which the response is useless.
     pub deadline: Duration,
+    /// Only PutRecord and PutRecords use it.
+    pub numbering: Numbering,
 }
 
 impl RequestContext {

@@ -32,7 +32,7 @@ pub use account::*;
 pub use cloudwatch::*;
 pub use consumer_groups::*;
 pub use consumers::*;
-pub use context::{AuthMethod, Origin, Principal, RequestContext};
+pub use context::{AuthMethod, Numbering, Origin, Principal, RequestContext};
 pub use encryption::*;
 pub use error::{ApiError, ErrorCode};
 pub use monitoring::*;

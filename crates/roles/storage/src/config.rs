@@ -5,7 +5,7 @@ use anabranch_cluster::ViewWatch;
 use anabranch_limiter::ShardLimits;
 use anabranch_metric_store::MetricStore;
 use anabranch_runtime::MemoryBudget;
-use anabranch_shard::Policy;
+use anabranch_shard::{Policy, ReceiptLimits};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -29,6 +29,8 @@ pub struct StorageOptions {
     pub scrub: Option<ScrubOptions>,
     /// Bucket sizes and deduplication window of new groups.
     pub policy: Policy,
+    /// The bounds of the receipt table of each group that this node leads.
+    pub receipts: ReceiptLimits,
     /// The budget that read responses are charged to (D16).
     pub memory: MemoryBudget,
     /// Limits concurrent store scans across all groups. Each scan holds a store block, up to the size of the largest
@@ -45,6 +47,13 @@ pub struct StorageOptions {
     pub view: Option<ViewWatch>,
 }
 
+impl StorageOptions {
+    /// Scales the receipt tables to the node's memory budget.
+    pub fn set_memory_budget(&mut self, budget_bytes: u64) {
+        self.receipts = ReceiptLimits::of_budget(budget_bytes);
+    }
+}
+
 impl Default for StorageOptions {
     fn default() -> Self {
         StorageOptions {
@@ -55,6 +64,7 @@ impl Default for StorageOptions {
             tick_every: Duration::from_secs(10),
             scrub: None,
             policy: Policy::default(),
+            receipts: ReceiptLimits::default(),
             memory: MemoryBudget::unbounded(),
             scans: Arc::new(Semaphore::new(SCANS_MAX)),
             tip_scans: Arc::new(Semaphore::new(SCANS_MAX)),

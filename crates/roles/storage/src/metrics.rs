@@ -3,11 +3,15 @@
 use anabranch_cluster::{PutReply, RecordResult};
 use anabranch_types::GroupId;
 use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
+use std::time::Duration;
 
 const PUT_ENTRIES: &str = "anabranch_storage_put_entries_total";
 const PUT_BYTES: &str = "anabranch_storage_put_bytes_total";
 const RECORDS_STORED: &str = "anabranch_storage_records_stored_total";
 const RECORDS_REJECTED: &str = "anabranch_storage_records_refused_total";
+const RECORDS_DEDUPLICATED: &str = "anabranch_storage_records_deduplicated_total";
+const IDEMPOTENCE_WINDOW: &str = "anabranch_storage_idempotence_window_seconds";
+const RECEIPT_BYTES: &str = "anabranch_storage_receipt_bytes";
 const RECORDS_READ: &str = "anabranch_storage_records_read_total";
 const READ_BYTES: &str = "anabranch_storage_read_bytes_total";
 const READS_THROTTLED: &str = "anabranch_storage_reads_throttled_total";
@@ -23,6 +27,9 @@ pub fn describe() {
     describe_counter!(PUT_BYTES, Unit::Bytes, "bytes of put commands that were applied");
     describe_counter!(RECORDS_STORED, Unit::Count, "records acknowledged");
     describe_counter!(RECORDS_REJECTED, Unit::Count, "records not written, by reason");
+    describe_counter!(RECORDS_DEDUPLICATED, Unit::Count, "resent records that were acknowledged and not stored again");
+    describe_gauge!(IDEMPOTENCE_WINDOW, Unit::Seconds, "how far back a resent record is recognised, by group");
+    describe_gauge!(RECEIPT_BYTES, Unit::Bytes, "memory for recognising resent records, by group");
     describe_counter!(RECORDS_READ, Unit::Count, "records returned to readers");
     describe_counter!(READ_BYTES, Unit::Bytes, "data and key bytes returned to readers");
     describe_counter!(READS_THROTTLED, Unit::Count, "read calls throttled by shard limits or a busy disk");
@@ -38,22 +45,32 @@ pub(crate) fn entry_applied(bytes: usize) {
     counter!(PUT_BYTES).increment(bytes as u64);
 }
 
-pub(crate) fn put_results(reply: &PutReply) {
-    let (mut stored, mut throttled, mut misrouted) = (0, 0, 0);
+pub(crate) fn put_results(reply: &PutReply, is_lookup: bool) {
+    let (mut stored, mut repeated, mut settled, mut throttled, mut misrouted) = (0, 0, 0, 0, 0);
     for result in reply.results.iter().flatten() {
         match result {
             RecordResult::Stored { .. } => stored += 1,
+            RecordResult::Repeated { .. } => repeated += 1,
+            RecordResult::Settled => settled += 1,
             RecordResult::Throttled { .. } => throttled += 1,
+            RecordResult::Closed if is_lookup => {}
             RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => misrouted += 1,
         }
     }
     counter!(RECORDS_STORED).increment(stored);
-    if throttled > 0 {
-        counter!(RECORDS_REJECTED, "reason" => "throttled").increment(throttled);
+    if repeated > 0 {
+        counter!(RECORDS_DEDUPLICATED).increment(repeated);
     }
-    if misrouted > 0 {
-        counter!(RECORDS_REJECTED, "reason" => "misrouted").increment(misrouted);
+    for (reason, count) in [("throttled", throttled), ("misrouted", misrouted), ("settled", settled)] {
+        if count > 0 {
+            counter!(RECORDS_REJECTED, "reason" => reason).increment(count);
+        }
     }
+}
+
+pub(crate) fn receipts(group: GroupId, window: Duration, bytes: u64) {
+    gauge!(IDEMPOTENCE_WINDOW, "group" => group.to_string()).set(window.as_secs_f64());
+    gauge!(RECEIPT_BYTES, "group" => group.to_string()).set(bytes as f64);
 }
 
 pub(crate) fn read_served(records: usize, bytes: u64) {

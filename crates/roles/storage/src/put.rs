@@ -1,10 +1,11 @@
 //! The put path: admits records, proposes them, and derives each record's result.
 //!
 //! `put/admission.rs` checks the records, and `put/batches.rs` proposes them to the group. Once the entry commits,
-//! `machine.rs` applies it on every replica.
+//! `machine.rs` applies it on every replica. `put/idempotent.rs` handles records that have identities.
 
 pub(crate) mod admission;
 pub(crate) mod batches;
+mod idempotent;
 pub(crate) mod plaintext;
 
 use crate::hosted_group::HostedGroup;
@@ -21,9 +22,17 @@ pub(crate) async fn put(
     request: Arc<PutRequest>,
     attempt: Attempt,
 ) -> Result<PutReply, NodeError> {
+    let is_lookup = request.is_lookup();
+    let results = if is_lookup {
+        idempotent::look_up(host, &request).await?
+    } else if request.has_ids() {
+        idempotent::write(host, request, attempt).await?
+    } else {
+        write(host, request, attempt).await?
+    };
+    let reply = PutReply { results };
     // Count retries too: their earlier attempts got no response.
-    let reply = PutReply { results: write(host, request, attempt).await? };
-    metrics::put_results(&reply);
+    metrics::put_results(&reply, is_lookup);
     Ok(reply)
 }
 
@@ -38,14 +47,11 @@ async fn write(
     if let Some(outcome) = recorded {
         return Ok(results_from_recorded(&request, &outcome));
     }
-    host.check_writable()?;
-    host.traffic.add_put(&request);
-    batches::check_not_stalled(host)?;
-    let shards: Vec<_> = request.items.iter().map(|item| item.shard).collect();
-    host.ensure_budgets(&shards).await?;
-    plaintext::check(host, &request).await?;
+    prepare(host, &request).await?;
+    let shards = admission::shards_of(&host.current.load().state.read(), &request);
+    let undecided = request.items.iter().map(|item| vec![None; item.records.len()]).collect();
     // Dropping this refunds the budget if nothing is written.
-    let admitted = Arc::new(admission::admit(host, request, attempt));
+    let admitted = Arc::new(admission::admit(host, request, attempt, shards, undecided));
     if attempt == Attempt::Retry
         && admitted.has_closed_shard()
         && let Some(results) = results_of_earlier_attempt(host, &admitted)
@@ -55,15 +61,7 @@ async fn write(
     if admitted.items.is_empty() {
         return Ok(merge_results(&admitted, &[]));
     }
-    let (index, outcome) = match batches::propose(host, &admitted).await {
-        Ok(proposed) => proposed,
-        Err(error) => {
-            if matches!(error, NodeError::NotLeader { .. } | NodeError::Unavailable { .. }) {
-                admitted.mark_not_written();
-            }
-            return Err(error);
-        }
-    };
+    let (index, outcome) = propose(host, &admitted).await?;
     match &outcome {
         outcome if is_duplicate(outcome, index) => {
             admitted.mark_not_written();
@@ -74,10 +72,29 @@ async fn write(
             admitted.mark_not_written();
             Ok(all_too_old(&admitted))
         }
-        RequestOutcome::Items(_) => {
+        RequestOutcome::Items(_) | RequestOutcome::Overlap => {
             Err(NodeError::Corrupt { reason: "the put outcome does not match its request".to_owned() })
         }
     }
+}
+
+/// Checks that the group can accept `request` now, and loads the budgets of its shards.
+async fn prepare(host: &HostedGroup, request: &PutRequest) -> Result<(), NodeError> {
+    host.check_writable()?;
+    host.traffic.add_put(request);
+    batches::check_not_stalled(host)?;
+    let shards: Vec<_> = request.items.iter().map(|item| item.shard).collect();
+    host.ensure_budgets(&shards).await?;
+    plaintext::check(host, request).await
+}
+
+/// Proposes `admitted`, and refunds its budget if it was certainly not written.
+async fn propose(host: &Arc<HostedGroup>, admitted: &Arc<AdmittedPut>) -> batches::PutResult {
+    let proposed = batches::propose(host, admitted).await;
+    if matches!(proposed, Err(NodeError::NotLeader { .. } | NodeError::Unavailable { .. })) {
+        admitted.mark_not_written();
+    }
+    proposed
 }
 
 /// The results of a retry that finds a shard closed. `None` if its records were certainly not written.
@@ -113,7 +130,7 @@ fn is_duplicate(outcome: &RequestOutcome, index: u64) -> bool {
 fn results_from_recorded(request: &PutRequest, outcome: &RequestOutcome) -> Vec<Vec<RecordResult>> {
     let outcomes = match outcome {
         RequestOutcome::Items(items) if items.len() == request.items.len() => items.as_slice(),
-        RequestOutcome::Items(_) | RequestOutcome::TooOld => &[],
+        RequestOutcome::Items(_) | RequestOutcome::TooOld | RequestOutcome::Overlap => &[],
     };
     let result = |outcome: Option<&ItemOutcome>, nth: u64| match outcome {
         Some(ItemOutcome::Accepted { first, records, arrival }) if nth < u64::from(*records) => {

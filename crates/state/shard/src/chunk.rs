@@ -98,6 +98,11 @@ pub(crate) fn header(value: &Bytes) -> Result<(u16, u32), Malformed> {
     if records == 0 { Err(invalid) } else { Ok((records, checksum)) }
 }
 
+/// Whether a chunk with a valid [`header`] holds encrypted records.
+pub(crate) fn is_encrypted(value: &[u8]) -> bool {
+    value[0] == ENCRYPTED
+}
+
 /// Reads the records of one chunk, oldest first, each a slice of the chunk's bytes.
 #[derive(Debug, Clone)]
 pub struct ChunkReader {

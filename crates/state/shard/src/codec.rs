@@ -17,7 +17,9 @@ pub struct Malformed {
 
 /// Reads a layout from its start to its end.
 pub(crate) struct Reader<'a> {
-    bytes: &'a Bytes,
+    bytes: &'a [u8],
+    /// The same bytes, if slices can share them.
+    shared: Option<&'a Bytes>,
     at: usize,
 }
 
@@ -31,7 +33,11 @@ macro_rules! fixed {
 
 impl<'a> Reader<'a> {
     pub(crate) fn new(bytes: &'a Bytes) -> Self {
-        Reader { bytes, at: 0 }
+        Reader { bytes, shared: Some(bytes), at: 0 }
+    }
+
+    pub(crate) fn of_slice(bytes: &'a [u8]) -> Self {
+        Reader { bytes, shared: None, at: 0 }
     }
 
     fixed! { u8: u8; u16: u16; u32: u32; u64: u64; u128: u128; }
@@ -59,25 +65,40 @@ impl<'a> Reader<'a> {
     /// At most 32 bits, in as few bytes as the value needs.
     pub(crate) fn varint(&mut self, what: &'static str) -> Result<u32, Malformed> {
         let invalid = self.malformed(what);
+        u32::try_from(self.varint64(what)?).map_err(|_| invalid)
+    }
+
+    /// As [`Reader::varint`], for 64 bits.
+    pub(crate) fn varint64(&mut self, what: &'static str) -> Result<u64, Malformed> {
+        let invalid = self.malformed(what);
         let mut value = 0u64;
-        for shift in [0, 7, 14, 21, 28] {
+        for shift in (0..64).step_by(7) {
             let byte = self.u8(what)?;
             value |= u64::from(byte & 0x7f) << shift;
             if byte & 0x80 == 0 {
-                let shortest = byte != 0 || shift == 0;
-                return u32::try_from(value).ok().filter(|_| shortest).ok_or(invalid);
+                let is_valid = (byte != 0 || shift == 0) && (shift < 63 || byte == 1);
+                return if is_valid { Ok(value) } else { Err(invalid) };
             }
         }
         Err(invalid)
     }
 
-    /// `length` bytes, shared with the source and not copied.
+    /// `length` bytes, shared with the source if that is possible.
     pub(crate) fn slice(&mut self, length: usize, what: &'static str) -> Result<Bytes, Malformed> {
-        let end = self.at.checked_add(length).filter(|end| *end <= self.bytes.len());
-        let end = end.ok_or(self.malformed(what))?;
-        let slice = self.bytes.slice(self.at..end);
-        self.at = end;
+        let (start, slice) = (self.at, self.take(length, what)?);
+        Ok(self.shared.map_or_else(|| Bytes::copy_from_slice(slice), |shared| shared.slice(start..self.at)))
+    }
+
+    fn take(&mut self, length: usize, what: &'static str) -> Result<&'a [u8], Malformed> {
+        let slice = self.bytes[self.at..].get(..length).ok_or(self.malformed(what))?;
+        self.at += length;
         Ok(slice)
+    }
+
+    /// As [`Reader::string`], without a reference count.
+    pub(crate) fn borrowed(&mut self, what: &'static str) -> Result<&'a [u8], Malformed> {
+        let length = self.varint(what)?;
+        self.take(length as usize, what)
     }
 
     /// A byte string prefixed with its varint length.
@@ -116,7 +137,11 @@ pub(crate) trait Writer: BufMut {
         self.put_u128(range.end().0);
     }
 
-    fn varint(&mut self, mut value: u32) {
+    fn varint(&mut self, value: u32) {
+        self.varint64(value.into());
+    }
+
+    fn varint64(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.put_u8(value as u8 | 0x80);
             value >>= 7;

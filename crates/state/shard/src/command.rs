@@ -49,9 +49,16 @@ pub(crate) const VERSION: u8 = 1;
 /// The version of commands that carry a retention change number.
 const CHANGE_VERSION: u8 = 2;
 
+/// The version of a Put whose records can have identities.
+pub(crate) const IDS_VERSION: u8 = 2;
+
 /// The newest version of a command that this node reads.
 const fn newest_version(kind: u8) -> u8 {
-    if kind == CREATE_SHARDS || kind == SET_RETENTION { CHANGE_VERSION } else { VERSION }
+    match kind {
+        CREATE_SHARDS | SET_RETENTION => CHANGE_VERSION,
+        PUT => IDS_VERSION,
+        _ => VERSION,
+    }
 }
 
 /// The lowest version that can encode `change`.
@@ -144,7 +151,7 @@ impl Command {
             SEAL => Seal::read(reader).map(Command::Seal),
             TICK => Tick::read(reader).map(Command::Tick),
             SET_RETENTION => SetRetention::read(reader, version).map(Command::SetRetention),
-            PUT => Put::read(reader).map(Command::Put),
+            PUT => Put::read(reader, version).map(Command::Put),
             ENABLE_EXTENTS => Ok(Command::EnableExtents(EnableExtents)),
             INDEX_BUCKET => IndexBucket::read(reader).map(Command::IndexBucket),
             PREPARE_IMPORT => PrepareImport::read(reader).map(Command::PrepareImport),

@@ -9,6 +9,8 @@ pub(crate) mod extent;
 pub(crate) mod group_row;
 pub(crate) mod load;
 pub(crate) mod policy;
+pub(crate) mod receipt;
+pub(crate) mod receipts;
 pub(crate) mod requests;
 pub(crate) mod row_key;
 pub(crate) mod shard;
@@ -19,6 +21,7 @@ use self::bucket::Bucket;
 use self::buckets::{Buckets, RetentionRules};
 use self::digest::Digest;
 use self::policy::Policy;
+use self::receipts::{Recalled, ReceiptLimits, ReceiptTable};
 use self::requests::RequestTable;
 use self::shard::Shard;
 use self::stream::Stream;
@@ -28,7 +31,7 @@ use crate::command::drop_stream::DroppedStreams;
 use crate::command::put_outcome::RequestOutcome;
 use crate::command::{ApplyError, Command};
 use crate::effects::Effects;
-use anabranch_types::{Counter, RequestId, ShardId, StreamUid, Timestamp};
+use anabranch_types::{Counter, IDEMPOTENCE_WINDOW_MAX, RecordId, RequestId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,6 +52,7 @@ pub struct GroupState {
     pub(crate) numbers: BTreeMap<(StreamUid, ShardId), ShardNo>,
     pub(crate) buckets: Buckets,
     pub(crate) requests: RequestTable,
+    pub(crate) receipts: ReceiptTable,
     pub(crate) dropped: DroppedStreams,
     /// The digest of the key and checksum of every chunk ever written.
     pub(crate) digest: Digest,
@@ -164,6 +168,27 @@ impl GroupState {
     /// The number of requests in the deduplication table.
     pub fn recorded_request_count(&self) -> usize {
         self.requests.len()
+    }
+
+    /// What the group knows about each of `ids` in `shard` (I13). Empty if all of them are new.
+    pub fn recall(&self, shard: ShardNo, ids: &[RecordId]) -> Vec<Option<Recalled>> {
+        self.receipts.recall(shard, ids)
+    }
+
+    /// How far back from `now` no receipt has been evicted.
+    pub fn receipt_window(&self, now: Timestamp) -> Duration {
+        let millis = now.as_millis().saturating_sub(self.receipts.evicted_to.as_millis());
+        Duration::from_millis(millis).min(IDEMPOTENCE_WINDOW_MAX)
+    }
+
+    /// The memory that the receipts take.
+    pub fn receipt_bytes(&self) -> u64 {
+        self.receipts.bytes
+    }
+
+    /// Whether a tick at `now` would evict receipts.
+    pub fn has_expired_receipts(&self, now: Timestamp) -> bool {
+        self.receipts.is_due(now, ReceiptLimits::NONE)
     }
 
     /// Records of `shard` that arrived before this are not served. Never decreases (I11).

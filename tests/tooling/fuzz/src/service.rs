@@ -100,6 +100,7 @@ pub fn context() -> RequestContext {
         account: account(),
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Duration::MAX,
+        numbering: anabranch_api::Numbering::None,
     }
 }
 

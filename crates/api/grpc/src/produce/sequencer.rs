@@ -16,7 +16,7 @@
 
 use crate::errors::CallError;
 use anabranch_api::{ApiError, ErrorCode, PutEntry, PutRecordOutput, PutResult};
-use anabranch_types::HashKey;
+use anabranch_types::{HashKey, RecordId};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
@@ -56,6 +56,8 @@ pub(super) struct QueuedRecord {
     pub entry: Result<PutEntry, CallError>,
     /// When retries stop, on the monotonic clock.
     pub deadline: Duration,
+    /// Set on all records of a call that has a writer.
+    pub id: Option<RecordId>,
     last_error: Option<ApiError>,
 }
 
@@ -66,7 +68,7 @@ impl QueuedRecord {
             let hash_key = entry.explicit_hash_key.unwrap_or_else(|| entry.partition_key.hash_key());
             PutEntry { explicit_hash_key: Some(hash_key), ..entry }
         });
-        QueuedRecord { number, batch, key, entry, deadline, last_error: None }
+        QueuedRecord { number, batch, key, entry, deadline, id: None, last_error: None }
     }
 
     /// Marks the record as unwritable.
@@ -375,6 +377,7 @@ fn pause(error: &ApiError) -> Option<Duration> {
             Some(error.retry_after.unwrap_or(PAUSE))
         }
         ErrorCode::AccessDenied
+        | ErrorCode::CorruptRecords
         | ErrorCode::ExpiredIterator
         | ErrorCode::ExpiredNextToken
         | ErrorCode::ExpiredToken
@@ -390,6 +393,7 @@ fn pause(error: &ApiError) -> Option<Duration> {
         | ErrorCode::LeaseLost
         | ErrorCode::LimitExceeded
         | ErrorCode::MissingAuthenticationToken
+        | ErrorCode::NumberSettled
         | ErrorCode::RequestEntityTooLarge
         | ErrorCode::ResourceInUse
         | ErrorCode::ResourceNotFound

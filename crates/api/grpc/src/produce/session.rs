@@ -3,20 +3,22 @@
 use super::batches::{Batch, Batches};
 use super::credits::Credits;
 use super::sequencer::{Call as SequencedCall, OrderKey, Outcome, QueuedRecord, RecordResult, Sequencer};
+use super::writers::{Writers, writer_in};
 use crate::call::Call;
 use crate::charged_body::no_memory;
 use crate::errors::{CallError, error_message};
 use crate::streaming::{draining, while_open};
 use crate::wire;
 use anabranch_api::{
-    ApiError, DescribeStreamSummary, ErrorCode, PutRecords, PutResult, StreamDescriptionSummary, StreamSelector,
-    messages,
+    ApiError, DescribeStreamSummary, ErrorCode, Numbering, PutRecords, PutResult, StreamDescriptionSummary,
+    StreamSelector, messages,
 };
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{
     ProduceBatch, ProduceFailed, ProduceOpen, ProduceRequest, ProduceResponse, ProduceStored, PutEntry,
 };
 use anabranch_runtime::Charge;
+use anabranch_types::WriterId;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -49,11 +51,12 @@ pub(crate) async fn run(
     let Ok(opened) = opened else {
         return Err(Status::deadline_exceeded("The open message did not arrive in time."));
     };
-    let (stream, summary, record_timeout) = opened?;
+    let (stream, summary, record_timeout, writer) = opened?;
     let limits = &call.shared.options.limits;
     let mut session = Session {
         stream,
         record_timeout,
+        writer,
         sequencer: Sequencer::new(summary.open_shard_count.clamp(1, LANES_MAX) as usize),
         credits: Credits::new(limits.produce_records, limits.produce_bytes),
         batches: Batches::default(),
@@ -77,17 +80,19 @@ pub(crate) async fn run(
 async fn open(
     call: &Call,
     inbound: &mut Streaming<ProduceRequest>,
-) -> Result<(StreamSelector, StreamDescriptionSummary, Duration), Status> {
+) -> Result<(StreamSelector, StreamDescriptionSummary, Duration, Option<WriterId>), Status> {
     let first = inbound.message().await?.and_then(|message| {
         call.bytes.release(call.bytes.take_message_bytes());
         message.step
     });
-    let Some(Step::Open(ProduceOpen { stream, record_timeout, .. })) = first else {
+    let Some(Step::Open(ProduceOpen { stream, record_timeout, writer_id })) = first else {
         return Err(CallError::field("open", "must be the first message").to_status());
     };
     let opened = async {
         let stream = wire::stream_in(stream).map_err(|error| error.within("open"))?;
         let timeout = record_timeout_in(call, record_timeout)?;
+        let writer = (!writer_id.is_empty()).then(|| writer_in(&call.caller.principal, &writer_id, "open.writer_id"));
+        let writer = writer.transpose()?;
         let input = DescribeStreamSummary { stream: stream.clone() };
         let context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
         let described = loop {
@@ -101,7 +106,7 @@ async fn open(
                 result => break result?,
             }
         };
-        Ok((stream, described, timeout))
+        Ok((stream, described, timeout, writer))
     };
     opened.await.map_err(|error: CallError| error.to_status())
 }
@@ -134,6 +139,8 @@ struct Session {
     call: Call,
     stream: StreamSelector,
     record_timeout: Duration,
+    /// The writer of the open message.
+    writer: Option<WriterId>,
     sequencer: Sequencer,
     credits: Credits,
     batches: Batches,
@@ -244,6 +251,7 @@ impl Session {
     }
 
     fn take_batch(&mut self, batch: ProduceBatch, message_bytes: usize) -> Result<(), End> {
+        let writers = Writers::of(&batch, self.writer, &self.call.caller.principal)?;
         let ProduceBatch { batch: number, records, .. } = batch;
         if !(1..=BATCH_RECORDS_MAX).contains(&records.len()) {
             return Err(CallError::field("batch.records", "must have 1 to 5,000 records").into());
@@ -264,11 +272,14 @@ impl Session {
                 return Err(CallError::field(field, "must be above the number of every earlier record").into());
             }
             self.last_record = Some(record.number);
+            let id = writers.id_of(&record).map_err(|error| error.within(&format!("batch.records[{at}]")))?;
             let key = OrderKey::of(record.entry.as_ref().map_or("", |entry| &entry.partition_key));
             let entry = wire::entry_in(record.entry);
             let entry = entry.and_then(|entry| check_size(&entry, bytes_max).map(|()| entry));
             let entry = entry.map_err(|error| error.within(&format!("batch.records[{at}].entry")));
-            self.sequencer.push(QueuedRecord::new(record.number, number, key, entry, deadline));
+            let mut queued = QueuedRecord::new(record.number, number, key, entry, deadline);
+            queued.id = id;
+            self.sequencer.push(queued);
         }
         Ok(())
     }
@@ -285,7 +296,11 @@ impl Session {
             let entries = next.records.iter().filter_map(|record| record.entry.clone().ok()).collect();
             let request = PutRecords { stream: self.stream.clone(), entries };
             let timeout = self.call.request_timeout();
-            let context = self.call.context_until(self.call.new_request_id(), now + timeout);
+            let mut context = self.call.context_until(self.call.new_request_id(), now + timeout);
+            if self.writer.is_some() {
+                let written = next.records.iter().filter(|record| record.entry.is_ok());
+                context.numbering = Numbering::Given(written.filter_map(|record| record.id).collect());
+            }
             let service = Arc::clone(&self.call.service);
             self.in_flight.push(
                 async move {

@@ -15,12 +15,25 @@ pub(crate) struct PutMeter {
     total: u64,
     bytes: u64,
     stored: u64,
+    /// Records that an earlier call stored. They are successful, but not incoming.
+    repeated: u64,
     throttled: u64,
 }
 
 impl PutMeter {
     pub fn start(gateway: &Gateway, records: usize) -> Self {
-        PutMeter { started: gateway.env.clock.monotonic(), total: records as u64, bytes: 0, stored: 0, throttled: 0 }
+        PutMeter {
+            started: gateway.env.clock.monotonic(),
+            total: records as u64,
+            bytes: 0,
+            stored: 0,
+            repeated: 0,
+            throttled: 0,
+        }
+    }
+
+    pub fn count_repeated(&mut self, result: RecordResult) {
+        self.repeated += u64::from(matches!(result, RecordResult::Repeated { .. }));
     }
 
     /// Counts one group's share of the call.
@@ -34,7 +47,8 @@ impl PutMeter {
                         stored += 1;
                     }
                     RecordResult::Throttled { .. } => throttled += 1,
-                    RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => {}
+                    RecordResult::Repeated { .. } => self.repeated += 1,
+                    RecordResult::Settled | RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => {}
                 }
             }
             let samples = [
@@ -52,7 +66,8 @@ impl PutMeter {
     pub fn finish(self, gateway: &Gateway, map: &StreamMap, operation: Operation) {
         let [total, bytes, stored, throttled] =
             [self.total, self.bytes, self.stored, self.throttled].map(|count| count as f64);
-        let (latency, success) = (millis_since(gateway, self.started), stored.min(1.0));
+        let successful = (stored + self.repeated as f64).min(total - throttled);
+        let (latency, success) = (millis_since(gateway, self.started), successful.min(1.0));
         let own: &[_] = if operation == Operation::PutRecord {
             &[(Metric::PutRecordBytes, bytes), (Metric::PutRecordLatency, latency), (Metric::PutRecordSuccess, success)]
         } else {
@@ -61,9 +76,9 @@ impl PutMeter {
                 (Metric::PutRecordsLatency, latency),
                 (Metric::PutRecordsSuccess, success),
                 (Metric::PutRecordsTotal, total),
-                (Metric::PutRecordsSuccessful, stored),
+                (Metric::PutRecordsSuccessful, successful),
                 (Metric::PutRecordsThrottled, throttled),
-                (Metric::PutRecordsFailed, total - stored - throttled),
+                (Metric::PutRecordsFailed, total - successful - throttled),
             ]
         };
         let shared =

@@ -3,7 +3,7 @@
 use anabranch_api::PutEntry;
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{PutItem, PutRecordIn, PutReply, PutRequest, RecordResult, ShardKey};
-use anabranch_types::{GroupId, RequestId, ShardId, Timestamp};
+use anabranch_types::{GroupId, RecordId, RequestId, ShardId, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -65,10 +65,12 @@ pub(crate) fn records(entries: Vec<PutEntry>) -> Vec<IndexedRecord> {
     entries.into_iter().map(record).enumerate().collect()
 }
 
-/// Splits records by group and shard. Records of one shard keep the client's order (I4).
+/// Splits records by group and shard. Records of one shard keep the client's order (I4). `ids` are by position, or
+/// empty.
 pub(crate) fn split(
     map: &StreamMap,
     records: Vec<IndexedRecord>,
+    ids: &[RecordId],
     request_id: RequestId,
     issued: Timestamp,
 ) -> Vec<Part> {
@@ -91,10 +93,12 @@ pub(crate) fn split(
         let (request, positions) = parts.last_mut().expect("pushed when there was none");
         let shard = ShardKey { stream, shard };
         if request.items.last().is_none_or(|item| item.shard != shard) {
-            request.items.push(PutItem { shard, records: Vec::new() });
+            request.items.push(PutItem { shard, records: Vec::new(), ids: Vec::new() });
             positions.push(Vec::new());
         }
-        request.items.last_mut().expect("pushed when there was none").records.push(record);
+        let item = request.items.last_mut().expect("pushed when there was none");
+        item.records.push(record);
+        item.ids.extend(ids.get(position));
         positions.last_mut().expect("one list of positions per item").push(position);
     }
     parts.into_iter().map(|(request, positions)| Part { request: Arc::new(request), positions }).collect()

@@ -44,6 +44,7 @@ pub fn context() -> RequestContext {
         account: AccountId::DEFAULT,
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Duration::MAX,
+        numbering: anabranch_api::Numbering::None,
     }
 }
 
@@ -198,9 +199,21 @@ pub struct FakeStorage {
     pub kept: Mutex<Option<Vec<RecordOut>>>,
     /// How many more puts with plaintext are rejected.
     pub plaintext_rejections: Mutex<u32>,
+    /// The identities of the stored records. Only lookups consult them.
+    pub receipts: Mutex<Vec<(ShardId, RecordId)>>,
+    /// The shard of each item of each lookup.
+    pub lookups: Mutex<Vec<ShardId>>,
 }
 
 impl FakeStorage {
+    fn look_up(&self, request: &PutRequest) -> PutReply {
+        self.lookups.lock().extend(request.items.iter().map(|item| item.shard.shard));
+        let found = RecordResult::Repeated { counter: Counter::new(0, 1, 0), arrival: START, is_encrypted: false };
+        let result = |receipt| if self.receipts.lock().contains(&receipt) { found } else { RecordResult::Closed };
+        let of_item = |item: &PutItem| item.ids.iter().map(|id| result((item.shard.shard, *id))).collect();
+        PutReply { results: request.items.iter().map(of_item).collect() }
+    }
+
     fn keep(&self, item: &PutItem, arrival: Timestamp) {
         if let Some(kept) = &mut *self.kept.lock() {
             for record in &item.records {
@@ -223,6 +236,9 @@ impl StorageNode for FakeStorage {
         if *self.silent.lock() == Some(request.group) {
             return Box::pin(pending());
         }
+        if request.is_lookup() {
+            return Box::pin(ready(Ok(self.look_up(&request))));
+        }
         let has_plaintext = request.items.iter().flat_map(|item| &item.records).any(|own| own.partition_key.is_some());
         if has_plaintext && *self.plaintext_rejections.lock() > 0 {
             *self.plaintext_rejections.lock() -= 1;
@@ -241,6 +257,7 @@ impl StorageNode for FakeStorage {
                 results.fill(RecordResult::Closed);
             } else {
                 self.keep(item, request.issued);
+                self.receipts.lock().extend(item.ids.iter().map(|id| (item.shard.shard, *id)));
             }
         }
         Box::pin(ready(Ok(reply)))

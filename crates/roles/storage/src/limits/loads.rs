@@ -60,11 +60,7 @@ impl Loads {
             let is_throttled = match result {
                 None => false,
                 Some(RecordResult::Throttled { .. }) => true,
-                Some(
-                    RecordResult::Stored { .. } | RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld,
-                ) => {
-                    continue;
-                }
+                Some(_) => continue,
             };
             meter.note(record.hash_key, record.counted_bytes(), is_throttled, now);
         }
@@ -179,7 +175,11 @@ mod tests {
             partition_key: Some(PartitionKey::new("key".to_owned()).expect("valid")),
             data: Bytes::from_static(b"1234567"),
         };
-        PutItem { shard: ShardKey { stream, shard: ShardId(shard) }, records: (0..records).map(record).collect() }
+        PutItem {
+            shard: ShardKey { stream, shard: ShardId(shard) },
+            records: (0..records).map(record).collect(),
+            ids: Vec::new(),
+        }
     }
 
     fn reported(loads: &Loads, term: u64, now: Duration) -> StreamLoad {

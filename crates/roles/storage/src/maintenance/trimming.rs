@@ -4,7 +4,7 @@ use anabranch_shard::{Bucket, GroupState};
 use anabranch_types::Timestamp;
 use std::collections::BTreeSet;
 
-/// Whether a tick at `now` would hide a record or drop a bucket.
+/// Whether a tick at `now` would hide a record, drop a bucket or evict receipts.
 ///
 /// An idle group proposes nothing otherwise. The tick that hides the last record of an extent also removes it, so a
 /// bucket that stays for another stream's longer retention needs no further tick.
@@ -14,7 +14,7 @@ pub(crate) fn is_due(state: &GroupState, now: Timestamp) -> bool {
         return false;
     }
     let horizon = now.minus(state.kept_for());
-    if state.buckets().any(|bucket| bucket.last_arrival < horizon) {
+    if state.has_expired_receipts(now) || state.buckets().any(|bucket| bucket.last_arrival < horizon) {
         return true;
     }
     let retentions: BTreeSet<_> = state.streams().map(|stream| stream.retention).collect();

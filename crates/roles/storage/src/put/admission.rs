@@ -4,7 +4,7 @@
 use crate::hosted_group::HostedGroup;
 use crate::limits::budgets::Budgets;
 use anabranch_cluster::{Attempt, PutItem, PutRecordIn, PutRequest, RecordResult};
-use anabranch_shard::{PutBuilder, Shard, ShardNo, ShardState};
+use anabranch_shard::{GroupState, PutBuilder, Shard, ShardNo, ShardState, ids_bytes_max};
 use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, HashKeyRange};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub(crate) struct AdmittedPut {
     attempt: Attempt,
     /// The items with admitted records, in request order.
     pub items: Vec<AdmittedItem>,
-    /// The result of each rejected record. `None` marks an admitted record.
+    /// The result of each record that is rejected or already stored. `None` marks an admitted record.
     pub results: Vec<Vec<Option<RecordResult>>>,
     budgets: Arc<Budgets>,
     may_be_written: AtomicBool,
@@ -46,8 +46,9 @@ impl AdmittedPut {
     /// Upper bound of the bytes that this put adds to a command.
     pub fn command_bytes_max(&self) -> usize {
         let frames = (self.records() + 8 * self.items.len() as u64 + 8) * RECORD_OVERHEAD;
-        usize::try_from(self.bytes() + frames + self.encryption_overhead_bytes())
-            .expect("an entry's size fits in usize")
+        let ids: usize = self.items.iter().map(|item| ids_bytes_max(&self.request.items[item.item].ids)).sum();
+        let bytes = usize::try_from(self.bytes() + frames + self.encryption_overhead_bytes());
+        bytes.expect("an entry's size fits in usize") + ids
     }
 
     /// Upper bound of the encryption overhead, which no limit counts.
@@ -78,34 +79,38 @@ impl Drop for AdmittedPut {
     }
 }
 
-/// Admits or rejects each record of `request`.
+/// An item's shard with its range if it is open, or else the result of the item's records.
+pub(crate) type OpenShard = Result<(ShardNo, HashKeyRange), RecordResult>;
+
+/// Admits or rejects each record of `request` that has no result in `results` yet.
 ///
 /// A retry is charged but never throttled. An earlier attempt may be in flight, so "not written" could be false (I12).
-pub(crate) fn admit(host: &HostedGroup, request: Arc<PutRequest>, attempt: Attempt) -> AdmittedPut {
-    let mut results = Vec::with_capacity(request.items.len());
+pub(crate) fn admit(
+    host: &HostedGroup,
+    request: Arc<PutRequest>,
+    attempt: Attempt,
+    shards: Vec<OpenShard>,
+    mut results: Vec<Vec<Option<RecordResult>>>,
+) -> AdmittedPut {
     let (mut items, now) = (Vec::new(), host.env.clock.monotonic());
-    for ((index, item), shard) in request.items.iter().enumerate().zip(shards_of(host, &request)) {
-        let (shard, item_results) = admit_item(host, item, shard, attempt, now);
+    for (index, ((item, shard), results)) in request.items.iter().zip(shards).zip(&mut results).enumerate() {
+        let shard = admit_item(host, item, shard, results, attempt, now);
         if attempt == Attempt::First {
-            host.loads.record(item, &item_results, now);
+            host.loads.record(item, results, now);
         }
-        let passed = item_results.iter().zip(&item.records).filter(|(result, _)| result.is_none());
-        let (records, bytes) = passed.fold((0, 0), |(n, bytes), (_, r)| (n + 1, bytes + r.counted_bytes()));
+        let (records, bytes) =
+            undecided(&item.records, results).fold((0, 0), |(n, b), r| (n + 1, b + r.counted_bytes()));
         if let Some(shard) = shard
             && records > 0
         {
             items.push(AdmittedItem { item: index, shard, bytes, records });
         }
-        results.push(item_results);
     }
     let (budgets, may_be_written) = (Arc::clone(&host.budgets), AtomicBool::new(false));
     AdmittedPut { request, attempt, items, results, budgets, may_be_written }
 }
 
-/// The open shard of each item, or the result that all its records get.
-fn shards_of(host: &HostedGroup, request: &PutRequest) -> Vec<Result<(ShardNo, HashKeyRange), RecordResult>> {
-    let shared = host.current.load();
-    let state = shared.state.read();
+pub(crate) fn shards_of(state: &GroupState, request: &PutRequest) -> Vec<OpenShard> {
     let find = |item: &PutItem| match state.shard(item.shard.stream, item.shard.shard) {
         Some(Shard { state: ShardState::Open, no, range, .. }) => Ok((*no, *range)),
         Some(Shard { state: ShardState::Sealed { .. }, .. }) => Err(RecordResult::Closed),
@@ -114,32 +119,42 @@ fn shards_of(host: &HostedGroup, request: &PutRequest) -> Vec<Result<(ShardNo, H
     request.items.iter().map(find).collect()
 }
 
+/// The elements of `all` that have no result.
+fn undecided<'a, T>(all: &'a [T], results: &'a [Option<RecordResult>]) -> impl Iterator<Item = &'a T> {
+    all.iter().zip(results).filter(|(_, result)| result.is_none()).map(|(element, _)| element)
+}
+
+/// Sets the results of the rejected records. Returns the shard, unless it rejects all.
 fn admit_item(
     host: &HostedGroup,
     item: &PutItem,
-    shard: Result<(ShardNo, HashKeyRange), RecordResult>,
+    shard: OpenShard,
+    results: &mut [Option<RecordResult>],
     attempt: Attempt,
     now: Duration,
-) -> (Option<ShardNo>, Vec<Option<RecordResult>>) {
-    let all = |result: RecordResult| vec![Some(result); item.records.len()];
-    let (no, range) = match shard {
-        Ok(shard) => shard,
-        Err(result) => return (None, all(result)),
+) -> Option<ShardNo> {
+    let rejection = match shard {
+        Ok((no, range)) if item.records.iter().all(|record| range.contains(record.hash_key)) => {
+            let sizes = undecided(&item.records, results).map(PutRecordIn::counted_bytes);
+            if attempt == Attempt::Retry {
+                let (records, bytes) = sizes.fold((0, 0), |(records, sum), bytes| (records + 1, sum + bytes));
+                host.budgets.charge_writes(no, bytes, records, now);
+                return Some(no);
+            }
+            let admitted = host.budgets.admit_writes(no, sizes, now);
+            for (result, admitted) in results.iter_mut().filter(|result| result.is_none()).zip(admitted) {
+                *result = admitted.err().map(|exceeded| RecordResult::Throttled {
+                    bucket: exceeded.bucket,
+                    retry_after: exceeded.retry_after,
+                });
+            }
+            return Some(no);
+        }
+        Ok(_) => RecordResult::Misrouted,
+        Err(result) => result,
     };
-    if item.records.iter().any(|record| !range.contains(record.hash_key)) {
-        return (None, all(RecordResult::Misrouted));
-    }
-    if attempt == Attempt::Retry {
-        let bytes = item.records.iter().map(PutRecordIn::counted_bytes).sum();
-        host.budgets.charge_writes(no, bytes, item.records.len() as u64, now);
-        return (Some(no), vec![None; item.records.len()]);
-    }
-    let admitted = host.budgets.admit_writes(no, item.records.iter().map(PutRecordIn::counted_bytes), now);
-    let throttled = |exceeded: anabranch_limiter::Exceeded| RecordResult::Throttled {
-        bucket: exceeded.bucket,
-        retry_after: exceeded.retry_after,
-    };
-    (Some(no), admitted.into_iter().map(|result| result.err().map(throttled)).collect())
+    results.iter_mut().for_each(|result| *result = result.or(Some(rejection)));
+    None
 }
 
 /// Maximum framing bytes per record: two lengths, and a chunk header if the record is alone in its chunk.
@@ -154,7 +169,13 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
     // After the clock is set back, new requests look older than the deduplication window. A first attempt cannot be a
     // duplicate, so its time moves forward, and the entry's time with it.
     let earliest = host.current.load().state.read().requests_from();
-    let mut builder = PutBuilder::new(host.env.now().max(earliest), bytes_max);
+    let arrival = host.env.now().max(earliest);
+    // Gateways send identities only once every node knows them.
+    let mut builder = if puts.clone().any(|put| put.request.has_ids()) {
+        PutBuilder::with_ids(arrival, bytes_max, host.options.receipts)
+    } else {
+        PutBuilder::new(arrival, bytes_max)
+    };
     for put in puts {
         put.may_be_written.store(true, Ordering::Relaxed);
         let request = &put.request;
@@ -165,10 +186,10 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
         let count = u32::try_from(put.records()).expect("callers respect the record limit of an entry");
         builder.begin_request(request.request_id, issued, count).expect("callers respect the record limit of an entry");
         for item in &put.items {
-            builder.begin_item(item.shard);
-            for (record, result) in request.items[item.item].records.iter().zip(&put.results[item.item]) {
+            let (PutItem { records, ids, .. }, results) = (&request.items[item.item], &put.results[item.item]);
+            builder.begin_item_of(item.shard, &undecided(ids, results).copied().collect::<Vec<_>>());
+            for record in undecided(records, results) {
                 match &record.partition_key {
-                    _ if result.is_some() => {}
                     Some(key) => builder.push(record.hash_key, key.as_str().as_bytes(), &record.data),
                     None => builder.push_encrypted(record.hash_key, &record.data),
                 }

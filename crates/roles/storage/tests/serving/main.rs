@@ -4,6 +4,7 @@
 
 mod corruption;
 mod doubles;
+mod idempotence;
 mod limits;
 mod maintenance;
 mod plaintext;

@@ -283,7 +283,7 @@ pub fn item(shard: ShardKey, records: &[&str]) -> PutItem {
         partition_key: Some(PartitionKey::new("key".to_owned()).unwrap()),
         data: Bytes::copy_from_slice(text.as_bytes()),
     };
-    PutItem { shard, records: records.iter().map(record).collect() }
+    PutItem { shard, records: records.iter().map(record).collect(), ids: Vec::new() }
 }
 
 pub fn ranges() -> Vec<HashKeyRange> {

@@ -1,11 +1,14 @@
 //! Put: records of any number of shards and requests, in one log entry.
 //!
 //! ```text
-//! kind u8 = 7 | version u8 = 1 | arrival ms u48 | request count u16 | requests
+//! kind u8 = 7 | version u8 | arrival ms u48 | request count u16 | [limits] | requests
+//! limits:  most bytes of receipts u64 | young for ms u48
 //! request: id u128 | issued ms u48 | item count u16 | items
-//! item:    shard number u32 | lowest hash key u128 | highest hash key u128 | chunk count u16 | chunks
+//! item:    shard number u32 | lowest hash key u128 | highest hash key u128 | chunk count u16 | [ids] | chunks
 //! chunk:   length u32 | chunk (see chunk.rs)
 //! ```
+//!
+//! The fields in brackets exist in version 2. `record_ids.rs` has the layout of the ids.
 //!
 //! [`PutBuilder`](crate::PutBuilder) writes it on the leader. Chunks go to storage as slices
 //! of the command.
@@ -13,6 +16,7 @@
 use crate::chunk;
 use crate::chunk_key::{ChunkKey, ShardNo};
 use crate::codec::{Malformed, Reader};
+use crate::command::IDS_VERSION;
 use crate::command::put_outcome::{self, ItemOutcome, RequestOutcome};
 use crate::effects::{Appended, Effects};
 use crate::group_state::GroupState;
@@ -20,8 +24,11 @@ use crate::group_state::bucket::Newest;
 use crate::group_state::buckets::RetentionRules;
 use crate::group_state::extent::Extent;
 use crate::group_state::policy::Policy;
+use crate::group_state::receipt::Place;
+use crate::group_state::receipts::ReceiptLimits;
 use crate::group_state::shard::ShardState;
-use anabranch_types::{Counter, HashKeyRange, RequestId, Timestamp};
+use crate::record_ids::read_ids;
+use anabranch_types::{Counter, HashKeyRange, RecordId, RequestId, Timestamp};
 use bytes::Bytes;
 
 /// Maximum records per Put, so that a record's position fits in 16 bits.
@@ -32,6 +39,8 @@ pub const PUT_RECORDS_MAX: u32 = 65_535;
 pub struct Put {
     /// The leader's clock when it packed the entry.
     pub arrival: Timestamp,
+    /// Set if records can have identities.
+    pub receipts: Option<ReceiptLimits>,
     /// The requests. Each is applied or deduplicated independently.
     pub requests: Vec<PutRequest>,
 }
@@ -53,6 +62,8 @@ pub struct PutItem {
     pub shard: ShardNo,
     /// The lowest and the highest hash key of the records.
     pub hash_keys: HashKeyRange,
+    /// The identity of each record, or none.
+    pub ids: Vec<RecordId>,
     /// The records, at least one chunk.
     pub chunks: Vec<PutChunk>,
 }
@@ -68,12 +79,14 @@ pub struct PutChunk {
 
 impl Put {
     /// Reads the body that follows kind and version.
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+    pub(crate) fn read(reader: &mut Reader<'_>, version: u8) -> Result<Self, Malformed> {
         let arrival = reader.timestamp("arrival")?;
         let requests = reader.u16("request count")?;
+        let has_ids = version >= IDS_VERSION;
+        let receipts = has_ids.then(|| ReceiptLimits::read(reader)).transpose()?;
         let mut records = 0;
-        let requests = (0..requests).map(|_| read_request(reader, &mut records)).collect::<Result<_, _>>()?;
-        Ok(Put { arrival, requests })
+        let requests = (0..requests).map(|_| read_request(reader, has_ids, &mut records)).collect::<Result<_, _>>()?;
+        Ok(Put { arrival, receipts, requests })
     }
 
     /// Applies each request, or returns its recorded outcome if it is a duplicate.
@@ -92,16 +105,44 @@ impl Put {
                 response.extend_from_slice(&outcome);
             } else if !state.requests.covers(request.issued, entry.arrival, &policy) {
                 RequestOutcome::TooOld.write(&mut response);
+            } else if request.items.iter().any(|item| !state.recall(item.shard, &item.ids).is_empty()) {
+                RequestOutcome::Overlap.write(&mut response);
             } else {
-                let items = request.items.into_iter().map(|item| item.apply(state, &mut entry, effects)).collect();
+                let items = apply_items(request.items, state, &mut entry, effects);
                 let start = response.len();
                 RequestOutcome::Items(items).write(&mut response);
                 state.requests.record(log_index, entry.arrival, request.id, request.issued, &response[start..]);
             }
         }
         state.requests.commit(log_index, entry.arrival, &policy, effects);
+        if let Some(limits) = self.receipts {
+            state.receipts.evict(entry.arrival, limits, effects);
+        }
         response.into()
     }
+}
+
+/// Applies the items of one request, and records the identities of the accepted records.
+fn apply_items(
+    items: Vec<PutItem>,
+    state: &mut GroupState,
+    entry: &mut Entry,
+    effects: &mut Effects,
+) -> Vec<ItemOutcome> {
+    let (mut outcomes, mut accepted) = (Vec::with_capacity(items.len()), Vec::new());
+    for mut item in items {
+        let (shard, ids) = (item.shard, std::mem::take(&mut item.ids));
+        let is_encrypted = chunk::is_encrypted(&item.chunks[0].value);
+        let outcome = item.apply(state, entry, effects);
+        if let ItemOutcome::Accepted { first, arrival, .. } = outcome
+            && !ids.is_empty()
+        {
+            accepted.push((Place { shard, position: first.bits() as u16, arrival, is_encrypted }, ids));
+        }
+        outcomes.push(outcome);
+    }
+    state.receipts.record(Counter::new(state.generation, entry.log_index, 0), entry.arrival, &accepted, effects);
+    outcomes
 }
 
 /// What the items of a Put share.
@@ -160,15 +201,15 @@ impl PutItem {
     }
 }
 
-fn read_request(reader: &mut Reader<'_>, records: &mut u32) -> Result<PutRequest, Malformed> {
+fn read_request(reader: &mut Reader<'_>, has_ids: bool, records: &mut u32) -> Result<PutRequest, Malformed> {
     let id = RequestId(reader.u128("request id")?);
     let issued = reader.timestamp("issued")?;
     let items = reader.u16("item count")?;
-    let items = (0..items).map(|_| read_item(reader, records)).collect::<Result<_, _>>()?;
+    let items = (0..items).map(|_| read_item(reader, has_ids, records)).collect::<Result<_, _>>()?;
     Ok(PutRequest { id, issued, items })
 }
 
-fn read_item(reader: &mut Reader<'_>, records: &mut u32) -> Result<PutItem, Malformed> {
+fn read_item(reader: &mut Reader<'_>, has_ids: bool, records: &mut u32) -> Result<PutItem, Malformed> {
     let shard = ShardNo(reader.u32("shard number")?);
     let hash_keys = reader.range("hash keys")?;
     let invalid = reader.malformed("chunk count");
@@ -176,8 +217,13 @@ fn read_item(reader: &mut Reader<'_>, records: &mut u32) -> Result<PutItem, Malf
     if chunks == 0 {
         return Err(invalid);
     }
+    let (invalid, before) = (reader.malformed("ids (must match the records)"), *records);
+    let ids = if has_ids { read_ids(reader)? } else { Vec::new() };
     let chunks = (0..chunks).map(|_| read_chunk(reader, records)).collect::<Result<_, _>>()?;
-    Ok(PutItem { shard, hash_keys, chunks })
+    if !ids.is_empty() && ids.len() != (*records - before) as usize {
+        return Err(invalid);
+    }
+    Ok(PutItem { shard, hash_keys, ids, chunks })
 }
 
 fn read_chunk(reader: &mut Reader<'_>, records_so_far: &mut u32) -> Result<PutChunk, Malformed> {

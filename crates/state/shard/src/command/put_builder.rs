@@ -5,7 +5,9 @@ use crate::chunk_key::ShardNo;
 use crate::codec::Writer;
 use crate::command;
 use crate::command::put::PUT_RECORDS_MAX;
-use anabranch_types::{HashKey, RequestId, Timestamp};
+use crate::group_state::receipts::ReceiptLimits;
+use crate::record_ids::write_ids;
+use anabranch_types::{HashKey, RecordId, RequestId, Timestamp};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::Range;
 
@@ -27,6 +29,8 @@ pub struct PutBuilder {
     /// The records announced by all requests begun so far.
     records: u32,
     requests: u16,
+    /// Whether the Put has version 2.
+    has_ids: bool,
     request: Option<OpenRequest>,
 }
 
@@ -44,6 +48,8 @@ struct OpenItem {
     lowest: HashKey,
     highest: HashKey,
     chunks: u16,
+    /// The request's `records_left` at the end of the item, if its records have identities.
+    ends_at: Option<u32>,
     chunk: Option<OpenChunk>,
 }
 
@@ -64,7 +70,16 @@ impl PutBuilder {
         out.put_slice(&[command::PUT, command::VERSION]);
         out.timestamp(arrival);
         out.put_u16(0);
-        PutBuilder { out, records: 0, requests: 0, request: None }
+        PutBuilder { out, records: 0, requests: 0, has_ids: false, request: None }
+    }
+
+    /// As [`PutBuilder::new`], for a Put whose records can have identities. Every node of the cluster must know it.
+    pub fn with_ids(arrival: Timestamp, capacity_bytes: usize, limits: ReceiptLimits) -> Self {
+        let (mut builder, mut encoded) = (PutBuilder::new(arrival, capacity_bytes), Vec::new());
+        limits.write(&mut encoded);
+        builder.out[1] = command::IDS_VERSION;
+        builder.out.put_slice(&encoded);
+        PutBuilder { has_ids: true, ..builder }
     }
 
     /// Begins a request. Exactly `records` records must follow.
@@ -94,14 +109,27 @@ impl PutBuilder {
     /// # Panics
     /// When no request was begun, or the item before has no records.
     pub fn begin_item(&mut self, shard: ShardNo) {
+        self.begin_item_of(shard, &[]);
+    }
+
+    /// Begins the records of one shard that have these identities. Empty `ids` give them none.
+    ///
+    /// # Panics
+    /// As [`PutBuilder::begin_item`], and if the Put cannot have identities.
+    pub fn begin_item_of(&mut self, shard: ShardNo, ids: &[RecordId]) {
+        assert!(self.has_ids || ids.is_empty(), "identities need PutBuilder::with_ids");
         self.end_item();
         self.out.put_u32(shard.0);
         // Lowest and highest hash key, then the chunk count.
         let hash_keys = self.hole(34);
+        if self.has_ids {
+            write_ids(&mut self.out, ids);
+        }
         let request = self.request.as_mut().expect("begin_request comes before begin_item");
         request.items += 1;
         let (lowest, highest) = (HashKey::MAX, HashKey::MIN);
-        request.item = Some(OpenItem { hash_keys, lowest, highest, chunks: 0, chunk: None });
+        let ends_at = (!ids.is_empty()).then(|| request.records_left.wrapping_sub(ids.len() as u32));
+        request.item = Some(OpenItem { hash_keys, lowest, highest, chunks: 0, ends_at, chunk: None });
     }
 
     /// Appends a record to the shard of the item.
@@ -190,6 +218,9 @@ impl PutBuilder {
             return;
         };
         assert!(item.chunk.is_some(), "an item has at least one record");
+        // No replica could decode such an entry.
+        let left = self.request.as_ref().map(|request| request.records_left);
+        assert!(item.ends_at.is_none() || item.ends_at == left, "an item has one identity per record");
         end_chunk(&mut self.out, &mut item);
         let mut header = &mut self.out[item.hash_keys];
         header.put_u128(item.lowest.0);

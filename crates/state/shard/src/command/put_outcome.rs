@@ -4,6 +4,7 @@
 //! outcome: version u8 = 1 | request count u16 | requests
 //! request: 0                                   too old
 //!          1 | item count varint | items
+//!          2                                   overlap
 //! item:    0 | first counter u64 | records varint | arrival ms u48     accepted
 //!          1  closed      2  not found      3  out of range
 //!          4 | records varint      accepted, with counter and arrival of the last item of kind 0
@@ -47,6 +48,8 @@ pub enum ItemOutcome {
 pub enum RequestOutcome {
     /// Not applied, because it was issued outside the deduplication window (I12).
     TooOld,
+    /// Not applied and not recorded, because the group recalls one of its records (I13).
+    Overlap,
     /// One outcome per item, in request order. A duplicate gets the recorded outcomes.
     Items(Vec<ItemOutcome>),
 }
@@ -71,6 +74,7 @@ impl RequestOutcome {
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
         match self {
             RequestOutcome::TooOld => out.put_u8(0),
+            RequestOutcome::Overlap => out.put_u8(2),
             RequestOutcome::Items(items) => {
                 out.put_u8(1);
                 out.varint(u32::try_from(items.len()).expect("a request has at most 65,535 items"));
@@ -84,6 +88,7 @@ impl RequestOutcome {
         let invalid = reader.malformed("request outcome");
         match reader.u8("request outcome")? {
             0 => Ok(RequestOutcome::TooOld),
+            2 => Ok(RequestOutcome::Overlap),
             1 => {
                 let items = reader.varint("item count")?;
                 let mut before = None;

@@ -13,6 +13,7 @@ use crate::command::outcome::{Outcome, Rejection};
 use crate::effects::Effects;
 use crate::group_state::GroupState;
 use crate::group_state::buckets::RetentionRules;
+use crate::group_state::receipts::ReceiptLimits;
 use anabranch_types::{Counter, Timestamp};
 use bytes::Bytes;
 
@@ -39,6 +40,7 @@ impl Tick {
             return Outcome::Rejected(Rejection::NotInitialized);
         };
         state.trim_clock = state.trim_clock.max(self.now);
+        state.receipts.evict(self.now, ReceiptLimits::NONE, effects);
         let end = Counter::new(state.generation, log_index, 0);
         let rules = RetentionRules { policy: &policy, streams: &state.streams };
         // Skip a bucket opened in the future by a leader whose clock is ahead, or every tick would close one. If that

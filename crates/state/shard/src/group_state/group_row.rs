@@ -115,6 +115,7 @@ impl GroupState {
             digest.add(&log_index.to_be_bytes());
             digest.add(row);
         }
+        self.receipts.add_to(&mut digest);
         for (log_index, stream) in self.dropped.iter() {
             digest.add(&log_index.to_be_bytes());
             digest.add(&stream.0.to_be_bytes());

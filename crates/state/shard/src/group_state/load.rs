@@ -11,6 +11,7 @@ use crate::group_state::bucket::{BUCKET_ROW_VERSION, Bucket, Newest};
 use crate::group_state::extent::{EXTENT_ROW_VERSION, Extent};
 use crate::group_state::group_row::GROUP_ROW_VERSION;
 use crate::group_state::policy::Policy;
+use crate::group_state::receipt::RECEIPT_ROW_VERSION;
 use crate::group_state::requests::REQUESTS_ROW_VERSION;
 use crate::group_state::row_key::RowKey;
 use crate::group_state::shard::{SHARD_ROW_VERSION, Shard};
@@ -126,6 +127,11 @@ impl GroupState {
                 self.buckets.closed.push_back(if bucket.id == id { bucket } else { return Err(invalid) });
             }
             RowKey::Requests(log_index) => self.requests.load(log_index, row)?,
+            RowKey::Receipt(key) => self.receipts.load(key, &row)?,
+            RowKey::Evicted => {
+                self.receipts.evicted_to = reader.timestamp("evicted to")?;
+                reader.end("eviction row")?;
+            }
             RowKey::Dropped(log_index) => self.dropped.load(log_index, &row)?,
             RowKey::Extent(no, bucket) => {
                 let shard = self.shards.get_mut(&no).ok_or(reader.malformed("shard of this key"))?;
@@ -234,6 +240,9 @@ impl GroupState {
         if self.requests.deleted_to > self.requests.kept_from || self.requests.kept_from > self.applied + 1 {
             return Some("the table of requests is ahead of the log".to_owned());
         }
+        if self.receipts.last_key().is_some_and(|key| key >= self.counters_end()) {
+            return Some("a receipt is ahead of the log".to_owned());
+        }
         let count_in_rows = self.requests.count_in_rows();
         (count_in_rows != self.requests.len()).then(|| "a request is recorded twice".to_owned())
     }
@@ -286,6 +295,7 @@ const fn known_version(key: RowKey) -> u8 {
         RowKey::Requests(_) => REQUESTS_ROW_VERSION,
         RowKey::Dropped(_) => DROPPED_ROW_VERSION,
         RowKey::Extent(..) => EXTENT_ROW_VERSION,
+        RowKey::Receipt(_) | RowKey::Evicted => RECEIPT_ROW_VERSION,
     }
 }
 

@@ -9,13 +9,15 @@
 //! S q | log index u64  the requests of one Put, with their outcomes
 //! S d | log index u64  a dropped stream
 //! S x | shard number u32 | bucket u32   an extent
+//! S w | counter u64    a receipt
+//! S v                  the time up to which receipts were evicted
 //! ```
 //!
 //! Other users of the meta column family must not use keys that begin with `S`.
 
 use crate::chunk_key::ShardNo;
 use crate::group_state::bucket::BucketId;
-use anabranch_types::StreamUid;
+use anabranch_types::{Counter, StreamUid};
 use bytes::Bytes;
 
 /// The first of the keys that belong to a group's state.
@@ -33,6 +35,8 @@ pub(crate) enum RowKey {
     Requests(u64),
     Dropped(u64),
     Extent(ShardNo, BucketId),
+    Receipt(Counter),
+    Evicted,
 }
 
 impl RowKey {
@@ -47,6 +51,8 @@ impl RowKey {
             RowKey::Bucket(id) => append(&mut key, b'b', &id.0.to_be_bytes()),
             RowKey::Requests(log_index) => append(&mut key, b'q', &log_index.to_be_bytes()),
             RowKey::Dropped(log_index) => append(&mut key, b'd', &log_index.to_be_bytes()),
+            RowKey::Receipt(counter) => append(&mut key, b'w', &counter.bits().to_be_bytes()),
+            RowKey::Evicted => key.push(b'v'),
             RowKey::Extent(no, id) => {
                 append(&mut key, b'x', &no.0.to_be_bytes());
                 key.extend_from_slice(&id.0.to_be_bytes());
@@ -68,6 +74,8 @@ impl RowKey {
             b'q' => wide().map(RowKey::Requests),
             b'd' => wide().map(RowKey::Dropped),
             b'x' => wide().map(|both| RowKey::Extent(ShardNo((both >> 32) as u32), BucketId(both as u32))),
+            b'w' => wide().and_then(Counter::from_bits).map(RowKey::Receipt),
+            b'v' => id.is_empty().then_some(RowKey::Evicted),
             _ => None,
         }
     }
@@ -93,6 +101,8 @@ mod tests {
             RowKey::Requests(10),
             RowKey::Dropped(11),
             RowKey::Extent(ShardNo(12), BucketId(13)),
+            RowKey::Receipt(Counter::new(1, 14, 15)),
+            RowKey::Evicted,
         ] {
             let bytes = key.encode();
             assert_eq!(RowKey::decode(&bytes), Some(key));

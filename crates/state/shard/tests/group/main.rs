@@ -5,5 +5,6 @@ mod commands;
 mod determinism;
 mod extents;
 mod import;
+mod receipts;
 mod records;
 mod world;

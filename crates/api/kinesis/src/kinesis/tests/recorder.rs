@@ -33,6 +33,7 @@ pub fn context() -> RequestContext {
         account: AccountId::parse("000000000042").expect("12 digits"),
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Duration::from_secs(1),
+        numbering: anabranch_api::Numbering::None,
     }
 }
 

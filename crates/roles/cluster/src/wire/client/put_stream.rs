@@ -83,6 +83,10 @@ pub(super) async fn put(
 
 fn encoded_bytes_max(request: &PutRequest) -> usize {
     let mut bytes = FRAMING_BYTES;
+    // The framing of a record covers its identity, but a lookup has no records.
+    if request.is_lookup() {
+        bytes += request.items.iter().map(|item| item.ids.len() * FRAMING_BYTES).sum::<usize>();
+    }
     for record in request.items.iter().flat_map(|item| &item.records) {
         bytes += FRAMING_BYTES + record.data.len() + record.partition_key.as_ref().map_or(0, |key| key.as_str().len());
     }

@@ -1,0 +1,41 @@
+//! Derives the writer of records from what a client sends (I13).
+
+use anabranch_api::{AuthMethod, Principal};
+use anabranch_types::WriterId;
+use aws_lc_rs::digest::{Context, SHA256};
+
+/// The writer that `caller` names with `parts`. It is a cryptographic hash, so no caller can name another's writer.
+pub fn writer_id(caller: &Principal, parts: &[&[u8]]) -> WriterId {
+    let mut hash = Context::new(&SHA256);
+    hash.update(match caller.auth_method {
+        AuthMethod::Signature => b"s",
+        AuthMethod::Certificate => b"c",
+        AuthMethod::Anonymous => b"a",
+    });
+    for part in [caller.access_key.as_bytes()].iter().chain(parts) {
+        hash.update(&(part.len() as u32).to_be_bytes());
+        hash.update(part);
+    }
+    WriterId(u128::from_be_bytes(*hash.finish().as_ref().first_chunk().expect("SHA-256 has 32 bytes")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn the_caller_and_every_part_change_the_writer() {
+        let (alice, bob) = (Principal::of_access_key("alice"), Principal::of_access_key("bob"));
+        let certified = Principal { auth_method: AuthMethod::Certificate, ..alice.clone() };
+        let writers = [
+            writer_id(&alice, &[b"ab", b"c"]),
+            writer_id(&bob, &[b"ab", b"c"]),
+            writer_id(&certified, &[b"ab", b"c"]),
+            writer_id(&alice, &[b"a", b"bc"]),
+            writer_id(&alice, &[b"abc"]),
+        ];
+        assert_eq!(BTreeSet::from(writers).len(), writers.len());
+        assert_eq!(writers[0], writer_id(&alice, &[b"ab", b"c"]));
+    }
+}

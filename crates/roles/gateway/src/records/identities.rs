@@ -1,0 +1,126 @@
+//! Gives records their identities, and finds those that an earlier attempt stored in a shard that has closed since
+//! (I13).
+//!
+//! A map shows a child only after its parents are sealed. Their receipts are then final, so a record that no ancestor
+//! has can be stored only in the shard that it is sent to now.
+
+use super::route::IndexedRecord;
+use crate::gateway::Gateway;
+use anabranch_api::{Numbering, RequestContext};
+use anabranch_catalog::{IDEMPOTENCE_LEVEL, Shard, StreamMap};
+use anabranch_cluster::{Attempt, NodeError, PutItem, PutRequest, RecordResult, ShardKey, StorageNode};
+use anabranch_types::{GroupId, IDEMPOTENCE_WINDOW_MAX, RecordId, RequestId, ShardId, Timestamp, WriterId};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A lookup that has this many records takes no further shard.
+const LOOKUP_RECORDS: usize = 16_384;
+
+/// The identity of each of a call's `count` records. Empty if they have none, or if a node may not know identities.
+pub(super) fn of_call(gateway: &Gateway, context: &RequestContext, map: &StreamMap, count: usize) -> Vec<RecordId> {
+    if gateway.view.load().feature_level < IDEMPOTENCE_LEVEL {
+        return Vec::new();
+    }
+    // Streams share groups, and a writer's numbers in one stream must not settle those in another.
+    let in_stream = |writer: WriterId| WriterId(writer.0 ^ u128::from(map.stream.uid.0));
+    match &context.numbering {
+        Numbering::None => Vec::new(),
+        Numbering::ByPosition(writer) => {
+            (0..count as u64).map(|number| RecordId { writer: in_stream(*writer), number, settled_below: 0 }).collect()
+        }
+        Numbering::Given(ids) => {
+            assert_eq!(ids.len(), count, "a frontend gives every record an identity");
+            ids.iter().map(|id| RecordId { writer: in_stream(id.writer), ..*id }).collect()
+        }
+    }
+}
+
+/// A record that must not be written: its position in the call, the ancestor that knows it, and its result there.
+pub(super) type Found = (usize, ShardId, RecordResult);
+
+/// Queries every ancestor of the records' shards that closed within the window. Usually there is none.
+///
+/// # Errors
+/// The first failure of a lookup. None of the records may then be written.
+pub(super) async fn find_in_ancestors(
+    gateway: &Gateway,
+    map: &StreamMap,
+    ids: &[RecordId],
+    records: &[IndexedRecord],
+    deadline: Duration,
+) -> Result<Vec<Found>, NodeError> {
+    #[cfg(feature = "planted-bugs")]
+    if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::SkipsAncestors) {
+        return Ok(Vec::new());
+    }
+    let now = gateway.now();
+    // Shards open in the order of their ids.
+    if ids.is_empty() || !map.shards().last().is_some_and(|newest| has_recent_parents(newest, now)) {
+        return Ok(Vec::new());
+    }
+    let look_up = async |(group, shards): (GroupId, Vec<Candidates>)| {
+        let item = |(shard, positions): &Candidates| PutItem {
+            shard: ShardKey { stream: map.stream.uid, shard: *shard },
+            records: Vec::new(),
+            ids: positions.iter().map(|position| ids[*position]).collect(),
+        };
+        let items = shards.iter().map(item).collect();
+        let request = Arc::new(PutRequest { group, request_id: RequestId(0), issued: now, items });
+        let call = |node: Arc<dyn StorageNode>| {
+            let request = Arc::clone(&request);
+            async move { node.put(request, Attempt::First).await }
+        };
+        let reply = gateway.router.call(group, deadline, call).await?;
+        let mut found = Vec::new();
+        for ((shard, positions), results) in shards.into_iter().zip(reply.results) {
+            let known = positions.into_iter().zip(results).filter(|(_, result)| *result != RecordResult::Closed);
+            found.extend(known.map(|(position, result)| (position, shard, result)));
+        }
+        Ok::<_, NodeError>(found)
+    };
+    let mut lookups = Vec::new();
+    for lookup in plan(map, records, now) {
+        lookups.push(look_up(lookup));
+    }
+    let mut found: Vec<Found> = Box::pin(futures::future::try_join_all(lookups)).await?.into_iter().flatten().collect();
+    // One ancestor may report a record as settled while another has its location. The last result counts.
+    found.sort_by_key(|(_, _, result)| *result != RecordResult::Settled);
+    Ok(found)
+}
+
+/// A closed shard, and the positions of the records that it may have.
+type Candidates = (ShardId, Vec<usize>);
+
+fn has_recent_parents(shard: &Shard, now: Timestamp) -> bool {
+    shard.parents.parent().is_some() && shard.opened.plus(IDEMPOTENCE_WINDOW_MAX) >= now
+}
+
+/// Follows each record from its open shard through the parents that covered its hash key.
+fn plan(map: &StreamMap, records: &[IndexedRecord], now: Timestamp) -> Vec<(GroupId, Vec<Candidates>)> {
+    let mut to_visit = BTreeMap::<ShardId, Vec<&IndexedRecord>>::new();
+    for record in records {
+        to_visit.entry(map.route(record.1.hash_key).id).or_default().push(record);
+    }
+    let (mut full, mut filling) = (Vec::new(), BTreeMap::<GroupId, (usize, Vec<Candidates>)>::new());
+    // Children have higher ids than their parents, so each shard is visited once.
+    while let Some((id, records)) = to_visit.pop_last() {
+        let shard = map.shard(id).expect("only shards of the map are visited");
+        let parents = [shard.parents.parent(), shard.parents.adjacent()];
+        let parents = parents.map(|id| map.shard(id?).filter(|_| has_recent_parents(shard, now)));
+        for record in &records {
+            if let Some(parent) = parents.iter().flatten().find(|parent| parent.range.contains(record.1.hash_key)) {
+                to_visit.entry(parent.id).or_default().push(*record);
+            }
+        }
+        if !shard.is_open() {
+            let (count, shards) = filling.entry(shard.group).or_default();
+            shards.push((id, records.iter().map(|(position, _)| *position).collect()));
+            *count += records.len();
+            if *count >= LOOKUP_RECORDS {
+                full.extend(filling.remove_entry(&shard.group));
+            }
+        }
+    }
+    full.into_iter().chain(filling).map(|(group, (_, shards))| (group, shards)).collect()
+}

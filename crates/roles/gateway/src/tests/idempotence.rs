@@ -1,0 +1,91 @@
+//! Identities of records, and their lookup in closed shards (I13).
+
+use super::world::{World, context, named};
+use anabranch_api::{ApiError, ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
+use anabranch_catalog::{IDEMPOTENCE_LEVEL, ReshardStep};
+use anabranch_types::{HashKey, IDEMPOTENCE_WINDOW_MAX, PartitionKey, ShardId, StreamUid, WriterId};
+use bytes::Bytes;
+use std::time::Duration;
+
+const MIDDLE: u128 = 1 << 127;
+
+/// An attempt of the SDK call `call`, with one record per hash key. Returns the shard of each.
+async fn put(world: &World, stream: &str, call: u128, keys: &[u128]) -> Result<Vec<u32>, ApiError> {
+    let entry = |key: &u128| PutEntry {
+        data: Bytes::new(),
+        partition_key: PartitionKey::new("key".to_owned()).expect("valid"),
+        explicit_hash_key: Some(HashKey(*key)),
+    };
+    let request = PutRecords { stream: named(stream), entries: keys.iter().map(entry).collect() };
+    let call = RequestContext { numbering: Numbering::ByPosition(WriterId(call << 64)), ..context() };
+    let results = world.gateway.put_records(&call, request).await?.results;
+    results.into_iter().map(|result| result.map(|stored| stored.sequence_number.epoch.shard.0)).collect()
+}
+
+fn reshard(world: &mut World, uid: StreamUid, step: ReshardStep) {
+    world.seal(uid, step);
+    world.commit(uid);
+}
+
+fn split(parent: u32, at: u128) -> ReshardStep {
+    ReshardStep::Split { parent: ShardId(parent), at: HashKey(at) }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_finds_each_record_in_the_ancestor_that_stored_it() {
+    let mut world = World::new();
+    let uid = world.active("orders", 1).stream.uid;
+    // Each attempt gets one record further, as if the others were throttled.
+    assert_eq!(put(&world, "orders", 1, &[1]).await, Ok(vec![0]));
+    reshard(&mut world, uid, split(0, MIDDLE));
+    assert_eq!(put(&world, "orders", 1, &[1, MIDDLE]).await, Ok(vec![0, 2]));
+    reshard(&mut world, uid, ReshardStep::Merge { parent: ShardId(1), adjacent: ShardId(2) });
+    assert_eq!(put(&world, "orders", 1, &[1, MIDDLE, 2]).await, Ok(vec![0, 2, 3]));
+    assert_eq!(world.storage.puts.lock().iter().map(|(_, _, data)| data.len()).sum::<usize>(), 3);
+    assert_eq!(put(&world, "orders", 2, &[1, MIDDLE]).await, Ok(vec![3, 3]), "another call is new");
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_ancestors_that_closed_within_the_window_are_queried() {
+    let mut world = World::new();
+    let uid = world.active("orders", 2).stream.uid;
+    put(&world, "orders", 1, &[1]).await.expect("stored");
+    reshard(&mut world, uid, split(0, 100));
+    put(&world, "orders", 2, &[MIDDLE]).await.expect("stored");
+    assert_eq!(*world.storage.lookups.lock(), []);
+    put(&world, "orders", 3, &[1, 200]).await.expect("stored");
+    assert_eq!(*world.storage.lookups.lock(), [ShardId(0)]);
+    world.pass(IDEMPOTENCE_WINDOW_MAX + Duration::from_secs(5)).await;
+    assert_eq!(put(&world, "orders", 1, &[1]).await, Ok(vec![2]), "it is stored again");
+    assert_eq!(*world.storage.lookups.lock(), [ShardId(0)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_written_while_an_ancestor_cannot_be_queried() {
+    let mut world = World::new();
+    let map = world.active("orders", 1);
+    reshard(&mut world, map.stream.uid, split(0, MIDDLE));
+    *world.storage.silent.lock() = Some(map.shards()[0].group);
+    let error = put(&world, "orders", 1, &[1]).await.expect_err("a duplicate cannot be ruled out");
+    assert_eq!(error.code, ErrorCode::ServiceUnavailable, "an SDK retries it with the same id");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_writer_has_other_identities_in_another_stream() {
+    let mut world = World::new();
+    for stream in ["orders", "refunds"] {
+        world.active(stream, 1);
+        put(&world, stream, 1, &[1]).await.expect("stored");
+    }
+    let receipts = world.storage.receipts.lock();
+    assert_ne!(receipts[0].1.writer, receipts[1].1.writer);
+}
+
+#[tokio::test(start_paused = true)]
+async fn records_have_no_identities_until_every_node_knows_them() {
+    let mut world = World::of_level(IDEMPOTENCE_LEVEL - 1);
+    let uid = world.active("orders", 1).stream.uid;
+    reshard(&mut world, uid, split(0, MIDDLE));
+    put(&world, "orders", 1, &[1]).await.expect("stored");
+    assert!(world.storage.receipts.lock().is_empty() && world.storage.lookups.lock().is_empty());
+}
