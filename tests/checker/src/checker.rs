@@ -94,6 +94,7 @@ impl Checker {
             Event::Put { op, client, key, digest, bytes } => {
                 self.puts.begin(line, op, Sent { client, key: digest::of(&key), digest, bytes }, findings);
             }
+            Event::Resent { op } => self.puts.resend(line, op, findings),
             Event::Stored { op, shard, sequence } => {
                 self.puts.end(line, op, Outcome::Stored { shard, sequence }, &mut self.shards, findings);
                 if let Some(sent) = self.puts.sent(op) {

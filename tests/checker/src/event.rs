@@ -31,6 +31,11 @@ pub enum Event {
         #[serde(default)]
         bytes: u64,
     },
+    /// The put is sent again with the same identity, which must not store it twice (I13). It still ends once.
+    Resent {
+        /// The operation's number.
+        op: u64,
+    },
     /// The put was acknowledged.
     Stored {
         /// The operation's number.

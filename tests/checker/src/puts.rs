@@ -32,6 +32,7 @@ struct Put {
     sent: Sent,
     begun: u64,
     outcome: Outcome,
+    is_resent: bool,
     /// Where the record was first seen, by a reader or in its acknowledgement.
     seen: Option<(u32, Sequence)>,
 }
@@ -55,9 +56,16 @@ pub(crate) struct Puts {
 
 impl Puts {
     pub fn begin(&mut self, line: u64, op: u64, sent: Sent, findings: &mut Findings) {
-        let put = Put { sent, begun: line, outcome: Outcome::Open, seen: None };
+        let put = Put { sent, begun: line, outcome: Outcome::Open, is_resent: false, seen: None };
         if self.puts.insert(op, put).is_some() {
             findings.add(Invariant::Format, line, format!("put {op} begins a second time"));
+        }
+    }
+
+    pub fn resend(&mut self, line: u64, op: u64, findings: &mut Findings) {
+        match self.puts.get_mut(&op).filter(|put| put.outcome == Outcome::Open) {
+            Some(put) => put.is_resent = true,
+            None => findings.add(Invariant::Format, line, format!("put {op} is resent, but is not in flight")),
         }
     }
 
@@ -156,7 +164,7 @@ impl Puts {
             let what = format!(
                 "put {op} was applied twice: in shard {first_shard} at {first} and in shard {shard} at {sequence}"
             );
-            findings.add(Invariant::I12, line, what);
+            findings.add(if put.is_resent { Invariant::I13 } else { Invariant::I12 }, line, what);
         }
     }
 }

@@ -25,6 +25,8 @@ pub enum Invariant {
     I9,
     /// A put is applied at most once, and never if it was rejected.
     I12,
+    /// A put that is sent again with its identity is stored once.
+    I13,
     /// Catalog calls, and calls on one table item, take effect in a total order, each between its start and its response.
     Linearizable,
     /// Every shard accepts records while only a minority of nodes is faulty.

@@ -239,6 +239,21 @@ fn i12_a_put_that_was_applied_twice_is_found() {
 }
 
 #[test]
+fn i13_a_resent_put_must_be_stored_once() {
+    for (is_stored_again, expected) in [(false, vec![]), (true, vec![Invariant::I13])] {
+        let mut history = History::new();
+        history.stored(1);
+        let op = history.put(0);
+        let first = history.write(op, 0);
+        history.events.push(Event::Resent { op });
+        let (shard, sequence) = if is_stored_again { history.write(op, 0) } else { first };
+        history.events.push(Event::Stored { op, shard, sequence });
+        history.end();
+        assert_eq!(history.violated(), expected);
+    }
+}
+
+#[test]
 fn i12_a_rejected_put_must_not_be_written_but_an_unknown_one_may_be() {
     for (is_rejected, expected) in [(false, vec![]), (true, vec![Invariant::I12])] {
         let mut history = History::new();

@@ -1,6 +1,6 @@
 //! Random records, and put requests that are signed before the run so that sending is cheap.
 
-use crate::sigv4::Signer;
+use crate::sigv4::{INVOCATION_HEADER, Signer};
 use memchr::memmem;
 
 /// The shape of one put request, or of one batch of a produce stream.
@@ -20,6 +20,8 @@ pub struct PutRequests {
     renewed: u64,
     requests: Vec<(u64, Vec<u8>)>,
     next: usize,
+    /// The random half of every invocation id. The other half counts the requests.
+    invocations: u64,
 }
 
 impl PutRequests {
@@ -31,10 +33,13 @@ impl PutRequests {
             signer.sign(operation, body(stream, batch).as_bytes(), &mut request);
             (0, request)
         });
-        PutRequests { requests: requests.collect(), signer, operation, renewed: 0, next: 0 }
+        let mut own = [0; 8];
+        random(&mut own);
+        let invocations = u64::from_be_bytes(own);
+        PutRequests { requests: requests.collect(), signer, operation, renewed: 0, next: 0, invocations }
     }
 
-    /// The next request, with a valid signature.
+    /// The next request, with a valid signature and a new invocation id.
     pub fn next(&mut self) -> &[u8] {
         self.renewed += u64::from(self.signer.renew());
         let at = self.next % self.requests.len();
@@ -46,6 +51,10 @@ impl PutRequests {
             self.signer.sign(self.operation, &body, request);
             *signed_with = self.renewed;
         }
+        let id = format!("{:018x}{:018x}", self.invocations, self.next);
+        let at =
+            memmem::find(request, INVOCATION_HEADER.as_bytes()).expect("the signer adds it") + INVOCATION_HEADER.len();
+        request[at..at + id.len()].copy_from_slice(id.as_bytes());
         request
     }
 }
@@ -80,12 +89,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_sent_in_rotation() {
+    fn requests_are_sent_in_rotation_as_separate_invocations() {
         let batch = Batch { records: 1, record_bytes: 10 };
         let mut requests = PutRequests::prepare(Signer::new("127.0.0.1:1"), "s", batch, 2);
         let seen: Vec<Vec<u8>> = (0..3).map(|_| requests.next().to_vec()).collect();
-        assert_ne!(seen[0], seen[1]);
-        assert_eq!(seen[0], seen[2]);
+        assert_ne!(without_id(&seen[0]), without_id(&seen[1]));
+        assert_eq!(without_id(&seen[0]), without_id(&seen[2]));
+        assert_ne!(seen[0], seen[2]);
+    }
+
+    fn without_id(request: &[u8]) -> &[u8] {
+        &request[memmem::find(request, b"Host: ").expect("a host")..]
     }
 
     #[test]
@@ -97,9 +111,9 @@ mod tests {
         requests.signer = Signer::new("127.0.0.1:2");
         requests.renewed = 1;
         let after = requests.next().to_vec();
-        assert_ne!(before, after);
+        assert_ne!(without_id(&before), without_id(&after));
         assert_eq!(body(&before), body(&after));
-        assert_eq!(requests.next(), after);
+        assert_eq!(without_id(requests.next()), without_id(&after));
     }
 
     #[test]

@@ -10,6 +10,11 @@ pub const SECRET_KEY: &str = "bench-secret-key";
 const REGION: &str = "us-east-1";
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
 
+/// Like botocore, the benchmarks do not sign this header, so a prepared request can get a new id.
+pub const INVOCATION_HEADER: &str = "amz-sdk-invocation-id: ";
+/// Servers ignore this id.
+const NO_INVOCATION: &str = "00000000-0000-0000-0000-000000000000";
+
 /// Servers accept a signature for five minutes.
 const RENEWED_AFTER: Duration = Duration::from_secs(200);
 
@@ -48,7 +53,8 @@ impl Signer {
             [("content-type", CONTENT_TYPE), ("host", host), ("x-amz-date", date), ("x-amz-target", target.as_str())];
         let authorization = self.key.authorization("/", &headers, &sha256_hex(body));
         let head = format!(
-            "POST / HTTP/1.1\r\nHost: {host}\r\nContent-Type: {CONTENT_TYPE}\r\nX-Amz-Date: {date}\r\n\
+            "POST / HTTP/1.1\r\n{INVOCATION_HEADER}{NO_INVOCATION}\r\n\
+             Host: {host}\r\nContent-Type: {CONTENT_TYPE}\r\nX-Amz-Date: {date}\r\n\
              X-Amz-Target: {target}\r\nAuthorization: {authorization}\r\nContent-Length: {}\r\n\r\n",
             body.len()
         );

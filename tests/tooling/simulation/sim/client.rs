@@ -32,13 +32,13 @@ pub struct World {
 }
 
 /// A record to write. Its text starts with its operation number.
-struct Record {
-    op: u64,
+pub struct Record {
+    pub op: u64,
     key: String,
     text: String,
 }
 
-enum PutOutcome {
+pub enum PutOutcome {
     /// Acknowledged.
     Stored { shard: ShardId, sequence: Sequence },
     /// It may be stored.
@@ -64,6 +64,7 @@ pub fn context(serving: &Serving, request: RequestId) -> RequestContext {
         account: AccountId::DEFAULT,
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: serving.env.clock.monotonic() + REQUEST_DEADLINE,
+        numbering: anabranch_api::Numbering::None,
     }
 }
 
@@ -108,12 +109,7 @@ impl World {
     /// routing.
     pub async fn put(&self, rng: &mut StdRng, producer: usize, keys: Vec<String>, hash_key: Option<HashKey>) -> bool {
         let request = RequestId(rng.random());
-        let records: Vec<Record> = keys.into_iter().map(|key| self.record(rng, key)).collect();
-        for Record { op, key, text } in &records {
-            let (client, key, digest) = (producer as u64, key.clone(), digest(text.as_bytes()));
-            let bytes = (key.len() + text.len()) as u64;
-            self.history.record(Event::Put { op: *op, client, key, digest, bytes });
-        }
+        let records: Vec<Record> = keys.into_iter().map(|key| self.begin_put(rng, producer, key)).collect();
         let entries: Vec<PutEntry> = records.iter().map(|record| entry(record, hash_key)).collect();
         let put = self.any_node(rng).call(RESPONSE_TIMEOUT, move |serving| async move {
             let request_context = context(&serving, request);
@@ -132,15 +128,19 @@ impl World {
         all_stored
     }
 
-    fn record(&self, rng: &mut StdRng, key: String) -> Record {
+    /// Creates a record, and adds the start of its put to the history.
+    pub fn begin_put(&self, rng: &mut StdRng, producer: usize, key: String) -> Record {
         let op = self.history.next_op();
         let begin = format!("{op}-");
         let bytes = rng.random_range(begin.len()..=begin.len().max(self.plan.record_bytes_max));
-        Record { op, key, text: format!("{begin:x<bytes$}") }
+        let text = format!("{begin:x<bytes$}");
+        let (client, digest, bytes) = (producer as u64, digest(text.as_bytes()), (key.len() + text.len()) as u64);
+        self.history.record(Event::Put { op, client, key: key.clone(), digest, bytes });
+        Record { op, key, text }
     }
 }
 
-fn entry(record: &Record, explicit_hash_key: Option<HashKey>) -> PutEntry {
+pub fn entry(record: &Record, explicit_hash_key: Option<HashKey>) -> PutEntry {
     let partition_key = PartitionKey::new(record.key.clone()).expect("a short key");
     PutEntry { data: Bytes::from(record.text.clone()), partition_key, explicit_hash_key }
 }
@@ -150,7 +150,7 @@ pub fn sequence(number: SequenceNumber) -> Sequence {
     number.to_string().parse().expect("a decimal number")
 }
 
-fn outcomes(response: Result<Result<PutRecordsOutput, ApiError>, NoResponse>, count: usize) -> Vec<PutOutcome> {
+pub fn outcomes(response: Result<Result<PutRecordsOutput, ApiError>, NoResponse>, count: usize) -> Vec<PutOutcome> {
     match response {
         Err(NoResponse::NotSent) => (0..count).map(|_| PutOutcome::NotStored).collect(),
         Err(NoResponse::Unknown) | Ok(Err(_)) => (0..count).map(|_| PutOutcome::Unknown).collect(),

@@ -31,6 +31,7 @@ mod processes;
 mod reader;
 mod repair;
 mod replicas;
+mod resender;
 mod resharder;
 mod restore;
 mod run;

@@ -65,6 +65,7 @@ pub async fn play(
     for producer in 0..world.plan.producers {
         clients.spawn_local(world.clone().produce(producer, Arc::clone(&stop)));
     }
+    world.spawn_resenders(&mut clients, &stop);
     for number in (0..COORDINATION_CLIENTS).filter(|_| world.plan.coordinates) {
         clients.spawn_local(world.clone().work(number, Arc::clone(&stop)));
         clients.spawn_local(world.clone().count(number, Arc::clone(&stop)));

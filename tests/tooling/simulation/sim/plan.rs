@@ -171,6 +171,10 @@ impl Plan {
         self.faults.iter().any(|fault| matches!(fault.kind, Kind::CorruptStore { .. }))
     }
 
+    pub fn has_clock_jumps(&self) -> bool {
+        self.faults.iter().any(|fault| matches!(fault.kind, Kind::ClockJump { .. }))
+    }
+
     /// Returns a separate generator for `purpose`, so that one component's draws do not shift another's.
     pub fn random_for(&self, purpose: &str) -> StdRng {
         StdRng::seed_from_u64(self.seed_for(purpose))

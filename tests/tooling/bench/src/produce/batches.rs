@@ -42,12 +42,12 @@ impl Batches {
     }
 
     /// The next framed batch. Batch n, counted from 1, starts at record (n - 1) * records + 1.
-    pub fn next(&mut self) -> Bytes {
+    pub fn next(&mut self, settled_below: u64) -> Bytes {
         let at = usize::try_from(self.sent).unwrap_or(usize::MAX) % self.prepared.len();
         let first = self.sent * self.records as u64 + 1;
         self.sent += 1;
         let mut batch = std::mem::take(&mut self.prepared[at]);
-        batch.batch = self.sent;
+        (batch.batch, batch.settled_below) = (self.sent, settled_below);
         for (number, record) in (first..).zip(&mut batch.records) {
             record.number = number;
         }
@@ -77,7 +77,7 @@ mod tests {
         let mut frames = Frames::default();
         let mut sent = Vec::new();
         for _ in 0..3 {
-            frames.push(&batches.next());
+            frames.push(&batches.next(0));
             let message = frames.next().expect("no error").expect("a whole frame");
             match ProduceRequest::decode(message).expect("a request").step {
                 Some(Step::Batch(batch)) => sent.push(batch),

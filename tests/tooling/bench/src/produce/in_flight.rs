@@ -37,6 +37,11 @@ impl InFlight {
         self.batches.push_back(Sent { due, pending: self.records });
     }
 
+    /// The first record of the oldest batch that is not complete.
+    pub fn settled_below(&self) -> u64 {
+        self.before * self.records as u64 + 1
+    }
+
     /// Marks a record as completed. Fails if it is not in flight.
     pub fn completed(&mut self, number: u64) -> anyhow::Result<Completed> {
         let at = number.checked_sub(1).map(|before| before / self.records as u64);

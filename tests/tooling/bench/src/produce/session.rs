@@ -94,7 +94,7 @@ impl Session {
                     Turn::Batch(permit, due) => {
                         self.credits.spend(self.batches.cost());
                         self.in_flight.push(due);
-                        permit.send(self.batches.next());
+                        permit.send(self.batches.next(self.in_flight.settled_below()));
                     }
                     Turn::Over => is_over = true,
                 },
