@@ -58,9 +58,15 @@ def _last(puts):
     return dict(sorted(puts.values()))
 
 
-def _run_and_lose(cluster, survivors, lags, location, folder):
+def _members(cluster):
+    """All nodes. The first has a replica of the stream, which two arbitrary nodes of five may lack."""
+    first = cluster.leader(min(cluster.shard_groups(NAME).values()))
+    return sorted(cluster.nodes.values(), key=lambda member: member is not first)
+
+
+def _run_and_lose(cluster, members, lags, location, folder):
     """Returns the records that were checkpointed before the backup, all acknowledged ones, and the processed lines."""
-    api = list(cluster.nodes.values())[-1].api
+    api = members[-1].api
     kinesis, dynamodb = clients.kinesis(api, attempts=10), aws("dynamodb", api)
     kinesis.start_stream_encryption(StreamName=NAME, EncryptionType="KMS", KeyId="alias/aws/kinesis")
     kinesis.get_waiter("stream_exists").wait(StreamName=NAME, WaiterConfig={"Delay": 0.05, "MaxAttempts": 2000})
@@ -80,7 +86,7 @@ def _run_and_lose(cluster, survivors, lags, location, folder):
         with _load(api, acknowledged) as wait_for_more:
             wait_for_more()
             if lags:
-                survivors[0].kill()
+                members[0].kill()
                 wait_for_more()
             kinesis.split_shard(StreamName=NAME, ShardToSplit="shardId-000000000000", NewStartingHashKey=str(2**120))
             cluster.kill_all()
@@ -92,8 +98,8 @@ def kcl_3_continues_on_a_cluster_that_was_salvaged_from_a_minority(tmp_path, nod
     KCL.build()
     cluster, location = Cluster(tmp_path / "lost"), tmp_path / "backups"
     try:
-        members = list(cluster.start_at([None] * nodes, f"{NAME}:4", "--no-limits").nodes.values())
-        checkpointed, acknowledged, processed = _run_and_lose(cluster, members[:left], lags, location, tmp_path)
+        members = _members(cluster.start_at([None] * nodes, f"{NAME}:4", "--no-limits"))
+        checkpointed, acknowledged, processed = _run_and_lose(cluster, members, lags, location, tmp_path)
     finally:
         cluster.kill_all()
         cluster.end()

@@ -156,7 +156,7 @@ impl Upload<'_> {
             // The log of a replica can end before the shard's creation.
             return Ok(match reader.survivors.replicas.iter().find(|replica| replica.group == group) {
                 None if earlier.is_none() => Source::NoSurvivor,
-                Some(replica) if earlier.is_none() && known.is_none() => {
+                Some(replica) if earlier <= Some(replica.end) && known.is_none() => {
                     origin.replicas.insert((uid, shard), replica.end);
                     Source::Survivor
                 }
