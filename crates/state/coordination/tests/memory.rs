@@ -122,7 +122,7 @@ fn items_take_at_most_a_quarter_more_than_their_quota_also_while_an_index_is_bui
             run(&mut tables, create("t", indexes, 0)).unwrap();
             (0..count).for_each(|number| drop(run(&mut tables, put("t", number, value.clone())).unwrap()));
         });
-        let quota = |tables: &Tables| (tables.used_bytes() + TABLE_OVERHEAD_BYTES).cast_signed();
+        let quota = |tables: &Tables| isize::try_from(tables.used_bytes() + TABLE_OVERHEAD_BYTES).unwrap();
         assert!(held <= quota(&tables) * 5 / 4, "{count} items take {held} bytes for {}", quota(&tables));
         let change = Command::ChangeTable("t".to_owned(), vec![TableChange::CreateIndex(index(9), [].into())]);
         let (_, _, peak) = measured(|| run(&mut tables, change).unwrap());
