@@ -1,4 +1,4 @@
-"""Helm, Prometheus and SeaweedFS for the tests: from the PATH, or else installed below the target directory."""
+"""The programs that the tests use: from the PATH, or else installed below the target directory."""
 
 import fcntl
 import functools
@@ -48,6 +48,10 @@ def promtool():
     return _find("promtool", "prometheus", "usr/bin", "apt-get", _install_prometheus)
 
 
+def logrotate():
+    return _find("logrotate", "logrotate", "usr/sbin", "apt-get", _install_logrotate)
+
+
 @functools.cache
 def _find(name, folder, bin_folder, installer, install):
     if path := shutil.which(name):
@@ -77,7 +81,18 @@ def _install_prometheus(prefix):
     for package in ("prometheus", "promtool"):
         # Older distributions have both programs in the first package.
         if not (prefix / "usr/bin" / package).is_file():
-            run("apt-get", "download", package, cwd=prefix)
-            [archive] = prefix.glob("*.deb")
-            run("dpkg", "--extract", archive, prefix)
-            archive.unlink()
+            _unpack(package, prefix)
+
+
+def _install_logrotate(prefix):
+    """Also unpacks the library that a small system lacks. `LD_LIBRARY_PATH` must name its directory."""
+    prefix.mkdir(exist_ok=True)
+    for package in ("libpopt0", "logrotate"):
+        _unpack(package, prefix)
+
+
+def _unpack(package, prefix):
+    run("apt-get", "download", package, cwd=prefix)
+    [archive] = prefix.glob("*.deb")
+    run("dpkg", "--extract", archive, prefix)
+    archive.unlink()

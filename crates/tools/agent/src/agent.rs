@@ -2,7 +2,8 @@
 
 use crate::checkpoints::{CheckpointError, Checkpoints};
 use crate::config::Config;
-use crate::flow::Flow;
+use crate::descriptors::Descriptors;
+use crate::flow::{Flow, Shared};
 use crate::metrics;
 use anabranch_client::{Client, Producer, ProducerConfig, Retry};
 use anabranch_runtime::blocking;
@@ -11,12 +12,15 @@ use std::collections::{HashMap, HashSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::task::{JoinError, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// A crash repeats the records that were acknowledged within about this time.
+/// After a crash, the agent resends the records that were acknowledged within about this time.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
+/// The shortest pause between two saves. New lines wait for a save, so a busy log causes one after another.
+const SAVE_PAUSE_MIN: Duration = Duration::from_millis(50);
 /// The memory for unacknowledged records. The streams get equal shares.
 const BUFFER_BYTES: usize = 4 << 20;
 const STREAM_BUFFER_BYTES_MIN: usize = 256 << 10;
@@ -45,6 +49,7 @@ pub enum AgentError {
 pub struct Agent {
     flows: Vec<Arc<Flow>>,
     checkpoints: Mutex<Checkpoints>,
+    save_wanted: Arc<Notify>,
     shutdown_timeout: Duration,
 }
 
@@ -58,13 +63,18 @@ impl Agent {
         blocking(move || {
             let checkpoints = Checkpoints::open(&config.checkpoint_file)?;
             let producers = producers(&config.client, config.flows.iter().map(|flow| flow.stream.as_str()).collect());
+            let (descriptors, key_seed) = (Descriptors::of_process(config.flows.len()), checkpoints.key_seed());
+            let shared = Shared { descriptors, key_seed, save_wanted: Arc::default() };
             let flows = config.flows.into_iter().map(|flow| {
                 let (stored, producer) = (checkpoints.get(&flow.id()), producers[flow.stream.as_str()].clone());
-                Flow::open(flow, stored, producer).map(Arc::new)
+                Flow::open(flow, stored.map(<[_]>::to_vec), producer, shared.clone()).map(Arc::new)
             });
-            let flows = flows.collect::<Result<Vec<_>, _>>()?;
-            let agent =
-                Agent { flows, checkpoints: Mutex::new(checkpoints), shutdown_timeout: config.shutdown_timeout };
+            let agent = Agent {
+                flows: flows.collect::<Result<_, _>>()?,
+                checkpoints: Mutex::new(checkpoints),
+                save_wanted: shared.save_wanted,
+                shutdown_timeout: config.shutdown_timeout,
+            };
             agent.save()?;
             Ok(agent)
         })
@@ -96,14 +106,17 @@ impl Agent {
         result.and(saved.map_err(AgentError::from))
     }
 
-    /// A failed save does not stop the flows. It only causes more duplicates after a restart.
+    /// A failed save does not stop the flows. It only causes duplicates after a restart.
     async fn save_periodically(self: &Arc<Self>) -> Result<Infallible, JoinError> {
-        let mut failing = false;
+        let (mut failing, mut pause) = (false, Duration::ZERO);
         loop {
             metrics::checkpoints_failing(failing);
-            sleep(CHECKPOINT_INTERVAL).await;
-            let agent = Arc::clone(self);
+            sleep(pause).await;
+            let _ = timeout(CHECKPOINT_INTERVAL - pause, self.save_wanted.notified()).await;
+            let (agent, started) = (Arc::clone(self), Instant::now());
             let result = blocking(move || agent.save()).await?;
+            // A large checkpoint or a slow disk must not keep the agent saving all the time.
+            pause = (started.elapsed() * 3).clamp(SAVE_PAUSE_MIN, CHECKPOINT_INTERVAL);
             match (&result, failing) {
                 (Err(error), false) => tracing::error!(%error, "cannot save the checkpoints; retrying"),
                 (Ok(()), true) => tracing::info!("saved the checkpoints again"),
@@ -115,12 +128,18 @@ impl Agent {
 
     fn save(&self) -> Result<(), CheckpointError> {
         let mut checkpoints = self.checkpoints.lock();
+        let mut taken = Vec::new();
         for flow in &self.flows {
-            if let Some(files) = flow.checkpoint() {
+            if let Some((number, files)) = flow.checkpoint() {
                 checkpoints.set(&flow.id, files);
+                taken.push((flow, number));
             }
         }
-        checkpoints.save()
+        let result = checkpoints.save();
+        for (flow, number) in taken {
+            flow.saved(number, checkpoints.get(&flow.id).filter(|_| result.is_ok()));
+        }
+        result
     }
 }
 

@@ -1,13 +1,15 @@
 //! The checkpoint file: one JSON document, replaced atomically and locked against other agents.
 
 use crate::tracker::FileCheckpoint;
+use anabranch_runtime::{OsRandom, Random};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 
-const VERSION: u32 = 1;
+/// Version 1 lacks some fields, and opens with their defaults.
+const VERSION: u32 = 2;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
@@ -25,8 +27,14 @@ pub enum CheckpointError {
 #[derive(Debug, Serialize, Deserialize)]
 struct Document {
     version: u32,
+    #[serde(default = "random_seed")]
+    key_seed: u32,
     /// By flow ID. Flows that are no longer configured are kept, so that they resume if they return.
     flows: BTreeMap<String, Vec<FileCheckpoint>>,
+}
+
+fn random_seed() -> u32 {
+    OsRandom.u64() as u32
 }
 
 /// The locked checkpoint file.
@@ -51,7 +59,7 @@ impl Checkpoints {
             TryLockError::WouldBlock => CheckpointError::Locked(path.clone()),
             TryLockError::Error(error) => failed(error),
         })?;
-        let document = match File::open(&path).map(BufReader::new) {
+        let mut document = match File::open(&path).map(BufReader::new) {
             Ok(mut reader) => {
                 if reader.fill_buf().map_err(failed)?.starts_with(b"SQLite format") {
                     return Err(invalid("it is a database of AWS's Kinesis Agent".to_owned()));
@@ -59,18 +67,23 @@ impl Checkpoints {
                 serde_json::from_reader(reader).map_err(|error| invalid(error.to_string()))?
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                Document { version: VERSION, flows: BTreeMap::new() }
+                Document { version: VERSION, key_seed: random_seed(), flows: BTreeMap::new() }
             }
             Err(error) => return Err(failed(error)),
         };
-        if document.version != VERSION {
-            return Err(invalid(format!("it has version {}, and this agent reads {VERSION}", document.version)));
+        if !(1..=VERSION).contains(&document.version) {
+            return Err(invalid(format!("it has version {}, and this agent reads 1 to {VERSION}", document.version)));
         }
+        document.version = VERSION;
         Ok(Checkpoints { path, document, dirty: true, _lock: lock })
     }
 
-    pub fn get(&self, flow: &str) -> Option<Vec<FileCheckpoint>> {
-        self.document.flows.get(flow).cloned()
+    pub fn key_seed(&self) -> u32 {
+        self.document.key_seed
+    }
+
+    pub fn get(&self, flow: &str) -> Option<&[FileCheckpoint]> {
+        self.document.flows.get(flow).map(Vec::as_slice)
     }
 
     pub fn set(&mut self, flow: &str, files: Vec<FileCheckpoint>) {
@@ -117,7 +130,7 @@ mod tests {
         assert!(matches!(Checkpoints::open(&path), Err(CheckpointError::Locked(_))));
         drop(first);
         let second = Checkpoints::open(&path).unwrap();
-        assert_eq!((second.get("flow"), second.get("other")), (Some(Vec::new()), None));
+        assert_eq!((second.get("flow"), second.get("other")), (Some(&[][..]), None));
     }
 
     #[test]
@@ -125,7 +138,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("checkpoints");
         let cases =
-            [("SQLite format 3\0", "Kinesis Agent"), ("{\"ver", "EOF"), (r#"{"version":2,"flows":{}}"#, "version 2")];
+            [("SQLite format 3\0", "Kinesis Agent"), ("{\"ver", "EOF"), (r#"{"version":3,"flows":{}}"#, "version 3")];
         for (content, cause) in cases {
             fs::write(&path, content).unwrap();
             assert!(Checkpoints::open(&path).unwrap_err().to_string().contains(cause), "{cause}");

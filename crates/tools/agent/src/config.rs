@@ -7,7 +7,7 @@ pub(crate) use flow::{FlowConfig, PartitionKeys};
 
 use crate::splitter::BOM;
 use anabranch_client::{Client, ClientConfig, Credentials, node_url};
-use regex::bytes::{Captures, Regex, RegexBuilder};
+use regex::bytes::{Captures, Regex};
 use section::Section;
 use serde_json::Value;
 use std::collections::HashSet;
@@ -199,23 +199,6 @@ fn parse_json(bytes: &[u8]) -> Result<Value, String> {
     };
     let json = TOKEN.replace_all(bytes.strip_prefix(BOM).unwrap_or(bytes), blank);
     serde_json::from_slice(&json).map_err(|error| format!("invalid JSON: {error}"))
-}
-
-/// Compiles a pattern that was written for Java, between the given anchors.
-pub(crate) fn java_regex(start: &str, pattern: &str, end: &str) -> Result<Regex, String> {
-    // `\<` and `\>` are literals in Java, and word boundaries here.
-    let (mut translated, mut escaped) = (String::new(), false);
-    for character in pattern.chars() {
-        if escaped && matches!(character, '<' | '>') {
-            translated.pop();
-        }
-        translated.push(character);
-        escaped = !escaped && character == '\\';
-    }
-    // Java's classes, such as `\w`, are ASCII. Unicode mode is needed only for other characters in a class.
-    let build = |pattern: &str| RegexBuilder::new(pattern).unicode(false).build().or_else(|_| Regex::new(pattern));
-    let anchored = build(&translated).and_then(|_| build(&format!("{start}(?:{translated}){end}")));
-    anchored.map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

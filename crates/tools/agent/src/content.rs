@@ -6,20 +6,32 @@ use std::fs::{File, Metadata};
 use std::io::{self, Read, Seek};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 /// The number of bytes that a fingerprint covers at most.
 pub(crate) const FINGERPRINT_BYTES: usize = 1024;
 
-/// The identity of a file in the file system. A new file can reuse that of a deleted one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// The identity of a file in the file system. A new file can reuse the inode of a deleted one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct FileId {
     pub device: u64,
     pub inode: u64,
+    /// The creation time in nanoseconds, if the file system records it.
+    #[serde(default)]
+    pub born: Option<i64>,
 }
 
 impl FileId {
     pub fn of(metadata: &Metadata) -> Self {
-        FileId { device: metadata.dev(), inode: metadata.ino() }
+        let born = metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+        let born = born.and_then(|born| i64::try_from(born.as_nanos()).ok()).filter(|born| *born > 0);
+        FileId { device: metadata.dev(), inode: metadata.ino(), born }
+    }
+
+    /// Whether a stored identity names the same file as `current`. Device numbers can change at a reboot.
+    pub fn persists_as(self, current: FileId) -> bool {
+        self.inode == current.inode && self.born.zip(current.born).is_none_or(|(stored, current)| stored == current)
     }
 }
 
@@ -27,13 +39,14 @@ impl FileId {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Stamp {
     pub size: u64,
-    /// Seconds and nanoseconds.
-    pub modified: (i64, i64),
+    /// In nanoseconds.
+    pub modified: i64,
 }
 
 impl Stamp {
     pub fn of(metadata: &Metadata) -> Self {
-        Stamp { size: metadata.len(), modified: (metadata.mtime(), metadata.mtime_nsec()) }
+        let modified = metadata.mtime().saturating_mul(1_000_000_000).saturating_add(metadata.mtime_nsec());
+        Stamp { size: metadata.len(), modified }
     }
 }
 
@@ -59,8 +72,9 @@ impl Fingerprint {
 
 /// An open file. Offsets refer to the uncompressed content.
 pub(crate) struct Content {
-    file: File,
+    file: Arc<File>,
     compressed: bool,
+    start: Vec<u8>,
     inflater: Option<Box<Inflater>>,
 }
 
@@ -71,7 +85,8 @@ impl Content {
         if FileId::of(&file.metadata()?) != id {
             return Err(io::ErrorKind::NotFound.into());
         }
-        Ok(Content { file, compressed: path.extension().is_some_and(|extension| extension == "gz"), inflater: None })
+        let compressed = path.extension().is_some_and(|extension| extension == "gz");
+        Ok(Content { file: Arc::new(file), compressed, start: Vec::new(), inflater: None })
     }
 
     pub fn is_compressed(&self) -> bool {
@@ -85,6 +100,14 @@ impl Content {
     /// Reads `len` bytes, or fewer at the end. A gzip file is cheap to read only at ascending offsets.
     pub fn read(&mut self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         if self.compressed { Ok(self.inflater_at(offset)?.read(offset, len)) } else { self.read_raw(offset, len) }
+    }
+
+    /// The first four bytes, which show the encoding. They are kept, so that a gzip file need not be rewound.
+    pub fn start(&mut self) -> io::Result<&[u8]> {
+        if self.start.len() < 4 {
+            self.start = self.read(0, 4)?;
+        }
+        Ok(&self.start)
     }
 
     /// The first [`FINGERPRINT_BYTES`].
@@ -145,7 +168,7 @@ impl Content {
         let inflater = match self.inflater.take().filter(|inflater| inflater.start <= offset) {
             Some(inflater) => inflater,
             None => {
-                let mut file = self.file.try_clone()?;
+                let mut file = Arc::clone(&self.file);
                 file.rewind()?;
                 Box::new(Inflater { decoder: MultiGzDecoder::new(file), start: 0, window: Vec::new(), error: None })
             }
@@ -156,7 +179,7 @@ impl Content {
 
 /// A gzip decoder that keeps the range it returned last, because the next read overlaps it.
 struct Inflater {
-    decoder: MultiGzDecoder<File>,
+    decoder: MultiGzDecoder<Arc<File>>,
     /// The offset of `window`.
     start: u64,
     window: Vec<u8>,

@@ -6,6 +6,7 @@ mod log_format;
 pub(crate) use delimited::{Delimited, Quotes, quotes};
 pub(crate) use log_format::{LOG_FORMATS, LogParser};
 
+use crate::java_regex::Abandoned;
 use crate::splitter::Record;
 use anabranch_types::Timestamp;
 use serde_json::Value;
@@ -21,12 +22,26 @@ pub(crate) enum Problem {
     TooLarge,
     #[error("the record does not match the logFormat or matchPattern")]
     NoMatch,
+    #[error("the matchPattern or delimiter took too long on the record; simplify the pattern")]
+    MatchAbandoned,
     #[error("the record is not valid CSV: {0}")]
     InvalidCsv(&'static str),
     #[error("the row has {found} fields and customFieldNames has {expected}; check the delimiter")]
     FieldCount { found: usize, expected: usize },
     #[error("the record is not valid UTF-8, so some characters became U+FFFD")]
     InvalidUtf8,
+    #[error("the record is not valid UTF-16, so some characters became U+FFFD")]
+    InvalidUtf16,
+    #[error("the record contains NUL bytes; if the file is text, save it as UTF-8, or as UTF-16 with a byte order mark")]
+    NulBytes,
+    #[error("the record continues a line that was taken to be complete and was already sent")]
+    SplitLine,
+}
+
+impl From<Abandoned> for Problem {
+    fn from(_: Abandoned) -> Self {
+        Problem::MatchAbandoned
+    }
 }
 
 impl Problem {
@@ -35,9 +50,13 @@ impl Problem {
         match self {
             Problem::TooLarge => "too_large",
             Problem::NoMatch => "no_match",
+            Problem::MatchAbandoned => "match_abandoned",
             Problem::InvalidCsv(_) => "invalid_csv",
             Problem::FieldCount { .. } => "field_count",
             Problem::InvalidUtf8 => "invalid_utf8",
+            Problem::InvalidUtf16 => "invalid_utf16",
+            Problem::NulBytes => "nul_bytes",
+            Problem::SplitLine => "split_line",
         }
     }
 }

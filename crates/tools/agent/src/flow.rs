@@ -3,24 +3,33 @@
 use crate::AgentError;
 use crate::config::{FlowConfig, PartitionKeys};
 use crate::convert::{Pipeline, Problem};
+use crate::descriptors::Descriptors;
 use crate::metrics::FlowMetrics;
-use crate::tracker::{Batch, FileCheckpoint, Tracker};
-use anabranch_client::{Producer, Receipt, UserRecord};
-use anabranch_runtime::{Clock, OsRandom, Random, SeededRandom, SystemClock, blocking};
+use crate::tracker::{Batch, FileCheckpoint, Settings, Tracker};
+use anabranch_client::{Producer, Receipt, UserRecord, Writer};
+use anabranch_runtime::{Clock, SystemClock, blocking};
 use md5::{Digest, Md5};
 use parking_lot::Mutex;
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-/// The batches that the producer has accepted and the cluster has not acknowledged.
-const BATCHES_IN_FLIGHT_MAX: usize = 32;
-/// The size at which the set of logged problems is cleared.
-const REPORTED_MAX: usize = 10_000;
+/// The reads that the producer has accepted and the cluster has not acknowledged.
+const READS_IN_FLIGHT_MAX: usize = 32;
+
+/// What all flows of an agent use.
+#[derive(Clone)]
+pub(crate) struct Shared {
+    pub descriptors: Descriptors,
+    /// Gives equally named files of different agents different partition keys.
+    pub key_seed: u32,
+    /// Requests a save of the checkpoints.
+    pub save_wanted: Arc<Notify>,
+}
 
 /// One running flow.
 pub(crate) struct Flow {
@@ -28,19 +37,40 @@ pub(crate) struct Flow {
     /// Locked only on blocking threads.
     reader: Mutex<Reader>,
     acknowledged_batches: AtomicU64,
+    saves: watch::Sender<Saves>,
+    writers: Mutex<HashMap<u128, Writer>>,
     producer: Producer,
     partition_keys: PartitionKeys,
     poll_interval: Duration,
     metrics: FlowMetrics,
     clock: SystemClock,
-    random: SeededRandom,
+    shared: Shared,
 }
 
 struct Reader {
     tracker: Tracker,
     pipeline: Pipeline,
-    /// The files and the problems that are logged only once per file.
-    reported: HashSet<(u64, &'static str)>,
+}
+
+/// The numbers of the flow's last checkpoints.
+#[derive(Clone, Copy, Default)]
+struct Saves {
+    attempted: u64,
+    succeeded: u64,
+}
+
+/// The converted records of one read, each with its writer and number.
+struct Read {
+    records: Vec<(u128, u64, UserRecord)>,
+    batches: u64,
+    /// The number of the checkpoint that covers the records.
+    checkpoint: u64,
+}
+
+struct Submitted {
+    receipts: Vec<Receipt>,
+    bytes: usize,
+    batches: u64,
 }
 
 impl Flow {
@@ -49,62 +79,86 @@ impl Flow {
         config: FlowConfig,
         stored: Option<Vec<FileCheckpoint>>,
         producer: Producer,
+        shared: Shared,
     ) -> Result<Self, AgentError> {
         let (id, clock) = (config.id(), SystemClock::new());
         let metrics = FlowMetrics::new(config.stream.as_str(), &config.path.to_string_lossy());
-        let mut tracker =
-            Tracker::new(config.pattern, config.splitter, config.initial_position, stored, clock.monotonic());
+        let settings = Settings {
+            pattern: config.pattern,
+            rotation_directory: config.rotation_directory,
+            splitter: config.splitter,
+            initial_position: config.initial_position,
+            unfinished_line_timeout: config.unfinished_line_timeout,
+            ordered: config.partition_keys == PartitionKeys::File,
+            options: config.checksum,
+            descriptors: shared.descriptors.clone(),
+        };
+        let mut tracker = Tracker::new(settings, stored, clock.monotonic());
         tracker.watch(clock.monotonic());
         if let Some(error) = tracker.first_scan_error() {
             return Err(AgentError::FirstScan(error.clone()));
         }
         Ok(Flow {
             id,
-            reader: Mutex::new(Reader { tracker, pipeline: config.pipeline, reported: HashSet::new() }),
+            reader: Mutex::new(Reader { tracker, pipeline: config.pipeline }),
             acknowledged_batches: AtomicU64::new(0),
+            saves: watch::Sender::default(),
+            writers: Mutex::default(),
             producer,
             partition_keys: config.partition_keys,
             poll_interval: config.poll_interval,
             metrics,
             clock,
-            random: SeededRandom::new(OsRandom.u64()),
+            shared,
         })
     }
 
-    /// Updates the gauges and returns the state to store. It blocks.
-    pub fn checkpoint(&self) -> Option<Vec<FileCheckpoint>> {
+    /// Updates the gauges and returns the next checkpoint and its number. Report its fate to [`Self::saved`]. It blocks.
+    pub fn checkpoint(&self) -> Option<(u64, Vec<FileCheckpoint>)> {
         let tracker = &mut self.reader.lock().tracker;
         tracker.acknowledge(self.acknowledged_batches.load(Ordering::Acquire));
-        let (open, backlog_bytes) = tracker.backlog();
-        self.metrics.files(open, backlog_bytes, tracker.lost_files());
+        self.metrics.files(tracker.status());
         self.metrics.writes_failing(self.producer.metrics().last_error.is_some());
         tracker.checkpoint()
     }
 
+    /// Releases the records that wait for a checkpoint. `files` is `None` if it could not be saved.
+    pub fn saved(&self, checkpoint: u64, files: Option<&[FileCheckpoint]>) {
+        if let Some(files) = files {
+            let mut writers = self.writers.lock();
+            let mut earlier = std::mem::take(&mut *writers);
+            for (file, span) in files.iter().flat_map(|file| file.writers.iter().map(move |span| (file, span))) {
+                if let Some(writer) = earlier.remove(&span.writer) {
+                    writer.settle_below(file.acknowledged.cursor.offset);
+                    writers.insert(span.writer, writer);
+                }
+            }
+        }
+        self.saves.send_modify(|saves| {
+            *saves = Saves { attempted: checkpoint, succeeded: files.map_or(saves.succeeded, |_| checkpoint) };
+        });
+    }
+
     /// Runs until `stop` is cancelled and everything that was read is acknowledged.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) -> Result<(), AgentError> {
-        let (batches, to_submit) = mpsc::channel(1);
-        let (receipts, to_confirm) = mpsc::channel(BATCHES_IN_FLIGHT_MAX);
-        tokio::try_join!(self.read(batches, stop), self.submit(to_submit, receipts), self.confirm(to_confirm))?;
+        let (reads, to_submit) = mpsc::channel(1);
+        let (submitted, to_confirm) = mpsc::channel(READS_IN_FLIGHT_MAX);
+        tokio::try_join!(self.read(reads, stop), self.submit(to_submit, submitted), self.confirm(to_confirm))?;
         Ok(())
     }
 
     /// Keeps scanning under backpressure, so that new files are opened before a rotation can delete them.
-    async fn read(
-        self: &Arc<Self>,
-        batches: mpsc::Sender<Vec<UserRecord>>,
-        stop: CancellationToken,
-    ) -> Result<(), AgentError> {
+    async fn read(self: &Arc<Self>, reads: mpsc::Sender<Read>, stop: CancellationToken) -> Result<(), AgentError> {
         loop {
             let slot = tokio::select! {
                 biased;
                 () = stop.cancelled() => return Ok(()),
-                slot = batches.reserve() => slot.ok(),
+                slot = reads.reserve() => slot.ok(),
                 () = sleep(self.poll_interval) => None,
             };
             let (flow, wanted) = (Arc::clone(self), slot.is_some());
             match (slot, blocking(move || flow.poll(wanted)).await?) {
-                (Some(slot), Some(records)) => slot.send(records),
+                (Some(slot), Some(read)) => slot.send(read),
                 (Some(_), None) => _ = stop.run_until_cancelled(sleep(self.poll_interval)).await,
                 (None, _) => {}
             }
@@ -113,28 +167,45 @@ impl Flow {
 
     async fn submit(
         &self,
-        mut batches: mpsc::Receiver<Vec<UserRecord>>,
-        receipts: mpsc::Sender<(Vec<Receipt>, usize)>,
+        mut reads: mpsc::Receiver<Read>,
+        submitted: mpsc::Sender<Submitted>,
     ) -> Result<(), AgentError> {
-        while let Some(records) = batches.recv().await {
-            let (mut batch, mut bytes) = (Vec::with_capacity(records.len()), 0);
-            for record in records {
+        while let Some(Read { records, batches, checkpoint }) = reads.recv().await {
+            // Without the checkpoint, a restart could give the same writer and number to another record.
+            let identified = !records.is_empty() && self.wait_for_save(checkpoint).await;
+            let (mut receipts, mut bytes) = (Vec::with_capacity(records.len()), 0);
+            for (writer, number, record) in records {
                 bytes += record.data.len();
-                batch.push(self.producer.put(record).await.map_err(|error| self.rejected(error))?);
+                let receipt = if identified {
+                    let writer = self.writers.lock().entry(writer).or_insert_with(|| Writer::new(writer)).clone();
+                    self.producer.put_as(&writer, number, record).await
+                } else {
+                    self.producer.put(record).await
+                };
+                receipts.push(receipt.map_err(|error| self.rejected(error))?);
             }
             // This fails only after `confirm` has failed, which ends the flow.
-            let _ = receipts.send((batch, bytes)).await;
+            let _ = submitted.send(Submitted { receipts, bytes, batches }).await;
         }
         Ok(())
     }
 
-    async fn confirm(&self, mut receipts: mpsc::Receiver<(Vec<Receipt>, usize)>) -> Result<(), AgentError> {
-        while let Some((batch, bytes)) = receipts.recv().await {
-            let records = batch.len();
-            for receipt in batch {
+    /// Returns whether the checkpoint or a later one is on disk.
+    async fn wait_for_save(&self, checkpoint: u64) -> bool {
+        let mut saves = self.saves.subscribe();
+        if saves.borrow().attempted < checkpoint {
+            self.shared.save_wanted.notify_one();
+        }
+        saves.wait_for(|saves| saves.attempted >= checkpoint).await.is_ok_and(|saves| saves.succeeded >= checkpoint)
+    }
+
+    async fn confirm(&self, mut submitted: mpsc::Receiver<Submitted>) -> Result<(), AgentError> {
+        while let Some(Submitted { receipts, bytes, batches }) = submitted.recv().await {
+            let records = receipts.len();
+            for receipt in receipts {
                 receipt.await.map_err(|error| self.rejected(error))?;
             }
-            self.acknowledged_batches.fetch_add(1, Ordering::Release);
+            self.acknowledged_batches.fetch_add(batches, Ordering::Release);
             self.metrics.sent(records, bytes);
         }
         Ok(())
@@ -144,46 +215,57 @@ impl Flow {
         AgentError::Rejected { flow: self.id.clone(), error }
     }
 
-    fn poll(&self, wants_batch: bool) -> Option<Vec<UserRecord>> {
+    fn poll(&self, wants_records: bool) -> Option<Read> {
         let mut reader = self.reader.lock();
         reader.tracker.acknowledge(self.acknowledged_batches.load(Ordering::Acquire));
         reader.tracker.watch(self.clock.monotonic());
-        let batch = wants_batch.then(|| reader.tracker.next_batch(self.clock.monotonic()))??;
-        Some(self.convert(&mut reader, batch))
+        let batches = wants_records.then(|| reader.tracker.next_batches(self.clock.monotonic()))?;
+        let checkpoint = batches.iter().map(|batch| batch.checkpoint).max()?;
+        let mut read = Read { records: Vec::new(), batches: batches.len() as u64, checkpoint };
+        for batch in batches {
+            self.convert(&mut reader.pipeline, batch, &mut read.records);
+        }
+        Some(read)
     }
 
-    fn convert(&self, reader: &mut Reader, batch: Batch) -> Vec<UserRecord> {
-        let (file, now, mut notes) = (batch.path, self.clock.wall(), Vec::new());
-        let mut records = Vec::with_capacity(batch.records.len());
-        if reader.reported.len() > REPORTED_MAX {
-            reader.reported.clear();
-        }
-        for record in batch.records {
-            let line = record.line;
-            match reader.pipeline.convert(record, now, &mut notes) {
-                Ok(data) => records.extend(data.map(|data| UserRecord::new(self.partition_key(&data), data))),
+    fn convert(&self, pipeline: &mut Pipeline, batch: Batch, records: &mut Vec<(u128, u64, UserRecord)>) {
+        let (file, now) = (batch.path, self.clock.wall());
+        for entry in batch.entries {
+            let (line, mut notes) = (entry.record.line, Vec::from_iter(entry.problem));
+            let data = match pipeline.convert(entry.record, now, &mut notes) {
+                Ok(Some(data)) => data,
+                Ok(None) => continue,
                 Err(problem) => {
                     tracing::warn!(?file, line, "skipped a record: {problem}");
                     self.metrics.skipped(problem);
-                    notes.clear();
+                    continue;
                 }
-            }
-            for problem in notes.drain(..) {
+            };
+            for problem in notes {
                 self.metrics.altered(problem);
-                if problem == Problem::TooLarge {
-                    tracing::warn!(?file, line, "truncated a record: {problem}");
-                } else if reader.reported.insert((batch.key, problem.label())) {
-                    tracing::warn!(?file, line, "{problem} (sent anyway; further cases in this file are only counted)");
+                match problem {
+                    Problem::TooLarge => tracing::warn!(?file, line, "truncated a record: {problem}"),
+                    _ => tracing::warn!(?file, line, "sent a bad record: {problem}"),
                 }
             }
+            // A resend must get the same key, or it could reach another shard.
+            let key = match self.partition_keys {
+                PartitionKeys::Random => {
+                    format!("{:016x}", md5(&[&entry.writer.to_be_bytes(), &entry.number.to_be_bytes()]) as u64)
+                }
+                PartitionKeys::Deterministic => format!("{:032x}", md5(&[&data])),
+                PartitionKeys::File => {
+                    format!(
+                        "{:032x}",
+                        md5(&[&self.shared.key_seed.to_be_bytes(), self.id.as_bytes(), batch.log.as_bytes()])
+                    )
+                }
+            };
+            records.push((entry.writer, entry.number, UserRecord::new(key, data)));
         }
-        records
     }
+}
 
-    fn partition_key(&self, data: &[u8]) -> String {
-        match self.partition_keys {
-            PartitionKeys::Random => format!("{:016x}", self.random.u64()),
-            PartitionKeys::Deterministic => format!("{:032x}", u128::from_be_bytes(Md5::digest(data).into())),
-        }
-    }
+fn md5(parts: &[&[u8]]) -> u128 {
+    u128::from_be_bytes(parts.iter().fold(Md5::new(), |hash, part| hash.chain_update(part)).finalize().into())
 }

@@ -4,7 +4,7 @@
 //! record stays in the file instead of in memory.
 
 use crate::convert::{Quotes, quotes, without_line_end};
-use regex::bytes::Regex;
+use crate::java_regex::JavaRegex;
 use serde::{Deserialize, Serialize};
 
 /// The UTF-8 byte order mark.
@@ -18,13 +18,14 @@ pub(crate) enum Framing {
     /// A newline.
     Lines,
     /// The next line that matches this pattern.
-    StartPattern(Regex),
+    StartPattern(JavaRegex),
     /// A newline outside quotes, in CSV with this delimiter.
     Csv(u8),
 }
 
 /// What follows the input.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(crate) enum End {
     /// More bytes may follow.
     Open,
@@ -75,7 +76,7 @@ pub(crate) struct Record {
 pub(crate) struct Splitter {
     pub framing: Framing,
     pub header_lines: u64,
-    pub footer: Option<Regex>,
+    pub footer: Option<JavaRegex>,
     /// An input of more than twice this size always advances the cursor.
     pub record_bytes_max: usize,
 }
@@ -139,8 +140,6 @@ impl Splitter {
                 Step::Skip(input.iter().take_while(|byte| **byte == 0).count(), State::Record)
             }
             State::Record => match self.line(input, end)? {
-                // A CSV file with CR line ends is one line. It must be reported, not skipped as a header.
-                line if self.has_only_cr_line_ends(&input[..line.len]) => Step::Emit(line),
                 line if in_header => Step::Skip(line.len, if line.cut { State::SkipLine } else { State::Record }),
                 line if self.is_footer(&input[..line.len]) => Step::Skip(line.len, State::Finished),
                 line if line.cut => Step::Emit(line),
@@ -202,13 +201,7 @@ impl Splitter {
     }
 
     fn ends_record(&self, line: &[u8]) -> bool {
-        // Java's `$` also matches before the line end.
-        let starts = |start: &Regex| start.is_match(line) || start.is_match(without_line_end(line));
-        matches!(&self.framing, Framing::StartPattern(start) if starts(start)) || self.is_footer(line)
-    }
-
-    fn has_only_cr_line_ends(&self, line: &[u8]) -> bool {
-        matches!(self.framing, Framing::Csv(_)) && !line.ends_with(b"\n") && line.trim_ascii_end().contains(&b'\r')
+        matches!(&self.framing, Framing::StartPattern(start) if start.is_match(line)) || self.is_footer(line)
     }
 
     fn is_footer(&self, line: &[u8]) -> bool {

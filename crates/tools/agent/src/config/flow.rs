@@ -1,13 +1,13 @@
 //! One entry of `flows`.
 
+use super::AUTOMATIC;
 use super::section::Section;
-use super::{AUTOMATIC, java_regex};
 use crate::convert::{Converter, Delimited, JsonSource, LOG_FORMATS, LogParser, Pipeline, RECORD_BYTES_MAX};
+use crate::java_regex::{Anchors, JavaRegex};
 use crate::pattern::FilePattern;
 use crate::splitter::{Framing, Splitter};
 use crate::tracker::InitialPosition;
 use anabranch_types::StreamName;
-use regex::bytes::Regex;
 use serde_json::Value;
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -29,6 +29,8 @@ pub(crate) enum PartitionKeys {
     Random,
     /// The MD5 of the record's data.
     Deterministic,
+    /// One key for all generations of a log, which keeps their lines in order.
+    File,
 }
 
 /// Which files go to which stream, and how.
@@ -37,12 +39,16 @@ pub(crate) struct FlowConfig {
     /// `filePattern`, made absolute.
     pub path: PathBuf,
     pub pattern: FilePattern,
+    pub rotation_directory: Option<PathBuf>,
     pub stream: StreamName,
     pub partition_keys: PartitionKeys,
     pub initial_position: InitialPosition,
     pub poll_interval: Duration,
+    pub unfinished_line_timeout: Option<Duration>,
     pub splitter: Splitter,
     pub pipeline: Pipeline,
+    /// A checksum of all options.
+    pub checksum: u32,
 }
 
 #[derive(Clone, Copy)]
@@ -70,6 +76,7 @@ impl FlowConfig {
 
     /// Returns `None` for a Firehose flow.
     pub(super) fn parse(mut flow: Section, warnings: &mut Vec<String>) -> Result<Option<Self>, String> {
+        let checksum = flow.checksum();
         let Some(stream) = flow.text("kinesisStream")? else {
             flow.text("deliveryStream")?.ok_or_else(|| flow.missing("kinesisStream"))?;
             warnings.push(flow.message("deliveryStream", "is not supported, so this Firehose flow is skipped"));
@@ -80,7 +87,8 @@ impl FlowConfig {
         let path = std::path::absolute(path).map_err(|error| flow.invalid("filePattern", error))?;
         let pattern = FilePattern::new(&path).map_err(|reason| flow.invalid("filePattern", reason))?;
         let pipeline = pipeline(&mut flow, warnings)?;
-        let framing = match (regex(&mut flow, "multiLineStartPattern", "")?, pipeline.converters.first()) {
+        let start = regex(&mut flow, "multiLineStartPattern", Anchors::Start, warnings)?;
+        let framing = match (start, pipeline.converters.first()) {
             (Some(start), _) => Framing::StartPattern(start),
             (None, Some(Converter::Json { source: JsonSource::Csv(csv), .. })) => {
                 csv.csv_delimiter().map_or(Framing::Lines, Framing::Csv)
@@ -90,15 +98,22 @@ impl FlowConfig {
         let splitter = Splitter {
             framing,
             header_lines: flow.number("skipHeaderLines", 0, u32::MAX.into())?.unwrap_or(0),
-            footer: regex(&mut flow, "fileFooterPattern", "$")?,
+            footer: regex(&mut flow, "fileFooterPattern", Anchors::Both, warnings)?,
             record_bytes_max: RECORD_BYTES_MAX,
         };
-        let keys = [("RANDOM", PartitionKeys::Random), ("DETERMINISTIC", PartitionKeys::Deterministic)];
+        let keys = [
+            ("RANDOM", PartitionKeys::Random),
+            ("DETERMINISTIC", PartitionKeys::Deterministic),
+            ("FILE", PartitionKeys::File),
+        ];
         let positions = [("START_OF_FILE", InitialPosition::Start), ("END_OF_FILE", InitialPosition::End)];
         let config = FlowConfig {
             partition_keys: flow.choice("partitionKeyOption", &keys)?.unwrap_or(PartitionKeys::Random),
             initial_position: flow.choice("initialPosition", &positions)?.unwrap_or(InitialPosition::End),
             poll_interval: flow.millis("minTimeBetweenFilePollsMillis", 1)?.unwrap_or(Duration::from_millis(100)),
+            unfinished_line_timeout: flow.millis("unfinishedLineTimeoutMillis", 1)?,
+            rotation_directory: flow.text("rotationDirectory")?.map(PathBuf::from),
+            checksum,
             path,
             pattern,
             stream,
@@ -113,9 +128,16 @@ impl FlowConfig {
     }
 }
 
-fn regex(flow: &mut Section, key: &str, end: &str) -> Result<Option<Regex>, String> {
-    let pattern = flow.text(key)?.map(|pattern| java_regex("^", &pattern, end));
-    pattern.transpose().map_err(|reason| flow.invalid(key, reason))
+fn regex(
+    flow: &mut Section,
+    key: &str,
+    anchors: Anchors,
+    warnings: &mut Vec<String>,
+) -> Result<Option<JavaRegex>, String> {
+    let Some(pattern) = flow.text(key)? else { return Ok(None) };
+    let regex = JavaRegex::new(&pattern, anchors).map_err(|reason| flow.invalid(key, reason))?;
+    warnings.extend(regex.warning().map(|warning| flow.message(key, warning)));
+    Ok(Some(regex))
 }
 
 fn pipeline(flow: &mut Section, warnings: &mut Vec<String>) -> Result<Pipeline, String> {
@@ -126,24 +148,26 @@ fn pipeline(flow: &mut Section, warnings: &mut Vec<String>) -> Result<Pipeline, 
     };
     let mut converters = Vec::new();
     for mut option in flow.sections("dataProcessingOptions")? {
-        converters.push(converter(&mut option)?);
+        converters.push(converter(&mut option, warnings)?);
         option.finish(&[], warnings);
     }
     Ok(Pipeline { converters, terminator })
 }
 
-fn converter(option: &mut Section) -> Result<Converter, String> {
+fn converter(option: &mut Section, warnings: &mut Vec<String>) -> Result<Converter, String> {
     let source = match option_name(option)? {
         OptionName::SingleLine => return single_line(option),
         OptionName::Brackets => return Ok(Converter::Brackets),
         OptionName::Csv => {
             let names = field_names(option)?.ok_or_else(|| option.missing("customFieldNames"))?;
             let csv = Delimited::new(names, option.text("delimiter")?.as_deref().unwrap_or(","));
-            JsonSource::Csv(Box::new(csv.map_err(|reason| option.invalid("delimiter", reason))?))
+            let csv = csv.map_err(|reason| option.invalid("delimiter", reason))?;
+            warnings.extend(csv.warning().map(|warning| option.message("delimiter", warning)));
+            JsonSource::Csv(Box::new(csv))
         }
         OptionName::Log => {
             let format = option.choice("logFormat", &LOG_FORMATS)?.ok_or_else(|| option.missing("logFormat"))?;
-            let pattern = option.text("matchPattern")?;
+            let pattern = regex(option, "matchPattern", Anchors::Both, warnings)?;
             let key = if pattern.is_some() { "matchPattern" } else { "customFieldNames" };
             let parser = LogParser::new(format, pattern, field_names(option)?);
             JsonSource::Log(parser.map_err(|reason| option.invalid(key, reason))?)

@@ -34,6 +34,11 @@ impl Section {
         self.message(key, format_args!("is invalid: {reason}"))
     }
 
+    /// A checksum of the options that are not taken yet.
+    pub fn checksum(&self) -> u32 {
+        crc32c::crc32c(Value::Object(self.options.clone()).to_string().as_bytes())
+    }
+
     pub fn raw(&mut self, key: &str) -> Option<Value> {
         self.options.remove(key).filter(|value| !value.is_null())
     }

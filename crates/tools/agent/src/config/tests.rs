@@ -40,7 +40,7 @@ fn an_invalid_flow_option_is_named_with_its_cause() {
         (json!({"filePattern": "/var/lib/anabranch-agent/*"}), "matches the checkpointFile"),
         (json!({"skipHeaderLines": -1}), "skipHeaderLines must be a whole number"),
         (json!({"initialPosition": "LATEST"}), "START_OF_FILE, END_OF_FILE"),
-        (json!({"multiLineStartPattern": "(?!a)"}), "look-around"),
+        (json!({"multiLineStartPattern": r"\X"}), r"multiLineStartPattern is invalid: the grapheme cluster `\X`"),
         (processing(json!({"optionName": "ADDEC2METADATA"})), "ADDEC2METADATA is not supported"),
         (processing(json!({"optionName": "USINGPLUGGIN"})), "\"USINGPLUGGIN\" is not supported"),
         (processing(json!({"optionName": "CSVTOJSON"})), "dataProcessingOptions[0].customFieldNames is required"),

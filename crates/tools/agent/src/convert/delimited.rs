@@ -1,9 +1,8 @@
 //! `CSVTOJSON`.
 
 use super::{Fields, Problem};
-use crate::config::java_regex;
+use crate::java_regex::{Anchors, JavaRegex};
 use csv::{ByteRecord, Position, Reader, ReaderBuilder};
-use regex::bytes::Regex;
 use serde_json::Value;
 use std::io::{Cursor, SeekFrom};
 
@@ -19,7 +18,7 @@ enum Syntax {
     /// CSV with quoting. The reader is reused, because building one costs more than parsing a row.
     Csv(u8, Box<Reader<Cursor<Vec<u8>>>>),
     /// Fields between the matches of a pattern, without quoting.
-    Pattern(Regex),
+    Pattern(JavaRegex),
 }
 
 impl Delimited {
@@ -40,9 +39,14 @@ impl Delimited {
                 reader.set_byte_headers(ByteRecord::new());
                 Syntax::Csv(byte, Box::new(reader))
             }
-            None => Syntax::Pattern(java_regex("", delimiter, "")?),
+            None => Syntax::Pattern(JavaRegex::new(delimiter, Anchors::None)?),
         };
         Ok(Delimited { names, syntax })
+    }
+
+    /// The warning about the delimiter, if it is a pattern.
+    pub fn warning(&self) -> Option<&str> {
+        if let Syntax::Pattern(pattern) = &self.syntax { pattern.warning() } else { None }
     }
 
     /// The delimiter, if rows follow the CSV quoting rules.
@@ -57,7 +61,7 @@ impl Delimited {
         }
         let values = match &mut self.syntax {
             Syntax::Csv(delimiter, reader) => read_row(reader, row.as_bytes(), *delimiter)?,
-            Syntax::Pattern(pattern) => pattern.split(row.as_bytes()).collect(),
+            Syntax::Pattern(pattern) => ByteRecord::from(pattern.split(row)?),
         };
         let (found, expected) = (values.len(), self.names.len());
         let filled = (0..found).rfind(|index| !values[*index].is_empty()).map_or(0, |last| last + 1);

@@ -1,4 +1,5 @@
 use super::*;
+use crate::java_regex::Anchors;
 use crate::seeded;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -6,7 +7,7 @@ use proptest::sample::select;
 use std::sync::LazyLock;
 
 const MAX: usize = 16;
-static START: LazyLock<Regex> = LazyLock::new(|| Regex::new("^>").unwrap());
+static START: LazyLock<JavaRegex> = LazyLock::new(|| JavaRegex::new("^>", Anchors::Start).unwrap());
 
 fn splitter(framing: Framing) -> Splitter {
     Splitter { framing, header_lines: 0, footer: None, record_bytes_max: MAX }
@@ -77,7 +78,8 @@ fn a_pause_ends_a_multi_line_record_but_not_a_line() {
 
 #[test]
 fn a_bom_a_hole_headers_and_everything_from_the_footer_on_are_skipped() {
-    let rules = Splitter { header_lines: 1, footer: Regex::new("^END$").ok(), ..splitter(Framing::Lines) };
+    let rules =
+        Splitter { header_lines: 1, footer: JavaRegex::new("^END$", Anchors::Both).ok(), ..splitter(Framing::Lines) };
     assert_eq!(texts(&rules, "a header longer than the limit\na\nEND\r\nb\n", End::Final), ["a\n"]);
     assert_eq!(texts(&splitter(Framing::Lines), "\u{feff}a\n", End::Open), ["a\n"]);
     assert_eq!(texts(&splitter(Framing::Lines), &("\0".repeat(99) + "a\n"), End::Open), ["a\n"]);
@@ -91,14 +93,8 @@ fn a_quoted_newline_stays_in_its_csv_row_and_a_stray_quote_affects_one_line() {
 }
 
 #[test]
-fn a_csv_file_with_cr_line_ends_is_not_skipped_as_a_header() {
-    let csv = Splitter { header_lines: 1, ..splitter(Framing::Csv(b',')) };
-    assert_eq!(texts(&csv, "a,b\r1,2\r", End::Final), ["a,b\r1,2\r"]);
-}
-
-#[test]
 fn a_dollar_in_a_start_pattern_matches_before_the_line_end() {
-    let rules = splitter(Framing::StartPattern(Regex::new("^>$").unwrap()));
+    let rules = splitter(Framing::StartPattern(JavaRegex::new("^>$", Anchors::Start).unwrap()));
     assert_eq!(texts(&rules, ">\n>a\n>\r\nb\n>\n", End::Paused), [">\n>a\n", ">\r\nb\n", ">\n"]);
 }
 

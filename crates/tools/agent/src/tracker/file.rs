@@ -1,59 +1,37 @@
-//! One tracked file: its identity, its read position and its acknowledged position.
+//! One tracked file: where it is, and whether it still has the content that was read.
 
-use super::{PAUSE, QUIET};
+use super::saved::{FileCheckpoint, Mark, Position};
+use super::{QUIET, Settings};
 use crate::content::{Content, FINGERPRINT_BYTES, FileId, Fingerprint, Stamp};
-use crate::pattern::Listed;
-use crate::splitter::{Cursor, End, Record, Splitter, State, count_lines};
-use serde::{Deserialize, Serialize};
-use std::io;
+use crate::descriptors::Descriptors;
+use crate::listing::Listed;
+use crate::pattern::Selection;
+use crate::splitter::{End, State};
+use std::path::PathBuf;
 use std::time::Duration;
-
-/// The size of a read. It doubles until a record fits.
-const READ_BYTES: usize = 64 * 1024;
-const BATCH_RECORDS_MAX: usize = 500;
-
-/// A cursor, and the fingerprint of the bytes before it. That fingerprint distinguishes files with equal headers.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Position {
-    pub cursor: Cursor,
-    pub tail: Fingerprint,
-}
-
-/// The stored state of a file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FileCheckpoint {
-    pub name: String,
-    /// The name at which the agent found the file.
-    pub first_name: String,
-    pub id: FileId,
-    /// The fingerprint of the first bytes. It grows with the file.
-    pub head: Fingerprint,
-    pub gzip_trailer: Option<Fingerprint>,
-    /// The last known size on disk.
-    pub size: u64,
-    pub rotated: bool,
-    /// The cluster has acknowledged every record before this position.
-    pub acknowledged: Position,
-}
+use std::{fs, io};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// Whether and how the agent can reach a file's content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Presence {
-    /// Open, and in the directory.
+    /// The last scan found it. It is open, unless descriptors are scarce.
     Listed,
-    /// Open, but deleted or moved to another directory.
+    /// Open, but deleted or moved to an unknown directory.
     Unlisted,
-    /// Truncated or overwritten while open. A copy may exist.
+    /// Truncated or overwritten. A copy may exist.
     Truncated,
-    /// Known only from the checkpoint file.
+    /// Not found since it was closed, or since the agent started.
     Stored,
 }
 
 /// How another file relates to a tracked one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Likeness {
-    /// It contains everything that was read.
+    /// It contains every line that was seen.
     Same,
+    /// It contains everything that was read, but ends before the last line that was seen.
+    Partial,
     /// It starts with the same bytes, but ends before the read position.
     Shorter,
     Different,
@@ -64,8 +42,13 @@ pub(super) struct TrackedFile {
     pub key: u64,
     pub saved: FileCheckpoint,
     pub read: Position,
+    pub path: PathBuf,
     pub content: Option<Content>,
+    /// The right to keep `content` open between reads.
+    permit: Option<OwnedSemaphorePermit>,
     pub presence: Presence,
+    /// Whether the pattern selects its current name.
+    pub selected: bool,
     pub stamp: Stamp,
     /// When the size, modification time, name or presence last changed.
     pub changed_at: Duration,
@@ -73,91 +56,118 @@ pub(super) struct TrackedFile {
     pub exhausted: Option<End>,
     /// When the file was last polled, in turns of the tracker.
     pub turn: u64,
+    /// Records up to this offset may be sent once the checkpoint with this number is saved.
+    pub covered: Option<(u64, u64)>,
     /// Whether its loss or read error has been logged.
     pub reported: bool,
+    pub reported_unfinished: bool,
 }
 
 impl TrackedFile {
-    pub fn stored(key: u64, saved: FileCheckpoint, now: Duration) -> Self {
+    pub fn stored(key: u64, mut saved: FileCheckpoint, settings: &Settings, now: Duration) -> Self {
+        saved.resume(settings.options);
         TrackedFile {
             key,
             read: saved.acknowledged,
+            path: settings.pattern.directory.join(&saved.name),
             saved,
             content: None,
+            permit: None,
             presence: Presence::Stored,
+            selected: false,
             stamp: Stamp::default(),
             changed_at: now,
             exhausted: None,
             turn: 0,
+            covered: None,
             reported: false,
+            reported_unfinished: false,
         }
     }
 
     /// Starts to track a file at its first byte.
-    pub fn new(key: u64, listed: &Listed, mut content: Content, now: Duration) -> io::Result<Self> {
-        let saved = FileCheckpoint {
-            name: listed.name.clone(),
-            first_name: listed.name.clone(),
-            id: listed.id,
-            head: Fingerprint::of(&content.head()?),
-            gzip_trailer: None,
-            size: 0,
-            rotated: false,
-            acknowledged: Position::default(),
-        };
+    pub fn new(
+        key: u64,
+        listed: &Listed,
+        mut content: Content,
+        settings: &Settings,
+        now: Duration,
+    ) -> io::Result<Self> {
+        let first_name = listed.origin.as_ref().unwrap_or(&listed.name).clone();
+        let saved = FileCheckpoint { first_name, head: Fingerprint::of(&content.head()?), ..Default::default() };
         content.release();
-        let mut file = TrackedFile::stored(key, saved, now);
+        let mut file = TrackedFile::stored(key, saved, settings, now);
         file.attach(listed, content, now)?;
         Ok(file)
     }
 
     /// Continues in `content`, at the same positions.
     pub fn attach(&mut self, listed: &Listed, content: Content, now: Duration) -> io::Result<()> {
-        (self.stamp, self.saved.gzip_trailer) = (content.stamp()?, content.gzip_trailer()?);
-        (self.saved.id, self.saved.size) = (listed.id, self.stamp.size);
-        (self.content, self.changed_at, self.exhausted, self.reported) = (Some(content), now, None, false);
+        (self.saved.gzip_trailer, self.saved.id, self.saved.size) = (content.gzip_trailer()?, listed.id, 0);
+        (self.content, self.stamp, self.covered) = (Some(content), Stamp::default(), None);
+        (self.changed_at, self.exhausted, self.reported) = (now, None, false);
         self.locate(Some(listed), now);
-        Ok(())
+        self.refresh(now, false)
     }
 
-    /// Records where a scan found the open file.
+    /// Records where a scan found a reachable file.
     pub fn locate(&mut self, listed: Option<&Listed>, now: Duration) {
-        let presence = if listed.is_some() { Presence::Listed } else { Presence::Unlisted };
-        let rotated = listed.is_none_or(|listed| listed.rotated || listed.name != self.saved.first_name);
-        if (presence, rotated) != (self.presence, self.saved.rotated) {
+        let before = (self.presence, self.saved.rotated);
+        match listed {
+            Some(listed) => {
+                if listed.linked {
+                    self.saved.first_name.clone_from(&listed.name);
+                }
+                self.saved.name.clone_from(&listed.name);
+                self.path.clone_from(&listed.path);
+                (self.presence, self.selected) = (Presence::Listed, listed.selection != Selection::Other);
+                self.saved.directory = Some(listed.directory);
+                self.saved.rotated = listed.rotated || listed.name != self.saved.first_name;
+            }
+            None if self.content.is_some() => (self.presence, self.saved.rotated) = (Presence::Unlisted, true),
+            None => self.presence = Presence::Stored,
+        }
+        if before != (self.presence, self.saved.rotated) {
             self.changed_at = now;
         }
-        (self.presence, self.saved.rotated) = (presence, rotated);
-        if let Some(listed) = listed {
-            self.saved.name.clone_from(&listed.name);
-        }
     }
 
-    /// Skips the first `size` bytes. In a live file, the unfinished last line among them is not skipped.
-    pub fn skip_existing(&mut self, size: u64) -> io::Result<()> {
-        let Some(content) = &mut self.content else { return Ok(()) };
-        let (mut cursor, mut scanned) = (Cursor::default(), 0);
-        if content.is_compressed() {
-            cursor.state = State::Finished;
-        }
-        while scanned < size && cursor.state != State::Finished {
-            let bytes = content.read(scanned, (size - scanned).min(READ_BYTES as u64) as usize)?;
-            if bytes.is_empty() {
-                break;
+    pub fn is_reachable(&self) -> bool {
+        matches!(self.presence, Presence::Listed | Presence::Unlisted)
+    }
+
+    /// Opens a closed file again. Returns `None` if it is unreachable, or has moved since the last scan.
+    pub fn open(&mut self) -> io::Result<Option<&mut Content>> {
+        if self.content.is_none() && self.presence == Presence::Listed {
+            match Content::open(&self.path, self.saved.id) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                opened => self.content = Some(opened?),
             }
-            let skipped = if self.saved.rotated { Some(bytes.len() - 1) } else { memchr::memrchr(b'\n', &bytes) };
-            cursor.offset = skipped.map_or(cursor.offset, |last| scanned + last as u64 + 1);
-            cursor.lines += count_lines(&bytes);
-            scanned += bytes.len() as u64;
         }
-        self.read = Position { cursor, tail: Fingerprint::of(&content.before(cursor.offset)?.unwrap_or_default()) };
-        self.saved.acknowledged = self.read;
-        content.release();
-        Ok(())
+        Ok(self.content.as_mut())
     }
 
-    /// Compares another file with what was read from this one.
-    pub fn compare(&self, other: &mut Content) -> io::Result<Likeness> {
+    /// Closes the file unless it has or gets a permit. Call it after each use.
+    pub fn rest(&mut self, descriptors: &Descriptors) {
+        if self.content.is_some() && self.permit.is_none() {
+            self.permit = descriptors.take();
+            // Opening a gzip file for each batch would decompress its start again each time.
+            if self.permit.is_none() && self.presence == Presence::Listed && !self.is_being_decompressed() {
+                self.close();
+            }
+        }
+    }
+
+    fn is_being_decompressed(&self) -> bool {
+        self.saved.gzip_trailer.is_some() && self.turn > 0 && self.read.cursor.state != State::Finished
+    }
+
+    pub fn close(&mut self) {
+        (self.content, self.permit) = (None, None);
+    }
+
+    /// Compares another file with what was seen of this one. With `bounded`, this one cannot have grown since.
+    pub fn compare(&self, other: &mut Content, bounded: bool) -> io::Result<Likeness> {
         if self.saved.gzip_trailer.is_some() {
             let same = other.gzip_trailer()? == self.saved.gzip_trailer;
             return Ok(if same { Likeness::Same } else { Likeness::Different });
@@ -165,46 +175,81 @@ impl TrackedFile {
         if !self.saved.head.starts(&other.head()?) {
             return Ok(Likeness::Different);
         }
-        Ok(match other.before(self.read.cursor.offset)? {
-            Some(tail) if Fingerprint::of(&tail) == self.read.tail => Likeness::Same,
-            Some(_) => Likeness::Different,
-            None => Likeness::Shorter,
-        })
+        for (mark, if_missing) in [(self.read_mark(), Likeness::Shorter), (self.saved.known, Likeness::Partial)] {
+            match other.before(mark.offset)? {
+                Some(tail) if Fingerprint::of(&tail) == mark.tail => {}
+                Some(_) => return Ok(Likeness::Different),
+                None => return Ok(if_missing),
+            }
+        }
+        // A copy cannot be longer than its original.
+        let longer = match &self.content {
+            Some(original) => !other.read(original.stamp()?.size, 1)?.is_empty(),
+            None => bounded && !other.read(self.saved.size, 1)?.is_empty(),
+        };
+        Ok(if longer { Likeness::Different } else { Likeness::Same })
+    }
+
+    pub fn read_mark(&self) -> Mark {
+        Mark { offset: self.read.cursor.offset, tail: self.read.tail }
     }
 
     /// Notices growth and truncation. Timestamps are coarse, so `thorough` checks the content of a recently changed
     /// file even if its metadata is the same.
     pub fn refresh(&mut self, now: Duration, thorough: bool) -> io::Result<()> {
-        let Some(content) = &self.content else { return Ok(()) };
-        let stamp = content.stamp()?;
+        let stamp = match (&self.content, self.presence) {
+            (Some(content), _) => content.stamp()?,
+            (None, Presence::Listed) => match fs::metadata(&self.path) {
+                Ok(metadata) if FileId::of(&metadata) == self.saved.id => Stamp::of(&metadata),
+                _ => return Ok(()),
+            },
+            (None, _) => return Ok(()),
+        };
         if stamp == self.stamp && (!thorough || self.unchanged_for(now) >= QUIET) {
             return Ok(());
         }
+        let Some(content) = self.open()? else { return Ok(()) };
+        // It is read before the check, which then shows that it belongs to the same content.
+        let last_line = last_line_end(content, stamp.size)?;
         if stamp.size < self.stamp.size || !self.is_intact()? {
             self.lose_content(now);
         } else if stamp != self.stamp {
             (self.stamp, self.saved.size, self.changed_at, self.exhausted) = (stamp, stamp.size, now, None);
+            self.extend_known(last_line);
+            if !self.saved.rotated || self.saved.modified.is_none() {
+                self.saved.modified = Some(stamp.modified);
+            }
         }
         Ok(())
     }
 
-    /// Whether the open file still contains what was read from it. Extends the fingerprint of a short file.
+    pub fn extend_known(&mut self, mark: Mark) {
+        if mark.offset > self.saved.known.offset {
+            self.saved.known = mark;
+        }
+    }
+
+    /// Whether the open file still contains what was seen of it. Extends the fingerprint of a short file.
     pub fn is_intact(&mut self) -> io::Result<bool> {
+        let marks = [self.read_mark(), self.saved.known];
         let Some(content) = &mut self.content else { return Ok(false) };
         if content.is_compressed() {
             return Ok(content.gzip_trailer()? == self.saved.gzip_trailer);
         }
         let head = content.head()?;
-        let tail = content.before(self.read.cursor.offset)?;
-        let intact = self.saved.head.starts(&head) && tail.is_some_and(|tail| Fingerprint::of(&tail) == self.read.tail);
+        let mut intact = self.saved.head.starts(&head);
+        for mark in marks {
+            intact &= content.before(mark.offset)?.is_some_and(|tail| Fingerprint::of(&tail) == mark.tail);
+        }
         if intact {
             self.saved.head = Fingerprint::of(&head);
         }
         Ok(intact)
     }
 
-    fn lose_content(&mut self, now: Duration) {
-        (self.content, self.presence, self.changed_at, self.reported) = (None, Presence::Truncated, now, false);
+    pub fn lose_content(&mut self, now: Duration) {
+        self.close();
+        (self.presence, self.changed_at, self.reported) = (Presence::Truncated, now, false);
     }
 
     pub fn unchanged_for(&self, now: Duration) -> Duration {
@@ -215,62 +260,20 @@ impl TrackedFile {
     pub fn bytes_after(&self, position: Position) -> u64 {
         match (position.cursor.state, self.saved.gzip_trailer) {
             (State::Finished, _) => 0,
-            (_, Some(_)) => self.saved.size,
+            (_, Some(_)) => self.saved.size.max(1),
             (_, None) => self.saved.size.saturating_sub(position.cursor.offset),
         }
     }
+}
 
-    /// How the current end of the file is treated.
-    pub fn end(&self, now: Duration) -> End {
-        match self.unchanged_for(now) {
-            unchanged if self.saved.rotated && unchanged >= QUIET => End::Final,
-            unchanged if unchanged >= QUIET => End::Quiet,
-            unchanged if unchanged >= PAUSE => End::Paused,
-            _ => End::Open,
-        }
+/// The last line end near the end of a plain file, or else offset 0. The bytes after it can still change, as in a
+/// preallocated file.
+fn last_line_end(content: &mut Content, size: u64) -> io::Result<Mark> {
+    if content.is_compressed() {
+        return Ok(Mark::default());
     }
-
-    /// Reads the next records. Returns `None` if the read position did not advance.
-    pub fn read_records(&mut self, splitter: &Splitter, now: Duration) -> io::Result<Option<Vec<Record>>> {
-        self.refresh(now, false)?;
-        let (from, end) = (self.read, self.end(now));
-        if self.exhausted == Some(end) || from.cursor.state == State::Finished {
-            return Ok(None);
-        }
-        // Each read includes the bytes before the cursor, to detect a truncation since the last check.
-        let overlap = from.cursor.offset.min(FINGERPRINT_BYTES as u64) as usize;
-        let (base, mut len) = (from.cursor.offset - overlap as u64, READ_BYTES);
-        loop {
-            let Some(content) = &mut self.content else { return Ok(None) };
-            let bytes = content.read(base, overlap + len)?;
-            let (compressed, at_end) = (content.is_compressed(), bytes.len() < overlap + len);
-            let input_end = match (at_end, compressed) {
-                (true, true) if content.corruption().is_none() => End::Final,
-                (true, false) if base + bytes.len() as u64 == self.stamp.size => end,
-                _ => End::Open,
-            };
-            if bytes.len() < overlap || Fingerprint::of(&bytes[..overlap]) != from.tail || !self.is_intact()? {
-                self.lose_content(now);
-                return Ok(None);
-            }
-            let (mut cursor, mut records) = (from.cursor, Vec::new());
-            while records.len() < BATCH_RECORDS_MAX {
-                let input = &bytes[(cursor.offset - base) as usize..];
-                let Some(record) = splitter.next(&mut cursor, input, input_end) else { break };
-                records.push(record);
-            }
-            if cursor == from.cursor && at_end && compressed {
-                cursor.state = State::Finished;
-            }
-            if cursor != from.cursor {
-                self.read = Position { cursor, tail: Fingerprint::of(&bytes[..(cursor.offset - base) as usize]) };
-                return Ok(Some(records));
-            }
-            if at_end {
-                self.exhausted = Some(end);
-                return Ok(None);
-            }
-            len *= 2;
-        }
-    }
+    let start = size.saturating_sub(2 * FINGERPRINT_BYTES as u64);
+    let bytes = content.read(start, (size - start) as usize)?;
+    let len = memchr::memrchr(b'\n', &bytes).map(|at| at + 1).filter(|len| start == 0 || *len >= FINGERPRINT_BYTES);
+    Ok(len.map_or_else(Mark::default, |len| Mark { offset: start + len as u64, tail: Fingerprint::of(&bytes[..len]) }))
 }

@@ -1,24 +1,31 @@
-//! Matches the files in the directory with the tracked files.
+//! Matches the files on disk with the tracked files.
 
-use super::file::{Likeness, Position, Presence, TrackedFile};
-use super::{GRACE, InitialPosition, QUIET, Tracker};
-use crate::content::{Content, FINGERPRINT_BYTES, Fingerprint};
-use crate::pattern::{Listed, Listing, Selection, is_related};
-use crate::splitter::{Cursor, State};
+use super::file::{Presence, TrackedFile};
+use super::generations::Rotation;
+use super::successor::{COMPARED_BYTES, Successor, derivation, has_input};
+use super::{GRACE, InitialPosition, QUIET, Tracker, UNFINISHED};
+use crate::content::{Content, FileId, Stamp};
+use crate::listing::{Listed, Listing, Scope, list};
+use crate::names::{self, Addition};
+use crate::pattern::Selection;
+use crate::splitter::{End, State};
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::io;
 use std::time::Duration;
 
-/// The ways in which an untracked file can continue a tracked one, in the order in which they are tried.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Successor {
-    /// The same inode, after a restart.
-    SameInode,
-    /// A copy, possibly compressed.
-    Copy,
-    /// A copy that lacks the lines which were written between copying and truncation, and which were read in time.
-    ShorterCopy,
+/// A file that keeps growing is deferred for at most this many times its usual wait.
+const DEFERRAL_FACTOR_MAX: u32 = 10;
+
+/// A new file that is not read yet, because it may turn out to continue a tracked one.
+pub(super) struct Deferred {
+    /// As the last scan that found it listed it.
+    pub listed: Listed,
+    /// Whether its name and content show it to be a copy of a live file.
+    redundant: bool,
+    first_seen: Duration,
+    last_seen: Duration,
+    changed: (Stamp, Duration),
 }
 
 impl Tracker {
@@ -27,20 +34,23 @@ impl Tracker {
         // Truncations are detected before listing, so that the listing includes their copies.
         for file in &mut self.files {
             if let Err(error) = file.refresh(now, true) {
-                errors.insert(format!("{:?}: {error}", self.pattern.directory.join(&file.saved.name)));
+                errors.insert(format!("{:?}: {error}", file.path));
             }
+            file.rest(&self.settings.descriptors);
         }
-        match self.list(now) {
+        self.close_idle();
+        match self.list() {
             Ok(listing) => {
                 self.reconcile(&listing, now, &mut errors);
-                self.forget_departed(&listing, now);
+                self.report(&listing, now);
+                self.forget_departed(now);
             }
             Err(error) => {
                 // The checkpoints are kept, because the directory may be on a file system that is not mounted yet.
                 if error.kind() == io::ErrorKind::NotFound {
                     self.reconcile(&Listing::default(), now, &mut errors);
                 }
-                errors.insert(format!("{:?}: {error}", self.pattern.directory));
+                errors.insert(format!("{:?}: {error}", self.settings.pattern.directory));
             }
         }
         // An error in the very first scan fails the start instead.
@@ -52,24 +62,61 @@ impl Tracker {
         self.errors = errors;
     }
 
-    /// Lists the selected files, or all files if a tracked one has recently left the selection.
-    fn list(&self, now: Duration) -> io::Result<Listing> {
-        let listing = self.pattern.list(false)?;
-        let ids: HashSet<_> = listing.files.iter().map(|listed| listed.id).collect();
-        let missing = |file: &TrackedFile| match file.presence {
-            Presence::Listed => !ids.contains(&file.saved.id),
-            _ => file.unchanged_for(now) < QUIET,
+    /// Closes drained files while descriptors are scarce, the longest unchanged first.
+    fn close_idle(&mut self) {
+        if !self.settings.descriptors.are_scarce() {
+            return;
+        }
+        let is_idle = |file: &&mut TrackedFile| {
+            file.presence == Presence::Listed && file.content.is_some() && file.bytes_after(file.read) == 0
         };
-        if self.files.iter().any(missing) { self.pattern.list(true) } else { Ok(listing) }
+        let mut idle: Vec<_> = self.files.iter_mut().filter(is_idle).collect();
+        idle.sort_by_key(|file| (!file.saved.rotated, file.changed_at));
+        idle.into_iter().take_while(|_| self.settings.descriptors.are_scarce()).for_each(TrackedFile::close);
+    }
+
+    /// Lists the selected files, and the others too if a tracked file is not among them.
+    fn list(&self) -> io::Result<Listing> {
+        let search = self.files.iter().any(|file| file.presence != Presence::Listed);
+        if !search && self.deferred.is_empty() && self.files.iter().all(|file| file.selected) {
+            let listing = list(&self.settings.pattern, None)?;
+            let ids: HashSet<_> = listing.files.iter().map(|listed| listed.id).collect();
+            if self.files.iter().all(|file| ids.contains(&file.saved.id)) {
+                return Ok(listing);
+            }
+        }
+        let mut scope = Scope { search, ..Scope::default() };
+        scope.destinations.extend(self.settings.rotation_directory.clone());
+        for Deferred { listed, .. } in self.deferred.values() {
+            scope.destinations.insert(names::directory(&listed.name).to_owned());
+        }
+        for TrackedFile { saved, content, .. } in &self.files {
+            let (home, place) = (names::directory(&saved.first_name), names::directory(&saved.name));
+            scope.homes.insert(home.to_owned());
+            scope.destinations.insert(place.to_owned());
+            scope.stems.insert(names::stem(&saved.first_name));
+            scope.originals.insert(names::plain(&saved.first_name));
+            // An open file that is moved away under its own name is finished through its descriptor.
+            scope.inodes.extend((content.is_none() || home != place).then_some(saved.id.inode));
+        }
+        list(&self.settings.pattern, Some(scope))
     }
 
     fn reconcile(&mut self, listing: &Listing, now: Duration, errors: &mut HashSet<String>) {
         let mut by_id: HashMap<_, _> = listing.files.iter().map(|listed| (listed.id, listed)).collect();
-        for file in self.files.iter_mut().filter(|file| file.content.is_some()) {
-            file.locate(by_id.remove(&file.saved.id), now);
+        for file in self.files.iter_mut().filter(|file| file.is_reachable()) {
+            let has_moved = by_id.get(&file.saved.id).is_some_and(|listed| listed.path != file.path);
+            let was_rotated = file.saved.rotated;
+            file.locate(by_id.get(&file.saved.id).copied(), now);
+            // A closed file could not be checked under its old name. The next scan reports an error.
+            if has_moved && file.refresh(now, true).is_ok() && file.presence == Presence::Truncated {
+                file.saved.rotated = was_rotated;
+                continue;
+            }
+            file.rest(&self.settings.descriptors);
+            by_id.remove(&file.saved.id);
         }
-        let mut untracked: Vec<_> = listing.files.iter().filter(|listed| by_id.contains_key(&listed.id)).collect();
-        self.copies.retain(|id, _| by_id.contains_key(id));
+        let mut untracked: Vec<_> = listing.files.iter().filter(|file| by_id.contains_key(&file.id)).cloned().collect();
 
         // Returns whether the file is still available. A file whose check failed waits for the next scan.
         let mut unclaimed = |listed: &Listed, claimed: io::Result<bool>| match claimed {
@@ -82,14 +129,26 @@ impl Tracker {
             }
         };
         // If several tracked files fit, the one with the most evidence wins.
-        self.files.sort_by_key(|file| Reverse((file.read.cursor.offset, file.saved.head.len)));
-        for kind in [Successor::SameInode, Successor::Copy, Successor::ShorterCopy] {
-            untracked.retain(|listed| unclaimed(listed, self.continue_in(listed, kind, now)));
+        self.files.sort_by_key(|file| Reverse((file.read.cursor.offset, file.saved.known.offset, file.saved.head.len)));
+        let assumed = self
+            .files
+            .iter()
+            .filter_map(|file| Some((Rotation::assumed_for(file)?, Rotation::can_be_hidden_by(file, &self.settings))));
+        let mut assumed = assumed.collect();
+        for kind in [Successor::SameInode, Successor::Copy, Successor::ShorterCopy, Successor::OfEmpty] {
+            if kind == Successor::OfEmpty {
+                self.select_generations(&mut untracked, std::mem::take(&mut assumed), listing);
+            }
+            let departed: Vec<_> =
+                (0..self.files.len()).filter(|at| self.files[*at].presence != Presence::Listed).collect();
+            untracked.retain(|listed| unclaimed(listed, self.continue_in(listed, kind, &departed, listing, now)));
             if kind == Successor::SameInode && self.initial.is_none() {
                 untracked.retain(|listed| unclaimed(listed, has_input(listed, listing)));
             }
         }
-        for listed in untracked.into_iter().filter(|listed| listed.selection != Selection::Other) {
+        let available: HashSet<_> = untracked.iter().map(|listed| listed.id).collect();
+        self.deferred.retain(|id, _| available.contains(id) || !by_id.contains_key(id));
+        for listed in untracked.iter().filter(|listed| listed.selection != Selection::Other) {
             unclaimed(listed, self.adopt(listed, now).map(|()| true));
         }
         if errors.is_empty() {
@@ -97,149 +156,143 @@ impl Tracker {
         }
     }
 
-    /// Returns whether `listed` continues a tracked file that is no longer in the directory.
-    fn continue_in(&mut self, listed: &Listed, kind: Successor, now: Duration) -> io::Result<bool> {
-        let mut candidates = self.files.iter_mut().filter(|file| may_continue(file, listed, kind, now)).peekable();
-        if candidates.peek().is_none() {
-            return Ok(false);
+    /// Selects the untracked files that are generations of a tracked log. Each `assumed` rotation comes with whether
+    /// its file could hide a truncation.
+    fn select_generations(&self, untracked: &mut [Listed], assumed: Vec<(Rotation, bool)>, listing: &Listing) {
+        if untracked.is_empty() {
+            return;
         }
-        let mut content = Content::open(&listed.path, listed.id)?;
-        let wanted = if kind == Successor::ShorterCopy { Likeness::Shorter } else { Likeness::Same };
-        for file in candidates {
-            if file.compare(&mut content)? != wanted {
-                continue;
+        let by_key: HashMap<_, _> = self.files.iter().map(|file| (file.key, file)).collect();
+        let assumed = assumed.into_iter().filter(|(rotation, can_hide)| {
+            let file = by_key[&rotation.key];
+            file.presence == Presence::Stored || (*can_hide && !file.saved.rotated && rotation.precedes(file))
+        });
+        let shown = self.files.iter().filter_map(Rotation::shown_by);
+        let rotations: Vec<_> = shown.chain(assumed.map(|(rotation, _)| rotation)).collect();
+        let names: HashSet<_> = listing.files.iter().map(|listed| &listed.name).collect();
+        for listed in untracked {
+            // A matching file can be the live one of its series, unless the log's own name exists.
+            let includes = |rotation: &&Rotation| {
+                rotation.includes(listed, self.settings.rotation_directory.as_deref())
+                    && (listed.selection != Selection::Match || names.contains(&rotation.origin))
+            };
+            let (found, deferred) = (rotations.iter().find(includes), self.deferred.get(&listed.id));
+            let origin = found.map(|rotation| &rotation.origin).or_else(|| deferred?.listed.origin.as_ref());
+            if listed.selection == Selection::Other && (found.is_some() || deferred.is_some()) {
+                listed.selection = Selection::Rotation;
+                listed.fleeting = found.is_some_and(|rotation| rotation.form.is_none());
             }
-            // The open original is the safer source. The copy takes over once the original is drained.
-            if file.content.is_some() && file.bytes_after(file.read) > 0 {
-                return Ok(true);
+            if let Some(origin) = origin {
+                (listed.origin, listed.rotated) = (Some(origin.clone()), true);
             }
-            if kind == Successor::ShorterCopy {
-                let offset = content.size()?;
-                let tail = Fingerprint::of(&content.before(offset)?.unwrap_or_default());
-                let end = Position { cursor: Cursor { offset, ..file.read.cursor }, tail };
-                let in_flight = self.in_flight.iter_mut().filter(|batch| batch.0 == file.key).map(|batch| &mut batch.1);
-                for position in in_flight.chain([&mut file.read, &mut file.saved.acknowledged]) {
-                    if position.cursor.offset > offset {
-                        *position = end;
-                    }
-                }
-            }
-            if file.read.cursor.state == State::Finished {
-                content.release();
-            }
-            if kind != Successor::SameInode {
-                tracing::info!(file = ?listed.path, original = ?file.saved.name, "continuing in a copy of a file");
-            }
-            file.attach(listed, content, now)?;
-            return Ok(true);
         }
-        Ok(false)
     }
 
     /// Starts to track a new file, unless a compressor may still write it, or it is a copy whose original is about to
     /// be truncated. The very first scan defers nothing, because the initial position applies only then.
     fn adopt(&mut self, listed: &Listed, now: Duration) -> io::Result<()> {
         let mut content = Content::open(&listed.path, listed.id)?;
-        let is_copy = self.initial.is_none() && self.copies_live_file(listed, &mut content)?;
-        if is_copy || (self.initial.is_none() && content.is_compressed()) {
-            let seen = self.copies.entry(listed.id).or_insert((listed.stamp, now));
-            if seen.0 != listed.stamp {
-                *seen = (listed.stamp, now);
-            }
-            if now < seen.1 + if is_copy && listed.rotated { GRACE } else { QUIET } {
+        let copy = if self.initial.is_none() { self.copies_live_file(listed, &mut content)? } else { None };
+        if copy.is_some() || (self.initial.is_none() && content.is_compressed() && !listed.fleeting) {
+            let earlier = self.deferred.get(&listed.id);
+            let first_seen = earlier.map_or(now, |earlier| earlier.first_seen);
+            let changed = earlier.map(|earlier| earlier.changed).filter(|changed| changed.0 == listed.stamp);
+            let changed = changed.unwrap_or((listed.stamp, now));
+            let wait = if copy.is_some_and(|name| name != Addition::Ambiguous) { GRACE } else { QUIET };
+            if now < changed.1 + wait && (content.is_compressed() || now < first_seen + wait * DEFERRAL_FACTOR_MAX) {
+                let redundant = copy == Some(Addition::Appended) || listed.stamp.size == 0;
+                let deferred = Deferred { listed: listed.clone(), redundant, first_seen, last_seen: now, changed };
+                self.deferred.insert(listed.id, deferred);
                 return Ok(());
             }
         }
         self.counter += 1;
-        let mut file = TrackedFile::new(self.counter, listed, content, now)?;
+        let mut file = TrackedFile::new(self.counter, listed, content, &self.settings, now)?;
         if self.initial.is_some_and(|initial| initial == InitialPosition::End || listed.selection != Selection::Match) {
             file.skip_existing(listed.stamp.size)?;
         }
         tracing::info!(file = ?listed.path, offset = file.read.cursor.offset, "tracking a file");
+        file.rest(&self.settings.descriptors);
+        self.deferred.remove(&listed.id);
         self.files.push(file);
         Ok(())
     }
 
-    /// Whether `content` is a prefix of a live file with a related name.
-    fn copies_live_file(&mut self, listed: &Listed, content: &mut Content) -> io::Result<bool> {
-        let is_source = |file: &&mut TrackedFile| !file.saved.rotated && is_related(&file.saved.name, &listed.name);
+    /// If `content` is a prefix of a live file from which its name derives, returns what the name adds.
+    fn copies_live_file(&mut self, listed: &Listed, content: &mut Content) -> io::Result<Option<Addition>> {
         let head = content.head()?;
-        let size = if content.is_compressed() { head.len() as u64 } else { content.size()? };
+        let size =
+            if content.is_compressed() { content.read(0, COMPARED_BYTES)?.len() as u64 } else { content.size()? };
         let tail = content.before(size)?;
-        for file in self.files.iter_mut().filter(is_source) {
-            let Some(original) = &mut file.content else { continue };
+        for file in self.files.iter_mut().filter(|file| !file.saved.rotated) {
+            let Some(addition) = derivation(file, listed) else { continue };
+            let Some(original) = file.open()? else { continue };
             // An original that was truncated during this scan finds its copy in the next one.
-            if (original.head()?.starts_with(&head) && original.before(size)? == tail) || !file.is_intact()? {
-                return Ok(true);
+            let is_copy =
+                (original.head()?.starts_with(&head) && original.before(size)? == tail) || !file.is_intact()?;
+            file.rest(&self.settings.descriptors);
+            if is_copy {
+                return Ok(Some(addition));
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
-    /// Reports the files that are gone with unread data, and forgets departed files after [`GRACE`].
-    fn forget_departed(&mut self, listing: &Listing, now: Duration) {
-        for file in self.files.iter_mut().filter(|file| file.content.is_none() && !file.reported) {
-            if file.unchanged_for(now) < QUIET {
-                continue;
-            }
-            file.reported = true;
-            let known_unread_bytes = file.bytes_after(file.read);
-            if known_unread_bytes > 0 || (file.presence == Presence::Stored && !file.saved.rotated) {
-                let related = listing.archives.iter().filter(|name| is_related(&file.saved.first_name, name));
+    /// Logs and counts the files that are gone and may have had unread lines, and those with an unfinished line.
+    fn report(&mut self, listing: &Listing, now: Duration) {
+        self.unfinished_files = 0;
+        for file in &mut self.files {
+            let (unchanged, known_unread_bytes) = (file.unchanged_for(now), file.bytes_after(file.read));
+            let (path, offset) = (&file.path, file.read.cursor.offset);
+            if file.is_reachable() {
+                let waits = file.exhausted == Some(End::Quiet) && known_unread_bytes > 0 && unchanged >= UNFINISHED;
+                self.unfinished_files += usize::from(waits);
+                if waits && self.settings.unfinished_line_timeout.is_none() && !file.reported_unfinished {
+                    file.reported_unfinished = true;
+                    tracing::warn!(
+                        file = ?path,
+                        line = file.read.cursor.lines.saturating_add(1),
+                        "the last line of a file has no newline and is not sent yet; if it is complete, set unfinishedLineTimeoutMillis"
+                    );
+                }
+            } else if unchanged >= QUIET && !std::mem::replace(&mut file.reported, true) {
+                if known_unread_bytes == 0 && (file.saved.rotated || file.read.cursor.state == State::Finished) {
+                    continue;
+                }
+                let related = listing.archives.iter().filter(|name| names::is_related(&file.saved.first_name, name));
+                let event = if file.presence == Presence::Truncated { "was truncated" } else { "is gone" };
                 tracing::warn!(
-                    file = ?self.pattern.directory.join(&file.saved.name),
-                    offset = file.read.cursor.offset,
+                    file = ?path,
+                    offset,
                     known_unread_bytes,
                     unreadable_archives = ?related.take(10).collect::<Vec<_>>(),
-                    "a file is gone and has no plain or gzip copy; any lines after the offset were not sent"
+                    "a file {event} and has no plain or gzip copy; any lines after the offset were not sent; \
+                     if it is rotated to another directory, set rotationDirectory"
                 );
                 self.lost_files += 1;
             }
         }
+        let is_gone = |id: &FileId, deferred: &mut Deferred| {
+            now >= deferred.last_seen + QUIET && listing.files.iter().all(|listed| listed.id != *id)
+        };
+        for (_, gone) in self.deferred.extract_if(is_gone) {
+            if !gone.redundant {
+                tracing::warn!(file = ?gone.listed.path, "a new file that looked like a copy is gone and was not read");
+                self.lost_files += 1;
+            }
+        }
+    }
+
+    /// Forgets the drained files that have been out of the flow's reach, or of no further interest, for [`GRACE`].
+    fn forget_departed(&mut self, now: Duration) {
         self.files.retain(|file| {
-            file.presence == Presence::Listed
+            let name = names::plain(&file.saved.name);
+            // A later scan could select such a file as an unseen generation, and would then send it again.
+            let has_rotated_name = || name != names::plain(&file.saved.first_name) || names::undated(name).is_some();
+            (file.presence == Presence::Listed && (file.selected || has_rotated_name()))
                 || file.unchanged_for(now) < GRACE
-                || (file.content.is_some() && file.bytes_after(file.read) > 0)
+                || (file.is_reachable() && file.bytes_after(file.read) > 0)
                 || self.in_flight.iter().any(|batch| batch.0 == file.key)
         });
-    }
-}
-
-/// Whether `listed` is a gzip file whose input still exists. gzip deletes its input last. Until then, the output is
-/// incomplete and redundant. The name alone proves nothing, because the application may have created a new file.
-fn has_input(listed: &Listed, listing: &Listing) -> io::Result<bool> {
-    let input = listed.name.strip_suffix(".gz").and_then(|plain| listing.files.iter().find(|file| file.name == plain));
-    let Some(input) = input else { return Ok(false) };
-    let head = |file: &Listed| Content::open(&file.path, file.id)?.head();
-    Ok(head(input)?.starts_with(&head(listed)?))
-}
-
-/// Whether the names and the history allow `listed` to continue `file`. The content is compared afterwards.
-fn may_continue(file: &TrackedFile, listed: &Listed, kind: Successor, now: Duration) -> bool {
-    if file.presence == Presence::Listed {
-        return false;
-    }
-    let saved = &file.saved;
-    let related = is_related(&saved.first_name, &listed.name);
-    let distinctive = saved.head.len == FINGERPRINT_BYTES || saved.gzip_trailer.is_some();
-    // A new file under the old name is the next generation, even if it starts with the same few bytes.
-    let renamed = listed.name != saved.name;
-    match kind {
-        // Device numbers can change at a reboot.
-        Successor::SameInode => {
-            file.presence == Presence::Stored
-                && listed.id.inode == saved.id.inode
-                && (related || saved.head.len > 0 || listed.selection != Selection::Other)
-        }
-        Successor::Copy if listed.id == saved.id => false,
-        // A file that was empty has no fingerprint. Any rotation of it would be read from its start anyway.
-        Successor::Copy if saved.head.len == 0 && !distinctive => {
-            file.presence == Presence::Stored && related && listed.rotated && listed.selection != Selection::Other
-        }
-        Successor::Copy => distinctive || (related && renamed),
-        Successor::ShorterCopy => {
-            let just_truncated = file.presence == Presence::Truncated && file.unchanged_for(now) < QUIET;
-            just_truncated && !saved.rotated && related && renamed && listed.id != saved.id
-        }
     }
 }

@@ -1,53 +1,91 @@
+mod delivery;
+mod recognition;
+
 use super::*;
+use crate::convert::Problem;
 use crate::seeded;
 use crate::splitter::Framing;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::sample::select;
 use std::fs;
 use std::io::Write;
 
-/// A log directory, its writer, an agent's tracker and the stream. Every file starts with `header`.
+/// A log directory, its writer, an agent's tracker, and a stream that drops the identities that it knows. Every file
+/// starts with `header`.
 struct World {
     directory: tempfile::TempDir,
-    glob: &'static str,
+    settings: Settings,
     header: String,
     tracker: Tracker,
+    saved: Option<(u64, Vec<FileCheckpoint>)>,
     now: Duration,
     written: Vec<String>,
-    unacknowledged: VecDeque<Batch>,
+    /// The batches that the stream has stored, and those of them that the tracker knows to be stored.
+    read_batches: u64,
     acknowledged: u64,
     stream: Vec<String>,
+    identities: HashSet<(u128, u64)>,
+    problems: Vec<Problem>,
     rotations: usize,
-}
-
-fn tracker(world: (&tempfile::TempDir, &str, &str), stored: Option<Vec<FileCheckpoint>>, now: Duration) -> Tracker {
-    let (directory, glob, header) = world;
-    let header_lines = header.lines().count() as u64;
-    let splitter = Splitter { framing: Framing::Lines, header_lines, footer: None, record_bytes_max: 200_000 };
-    Tracker::new(FilePattern::new(&directory.path().join(glob)).unwrap(), splitter, InitialPosition::End, stored, now)
+    /// The name of a rotated file, with `#` for its number.
+    form: &'static str,
 }
 
 impl World {
-    fn new(glob: &'static str, header: &str) -> Self {
+    fn new(glob: &str, header: &str) -> Self {
         World::with_files(glob, header, &[("app.log", header)])
     }
 
-    fn with_files(glob: &'static str, header: &str, files: &[(&str, &str)]) -> Self {
+    fn with_files(glob: &str, header: &str, files: &[(&str, &str)]) -> Self {
         let (directory, now) = (tempfile::tempdir().unwrap(), Duration::ZERO);
+        let logs = directory.path().join("logs");
+        fs::create_dir_all(logs.join("old")).unwrap();
+        fs::create_dir(directory.path().join("elsewhere")).unwrap();
         for (name, text) in files {
-            fs::write(directory.path().join(name), text).unwrap();
+            fs::write(logs.join(name), text).unwrap();
         }
-        let mut tracker = tracker((&directory, glob, header), None, now);
+        let header_lines = header.lines().count() as u64;
+        let settings = Settings {
+            pattern: FilePattern::new(&logs.join(glob)).unwrap(),
+            rotation_directory: None,
+            splitter: Splitter { framing: Framing::Lines, header_lines, footer: None, record_bytes_max: 200_000 },
+            initial_position: InitialPosition::End,
+            unfinished_line_timeout: None,
+            ordered: false,
+            options: 0,
+            descriptors: Descriptors::new(100),
+        };
+        let mut tracker = Tracker::new(settings.clone(), None, now);
         tracker.scan(now);
-        let (written, unacknowledged, stream) = Default::default();
-        let header = header.to_owned();
-        World { directory, glob, header, tracker, now, written, unacknowledged, acknowledged: 0, stream, rotations: 0 }
+        let (written, stream, identities, problems, read_batches, acknowledged, rotations) = Default::default();
+        let (saved, header, form) = (tracker.checkpoint(), header.to_owned(), "app.log.#");
+        World {
+            directory,
+            settings,
+            header,
+            tracker,
+            saved,
+            now,
+            written,
+            read_batches,
+            acknowledged,
+            stream,
+            identities,
+            problems,
+            rotations,
+            form,
+        }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
+        self.directory.path().join("logs").join(name)
+    }
+
+    fn rotated(&self, number: usize) -> String {
+        self.form.replace('#', &number.to_string())
     }
 
     fn append(&self, name: &str, text: &str) {
@@ -80,11 +118,11 @@ impl World {
         fs::write(self.path(&format!("{name}.gz")), encoder.finish().unwrap()).unwrap();
     }
 
-    /// Frees the name `app.log.1`, as logrotate does.
+    /// Frees the name with the number 1, as logrotate does.
     fn shift(&mut self) {
         for (number, suffix) in (1..=self.rotations).rev().flat_map(|number| [(number, ""), (number, ".gz")]) {
-            if self.path(&format!("app.log.{number}{suffix}")).exists() {
-                self.rename(&format!("app.log.{number}{suffix}"), &format!("app.log.{}{suffix}", number + 1));
+            if self.path(&(self.rotated(number) + suffix)).exists() {
+                self.rename(&(self.rotated(number) + suffix), &(self.rotated(number + 1) + suffix));
             }
         }
         self.rotations += 1;
@@ -94,23 +132,44 @@ impl World {
         self.tracker.scan(self.now);
     }
 
-    fn read(&mut self, batches: usize) {
-        self.unacknowledged.extend(std::iter::from_fn(|| self.tracker.next_batch(self.now)).take(batches));
+    /// Sends what it reads. It saves a checkpoint only where a batch requires it.
+    fn read(&mut self, reads: usize) {
+        for _ in 0..reads {
+            let batches = self.tracker.next_batches(self.now);
+            let Some(checkpoint) = batches.iter().map(|batch| batch.checkpoint).max() else { return };
+            if self.saved.as_ref().is_none_or(|saved| saved.0 < checkpoint) {
+                self.saved = self.tracker.checkpoint();
+            }
+            self.read_batches += batches.len() as u64;
+            for entry in batches.into_iter().flat_map(|batch| batch.entries) {
+                if self.identities.insert((entry.writer, entry.number)) {
+                    self.stream.push(String::from_utf8(entry.record.data).unwrap());
+                    self.problems.extend(entry.problem);
+                }
+            }
+        }
     }
 
     fn acknowledge(&mut self, batches: usize) {
-        for batch in self.unacknowledged.drain(..batches.min(self.unacknowledged.len())) {
-            self.stream.extend(batch.records.into_iter().map(|record| String::from_utf8(record.data).unwrap()));
-            self.acknowledged += 1;
-        }
+        self.acknowledged = self.read_batches.min(self.acknowledged.saturating_add(batches as u64));
         self.tracker.acknowledge(self.acknowledged);
     }
 
-    /// Loses everything but the checkpoint. The new tracker does not scan yet.
+    /// Loses everything but the last saved checkpoint. The new tracker does not scan yet.
+    fn kill(&mut self) {
+        self.saved = self.saved.take().map(|(_, files)| (0, files));
+        self.tracker = Tracker::new(self.settings.clone(), self.saved.clone().map(|saved| saved.1), self.now);
+        (self.read_batches, self.acknowledged) = (0, 0);
+    }
+
+    /// The same, just after a checkpoint.
     fn crash(&mut self) {
-        self.tracker = tracker((&self.directory, self.glob, &self.header), self.tracker.checkpoint(), self.now);
-        self.unacknowledged.clear();
-        self.acknowledged = 0;
+        self.saved = self.tracker.checkpoint();
+        self.kill();
+    }
+
+    fn lost(&self) -> u64 {
+        self.tracker.status().lost
     }
 
     fn ship_after(&mut self, wait: Duration) {
@@ -139,6 +198,7 @@ enum Event {
     Acknowledge(usize),
     Wait,
     Crash,
+    Kill,
 }
 
 fn any_event() -> impl Strategy<Value = Event> {
@@ -152,31 +212,33 @@ fn any_event() -> impl Strategy<Value = Event> {
         2 => (1..4usize).prop_map(Event::Acknowledge),
         1 => Just(Event::Wait),
         1 => Just(Event::Crash),
+        1 => Just(Event::Kill),
     ]
 }
 
 fn apply(world: &mut World, event: Event) {
+    let first = world.rotated(1);
     match event {
         Event::Write(lines) => world.write(lines),
         Event::Rename => {
             world.shift();
-            world.rename("app.log", "app.log.1");
+            world.rename("app.log", &first);
             world.reset();
         }
         Event::CopyTruncate(observed) => {
             world.shift();
-            world.copy("app.log.1");
+            world.copy(&first);
             if observed {
                 world.scan();
             }
             world.reset();
         }
-        Event::Compress(observed) if world.path("app.log.1").exists() => {
-            world.gzip("app.log.1");
+        Event::Compress(observed) if world.path(&first).exists() => {
+            world.gzip(&first);
             if observed {
                 world.scan();
             }
-            fs::remove_file(world.path("app.log.1")).unwrap();
+            fs::remove_file(world.path(&first)).unwrap();
         }
         Event::Compress(_) => {}
         Event::Scan => world.scan(),
@@ -184,32 +246,36 @@ fn apply(world: &mut World, event: Event) {
         Event::Acknowledge(batches) => world.acknowledge(batches),
         Event::Wait => world.now += QUIET,
         Event::Crash => world.crash(),
+        Event::Kill => world.kill(),
     }
 }
 
 proptest! {
-    #![proptest_config(seeded(200))]
+    #![proptest_config(seeded(300))]
 
     #[test]
-    fn no_history_of_rotations_and_crashes_loses_a_line(
-        events in vec(any_event(), 1..40), wide in any::<bool>(), header in 0..3usize,
+    fn no_history_of_rotations_and_crashes_loses_or_repeats_a_line(
+        events in vec(any_event(), 1..40), header in 0..3usize, closed in any::<bool>(),
+        glob in select(&["app.log", "app.log*", "*.log"][..]),
+        form in select(&["app.log.#", "app.#.log", "app.log179828230#", "old/app.log.#"][..]),
     ) {
         let header = [String::new(), "id,text\n".to_owned(), "h".repeat(1500) + "\n"][header].clone();
-        let mut world = World::new(if wide { "app.log*" } else { "app.log" }, &header);
-        // A long header can hide a truncation. A deletion during an outage frees an inode for a similar file.
-        let may_repeat = header.len() > 1024
-            || (events.iter().any(|event| matches!(event, Event::Crash))
-                && events.iter().any(|event| matches!(event, Event::Compress(_))));
+        let mut world = World::new(glob, &header);
+        world.form = form;
+        // Nothing shows the first rotation of a file that is empty before and after it.
+        world.write(1);
+        world.scan();
+        if closed {
+            world.settings.descriptors = Descriptors::new(0);
+            world.crash();
+        }
         for event in events {
             apply(&mut world, event);
         }
         world.settle();
         world.stream.sort();
-        if may_repeat {
-            world.stream.dedup();
-        }
-        prop_assert_eq!(&world.stream, &world.written);
-        prop_assert_eq!(world.tracker.backlog().1, 0);
+        prop_assert!(world.stream == world.written, "{} of {} lines", world.stream.len(), world.written.len());
+        prop_assert_eq!(world.tracker.status().backlog_bytes, 0);
     }
 }
 
@@ -285,7 +351,7 @@ fn other_content_in_the_same_inode_is_read_from_its_start_and_the_loss_is_counte
     world.reset();
     world.write(9);
     world.settle();
-    assert_eq!((&world.stream, world.tracker.lost_files()), (&world.written, 1));
+    assert_eq!((&world.stream, world.lost()), (&world.written, 1));
 }
 
 #[test]
@@ -294,7 +360,7 @@ fn a_deleted_file_is_finished_and_then_closed() {
     world.write(700);
     fs::remove_file(world.path("app.log")).unwrap();
     world.settle();
-    assert_eq!((&world.stream, world.tracker.backlog(), world.tracker.lost_files()), (&world.written, (0, 0), 0));
+    assert_eq!((&world.stream, world.tracker.status()), (&world.written, Status::default()));
 }
 
 #[test]
@@ -320,7 +386,7 @@ fn a_cut_off_gzip_file_yields_its_complete_lines_and_is_counted() {
     world.reset();
     world.settle();
     assert!(world.stream.len() > 500 && world.written.starts_with(&world.stream));
-    assert!(world.tracker.lost_files() >= 1);
+    assert!(world.lost() >= 1);
 }
 
 #[test]
@@ -334,7 +400,7 @@ fn a_gzip_file_is_read_although_a_new_file_has_the_name_of_its_input() {
     fs::remove_file(world.path("app.log")).unwrap();
     world.write(30);
     world.settle();
-    assert_eq!((&world.stream, world.tracker.lost_files()), (&world.written, 0));
+    assert_eq!((&world.stream, world.lost()), (&world.written, 0));
 }
 
 #[test]
@@ -357,7 +423,7 @@ fn a_growing_gzip_file_with_another_name_than_its_input_repeats_nothing() {
 #[test]
 fn the_first_scan_fails_on_an_unreadable_directory_but_not_on_a_missing_one() {
     for (glob, fails) in [("app.log/*", true), ("missing/*", false)] {
-        let world = World::new(glob, "");
+        let mut world = World::new(glob, "");
         assert_eq!(world.tracker.first_scan_error().is_some(), fails, "{glob}");
         assert_eq!(world.tracker.checkpoint().is_none(), fails, "{glob}");
     }
