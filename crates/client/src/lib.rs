@@ -35,7 +35,8 @@ mod record;
 mod streams;
 mod verify;
 
-/// The generated messages and stubs, for [`Client::call`].
+/// The generated messages and stubs, for [`Client::call`]. Messages gain fields and events as the API grows, so build
+/// them with `..Default::default()`, and ignore events that you do not know.
 pub use anabranch_proto::v1 as proto;
 pub use client::Client;
 pub use config::{ClientConfig, Credentials, node_url};

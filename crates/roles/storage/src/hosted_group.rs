@@ -24,7 +24,7 @@ use anabranch_store::{Store, StoreProvider};
 use anabranch_types::{GroupId, NodeId, ReplicaId, StreamUid};
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -52,6 +52,8 @@ pub struct HostedGroup {
     pub(crate) router: Weak<Router>,
     /// Whether the log's disk was stalled at the last check.
     pub(crate) log_hangs: AtomicBool,
+    /// This group's part of the node's memory for receipts.
+    pub(crate) receipt_bytes_max: AtomicU64,
     pub(crate) env: Env,
     pub(crate) options: StorageOptions,
 }
@@ -117,6 +119,7 @@ impl HostedGroup {
             writable,
             router,
             log_hangs,
+            receipt_bytes_max: AtomicU64::new(options.receipts.bytes_max),
             env,
             options,
         };

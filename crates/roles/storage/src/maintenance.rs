@@ -2,13 +2,13 @@
 
 pub(crate) mod flush_largest;
 pub(crate) mod indexing;
+pub(crate) mod receipts;
 pub(crate) mod reclaim;
 pub(crate) mod trimming;
 
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
-use anabranch_catalog::IDEMPOTENCE_LEVEL;
 use anabranch_cluster::{NodeError, Router};
 use anabranch_shard::{Outcome, Tick};
 use anabranch_types::Timestamp;
@@ -37,7 +37,6 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
         host.tip.advance(host.current.load().published(), now);
         host.traffic.update(now);
         metrics::unflushed(host.id(), flush_largest::unflushed_bytes(&host));
-        export_receipts(&host);
         // Compare indexes, not bytes: an entry that writes no bytes still pins the log.
         let status = host.group.status();
         let pinning = status.applied_index > status.flushed_index;
@@ -48,16 +47,6 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
         }
         host.group.reclaim_log_space().await;
         hand_over_after_failed_checkpoint(&host).await;
-    }
-}
-
-fn export_receipts(host: &HostedGroup) {
-    let is_on = host.options.view.as_ref().is_none_or(|view| view.load().feature_level >= IDEMPOTENCE_LEVEL);
-    let shared = host.current.load();
-    // A long apply must not delay the flush check. The next call exports the values.
-    if let Some(state) = shared.state.try_read().filter(|state| state.policy().is_some()) {
-        let window = if is_on { state.receipt_window(host.env.now()) } else { Duration::ZERO };
-        metrics::receipts(host.id(), window, state.receipt_bytes());
     }
 }
 

@@ -5,7 +5,7 @@ use crate::coordination;
 use crate::error::{GroupStopped, HostError};
 use crate::hosted_group::{HostParts, HostedGroup};
 use crate::limits::loads;
-use crate::maintenance::flush_largest;
+use crate::maintenance::{flush_largest, receipts};
 use crate::scrub::verification::Verifications;
 use crate::stopped::{self, StoppedReplicas};
 use crate::{create_shards, drop_stream, locate, maintenance, metrics, put, read, scrub, seal, set_retention};
@@ -52,6 +52,8 @@ impl Storage {
         let (after, check_interval) = (options.flush_after_bytes, options.flush_check_interval);
         let flusher = flush_largest::run(Arc::clone(&groups), env.clone(), after, check_interval);
         env.tasks.spawn("flush_largest", OnFailure::ShutDown, flusher);
+        let receipts = receipts::run(Arc::clone(&groups), env.clone(), options.clone());
+        env.tasks.spawn("receipts", OnFailure::ShutDown, receipts);
         let (stopped, verifications) = (Arc::default(), Arc::default());
         Storage { groups, stopped, verifications, options, group_options, is_stopping: AtomicBool::new(false), env }
     }

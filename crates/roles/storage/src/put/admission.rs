@@ -172,7 +172,9 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
     let arrival = host.env.now().max(earliest);
     // Gateways send identities only once every node knows them.
     let mut builder = if puts.clone().any(|put| put.request.has_ids()) {
-        PutBuilder::with_ids(arrival, bytes_max, host.options.receipts)
+        let mut limits = host.options.receipts;
+        limits.bytes_max = host.receipt_bytes_max.load(Ordering::Relaxed);
+        PutBuilder::with_ids(arrival, bytes_max, limits)
     } else {
         PutBuilder::new(arrival, bytes_max)
     };
