@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 const SEPARATORS: [char; 4] = ['.', '_', '-', ':'];
 /// The length of a date without separators.
-const DATE_LEN: usize = 8;
+pub(crate) const DATE_LEN: usize = 8;
 
 static DATE: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"[._-]([12][0-9]{3}-?[01][0-9]-?[0-3][0-9])").expect("valid"));

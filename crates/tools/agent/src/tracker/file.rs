@@ -94,7 +94,8 @@ impl TrackedFile {
         now: Duration,
     ) -> io::Result<Self> {
         let first_name = listed.origin.as_ref().unwrap_or(&listed.name).clone();
-        let saved = FileCheckpoint { first_name, head: Fingerprint::of(&content.head()?), ..Default::default() };
+        let head = Fingerprint::of(&content.head()?);
+        let saved = FileCheckpoint { first_name, head, almost_empty: true, ..Default::default() };
         content.release();
         let mut file = TrackedFile::stored(key, saved, settings, now);
         file.attach(listed, content, now)?;
@@ -216,9 +217,7 @@ impl TrackedFile {
         } else if stamp != self.stamp {
             (self.stamp, self.saved.size, self.changed_at, self.exhausted) = (stamp, stamp.size, now, None);
             self.extend_known(last_line);
-            if !self.saved.rotated || self.saved.modified.is_none() {
-                self.saved.modified = Some(stamp.modified);
-            }
+            self.saved.modified.get_or_insert(stamp.modified);
         }
         Ok(())
     }

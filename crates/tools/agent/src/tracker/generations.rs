@@ -24,6 +24,25 @@ pub(super) struct Rotation {
     pub form: Option<Form>,
     /// Files that were last written before this time are earlier generations.
     since: i64,
+    /// Whether the agent was watching the file. It then needs more evidence for a rotation that it did not notice.
+    watched: bool,
+}
+
+impl TrackedFile {
+    /// Whether the live file was written since the last scan, and a truncation in between would not show.
+    pub(super) fn may_hide_rotation(&self) -> bool {
+        let is_live = self.presence == Presence::Listed && !self.saved.rotated;
+        is_live && self.saved.almost_empty && self.saved.modified != Some(self.stamp.modified)
+    }
+
+    /// Records that a scan has found all generations before the file's current content.
+    pub(super) fn finish_scan(&mut self, settings: &Settings) {
+        if self.presence == Presence::Listed && !self.saved.rotated {
+            let has_only_header = (1..=settings.splitter.header_lines).contains(&self.read.cursor.lines.max(1));
+            self.saved.almost_empty = self.saved.head.len < FINGERPRINT_BYTES || has_only_header;
+            self.saved.modified = Some(self.stamp.modified);
+        }
+    }
 }
 
 impl Rotation {
@@ -38,24 +57,16 @@ impl Rotation {
             true => return None,
         };
         let (form, directory) = (Form::of(&origin, &saved.name)?, names::directory(&saved.name).to_owned());
-        Some(Rotation { key: file.key, origin, directory, form: Some(form), since: saved.modified? })
+        Some(Rotation { key: file.key, origin, directory, form: Some(form), since: saved.modified?, watched: false })
     }
 
-    /// The rotation that a live file may have had while the agent could not see it.
+    /// The rotation that a live file may have had without the agent noticing.
     pub fn assumed_for(file: &TrackedFile) -> Option<Self> {
-        let saved = Some(&file.saved).filter(|saved| file.presence == Presence::Stored && !saved.rotated)?;
+        let watched = file.may_hide_rotation();
+        let saved =
+            Some(&file.saved).filter(|saved| watched || (file.presence == Presence::Stored && !saved.rotated))?;
         let (origin, directory) = (saved.first_name.clone(), names::directory(&saved.first_name).to_owned());
-        Some(Rotation { key: file.key, origin, directory, form: None, since: saved.modified? })
-    }
-
-    /// Whether so little was seen of a file that it looks the same after a truncation.
-    pub fn can_be_hidden_by(file: &TrackedFile, settings: &Settings) -> bool {
-        file.saved.head.len < FINGERPRINT_BYTES || file.read.cursor.lines <= settings.splitter.header_lines
-    }
-
-    /// Whether the file that it was assumed for has been written since.
-    pub fn precedes(&self, file: &TrackedFile) -> bool {
-        file.stamp.modified != self.since
+        Some(Rotation { key: file.key, origin, directory, form: None, since: saved.modified?, watched })
     }
 
     pub fn includes(&self, listed: &Listed, rotation_directory: Option<&Path>) -> bool {
@@ -74,7 +85,10 @@ impl Rotation {
             }
             None => {
                 let nearby = [Some(directory), directory.parent()].contains(&Some(&self.directory));
+                // `app.1.log` can be the log of another process that has just started.
+                let is_dated = listed.name.len() >= self.origin.len() + names::DATE_LEN;
                 listed.selection == Selection::Other
+                    && (!self.watched || is_dated || directory != self.directory)
                     && (nearby || Some(directory) == rotation_directory)
                     && matches!(added(), Some(Addition::Appended | Addition::Inserted))
             }

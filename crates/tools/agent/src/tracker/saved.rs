@@ -55,9 +55,12 @@ pub(crate) struct FileCheckpoint {
     pub gzip_trailer: Option<Fingerprint>,
     /// The last known size on disk.
     pub size: u64,
-    /// The last modification time that was seen before the file was rotated. Later generations are not older.
+    /// Its modification time at the last scan that found it live. Later generations are not older.
     #[serde(default)]
     pub modified: Option<i64>,
+    /// Whether it had so little content at that scan that it can look the same after a truncation.
+    #[serde(default)]
+    pub almost_empty: bool,
     pub rotated: bool,
     /// The cluster has acknowledged every record before this position.
     pub acknowledged: Position,

@@ -77,7 +77,7 @@ impl Tracker {
 
     /// Lists the selected files, and the others too if a tracked file is not among them.
     fn list(&self) -> io::Result<Listing> {
-        let search = self.files.iter().any(|file| file.presence != Presence::Listed);
+        let search = self.files.iter().any(|file| file.presence != Presence::Listed || file.may_hide_rotation());
         if !search && self.deferred.is_empty() && self.files.iter().all(|file| file.selected) {
             let listing = list(&self.settings.pattern, None)?;
             let ids: HashSet<_> = listing.files.iter().map(|listed| listed.id).collect();
@@ -119,9 +119,11 @@ impl Tracker {
         let mut untracked: Vec<_> = listing.files.iter().filter(|file| by_id.contains_key(&file.id)).cloned().collect();
 
         // Returns whether the file is still available. A file whose check failed waits for the next scan.
+        let mut raced = false;
         let mut unclaimed = |listed: &Listed, claimed: io::Result<bool>| match claimed {
             Ok(claimed) => !claimed,
             Err(error) => {
+                raced |= error.kind() == io::ErrorKind::NotFound;
                 if error.kind() != io::ErrorKind::NotFound && listed.selection != Selection::Other {
                     errors.insert(format!("{:?}: {error}", listed.path));
                 }
@@ -130,11 +132,7 @@ impl Tracker {
         };
         // If several tracked files fit, the one with the most evidence wins.
         self.files.sort_by_key(|file| Reverse((file.read.cursor.offset, file.saved.known.offset, file.saved.head.len)));
-        let assumed = self
-            .files
-            .iter()
-            .filter_map(|file| Some((Rotation::assumed_for(file)?, Rotation::can_be_hidden_by(file, &self.settings))));
-        let mut assumed = assumed.collect();
+        let mut assumed = self.files.iter().filter_map(Rotation::assumed_for).collect();
         for kind in [Successor::SameInode, Successor::Copy, Successor::ShorterCopy, Successor::OfEmpty] {
             if kind == Successor::OfEmpty {
                 self.select_generations(&mut untracked, std::mem::take(&mut assumed), listing);
@@ -151,24 +149,26 @@ impl Tracker {
         for listed in untracked.iter().filter(|listed| listed.selection != Selection::Other) {
             unclaimed(listed, self.adopt(listed, now).map(|()| true));
         }
+        if !raced {
+            self.files.iter_mut().for_each(|file| file.finish_scan(&self.settings));
+        }
         if errors.is_empty() {
             self.initial = None;
         }
     }
 
-    /// Selects the untracked files that are generations of a tracked log. Each `assumed` rotation comes with whether
-    /// its file could hide a truncation.
-    fn select_generations(&self, untracked: &mut [Listed], assumed: Vec<(Rotation, bool)>, listing: &Listing) {
+    /// Selects the untracked files that are generations of a tracked log.
+    fn select_generations(&self, untracked: &mut [Listed], assumed: Vec<Rotation>, listing: &Listing) {
         if untracked.is_empty() {
             return;
         }
         let by_key: HashMap<_, _> = self.files.iter().map(|file| (file.key, file)).collect();
-        let assumed = assumed.into_iter().filter(|(rotation, can_hide)| {
+        let assumed = assumed.into_iter().filter(|rotation| {
             let file = by_key[&rotation.key];
-            file.presence == Presence::Stored || (*can_hide && !file.saved.rotated && rotation.precedes(file))
+            file.presence == Presence::Stored || file.may_hide_rotation()
         });
         let shown = self.files.iter().filter_map(Rotation::shown_by);
-        let rotations: Vec<_> = shown.chain(assumed.map(|(rotation, _)| rotation)).collect();
+        let rotations: Vec<_> = shown.chain(assumed).collect();
         let names: HashSet<_> = listing.files.iter().map(|listed| &listed.name).collect();
         for listed in untracked {
             // A matching file can be the live one of its series, unless the log's own name exists.

@@ -262,9 +262,11 @@ proptest! {
         let header = [String::new(), "id,text\n".to_owned(), "h".repeat(1500) + "\n"][header].clone();
         let mut world = World::new(glob, &header);
         world.form = form;
-        // Nothing shows the first rotation of a file that is empty before and after it.
-        world.write(1);
-        world.scan();
+        // If a file is empty before and after its first rotation, such a name looks like another log.
+        if form == "app.#.log" {
+            world.write(1);
+            world.scan();
+        }
         if closed {
             world.settings.descriptors = Descriptors::new(0);
             world.crash();
