@@ -32,7 +32,9 @@ pub(crate) enum Problem {
     InvalidUtf8,
     #[error("the record is not valid UTF-16, so some characters became U+FFFD")]
     InvalidUtf16,
-    #[error("the record contains NUL bytes; if the file is text, save it as UTF-8, or as UTF-16 with a byte order mark")]
+    #[error(
+        "the record contains NUL bytes; if the file is text, save it as UTF-8, or as UTF-16 with a byte order mark"
+    )]
     NulBytes,
     #[error("the record continues a line that was taken to be complete and was already sent")]
     SplitLine,
