@@ -1,6 +1,7 @@
 """Data directories that earlier builds wrote still open. docs/internals/formats.md lists the fixtures."""
 
 import tarfile
+import uuid
 from pathlib import Path
 
 import boto3
@@ -81,3 +82,22 @@ def a_directory_of_feature_level_12_replays_its_table_writes_with_the_work_limit
     keys = {"aws_access_key_id": clients.ACCESS_KEY, "aws_secret_access_key": clients.SECRET_KEY}
     tables = boto3.client("dynamodb", endpoint_url=node.api, region_name=clients.REGION, **keys)
     assert {item["k"]["S"] for item in tables.scan(TableName="leases")["Items"]} == {"flushed", "logged"}
+
+
+def a_directory_of_feature_level_13_keeps_its_receipts_and_its_restored_stream(start_node, tmp_path):
+    """Each part was one call of `_put_part`. `other` is encrypted, and was deleted and restored."""
+    node = start_node(data_dir=_unpack(13, tmp_path))
+    _check_records(node, ["flushed", "logged"])
+    for part in ("flushed", "logged"):
+        _put_part(node, "orders", part)
+    _check_records(node, ["flushed", "logged"])
+
+
+def _put_part(node, stream, part):
+    def set_id(request, **_):
+        request.headers["amz-sdk-invocation-id"] = str(uuid.uuid5(uuid.NAMESPACE_OID, part))
+
+    client = clients.kinesis(node.api)
+    client.meta.events.register("before-send.kinesis.*", set_id)
+    records = [{"PartitionKey": f"k{number}", "Data": f"{part} {number}".encode()} for number in range(20)]
+    assert client.put_records(StreamName=stream, Records=records)["FailedRecordCount"] == 0
