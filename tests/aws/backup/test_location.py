@@ -105,6 +105,22 @@ def a_location_of_the_last_release_is_restored_and_continued(start_node, tmp_pat
     assert anabranch.json("backup", "verify", location)["intact"] == [created["id"]]
 
 
+def backups_of_format_version_2_are_restored_with_their_gaps_and_problems(start_node, tmp_path):
+    """The fixture has a backup with a gap, and a salvage of the same node without its log. Its clock was in 2077."""
+    with tarfile.open(Path(__file__).parents[1] / "fixtures/backup-2.tar.xz") as fixture:
+        fixture.extractall(tmp_path)
+    location, nodes = tmp_path / "backups", [start_node(), start_node()]
+    assert [path.read_bytes()[:5] for path in location.glob("manifests/*")] == [b"ANBK\x02"] * 2
+    backups = Commands(nodes[0].api).json("backup", "ls", location)["backups"]
+    assert [(len(backup["missing"]), len(backup["problems"])) for backup in backups] == [(1, 0), (1, 1)]
+    for node, backup, count in zip(nodes, backups, [10, 12], strict=True):
+        done = Commands(node.api).run("backup", "restore", location, "--id", backup["id"], "--allow-gaps")
+        assert done.returncode == 1 and b"gap in orders" in done.stdout, done.stderr
+        assert (b"is missing" in done.stdout) == bool(backup["problems"])
+        digests = [hashlib.sha256(bytes([number])).hexdigest() for number in range(count) if number != 4]
+        assert _data(node.api, "orders") == sorted(digest.encode() * 320 for digest in digests)
+
+
 def every_put_to_a_bucket_has_the_checksum_that_object_lock_requires(node):
     class Store(http.server.BaseHTTPRequestHandler):
         def do_PUT(self):

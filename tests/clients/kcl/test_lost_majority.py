@@ -118,7 +118,8 @@ def kcl_3_continues_on_a_cluster_that_was_salvaged_from_a_minority(tmp_path, nod
 
     new = Node(tmp_path / "new", "--key-file", str(cluster.key_file), "--no-limits").start()
     try:
-        Commands(new.api).output("backup", "restore", location)
+        done = Commands(new.api).run("backup", "restore", location)
+        assert done.returncode == bool(salvaged["problems"]) and b"restored backup" in done.stdout, done.stderr
         kinesis = clients.kinesis(new.api)
         restored = {
             f"{record['PartitionKey']} {record['Data'].decode()}": (shard, int(record["SequenceNumber"]))

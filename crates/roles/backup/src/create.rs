@@ -200,6 +200,7 @@ impl Upload<'_> {
             consumer_groups: coordination.groups,
             state: self.object(pack(state, rest)).await?,
             streams: std::mem::take(&mut self.streams),
+            problems: Vec::new(),
         })
     }
 

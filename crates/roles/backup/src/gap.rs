@@ -43,16 +43,19 @@ pub(crate) struct Hole {
 /// The holes that segment `place` leaves. `spans` has an entry per segment of `records`, which is `None` if that one is
 /// unreadable. Returns `None` if too many are.
 pub(crate) fn holes(records: &Records, spans: &[Option<&Spans>], place: usize) -> Option<Vec<Hole>> {
-    if spans.iter().filter(|spans| spans.is_none()).nth(UNREADABLE_MAX).is_some() {
-        return None;
-    }
+    let is_bounded = spans.iter().filter(|spans| spans.is_none()).nth(UNREADABLE_MAX).is_none();
+    is_bounded.then(|| holes_around(records, spans, place))
+}
+
+/// Like [`holes`], without its limit. Neighbouring unreadable segments have the same holes.
+pub(crate) fn holes_around(records: &Records, spans: &[Option<&Spans>], place: usize) -> Vec<Hole> {
     let holes = records.shards.iter().filter_map(|(shard, position)| {
         let after = spans[..place].iter().rev().find_map(|spans| Some((*spans)?.get(shard)?.1));
         let before = spans[place..].iter().find_map(|spans| Some((*spans)?.get(shard)?.0));
         let through = before.map_or(position.last, |(counter, _)| counter.previous());
         after.is_none_or(|(counter, _)| counter < through).then_some(Hole { shard: *shard, after, before, through })
     });
-    Some(holes.collect())
+    holes.collect()
 }
 
 /// The records that a restore left out because their object is unreadable.

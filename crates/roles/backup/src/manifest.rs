@@ -24,6 +24,9 @@ pub(crate) struct Manifest {
     /// Holds a [`State`].
     pub state: ObjectRef,
     pub streams: Streams,
+    /// What a salvage knew to be missing. Stored after the gaps, and only in format version 2.
+    #[serde(skip)]
+    pub problems: Vec<String>,
 }
 
 pub(crate) type Streams = BTreeMap<StreamUid, Records>;
@@ -125,6 +128,8 @@ pub struct Summary {
     pub bytes: u64,
     /// The records that could not be read from the cluster.
     pub missing: Vec<MissingRange>,
+    /// What a salvage knew to be missing. Empty in any other backup.
+    pub problems: Vec<String>,
 }
 
 impl Manifest {
@@ -152,6 +157,7 @@ impl Manifest {
             records: self.segments().map(|segment| segment.records).sum(),
             bytes: self.objects().map(|object| object.bytes).sum(),
             missing: self.streams.values().flat_map(|records| &records.unread).map(Unread::describe).collect(),
+            problems: self.problems.clone(),
         }
     }
 }

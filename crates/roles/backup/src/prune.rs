@@ -59,6 +59,7 @@ struct Backup {
     created: Timestamp,
     /// As far as `backup verify` has found.
     is_corrupt: bool,
+    /// Or it is a salvage with problems.
     has_gaps: bool,
 }
 
@@ -106,7 +107,7 @@ impl Job<'_> {
                     cluster: manifest.cluster,
                     created: manifest.created,
                     is_corrupt,
-                    has_gaps: manifest.has_gaps(),
+                    has_gaps: manifest.has_gaps() || !manifest.problems.is_empty(),
                 }
             };
             owners.insert(id, manifest.ok().map(backup));
@@ -148,7 +149,7 @@ impl Job<'_> {
             if Some(id) == intact {
                 self.warn(format!("kept backup {id}, because all newer ones are corrupt"));
             } else if Some(id) == whole {
-                self.warn(format!("kept backup {id}, because all newer ones have gaps or are corrupt"));
+                self.warn(format!("kept backup {id}, because all newer ones are incomplete or corrupt"));
             } else if is_pinned(lock, id) {
                 (self.report)(&format!(
                     "kept backup {id} for an unfinished restore, or for records that the cluster lost"

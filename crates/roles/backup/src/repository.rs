@@ -32,7 +32,7 @@ pub(crate) const PIN: &str = "pin-";
 
 const MAGIC: [u8; 4] = *b"ANBK";
 const VERSION: u8 = 1;
-/// The version of a manifest with gaps. A build that would ignore them rejects it.
+/// The version of a manifest with gaps or problems. A build that would ignore them rejects it.
 const VERSION_WITH_GAPS: u8 = 2;
 /// The magic, the version and the checksum.
 const HEADER_BYTES: usize = 9;
@@ -93,24 +93,31 @@ impl Repository {
     }
 
     pub(crate) async fn manifest(&self, id: &str) -> Result<Manifest, BackupError> {
-        self.read_with_gaps(&format!("{MANIFESTS}/{id}"), |manifest: &mut Manifest| &mut manifest.streams).await
+        let name = format!("{MANIFESTS}/{id}");
+        let (manifest, problems) = self.read_with_gaps(&name, |manifest: &mut Manifest| &mut manifest.streams).await?;
+        Ok(Manifest { problems, ..manifest })
     }
 
     pub(crate) async fn write_manifest(&self, manifest: &Manifest) -> Result<(), BackupError> {
-        self.write_with_gaps(format!("{MANIFESTS}/{}", manifest.id), manifest, &manifest.streams).await
+        self.write_with_gaps(format!("{MANIFESTS}/{}", manifest.id), manifest, &manifest.streams, &manifest.problems)
+            .await
     }
 
-    /// Writes a value that holds `streams`, and then their gaps if they have any.
+    /// Writes a value that holds `streams`, and then their gaps and `problems` if there are any.
     pub(crate) async fn write_with_gaps(
         &self,
         name: String,
         value: &impl Serialize,
         streams: &Streams,
+        problems: &[String],
     ) -> Result<(), BackupError> {
         let gaps = streams.iter().map(|(uid, records)| (uid, &records.unread)).filter(|(_, gaps)| !gaps.is_empty());
         let gaps: BTreeMap<_, _> = gaps.collect();
-        let (version, rest) =
-            if gaps.is_empty() { (VERSION, Bytes::new()) } else { (VERSION_WITH_GAPS, pack(&gaps, &[])) };
+        let (version, rest) = if gaps.is_empty() && problems.is_empty() {
+            (VERSION, Bytes::new())
+        } else {
+            (VERSION_WITH_GAPS, pack(&(gaps, problems), &[]))
+        };
         self.write_as(version, name, pack(value, &rest)).await.map(drop)
     }
 
@@ -118,16 +125,18 @@ impl Repository {
         &self,
         name: &str,
         streams: fn(&mut T) -> &mut Streams,
-    ) -> Result<T, BackupError> {
+    ) -> Result<(T, Vec<String>), BackupError> {
         let (version, _, body) = self.read_any(name, VERSION_WITH_GAPS).await?;
         let (mut value, rest) = unpack::<T>(&body).map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
         // The checksum does not cover the version, so the gaps count with either.
-        if version == VERSION_WITH_GAPS || !rest.is_empty() {
-            for (uid, gaps) in self.decode::<BTreeMap<StreamUid, Vec<Unread>>>(name, &rest)? {
-                streams(&mut value).entry(uid).or_default().unread = gaps;
-            }
+        if version != VERSION_WITH_GAPS && rest.is_empty() {
+            return Ok((value, Vec::new()));
         }
-        Ok(value)
+        let (gaps, problems) = self.decode::<(BTreeMap<StreamUid, Vec<Unread>>, _)>(name, &rest)?;
+        for (uid, gaps) in gaps {
+            streams(&mut value).entry(uid).or_default().unread = gaps;
+        }
+        Ok((value, problems))
     }
 
     pub(crate) async fn state(&self, manifest: &Manifest) -> Result<State, BackupError> {
@@ -136,7 +145,8 @@ impl Repository {
 
     /// The cluster of an interrupted backup, and the records that it has uploaded.
     pub(crate) async fn unfinished(&self) -> Result<Option<(u128, Streams)>, BackupError> {
-        Ok(survivable(self.read_with_gaps(UNFINISHED, |value: &mut (u128, Streams)| &mut value.1).await)?.ok())
+        let read = self.read_with_gaps(UNFINISHED, |value: &mut (u128, Streams)| &mut value.1).await;
+        Ok(survivable(read)?.ok().map(|(value, _)| value))
     }
 
     /// Makes later restores choose a higher recovery generation. `ids` are the current backups.

@@ -6,6 +6,7 @@
 mod checkpoints;
 mod records;
 mod report;
+mod restored;
 mod streams;
 mod survivors;
 
@@ -23,8 +24,9 @@ use anabranch_catalog::Image;
 use anabranch_cluster::{pack, unpack};
 use anabranch_types::{AccountId, ClusterId, MapVersion, ShardId, StreamUid, Timestamp};
 use records::Reader;
+use restored::Inherited;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The term and the index of a replica's last entry. The higher one is the newer replica, as in a Raft election.
 type LogEnd = (u64, u64);
@@ -61,16 +63,26 @@ impl Job<'_> {
             if !take_over {
                 self.reject_successor(&start).await?;
             }
-            let (manifest, streams) = self.admitted(&start, take_over).await?;
-            let base = self.salvage_base(manifest).await?;
+            let (newest, mut records) = self.admitted(&start, take_over).await?;
+            let own = survivors.catalog.streams().last().map_or(AccountId::DEFAULT, |newest| newest.stream.account);
+            start.cluster.account = newest.as_ref().map_or(own.to_string(), |newest| newest.account.clone());
+            start.cluster.generation = generation.max(newest.as_ref().map_or(0, |newest| newest.generation));
+            let backed_up: BTreeSet<StreamUid> = newest.iter().flat_map(|of| of.streams.keys().copied()).collect();
+            let mut problems = survivors.problems.clone();
+            let base = self.salvage_base(newest, &mut problems).await?;
             if base.is_none() && survivors.catalog.version() == MapVersion(0) {
+                problems.iter().for_each(|problem| self.warn(problem));
                 return failed("no survivor has a readable catalog: salvage another node first, and then this one");
             }
-            let own = survivors.catalog.streams().last().map_or(AccountId::DEFAULT, |newest| newest.stream.account);
-            start.cluster.account = base.as_ref().map_or(own.to_string(), |base| base.manifest.account.clone());
-            start.cluster.generation = generation.max(base.as_ref().map_or(0, |base| base.manifest.generation));
             let reader = Reader::new(survivors, streams::merge(&survivors.catalog, base.as_ref(), start.created)?);
-            Upload::new(self, &reader, &start, streams).salvage(lock, &reader, base).await
+            let revived = base.iter().flat_map(|base| streams::revived(&survivors.catalog, base, &reader.streams));
+            revived.for_each(|warning| self.warn(warning));
+            problems.extend(self.unfinished_restore(&reader, &start).await?);
+            let mut inherited = self.inherit(&reader, &start, &backed_up).await?;
+            records.append(&mut inherited.records);
+            records.retain(|uid, _| reader.streams.contains_key(uid));
+            start.corrupt = self.locate_corruption(&records).await?;
+            Upload::new(self, &reader, &start, records).salvage(lock, &reader, (base, inherited), problems).await
         })
         .await
     }
@@ -88,12 +100,23 @@ impl Job<'_> {
         }
     }
 
-    async fn salvage_base(&self, manifest: Option<Manifest>) -> Result<Option<Base>, BackupError> {
+    /// Without its state, the records of the backup are still used.
+    async fn salvage_base(
+        &self,
+        manifest: Option<Manifest>,
+        problems: &mut Vec<String>,
+    ) -> Result<Option<Base>, BackupError> {
         let Some(manifest) = manifest else { return Ok(None) };
-        let body = survivable(self.repository.read(&manifest.state).await)?.or_else(|fault| {
-            let (id, object) = (&manifest.id, self.repository.path_of(&manifest.state.name));
-            failed(format!("{object} {fault}: use another location, or `anabranch backup prune --id {id}`"))
-        })?;
+        let body = match survivable(self.repository.read(&manifest.state).await)? {
+            Ok(body) => body,
+            Err(fault) => {
+                let (id, object) = (&manifest.id, self.repository.path_of(&manifest.state.name));
+                problems.push(format!(
+                    "{object} {fault}: streams, shards and tables that only backup {id} has are left out"
+                ));
+                return Ok(None);
+            }
+        };
         let (state, rest) = unpack::<State>(&body).map_err(unreadable)?;
         let ordinary = Origin { coordination: manifest.created, ..Origin::default() };
         let origin = if rest.is_empty() { ordinary } else { unpack(&rest).map_err(unreadable)?.0 };
@@ -106,12 +129,12 @@ impl Upload<'_> {
         &mut self,
         lock: &Lock<'_>,
         reader: &Reader<'_>,
-        base: Option<Base>,
+        (base, inherited): (Option<Base>, Inherited),
+        mut problems: Vec<String>,
     ) -> Result<Salvaged, BackupError> {
         let (survivors, streams) = (reader.survivors, &reader.streams);
         let mut origin = base.as_ref().map(|base| base.origin.clone()).unwrap_or_default();
-        let (mut shards, mut problems) = (Vec::new(), survivors.problems.clone());
-        self.streams.retain(|uid, _| streams.contains_key(uid));
+        let mut shards = Vec::new();
         for (nth, stream) in streams.values().enumerate() {
             let label = format!("stream {} of {} ({})", nth + 1, streams.len(), stream.stream.name);
             shards.extend(self.salvage_stream(reader, stream, &mut origin, &label).await?);
@@ -123,6 +146,8 @@ impl Upload<'_> {
         if let Some(Base { manifest, state, .. }) = base {
             (accounts, coordination) = (Some(state.accounts), state.coordination);
             tables_from = Some(format!("backup {}", manifest.id)).filter(|_| origin.coordination > Timestamp::EPOCH);
+        } else if let Some((id, time, tables)) = inherited.tables {
+            (tables_from, origin.coordination, coordination) = (Some(format!("backup {id}")), time, tables);
         }
         let version = survivors.catalog.version();
         let is_behind = origin.catalog > Some(version) || streams.values().any(|map| map.stream.version > version);
@@ -138,15 +163,15 @@ impl Upload<'_> {
             }
             None => {}
         }
+        restored::add_groups(&mut coordination, inherited.groups);
         let reset_checkpoints = checkpoints::reset(&mut coordination, streams, &self.streams);
 
         let images = streams.iter().map(|(uid, stream)| (*uid, Image::of_stream(stream).encode())).collect();
         let manifest = self.manifest(&State { accounts, streams: images, coordination }, &pack(&origin, &[])).await?;
-        if let Err(fault) = self.job.repository.check_objects(&manifest).await {
-            problems.push(format!("{fault}: run `anabranch backup verify`, and then this command again"));
-        }
+        let manifest = Manifest { problems, ..manifest };
+        self.job.repository.check_objects(&manifest).await?;
         self.job.commit(lock, &manifest, true).await?;
         let tables_time = tables_from.as_ref().map(|_| rfc3339(origin.coordination));
-        Ok(Salvaged { created: self.created(&manifest), shards, tables_from, tables_time, reset_checkpoints, problems })
+        Ok(Salvaged { created: self.created(&manifest), shards, tables_from, tables_time, reset_checkpoints })
     }
 }

@@ -45,7 +45,7 @@ struct State {
 
 struct Cluster(RefCell<State>);
 
-fn image() -> Vec<u8> {
+fn image(created: Timestamp) -> Vec<u8> {
     let bootstrap = Bootstrap {
         cluster: ClusterId(7),
         node: NodeId(1),
@@ -61,7 +61,7 @@ fn image() -> Vec<u8> {
         account: AccountId::DEFAULT,
         name,
         shard_count,
-        now: START,
+        now: created,
         shard_limit: 9,
         request: RequestId(1),
     };
@@ -84,7 +84,7 @@ impl Cluster {
         let cluster = Cluster::empty(1);
         {
             let mut state = cluster.0.borrow_mut();
-            (state.info.streams, state.image) = (vec![UID], image());
+            (state.info.streams, state.image) = (vec![UID], image(START));
             state.coordination = Snapshot { tables: 1, groups: 0, rows: vec![(vec![1], vec![2; 100])] };
         }
         cluster.write(count);

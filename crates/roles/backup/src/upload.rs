@@ -220,7 +220,7 @@ impl<'a> Upload<'a> {
         if self.bytes - self.saved_at >= SAVE_AFTER_SEGMENTS * self.job.segment_bytes {
             self.saved_at = self.bytes;
             let progress = (self.start.cluster.id, &self.streams);
-            self.job.repository.write_with_gaps(UNFINISHED.to_owned(), &progress, &self.streams).await?;
+            self.job.repository.write_with_gaps(UNFINISHED.to_owned(), &progress, &self.streams, &[]).await?;
         }
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! Reads every object of the backups, and records the corrupt segments for the next backup to replace.
 
 use crate::error::{BackupError, Fault, failed, survivable, unreadable};
-use crate::gap::{Hole, Spans, holes, spans};
+use crate::gap::{Hole, Spans, holes, holes_around, spans};
 use crate::job::{Job, mebibytes};
-use crate::manifest::{Manifest, MissingRange, ObjectRef, State, stream_of};
+use crate::manifest::{Manifest, MissingRange, ObjectRef, State, Streams, stream_of};
 use crate::repository::{CORRUPT, MANIFESTS};
 use crate::segment::pages;
 use anabranch_cluster::pack;
@@ -31,6 +31,8 @@ pub struct Verified {
     pub corrupt: Vec<CorruptObject>,
     /// The gaps of each backup that has any, by its id.
     pub missing: BTreeMap<String, Vec<MissingRange>>,
+    /// The problems of each salvaged backup that has any, by its id.
+    pub problems: BTreeMap<String, Vec<String>>,
 }
 
 /// An object that is missing or is not what was written.
@@ -82,6 +84,30 @@ impl Job<'_> {
             self.warn(format!("cannot record the result: {error}; the next backup replaces only missing objects"));
         }
         Ok(verified)
+    }
+
+    /// Reads every segment of `streams`, and returns the corrupt ones. The holes fit only `streams`, and are never `None`.
+    pub(crate) async fn locate_corruption(&self, streams: &Streams) -> Result<CorruptObjects, BackupError> {
+        let mut left: u64 = streams.values().flat_map(|records| &records.segments).map(|of| of.object.bytes).sum();
+        let mut corrupt = CorruptObjects::new();
+        for records in streams.values() {
+            let reads = futures::stream::iter(&records.segments).map(|segment| self.read_segment(&segment.object));
+            let (mut reads, mut results) = (reads.buffered(READS_AT_ONCE), Vec::new());
+            while let Some(result) = reads.next().await {
+                left -= records.segments[results.len()].object.bytes;
+                results.push(result?);
+                self.progress(|| format!("verifying the records of the last backup: {} left", mebibytes(left)));
+            }
+            let spans: Vec<_> = results.iter().map(|result| result.as_ref().ok()).collect();
+            for (place, (segment, result)) in records.segments.iter().zip(&results).enumerate() {
+                let Err(fault) = result else { continue };
+                self.warn(format!("{} {fault}", self.repository.path_of(&segment.object.name)));
+                let is_first = spans[..place].last().is_none_or(Option::is_some);
+                let holes = if is_first { holes_around(records, &spans, place) } else { Vec::new() };
+                corrupt.insert(segment.object.name.clone(), Some(holes));
+            }
+        }
+        Ok(corrupt)
     }
 
     pub(crate) async fn corrupt_objects(&self) -> Result<CorruptObjects, BackupError> {
@@ -143,6 +169,9 @@ impl Verification<'_> {
             }
         };
         self.verified.missing.extend(manifest.has_gaps().then(|| (id.to_owned(), manifest.summary().missing)));
+        if !manifest.problems.is_empty() {
+            self.verified.problems.insert(id.to_owned(), manifest.problems.clone());
+        }
         let state = self.state(&manifest).await?;
         self.read_segments(&manifest).await?;
         // A backup that was pruned meanwhile loses its objects, which is no fault.

@@ -4,9 +4,9 @@ use super::target::Target;
 use super::{RestoreOptions, use_another};
 use crate::error::{BackupError, failed, survivable};
 use crate::job::Job;
-use crate::manifest::{Manifest, State, stream_of};
-use anabranch_catalog::RESTORE_REMEDY;
-use anabranch_types::{Counter, StreamUid};
+use crate::manifest::{Manifest, State, rfc3339, stream_of};
+use anabranch_catalog::{RESTORE_REMEDY, Stream};
+use anabranch_types::{Counter, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The highest generation of a restore into a cluster that is in use. The rest are left for disasters, because a cluster
@@ -41,23 +41,54 @@ impl Job<'_> {
     }
 
     /// The newest backup with one of the streams. An older one that has them all would lack records of that one.
+    /// Fails if a name has belonged to several streams, because a client may have created the wanted one again.
     async fn newest_with(&self, ids: &[String], names: &BTreeSet<String>) -> Result<String, BackupError> {
+        // The newest backup and the record count of each stream, by its creation time, which a restore keeps.
+        let mut found: BTreeMap<String, BTreeMap<Timestamp, (&String, u64)>> = BTreeMap::new();
         let mut searched = None;
         for id in ids.iter().rev() {
             self.progress(|| format!("looking for the streams in backup {id}"));
-            let manifest = self.repository.manifest(id).await.map_err(use_another)?;
-            let streams = Some((manifest.cluster, Vec::from_iter(manifest.streams.keys().copied())));
-            if streams == searched {
-                continue;
+            let search = async {
+                let manifest = self.repository.manifest(id).await?;
+                let streams = Some((manifest.cluster, Vec::from_iter(manifest.streams.keys().copied())));
+                if streams == searched {
+                    return Ok(Vec::new());
+                }
+                let state = self.repository.state(&manifest).await?;
+                searched = streams;
+                let counted = find_streams(&manifest, &state, names)?.into_iter().map(|(name, stream)| {
+                    let segments = manifest.streams.get(&stream.uid).into_iter().flat_map(|records| &records.segments);
+                    (name, stream.created, segments.map(|segment| segment.records).sum::<u64>())
+                });
+                Ok(counted.collect())
+            };
+            match search.await {
+                Ok(streams) => {
+                    for (name, created, records) in streams {
+                        found.entry(name).or_default().entry(created).or_insert((id, records));
+                    }
+                }
+                Err(error @ BackupError::Object { .. }) if !found.is_empty() => {
+                    self.warn(format!("{error}, so backup {id} may have an earlier stream of the same name"));
+                }
+                Err(error) => return Err(use_another(error)),
             }
-            let state = self.repository.state(&manifest).await.map_err(use_another)?;
-            if !find_streams(&manifest, &state, names)?.is_empty() {
-                return Ok(id.clone());
-            }
-            searched = streams;
         }
-        let (location, names) = (&self.repository.location, Vec::from_iter(names.iter().cloned()).join(" or "));
-        failed(format!("no backup at {location} has a stream named {names}: check the name and the location"))
+        let location = &self.repository.location;
+        if let Some((name, streams)) = found.iter().find(|(_, streams)| streams.len() > 1) {
+            let lines = streams.iter().map(|(created, (id, records))| {
+                format!("\n  --id {id} has {records} records of the one created at {}", rfc3339(*created))
+            });
+            let (count, lines) = (streams.len(), lines.collect::<String>());
+            return failed(format!("the backups at {location} have {count} streams named {name}: choose one{lines}"));
+        }
+        let Some(id) = found.values().flat_map(BTreeMap::values).map(|(id, _)| *id).max() else {
+            let names = Vec::from_iter(names.iter().cloned()).join(" or ");
+            return failed(format!(
+                "no backup at {location} has a stream named {names}: check the name and the location"
+            ));
+        };
+        Ok(id.clone())
     }
 
     /// A generation above that of every cluster that may have issued numbers for these shards: the backup's, the
@@ -129,17 +160,17 @@ fn highest_generation(manifest: &Manifest) -> u8 {
     later.rfind(|generation| Counter::new(*generation, 0, 0) <= newest).unwrap_or(manifest.generation)
 }
 
-/// The uids of those of `names` that the backup has.
+/// Those of `names` that the backup has.
 fn find_streams(
     manifest: &Manifest,
     state: &State,
     names: &BTreeSet<String>,
-) -> Result<BTreeMap<String, StreamUid>, BackupError> {
+) -> Result<BTreeMap<String, Stream>, BackupError> {
     let mut found = BTreeMap::new();
     for (uid, image) in &state.streams {
         let map = stream_of(*uid, image)?;
         if names.contains(map.stream.name.as_str()) && map.stream.account.to_string() == manifest.account {
-            found.insert(map.stream.name.to_string(), *uid);
+            found.insert(map.stream.name.to_string(), map.stream.clone());
         }
     }
     Ok(found)
@@ -152,7 +183,7 @@ pub(super) fn narrow(manifest: &mut Manifest, state: &mut State, names: &BTreeSe
         let remedy = "restore that stream by itself, or choose another backup with --id";
         return failed(format!("backup {} has no stream {name}: {remedy}", manifest.id));
     }
-    let uids: BTreeSet<StreamUid> = found.into_values().collect();
+    let uids: BTreeSet<StreamUid> = found.values().map(|stream| stream.uid).collect();
     manifest.streams.retain(|uid, _| uids.contains(uid));
     state.streams.retain(|uid, _| uids.contains(uid));
     state.coordination.remove_tables();

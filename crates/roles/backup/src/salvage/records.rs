@@ -34,7 +34,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The replicas that have the shard, newest first, each with its row.
-    fn replicas(&self, uid: StreamUid, id: ShardId) -> impl Iterator<Item = (&'a Replica, anabranch_shard::Shard)> {
+    pub fn replicas(&self, uid: StreamUid, id: ShardId) -> impl Iterator<Item = (&'a Replica, anabranch_shard::Shard)> {
         let epoch = self.streams.get(&uid).and_then(|stream| stream.shard(id)).map(Shard::epoch);
         self.survivors.replicas.iter().filter_map(move |replica| {
             let row = replica.contents.state(|state| state.shard(uid, id).cloned());
@@ -80,7 +80,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether the shard's newest replica has, or has had, the chunk that ends at `last`.
-    async fn has(
+    pub async fn has(
         &self,
         uid: StreamUid,
         shard: ShardId,
@@ -114,9 +114,7 @@ impl Upload<'_> {
         label: &str,
     ) -> Result<Vec<ShardEnd>, BackupError> {
         let uid = stream.stream.uid;
-        if self.repair(stream, label).await?.is_none() {
-            self.job.warn(format!("{label} has too many corrupt objects to replace: salvage to a new location too"));
-        }
+        self.repair(stream, label).await?;
         let mut sources = BTreeMap::new();
         for (nth, shard) in stream.shards().iter().enumerate() {
             self.job.progress(|| format!("{label}: comparing shard {} of {}", nth + 1, stream.shards().len()));

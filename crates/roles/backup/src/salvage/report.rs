@@ -18,8 +18,6 @@ pub struct Salvaged {
     pub tables_time: Option<String>,
     /// The checkpoints that were ahead of the catalog.
     pub reset_checkpoints: Vec<String>,
-    /// What is known to be missing.
-    pub problems: Vec<String>,
 }
 
 /// The last record of a shard in the backup. Both values are `None` if it has no unexpired record.

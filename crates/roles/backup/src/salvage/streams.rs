@@ -18,7 +18,7 @@ pub(super) fn merge(catalog: &ShardMap, base: Option<&Base>, now: Timestamp) -> 
     }
     // A stream that is being created counts too, because a later catalog may have activated it.
     let live = |uid| catalog.stream(uid).filter(|own| own.stream.status != StreamStatus::Deleting);
-    streams.retain(|uid, _| live(*uid).is_some() || !catalog.has_had(*uid));
+    streams.retain(|uid, _| live(*uid).is_some() || catalog.hidden_stream(*uid).is_some() || !catalog.has_had(*uid));
     let has_newer_catalog = base.is_some_and(|base| base.origin.catalog > Some(catalog.version()));
     for own in catalog.streams().filter_map(|own| live(own.stream.uid)) {
         let (uid, image) = (own.stream.uid, Image::of_resharded(own, now));
@@ -39,6 +39,30 @@ pub(super) fn merge(catalog: &ShardMap, base: Option<&Base>, now: Timestamp) -> 
     let newest: BTreeSet<StreamUid> = newest.into_values().collect();
     streams.retain(|uid, _| newest.contains(uid));
     Ok(streams)
+}
+
+/// Describes the streams that are older than `base` and not in it. An outdated catalog still has a deleted stream.
+pub(super) fn revived(catalog: &ShardMap, base: &Base, streams: &StreamMaps) -> Vec<String> {
+    let Base { manifest, state, origin } = base;
+    if catalog.restore().is_some_and(|restore| restore.generation > manifest.generation) {
+        // The catalog is newer than the backup, and a restored stream keeps its creation time.
+        return Vec::new();
+    }
+    let lacking = streams.values().map(|map| &map.stream).filter(|stream| !state.streams.contains_key(&stream.uid));
+    // The time of a salvage does not date its streams.
+    let older = lacking.filter(|stream| {
+        state.streams.keys().any(|uid| *uid > stream.uid)
+            || origin.catalog.is_none() && stream.created < manifest.created
+    });
+    let remedy = "It is kept: delete it after the restore if it is not wanted";
+    older
+        .map(|stream| {
+            format!(
+                "stream {} may have been deleted before backup {}, which lacks it. {remedy}",
+                stream.name, manifest.id
+            )
+        })
+        .collect()
 }
 
 /// Describes the records in shards that were created after the newest catalog.

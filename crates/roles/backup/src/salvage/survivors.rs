@@ -12,12 +12,13 @@ use anabranch_coordination::Entry;
 use anabranch_metadata::CatalogMachine;
 use anabranch_shard::GroupState;
 use anabranch_storage::{Contents, ShardMachine};
-use anabranch_store::{RocksStore, SharedOptions, SharedResources, StateDirs, Store, StoreOptions};
+use anabranch_store::{Family, RocksStore, SharedOptions, SharedResources, StateDirs, Store, StoreOptions};
 use anabranch_types::{ClusterId, GroupId, Timestamp};
-use anabranch_walog::{GroupLog, Walog};
-use std::collections::BTreeSet;
+use anabranch_walog::{GroupLog, Quarantine, Walog};
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fs::{File, TryLockError};
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
@@ -105,16 +106,11 @@ impl Survivors {
     ) -> Result<Option<(LogEnd, Arc<ShardMap>)>, BackupError> {
         let (name, log_dir, stores) = (dir.display().to_string(), dir.join("log"), dir.join("groups"));
         let (log, mut faults) = match blocking(move || Walog::open_read_only(&log_dir)).await? {
-            Ok((log, corrupt)) => {
-                let faults = corrupt.iter().map(|found| {
-                    let group = found.group.map_or("a group".to_owned(), |group| format!("group {group}"));
-                    format!("the log of {group} is readable only up to byte {} of {}", found.position, found.file)
-                });
-                (Some(log), faults.collect())
-            }
+            Ok((log, corrupt)) => (Some(log), log_faults(&corrupt)),
             Err(error) => (None, vec![format!("its log is unreadable: {}", causes(&error))]),
         };
-        let mut groups: BTreeSet<GroupId> = log.iter().flat_map(Walog::groups).collect();
+        let logged: BTreeSet<GroupId> = log.iter().flat_map(Walog::groups).collect();
+        let mut groups = logged.clone();
         let names = std::fs::read_dir(&stores).into_iter().flatten().flatten().map(|entry| entry.file_name());
         groups.extend(names.filter_map(|name| name.to_str()?.split('.').next()?.parse().ok()).map(GroupId));
         let (first, mut catalog) = (self.replicas.len(), None);
@@ -139,6 +135,15 @@ impl Survivors {
                 found
             };
             faults.extend(found.iter().map(|fault| format!("group {group} is incomplete: {fault}")));
+        }
+        // A store that has applied entries has had a log.
+        let stored = self.replicas[first..].iter().map(|replica| replica.group);
+        let stored = catalog.iter().filter(|(end, _)| *end > (0, 0)).map(|_| GroupId::METADATA).chain(stored);
+        let unlogged: Vec<GroupId> = stored.filter(|group| log.is_some() && !logged.contains(group)).collect();
+        if log.is_some() && logged.is_empty() && dir.join("bootstrapped").exists() {
+            faults.push("its log is missing, and with it all that was not flushed".to_owned());
+        } else if !unlogged.is_empty() {
+            faults.push(format!("the log of {} is missing, and with it all that was not flushed", named(&unlogged)));
         }
         // A log without table writes does not date the tables, but the node was in its groups until its last tick.
         let own = &mut self.replicas[first..];
@@ -165,7 +170,17 @@ impl Files {
     fn load<M: Machine>(&self, open: Opening<M>) -> (Option<M>, Vec<String>) {
         let options = StoreOptions { open_files_max: OPEN_FILES_MAX, ..StoreOptions::default() };
         let stored = || -> Result<M, Box<dyn Error>> {
-            open(Arc::new(RocksStore::open_linked(&self.dirs.current_dir()?, &self.scratch, &options, &self.shared)?))
+            let store = RocksStore::open_linked(&self.dirs.current_dir()?, &self.scratch, &options, &self.shared)?;
+            let store: Arc<dyn Store> = Arc::new(store);
+            let machine = open(Arc::clone(&store))?;
+            // Opening reads few blocks. Corruption in the others is worth finding only if the log can replace them.
+            let log = self.log.as_ref().map(GroupLog::state);
+            if log.is_some_and(|log| log.purged.is_none() && log.last >= machine.applied().last) {
+                for family in store.buckets().into_iter().map(Family::Bucket).chain([Family::Meta]) {
+                    store.scrub(family, &[], &mut |_, _| ControlFlow::Continue(()))?;
+                }
+            }
+            Ok(machine)
         };
         // The log of a young group is still whole, and replaces its store.
         let empty = || -> Result<M, Box<dyn Error>> {
@@ -198,6 +213,30 @@ impl Files {
         });
         (replica, faults)
     }
+}
+
+/// One line per place, however many groups it affects.
+fn log_faults(corrupt: &[Quarantine]) -> Vec<String> {
+    let mut places: BTreeMap<(&str, u64, &str), Vec<GroupId>> = BTreeMap::new();
+    for found in corrupt {
+        places.entry((&found.file, found.position, &found.reason)).or_default().extend(found.group);
+    }
+    let describe = |((file, position, reason), groups): ((&str, u64, &str), Vec<GroupId>)| {
+        // A fault of the whole file has position 0.
+        let place = if position == 0 { String::new() } else { format!(" at byte {position}") };
+        let lost = if groups.is_empty() {
+            "a new group".to_owned()
+        } else {
+            format!("the last entries of {}", named(&groups))
+        };
+        format!("log/{file} is corrupt{place} ({reason}), so {lost} may be missing")
+    };
+    places.into_iter().map(describe).collect()
+}
+
+fn named(groups: &[GroupId]) -> String {
+    let ids: Vec<String> = groups.iter().map(GroupId::to_string).collect();
+    format!("{} {}", if ids.len() == 1 { "group" } else { "groups" }, ids.join(", "))
 }
 
 fn end_of(machine: &impl Machine) -> LogEnd {

@@ -55,6 +55,26 @@ async fn a_deleted_stream_comes_from_the_newest_backup_that_has_it() {
 }
 
 #[tokio::test]
+async fn a_name_that_several_streams_have_had_needs_an_id() {
+    let (place, options) = (Place::new(), CreateOptions { take_over: true, ..CreateOptions::default() });
+    let (first, copy, second) = (Cluster::with_chunks(5), Cluster::with_chunks(9), Cluster::with_chunks(2));
+    (copy.0.borrow_mut().info.id, second.0.borrow_mut().info.id) = (2, 3);
+    second.0.borrow_mut().image = image(START.plus(std::time::Duration::from_millis(1)));
+    place.create(&first, 0).await.expect("a backup");
+    let wanted = place.job().create(&copy, options).await.expect("a backup").backup.id;
+    let restored = place.job().restore(&InUse::new(4, 0), &chosen(&["orders"])).await.expect("one stream");
+    assert_eq!(restored.backup.id, wanted);
+
+    let newest = place.job().create(&second, options).await.expect("a backup").backup.id;
+    let target = InUse::new(4, 0);
+    let error = message(place.job().restore(&target, &chosen(&["orders"])).await);
+    assert!(error.contains(&format!("--id {wanted} has 9 records")), "{error}");
+    assert!(error.contains(&format!("--id {newest} has 2 records")), "{error}");
+    place.job().restore(&target, &RestoreOptions { id: Some(wanted), ..chosen(&["orders"]) }).await.expect("chosen");
+    assert_eq!(target.0.visible(), copy.visible());
+}
+
+#[tokio::test]
 async fn the_generation_is_above_both_clusters_and_leaves_some_for_disasters() {
     let (place, source, options) = (Place::new(), Cluster::with_chunks(3), chosen(&["orders"]));
     source.0.borrow_mut().info.generation = 5;

@@ -71,3 +71,20 @@ async fn a_corrupt_segment_whose_records_are_unreadable_too_becomes_a_gap() {
     place.create(&cluster, 0).await.expect("created");
     assert_eq!(lost(&place, &cluster).await, [2, 3]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_remembers_its_problems_and_does_not_replace_the_one_before_it() {
+    let (place, cluster) = (Place::new(), Cluster::with_chunks(10));
+    for _ in 0..3 {
+        place.create(&cluster, 0).await.expect("created");
+    }
+    let (ids, problems) = (place.ids().await, vec!["2 shards have no survivor".to_owned()]);
+    let mut manifest = place.repository.manifest(&ids[2]).await.expect("a manifest");
+    manifest.problems.clone_from(&problems);
+    place.repository.write_manifest(&manifest).await.expect("written");
+
+    let options = PruneOptions { keep: Keep { count: NonZeroUsize::new(1), duration: None }, ..Default::default() };
+    assert_eq!(place.job().prune(&options).await.expect("pruned").deleted, ids[..1]);
+    assert_eq!(place.job().verify(None).await.expect("verified").problems[&ids[2]], problems);
+    assert_eq!(place.restore(&Cluster::empty(2), None).await.expect("restored").backup.problems, problems);
+}

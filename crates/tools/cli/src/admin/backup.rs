@@ -237,6 +237,10 @@ async fn execute(
             let is_whole = restored.gaps.is_empty() && restored.undecryptable_streams.is_empty();
             let is_whole = is_whole && restored.backup.missing.is_empty();
             ensure!(is_whole, "the restore has finished and the cluster serves its streams, but records are missing");
+            ensure!(
+                restored.backup.problems.is_empty(),
+                "the restore has finished and the cluster serves its streams, but the salvage had the problems above"
+            );
             Ok(())
         }
         BackupCommand::CancelRestore(_) => cancel_restore(client).await,

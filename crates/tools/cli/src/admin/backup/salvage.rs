@@ -19,9 +19,9 @@ pub(super) async fn run(job: &Job<'_>, dirs: &[PathBuf], take_over: bool, client
     let salvaged = job.salvage(&Survivors::open(job, dirs).await?, take_over).await?;
     client.print(&salvaged, &describe(&salvaged))?;
     note(UNKNOWN);
-    salvaged.problems.iter().for_each(|problem| note(&format!("WARNING: {problem}")));
     let backup = &salvaged.created.backup;
-    let is_whole = salvaged.problems.is_empty() && backup.missing.is_empty();
+    backup.problems.iter().for_each(|problem| note(&format!("WARNING: {problem}")));
+    let is_whole = backup.problems.is_empty() && backup.missing.is_empty();
     ensure!(is_whole, "backup {} exists and can be restored, but lacks the parts listed above", backup.id);
     Ok(())
 }

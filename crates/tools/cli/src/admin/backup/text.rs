@@ -21,11 +21,16 @@ fn missing(ranges: &[MissingRange]) -> String {
     lines.chain(more).collect()
 }
 
+fn problems(problems: &[String]) -> String {
+    problems.iter().map(|problem| format!("problem of the salvage: {problem}\n")).collect()
+}
+
 pub(super) fn list(backups: &[Summary]) -> String {
     let head = format!("{:<22}{:>7}{:>8}{:>8}{:>14}{:>16}", "ID", "STREAMS", "TABLES", "GROUPS", "RECORDS", "BYTES");
     let rows = backups.iter().map(|backup| {
         let Summary { id, streams, tables, consumer_groups, records, bytes, cluster, .. } = backup;
-        let gaps = missing(&backup.missing).lines().map(|line| format!("  {line}\n")).collect::<String>();
+        let gaps = missing(&backup.missing) + &problems(&backup.problems);
+        let gaps = gaps.lines().map(|line| format!("  {line}\n")).collect::<String>();
         format!("{id:<22}{streams:>7}{tables:>8}{consumer_groups:>8}{records:>14}{bytes:>16}  {cluster}\n{gaps}")
     });
     format!("{head}  CLUSTER\n{}", rows.collect::<String>())
@@ -51,19 +56,23 @@ pub(super) fn pruned(Pruned { deleted: ids, deleted_objects, deleted_bytes }: &P
     format!("{}deleted {deleted_objects} objects, {deleted_bytes} bytes", deleted(ids))
 }
 
-pub(super) fn verified(Verified { intact, objects, bytes, corrupt, missing: gaps }: &Verified) -> String {
+pub(super) fn verified(
+    Verified { intact, objects, bytes, corrupt, missing: gaps, problems: salvages }: &Verified,
+) -> String {
     let mut text = String::new();
     for CorruptObject { object, fault, stream, records, backups } in corrupt {
         let holds = stream.as_ref().map(|stream| format!(" holds {records} records of {stream} and"));
         text += &format!("{object} {fault}\n  it{} breaks {}\n", holds.unwrap_or_default(), backups.join(", "));
     }
     text.extend(gaps.iter().map(|(id, ranges)| format!("backup {id} has gaps:\n{}", missing(ranges))));
+    text.extend(salvages.iter().map(|(id, lines)| format!("backup {id} is incomplete:\n{}", problems(lines))));
     text + &format!("read {objects} objects, {bytes} bytes: {} backups are intact", intact.len())
 }
 
 pub(super) fn restored(restored: &Restored) -> String {
     let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
     text += &missing(&restored.backup.missing);
+    text += &problems(&restored.backup.problems);
     for Gap { stream, object, fault, records, shards } in &restored.gaps {
         text += &format!("gap in {stream}: {records} records were not restored, because {object} {fault}\n");
         let shards = shards.as_deref().unwrap_or_default();
