@@ -1,5 +1,7 @@
 """The most expensive valid table requests are bounded in work and in memory."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import boto3
 import clients
 import pytest
@@ -12,7 +14,7 @@ KEYS = [{"k": {"S": str(number)}} for number in range(4)]
 
 def _client(node):
     keys = {"aws_access_key_id": clients.ACCESS_KEY, "aws_secret_access_key": clients.SECRET_KEY}
-    config = Config(retries={"total_max_attempts": 1}, parameter_validation=False)
+    config = Config(retries={"total_max_attempts": 1}, parameter_validation=False, max_pool_connections=64)
     return boto3.client("dynamodb", endpoint_url=node.api, region_name=clients.REGION, config=config, **keys)
 
 
@@ -30,9 +32,9 @@ def _with_items(node, value):
     return db
 
 
-def _examining(parameter, hundreds):
-    """An expression that holds after it has examined the attribute `a` that many hundred times."""
-    tests = [":z IN (" + ",".join(["size(a)"] * 100) + ")"] * hundreds
+def _examining(parameter, count, times=100):
+    """An expression that holds after `count` tests, each of which examines the attribute `a` that many `times`."""
+    tests = [":z IN (" + ",".join(["size(a)"] * times) + ")"] * count
     expression = " OR ".join([*tests, "attribute_exists(a)"])
     return {"TableName": TABLE, parameter: expression, "ExpressionAttributeValues": {":z": {"N": "0"}}}
 
@@ -55,6 +57,33 @@ def a_request_past_the_work_limit_is_rejected_and_changes_nothing(own_node):
     assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == len(KEYS)
     db.transact_write_items(TransactItems=_deletions()[:1])
     assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == len(KEYS) - 1
+
+
+@pytest.mark.parametrize("kind", ["writes", "reads"])
+def a_burst_of_expensive_requests_does_not_stop_the_leases_of_another_table(kind, own_node):
+    db = _with_items(own_node, {"S": "é" + "x" * 400_000})
+    heavy = db.describe_table(TableName=TABLE)["Table"]
+    schema = {name: heavy[name] for name in ("KeySchema", "AttributeDefinitions")}
+    db.create_table(TableName="leases", BillingMode="PAY_PER_REQUEST", **schema)
+    lease = {"TableName": "leases", "Key": KEYS[0]}
+
+    def expensive():
+        if kind == "reads":
+            return db.scan(Select="COUNT", Limit=1, **_examining("FilterExpression", 1, 12))
+        return db.transact_write_items(
+            TransactItems=[{"ConditionCheck": _examining("ConditionExpression", 1, 12) | {"Key": KEYS[0]}}]
+        )
+
+    with ThreadPoolExecutor(60) as pool:
+        burst, renewals = [pool.submit(expensive) for _ in range(60)], 0
+        while not all(request.done() for request in burst):
+            db.update_item(**lease, UpdateExpression="ADD c :one", ExpressionAttributeValues={":one": {"N": "1"}})
+            renewals += 1
+            assert db.scan(TableName="leases")["Items"] == [KEYS[0] | {"c": {"N": str(renewals)}}]
+    codes = {error and error.response["Error"]["Code"] for error in (request.exception() for request in burst)}
+    # On a slow machine, an expensive request can also time out.
+    assert codes <= {None, "ProvisionedThroughputExceededException", "InternalServerError", "ServiceUnavailable"}
+    expensive()
 
 
 def before_feature_level_12_the_leader_rejects_a_write_past_the_limit(start_node):

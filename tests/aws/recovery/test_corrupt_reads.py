@@ -137,6 +137,19 @@ def a_group_reports_the_range_and_serves_its_other_shard_until_the_range_is_skip
         assert [at for at in lines if at >= 0][:9] == after[:9]
 
 
+def a_skip_covers_only_the_range_at_the_checkpoint(corrupt_node):
+    node, numbers = corrupt_node
+    kinesis, anabranch = clients.kinesis(node.api), Commands(node.api)
+    _, response = _until_error(kinesis, reading.iterator(kinesis, STREAM, SHARD))
+    before, after, last = corruption.reported(response["Error"]["Message"], numbers)
+    anabranch.output("consume", STREAM, "--group", "g", "--count", len(before))
+    assert f"--through {last}" in anabranch.error("consumer", "skip", STREAM, "g", "--through", numbers[after[0]])
+    anabranch.output("consumer", "skip", STREAM, "g", "--through", last)
+    assert "would skip readable" in anabranch.error("consumer", "skip", STREAM, "g", "--through", numbers[-1])
+    consumed = anabranch.output("consume", STREAM, "--group", "g", "--count", len(after), "--output", "json")
+    assert _printed(consumed.splitlines()) == after
+
+
 def three_corrupt_replicas_serve_every_record_that_one_of_them_has(cluster):
     kinesis = clients.kinesis(cluster.apis()[0], attempts=5)
     kinesis.create_stream(StreamName=STREAM, ShardCount=1)

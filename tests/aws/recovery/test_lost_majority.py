@@ -11,6 +11,7 @@ import operators
 import pytest
 from botocore.exceptions import ClientError
 from cluster import wait_until
+from data_commands import Commands
 
 # Two per node, so that the cluster creates no more. The coordination group gets the next ID.
 DATA_GROUPS = 10
@@ -27,8 +28,8 @@ def _create_table(api):
     )
 
 
-def _choose_victims(cluster):
-    """Two nodes whose loss stops data groups, and the coordination group if possible, but not the catalog.
+def _choose_victims(cluster, coordination_fails=True):
+    """Two nodes whose loss stops data groups, but not the catalog. If possible, `coordination_fails` holds.
 
     Also returns the voters of each group that it stops.
     """
@@ -39,7 +40,7 @@ def _choose_victims(cluster):
     pairs = (set(pair) for pair in itertools.combinations(cluster.nodes, 2))
     losses = [(pair, {group: own for group, own in voters.items() if pair <= own}) for pair in pairs]
     losses = [(pair, dead) for pair, dead in losses if 0 not in dead and dead.keys() - {COORDINATION}]
-    return max(losses, key=lambda loss: COORDINATION in loss[1])
+    return max(losses, key=lambda loss: (COORDINATION in loss[1]) == coordination_fails)
 
 
 def _summary(kinesis, stream):
@@ -50,7 +51,9 @@ def _put_to_every_shard(kinesis, stream):
     shards = kinesis.list_shards(StreamName=stream, ShardFilter={"Type": "AT_LATEST"})["Shards"]
     keys = [shard["HashKeyRange"]["StartingHashKey"] for shard in shards]
     records = [{"PartitionKey": "k", "ExplicitHashKey": key, "Data": b"x" * 1000} for key in keys]
-    assert kinesis.put_records(StreamName=stream, Records=records)["FailedRecordCount"] == 0
+    written = kinesis.put_records(StreamName=stream, Records=records)
+    assert written["FailedRecordCount"] == 0
+    return written["Records"]
 
 
 def _logged_drops(cluster):
@@ -84,6 +87,12 @@ def streams_are_created_scaled_and_deleted_while_two_of_five_nodes_are_lost(star
     assert all(text in health["problems"][-1] for text in ["backup salvage", *(f"node {node}" for node in victims)])
     with pytest.raises(ClientError, match="has lost its majority"):
         kinesis.update_shard_count(StreamName="old", TargetShardCount=8 * DATA_GROUPS, ScalingType="UNIFORM_SCALING")
+    verified = operators.ask(survivor.api, "group", "verify")
+    assert verified.returncode == 1 and f"cannot compare group {min(dead)}" in verified.stderr
+    with pytest.raises(ClientError, match=r"in group \d+, which has lost its majority"):
+        for shard in kinesis.list_shards(StreamName="old")["Shards"]:
+            key = shard["HashKeyRange"]["StartingHashKey"]
+            clients.kinesis(survivor.api).put_record(StreamName="old", PartitionKey="k", ExplicitHashKey=key, Data=b"x")
 
     kinesis.delete_stream(StreamName="old")
     kinesis.create_stream(StreamName="old", ShardCount=4)
@@ -96,6 +105,27 @@ def streams_are_created_scaled_and_deleted_while_two_of_five_nodes_are_lost(star
     wait_until(lambda: _logged_drops(cluster) >= len(dead.keys() - {COORDINATION}), "the deferred drops")
     assert operators.told(survivor.api, "health", "--wait", "--timeout", "100")["healthy"]
     _put_to_every_shard(clients.kinesis(survivor.api, attempts=3), "old")
+
+
+def a_group_cannot_skip_intact_records_of_a_shard_that_is_unavailable(start_cluster):
+    cluster = start_cluster("--no-limits", nodes=5, groups=DATA_GROUPS)
+    _create_table(cluster.nodes[1].api)
+    cluster.groups += 1
+    cluster.wait_settled()
+    victims, _ = _choose_victims(cluster, coordination_fails=False)
+    api = next(member.api for node, member in cluster.nodes.items() if node not in victims)
+    kinesis, anabranch = clients.kinesis(api, attempts=3), Commands(api)
+    kinesis.create_stream(StreamName="s", ShardCount=DATA_GROUPS)
+    kinesis.put_record(StreamName="s", PartitionKey="k", Data=b"x")
+    anabranch.output("consume", "s", "--group", "g", "--count", 1)
+    newest = {record["ShardId"]: record["SequenceNumber"] for record in _put_to_every_shard(kinesis, "s")}
+    for node in victims:
+        cluster.nodes[node].kill()
+    wait_until(lambda: json.loads(operators.ask(api, "health").stdout)["unavailable_streams"], "the outage")
+    shards = operators.told(api, "consumer", "describe", "s", "g")["shards"]
+    unread = [shard["shard_id"] for shard in shards if shard["lag_millis"] is None]
+    assert "cannot be read now" in anabranch.error("consumer", "skip", "s", "g", "--through", newest[unread[0]])
+    cluster.start_all()
 
 
 def commands_name_the_cause_when_nodes_are_paused(start_cluster):

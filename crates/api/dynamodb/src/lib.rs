@@ -13,6 +13,7 @@ mod legacy;
 mod limits;
 mod operations;
 mod output;
+mod read_memory;
 mod service;
 #[cfg(test)]
 mod tests;

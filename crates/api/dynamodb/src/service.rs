@@ -2,7 +2,7 @@
 
 use anabranch_api::{ApiError, ErrorCode, TableService};
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
-use anabranch_runtime::{BudgetExhausted, MemoryBudget, blocking};
+use anabranch_runtime::{BudgetExhausted, blocking};
 use anabranch_types::RequestId;
 use http::StatusCode;
 use http::request::Parts;
@@ -11,6 +11,7 @@ use crate::error::{Error, Result};
 use crate::input::count_nodes;
 use crate::limits::MAX_JSON_NODES;
 use crate::operations::{Action, Operation, Scope, encoded_size};
+use crate::read_memory::ReadMemory;
 
 const CONTENT_TYPE: &str = "application/x-amz-json-1.0";
 const TARGET_PREFIX: &str = "DynamoDB_20120810.";
@@ -18,18 +19,16 @@ const TARGET_PREFIX: &str = "DynamoDB_20120810.";
 const BYTES_PER_NODE: usize = 512;
 /// Larger requests and results are processed on the blocking pool.
 const INLINE_BYTES: usize = 32 << 10;
-/// The memory that reads in flight may reserve for their items. Further reads wait, so they cannot crowd out puts.
-const READS_BYTES_MAX: usize = 16 << 20;
 
 /// The DynamoDB protocol in front of a [`TableService`].
 pub struct DynamoDbService {
     backend: Backend<dyn TableService>,
-    reads: MemoryBudget,
+    reads: ReadMemory,
 }
 
 impl DynamoDbService {
     pub fn new(backend: Backend<dyn TableService>) -> Self {
-        DynamoDbService { backend, reads: MemoryBudget::new(READS_BYTES_MAX) }
+        DynamoDbService { backend, reads: ReadMemory::new() }
     }
 
     async fn serve(&self, Call { head, body, context, memory, connection, .. }: Call<'_>) -> Result<Reply> {
@@ -38,16 +37,20 @@ impl DynamoDbService {
             Error::new("UnknownOperationException", message)
         })?;
         let parsed_bytes = body.len() + count_nodes(&body).min(MAX_JSON_NODES) * BYTES_PER_NODE;
-        // A read holds its items twice: in the leader's reply, and split into items.
-        let read_bytes = 2 * operation.read_bytes_max();
-        let turn = match read_bytes {
-            0 => None,
-            bytes => Some(self.reads.charge_when_free(bytes).await.map_err(no_memory)?),
-        };
         let mut charge = memory.open();
-        charge.grow_to_reclaiming(parsed_bytes + read_bytes).await.map_err(no_memory)?;
+        charge.grow_to_reclaiming(parsed_bytes).await.map_err(no_memory)?;
         let scope = Scope { account: context.account, region: context.region.clone() };
         let (action, renderer) = sized_work(body.len(), move || operation.parse(&body, scope)).await?;
+        // A read holds its items twice: in the leader's reply, and split into items.
+        let read_bytes = 2 * operation.read_bytes_max();
+        let turn = match &action {
+            Action::Query(query) if read_bytes > 0 => {
+                charge.grow_to(2 * renderer.request_bytes).map_err(no_memory)?;
+                Some(self.reads.reserve(query, read_bytes).await.map_err(no_memory)?)
+            }
+            _ => None,
+        };
+        charge.grow_to_reclaiming(parsed_bytes + read_bytes).await.map_err(no_memory)?;
         // Repeated placeholders can make the encoded request much larger than the body.
         charge.grow_to(read_bytes + 2 * renderer.request_bytes).map_err(no_memory)?;
         let backend = self.backend.get()?;

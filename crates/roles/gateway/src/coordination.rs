@@ -2,10 +2,10 @@
 
 use crate::gateway::Gateway;
 use crate::resolve::{node_failed, read_failed};
-use anabranch_api::{ApiError, RequestContext, messages};
+use anabranch_api::{ApiError, ErrorCode, RequestContext, messages};
 use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeRole};
 use anabranch_cluster::{Attempt, ClusterView, NodeError};
-use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, decode, encode};
+use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, THROTTLED, decode, encode};
 use anabranch_types::{GroupId, NodeId};
 use bytes::Bytes;
 use futures::future::select_ok;
@@ -28,7 +28,7 @@ pub(crate) struct CoordinationCache {
 /// Applies `command` at most once (I12).
 ///
 /// # Errors
-/// `ServiceUnavailable` if it was not applied, and `InternalFailure` if the outcome is unknown.
+/// `ServiceUnavailable` or throttling if it was not applied, and `InternalFailure` if the outcome is unknown.
 pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command: Command) -> Result<Reply, ApiError> {
     let command = into_encoded(command);
     let group = writable_group(gateway, context).await?;
@@ -42,7 +42,7 @@ pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command
             let encoded = encoded.clone();
             async move { node.execute(group, encoded).await }
         });
-        let executed: Executed = decoded(call.await).await.map_err(|error| node_failed(&error))?;
+        let executed: Executed = decoded(call.await).await.map_err(|error| throttled_or(&error, node_failed))?;
         sequence.fetch_max(executed.sequence, Ordering::Relaxed);
         match executed.reply {
             Some(reply) => return Ok(reply),
@@ -69,7 +69,15 @@ pub(crate) async fn query(gateway: &Gateway, context: &RequestContext, query: Qu
         let encoded = encoded.clone();
         async move { node.query(group, encoded).await }
     });
-    decoded(call.await).await.map_err(|error| read_failed(&error))
+    decoded(call.await).await.map_err(|error| throttled_or(&error, read_failed))
+}
+
+fn throttled_or(error: &NodeError, other: fn(&NodeError) -> ApiError) -> ApiError {
+    if !matches!(error, NodeError::Unavailable { reason } if reason == THROTTLED) {
+        return other(error);
+    }
+    let message = "Too many expensive table requests are waiting. Retry, or use smaller items or shorter expressions.";
+    ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message)
 }
 
 /// The error for a reply of the wrong kind.

@@ -7,6 +7,7 @@ mod batcher;
 mod export;
 mod state;
 mod timers;
+mod turns;
 
 pub(crate) use export::export;
 pub(crate) use state::CoordinationState;
@@ -14,7 +15,7 @@ pub(crate) use state::CoordinationState;
 use crate::hosted_group::HostedGroup;
 use anabranch_catalog::TABLE_WORK_LEVEL;
 use anabranch_cluster::{NodeError, Router, ViewWatch};
-use anabranch_coordination::{Command, Query, Reply, Request, decode, encode};
+use anabranch_coordination::{Command, Executed, Query, Reply, Request, decode, encode};
 use anabranch_lease::{Coordinator, GroupKey, Leases, WorkerId};
 use anabranch_runtime::OnFailure;
 use batcher::Batcher;
@@ -22,12 +23,15 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
+use turns::Turns;
 
-/// The table queries and large messages that are processed at a time. This bounds their CPU and their decoded items.
+/// The cheap table queries and large messages that are processed at a time. This bounds their CPU and their memory.
 /// They are decoded under the state's read lock, so their memory never adds to that of an apply.
 const WORK_SLOTS: usize = 2;
 /// Larger messages are decoded on the blocking pool. The replies to a full batch of lease renewals are smaller.
 const INLINE_BYTES: usize = 32 << 10;
+/// Table requests past [`INLINE_BYTES`] take their turns under this name, because decoding them is expensive already.
+const LARGE_REQUESTS: &str = "";
 
 /// The volatile state of a replica of the coordination group.
 pub(crate) struct Coordination {
@@ -36,6 +40,10 @@ pub(crate) struct Coordination {
     coordinator: Mutex<(u64, Coordinator)>,
     snapshot: export::HeldSnapshot,
     work_slots: Arc<Semaphore>,
+    writes: Turns,
+    filtered_reads: Turns,
+    /// Separate, so that the scan of a large lease table never waits for a slow filter.
+    plain_reads: Turns,
     view: ViewWatch,
 }
 
@@ -47,6 +55,9 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
         coordinator: Mutex::default(),
         snapshot: Default::default(),
         work_slots: Arc::new(Semaphore::new(WORK_SLOTS)),
+        writes: Turns::default(),
+        filtered_reads: Turns::default(),
+        plain_reads: Turns::default(),
         view: view.clone(),
     });
     let (host, env) = (Arc::clone(host), host.env.clone());
@@ -61,29 +72,52 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
 pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes, NodeError> {
     host.check_leader()?;
     host.check_writable()?;
-    let lease_key = |Request { command, .. }| if let Command::Lease(key, _) = command { Some(key) } else { None };
-    // Below this level, replicas apply an entry whatever it costs.
-    let checks_work = host.coordination()?.view.load().feature_level < TABLE_WORK_LEVEL;
-    let decoded = if request.len() <= INLINE_BYTES && !checks_work {
-        decode(&request).map(|request| (None, lease_key(request)))
+    let is_small = request.len() <= INLINE_BYTES;
+    if !is_small && Request::is_table(&request) {
+        return Ok(encode(&execute_in_turn(host, LARGE_REQUESTS, request).await?));
+    }
+    let target = |Request { command, .. }| match command {
+        Command::Lease(key, _) => (Some(key), String::new()),
+        Command::Table(command) => (None, command.first_table().to_owned()),
+        _ => (None, String::new()),
+    };
+    let decoded = if is_small {
+        decode(&request).map(target)
     } else {
         let (shared, encoded) = (host.current.load(), request.clone());
         let check = move || {
-            let state = shared.coordination.read();
-            let request: Request = decode(&encoded)?;
-            Ok((checks_work.then(|| state.reject_expensive(&request)).flatten(), lease_key(request)))
+            let _state = shared.coordination.read();
+            decode(&encoded).map(target)
         };
         table_work(host, check).await?
     };
-    let (rejection, key) = decoded.map_err(malformed)?;
-    if let Some(rejection) = rejection {
-        return Ok(encode(&rejection));
-    }
-    let executed = host.coordination()?.batcher.submit(request).await?;
+    let (key, table) = decoded.map_err(malformed)?;
+    let executed = match host.coordination()?.batcher.submit(request.clone(), None).await? {
+        Some(executed) => executed,
+        None => execute_in_turn(host, &table, request).await?,
+    };
     if let (Some(key), Some(Reply::Done(Some(worker)) | Reply::Revoked(worker))) = (key, &executed.reply) {
         renew(host, &key, *worker).await?;
     }
     Ok(encode(&executed))
+}
+
+async fn execute_in_turn(host: &HostedGroup, table: &str, request: Bytes) -> Result<Executed, NodeError> {
+    let coordination = host.coordination()?;
+    let turn = coordination.writes.take(table).await?;
+    // Below this level, replicas apply an entry whatever it costs.
+    let checks_work = coordination.view.load().feature_level < TABLE_WORK_LEVEL;
+    let (shared, encoded) = (host.current.load(), request.clone());
+    let check = move || {
+        let state = shared.coordination.read();
+        decode(&encoded).map(|request: Request| checks_work.then(|| state.reject_expensive(&request)).flatten())
+    };
+    let (rejection, turn) = holding(turn, check).await?;
+    if let Some(rejection) = rejection.map_err(malformed)? {
+        return Ok(rejection);
+    }
+    let executed = coordination.batcher.submit(request, Some(turn)).await?;
+    Ok(executed.expect("a request with a turn is always proposed"))
 }
 
 /// Evaluates an encoded [`Query`] and returns the encoded reply.
@@ -91,14 +125,8 @@ pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, N
     // A table query waits in its encoded form, which can be a hundred times smaller.
     let query = (!Query::is_table(&encoded)).then(|| decode::<Query>(&encoded)).transpose().map_err(malformed)?;
     host.read_barrier().await?;
+    let Some(query) = query else { return query_table(host, encoded).await };
     let shared = host.current.load();
-    let Some(query) = query else {
-        let evaluate = move || {
-            let reply = shared.coordination.read().query(&decode(&encoded).map_err(malformed)?);
-            Ok(encode(&reply))
-        };
-        return table_work(host, evaluate).await?;
-    };
     let evaluate = || shared.coordination.with(|state| state.query(&query));
     match &query {
         Query::Renew(key, worker) => renew(host, key, *worker).await?,
@@ -114,27 +142,49 @@ pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, N
     Ok(encode(&evaluate().await))
 }
 
-/// Runs `work` on the blocking pool, in its turn.
+/// Evaluates a cheap query at once, and any other in its turn.
+async fn query_table(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, NodeError> {
+    let (mut table, mut has_filter) = (LARGE_REQUESTS.to_owned(), true);
+    if encoded.len() <= INLINE_BYTES {
+        let (shared, encoded) = (host.current.load(), encoded.clone());
+        let probe = move || {
+            let state = shared.coordination.read();
+            let Query::Table(query) = decode(&encoded).map_err(malformed)? else { unreachable!("a table query") };
+            let reply = state.tables().query_if_cheap(&query).map(|result| encode(&Reply::Table(result)));
+            Ok::<_, NodeError>((reply, query.first_table().to_owned(), query.has_filter()))
+        };
+        let reply;
+        (reply, table, has_filter) = table_work(host, probe).await??;
+        if let Some(reply) = reply {
+            return Ok(reply);
+        }
+    }
+    let Coordination { filtered_reads, plain_reads, .. } = host.coordination()?;
+    let turn = if has_filter { filtered_reads } else { plain_reads }.take(&table).await?;
+    let shared = host.current.load();
+    let evaluate = move || {
+        let reply = shared.coordination.read().query(&decode(&encoded).map_err(malformed)?);
+        Ok(encode(&reply))
+    };
+    holding(turn, evaluate).await?.0
+}
+
+/// Runs `work` on the blocking pool, once a slot is free.
 async fn table_work<T: Send + 'static>(
     host: &HostedGroup,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, NodeError> {
     let slot = Arc::clone(&host.coordination()?.work_slots).acquire_owned().await;
-    let done = anabranch_runtime::blocking(move || {
-        // The work continues if the caller leaves, so it holds the slot itself.
-        let _slot = slot;
-        work()
-    });
-    done.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
+    holding(slot, work).await.map(|(result, _)| result)
 }
 
-/// Like [`table_work`], for work in proportion to a message of `bytes`. A small one is handled in place.
-async fn sized_work<T: Send + 'static>(
-    host: &HostedGroup,
-    bytes: usize,
+/// Runs `work` on the blocking pool. It continues if the caller leaves, so it holds the `permit` itself.
+async fn holding<P: Send + 'static, T: Send + 'static>(
+    permit: P,
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, NodeError> {
-    if bytes <= INLINE_BYTES { Ok(work()) } else { table_work(host, work).await }
+) -> Result<(T, P), NodeError> {
+    let done = anabranch_runtime::blocking(move || (work(), permit));
+    done.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
 }
 
 async fn renew(host: &HostedGroup, key: &GroupKey, worker: WorkerId) -> Result<(), NodeError> {

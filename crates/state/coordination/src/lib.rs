@@ -12,7 +12,8 @@ mod snapshot_row;
 mod state;
 
 pub use message::{
-    Command, DecodeError, Entry, EntryVersion, Executed, Query, Reply, Request, Snapshot, decode, encode, is_entry,
+    Command, DecodeError, Entry, EntryVersion, Executed, Query, Reply, Request, Snapshot, THROTTLED, decode, encode,
+    is_entry,
 };
 pub use snapshot_row::SnapshotRow;
 pub use state::{ROWS_FROM, ROWS_TO, State};

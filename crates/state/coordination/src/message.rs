@@ -11,6 +11,9 @@ use std::time::Duration;
 /// The first byte of a log entry: a kind that no shard command has.
 const ENTRY_KIND: u8 = b'C';
 
+/// The reason with which a leader rejects an expensive table request that got no turn. Gateways compare it.
+pub const THROTTLED: &str = "too many expensive table requests are waiting";
+
 /// The second byte of a log entry. It selects the rules by which the entry is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryVersion {
@@ -66,6 +69,11 @@ impl Request {
     /// Returns the bytes of a request, given its encoded command.
     pub fn encode(id: u128, after: u64, command: &[u8]) -> Bytes {
         [&encode(&(id, after))[..], command].concat().into()
+    }
+
+    /// Whether `encoded` holds a [`Command::Table`], which can be costly to decode.
+    pub fn is_table(encoded: &[u8]) -> bool {
+        matches!(postcard::take_from_bytes::<(u128, u64, u8)>(encoded), Ok(((_, _, 0), _)))
     }
 }
 

@@ -40,6 +40,11 @@ impl Access<'_> {
 }
 
 impl Command {
+    /// The table whose share of the leader it uses.
+    pub fn first_table(&self) -> &str {
+        self.accesses().first().and_then(|access| access.table).unwrap_or_default()
+    }
+
     /// Returns the permissions that the caller needs, each once.
     pub fn accesses(&self) -> Vec<Access<'_>> {
         match self {
@@ -58,6 +63,11 @@ impl Command {
 }
 
 impl Query {
+    /// The table whose share of the leader it uses.
+    pub fn first_table(&self) -> &str {
+        self.accesses().first().and_then(|access| access.table).unwrap_or_default()
+    }
+
     /// Returns the permissions that the caller needs, each once.
     pub fn accesses(&self) -> Vec<Access<'_>> {
         match self {

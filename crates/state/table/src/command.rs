@@ -31,6 +31,16 @@ pub enum Command {
     },
 }
 
+impl Command {
+    pub(crate) fn writes(&self) -> &[Write] {
+        match self {
+            Command::Write(write, _) => std::slice::from_ref(&**write),
+            Command::BatchWrite(writes) | Command::TransactWrite { writes, .. } => writes.as_slice(),
+            Command::CreateTable(_) | Command::ChangeTable(..) | Command::DeleteTable(_) => &[],
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TableChange {
     /// Adds a global secondary index, given the types of its key attributes, and fills it.

@@ -37,6 +37,9 @@ pub const PAGE_BYTES: usize = 1 << 20;
 pub const MAX_OPERATION_BYTES: usize = 3 << 20;
 /// The [`Work`](crate::Work) of one request. A lease renewal needs about 7 KiB.
 pub const MAX_WORK_BYTES: usize = 64 << 20;
+/// The work up to which a command or a query is cheap, and does not wait for a turn. Only leaders use these.
+pub const CHEAP_COMMAND_WORK_BYTES: usize = 256 << 10;
+pub const CHEAP_QUERY_WORK_BYTES: usize = 1 << 20;
 /// The work of rebuilding the indexes and expiry times of a table. It suffices for a whole quota of leases.
 pub const MAX_REBUILD_WORK_BYTES: usize = 1 << 30;
 /// How long a client token deduplicates its transaction.

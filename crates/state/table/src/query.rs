@@ -40,6 +40,13 @@ pub enum Query {
     Scan(Read, Option<Segment>),
 }
 
+impl Query {
+    /// Only a filter lets a read examine an item many times.
+    pub fn has_filter(&self) -> bool {
+        matches!(self, Query::Partition { read, .. } | Query::Scan(read, _) if read.filter.is_some())
+    }
+}
+
 /// A read of one item.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Get {

@@ -221,7 +221,7 @@ fn examine(
 
 /// The limit is checked first, so that even the heaviest item can be read, replaced and deleted.
 pub(crate) fn decode_item(stored: &[u8], work: &Work) -> Result<Item, TableError> {
-    work.check()?;
+    work.admit(stored)?;
     let item = row::decode(stored).expect("an item in memory was encoded or checked by this process");
     work.spend(|| item_weight(&item));
     Ok(item)

@@ -9,11 +9,15 @@ use crate::limits::{MAX_ITEM_WEIGHT, MAX_WORK_BYTES};
 use crate::response::{TableError, invalid};
 use crate::value::{Item, item_weight};
 
+/// What a probe is charged for each stored byte before it decodes or copies an item.
+const PROBE_WORK_PER_STORED_BYTE: usize = 4;
+
 /// The work that one request has done.
 #[derive(Debug)]
 pub struct Work {
     limit_bytes: Option<usize>,
     used_bytes: Cell<usize>,
+    is_probe: bool,
     /// Whether the limits of feature level 13 apply: on the weight of items, on definitions and on tokens.
     pub(crate) limits_memory: bool,
 }
@@ -31,7 +35,17 @@ impl Work {
 
     /// For commands that were logged before feature level 12.
     pub fn unbounded() -> Self {
-        Work { limit_bytes: None, used_bytes: Cell::new(0), limits_memory: false }
+        Work { limit_bytes: None, used_bytes: Cell::new(0), is_probe: false, limits_memory: false }
+    }
+
+    /// For a trial run, which is cheap unless it ends [half used](Work::is_half_used). No replica applies its result.
+    pub(crate) fn probe(cheap_bytes: usize) -> Self {
+        Work { limit_bytes: Some(2 * cheap_bytes), is_probe: true, ..Work::unbounded() }
+    }
+
+    /// Checks the limit before a stored item is read. A probe stops before a large one.
+    pub(crate) fn admit(&self, stored: &[u8]) -> Result<(), TableError> {
+        self.charge(|| if self.is_probe { stored.len() * PROBE_WORK_PER_STORED_BYTE } else { 0 })
     }
 
     /// Returns a new count with another limit, unless this one has none.

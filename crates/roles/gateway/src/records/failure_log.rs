@@ -1,6 +1,5 @@
 //! Logs failed puts in summary. An unavailable group fails many puts per second, so each line covers an interval.
 
-use anabranch_cluster::NodeError;
 use anabranch_types::GroupId;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -25,7 +24,7 @@ struct Unlogged {
 
 impl FailureLog {
     /// Counts `records` that `group` did not acknowledge, and logs the total if a line is due. `now` is monotonic time.
-    pub fn record(&self, group: GroupId, records: usize, error: &NodeError, now: Duration) {
+    pub fn record(&self, group: GroupId, records: usize, error: &str, now: Duration) {
         if let Some((records, within)) = self.count(group, records, now) {
             let within_s = within.as_secs();
             tracing::warn!(%group, records, within_s, last_error = %error, "records not acknowledged");

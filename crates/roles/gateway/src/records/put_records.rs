@@ -15,7 +15,7 @@ use anabranch_api::{
 };
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
-use anabranch_types::{AccountId, RequestId, SequenceNumber, ShardId, limits};
+use anabranch_types::{AccountId, GroupId, RequestId, SequenceNumber, ShardId, limits};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,7 +76,7 @@ pub(crate) async fn put(
         if results.iter().all(Option::is_none)
             && let Some(error) = whole_call_error(&sent)
         {
-            return Err(not_acknowledged(error));
+            return Err(failed(gateway, parts[0].request.group, error));
         }
         let (mut shards, mut parked) = (BTreeSet::new(), Vec::new());
         for (part, sent) in parts.iter().zip(sent) {
@@ -84,7 +84,8 @@ pub(crate) async fn put(
             if let Ok(reply) = reply {
                 meter.count(gateway, &map, &part.request, reply);
             }
-            collect(context.account, &map, part, reply, &mut results);
+            let outcome = reply.map_err(|error| failed(gateway, part.request.group, error));
+            collect(context.account, &map, part, outcome, &mut results);
             let (closed, left) = reply.map(|reply| part.closed(reply)).unwrap_or_default();
             if !closed.is_empty() {
                 parked.push(sent);
@@ -127,7 +128,9 @@ async fn send<'a>(gateway: &'a Gateway, part: &mut Part, deadline: Duration) -> 
         sent = try_send(gateway, part, deadline).await;
     }
     if let Err(error) = &sent.reply {
-        gateway.failures.record(part.request.group, part.count(), error, gateway.env.clock.monotonic());
+        let (group, view) = (part.request.group, gateway.view.load());
+        let cause = if view.map.is_available(group) { error.to_string() } else { lost_majority(group) };
+        gateway.failures.record(group, part.count(), &cause, gateway.env.clock.monotonic());
     }
     sent
 }
@@ -192,16 +195,16 @@ fn collect(
     account: AccountId,
     map: &StreamMap,
     part: &Part,
-    reply: Result<&PutReply, &NodeError>,
+    reply: Result<&PutReply, ApiError>,
     results: &mut [Option<PutResult>],
 ) {
     for (index, (item, positions)) in part.request.items.iter().zip(&part.positions).enumerate() {
         let shard = item.shard.shard;
         for (nth, (position, record)) in positions.iter().zip(&item.records).enumerate() {
             let is_encrypted = record.partition_key.is_none();
-            results[*position] = Some(match reply {
+            results[*position] = Some(match &reply {
                 Ok(reply) => to_result(account, map, (shard, is_encrypted), reply.results[index][nth]),
-                Err(error) => Err(not_acknowledged(error)),
+                Err(error) => Err(error.clone()),
             });
         }
     }
@@ -230,6 +233,16 @@ fn to_result(
         }
         RecordResult::Closed | RecordResult::Misrouted | RecordResult::TooOld => Err(internal_failure()),
     }
+}
+
+/// Like [`not_acknowledged`], with the cause if the catalog knows it.
+fn failed(gateway: &Gateway, group: GroupId, error: &NodeError) -> ApiError {
+    let error = not_acknowledged(error);
+    if gateway.view.load().map.is_available(group) { error } else { ApiError::new(error.code, lost_majority(group)) }
+}
+
+fn lost_majority(group: GroupId) -> String {
+    format!("The shard is in group {group}, which has lost its majority: see `anabranch health`.")
 }
 
 /// The error for an unacknowledged record: `ServiceUnavailable` if it was certainly not written, otherwise
@@ -311,7 +324,6 @@ mod planted {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_types::GroupId;
 
     #[test]
     fn only_records_that_were_certainly_not_written_get_service_unavailable() {

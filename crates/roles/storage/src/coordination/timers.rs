@@ -80,5 +80,5 @@ async fn has_expired(host: &HostedGroup, now: Timestamp) -> bool {
 async fn submit(host: &HostedGroup, command: Command) -> Result<(), NodeError> {
     let after = host.current.load().coordination.with(|state| state.sequence()).await;
     let request = Request { id: host.env.random.u128(), after, command };
-    host.coordination()?.batcher.submit(encode(&request)).await.map(drop)
+    host.coordination()?.batcher.submit(encode(&request), None).await.map(drop)
 }

@@ -17,6 +17,10 @@ impl Survey {
         let corrupt = group.voters().find(is_corrupt);
         let down = group.voters().find(|voter| self.down.contains(&voter.node) || self.is_lost(voter.node));
         let action = match group.changing() {
+            Some(_) if !self.has_leader(group) => "waiting for the group to have a leader".to_owned(),
+            Some(new) if new.state == ReplicaState::Joining && self.down.contains(&new.node) => {
+                format!("waiting for node {}, which is down", new.node)
+            }
             Some(new) if new.state == ReplicaState::Joining => format!("copying to node {}", new.node),
             Some(old) => format!("removing the replica on node {}", old.node),
             None if corrupt.is_some() => "waiting for a verified copy and a node for its replacement".to_owned(),

@@ -7,7 +7,7 @@ use super::Tables;
 use crate::definition::{IndexDefinition, IndexProjection, KeySchema};
 use crate::encoded::EncodedItem;
 use crate::key::segment_range;
-use crate::limits::{MAX_OPERATION_BYTES, PAGE_BYTES};
+use crate::limits::{CHEAP_QUERY_WORK_BYTES, MAX_OPERATION_BYTES, PAGE_BYTES};
 use crate::path::{Path, project};
 use crate::query::{Get, Query, Read, Segment, Select};
 use crate::response::{Page, Response, TableError, invalid, invalid_parameter};
@@ -18,6 +18,17 @@ use crate::work::Work;
 impl Tables {
     /// Evaluates a query. Its work is bounded, because queries are not logged and need no feature level.
     pub fn query(&self, query: &Query) -> Result<Response, TableError> {
+        self.query_within(query, &Work::bounded())
+    }
+
+    /// Like [`query`](Self::query), but it gives up if that needs more than [`CHEAP_QUERY_WORK_BYTES`].
+    pub fn query_if_cheap(&self, query: &Query) -> Option<Result<Response, TableError>> {
+        let work = Work::probe(CHEAP_QUERY_WORK_BYTES);
+        let result = self.query_within(query, &work);
+        (!work.is_half_used()).then_some(result)
+    }
+
+    fn query_within(&self, query: &Query, work: &Work) -> Result<Response, TableError> {
         match query {
             Query::DescribeTable(name)
             | Query::DescribeTimeToLive(name)
@@ -29,10 +40,10 @@ impl Tables {
                 Ok(Response::TableNames(page, names.next().is_some()))
             }
             Query::Get(get) => {
-                Ok(Response::Item(self.get_many(std::slice::from_ref(get), PAGE_BYTES)?.pop().flatten()))
+                Ok(Response::Item(self.get_many(std::slice::from_ref(get), PAGE_BYTES, work)?.pop().flatten()))
             }
-            Query::BatchGet(gets) => self.get_many(gets, PAGE_BYTES).map(Response::Items),
-            Query::TransactGet(gets) => match self.get_many(gets, MAX_OPERATION_BYTES)? {
+            Query::BatchGet(gets) => self.get_many(gets, PAGE_BYTES, work).map(Response::Items),
+            Query::TransactGet(gets) => match self.get_many(gets, MAX_OPERATION_BYTES, work)? {
                 items if items.len() == gets.len() => Ok(Response::Items(items)),
                 _ => Err(invalid!("One transaction can read at most {} MiB of items", MAX_OPERATION_BYTES >> 20)),
             },
@@ -45,19 +56,18 @@ impl Tables {
                         "Filter Expression can only contain non-primary key attributes: Primary key attribute: {name}"
                     ));
                 }
-                source.page(range, *forward)
+                source.page(range, *forward, work)
             }
             Query::Scan(read, segment) => {
                 let range = segment_range(segment.unwrap_or(Segment { index: 0, total: 1 }))?;
-                Source::new(self.table(&read.table)?, read)?.page(range, true)
+                Source::new(self.table(&read.table)?, read)?.page(range, true, work)
             }
         }
     }
 
     /// Checks all keys, then reads as many leading items as fit in `budget` stored bytes, and at least one.
-    fn get_many(&self, gets: &[Get], budget: usize) -> Result<Vec<Option<EncodedItem>>, TableError> {
+    fn get_many(&self, gets: &[Get], budget: usize, work: &Work) -> Result<Vec<Option<EncodedItem>>, TableError> {
         let (mut targets, mut items, mut bytes) = (BTreeSet::new(), Vec::new(), 0);
-        let work = Work::bounded();
         for get in gets {
             let table = self.table(&get.table)?;
             let key = table.definition.encode_exact_key(&get.key)?;
@@ -68,10 +78,8 @@ impl Tables {
             bytes += stored.map_or(0, |stored| stored.len());
             if bytes <= budget || items.is_empty() {
                 items.push(match (stored, &get.projection) {
-                    (Some(stored), Some(paths)) => {
-                        Some(EncodedItem::new(&project(&decode_item(stored, &work)?, paths)))
-                    }
-                    (Some(stored), None) => Some(EncodedItem(stored.clone())),
+                    (Some(stored), Some(paths)) => Some(EncodedItem::new(&project(&decode_item(stored, work)?, paths))),
+                    (Some(stored), None) => Some(work.admit(stored).map(|()| EncodedItem(stored.clone()))?),
                     (None, _) => None,
                 });
             }
@@ -131,7 +139,7 @@ impl<'a> Source<'a> {
         key.keys().all(|name| self.is_key(name)).then_some(position)
     }
 
-    fn page(&self, range: Range<Vec<u8>>, forward: bool) -> Result<Response, TableError> {
+    fn page(&self, range: Range<Vec<u8>>, forward: bool, work: &Work) -> Result<Response, TableError> {
         let start = match &self.read.start_after {
             Some(key) => Some(self.position(key).ok_or_else(|| {
                 invalid!("The provided starting key is invalid: The provided key element does not match the schema")
@@ -153,16 +161,15 @@ impl<'a> Source<'a> {
             Some((_, index)) => Box::new(index.entries.range(bounds).map(|(entry, offset)| &*items[&entry[*offset..]])),
             None => Box::new(items.range(bounds).map(|(_, stored)| &**stored)),
         };
-        if forward { self.collect(stored) } else { self.collect(stored.rev()) }.map(Response::Page)
+        if forward { self.collect(stored, work) } else { self.collect(stored.rev(), work) }.map(Response::Page)
     }
 
     /// A page ends once half of the work is used, which leaves the other half for its last item.
-    fn collect(&self, stored: impl Iterator<Item = &'a [u8]>) -> Result<Page, TableError> {
+    fn collect(&self, stored: impl Iterator<Item = &'a [u8]>, work: &Work) -> Result<Page, TableError> {
         let Read { filter, select, limit, .. } = self.read;
         let (mut page, mut items, mut bytes) = (Page::default(), Vec::new(), 0);
-        let work = Work::bounded();
         for stored in stored {
-            let mut item = decode_item(stored, &work)?;
+            let mut item = decode_item(stored, work)?;
             page.scanned += 1;
             bytes += stored.len();
             if Some(page.scanned) == *limit || bytes >= PAGE_BYTES || work.is_half_used() {
@@ -170,7 +177,7 @@ impl<'a> Source<'a> {
                 page.last_key = Some(key.map(|(name, value)| (name.clone(), value.clone())).collect());
             }
             self.restrict(&mut item, |index| !index.local);
-            if filter.as_ref().map_or(Ok(true), |filter| filter.matches(&item, &work))? {
+            if filter.as_ref().map_or(Ok(true), |filter| filter.matches(&item, work))? {
                 page.count += 1;
                 self.restrict(&mut item, |index| index.local && *select == Select::Projected);
                 match select {

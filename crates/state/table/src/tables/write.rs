@@ -9,12 +9,13 @@ use super::Tables;
 use crate::command::{Command, ReturnValues, Write, WriteAction};
 use crate::encoded::EncodedItem;
 use crate::limits::{
-    MAX_ITEM_BYTES, MAX_OPERATION_BYTES, MAX_TOKENS, MAX_TOKENS_BEFORE_MEMORY_LIMITS, MAX_VALUE_DEPTH, PAGE_BYTES,
+    CHEAP_COMMAND_WORK_BYTES, MAX_ITEM_BYTES, MAX_OPERATION_BYTES, MAX_TOKENS, MAX_TOKENS_BEFORE_MEMORY_LIMITS,
+    MAX_VALUE_DEPTH, PAGE_BYTES,
 };
 use crate::path::project;
 use crate::response::{Response, TableError, invalid, invalid_parameter};
 use crate::row::{self, RowChange};
-use crate::table::{Footprint, Replacement, Table};
+use crate::table::{Derived, Footprint, Replacement, Table};
 use crate::update::{self, UpdateAction};
 use crate::value::{Item, item_size, item_weight};
 use crate::work::{Work, too_heavy};
@@ -25,13 +26,24 @@ impl Tables {
     /// # Errors
     /// Only if they exceed [`Work::bounded`].
     pub fn check_work(&self, command: &Command) -> Result<(), TableError> {
-        let writes = match command {
-            Command::Write(write, _) => std::slice::from_ref(&**write),
-            Command::BatchWrite(writes) | Command::TransactWrite { writes, .. } => writes.as_slice(),
-            Command::CreateTable(_) | Command::ChangeTable(..) | Command::DeleteTable(_) => &[],
-        };
         let work = Work::bounded();
-        self.plan_all(writes, &work, "").map(drop).or_else(|_| work.check())
+        self.plan_all(command.writes(), &work, "").map(drop).or_else(|_| work.check())
+    }
+
+    /// Whether `command` needs at most [`CHEAP_COMMAND_WORK_BYTES`] now. The check itself is cheap for any command.
+    pub fn is_cheap(&self, command: &Command) -> bool {
+        let work = Work::probe(CHEAP_COMMAND_WORK_BYTES);
+        if !work.spend(|| command.weight()) {
+            return false;
+        }
+        // Only the count matters here. The apply reports the errors.
+        match command {
+            Command::ChangeTable(name, _) | Command::DeleteTable(name) => {
+                drop(self.table(name).and_then(|table| Derived::charge_of(&table.definition, &table.items, &work)));
+            }
+            _ => drop(self.plan_all(command.writes(), &work, "")),
+        }
+        !work.is_half_used()
     }
 
     pub(super) fn write(

@@ -4,8 +4,10 @@ use super::ClientArgs;
 use super::client::CallError;
 use super::text::{comparisons_to_text, groups_to_text};
 use super::waiting::{Progress, wait_at_most};
+use crate::output::note;
 use anabranch_admin_api::{
-    Comparisons, Empty, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, GroupStatus, MoveReplica, ReplicaState,
+    Comparison, Comparisons, Empty, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, GroupStatus, MoveReplica,
+    ReplicaState,
 };
 use anabranch_runtime::Env;
 use clap::{Args, Subcommand, value_parser};
@@ -19,7 +21,7 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum GroupCommand {
     /// List the groups, with their leaders and replicas.
     Ls(ClientArgs),
-    /// Compare the applied state of each group's replicas. Exits with 1 if they differ.
+    /// Compare the applied state of each group's replicas. Exits with 1 if they differ, or too few respond.
     Verify(ClientArgs),
     /// Move a replica of a group from one node to another.
     Move(MoveArgs),
@@ -79,10 +81,23 @@ async fn verify(args: &ClientArgs) -> anyhow::Result<()> {
         anyhow::bail!(ReplicasDiffer(differing.group));
     }
     args.print(&compared, &comparisons_to_text(&compared.groups))?;
-    match compared.groups.iter().find(|group| group.replicas.is_empty()) {
-        Some(silent) => anyhow::bail!("no replica of group {} responds: run `anabranch health`", silent.group),
-        None => Ok(()),
+    if let Some(silent) = compared.groups.iter().find(|group| group.replicas.is_empty()) {
+        anyhow::bail!("no replica of group {} responds: run `anabranch health`", silent.group);
     }
+    let undecided = compared.groups.iter().filter(|group| group.agree.is_none());
+    let (alone, partial): (Vec<_>, Vec<_>) = undecided.partition(|group| group.replicas.len() == 1);
+    let names = |groups: &[&Comparison]| {
+        groups.iter().map(|group| format!("group {}", group.group)).collect::<Vec<_>>().join(", ")
+    };
+    if !partial.is_empty() {
+        note(&format!("Not fully compared, because a replica is busy or does not respond: {}.", names(&partial)));
+    }
+    anyhow::ensure!(
+        alone.is_empty(),
+        "cannot compare {}: only one replica responds. Run `anabranch health`",
+        names(&alone)
+    );
+    Ok(())
 }
 
 async fn move_replica(args: &MoveArgs) -> anyhow::Result<()> {

@@ -3,7 +3,7 @@
 //! It stores an ordinary checkpoint under the shard's current lease and hands that lease over, which fences its owner.
 
 use anabranch_client::proto::{CheckpointRequest, DescribeConsumerGroupRequest, Lease, RecordPosition, Release};
-use anabranch_client::{Client, Consumer, ConsumerConfig, ErrorKind, group_ref};
+use anabranch_client::{Client, Consumer, ConsumerConfig, ErrorKind, Reader, ReaderConfig, Record, Start, group_ref};
 use anabranch_types::SequenceNumber;
 use anyhow::{Context, bail, ensure};
 use std::time::Duration;
@@ -12,6 +12,8 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const POLLS_MAX: usize = 150;
 const LEAVE_GRACE: Duration = Duration::from_secs(10);
+/// How long the read at the checkpoint is retried.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the line to print.
 pub(super) async fn skip(
@@ -45,12 +47,10 @@ async fn store_checkpoint(
             client.call(request, |c, request| async move { c.groups().describe_consumer_group(request).await }).await?;
         let shard = described.shards.iter().find(|shard| shard.shard_id == shard_id);
         let shard = shard.with_context(|| format!("group {group} has no unfinished shard {shard_id}"))?;
-        // The lag is known only if the next record can be read.
-        ensure!(
-            force || shard.lag.is_none(),
-            "the checkpoint of group {group} in {shard_id} is not at corrupt records, so this would skip readable ones. \
-             Let a worker process and checkpoint those first, or add --force"
-        );
+        if !force {
+            let checked = check_only_corrupt(client, stream, shard.checkpoint.as_ref(), through).await;
+            checked.with_context(|| format!("nothing was skipped in {shard_id} for group {group}"))?;
+        }
         if shard.owner.is_some() {
             let request = CheckpointRequest {
                 lease: Some(Lease { group: group_ref(stream, group), shard_id: shard_id.clone(), epoch: shard.epoch }),
@@ -69,4 +69,71 @@ async fn store_checkpoint(
     bail!(
         "no worker of group {group} gets {shard_id}, so nothing was skipped. Its parent shards must be finished first"
     )
+}
+
+/// Checks that all records after `checkpoint` and up to `through` are corrupt on every replica.
+///
+/// The API does not show where a group starts. Without a checkpoint, the check covers the shard from its oldest record.
+async fn check_only_corrupt(
+    client: &Client,
+    stream: &str,
+    checkpoint: Option<&RecordPosition>,
+    through: SequenceNumber,
+) -> anyhow::Result<()> {
+    let Ok(read) = tokio::time::timeout(READ_TIMEOUT, read_next(client, stream, checkpoint, through)).await else {
+        bail!("the shard cannot be read now, so its records may be intact. Run `anabranch health`, and retry later");
+    };
+    let is_corrupt = |error: &anabranch_client::Error| error.kind() == ErrorKind::Corrupt;
+    let error = match read {
+        Ok(Some(next)) if checkpoint.is_none() => bail!(
+            "the group has no checkpoint and record {} is intact, so this could skip readable records. Let a worker \
+             checkpoint those first, or add --force if the group starts after them",
+            next.sequence_number
+        ),
+        Ok(Some(_)) => bail!(
+            "the checkpoint is not at corrupt records, so this would skip readable ones. Let a worker process and \
+             checkpoint those first, or add --force"
+        ),
+        Ok(None) => bail!("no corrupt records follow the checkpoint"),
+        Err(error) if error.downcast_ref().is_some_and(is_corrupt) => error.to_string(),
+        Err(error) => return Err(error),
+    };
+    // The last sequence number in the message is the end of the range.
+    let last = error.rsplit(|c: char| !c.is_ascii_digit()).find_map(|digits| SequenceNumber::parse(digits).ok());
+    let last = last.with_context(|| format!("the error names no range: {error}"))?;
+    ensure!(
+        through.epoch == last.epoch && through.counter <= last.counter,
+        "the corrupt records at the checkpoint end at {last}, so this would skip readable ones after them. Use \
+         `--through {last}`, or add --force"
+    );
+    Ok(())
+}
+
+/// Reads the first record after `checkpoint` in the shard of `through`.
+async fn read_next(
+    client: &Client,
+    stream: &str,
+    checkpoint: Option<&RecordPosition>,
+    through: SequenceNumber,
+) -> anyhow::Result<Option<Record>> {
+    let mut config = ReaderConfig::new(stream, Start::Oldest);
+    (config.shards, config.stop_at_newest) = (vec![through.epoch.shard.to_string()], true);
+    if let Some(checkpoint) = checkpoint {
+        let number = SequenceNumber::parse(&checkpoint.sequence_number)?;
+        // An aggregated record can have further parts, so it is read again.
+        let counter = if checkpoint.sub_sequence_number.is_some() { number.counter.previous() } else { number.counter };
+        config.after = Some(SequenceNumber { counter, ..number }.to_string());
+    }
+    let is_processed = |record: &Record| {
+        checkpoint.is_some_and(|at| {
+            *record.sequence_number == *at.sequence_number && Some(record.sub_sequence_number) <= at.sub_sequence_number
+        })
+    };
+    let mut reader = Reader::with_config(client, config).await?;
+    while let Some(batch) = reader.try_next().await? {
+        if let Some(next) = batch.records.into_iter().find(|record| !is_processed(record)) {
+            return Ok(Some(next));
+        }
+    }
+    Ok(None)
 }
