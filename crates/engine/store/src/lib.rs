@@ -31,7 +31,7 @@ pub use rewrite::{KeyRange, Rewrite};
 pub use rocks::{RocksStore, SharedResources};
 pub use state_dirs::{StateDirs, StateDirsError};
 pub use stats::StoreStats;
-pub use store::{Direction, Store, Visitor};
+pub use store::{Direction, Found, FoundVisitor, Store, Visitor};
 
 /// Version of the on-disk format this build writes and the newest it opens (D15).
 /// The layout is described in docs/internals/formats/store.md.

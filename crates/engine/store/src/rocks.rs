@@ -7,7 +7,9 @@
 //! Lock order: `flushing`, `compaction_disabled`, `pool`, `buckets`.
 
 mod files;
+mod filtered;
 mod flush;
+mod intact;
 mod ledger;
 mod linked;
 mod open;
@@ -31,7 +33,8 @@ use self::files::Files;
 use self::ledger::FamilyNumber;
 pub use self::options::SharedResources;
 use crate::{
-    Batch, Direction, Family, KeyRange, OpenError, Rewrite, Store, StoreError, StoreOptions, StoreStats, Visitor,
+    Batch, Direction, Family, FoundVisitor, KeyRange, OpenError, Rewrite, Store, StoreError, StoreOptions, StoreStats,
+    Visitor,
 };
 
 /// A database whose column families can be created and removed concurrently.
@@ -173,6 +176,16 @@ impl Store for RocksStore {
         visit: &mut Visitor<'_>,
     ) -> Result<(), StoreError> {
         self.scan_range(family, from, to, direction, visit)
+    }
+
+    fn scan_intact(
+        &self,
+        bucket: u32,
+        series: &KeyRange,
+        from: &[u8],
+        visit: &mut FoundVisitor<'_>,
+    ) -> Result<(), StoreError> {
+        self.scan_runs(bucket, series, from, visit)
     }
 
     fn scrub(&self, family: Family, from: &[u8], visit: &mut Visitor<'_>) -> Result<(), StoreError> {

@@ -10,6 +10,20 @@ use crate::{Batch, Family, KeyRange, Rewrite, StoreError, StoreStats};
 /// Receives a key and its value, and returns whether the scan continues.
 pub type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
+/// What [`Store::scan_intact`] meets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Found<'a> {
+    Entry {
+        key: &'a [u8],
+        value: &'a [u8],
+    },
+    /// A corrupt block, which may hold entries between the previous one and the next. Gaps can follow each other.
+    Gap,
+}
+
+/// Receives an entry or a gap, and returns whether the scan continues.
+pub type FoundVisitor<'a> = dyn FnMut(Found<'_>) -> ControlFlow<()> + 'a;
+
 /// The order in which [`Store::scan`] visits keys. Keys compare as unsigned bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
@@ -67,6 +81,25 @@ pub trait Store: Send + Sync + 'static {
         direction: Direction,
         visit: &mut Visitor<'_>,
     ) -> Result<(), StoreError>;
+
+    /// Visits the entries of `series` from `from` on in ascending order, and continues past corrupt blocks and
+    /// unreadable sectors. It can be much slower than [`Store::scan`], but writes nothing.
+    ///
+    /// The keys of `series` must have been written in ascending order, each once, and all before the call. They must
+    /// differ in their first 16 bytes. A store without files has no gaps.
+    ///
+    /// # Errors
+    /// [`StoreError::UnknownBucket`] if the bucket does not exist, or any other read error.
+    fn scan_intact(
+        &self,
+        bucket: u32,
+        series: &KeyRange,
+        from: &[u8],
+        visit: &mut FoundVisitor<'_>,
+    ) -> Result<(), StoreError> {
+        let visit = &mut |key: &[u8], value: &[u8]| visit(Found::Entry { key, value });
+        self.scan(Family::Bucket(bucket), from, &series.end, Direction::Ascending, visit)
+    }
 
     /// Visits the flushed entries with `from <= key` in ascending order until `visit` breaks, and verifies every block
     /// that holds them. It reads the files and neither uses nor fills the block cache. `visit` may block, but files

@@ -1,7 +1,7 @@
 //! The read path. Returns only records that are committed (I5) and not expired (I11).
 
 pub(crate) mod barrier;
-mod corrupt_range;
+pub(crate) mod corrupt_range;
 mod replicas;
 pub(crate) mod scan_permits;
 pub(crate) mod tip;
@@ -342,19 +342,10 @@ fn scan(
             }
             Err(error) => found.stopped = Some(Stopped::Corrupt(error.to_string())),
         }
-        // Records before the corruption are returned. The next read starts at it and fails.
+        // Records before the corruption are returned. The next read starts at it.
         if let (Some(Stopped::Corrupt(reason)), []) = (&found.stopped, &found.records[..]) {
-            let corrupt = || NodeError::Corrupt { reason: reason.clone() };
-            let end = corrupt_range::find_end(&*shared.store, (&plan, step), found.passed, &limit.caller);
-            let end = end.ok_or_else(corrupt)?;
-            let next = end.next.min(published);
-            match (next > found.passed, end.has_expired) {
-                (true, false) => return Err(NodeError::CorruptRecords { next, reason: reason.clone() }),
-                (true, true) => found.passed = next,
-                // The store read ahead of the expired chunks that were skipped.
-                (false, _) if found.held > 0 && found.passed > request.from => {}
-                (false, _) => return Err(corrupt()),
-            }
+            let reason = reason.clone();
+            scan_corrupt_step(&*shared.store, (&plan, step), &request, published, reason, &mut found)?;
         }
         if found.stopped.is_some() {
             break;
@@ -376,6 +367,35 @@ fn scan(
             Ok(Some(ReadReply { records: found.records, next, millis_behind_latest: 0, ended: sealed }))
         }
     }
+}
+
+/// Continues a step whose scan met corruption before any record. That block may hold none of the next records.
+fn scan_corrupt_step(
+    store: &dyn Store,
+    (plan, step): (&ReadPlan, &ReadStep),
+    request: &ReadRequest,
+    published: Counter,
+    reason: String,
+    found: &mut ScanProgress<'_>,
+) -> Result<(), NodeError> {
+    found.stopped = None;
+    while found.limit.caller.strong_count() > 0 {
+        let counters = found.passed..step.end.min(published);
+        let range = corrupt_range::scan_to_range(store, (plan, step.bucket.0), counters, &mut |key, value| {
+            collect_chunk(plan, request, published, key, value, found)
+        });
+        match range {
+            Ok(None) => return Ok(()),
+            Ok(Some(end)) if end.has_expired => found.passed = end.next,
+            _ if !found.records.is_empty() => {
+                found.stopped = Some(Stopped::Corrupt(reason));
+                return Ok(());
+            }
+            Ok(Some(end)) => return Err(NodeError::CorruptRecords { next: end.next, reason }),
+            Err(_) => break,
+        }
+    }
+    Err(NodeError::Corrupt { reason })
 }
 
 fn collect_chunk(

@@ -3,7 +3,7 @@
 use super::{PAGE_BYTES, corrupt};
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
-use crate::read::scan_permits;
+use crate::read::{corrupt_range, scan_permits};
 use crate::shared_state::SharedState;
 use anabranch_cluster::{ChunkPage, NodeError, ReadablePage, pack};
 use anabranch_shard::{ChunkError, ChunkKey, ReadPlan, ReadStep, StoredChunk};
@@ -86,7 +86,7 @@ impl Export {
             (Err(_), Some(last)) => (Some(last.next()), false),
             (Err((nth, _)), None) => {
                 let (step, end) = (&self.plan.steps[nth], self.ends[nth]);
-                if step.start < end { (Some(self.next_readable(step, end)), true) } else { (None, false) }
+                if step.start < end { self.fill_past_corruption(&mut page, step, end) } else { (None, false) }
             }
         };
         (ReadablePage { page: self.header(next), is_gap }, page.chunks)
@@ -100,7 +100,7 @@ impl Export {
     /// An error comes with the number of its step.
     fn fill(&self, page: &mut Page) -> Result<(), (usize, NodeError)> {
         for (nth, step) in self.plan.steps.iter().enumerate() {
-            let flow = self.scan(step, &step.from, |key, value| self.add(page, key, value));
+            let flow = self.scan(step, |key, value| self.add(page, key, value));
             if flow.map_err(|error| (nth, error))?.is_break() {
                 break;
             }
@@ -111,11 +111,10 @@ impl Export {
     fn scan(
         &self,
         step: &ReadStep,
-        from: &[u8],
         mut visit: impl FnMut(ChunkKey, &[u8]) -> Result<ControlFlow<()>, ChunkError>,
     ) -> Result<ControlFlow<()>, NodeError> {
         let (family, mut visited) = (Family::Bucket(step.bucket.0), Ok(ControlFlow::Continue(())));
-        let scanned = self.store.scan(family, from, &step.to, Direction::Ascending, &mut |key, value| {
+        let scanned = self.store.scan(family, &step.from, &step.to, Direction::Ascending, &mut |key, value| {
             visited = ChunkKey::decode(key).map_err(ChunkError::from).and_then(|key| visit(key, value));
             *visited.as_ref().unwrap_or(&ControlFlow::Break(()))
         });
@@ -151,20 +150,19 @@ impl Export {
         chunk.verify().map(|()| Some(chunk))
     }
 
-    /// The counter at which the unreadable range at the start of `step` ends. An iterator cannot pass a corrupt block,
-    /// so this seeks. The distance doubles from 1, which finds the nearest end if there are several such blocks.
-    fn next_readable(&self, step: &ReadStep, end: Counter) -> Counter {
-        let counter = |bits| Counter::from_bits(bits).expect("it is at most `end`");
-        let is_readable = |bits| {
-            let from = ChunkKey::seek(self.plan.shard, counter(bits));
-            self.scan(step, &from, |key, value| self.open(key, value).map(|_| ControlFlow::Break(()))).is_ok()
-        };
-        let (mut bad, mut good, mut distance) = (step.start.bits(), end.bits(), 1u64);
-        while good - bad > 1 {
-            let probe = bad + distance.min((good - bad) / 2);
-            *if is_readable(probe) { &mut good } else { &mut bad } = probe;
-            distance = distance.saturating_mul(2);
+    /// Reads a step whose scan failed before its first chunk. Returns where the next page starts, and whether this one
+    /// is an unreadable range.
+    fn fill_past_corruption(&self, page: &mut Page, step: &ReadStep, end: Counter) -> (Option<Counter>, bool) {
+        let (bucket, mut added) = ((&self.plan, step.bucket.0), Ok(ControlFlow::Continue(())));
+        let range = corrupt_range::scan_to_range(&*self.store, bucket, step.start..end, &mut |key, value| {
+            added = ChunkKey::decode(key).map_err(ChunkError::from).and_then(|key| self.add(page, key, value));
+            *added.as_ref().unwrap_or(&ControlFlow::Break(()))
+        });
+        match (range, page.last) {
+            (Ok(None), _) if added.is_ok() => (page.rest.or(Some(end)), false),
+            (_, Some(last)) => (Some(last.next()), false),
+            (Ok(Some(range)), None) => (Some(range.next), !range.has_expired),
+            (_, None) => (Some(end), true),
         }
-        counter(good)
     }
 }

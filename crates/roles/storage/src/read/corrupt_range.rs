@@ -1,74 +1,60 @@
-//! Finds where a replica can continue to read after corruption.
+//! Reads a shard's chunks up to a corrupt range, and finds where that ends.
 //!
-//! The keys in a corrupt block are unknown, so the end of the range is found by seeking. RocksDB positions every file of
-//! a bucket in a seek. A corrupt block at the start or the end of a shard's part of a file therefore also hides the
-//! shard's earlier or later records in that bucket (docs/internals/adr/0017-repair.md).
+//! The keys in a corrupt block are unknown, so the intact chunks on both sides bound the range. Counters are not
+//! consecutive, so the range may hold no record (docs/internals/adr/0017-repair.md).
 
-use anabranch_shard::{ChunkKey, ChunkReader, ReadPlan, ReadStep};
-use anabranch_store::{Direction, Family, Store, StoreError};
+use anabranch_shard::{ChunkKey, ChunkReader, ReadPlan};
+use anabranch_store::{Found, Store, StoreError, Visitor};
 use anabranch_types::Counter;
 use bytes::Bytes;
-use std::ops::ControlFlow;
-use std::sync::Weak;
-
-/// The counters of one log entry.
-const ENTRY_COUNTERS: u64 = 1 << 16;
+use std::ops::{ControlFlow, Range};
 
 /// The end of a corrupt range.
-pub(super) struct RangeEnd {
-    /// The first counter that can be read, or the end of the step.
+pub(crate) struct RangeEnd {
+    /// No counter from here on is in the range.
     pub next: Counter,
     /// Whether the whole range has expired, so that no reader misses it.
     pub has_expired: bool,
 }
 
-/// Finds the end of the range that contains `from`. `None` if `caller` leaves, or the disk fails in another way.
-pub(super) fn find_end(
+/// Visits the intact chunks that hold `counters`, which must all be published. Stops at the first corrupt range and
+/// returns its end. Returns `None` if there is none, or if `visit` breaks before it.
+pub(crate) fn scan_to_range(
     store: &dyn Store,
-    (plan, step): (&ReadPlan, &ReadStep),
-    from: Counter,
-    caller: &Weak<()>,
-) -> Option<RangeEnd> {
-    let (mut low, mut end) = (from.bits(), RangeEnd { next: step.end, has_expired: false });
-    let mut is_bounded = false;
-    // Everything below `low` counts as corrupt.
-    while low < end.next.bits() {
-        if caller.strong_count() == 0 {
-            return None;
+    (plan, bucket): (&ReadPlan, u32),
+    counters: Range<Counter>,
+    visit: &mut Visitor<'_>,
+) -> Result<Option<RangeEnd>, StoreError> {
+    // With the next shard's first key as the bound, RocksDB would read that shard's first block.
+    let series = ChunkKey::range(plan.shard).start..ChunkKey::seek(plan.shard, counters.end).to_vec();
+    let (mut passed, mut corrupt_until, mut has_expired) = (counters.start, None, false);
+    let scanned = store.scan_intact(bucket, &series, &ChunkKey::seek(plan.shard, passed), &mut |found| {
+        let Found::Entry { key, value } = found else {
+            corrupt_until = Some(counters.end);
+            return ControlFlow::Continue(());
+        };
+        let Some((first, chunk)) = verify(key, value) else {
+            corrupt_until = Some(ChunkKey::decode(key).map_or(counters.end, |key| key.last.next()));
+            return ControlFlow::Continue(());
+        };
+        corrupt_until = corrupt_until.map(|until| until.min(first)).filter(|until| *until > passed);
+        if corrupt_until.is_some() {
+            has_expired = chunk.arrival < plan.visible_from;
+            return ControlFlow::Break(());
         }
-        // The stride grows slowly, so that it rarely jumps from one corrupt block over intact ones into the next.
-        let passed = low - from.bits();
-        let stride = if passed == 0 { 0 } else { (passed / 4).max(ENTRY_COUNTERS) };
-        let half = (end.next.bits() - low) / 2;
-        let probe = low + if is_bounded { half } else { stride.min(half) };
-        let next = Counter::from_bits(probe).expect("it is below another counter");
-        match is_expired_at(store, plan, step, next).ok()? {
-            Some(has_expired) => (end, is_bounded) = (RangeEnd { next, has_expired }, true),
-            None => low = probe + 1,
-        }
-    }
-    Some(end)
-}
-
-/// Whether the first chunk from `counter` on has expired. `None` if it is corrupt.
-fn is_expired_at(
-    store: &dyn Store,
-    plan: &ReadPlan,
-    step: &ReadStep,
-    counter: Counter,
-) -> Result<Option<bool>, StoreError> {
-    let (from, mut found) = (ChunkKey::seek(plan.shard, counter), Some(false));
-    let scanned =
-        store.scan(Family::Bucket(step.bucket.0), &from, &step.to, Direction::Ascending, &mut |key, value| {
-            let chunk = ChunkReader::open(key, Bytes::copy_from_slice(value)).ok();
-            let is_intact = |chunk: &ChunkReader| chunk.clone().all(|record| record.is_ok());
-            found = chunk.filter(is_intact).map(|chunk| chunk.key().arrival < plan.visible_from);
-            ControlFlow::Break(())
-        });
+        passed = chunk.last.next();
+        visit(key, value)
+    });
     match scanned {
-        Ok(()) => Ok(found),
-        Err(StoreError::Corrupt { .. }) => Ok(None),
-        Err(StoreError::UnknownBucket { .. }) => Ok(Some(true)),
+        Ok(()) => Ok(corrupt_until.filter(|until| *until > passed).map(|next| RangeEnd { next, has_expired })),
+        Err(StoreError::UnknownBucket { .. }) => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// The first counter and the key of an intact chunk.
+fn verify(key: &[u8], value: &[u8]) -> Option<(Counter, ChunkKey)> {
+    let mut chunk = ChunkReader::open(key, Bytes::copy_from_slice(value)).ok()?;
+    let first = chunk.next()?.ok()?.counter;
+    chunk.all(|record| record.is_ok()).then(|| (first, chunk.key()))
 }

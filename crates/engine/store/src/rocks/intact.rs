@@ -1,0 +1,235 @@
+//! Scans past corrupt blocks.
+//!
+//! A seek positions every sorted run of a bucket, so one corrupt block can fail every seek in a range of keys. The keys
+//! of a series are written in ascending order, so the runs can also be read one after the other, from the oldest to the
+//! memtables. A corrupt block then hides only its own entries. Nothing is written to the disk.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+
+use rocksdb::properties;
+
+use super::filtered::Filtered;
+use super::{Db, Handle, RocksStore, translate};
+use crate::{Direction, Family, Found, FoundVisitor, KeyRange, StoreError, Visitor};
+
+const OPERATION: &str = "scan";
+/// How often a scan continues after a flush or a compaction has changed the files.
+const ATTEMPTS_MAX: usize = 16;
+/// Consecutive corrupt blocks that are passed one at a time. Beyond them the scan also jumps, to bound its time.
+const EXACT_BLOCKS_MAX: usize = 32;
+/// The number under which a rewrite writes each of its files. They are the oldest of their column family.
+const REWRITTEN_FILE: u64 = 1;
+/// The runs to pass for a read of the memtables alone.
+const MEMTABLES: Range<usize> = 0..0;
+
+impl RocksStore {
+    /// See [`Store::scan_intact`](crate::Store::scan_intact).
+    pub(super) fn scan_runs(
+        &self,
+        bucket: u32,
+        series: &KeyRange,
+        from: &[u8],
+        visit: &mut FoundVisitor<'_>,
+    ) -> Result<(), StoreError> {
+        let mut next = from.to_vec();
+        let (family, order) = (Family::Bucket(bucket), Direction::Ascending);
+        if self.scan_range(family, from, &series.end, order, &mut advancing(&mut next, visit)).is_ok() {
+            return Ok(());
+        }
+        for _ in 0..ATTEMPTS_MAX {
+            match Runs::of(self, bucket, &series.start)?.scan(&mut next, &series.end, visit) {
+                Ok(()) | Err(Stop::Visitor) => return Ok(()),
+                Err(Stop::Failed(reason)) => return Err(StoreError::Engine { operation: OPERATION, reason }),
+                Err(Stop::Changed) => {}
+            }
+        }
+        Err(StoreError::Engine {
+            operation: OPERATION,
+            reason: "the files of a corrupt bucket keep changing".to_owned(),
+        })
+    }
+}
+
+/// Passes entries to `visit`, and keeps `next` just above the last one.
+fn advancing(next: &mut Vec<u8>, visit: &mut FoundVisitor<'_>) -> impl FnMut(&[u8], &[u8]) -> ControlFlow<()> {
+    move |key, value| {
+        *next = [key, &[0]].concat();
+        visit(Found::Entry { key, value })
+    }
+}
+
+/// Why a scan ends early.
+enum Stop {
+    Visitor,
+    /// The files differ from those that were listed.
+    Changed,
+    Failed(String),
+}
+
+/// The sorted runs of a bucket, numbered from the oldest. Each file of level 0 is one, and so is each other level.
+struct Runs<'a> {
+    db: &'a Db,
+    family: Handle<'a>,
+    version: Option<u64>,
+    /// The run of each file.
+    files: BTreeMap<u64, usize>,
+    count: usize,
+    series_start: &'a [u8],
+}
+
+fn version(db: &Db, family: &Handle<'_>) -> Option<u64> {
+    db.property_int_value_cf(family, properties::CURRENT_SUPER_VERSION_NUMBER).ok().flatten()
+}
+
+impl<'a> Runs<'a> {
+    fn of(store: &'a RocksStore, bucket: u32, series_start: &'a [u8]) -> Result<Self, StoreError> {
+        // The lock keeps the column family from being removed, which would hide its files from the list.
+        let buckets = store.buckets.read();
+        let name = buckets.get(&bucket).ok_or(StoreError::UnknownBucket { bucket })?.name();
+        let family = store.db.cf_handle(&name).expect("recorded column families exist");
+        let version = version(&store.db, &family);
+        let tables = store.db.live_files().map_err(|error| translate(OPERATION, error))?;
+        let (mut files, mut count, mut level) = (BTreeMap::from([(REWRITTEN_FILE, 0)]), 0, 0);
+        // RocksDB lists the newest run first. Sequence numbers give no order, because a compaction may reset them.
+        for table in tables.iter().rev().filter(|table| table.column_family_name == name) {
+            count += usize::from(table.level == 0 || table.level != level);
+            level = table.level;
+            let number = table.name.trim_start_matches('/').trim_end_matches(".sst").parse();
+            files.insert(number.expect("RocksDB names files by their number"), count - 1);
+        }
+        Ok(Runs { db: &store.db, family, version, files, count, series_start })
+    }
+
+    fn scan(&self, next: &mut Vec<u8>, to: &[u8], visit: &mut FoundVisitor<'_>) -> Result<(), Stop> {
+        // Every iterator includes the memtables, so reads of files must end where those begin.
+        let mut unflushed = to.to_vec();
+        let found = self.read(MEMTABLES, self.series_start..to, &mut |key, _| {
+            unflushed = key.to_vec();
+            ControlFlow::Break(())
+        });
+        is_stopped(found)?;
+        self.walk(0..self.count, next, &unflushed, visit)?;
+        let from = next.clone();
+        let corrupt = self.read(MEMTABLES, &from[..]..to, &mut advancing(next, visit))?;
+        corrupt.map_or(Ok(()), |reason| Err(Stop::Failed(reason)))
+    }
+
+    /// Reads `runs` together, and halves them until a corrupt block is in a run of its own.
+    fn walk(
+        &self,
+        runs: Range<usize>,
+        next: &mut Vec<u8>,
+        to: &[u8],
+        visit: &mut FoundVisitor<'_>,
+    ) -> Result<(), Stop> {
+        let (mut from, mut blocks, mut first_end) = (next.clone(), 0, 0);
+        while !runs.is_empty() {
+            let Some(reason) = self.read(runs.clone(), &from[..]..to, &mut advancing(next, visit))? else { break };
+            if runs.len() > 1 {
+                let middle = runs.start.midpoint(runs.end);
+                self.walk(runs.start..middle, next, to, visit)?;
+                return self.walk(middle..runs.end, next, to, visit);
+            }
+            if *next > from {
+                (from, blocks) = (next.clone(), 0);
+            } else if blocks == 0 && self.has_entry_below(runs.end..self.count, next)? {
+                // This run's part of the series ends before that newer entry.
+                break;
+            }
+            if visit(Found::Gap).is_break() {
+                return Err(Stop::Visitor);
+            }
+            let Some(mut end) = self.end_of_block(&runs, &from[..]..to, &reason)? else { break };
+            blocks += 1;
+            if blocks == 1 {
+                first_end = end;
+            } else if blocks > EXACT_BLOCKS_MAX && self.seek(&runs, end, to)?.is_some() {
+                end = self.jump(&runs, end, (end - first_end) / 4, to)?;
+            }
+            from = end.to_be_bytes().to_vec();
+        }
+        Ok(())
+    }
+
+    fn has_entry_below(&self, runs: Range<usize>, key: &[u8]) -> Result<bool, Stop> {
+        is_stopped(self.walk(runs, &mut self.series_start.to_vec(), key, &mut |found| match found {
+            Found::Entry { .. } => ControlFlow::Break(()),
+            Found::Gap => ControlFlow::Continue(()),
+        }))
+    }
+
+    /// Bisects `keys` for the first at which a seek no longer fails with `reason`. That message holds the offset of its
+    /// block, so the search stops at intact blocks between two corrupt ones.
+    fn end_of_block(&self, run: &Range<usize>, keys: Range<&[u8]>, reason: &str) -> Result<Option<u128>, Stop> {
+        let number = |key: &[u8]| u128::from_be_bytes(std::array::from_fn(|at| key.get(at).copied().unwrap_or(0)));
+        let (mut low, mut high, mut end) = (number(keys.start), number(keys.end), None);
+        while high.saturating_sub(low) > 1 {
+            let middle = low.midpoint(high);
+            if self.seek(run, middle, keys.end)?.as_deref() == Some(reason) {
+                low = middle;
+            } else {
+                (high, end) = (middle, Some(middle));
+            }
+        }
+        Ok(end)
+    }
+
+    /// Advances `key` by at most `stride` to another corrupt block, if there is one. It misses intact blocks in between.
+    fn jump(&self, run: &Range<usize>, key: u128, mut stride: u128, to: &[u8]) -> Result<u128, Stop> {
+        while stride > 0 && self.seek(run, key.saturating_add(stride), to)?.is_none() {
+            stride /= 2;
+        }
+        Ok(key.saturating_add(stride))
+    }
+
+    /// Returns RocksDB's message if a seek to `key` meets corruption.
+    fn seek(&self, run: &Range<usize>, key: u128, to: &[u8]) -> Result<Option<String>, Stop> {
+        match self.read(run.clone(), &key.to_be_bytes()[..]..to, &mut |_, _| ControlFlow::Break(())) {
+            Err(Stop::Visitor) => Ok(None),
+            read => read,
+        }
+    }
+
+    /// Reads `runs` and the memtables. Returns RocksDB's message if it meets a corrupt block or an unreadable sector.
+    fn read(&self, runs: Range<usize>, keys: Range<&[u8]>, visit: &mut Visitor<'_>) -> Result<Option<String>, Stop> {
+        if keys.is_empty() {
+            return Ok(None);
+        }
+        // The list of files changes shortly before the version does, so an unknown file also shows a change.
+        let has_changed = Cell::new(false);
+        let accepts = |file: u64| {
+            let run = self.files.get(&file);
+            has_changed.set(has_changed.get() || run.is_none());
+            run.is_some_and(|run| runs.contains(run))
+        };
+        let entries = Filtered::new(self.db, &self.family, keys, (!runs.is_empty()).then_some(&accepts));
+        if version(self.db, &self.family) != self.version {
+            return Err(Stop::Changed);
+        }
+        let scanned =
+            entries.scan(&mut |key, value| if has_changed.get() { ControlFlow::Break(()) } else { visit(key, value) });
+        match scanned {
+            _ if has_changed.get() => Err(Stop::Changed),
+            Ok(ControlFlow::Continue(())) => Ok(None),
+            Ok(ControlFlow::Break(())) => Err(Stop::Visitor),
+            Err(reason) if reason.starts_with("Corruption") || reason.contains("Input/output error") => {
+                Ok(Some(reason))
+            }
+            Err(reason) => Err(Stop::Failed(reason)),
+        }
+    }
+}
+
+/// Whether the visitor ended a read.
+fn is_stopped<T>(result: Result<T, Stop>) -> Result<bool, Stop> {
+    match result {
+        Ok(_) => Ok(false),
+        Err(Stop::Visitor) => Ok(true),
+        Err(stop) => Err(stop),
+    }
+}
+
+#[cfg(test)]
+mod tests;
