@@ -107,7 +107,7 @@ def lose_responses_during_faults(cluster: Cluster, proxy: LossyProxy) -> None:
             for fault in faults:
                 kinesis = clients.kinesis(cluster.apis()[0], attempts=10)
                 if fault == "k":
-                    killed = cluster.leader(cluster.shard_groups(STREAM)[_open_shards(kinesis)[0]["ShardId"]])
+                    killed = cluster.leader(_group_of(cluster, _open_shards(kinesis)[0]["ShardId"]))
                     killed.kill()
                     for group in set(cluster.shard_groups(STREAM).values()):
                         cluster.leader(group)
@@ -117,6 +117,11 @@ def lose_responses_during_faults(cluster: Cluster, proxy: LossyProxy) -> None:
         if killed:
             killed.start()
             cluster.wait_settled()
+
+
+def _group_of(cluster: Cluster, shard: str) -> Any:
+    wait_until(lambda: shard in cluster.shard_groups(STREAM), f"{shard} in the status")
+    return cluster.shard_groups(STREAM)[shard]
 
 
 def _open_shards(kinesis: Any, stream: str = STREAM) -> list[Any]:

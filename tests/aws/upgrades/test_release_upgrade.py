@@ -48,9 +48,10 @@ def a_release_upgrades_under_load_and_rolls_back_until_its_last_node_is_upgraded
         first.stop()
         rollback = programs.run(release, *first.start_command[1:], check=False, env=nodes.clean_environment())
         first.start()
-        # The cluster rejects its level, or it finds a catalog entry that it cannot decode.
+        # The cluster rejects its level, or it finds an entry or a row that it cannot decode.
         assert rollback.returncode == 1, rollback
-        assert re.search("feature level|kind|version", rollback.stderr.splitlines()[-1]), rollback.stderr
+        cause = rollback.stderr.splitlines()[-1]
+        assert re.search("feature level|kind|version|row key .* is unknown", cause), rollback.stderr
         cluster.wait_settled()
         assert not writers.take_errors()
     writers.assert_stored(client)
