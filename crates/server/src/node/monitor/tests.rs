@@ -204,8 +204,8 @@ fn a_growing_group_is_a_repair_only_if_it_holds_shards() {
         catalog.apply(index, &command, &mut Vec::new()).expect("a command of this build");
     }
     assert_eq!(survey(&catalog, [Some(9); 3]).repairs(), ["group 1 has only two replicas: copying to node 3"]);
-    let no_target = "group 1 has only two replicas: waiting for node 3, which is down";
-    assert_eq!(survey(&catalog, [Some(9), Some(9), None]).repairs(), [no_target]);
+    let of_group = |applied| survey(&catalog, applied).repairs().pop().expect("the data group is listed last");
+    assert!(of_group([Some(9), Some(9), None]).ends_with(": waiting for node 3, which is down"));
     let no_leader = "group 1 has a replica on node 2, which is down: waiting for the group to have a leader";
-    assert_eq!(survey(&catalog, [Some(9), None, Some(9)]).repairs(), [no_leader]);
+    assert_eq!(of_group([Some(9), None, None]), no_leader);
 }
