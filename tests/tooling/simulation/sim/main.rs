@@ -69,6 +69,8 @@ fn main() -> ExitCode {
 
 /// Runs one seed and returns whether it passed.
 fn simulate(one: &OneRun) -> anyhow::Result<bool> {
+    // When a name is taken, as by a parallel or a killed run, tempfile draws random bytes. They must not be the seed's.
+    let scratch = tempfile::tempdir().context("create a directory for the run")?;
     entropy::seed(one.seed);
     one.planted.into_iter().for_each(anabranch_runtime::planted::plant);
     let mut plan = Plan::draw(one.seed);
@@ -88,7 +90,6 @@ fn simulate(one: &OneRun) -> anyhow::Result<bool> {
     let panicked = note_panics();
     let (trace, history) = (trace::install(file(one.trace.as_deref())?), file(one.history.as_deref())?);
     // Relative paths are the same in every run.
-    let scratch = tempfile::tempdir().context("create a directory for the run")?;
     std::env::set_current_dir(scratch.path()).context("enter the directory of the run")?;
     let ended = run::run(plan, &trace, history);
     trace.flush();
