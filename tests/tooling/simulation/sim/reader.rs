@@ -156,7 +156,7 @@ impl World {
             let get = GetShardIterator { stream: stream(), shard, start };
             serving.gateway.get_shard_iterator(&request_context, get).await
         });
-        located.await.ok()?.ok()
+        located.await.ok()?.inspect_err(|error| tracing::info!(%error, "GetShardIterator failed")).ok()
     }
 }
 

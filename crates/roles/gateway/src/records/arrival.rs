@@ -1,17 +1,42 @@
-//! Checks that a client's sequence number is not from the future.
+//! Rejects a sequence number that a client has invented with a future time.
 //!
 //! It does not check that the number belongs to the requested stream or shard.
 
+use super::get_shard_iterator::locate;
+use crate::gateway::Gateway;
+use anabranch_api::{ApiError, RequestContext};
+use anabranch_catalog::StreamMap;
+use anabranch_cluster::ReadStart;
 use anabranch_types::{Counter, SequenceNumber, Timestamp};
 use std::time::Duration;
 
-/// How far a record's arrival time may be ahead of this gateway's clock. The check exists only because AWS rejects
-/// invented numbers. Reading past the newest record is harmless, so the bound is generous to wrong clocks.
+/// How far a number's time may be ahead of this gateway's clock without a lookup. The check exists only because AWS
+/// rejects invented numbers. Reading past the newest record is harmless, so the bound is generous to wrong clocks.
 const ARRIVAL_AHEAD_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// Whether `number` can have been issued. A wrong clock gives real records a future time, so the shard's leader decides
+/// about such a number.
+pub(crate) async fn is_genuine(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    number: SequenceNumber,
+) -> Result<bool, ApiError> {
+    if has_arrived(number, gateway.now()) {
+        return Ok(true);
+    }
+    let Some(shard) = map.shard(number.epoch.shard).filter(|shard| shard.epoch() == number.epoch) else {
+        return Ok(false);
+    };
+    let arrival = Timestamp::from_millis(number.arrival_s.saturating_mul(1_000));
+    let first = locate(gateway, context, map, shard, ReadStart::AtTimestamp(arrival)).await?;
+    let tip = locate(gateway, context, map, shard, ReadStart::Latest).await?;
+    Ok((first..tip).contains(&number.counter))
+}
 
 /// Whether `number` can have been issued by `now`. A shard's starting and ending numbers always pass: they belong to no
 /// record, and a shard's creation second can be ahead of every clock. So does a continuation, which has no time.
-pub(crate) fn has_arrived(number: SequenceNumber, now: Timestamp) -> bool {
+fn has_arrived(number: SequenceNumber, now: Timestamp) -> bool {
     let of_no_record = number.counter == Counter::ZERO || number.counter == Counter::END || number.is_between_records();
     of_no_record || number.arrival_s <= now.plus(ARRIVAL_AHEAD_MAX).as_secs()
 }

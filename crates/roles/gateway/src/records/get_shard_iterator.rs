@@ -1,6 +1,6 @@
 //! GetShardIterator.
 
-use super::arrival::has_arrived;
+use super::arrival::is_genuine;
 use crate::gateway::{Gateway, token_keys};
 use crate::resolve;
 use crate::tokens::iterator::Position;
@@ -8,7 +8,7 @@ use anabranch_api::{ApiError, ErrorCode, GetShardIterator, IteratorStart, Reques
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{NodeError, ReadStart, ShardKey};
 use anabranch_types::limits::SIGNATURE_SKEW_MAX;
-use anabranch_types::{Counter, SequenceNumber, ShardId, Timestamp};
+use anabranch_types::{Counter, SequenceNumber, ShardId};
 use std::sync::Arc;
 
 pub(crate) async fn get_shard_iterator(
@@ -62,10 +62,10 @@ pub(crate) async fn first_counter(
     match start {
         IteratorStart::TrimHorizon => Ok(Counter::ZERO),
         IteratorStart::AtSequenceNumber(number) if !number.is_between_records() => {
-            Ok(checked(context, map, shard, number, now)?.counter)
+            Ok(checked(gateway, context, map, shard, number).await?.counter)
         }
         IteratorStart::AtSequenceNumber(number) | IteratorStart::AfterSequenceNumber(number) => {
-            Ok(checked(context, map, shard, number, now)?.counter.next())
+            Ok(checked(gateway, context, map, shard, number).await?.counter.next())
         }
         IteratorStart::Latest => locate(gateway, context, map, shard, ReadStart::Latest).await,
         // Tolerate a client that passes its own current time.
@@ -77,12 +77,12 @@ pub(crate) async fn first_counter(
 }
 
 /// Checks that `number` belongs to this shard.
-fn checked(
+async fn checked(
+    gateway: &Gateway,
     context: &RequestContext,
     map: &StreamMap,
     shard: &Shard,
     number: SequenceNumber,
-    now: Timestamp,
 ) -> Result<SequenceNumber, ApiError> {
     let (text, name) = (number.to_string(), &map.stream.name);
     if number.epoch.shard != shard.id {
@@ -91,13 +91,13 @@ fn checked(
     if number.epoch != shard.epoch() {
         return Err(messages::starting_number_of_other_stream(&text, shard.id, name, context.account));
     }
-    if !has_arrived(number, now) {
+    if !is_genuine(gateway, context, map, number).await? {
         return Err(messages::invalid_starting_sequence_number(&text, &shard.id.to_string(), name, context.account));
     }
     Ok(number)
 }
 
-async fn locate(
+pub(super) async fn locate(
     gateway: &Gateway,
     context: &RequestContext,
     map: &StreamMap,

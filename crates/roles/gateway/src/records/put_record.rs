@@ -1,6 +1,6 @@
 //! PutRecord.
 
-use super::arrival::has_arrived;
+use super::arrival::is_genuine;
 use super::put_records::put;
 use crate::gateway::Gateway;
 use crate::monitoring::PutMeter;
@@ -20,7 +20,7 @@ pub(crate) async fn put_record(
     // Sequence numbers increase from a shard to its children, and from a stream to its successor of the same name.
     // Every issued number is thus below all future ones, and the ordering needs no further work.
     if let Some(above) = request.above
-        && !has_arrived(above, gateway.now())
+        && !is_genuine(gateway, context, &map, above).await?
     {
         return Err(messages::invalid_minimum_sequence_number(&above.to_string(), &map.stream.name, context.account));
     }

@@ -1,7 +1,8 @@
 //! Sequence numbers in requests.
 
-use super::world::{World, context, named};
+use super::world::{ScriptedReads, World, context, named};
 use anabranch_api::{ErrorCode, IteratorStart, Kinesis, PutEntry, PutRecord};
+use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_types::{Counter, PartitionKey, SequenceNumber, ShardEpoch, ShardId};
 use bytes::Bytes;
 use std::time::Duration;
@@ -32,6 +33,22 @@ async fn put_after(world: &World, above: SequenceNumber) -> Result<(), ErrorCode
     let entry = PutEntry { data: Bytes::from_static(b"x"), partition_key, explicit_hash_key: None };
     let request = PutRecord { stream: named("orders"), entry, above: Some(above) };
     world.gateway.put_record(&context(), request).await.map(drop).map_err(|error| error.code)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_number_from_the_far_future_is_genuine_if_the_shard_has_such_a_record() {
+    let mut world = World::over(FEATURE_LEVEL, ScriptedReads::scripted(|_, _| unreachable!("nothing reads")));
+    let epoch = world.active("orders", 1).shards()[0].epoch();
+    let (written, then) = (Counter::new(0, 6, 0), ScriptedReads::SKEWED);
+    let later = then.plus(Duration::from_secs(1));
+    let rejected = Err(ErrorCode::InvalidArgument);
+    for (counter, arrival, expected) in
+        [(written, then, Ok(())), (written, later, rejected), (ScriptedReads::TIP, then, rejected)]
+    {
+        let number = SequenceNumber::of_record(epoch, counter, arrival);
+        assert_eq!(world.iterator("orders", IteratorStart::AfterSequenceNumber(number)).await.map(drop), expected);
+        assert_eq!(put_after(&world, number).await, expected);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -322,6 +322,8 @@ pub struct ScriptedReads {
 impl ScriptedReads {
     /// The position of `Latest`.
     pub const TIP: Counter = Counter::from_bits(7 << 16).expect("63 bits");
+    /// A wrong clock has written records at this time, and none is later.
+    pub const SKEWED: Timestamp = START.plus(Duration::from_secs(365 * 86_400));
     /// The bucket that a throttled read reports.
     pub const BUCKET: Bucket = Bucket::ReadBytes;
 
@@ -353,8 +355,8 @@ impl StorageNode for ScriptedReads {
         })
     }
 
-    fn locate(&self, _: GroupId, _: ShardKey, _: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {
-        Box::pin(ready(Ok(Self::TIP)))
+    fn locate(&self, _: GroupId, _: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {
+        Box::pin(ready(Ok(if start == ReadStart::AtTimestamp(Self::SKEWED) { Counter::ZERO } else { Self::TIP })))
     }
 
     fn create_shards(&self, _: GroupId, _: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>> {
