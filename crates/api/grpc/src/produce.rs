@@ -5,6 +5,8 @@
 
 mod batches;
 mod credits;
+mod keys;
+mod record;
 mod sequencer;
 mod session;
 #[cfg(test)]

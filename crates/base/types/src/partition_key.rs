@@ -31,9 +31,13 @@ impl PartitionKey {
         &self.0
     }
 
-    /// The key's MD5 digest as an unsigned big-endian number. Source: AWS PutRecord API reference.
     pub fn hash_key(&self) -> HashKey {
-        HashKey(u128::from_be_bytes(Md5::digest(self.0.as_bytes()).into()))
+        Self::hash_key_of(self.0.as_bytes())
+    }
+
+    /// The MD5 digest of `key` as an unsigned big-endian number. Source: AWS PutRecord API reference.
+    pub fn hash_key_of(key: &[u8]) -> HashKey {
+        HashKey(u128::from_be_bytes(Md5::digest(key).into()))
     }
 }
 

@@ -3,6 +3,7 @@
 use crate::*;
 use anabranch_types::Tags;
 use futures::future::BoxFuture;
+use std::sync::Arc;
 
 /// A call to a service. It is boxed so that each implementation is compiled once, in its own crate.
 pub type Call<'a, T> = BoxFuture<'a, Result<T, ApiError>>;
@@ -39,6 +40,11 @@ macro_rules! service_trait {
             /// The stream's limit on the data and partition key of a record, if the stream is in this node's view. Does
             /// no I/O.
             fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64>;
+
+            /// The stream's open shards, if the stream is in this node's view. Does no I/O.
+            fn routes(&self, _context: &RequestContext, _stream: &StreamSelector) -> Option<Arc<dyn Routes>> {
+                None
+            }
 
             /// The write load of a stream's open shards, as far as it is known.
             fn shard_loads<'a>(

@@ -11,6 +11,7 @@ mod plaintext;
 mod put_record;
 pub(crate) mod put_records;
 pub(crate) mod route;
+pub(crate) mod routes;
 
 pub(crate) use get_records::get_records;
 pub(crate) use get_shard_iterator::get_shard_iterator;

@@ -5,6 +5,7 @@ use crate::records;
 use crate::target::Target;
 use anabranch_api::*;
 use anabranch_types::Tags;
+use std::sync::Arc;
 
 macro_rules! delegate {
     ($(
@@ -36,5 +37,9 @@ impl Kinesis for Gateway {
 
     fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {
         records::put_records::record_bytes_max(self, context, stream)
+    }
+
+    fn routes(&self, context: &RequestContext, stream: &StreamSelector) -> Option<Arc<dyn Routes>> {
+        records::routes::routes(self, context, stream)
     }
 }

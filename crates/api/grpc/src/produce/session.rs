@@ -2,7 +2,8 @@
 
 use super::batches::{Batch, Batches};
 use super::credits::Credits;
-use super::sequencer::{Call as SequencedCall, OrderKey, Outcome, QueuedRecord, RecordResult, Sequencer};
+use super::record::{Outcome, QueuedRecord, RecordResult};
+use super::sequencer::Sequencer;
 use super::writers::{Writers, writer_in};
 use crate::call::Call;
 use crate::charged_body::no_memory;
@@ -10,16 +11,15 @@ use crate::errors::{CallError, error_message};
 use crate::streaming::{draining, while_open};
 use crate::wire;
 use anabranch_api::{
-    ApiError, DescribeStreamSummary, ErrorCode, Numbering, PutRecords, PutResult, StreamDescriptionSummary,
-    StreamSelector, messages,
+    ApiError, DescribeStreamSummary, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages,
 };
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{
     ProduceBatch, ProduceFailed, ProduceOpen, ProduceRequest, ProduceResponse, ProduceStored, PutEntry,
 };
 use anabranch_runtime::Charge;
-use anabranch_types::WriterId;
 use anabranch_types::limits::RECORD_BYTES_MAX;
+use anabranch_types::{GroupId, PartitionKey, WriterId};
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
@@ -29,8 +29,6 @@ use tonic::{Code, Status, Streaming};
 
 const BATCH_RECORDS_MAX: usize = 5_000;
 const RESULTS_MAX: usize = 1_000;
-/// The most lanes. With more shards, several share a lane.
-const LANES_MAX: u32 = 64;
 /// The memory that an unacknowledged failure takes.
 const FAILURE_BYTES: usize = 256;
 /// How long to wait for the backend past its deadline.
@@ -51,13 +49,13 @@ pub(crate) async fn run(
     let Ok(opened) = opened else {
         return Err(Status::deadline_exceeded("The open message did not arrive in time."));
     };
-    let (stream, summary, record_timeout, writer) = opened?;
+    let (stream, record_timeout, writer) = opened?;
     let limits = &call.shared.options.limits;
     let mut session = Session {
         stream,
         record_timeout,
         writer,
-        sequencer: Sequencer::new(summary.open_shard_count.clamp(1, LANES_MAX) as usize),
+        sequencer: Sequencer::default(),
         credits: Credits::new(limits.produce_records, limits.produce_bytes),
         batches: Batches::default(),
         last_record: None,
@@ -80,7 +78,7 @@ pub(crate) async fn run(
 async fn open(
     call: &Call,
     inbound: &mut Streaming<ProduceRequest>,
-) -> Result<(StreamSelector, StreamDescriptionSummary, Duration, Option<WriterId>), Status> {
+) -> Result<(StreamSelector, Duration, Option<WriterId>), Status> {
     let first = inbound.message().await?.and_then(|message| {
         call.bytes.release(call.bytes.take_message_bytes());
         message.step
@@ -95,7 +93,7 @@ async fn open(
         let writer = writer.transpose()?;
         let input = DescribeStreamSummary { stream: stream.clone() };
         let context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
-        let described = loop {
+        loop {
             match call.service.describe_stream_summary(&context, input.clone()).await {
                 // Many clients reconnect at once after a node fails, so wait out the rate limit.
                 Err(ApiError { code: ErrorCode::LimitExceeded, retry_after: Some(wait), .. })
@@ -103,10 +101,9 @@ async fn open(
                 {
                     call.env.sleep(wait).await;
                 }
-                result => break result?,
+                result => return result.map(|_| (stream, timeout, writer)).map_err(CallError::from),
             }
-        };
-        Ok((stream, described, timeout, writer))
+        }
     };
     opened.await.map_err(|error: CallError| error.to_status())
 }
@@ -133,7 +130,8 @@ impl From<CallError> for End {
     }
 }
 
-type Settled = (SequencedCall, Result<Vec<PutResult>, ApiError>);
+/// A lane, and the outcome of its call.
+type Settled = (GroupId, Result<Vec<PutResult>, ApiError>);
 
 struct Session {
     call: Call,
@@ -194,8 +192,8 @@ impl Session {
                     Err(status) => return Err(End::Status(status)),
                 },
                 Some(()) = self.call.body.skip(), if closing.is_some() => {}
-                Some((call, outcome)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
-                    self.settle(call, outcome)?;
+                Some((lane, outcome)) = self.in_flight.next(), if !self.in_flight.is_empty() => {
+                    self.settle(lane, outcome)?;
                 }
                 permit = responses.reserve(), if has_output => match permit {
                     Ok(permit) => {
@@ -266,6 +264,9 @@ impl Session {
         })?;
         let deadline = self.call.env.clock.monotonic() + self.record_timeout;
         let bytes_max = self.record_bytes_max();
+        if let Some(routes) = self.call.service.routes(&self.call.context(), &self.stream) {
+            self.sequencer.set_routes(routes);
+        }
         for (at, record) in records.into_iter().enumerate() {
             if self.last_record.is_some_and(|last| record.number <= last) {
                 let field = format!("batch.records[{at}].number");
@@ -273,7 +274,8 @@ impl Session {
             }
             self.last_record = Some(record.number);
             let id = writers.id_of(&record).map_err(|error| error.within(&format!("batch.records[{at}]")))?;
-            let key = OrderKey::of(record.entry.as_ref().map_or("", |entry| &entry.partition_key));
+            let key =
+                PartitionKey::hash_key_of(record.entry.as_ref().map_or(&[], |entry| entry.partition_key.as_bytes()));
             let entry = wire::entry_in(record.entry);
             let entry = entry.and_then(|entry| check_size(&entry, bytes_max).map(|()| entry));
             let entry = entry.map_err(|error| error.within(&format!("batch.records[{at}].entry")));
@@ -292,14 +294,16 @@ impl Session {
     /// Starts every call that can be made.
     fn start_calls(&mut self) {
         let now = self.call.env.clock.monotonic();
-        while let Some(next) = self.sequencer.take(now) {
-            let entries = next.records.iter().filter_map(|record| record.entry.clone().ok()).collect();
+        while let Some(lane) = self.sequencer.take(now) {
+            let records = self.sequencer.call(lane);
+            let entries =
+                records.iter().map(|record| record.entry.clone().expect("a call has valid records")).collect();
             let request = PutRecords { stream: self.stream.clone(), entries };
             let timeout = self.call.request_timeout();
             let mut context = self.call.context_until(self.call.new_request_id(), now + timeout);
             if self.writer.is_some() {
-                let written = next.records.iter().filter(|record| record.entry.is_ok());
-                context.numbering = Numbering::Given(written.filter_map(|record| record.id).collect());
+                let ids = records.iter().map(|record| record.id.expect("a writer's records have identities"));
+                context.numbering = Numbering::Given(ids.collect());
             }
             let service = Arc::clone(&self.call.service);
             self.in_flight.push(
@@ -309,7 +313,7 @@ impl Session {
                         Ok(outcome) => outcome.map(|outcomes| outcomes.results),
                         Err(_) => Err(ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)),
                     };
-                    (next, outcome)
+                    (lane, outcome)
                 }
                 .boxed(),
             );
@@ -317,26 +321,26 @@ impl Session {
     }
 
     /// Ends the session if the data stream no longer exists.
-    fn settle(&mut self, mut call: SequencedCall, outcome: Result<Vec<PutResult>, ApiError>) -> Result<(), End> {
+    fn settle(&mut self, lane: GroupId, outcome: Result<Vec<PutResult>, ApiError>) -> Result<(), End> {
         let outcome = match outcome {
             Err(error) if error.code == ErrorCode::ResourceNotFound => return Err(End::Error(error.into())),
-            Err(error) if error.code == ErrorCode::Validation && self.reject_too_large(&mut call) => {
+            Err(error) if error.code == ErrorCode::Validation && self.reject_too_large(lane) => {
                 Err(messages::not_yet("the stream's record size limit was lowered").with_retry_after(Duration::ZERO))
             }
             outcome => outcome,
         };
-        self.sequencer.settle(call, outcome, self.call.env.clock.monotonic());
+        self.sequencer.settle(lane, outcome, self.call.env.clock.monotonic());
         Ok(())
     }
 
     /// Marks the records that exceed a size limit that was lowered after they were accepted. They failed the whole
     /// call, and the other records can be retried. Returns whether it found any.
-    fn reject_too_large(&self, call: &mut SequencedCall) -> bool {
+    fn reject_too_large(&mut self, lane: GroupId) -> bool {
         let (bytes_max, mut found) = (self.record_bytes_max(), false);
-        for record in &mut call.records {
+        for record in self.sequencer.call(lane) {
             let checked = record.entry.as_ref().map_or(Ok(()), |entry| check_size(entry, bytes_max));
             if let Err(error) = checked {
-                record.reject(error);
+                record.entry = Err(Box::new(error));
                 found = true;
             }
         }

@@ -1,12 +1,19 @@
 //! Per-key order under any behaviour of the backend and the client.
 
-use super::sequencer::*;
+use super::keys::NoSuchFailure;
+use super::record::{Outcome, QueuedRecord};
+use super::sequencer::Sequencer;
 use crate::errors::CallError;
-use anabranch_api::{ApiError, ErrorCode, PutEntry, PutRecordOutput, PutResult};
-use anabranch_types::{Counter, HashKey, PartitionKey, SequenceNumber, ShardEpoch, ShardId, Timestamp};
+use anabranch_api::{ApiError, ErrorCode, PutEntry, PutRecordOutput, PutResult, Route, Routes};
+use anabranch_types::{
+    Counter, GroupId, HashKey, HashKeyRange, PartitionKey, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp,
+};
 use bytes::Bytes;
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
+use std::sync::Arc;
 use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -26,207 +33,204 @@ fn broken() -> ApiError {
     ApiError::new(ErrorCode::InternalFailure, "broken")
 }
 
-fn record(number: u64, key: &str) -> QueuedRecord {
+fn failed(error: impl Into<CallError>) -> Outcome {
+    Outcome::Failed(Box::new(error.into()))
+}
+
+/// Equal shards, each in the group that is listed for it.
+struct Shards {
+    version: u32,
+    groups: Vec<u32>,
+}
+
+impl Routes for Shards {
+    fn version(&self) -> (StreamUid, ShardId) {
+        (StreamUid(1), ShardId(self.version))
+    }
+
+    fn route(&self, key: HashKey) -> Route {
+        let ranges = HashKeyRange::tiles(NonZeroU32::new(self.groups.len() as u32).expect("a shard"));
+        let at = ranges.partition_point(|range| range.end() < key);
+        Route { group: GroupId(self.groups[at]), range: ranges[at] }
+    }
+}
+
+fn with_shards(groups: &[u32]) -> Sequencer {
+    let mut sequencer = Sequencer::default();
+    sequencer.set_routes(Arc::new(Shards { version: 0, groups: groups.to_vec() }));
+    sequencer
+}
+
+/// The keys 0 to 7 hash to the eighths of the hash key space.
+fn hash(key: u8) -> HashKey {
+    HashKey(u128::from(key) << 125 | 1 << 100)
+}
+
+fn record(number: u64, key: u8) -> QueuedRecord {
     routed(number, key, None)
 }
 
-fn routed(number: u64, key: &str, hash_key: Option<u128>) -> QueuedRecord {
-    let entry = PutEntry {
-        data: Bytes::new(),
-        partition_key: PartitionKey::new(key.to_owned()).expect("a key"),
-        explicit_hash_key: hash_key.map(HashKey),
-    };
-    QueuedRecord::new(number, 0, OrderKey::of(key), Ok(entry), DEADLINE)
+fn routed(number: u64, key: u8, route: Option<u8>) -> QueuedRecord {
+    let partition_key = PartitionKey::new(key.to_string()).expect("a key");
+    let entry = PutEntry { data: Bytes::new(), partition_key, explicit_hash_key: route.map(hash) };
+    QueuedRecord::new(number, 0, hash(key), Ok(entry), DEADLINE)
 }
 
-fn malformed(number: u64, key: &str) -> QueuedRecord {
-    QueuedRecord::new(number, 0, OrderKey::of(key), Err(CallError::field("data", "is odd")), DEADLINE)
+fn malformed(number: u64, key: u8) -> QueuedRecord {
+    QueuedRecord::new(number, 0, hash(key), Err(CallError::field("data", "is odd")), DEADLINE)
 }
 
-fn numbers(call: &Call) -> Vec<u64> {
-    call.records.iter().map(|record| record.number).collect()
+fn push_all(sequencer: &mut Sequencer, records: &[(u64, u8)]) {
+    records.iter().for_each(|(number, key)| sequencer.push(record(*number, *key)));
+}
+
+/// Starts the next call, and returns its group and record numbers.
+fn take(sequencer: &mut Sequencer, now: Duration) -> Option<(u32, Vec<u64>)> {
+    let group = sequencer.take(now)?;
+    Some((group.0, sequencer.call(group).iter().map(|record| record.number).collect()))
+}
+
+fn all_stored(sequencer: &mut Sequencer, group: u32) {
+    let results = vec![Ok(stored()); sequencer.call(GroupId(group)).len()];
+    sequencer.settle(GroupId(group), Ok(results), START);
 }
 
 fn outcomes(sequencer: &mut Sequencer) -> Vec<(u64, Outcome)> {
-    std::iter::from_fn(|| sequencer.next_result())
-        .map(|push_result| (push_result.number, push_result.outcome))
-        .collect()
+    std::iter::from_fn(|| sequencer.next_result()).map(|result| (result.number, result.outcome)).collect()
 }
 
 #[test]
-fn records_that_arrive_during_a_call_form_the_next_call_of_their_lane() {
-    let mut sequencer = Sequencer::new(1);
-    sequencer.push(record(1, "a"));
-    let first = sequencer.take(START).expect("a call");
-    for (number, key) in [(2, "a"), (3, "b"), (4, "a")] {
-        sequencer.push(record(number, key));
+fn each_group_has_one_call_and_waits_for_no_other_group() {
+    let mut sequencer = with_shards(&[1, 2, 1, 2]);
+    push_all(&mut sequencer, &[(1, 0), (2, 2), (3, 4)]);
+    assert_eq!(take(&mut sequencer, START), Some((1, vec![1, 3])));
+    assert_eq!(take(&mut sequencer, START), Some((2, vec![2])));
+    push_all(&mut sequencer, &[(4, 0), (5, 6), (6, 2)]);
+    assert_eq!((take(&mut sequencer, START), sequencer.wakes_at()), (None, None));
+    all_stored(&mut sequencer, 2);
+    assert_eq!(take(&mut sequencer, START), Some((2, vec![6, 5])));
+}
+
+#[test]
+fn a_throttled_shard_pauses_without_its_lane_and_resumes_with_few_records() {
+    let mut sequencer = with_shards(&[1, 1]);
+    (1..=300).for_each(|number| sequencer.push(record(number, 0)));
+    take(&mut sequencer, START).expect("a call");
+    push_all(&mut sequencer, &[(301, 0), (302, 7)]);
+    let results = (1..=300).map(|number| if number == 1 { Ok(stored()) } else { Err(throttled(250)) });
+    sequencer.settle(GroupId(1), Ok(results.collect()), START);
+    assert_eq!(take(&mut sequencer, START), Some((1, vec![302])));
+    all_stored(&mut sequencer, 1);
+    let resumed = Duration::from_millis(250);
+    assert_eq!((take(&mut sequencer, resumed / 2), sequencer.wakes_at()), (None, Some(resumed)));
+    for numbers in [2..=65, 66..=193, 194..=301] {
+        assert_eq!(take(&mut sequencer, resumed), Some((1, numbers.collect())));
+        all_stored(&mut sequencer, 1);
     }
-    assert!(sequencer.take(START).is_none(), "the lane has its call");
-    sequencer.settle(first, Ok(vec![Ok(stored())]), START);
-    let second = sequencer.take(START).expect("a call");
-    assert_eq!(numbers(&second), [3, 2, 4]);
-}
-
-fn all_stored(sequencer: &mut Sequencer, call: Call, now: Duration) {
-    let results = call.records.iter().map(|_| Ok(stored())).collect();
-    sequencer.settle(call, Ok(results), now);
 }
 
 #[test]
-fn lanes_that_are_ready_together_share_a_call() {
-    let mut sequencer = Sequencer::new(2);
-    sequencer.push(routed(1, "a", Some(0)));
-    let first = sequencer.take(START).expect("a call");
-    sequencer.push(routed(2, "a", Some(0)));
-    sequencer.push(routed(3, "b", Some(u128::MAX)));
-    assert_eq!(sequencer.take(START).map(|call| numbers(&call)), Some(vec![3]), "the other lane has its call");
-    all_stored(&mut sequencer, first, START);
-    sequencer.push(routed(4, "c", Some(0)));
-    assert_eq!(sequencer.take(START).map(|call| numbers(&call)), Some(vec![2, 4]));
+fn after_a_reshard_only_the_children_wait_for_the_call_to_their_parent() {
+    let mut sequencer = with_shards(&[1, 2]);
+    sequencer.push(record(1, 0));
+    take(&mut sequencer, START).expect("a call");
+    sequencer.push(record(2, 0));
+    sequencer.set_routes(Arc::new(Shards { version: 1, groups: vec![3, 4, 2, 2] }));
+    push_all(&mut sequencer, &[(3, 0), (4, 7)]);
+    assert_eq!(take(&mut sequencer, START), Some((2, vec![4])));
+    assert_eq!((take(&mut sequencer, START), sequencer.wakes_at()), (None, None));
+    sequencer.settle(GroupId(1), Err(throttled(0)), START);
+    assert_eq!(take(&mut sequencer, START), Some((3, vec![1, 2, 3])));
 }
 
 #[test]
-fn a_slow_lane_goes_alone_until_a_call_is_fast_again() {
-    let (mut sequencer, late) = (Sequencer::new(3), Duration::from_millis(500));
-    let push_three = |sequencer: &mut Sequencer, from: u64| {
-        for (nth, route) in [0, u128::MAX / 2, u128::MAX].into_iter().enumerate() {
-            sequencer.push(routed(from + nth as u64, &format!("key{nth}"), Some(route)));
-        }
-    };
-    sequencer.push(routed(1, "key1", Some(u128::MAX / 2)));
-    let slow = sequencer.take(START).expect("a call");
-    all_stored(&mut sequencer, slow, late);
-    push_three(&mut sequencer, 2);
-    let together = sequencer.take(late).expect("a call");
-    let alone = sequencer.take(late).expect("a call");
-    assert_eq!((numbers(&together), numbers(&alone)), (vec![2, 4], vec![3]));
-    all_stored(&mut sequencer, together, late);
-    all_stored(&mut sequencer, alone, late);
-    push_three(&mut sequencer, 5);
-    assert_eq!(sequencer.take(late).map(|call| numbers(&call)), Some(vec![5, 6, 7]));
+fn the_shards_of_a_lane_take_turns_when_its_calls_are_full() {
+    let mut sequencer = with_shards(&[1, 1]);
+    (0..9_000).for_each(|number| sequencer.push(record(number, 0)));
+    sequencer.push(record(9_000, 7));
+    assert_eq!(take(&mut sequencer, START), Some((1, (0..4_000).collect())));
+    all_stored(&mut sequencer, 1);
+    assert_eq!(take(&mut sequencer, START), Some((1, [9_000].into_iter().chain(4_000..7_999).collect())));
 }
 
 #[test]
-fn records_of_one_key_with_two_routes_are_never_in_one_call() {
-    let mut sequencer = Sequencer::new(2);
-    for (number, route) in [(1, 0), (2, 0), (3, u128::MAX), (4, 0)] {
-        sequencer.push(routed(number, "a", Some(route)));
+fn records_of_one_key_with_two_routes_are_never_in_flight_together() {
+    let mut sequencer = with_shards(&[1, 2]);
+    for (number, route) in [(1, None), (2, Some(0)), (3, Some(7)), (4, None)] {
+        sequencer.push(routed(number, 0, route));
     }
-    for expected in [vec![1, 2], vec![3], vec![4]] {
-        let call = sequencer.take(START).expect("a call");
-        assert_eq!(numbers(&call), expected);
-        assert!(sequencer.take(START).is_none(), "its key is in flight");
-        let results = call.records.iter().map(|_| Ok(stored())).collect();
-        sequencer.settle(call, Ok(results), START);
+    for (group, numbers) in [(1, vec![1, 2]), (2, vec![3]), (1, vec![4])] {
+        assert_eq!(take(&mut sequencer, START), Some((group, numbers)));
+        assert_eq!(take(&mut sequencer, START), None, "its key is in flight");
+        all_stored(&mut sequencer, group);
     }
     assert!(sequencer.is_idle());
 }
 
 #[test]
 fn the_service_need_not_hash_a_key_again() {
-    let mut sequencer = Sequencer::new(1);
-    sequencer.push(record(1, "a"));
-    sequencer.push(routed(2, "b", Some(7)));
-    let call = sequencer.take(START).expect("a call");
-    let routes = call.records.iter().map(|record| record.entry.as_ref().expect("a record").explicit_hash_key);
-    let hash_of_a = PartitionKey::new("a".to_owned()).expect("a key").hash_key();
-    assert_eq!(routes.collect::<Vec<_>>(), [Some(hash_of_a), Some(HashKey(7))]);
+    let routes = [record(1, 3), routed(2, 3, Some(7))].map(|record| record.entry.expect("valid").explicit_hash_key);
+    assert_eq!(routes, [Some(hash(3)), Some(hash(7))]);
 }
 
 #[test]
-fn a_call_has_at_most_4_000_records() {
-    let mut sequencer = Sequencer::new(1);
-    (0..4_001).for_each(|number| sequencer.push(record(number, "a")));
-    let call = sequencer.take(START).expect("a call");
-    assert_eq!(call.records.len(), 4_000);
-    let results = call.records.iter().map(|_| Ok(stored())).collect();
-    sequencer.settle(call, Ok(results), START);
-    assert_eq!(sequencer.take(START).map(|call| numbers(&call)), Some(vec![4_000]));
-}
-
-#[test]
-fn a_throttled_record_is_retried_in_order_after_the_hint() {
-    let mut sequencer = Sequencer::new(1);
-    (1..=3).for_each(|number| sequencer.push(record(number, "a")));
-    let call = sequencer.take(START).expect("a call");
-    sequencer.push(record(4, "a"));
-    let results = vec![Ok(stored()), Err(throttled(250)), Err(throttled(250))];
-    sequencer.settle(call, Ok(results), START);
-    assert_eq!(outcomes(&mut sequencer), [(1, Outcome::Stored(stored()))]);
-    assert_eq!(sequencer.wakes_at(), Some(Duration::from_millis(250)));
-    assert!(sequencer.take(Duration::from_millis(249)).is_none());
-    assert_eq!(sequencer.take(Duration::from_millis(250)).map(|call| numbers(&call)), Some(vec![2, 3, 4]));
-}
-
-#[test]
-fn an_unavailable_call_is_retried_whole() {
-    let mut sequencer = Sequencer::new(1);
-    (1..=2).for_each(|number| sequencer.push(record(number, "a")));
-    let call = sequencer.take(START).expect("a call");
-    let unavailable = ApiError::new(ErrorCode::ServiceUnavailable, "the disk is full");
-    sequencer.settle(call, Err(unavailable), START);
+fn an_unavailable_call_is_retried() {
+    let mut sequencer = with_shards(&[1]);
+    push_all(&mut sequencer, &[(1, 0), (2, 0)]);
+    take(&mut sequencer, START).expect("a call");
+    sequencer.settle(GroupId(1), Err(ApiError::new(ErrorCode::ServiceUnavailable, "the disk is full")), START);
     assert!(!sequencer.has_results());
-    assert_eq!(sequencer.take(DEADLINE / 2).map(|call| numbers(&call)), Some(vec![1, 2]));
+    assert_eq!(take(&mut sequencer, DEADLINE / 2), Some((1, vec![1, 2])));
 }
 
 #[test]
-fn a_record_that_times_out_fails_with_its_last_error() {
-    let mut sequencer = Sequencer::new(1);
-    (1..=2).for_each(|number| sequencer.push(record(number, "a")));
-    let call = sequencer.take(START).expect("a call");
-    sequencer.settle(call, Ok(vec![Err(throttled(10)), Err(throttled(10))]), START);
-    assert!(sequencer.take(DEADLINE).is_none());
-    assert_eq!(outcomes(&mut sequencer), [(1, Outcome::Failed(throttled(10).into())), (2, Outcome::Blocked(1))]);
+fn a_record_that_times_out_fails_with_the_last_error_of_its_shard() {
+    let mut sequencer = with_shards(&[1]);
+    push_all(&mut sequencer, &[(1, 0), (2, 0)]);
+    take(&mut sequencer, START).expect("a call");
+    sequencer.settle(GroupId(1), Err(throttled(10)), START);
+    assert_eq!(take(&mut sequencer, DEADLINE), None);
+    assert_eq!(outcomes(&mut sequencer), [(1, failed(throttled(10))), (2, Outcome::Blocked(1))]);
     sequencer.acknowledge(1).expect("it failed");
-    sequencer.push(QueuedRecord::new(3, 0, OrderKey::of("a"), record(3, "a").entry, DEADLINE * 2));
-    let call = sequencer.take(DEADLINE).expect("a call");
-    sequencer.settle(call, Ok(vec![Err(throttled(60_000))]), DEADLINE);
-    assert_eq!(
-        outcomes(&mut sequencer),
-        [(3, Outcome::Failed(throttled(60_000).into()))],
-        "the hint is beyond its time"
-    );
+    sequencer.push(QueuedRecord { deadline: DEADLINE * 2, ..record(3, 0) });
+    take(&mut sequencer, DEADLINE).expect("a call");
+    sequencer.settle(GroupId(1), Err(throttled(60_000)), DEADLINE);
+    assert_eq!(outcomes(&mut sequencer), [(3, failed(throttled(60_000)))], "the hint is beyond its time");
 }
 
 #[test]
 fn a_failure_blocks_its_key_until_it_is_acknowledged() {
-    let mut sequencer = Sequencer::new(1);
-    for (number, key) in [(1, "a"), (2, "a"), (3, "b")] {
-        sequencer.push(record(number, key));
-    }
-    let call = sequencer.take(START).expect("a call");
-    sequencer.push(record(4, "a"));
-    sequencer.settle(call, Ok(vec![Err(broken()), Err(broken()), Ok(stored())]), START);
-    sequencer.push(record(5, "a"));
-    let failed = |error: ApiError| Outcome::Failed(error.into());
+    let mut sequencer = with_shards(&[1]);
+    push_all(&mut sequencer, &[(1, 0), (2, 0), (3, 1)]);
+    take(&mut sequencer, START).expect("a call");
+    sequencer.push(record(4, 0));
+    sequencer.settle(GroupId(1), Ok(vec![Err(broken()), Err(broken()), Ok(stored())]), START);
+    sequencer.push(record(5, 0));
     let results = [
         (1, failed(broken())),
         (2, failed(broken())),
-        (4, Outcome::Blocked(1)),
         (3, Outcome::Stored(stored())),
+        (4, Outcome::Blocked(1)),
         (5, Outcome::Blocked(1)),
     ];
     assert_eq!(outcomes(&mut sequencer), results);
     assert_eq!(sequencer.acknowledge(4), Err(NoSuchFailure(4)));
     assert_eq!(sequencer.acknowledge(1), Ok(()));
-    sequencer.push(record(6, "a"));
+    sequencer.push(record(6, 0));
     assert_eq!(outcomes(&mut sequencer), [(6, Outcome::Blocked(2))]);
     assert_eq!((sequencer.acknowledge(2), sequencer.acknowledge(2)), (Ok(()), Err(NoSuchFailure(2))));
-    sequencer.push(record(7, "a"));
-    assert_eq!(sequencer.take(START).map(|call| numbers(&call)), Some(vec![7]));
+    sequencer.push(record(7, 0));
+    assert_eq!(take(&mut sequencer, START), Some((1, vec![7])));
 }
 
 #[test]
 fn an_unwritable_record_fails_in_order() {
-    let mut sequencer = Sequencer::new(1);
-    sequencer.push(record(1, "a"));
-    sequencer.push(malformed(2, "a"));
-    sequencer.push(record(3, "a"));
-    let call = sequencer.take(START).expect("a call");
-    assert_eq!(numbers(&call), [1]);
+    let mut sequencer = with_shards(&[1]);
+    [record(1, 0), malformed(2, 0), record(3, 0)].into_iter().for_each(|record| sequencer.push(record));
+    assert_eq!(take(&mut sequencer, START), Some((1, vec![1])));
     assert!(!sequencer.has_results());
-    sequencer.settle(call, Ok(vec![Ok(stored())]), START);
-    let odd = Outcome::Failed(CallError::field("data", "is odd"));
+    all_stored(&mut sequencer, 1);
+    let odd = failed(CallError::field("data", "is odd"));
     assert_eq!(outcomes(&mut sequencer), [(1, Outcome::Stored(stored())), (2, odd), (3, Outcome::Blocked(2))]);
     assert!(sequencer.is_idle());
 }
@@ -240,32 +244,34 @@ enum Step {
         odd: bool,
     },
     Take,
-    /// Settles a call. Each key has this many records stored, and the rest are throttled or fail.
+    /// Settles a call. Each route has this many records stored, and the rest are throttled or fail.
     Settle {
         which: usize,
         stored: usize,
-        last_error: bool,
+        pause_ms: Option<u64>,
     },
-    /// Rejects a whole call.
-    Reject {
+    /// Rejects a call because one of its records has become invalid.
+    Invalidate {
         which: usize,
-        again: bool,
     },
+    Reshard(Vec<u32>),
     Acknowledge,
     Wait {
         millis: u64,
     },
 }
 
-fn step() -> impl Strategy<Value = Step> {
+/// `irregular` is the share of records with an explicit hash key.
+fn step(irregular: f64) -> impl Strategy<Value = Step> {
+    let pause = proptest::option::weighted(0.8, prop_oneof![Just(0), Just(100), Just(5_000)]);
     prop_oneof![
-        6 => (0u8..4, proptest::option::weighted(0.3, 0u8..3), proptest::bool::weighted(0.05))
+        16 => (0u8..8, proptest::option::weighted(irregular, 0u8..8), proptest::bool::weighted(irregular / 5.0))
             .prop_map(|(key, route, odd)| Step::Push { key, route, odd }),
-        4 => Just(Step::Take),
-        3 => (0usize..4, 0usize..6, any::<bool>())
-            .prop_map(|(which, stored, last_error)| Step::Settle { which, stored, last_error }),
-        1 => (0usize..4, any::<bool>()).prop_map(|(which, again)| Step::Reject { which, again }),
-        1 => Just(Step::Acknowledge),
+        8 => Just(Step::Take),
+        6 => (0usize..4, 0usize..4, pause).prop_map(|(which, stored, pause_ms)| Step::Settle { which, stored, pause_ms }),
+        1 => (0usize..40).prop_map(|which| Step::Invalidate { which }),
+        2 => proptest::collection::vec(1u32..4, 1..6).prop_map(Step::Reshard),
+        4 => Just(Step::Acknowledge),
         2 => (1u64..20_000).prop_map(|millis| Step::Wait { millis }),
     ]
 }
@@ -273,105 +279,113 @@ fn step() -> impl Strategy<Value = Step> {
 /// Checks the ordering invariants at every step.
 #[derive(Default)]
 struct Model {
-    pushed: BTreeMap<u64, String>,
-    finished: BTreeSet<u64>,
-    /// The stored record numbers of each key.
-    stored: BTreeMap<String, Vec<u64>>,
-    /// The unacknowledged failures of each key.
-    failures: BTreeMap<String, BTreeSet<u64>>,
-    in_flight: Vec<Call>,
+    sequencer: Sequencer,
+    now: Duration,
+    pushed: u64,
+    reshards: u32,
+    /// The key of each record without a result.
+    pending: BTreeMap<u64, HashKey>,
+    failures: BTreeSet<(HashKey, u64)>,
+    in_flight: Vec<GroupId>,
 }
 
 impl Model {
-    fn receive(&mut self, sequencer: &mut Sequencer) {
-        for (number, outcome) in outcomes(sequencer) {
-            assert!(self.finished.insert(number), "{number} has two results");
-            let key = self.pushed[&number].clone();
-            match outcome {
-                Outcome::Stored(_) => {
-                    let before = self.stored.entry(key.clone()).or_default();
-                    assert!(before.last().is_none_or(|last| *last < number), "{number} overtook {before:?}");
-                    before.push(number);
-                    let blocking = self.failures.get(&key).and_then(|failures| failures.first());
-                    assert!(blocking.is_none_or(|first| number < *first), "{number} was stored behind {blocking:?}");
+    fn apply(&mut self, step: Step) {
+        match step {
+            Step::Push { key, route, odd } => {
+                self.pushed += 1;
+                let record = if odd { malformed(self.pushed, key) } else { routed(self.pushed, key, route) };
+                self.pending.insert(record.number, record.key);
+                self.sequencer.push(QueuedRecord { deadline: self.now + DEADLINE, ..record });
+            }
+            Step::Take => self.take(),
+            Step::Settle { which, stored, pause_ms } => {
+                self.settle(which, stored, &pause_ms.map_or_else(broken, throttled));
+            }
+            Step::Invalidate { which } => {
+                if let Some(group) = self.in_flight.first() {
+                    let call = self.sequencer.call(*group);
+                    call[which % call.len()].entry = malformed(0, 0).entry;
+                    self.settle(0, 0, &throttled(0));
                 }
-                Outcome::Failed(_) => self.failures.entry(key).or_default().extend([number]),
-                Outcome::Blocked(by) => assert!(self.failures[&key].contains(&by), "{number} is blocked by {by}"),
+            }
+            Step::Reshard(groups) => {
+                self.reshards += 1;
+                self.sequencer.set_routes(Arc::new(Shards { version: self.reshards, groups }));
+            }
+            Step::Acknowledge => {
+                if let Some((_, number)) = self.failures.pop_first() {
+                    assert_eq!(self.sequencer.acknowledge(number), Ok(()));
+                }
+            }
+            Step::Wait { millis } => self.now += Duration::from_millis(millis),
+        }
+        self.receive();
+    }
+
+    fn receive(&mut self) {
+        for (number, outcome) in outcomes(&mut self.sequencer) {
+            let key = self.pending.remove(&number).expect("a record has one result");
+            assert!(!self.pending.range(..number).any(|(_, other)| *other == key), "{number} overtook its key");
+            match outcome {
+                Outcome::Stored(_) => assert!(!self.is_blocked(key), "{number} was stored behind a failure"),
+                Outcome::Failed(_) => self.failures.extend([(key, number)]),
+                Outcome::Blocked(by) => assert!(self.failures.contains(&(key, by)), "{number} is blocked by {by}"),
             }
         }
+        assert!(!self.pending.values().any(|key| self.is_blocked(*key)), "a record waits behind a failure");
     }
 
-    fn take(&mut self, sequencer: &mut Sequencer, now: Duration) {
-        let Some(call) = sequencer.take(now) else { return };
-        for record in &call.records {
-            let elsewhere = self.in_flight.iter().flat_map(|call| &call.records).any(|other| other.key == record.key);
-            assert!(!elsewhere, "a key is in one call");
+    fn is_blocked(&self, key: HashKey) -> bool {
+        self.failures.iter().any(|(other, _)| *other == key)
+    }
+
+    fn take(&mut self) {
+        let Some(group) = self.sequencer.take(self.now) else {
+            assert!(self.sequencer.wakes_at().is_none_or(|at| at > self.now), "the session would spin");
+            return;
+        };
+        let call = self.sequencer.call(group).to_vec();
+        for record in &call {
+            assert!(record.entry.is_ok() && call.iter().all(|it| it.key != record.key || it.route == record.route));
+            for other in &self.in_flight {
+                assert!(self.sequencer.call(*other).iter().all(|it| it.key != record.key), "a key is in two calls");
+            }
         }
-        self.in_flight.push(call);
+        self.in_flight.push(group);
     }
 
-    fn settle(&mut self, sequencer: &mut Sequencer, which: usize, store: usize, error: &ApiError, now: Duration) {
+    fn settle(&mut self, which: usize, store: usize, error: &ApiError) {
         if self.in_flight.is_empty() {
             return;
         }
-        let call = self.in_flight.remove(which % self.in_flight.len());
-        let mut seen: BTreeMap<OrderKey, usize> = BTreeMap::new();
+        let group = self.in_flight.remove(which % self.in_flight.len());
+        let mut seen = BTreeMap::<HashKey, usize>::new();
         let result = |record: &QueuedRecord| -> PutResult {
-            let nth = seen.entry(record.key).or_default();
+            let nth = seen.entry(record.route).or_default();
             *nth += 1;
             if *nth <= store { Ok(stored()) } else { Err(error.clone()) }
         };
-        let results = call.records.iter().map(result).collect();
-        sequencer.settle(call, Ok(results), now);
+        let results = self.sequencer.call(group).iter().map(result).collect();
+        self.sequencer.settle(group, Ok(results), self.now);
     }
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig { cases: 512, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
     #[test]
     fn no_record_overtakes_its_key_and_each_gets_one_result(
-        lanes in 1usize..4, steps in proptest::collection::vec(step(), 1..200)
+        steps in prop_oneof![proptest::collection::vec(step(0.005), 1..200), proptest::collection::vec(step(0.3), 1..200)]
     ) {
-        let (mut sequencer, mut model) = (Sequencer::new(lanes), Model::default());
-        let (mut now, mut number) = (START, 0);
-        for step in steps {
-            match step {
-                Step::Push { key, route, odd } => {
-                    number += 1;
-                    let key = format!("key{key}");
-                    let route = route.map(|route| u128::from(route) << 126);
-                    let mut record = if odd { malformed(number, &key) } else { routed(number, &key, route) };
-                    record.deadline = now + DEADLINE;
-                    model.pushed.insert(number, key);
-                    sequencer.push(record);
-                }
-                Step::Take => model.take(&mut sequencer, now),
-                Step::Settle { which, stored, last_error } => {
-                    let error = if last_error { throttled(100) } else { broken() };
-                    model.settle(&mut sequencer, which, stored, &error, now);
-                }
-                Step::Reject { which, again } => {
-                    let error = if again { throttled(5_000) } else { broken() };
-                    model.settle(&mut sequencer, which, 0, &error, now);
-                }
-                Step::Acknowledge => {
-                    let first = model.failures.values().flatten().next().copied();
-                    if let Some(first) = first {
-                        prop_assert_eq!(sequencer.acknowledge(first), Ok(()));
-                        model.failures.values_mut().for_each(|failures| failures.retain(|number| *number != first));
-                    }
-                }
-                Step::Wait { millis } => now += Duration::from_millis(millis),
-            }
-            model.receive(&mut sequencer);
-        }
+        let mut model = Model::default();
+        steps.into_iter().for_each(|step| model.apply(step));
         // A backend that accepts everything completes all remaining records.
-        for _ in 0..1_000 {
-            model.settle(&mut sequencer, 0, usize::MAX, &broken(), now);
-            model.take(&mut sequencer, now);
-            model.receive(&mut sequencer);
-            now = now.max(sequencer.wakes_at().unwrap_or(now));
+        for _ in 0..400 {
+            model.apply(Step::Settle { which: 0, stored: usize::MAX, pause_ms: None });
+            model.apply(Step::Take);
+            model.now = model.now.max(model.sequencer.wakes_at().unwrap_or(model.now));
         }
-        prop_assert!(sequencer.is_idle());
-        prop_assert_eq!(model.finished.len(), model.pushed.len());
+        prop_assert!(model.sequencer.is_idle() && model.pending.is_empty());
     }
 }

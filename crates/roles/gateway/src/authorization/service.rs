@@ -11,6 +11,7 @@ use crate::tokens::page::{self, Cursor};
 use anabranch_api::*;
 use anabranch_policy::resource_warnings;
 use anabranch_types::Tags;
+use std::sync::Arc;
 
 /// The most warnings that one PutResourcePolicy call logs.
 const POLICY_WARNINGS_MAX: usize = 10;
@@ -119,6 +120,11 @@ impl Kinesis for AuthorizedGateway {
     /// Not authorized here: the frontends reveal the limit only to clients that write.
     fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {
         self.gateway.record_bytes_max(context, stream)
+    }
+
+    /// Not authorized here: no frontend reveals the routes.
+    fn routes(&self, context: &RequestContext, stream: &StreamSelector) -> Option<Arc<dyn Routes>> {
+        self.gateway.routes(context, stream)
     }
 
     fn shard_loads<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Vec<ShardWriteLoad>> {

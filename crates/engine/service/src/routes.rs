@@ -1,0 +1,19 @@
+//! Where a stream's records are written, for a frontend that schedules its own puts.
+
+use anabranch_types::{GroupId, HashKey, HashKeyRange, ShardId, StreamUid};
+
+/// The open shards of a stream at one moment. They are only a hint, because a put routes its records itself.
+pub trait Routes: Send + Sync {
+    /// The stream and its newest shard. Equal versions have equal routes.
+    fn version(&self) -> (StreamUid, ShardId);
+
+    /// The open shard that owns `key`.
+    fn route(&self, key: HashKey) -> Route;
+}
+
+/// A shard's replication group and hash keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Route {
+    pub group: GroupId,
+    pub range: HashKeyRange,
+}
