@@ -49,6 +49,8 @@ struct State {
     /// Set while a message has begun to arrive but has not been taken. Only this code can see that a message has
     /// stalled.
     wait: Option<ClientWait>,
+    /// Whether the taken messages have records without a result.
+    is_writing: bool,
 }
 
 fn cost(bytes: usize) -> usize {
@@ -65,6 +67,7 @@ impl CallMemory {
             message_bytes: 0,
             elements: memory.open(),
             wait: None,
+            is_writing: false,
         }));
         CallMemory { state, memory, evict }
     }
@@ -72,10 +75,25 @@ impl CallMemory {
     /// Charges received bytes. They are evictable until their message is taken or the request is complete.
     pub fn arrived(&self, bytes: usize) -> Result<(), BudgetExhausted> {
         self.grow_by(bytes)?;
+        self.await_rest();
+        Ok(())
+    }
+
+    /// Makes the request evictable, because the client owes the rest of a message.
+    pub fn await_rest(&self) {
         let mut state = self.state.lock();
         let taken = state.charge.bytes();
         state.wait.get_or_insert_with(|| self.wait_for_client(taken)).set_bytes(taken);
-        Ok(())
+    }
+
+    pub fn set_writing(&self, is_writing: bool) {
+        self.state.lock().is_writing = is_writing;
+    }
+
+    /// The bytes of the taken messages. 0 once they only wait for the client to read their results.
+    pub fn bytes_being_written(&self) -> usize {
+        let state = self.state.lock();
+        if state.is_writing { state.held.saturating_sub(state.untaken) } else { 0 }
     }
 
     /// Charges more bytes for a message that has not been taken.
@@ -121,7 +139,7 @@ impl CallMemory {
         self.state.lock().charge.bytes()
     }
 
-    /// Marks the request as complete, so that its bytes can no longer be evicted.
+    /// Marks the request as complete, or as held up by this node, so that its bytes can no longer be evicted.
     pub fn complete(&self) {
         self.state.lock().wait = None;
     }

@@ -61,6 +61,12 @@ impl Framing {
         Ok(Some(Framed { is_compressed: flag == 1, payload }))
     }
 
+    /// The length of the incomplete message, once its prefix has arrived.
+    pub fn declared(&self) -> Option<usize> {
+        let [_, length @ ..] = <[u8; PREFIX_BYTES]>::try_from(&self.prefix[..]).ok()?;
+        Some(u32::from_be_bytes(length) as usize)
+    }
+
     /// Whether a message has begun and is incomplete.
     pub fn is_partial(&self) -> bool {
         !self.prefix.is_empty()

@@ -8,6 +8,7 @@
 //! and `subscribe.rs`.
 
 mod auth;
+mod backpressure;
 mod call;
 mod charged_body;
 mod element_count;

@@ -43,6 +43,8 @@ pub struct GrpcLimits {
     pub produce_bytes: u64,
     /// The records that a Produce stream may have pending.
     pub produce_records: u64,
+    /// The most Produce streams that wait for memory. Each can hold an HTTP/2 window of unread bytes.
+    pub produce_waits_max: usize,
     /// The data and key bytes in one Follow message. A larger record is sent alone.
     pub follow_bytes: u64,
     /// The data and key bytes that a Follow stream reads at once while it is behind.
@@ -59,6 +61,7 @@ impl Default for GrpcLimits {
             public_streams_max: 1_024,
             produce_bytes: 4 << 20,
             produce_records: 10_000,
+            produce_waits_max: 64,
             follow_bytes: 256 << 10,
             catch_up_bytes: 2 << 20,
             catch_ups_max: 8,

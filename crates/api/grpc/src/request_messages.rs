@@ -3,6 +3,7 @@
 //! tonic would decompress and decode outside the memory budget. It gets one whole, uncompressed message at a time,
 //! and decodes that before it polls for the next.
 
+use crate::backpressure::Backpressure;
 use crate::charged_body::{CallMemory, RequestBody, no_memory};
 use crate::element_count::RequestType;
 use crate::framing::{Framed, Framing, PREFIX_BYTES, prefix_of};
@@ -13,7 +14,7 @@ use hyper::body::{Body, Frame};
 use std::error::Error;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
-use tonic::Status;
+use tonic::{Code, Status};
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
@@ -27,6 +28,11 @@ pub(crate) struct RequestMessages {
     framing: Framing,
     /// The unprocessed rest of the last frame.
     chunk: Bytes,
+    is_chunk_charged: bool,
+    /// A whole message that lacked the memory to be prepared, and the bytes that it is charged for.
+    unprepared: Option<(Framed, usize)>,
+    /// Set if the call waits for memory instead of failing.
+    pub backpressure: Option<Backpressure>,
     /// The message whose prefix was yielded last.
     payload: Option<Bytes>,
 }
@@ -42,38 +48,78 @@ impl RequestMessages {
             bytes_max,
             framing: Framing::new(bytes_max),
             chunk: Bytes::new(),
+            is_chunk_charged: true,
+            unprepared: None,
+            backpressure: None,
             payload: None,
         }
     }
 
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, BoxError>> {
+        let lacks_memory = |error: &BoxError| error.downcast_ref().map(Status::code) == Some(Code::Unavailable);
         loop {
-            if let Some(message) = self.framing.next(&mut self.chunk)? {
-                return Poll::Ready(Ok(Some(self.prepare(message)?)));
+            if let Some(backpressure) = &mut self.backpressure {
+                ready!(backpressure.poll_pause(cx));
+            }
+            let message = ready!(self.poll_charged(cx));
+            if !message.as_ref().is_err_and(lacks_memory)
+                || !self.backpressure.as_mut().is_some_and(Backpressure::pause)
+            {
+                return Poll::Ready(message);
+            }
+        }
+    }
+
+    /// Can be called again after it has failed for lack of memory.
+    fn poll_charged(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, BoxError>> {
+        loop {
+            if !self.is_chunk_charged {
+                self.memory.arrived(self.chunk.len()).map_err(|_| no_memory())?;
+                self.is_chunk_charged = true;
+                self.backpressure.iter_mut().for_each(Backpressure::resume);
+                if self.body.is_end_stream() {
+                    self.memory.complete();
+                }
+            }
+            if self.unprepared.is_none()
+                && let Some(message) = self.framing.next(&mut self.chunk)?
+            {
+                let charged = message.payload.len();
+                self.unprepared = Some((message, charged));
+            }
+            if let Some((message, mut charged)) = self.unprepared.take() {
+                let prepared = self.prepare(&message, &mut charged);
+                self.unprepared = prepared.is_err().then_some((message, charged));
+                let payload = prepared?;
+                if let Some(backpressure) = &mut self.backpressure {
+                    backpressure.resume();
+                    backpressure.end_turn();
+                }
+                return Poll::Ready(Ok(Some(payload)));
             }
             // Even an empty slice keeps the connection's read buffer allocated.
             self.chunk = Bytes::new();
+            if let Some(backpressure) = &mut self.backpressure {
+                ready!(backpressure.poll_turn(cx, self.framing.declared()));
+            }
             let Some(frame) = ready!(self.body.poll_frame(cx)).transpose()? else {
                 self.memory.complete();
+                // Nothing polls it from now on, so it would keep its share.
+                self.backpressure = None;
                 if self.framing.is_partial() {
                     return Poll::Ready(Err(Status::internal("The request ends in the middle of a message.").into()));
                 }
                 return Poll::Ready(Ok(None));
             };
             // Trailers are ignored.
-            self.chunk = frame.into_data().unwrap_or_default();
-            self.memory.arrived(self.chunk.len()).map_err(|_| no_memory())?;
-            if self.body.is_end_stream() {
-                self.memory.complete();
-            }
+            (self.chunk, self.is_chunk_charged) = (frame.into_data().unwrap_or_default(), false);
         }
     }
 
-    fn prepare(&self, Framed { is_compressed, payload }: Framed) -> Result<Bytes, Status> {
-        let mut charged = payload.len();
-        let payload = if is_compressed { self.decompress(&payload, &mut charged)? } else { payload };
+    fn prepare(&self, Framed { is_compressed, payload }: &Framed, charged: &mut usize) -> Result<Bytes, Status> {
+        let payload = if *is_compressed { self.decompress(payload, charged)? } else { payload.clone() };
         let elements = self.request_type.map_or(Ok(0), |request| request.count_elements(&payload))?;
-        self.memory.decoding(PREFIX_BYTES + charged, elements).map_err(|_| no_memory())?;
+        self.memory.decoding(PREFIX_BYTES + *charged, elements).map_err(|_| no_memory())?;
         Ok(payload)
     }
 

@@ -1,6 +1,7 @@
 //! Routes a request to its service, and sets up its identity, deadline and memory charge.
 
 use crate::auth::Authenticator;
+use crate::backpressure::{Backpressure, ProduceShare};
 use crate::call::{Call, Shared, new_request_id};
 use crate::charged_body::{CallMemory, RequestBody};
 use crate::errors::CallError;
@@ -30,7 +31,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use std::convert::Infallible;
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
@@ -127,6 +128,8 @@ pub struct GrpcApi {
     authenticator: Authenticator,
     shared: Arc<Shared>,
     public_streams: Arc<Semaphore>,
+    /// Created by the first Produce call, whose connection has the memory budget.
+    produce_share: OnceLock<ProduceShare>,
     reflection: Reflection,
     env: Env,
 }
@@ -144,6 +147,7 @@ impl GrpcApi {
             authenticator,
             shared: Arc::new(Shared { options, long_streams, catch_ups }),
             public_streams,
+            produce_share: OnceLock::new(),
             reflection,
             env,
         }
@@ -161,6 +165,12 @@ impl GrpcApi {
             _ => return Ok(None),
         };
         Arc::clone(&self.public_streams).try_acquire_owned().map(Some).map_err(|_| full)
+    }
+
+    fn backpressure(&self, connection: &ConnectionContext, memory: CallMemory) -> Backpressure {
+        let GrpcOptions { limits, timeouts, .. } = &self.shared.options;
+        let new = || ProduceShare::new(connection.memory.usage().bytes_max, limits.produce_waits_max);
+        Backpressure::new(self.produce_share.get_or_init(new).clone(), memory, self.env.clone(), timeouts.request)
     }
 
     /// Health and reflection are always available, without credentials. All other services need an authenticated
@@ -193,7 +203,10 @@ impl GrpcApi {
                 return Ok(self.reflection.call(Request::from_parts(parts, body), bytes.evict).await);
             }
             STREAMS | RECORDS | CONSUMERS | CONSUMER_GROUPS | RESOURCES | ACCOUNT if parts.method == Method::POST => {
-                messages(self.shared.options.limits.message_bytes_max)
+                let mut body = messages(self.shared.options.limits.message_bytes_max);
+                let is_produce = parts.uri.path().strip_prefix('/') == Some(PRODUCE);
+                body.backpressure = is_produce.then(|| self.backpressure(&connection, bytes.clone()));
+                body
             }
             _ => return Err(no_such_service()),
         };

@@ -167,6 +167,7 @@ impl Session {
         let mut client_wait = None;
         loop {
             self.start_calls();
+            self.call.bytes.set_writing(!self.sequencer.is_idle());
             // No credits are granted after reading has stopped.
             let has_output = self.sequencer.has_results() || (self.is_reading && self.credits.owes());
             if self.sequencer.is_idle() && !self.sequencer.has_results() && !self.is_reading {
@@ -184,7 +185,7 @@ impl Session {
                 message = inbound.message(), if self.is_reading => match message {
                     Ok(Some(message)) => self.take(message)?,
                     Ok(None) => self.is_reading = false,
-                    // There is no memory for the next message. Finish the earlier ones first.
+                    // The stream cannot wait for memory any longer. Finish the earlier ones first.
                     Err(status) if status.code() == Code::Unavailable => {
                         self.stop_reading();
                         closing = close(no_memory);
@@ -199,11 +200,8 @@ impl Session {
                     Ok(permit) => {
                         client_wait = None;
                         permit.send(self.next_response());
-                        // After reading has stopped, no failure can be acknowledged, so none is charged.
-                        if self.is_reading && self.failures.grow_to(self.failure_bytes()).is_err() {
-                            self.stop_reading();
-                            closing = close(no_memory);
-                        }
+                        // A failure is no larger than the record that it replaces, so it can wait for its charge.
+                        let _is_charged = self.failures.grow_to(self.failure_bytes());
                     }
                     Err(_) => return Ok(()),
                 },

@@ -49,8 +49,21 @@ impl Harness {
 
     /// A server whose backend is still starting.
     pub fn closed(options: GrpcOptions) -> Harness {
-        let env = Env::simulated(NOW, 1);
         let aws = HttpOptions::new(options.account, options.verification.clone());
+        Harness::starting(options, aws)
+    }
+
+    /// A server that accepts any credentials, with a memory budget of `bytes`.
+    pub fn with_memory(bytes: usize) -> Harness {
+        let mut aws = HttpOptions::new(account(), Verification::FormOnly);
+        aws.memory = MemoryBudget::new(bytes);
+        let harness = Harness::starting(GrpcOptions::new(account(), Verification::FormOnly), aws);
+        harness.backend.set(harness.fake.clone());
+        harness
+    }
+
+    fn starting(options: GrpcOptions, aws: HttpOptions) -> Harness {
+        let env = Env::simulated(NOW, 1);
         let memory = aws.memory.clone();
         let backend = Backend::starting();
         let grpc = GrpcApi::new(backend.clone(), options, env.clone());

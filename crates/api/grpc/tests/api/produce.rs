@@ -319,7 +319,7 @@ async fn with_a_record_in_flight(harness: &Harness) -> (Arc<Semaphore>, Producer
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_without_memory_for_another_failure_finishes_its_records_and_ends() {
+async fn a_stream_without_memory_for_another_failure_continues() {
     let harness = Harness::open();
     let gate = gated_puts(&harness);
     let mut producer = Producer::open(harness.link().await).await;
@@ -331,14 +331,82 @@ async fn a_stream_without_memory_for_another_failure_finishes_its_records_and_en
     let _of_others = harness.memory.charge(harness.memory.free_bytes()).expect("it is free");
     producer.send(odd_batch(2, 2..7)).await;
     producer.results(5).await;
-    gate.add_permits(1);
-    assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
-    assert_eq!(producer.end().await.code(), Code::Unavailable);
+    gate.add_permits(2);
+    producer.send(batch(3, &[(7, "a")])).await;
+    assert_eq!(producer.results(2).await, results_of(&[(1, "stored"), (7, "stored")]));
+}
+
+/// Sends 1 MiB on each of 16 streams. That is within their credits, but costs 32 MiB.
+async fn saturate(harness: &Harness, batches: u64, shared: Option<Link>) -> Vec<Producer> {
+    let mut producers = Vec::new();
+    for _ in 0..16 {
+        let link = if let Some(link) = &shared { link.clone() } else { harness.link().await };
+        producers.push(Producer::open(link).await);
+    }
+    for number in 1..=batches {
+        for producer in &producers {
+            producer.send(sized_batch(number, &[(number, "a", (1 << 20) / batches as usize)])).await;
+        }
+    }
+    producers
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_without_memory_for_its_next_batch_finishes_its_records_and_ends() {
+async fn saturating_streams_are_slowed_and_leave_memory_to_others() {
+    for (batches, shares_connection) in [(16, false), (1, false), (16, true), (1, true)] {
+        let harness = Harness::with_memory(24 << 20);
+        let gate = gated_puts(&harness);
+        let shared = if shares_connection { Some(harness.link().await) } else { None };
+        let producers = saturate(&harness, batches, shared).await;
+        // Paused time advances only when all tasks are idle.
+        harness.env.sleep(3 * SLOW_AFTER).await;
+        let (calls, light) = (harness.fake.count("PutRecords"), Producer::open(harness.link().await).await);
+        light.send(batch(1, &[(1, "b")])).await;
+        harness.env.sleep(Duration::from_millis(1)).await;
+        assert_eq!(harness.fake.count("PutRecords"), calls + 1, "a light producer does not wait");
+        gate.add_permits(1_000);
+        for mut producer in producers {
+            let expected: Vec<_> = (1..=batches).map(|number| (number, "stored".to_owned())).collect();
+            assert_eq!(producer.results(expected.len()).await, expected);
+        }
+        let usage = harness.memory.usage();
+        assert_eq!((usage.rejected, usage.reclaimed), (0, 0), "{batches} batches, shared: {shares_connection}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_waits_for_memory_that_others_hold_and_is_not_evicted_meanwhile() {
     let harness = Harness::open();
+    let mut producer = Producer::open(harness.link().await).await;
+    // The batch gets some memory, and stops halfway.
+    let of_others = harness.memory.charge(harness.memory.free_bytes() - 300_000).expect("it is free");
+    producer.send(sized_batch(1, &[(1, "a", 500_000)])).await;
+    harness.env.sleep(10 * SLOW_AFTER).await;
+    assert_eq!((harness.fake.count("PutRecords"), harness.memory.usage().reclaimed), (0, 0));
+    drop(of_others);
+    assert_eq!(producer.results(1).await, results_of(&[(1, "stored")]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_ends_after_30_seconds_without_any_memory() {
+    let harness = Harness::open();
+    let producer = Producer::open(harness.link().await).await;
+    let _of_others = harness.memory.charge(harness.memory.free_bytes()).expect("it is free");
+    let begun = harness.env.clock.monotonic();
+    producer.send(batch(1, &[(1, "a")])).await;
+    assert_eq!(producer.end().await.code(), Code::Unavailable);
+    assert_eq!((harness.env.clock.monotonic() - begun).as_secs(), 30);
+}
+
+/// A server on which as many streams wait for memory as may.
+fn without_waits() -> Harness {
+    let limits = GrpcLimits { produce_waits_max: 0, ..GrpcLimits::default() };
+    Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_that_may_not_wait_for_memory_finishes_its_records_and_ends() {
+    let harness = without_waits();
     let (gate, mut producer) = with_a_record_in_flight(&harness).await;
     // The accepted record stays in flight. Neither the stream's next batch nor other clients' need for memory evicts
     // it.
@@ -360,7 +428,7 @@ async fn a_stream_without_memory_for_its_next_batch_finishes_its_records_and_end
 
 #[tokio::test(start_paused = true)]
 async fn streams_that_end_without_memory_hold_up_no_other_call_on_their_connection() {
-    let harness = Harness::open();
+    let harness = without_waits();
     let _gate = gated_puts(&harness);
     let link = harness.link().await;
     let mut producers = Vec::new();

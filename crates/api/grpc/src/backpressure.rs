@@ -1,0 +1,168 @@
+//! Slows a Produce stream when memory is short, by not reading its next message (D16).
+//!
+//! Credits bound one stream, but the credits of a dozen streams exceed the node's memory. All streams therefore take
+//! turns for one share of the budget, which leaves the rest to other requests. A stream gets its turn for a whole
+//! message, because streams that each held part of a message could wait for each other forever.
+//!
+//! The unread bytes of a waiting stream fill its HTTP/2 window and are not charged, so only some streams may wait.
+
+use crate::charged_body::CallMemory;
+use anabranch_runtime::{Env, SLOW_AFTER};
+use futures::future::{BoxFuture, FutureExt};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The budget divided by this is the share in message bytes. A byte is charged twice, so they take two thirds.
+const SHARE_DIVISOR: u64 = 3;
+/// The pending bytes that a stream may have without a turn, so that a light producer never queues behind heavy ones.
+const EXEMPT_BYTES: usize = 128 << 10;
+/// The pause between attempts to charge an exhausted budget.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// What the Produce streams of a node share.
+#[derive(Debug, Clone)]
+pub(crate) struct ProduceShare {
+    bytes: Arc<Semaphore>,
+    bytes_max: usize,
+    waits: Arc<Semaphore>,
+}
+
+impl ProduceShare {
+    pub fn new(budget_bytes: u64, waits_max: usize) -> Self {
+        let bytes_max = (budget_bytes / SHARE_DIVISOR).min(u32::MAX.into()) as usize;
+        let waits = Arc::new(Semaphore::new(waits_max.min(Semaphore::MAX_PERMITS)));
+        ProduceShare { bytes: Arc::new(Semaphore::new(bytes_max)), bytes_max, waits }
+    }
+
+    /// The part of the share that a stream needs for `bytes` of messages.
+    fn needed_for(&self, bytes: usize) -> usize {
+        bytes.saturating_sub(EXEMPT_BYTES).min(self.bytes_max)
+    }
+}
+
+/// Decides when one stream reads. It must be polled after the stream's batches finish, to return their share.
+pub(crate) struct Backpressure {
+    share: ProduceShare,
+    memory: CallMemory,
+    env: Env,
+    /// How long the budget may stay exhausted before the stream ends.
+    wait_max: Duration,
+    held: OwnedSemaphorePermit,
+    turn: Turn,
+    /// While the budget is exhausted: the permission to wait, and when the wait began.
+    shortage: Option<(OwnedSemaphorePermit, Duration)>,
+    pause: Option<BoxFuture<'static, ()>>,
+}
+
+/// The turn of the message that is arriving.
+enum Turn {
+    None,
+    Awaited(BoxFuture<'static, OwnedSemaphorePermit>),
+    /// The share is reserved until this timer fires. A slow client must not hold up the others.
+    Granted(BoxFuture<'static, ()>),
+    /// Only the budget limits the rest of the message.
+    Lapsed,
+}
+
+impl Backpressure {
+    pub fn new(share: ProduceShare, memory: CallMemory, env: Env, wait_max: Duration) -> Self {
+        let held = Arc::clone(&share.bytes).try_acquire_many_owned(0).expect("zero permits are always available");
+        Backpressure { share, memory, env, wait_max, held, turn: Turn::None, shortage: None, pause: None }
+    }
+
+    /// Waits until the stream may read another frame. `declared` is the length of a message that has begun to arrive.
+    pub fn poll_turn(&mut self, cx: &mut Context<'_>, declared: Option<usize>) -> Poll<()> {
+        let pending = self.memory.bytes_being_written();
+        let needed = self.share.needed_for(pending + declared.unwrap_or(0));
+        if let Turn::Granted(timer) = &mut self.turn
+            && timer.poll_unpin(cx).is_ready()
+        {
+            self.turn = Turn::Lapsed;
+        }
+        // A stream that waits keeps only what its writes will release, or two could wait for each other.
+        self.keep(if matches!(self.turn, Turn::Granted(_)) { needed } else { self.share.needed_for(pending) });
+        let missing = u32::try_from(needed.saturating_sub(self.held.num_permits())).expect("the share has 32 bits");
+        let more = match &mut self.turn {
+            Turn::Granted(_) | Turn::Lapsed => return Poll::Ready(()),
+            Turn::None | Turn::Awaited(_) if missing == 0 => None,
+            Turn::Awaited(more) => Some(ready!(more.poll_unpin(cx))),
+            Turn::None => match Arc::clone(&self.share.bytes).try_acquire_many_owned(missing) {
+                Ok(more) => Some(more),
+                Err(_) if self.await_turn(missing) => return self.poll_turn(cx, declared),
+                Err(_) => None,
+            },
+        };
+        let has_waited = matches!(std::mem::replace(&mut self.turn, Turn::None), Turn::Awaited(_));
+        if let Some(more) = more {
+            self.held.merge(more);
+            if declared.is_some() {
+                self.turn = Turn::Granted(self.sleep(SLOW_AFTER));
+            }
+        }
+        if has_waited && declared.is_some() {
+            self.memory.await_rest();
+        }
+        Poll::Ready(())
+    }
+
+    /// Joins the queue for `bytes` of the share, unless too many streams wait.
+    fn await_turn(&mut self, bytes: u32) -> bool {
+        let Ok(permission) = Arc::clone(&self.share.waits).try_acquire_owned() else { return false };
+        let acquired = Arc::clone(&self.share.bytes).acquire_many_owned(bytes);
+        self.turn = Turn::Awaited(Box::pin(async move {
+            let _permission = permission;
+            acquired.await.expect("the semaphore is never closed")
+        }));
+        // The client is not the one that is slow.
+        self.memory.complete();
+        true
+    }
+
+    fn keep(&mut self, bytes: usize) {
+        if self.held.num_permits() > bytes {
+            drop(self.held.split(self.held.num_permits() - bytes));
+        }
+    }
+
+    fn sleep(&self, span: Duration) -> BoxFuture<'static, ()> {
+        let env = self.env.clone();
+        Box::pin(async move { env.sleep(span).await })
+    }
+
+    /// Ends the turn of a message that has arrived.
+    pub fn end_turn(&mut self) {
+        self.turn = Turn::None;
+    }
+
+    /// Schedules another attempt after a failed charge. Returns false if the stream must end instead.
+    pub fn pause(&mut self) -> bool {
+        let now = self.env.clock.monotonic();
+        if self.shortage.is_none() {
+            self.shortage = Arc::clone(&self.share.waits).try_acquire_owned().ok().map(|permission| (permission, now));
+        }
+        if self.shortage.as_ref().is_none_or(|(_, since)| now >= *since + self.wait_max) {
+            self.shortage = None;
+            return false;
+        }
+        self.pause = Some(self.sleep(RETRY_PAUSE));
+        self.memory.complete();
+        true
+    }
+
+    /// Waits until the next attempt to charge is due.
+    pub fn poll_pause(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        if let Some(pause) = &mut self.pause {
+            ready!(pause.poll_unpin(cx));
+            self.pause = None;
+            self.keep(self.share.needed_for(self.memory.bytes_being_written()));
+        }
+        Poll::Ready(())
+    }
+
+    /// Ends a shortage, because a charge has succeeded.
+    pub fn resume(&mut self) {
+        self.shortage = None;
+    }
+}
