@@ -13,7 +13,6 @@ use crate::config::Options;
 use crate::format::batch::BatchHeader;
 use crate::format::layout::whole_blocks;
 use crate::format::segment_header::{FileName, SegmentHeader};
-use crate::staging::Staging;
 use crate::state::{Batch, checksummer};
 
 /// An I/O error with its action and path.
@@ -72,14 +71,12 @@ pub(crate) struct Disk {
     head: Option<Head>,
     /// Every batch up to this ordinal is synced.
     synced: u64,
-    staging: Staging,
 }
 
 impl Disk {
     pub(crate) fn new(fs: Arc<dyn Fs>, dir: &Path, options: Arc<Options>, salt: u64, spares: BTreeSet<u64>) -> Self {
         let next_spare = spares.last().map_or(1, |last| last + 1);
-        let (dir, staging) = (dir.to_owned(), Staging::new());
-        Self { fs, dir, options, salt, spares, next_spare, head: None, synced: 0, staging }
+        Self { fs, dir: dir.to_owned(), options, salt, spares, next_spare, head: None, synced: 0 }
     }
 
     /// Continues at the end that recovery found.
@@ -116,7 +113,7 @@ impl Disk {
         let header = BatchHeader { bytes, frames: batch.frames, ordinal: batch.ordinal, synced: self.synced };
         header.write_to(&mut batch.buffer, checksummer(&self.options, self.salt, batch.place.segment), position);
         batch.buffer.resize(whole_blocks(u64::from(bytes)) as usize, 0);
-        let written = self.staging.write(&*file, position, &batch.buffer);
+        let written = file.write_at(position, &batch.buffer);
         self.at("write", FileName::Segment(batch.place.segment), written)?;
         Ok(file)
     }

@@ -11,6 +11,7 @@
 //! Start with [`Walog`] and [`GroupLog`], then read `state.rs`, `writer.rs` and `recovery.rs`. The design is in
 //! docs/internals/adr/0001-shared-log.md and the format in docs/internals/formats/walog.md.
 
+mod aligned;
 mod cache;
 mod config;
 mod cursor;
@@ -25,7 +26,6 @@ mod planted;
 mod read_only;
 mod recovery;
 mod shared;
-mod staging;
 mod stall;
 mod state;
 mod stats;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use anabranch_runtime::fs::{File, Fs};
 use anabranch_types::GroupId;
 
+use crate::aligned::aligned_buffer;
 use crate::config::Options;
 use crate::cursor::Cursor;
 use crate::entry::Quarantine;
@@ -24,7 +25,6 @@ use crate::group::Group;
 use crate::read_only::ReadOnlyFs;
 use crate::recovery::replay::Replay;
 use crate::recovery::scan::{PlantedBugs, Scanned, SegmentImage};
-use crate::staging::Staging;
 use crate::state::{Segment, checksummer};
 
 /// A log as it was found on disk.
@@ -280,7 +280,9 @@ impl Recovery<'_> {
     ) -> Result<(), OpenError> {
         let path = self.path(FileName::Segment(end.segment));
         if let Some(LastBatch { position, bytes }) = last_batch.filter(|_| !self.trusts_what_is_read()) {
-            self.io("write", path.clone(), Staging::new().write(&*tail.file, position, &bytes))?;
+            let mut aligned = aligned_buffer(bytes.len());
+            aligned.extend_from_slice(&bytes);
+            self.io("write", path.clone(), tail.file.write_at(position, &aligned))?;
         }
         let mut position = end.position;
         let mut block = vec![0u8; BLOCK_BYTES as usize];

@@ -4,13 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anabranch_runtime::fs::File;
+use bytes::BytesMut;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::config::Options;
 use crate::disk::{Bounds, Disk, DiskError, Prepared};
 use crate::error::LogError;
 use crate::format::frame::frame_bytes;
-use crate::format::layout::{Location, SEGMENT_START};
+use crate::format::layout::{Location, SEGMENT_START, whole_blocks};
 use crate::group::Group;
 use crate::state::{Batch, Completion, State};
 
@@ -240,7 +241,7 @@ impl State {
     }
 
     fn finish(&mut self, batch: Batch, file: Arc<dyn File>) -> Vec<Completion> {
-        let Batch { ordinal, place, mut buffer, frames, completions } = batch;
+        let Batch { ordinal, place, buffer, frames, completions } = batch;
         self.synced = ordinal;
         self.counters.syncs += 1;
         self.counters.frames += u64::from(frames);
@@ -258,7 +259,7 @@ impl State {
         for (number, count) in completions.iter().flat_map(|completion| &completion.released) {
             *self.released_unconfirmed.entry(*number).or_default() += count;
         }
-        self.written(&mut buffer);
+        self.written(buffer);
         completions
     }
 
@@ -271,11 +272,11 @@ impl State {
         }
     }
 
-    fn written(&mut self, buffer: &mut Vec<u8>) {
+    fn written(&mut self, buffer: BytesMut) {
         let waiting: usize = self.pending.iter().map(|batch| batch.buffer.len()).sum();
         self.queued_bytes = waiting as u64;
-        if self.buffers.len() < BUFFERS_KEPT && buffer.capacity() as u64 <= 2 * self.options.batch_bytes_max {
-            self.buffers.push(std::mem::take(buffer));
+        if self.buffers.len() < BUFFERS_KEPT && buffer.len() as u64 <= whole_blocks(self.options.batch_bytes_max) {
+            self.buffers.push(buffer);
         }
         self.evict();
     }

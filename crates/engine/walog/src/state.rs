@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use anabranch_runtime::fs::File;
 use anabranch_types::GroupId;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
+use crate::aligned::aligned_buffer;
 use crate::cache::Cache;
 use crate::config::Options;
 use crate::cursor::{Cursor, Placement, PlacementSizes};
@@ -18,7 +19,7 @@ use crate::entry::{Done, Entry, LogId, Quarantine};
 use crate::error::LogError;
 use crate::format::batch::BATCH_HEADER_BYTES;
 use crate::format::frame::{FrameHeader, FrameKind, frame_bytes};
-use crate::format::layout::{Checksummer, Location, SEGMENT_START};
+use crate::format::layout::{Checksummer, Location, SEGMENT_START, whole_blocks};
 use crate::format::roster::{ROSTER_BYTES, Roster, RosterRow};
 use crate::format::segment_header::FileName;
 use crate::group::{Group, Slot};
@@ -29,8 +30,8 @@ use crate::stats::Counters;
 pub(crate) struct Batch {
     pub ordinal: u64,
     pub place: Location,
-    /// Space for the header, followed by the frames.
-    pub buffer: Vec<u8>,
+    /// Space for the header, followed by the frames. It is aligned, so the disk reads it without a copy.
+    pub buffer: BytesMut,
     pub frames: u32,
     pub completions: Vec<Completion>,
 }
@@ -91,7 +92,8 @@ pub(crate) struct State {
     /// `None` while no write is pending.
     pub busy: Option<Busy>,
     pub salt: u64,
-    pub buffers: Vec<Vec<u8>>,
+    /// Buffers of written batches. Each holds a batch of [`Options::batch_bytes_max`].
+    pub buffers: Vec<BytesMut>,
     pub options: Arc<Options>,
 }
 
@@ -168,7 +170,10 @@ impl State {
     }
 
     fn begin_batch(&mut self) {
-        let mut buffer = self.buffers.pop().unwrap_or_default();
+        // The batch never grows beyond this, so its buffer never moves.
+        let capacity = whole_blocks(self.cursor.batch_bytes.max(self.options.batch_bytes_max)) as usize;
+        let reused = self.buffers.pop_if(|buffer| buffer.capacity() >= capacity);
+        let mut buffer = reused.unwrap_or_else(|| aligned_buffer(capacity));
         buffer.clear();
         buffer.resize(BATCH_HEADER_BYTES as usize, 0);
         self.queued_bytes += BATCH_HEADER_BYTES;

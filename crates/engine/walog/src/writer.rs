@@ -159,6 +159,8 @@ impl Driver {
                 } else if state.spares_ready < self.shared.options.spares_wanted() || state.has_surplus_spare() {
                     true
                 } else {
+                    // An idle log holds no buffers.
+                    state.buffers.clear();
                     self.shared.work.wait(&mut state);
                     false
                 }

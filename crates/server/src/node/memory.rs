@@ -20,7 +20,7 @@ const UNTRACKED_DIVISOR: u64 = 8;
 /// The part of the clients' share that is for encrypted copies of records. Puts wait for it while holding request
 /// memory, so a single budget could deadlock.
 const ENCRYPTION_DIVISOR: u64 = 4;
-/// An in-flight command exists three times: as proposed, in the write batch, and in the I/O buffer.
+/// An in-flight command counts once as proposed, and twice for the log's write buffers, which may be half empty.
 const COPIES_IN_FLIGHT: u64 = 3;
 /// How often the gauges are set.
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);

@@ -7,6 +7,7 @@
 //! ```
 
 use anabranch_types::GroupId;
+use bytes::BufMut;
 
 use crate::entry::LogId;
 use crate::format::layout::{COUNT_MAX, Checksummer, FRAME_ALIGN, INDEX_MAX, u32_at, u64_at};
@@ -85,7 +86,7 @@ impl FrameHeader {
     }
 
     /// Appends the frame to `buffer`. It will be stored at `position`.
-    pub(crate) fn append_to(&self, buffer: &mut Vec<u8>, body: &[u8], checksummer: Checksummer, position: u64) {
+    pub(crate) fn append_to(&self, buffer: &mut impl BufMut, body: &[u8], checksummer: Checksummer, position: u64) {
         assert_eq!(body.len() as u64, u64::from(self.body_bytes), "the header states the length of the body");
         assert!(self.is_valid(), "frame {} of entry {} has no successor", self.ordinal, self.id);
         let mut raw = [0u8; FRAME_HEADER_BYTES as usize];
@@ -100,9 +101,9 @@ impl FrameHeader {
         raw[40..48].copy_from_slice(&self.id.index.to_le_bytes());
         let crc = checksummer.crc(position, &raw[4..]);
         raw[..4].copy_from_slice(&crc.to_le_bytes());
-        buffer.extend_from_slice(&raw);
-        buffer.extend_from_slice(body);
-        buffer.resize(buffer.len().next_multiple_of(FRAME_ALIGN as usize), 0);
+        buffer.put_slice(&raw);
+        buffer.put_slice(body);
+        buffer.put_bytes(0, self.frame_bytes() as usize - raw.len() - body.len());
     }
 
     /// Reads the header at the start of `raw`, which is stored at `position`. `None` if it is invalid.

@@ -5,21 +5,31 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 
-use anabranch_runtime::fs::{File, Fs, StdFs};
+use anabranch_runtime::fs::{DIRECT_ALIGN, File, Fs, StdFs};
 use anabranch_types::GroupId;
 use anabranch_walog::{Driver, Entry, LogError, OnPoison, Options, Step, Walog};
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::{append, done, entry, id, open, options};
 
-/// A disk that can fail one sync or report that it is full.
+/// A disk that can fail one sync or report that it is full. It records all writes.
 #[derive(Debug, Clone, Default)]
-struct FailingDisk {
+pub(crate) struct FailingDisk {
     /// Counts down. The sync that reaches zero fails.
     fails_in: Arc<AtomicU64>,
     full: Arc<AtomicBool>,
     /// Even creating an empty file fails.
     names_full: Arc<AtomicBool>,
+    pub writes: Arc<Mutex<Vec<Write>>>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Write {
+    pub position: u64,
+    pub bytes: usize,
+    /// Whether its address and length allow direct I/O.
+    pub is_aligned: bool,
 }
 
 #[derive(Debug)]
@@ -69,6 +79,8 @@ impl File for FailingFile {
         self.inner.read_at(position, buffer)
     }
     fn write_at(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        let is_aligned = [bytes.as_ptr().addr(), bytes.len()].iter().all(|it| it.is_multiple_of(DIRECT_ALIGN));
+        self.disk.writes.lock().push(Write { position, bytes: bytes.len(), is_aligned });
         self.inner.write_at(position, bytes)
     }
     fn sync_data(&self) -> io::Result<()> {

@@ -4,6 +4,7 @@ mod corruption;
 mod disk_failures;
 mod requests;
 mod space;
+mod writes;
 
 use std::path::Path;
 use std::sync::{Arc, mpsc};
