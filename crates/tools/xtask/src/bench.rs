@@ -4,7 +4,9 @@
 //! docs/benchmarks/README.md describes the method. It gets the results of a comparison, but no targets.
 
 mod anabranch;
+mod chart;
 mod deployment;
+mod idle_machine;
 mod kafka;
 mod loads;
 mod metrics;
@@ -47,12 +49,22 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
     let mut loads = rows::loads(&rows, suite);
     let mut failures = rivals::install(workspace, &mut loads);
 
+    match suite {
+        _ if harness.options.trial => {}
+        // `quick` is run back to back, and the load average would still show the previous run.
+        Suite::Quick => idle_machine::wait_for_cpus()?,
+        Suite::Compare => idle_machine::wait_for_cpus_and_load_average()?,
+    }
     let (started, before) = (Instant::now(), page::machine(&harness.folder)?);
     let samples = run::measure(&harness, &loads, &mut failures)?;
     let head = page::head(&harness, &before, started.elapsed())?;
     let text = format!("{head}\n{}\n{}", tables::rows(&rows, &samples), tables::loads(&loads, &samples));
     let path = harness.folder.join(format!("{}.md", suite.name()));
     fs::write(&path, &text)?;
+    let chart = chart::svg(&rows, &samples);
+    if suite == Suite::Compare {
+        fs::write(path.with_extension("svg"), &chart)?;
+    }
     println!("{text}\nsaved as {}, with the raw results in {}.jsonl", path.display(), suite.name());
 
     ensure!(failures.is_empty(), "the run is incomplete:\n{}", failures.join("\n"));
@@ -60,7 +72,7 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
         return Ok(());
     }
     if suite == Suite::Compare && harness.options.only.is_empty() {
-        page::publish(workspace, &format!("{head}\n{}", tables::for_page(&rows, &loads, &samples)))?;
+        page::publish(workspace, &chart, &format!("{head}\n{}", tables::for_page(&rows, &loads, &samples)))?;
     }
     let missed = rows.iter().filter(|row| row.is_met(&samples) == Some(false)).count();
     ensure!(missed == 0, "missed targets: {missed}");

@@ -10,8 +10,8 @@ usage: cargo xtask <command>
   run [-- ARGS]         build an optimised server and run `anabranch dev ARGS`
   test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws, sim, chaos or clients
   build [--release]     build the server; its path is the last line of stdout
-  bench quick           measure throughput, latency and CPU on one and three nodes (4 minutes)
-  bench compare         the same against ferrokinesis, JetStream and Kafka (12 minutes; alias: full)
+  bench quick           measure throughput, latency and CPU on one and three nodes (6 minutes)
+  bench compare         the same against ferrokinesis, JetStream and Kafka (15 minutes; alias: full)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)

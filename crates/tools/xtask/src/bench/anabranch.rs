@@ -21,17 +21,17 @@ const BALANCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Starts `binary` as `system` and creates the streams.
 pub fn start(harness: &Harness, system: System, binary: &Path) -> anyhow::Result<Deployment> {
     let (nodes, groups) = match system {
-        System::ThreeNodes => (NODES, GROUPS),
+        System::ThreeNodes | System::DefaultLimits => (NODES, GROUPS),
         System::OneGroup => (1, 1),
         _ => (1, 4),
     };
     let mut deployment = Deployment::new(harness, system, nodes)?;
     for index in 0..nodes {
-        let config = deployment.write_config(&config(&deployment, index, groups))?;
+        let config = deployment.write_config(&config(&deployment, system, index, groups))?;
         deployment.spawn(Command::new(binary).args(["server", "--config"]).arg(config))?;
     }
     deployment.wait_until("it is ready", START_TIMEOUT, |node| status(node)["ready"] == true)?;
-    if system == System::ThreeNodes {
+    if nodes == NODES {
         deployment.wait_until("every group has its replicas", START_TIMEOUT, |node| is_replicated(&status(node)))?;
         // A leadership transfer during a load would show as a stall.
         let balanced = deployment.wait_until("the leaders are balanced", BALANCE_TIMEOUT, |node| {
@@ -49,8 +49,8 @@ pub fn start(harness: &Harness, system: System, binary: &Path) -> anyhow::Result
     Ok(deployment)
 }
 
-/// The default configuration, except for disabled limits and a quieter log.
-fn config(deployment: &Deployment, index: usize, groups: usize) -> String {
+/// The default configuration, except for the limits and a quieter log.
+fn config(deployment: &Deployment, system: System, index: usize, groups: usize) -> String {
     let (id, listen, peer) = (index + 1, deployment.addresses[index], deployment.peers[index]);
     let cluster = if deployment.peers.len() == 1 {
         "bootstrap = true".to_owned()
@@ -60,8 +60,9 @@ fn config(deployment: &Deployment, index: usize, groups: usize) -> String {
         format!("peer_listen = \"{peer}\"\nnode_id = {id}\nnodes = [{}]", nodes.join(", "))
     };
     let data = deployment.data.join(format!("node-{id}"));
+    let limits = if system == System::DefaultLimits { "aws" } else { "off" };
     format!(
-        "data_dir = {data:?}\nlisten = \"{listen}\"\nlimits = \"off\"\ngroups = {groups}\n\n\
+        "data_dir = {data:?}\nlisten = \"{listen}\"\nlimits = \"{limits}\"\ngroups = {groups}\n\n\
          [[credentials]]\n{CREDENTIAL}\n\n[cluster]\n{cluster}\n\n[telemetry]\nlog_filter = \"warn,openraft=error\"\n"
     )
 }

@@ -14,11 +14,14 @@ use std::time::{Duration, Instant};
 /// How long a system may take to start.
 pub const START_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Servers are idle if they use at most `IDLE_TICKS` of 10 ms during `IDLE_SAMPLE`, which is 0.3 of a core.
-const IDLE_TICKS: u64 = 6;
+/// Servers are idle if they use at most this many cores during `IDLE_SAMPLE`.
+const IDLE_CORES: f64 = 0.3;
 const IDLE_SAMPLE: Duration = Duration::from_millis(200);
 /// Background work that outlasts this is part of the normal cost.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// Source: proc(5), `sysconf(_SC_CLK_TCK)`.
+const TICKS_PER_SECOND: f64 = 100.0;
 
 /// A running system. Dropping it kills the processes and removes their data.
 pub struct Deployment {
@@ -89,16 +92,21 @@ impl Deployment {
 
     /// Waits for the flushes, compactions and writeback that the previous load left behind.
     pub fn wait_for_idle(&self) -> anyhow::Result<()> {
-        let ticks = || self.servers.iter().map(cpu_ticks).sum::<anyhow::Result<u64>>();
         let deadline = Instant::now() + IDLE_TIMEOUT;
         loop {
             rustix::fs::sync();
-            let before = ticks()?;
-            std::thread::sleep(IDLE_SAMPLE);
-            if ticks()? <= before + IDLE_TICKS || Instant::now() > deadline {
+            if self.cores_during(IDLE_SAMPLE)? <= IDLE_CORES || Instant::now() > deadline {
                 return Ok(());
             }
         }
+    }
+
+    /// The cores that all servers use during the next `period`.
+    pub fn cores_during(&self, period: Duration) -> anyhow::Result<f64> {
+        let ticks = || self.servers.iter().map(cpu_ticks).sum::<anyhow::Result<u64>>();
+        let (before, started) = (ticks()?, Instant::now());
+        std::thread::sleep(period);
+        Ok(ticks()?.saturating_sub(before) as f64 / TICKS_PER_SECOND / started.elapsed().as_secs_f64())
     }
 
     /// Runs a command of the load generator against the servers, and returns its output.

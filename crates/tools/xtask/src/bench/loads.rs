@@ -8,6 +8,8 @@ pub enum System {
     /// One node with a single data group, which also holds a stream that nothing writes to.
     OneGroup,
     ThreeNodes,
+    /// Three nodes that enforce the shard limits, which keeps the stream in one data group.
+    DefaultLimits,
     JetStream,
     Kafka,
 }
@@ -15,6 +17,8 @@ pub enum System {
 /// What the clients do. A system runs its loads in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
+    /// No client.
+    Nothing,
     /// 1,000 PutRecord requests a second.
     Put1000,
     /// 5,000 single records a second, over the system's streaming protocol.
@@ -33,6 +37,8 @@ pub enum Work {
     Follow,
     /// Catch-up by GetRecords, or by the rival's consumer.
     Read,
+    /// [`Work::Bulk`] with 32-byte records. It follows the reads, which must find only records of 1 KiB.
+    SmallBulk,
     NoSubscribers,
     Subscribers,
 }
@@ -49,6 +55,7 @@ impl System {
             System::Ferrokinesis => "ferrokinesis",
             System::OneGroup => "one group",
             System::ThreeNodes => "three nodes",
+            System::DefaultLimits => "default limits",
             System::JetStream => "JetStream",
             System::Kafka => "Kafka",
         }
@@ -56,7 +63,7 @@ impl System {
 
     /// Whether this is Anabranch.
     pub fn is_ours(self) -> bool {
-        matches!(self, System::OneNode | System::OneGroup | System::ThreeNodes)
+        matches!(self, System::OneNode | System::OneGroup | System::ThreeNodes | System::DefaultLimits)
     }
 
     /// The shards or partitions of its stream.
@@ -75,6 +82,7 @@ impl Load {
             (System::Kafka, Work::Single5000) => ("5,000 records/s", "produce --records-per-second 5000"),
             (System::Kafka, Work::Bulk) => ("maximum rate", "produce"),
             (System::Kafka, Work::Read) => ("catch-up", "read"),
+            (_, Work::Nothing) => ("no load", ""),
             (_, Work::SyncedSingle5000) => ("5,000 records/s, fsync", "produce --sync true --records-per-second 5000"),
             (_, Work::SyncedBulk) => ("maximum rate, fsync", "produce --sync true"),
             (_, Work::Put1000) => ("PutRecord, 1,000/s", "put --records 1 --records-per-second 1000"),
@@ -84,6 +92,7 @@ impl Load {
             (_, Work::Quarter) => ("PutRecords of 100, quarter rate", "put --records 100"),
             (_, Work::Put500) => ("PutRecords of 500", "put --records 500"),
             (_, Work::Bulk) => ("Produce of 100", "produce --records 100"),
+            (_, Work::SmallBulk) => ("Produce of 100, 32 bytes", "produce --records 100 --record-bytes 32"),
             (_, Work::Follow) => ("catch-up by Follow", "follow"),
             (_, Work::Read) => ("catch-up by GetRecords", "read"),
             (_, Work::NoSubscribers) => ("PutRecord, 2,000/s", "put --records 1 --records-per-second 2000"),
@@ -97,12 +106,13 @@ impl Load {
     /// The client counts that `compare` tries. `quick` uses the first.
     pub fn clients(self) -> &'static [u32] {
         match (self.0, self.1) {
+            (_, Work::Nothing) => &[0],
             (System::Kafka, _) => &[1, 2, 4],
             (System::JetStream, Work::Read) => &[8, 4, 1],
-            (System::JetStream | System::ThreeNodes, Work::Single5000 | Work::Bulk) => &[16, 4, 1],
+            (_, Work::Single5000 | Work::Bulk) => &[16, 4, 1],
             (System::OneNode | System::Ferrokinesis, Work::Put100) => &[16, 4, 64],
             (_, Work::Put500) => &[8, 2, 32],
-            (_, Work::Put100 | Work::Quarter | Work::Bulk) => &[16],
+            (_, Work::Put100 | Work::Quarter | Work::SmallBulk) => &[16],
             (_, Work::Follow | Work::Read) => &[8],
             _ => &[64],
         }
@@ -113,6 +123,8 @@ impl Load {
         match self.1 {
             // Long enough for several memtable flushes and log segments.
             Work::Quarter => 12,
+            // CPU time is counted in ticks of 10 ms, and an idle cluster uses few.
+            Work::Nothing => 10,
             // Idle subscribers get a heartbeat every five seconds.
             Work::Put1000 | Work::NoSubscribers | Work::Subscribers => 5,
             _ => 3,

@@ -1,6 +1,6 @@
 //! Describes the conditions of a run, and writes a comparison into the benchmarks page.
 
-use super::Harness;
+use super::{Harness, idle_machine};
 use crate::probe;
 use crate::workspace::{self, Workspace};
 use anyhow::Context;
@@ -9,13 +9,15 @@ use std::path::Path;
 use std::time::Duration;
 
 const PAGE: &str = "docs/benchmarks/README.md";
+const CHART: &str = "comparison.svg";
 const BEGIN: &str = "<!-- cargo xtask bench compare: begin -->";
 const END: &str = "<!-- cargo xtask bench compare: end -->";
 
 /// Probes the load and the disk, and prints and returns the result.
 pub fn machine(folder: &Path) -> anyhow::Result<String> {
+    let busy = idle_machine::busy_share().map_or("unknown".to_owned(), |share| format!("{:.0} %", share * 100.0));
     let disk = probe::disk_bytes_per_second(folder)? / f64::from(1 << 20);
-    let machine = format!("{}; {disk:.0} MiB/s with a sync per MiB", probe::text(folder)?);
+    let machine = format!("CPU use {busy}, {}; {disk:.0} MiB/s with a sync per MiB", probe::text(folder)?);
     eprintln!("   machine: {machine}");
     Ok(machine)
 }
@@ -40,12 +42,14 @@ pub fn head(harness: &Harness, before: &str, elapsed: Duration) -> anyhow::Resul
     ))
 }
 
-/// Replaces the text between the page's markers.
-pub fn publish(workspace: &Workspace, results: &str) -> anyhow::Result<()> {
+/// Replaces the page's chart, and the text between its markers.
+pub fn publish(workspace: &Workspace, chart: &str, results: &str) -> anyhow::Result<()> {
     let path = workspace.root().join(PAGE);
-    let page = with_results(&fs::read_to_string(&path)?, results);
+    let results = format!("![Bar chart of the rates and latencies in the first table]({CHART})\n\n{results}");
+    let page = with_results(&fs::read_to_string(&path)?, &results);
     fs::write(&path, page.with_context(|| format!("{PAGE} needs the lines {BEGIN} and {END}"))?)?;
-    println!("updated {PAGE}");
+    fs::write(path.with_file_name(CHART), chart)?;
+    println!("updated {PAGE} and its {CHART}");
     Ok(())
 }
 

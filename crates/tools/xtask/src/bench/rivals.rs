@@ -22,7 +22,7 @@ pub fn install(workspace: &Workspace, loads: &mut BTreeSet<Load>) -> Vec<String>
             System::Ferrokinesis => ferrokinesis(workspace),
             System::JetStream => nats_server(workspace),
             System::Kafka => kafka::jars(workspace),
-            System::OneNode | System::OneGroup | System::ThreeNodes => continue,
+            System::OneNode | System::OneGroup | System::ThreeNodes | System::DefaultLimits => continue,
         };
         if let Err(error) = installed {
             eprintln!("   continuing without {}: {error:#}", system.name());

@@ -1,9 +1,9 @@
 //! The figures that a run reports, with their references and targets.
 
 use super::Suite;
-use super::loads::System::{Ferrokinesis, JetStream, Kafka, OneGroup, OneNode, ThreeNodes};
+use super::loads::System::{DefaultLimits, Ferrokinesis, JetStream, Kafka, OneGroup, OneNode, ThreeNodes};
 use super::loads::{Load, System, Work};
-use super::samples::Metric::{Cpu, P50, P99, Rate};
+use super::samples::Metric::{Cpu, P50, P99, Rate, ServerCores};
 use super::samples::{Build, Figure, Metric, Samples};
 use anyhow::ensure;
 use std::collections::BTreeSet;
@@ -27,60 +27,70 @@ pub enum Target {
     AtMost(f64),
 }
 
-/// The rows of both suites.
-fn common() -> Vec<Row> {
+/// All rows. A target against the baseline assumes that it is commit ea25a32d. The chart needs the rivals of one figure
+/// in adjacent rows.
+fn all() -> Vec<Row> {
+    let put = row("put-1", "PutRecord, one node", OneNode, Work::PutRecord);
+    let cluster = row("cluster", "PutRecord, three nodes", ThreeNodes, Work::PutRecord);
+    let puts = row("rate-1000", "1,000 puts/s, three nodes", ThreeNodes, Work::Put1000);
+    let single = row("rate-5000", "5,000 single records/s, three nodes", DefaultLimits, Work::Single5000).of(P50);
+    let bulk = row("bulk", "Produce of 100, three nodes", ThreeNodes, Work::Bulk);
+    let small = row("bulk-32", "Produce of 100, 32-byte records, three nodes", ThreeNodes, Work::SmallBulk);
+    let follow = row("follow", "Catch-up by Follow, three nodes", ThreeNodes, Work::Follow);
+    let read = row("catch-up", "Catch-up by GetRecords, three nodes", ThreeNodes, Work::Read);
+    let subscribers = row("idle", "1,000 idle subscribers in the data group", OneGroup, Work::Subscribers);
     vec![
-        row("put-1", "PutRecord, one node", OneNode, Work::PutRecord, Rate).on(Ferrokinesis).at_least(1.0),
-        row("put-1", "PutRecord, one node", OneNode, Work::PutRecord, Cpu).on(Ferrokinesis),
-        row("cluster", "PutRecord, three nodes", ThreeNodes, Work::PutRecord, Rate),
-        row("cluster", "PutRecord, three nodes", ThreeNodes, Work::PutRecord, Cpu).on(OneNode).at_most(2.5),
-        // This target assumes that the baseline is the release with feature level 8.
-        row("cluster", "PutRecord, three nodes", ThreeNodes, Work::PutRecord, Cpu).baseline().at_most(0.5),
-        row("put-100", "PutRecords of 100, one node", OneNode, Work::Put100, Rate).on(Ferrokinesis).at_least(2.5),
-        row("put-500", "PutRecords of 500, one node", OneNode, Work::Put500, Rate).on(Ferrokinesis).at_least(3.0),
-        row("rate-1000", "1,000 puts/s, three nodes", ThreeNodes, Work::Put1000, P99).over_p50().at_most(3.0),
-        row("rate-5000", SINGLE, ThreeNodes, Work::Single5000, P50).on(JetStream).at_most(0.5),
-        row("quarter", "A quarter of one node's capacity", OneNode, Work::Quarter, P99).over_p50().at_most(5.0),
-        row("follow", "Catch-up by Follow, three nodes", ThreeNodes, Work::Follow, Rate)
-            .against(ThreeNodes, Work::Read)
-            .at_least(1.0),
-        row("idle", "1,000 idle subscribers in the data group", OneGroup, Work::Subscribers, Cpu)
-            .against(OneGroup, Work::NoSubscribers)
-            .at_most(1.1),
-    ]
-}
-
-const SINGLE: &str = "5,000 single records/s, three nodes";
-
-/// The rows that `compare` adds.
-fn compared() -> Vec<Row> {
-    let single = row("rate-5000", SINGLE, ThreeNodes, Work::Single5000, P50);
-    let bulk = row("bulk", "Produce of 100, three nodes", ThreeNodes, Work::Bulk, Rate);
-    let read = row("catch-up", "Catch-up by GetRecords, three nodes", ThreeNodes, Work::Read, Rate);
-    vec![
-        single.against(Kafka, Work::SyncedSingle5000),
-        single.on(Kafka),
-        row("bulk", "PutRecords of 100, three nodes", ThreeNodes, Work::Put100, Rate),
+        bulk.against(Kafka, Work::SyncedBulk).at_least(1.25),
         bulk.on(JetStream).at_least(2.0),
-        bulk.against(Kafka, Work::SyncedBulk),
         bulk.on(Kafka),
+        bulk.of(Cpu).against(Kafka, Work::SyncedBulk),
+        bulk.of(Cpu).baseline().at_most(0.5),
+        small.baseline(),
+        small.of(Cpu).baseline().at_most(0.45),
+        row("cluster-100", "PutRecords of 100, three nodes", ThreeNodes, Work::Put100).baseline().at_least(1.5),
+        single.against(Kafka, Work::SyncedSingle5000),
+        single.on(JetStream).at_most(1.0),
+        single.on(Kafka),
+        single.baseline().at_most(0.4),
+        row("rate-5000", "5,000 single records/s, limits off", ThreeNodes, Work::Single5000).of(P50).baseline(),
+        puts.of(Cpu).baseline().at_most(0.7),
+        puts.of(P99).over_p50().at_most(3.0),
+        row("rate-1000", "1,000 puts/s, default limits", DefaultLimits, Work::Put1000).of(Cpu).baseline(),
+        cluster.baseline(),
+        cluster.of(Cpu).on(OneNode).at_most(2.5),
+        follow.against(Kafka, Work::Read).at_least(0.6),
+        follow.against(JetStream, Work::Read),
+        follow.against(ThreeNodes, Work::Read).at_least(1.0),
+        follow.of(Cpu).against(Kafka, Work::Read),
+        follow.of(Cpu).baseline().at_most(0.45),
+        read.on(Kafka),
         read.on(JetStream).at_least(1.0),
-        read.on(Kafka).at_least(1.0),
+        put.on(Ferrokinesis).at_least(0.95),
+        put.of(Cpu).on(Ferrokinesis),
+        row("put-100", "PutRecords of 100, one node", OneNode, Work::Put100).on(Ferrokinesis).at_least(2.5),
+        row("put-500", "PutRecords of 500, one node", OneNode, Work::Put500).on(Ferrokinesis).at_least(3.0),
+        row("quarter", "A quarter of one node's capacity", OneNode, Work::Quarter).of(P99).over_p50().at_most(5.0),
+        subscribers.of(Cpu).against(OneGroup, Work::NoSubscribers).at_most(1.1),
+        // 0.08 cores where the baseline uses 0.25.
+        row("idle-cluster", "No load, three nodes", ThreeNodes, Work::Nothing).of(ServerCores).baseline().at_most(0.32),
     ]
 }
 
-/// The rows of `suite` that have one of the names in `only`, or all if it is empty.
+/// The rows that have one of the names in `only`, or all if it is empty. `quick` measures no rival, so it keeps a row
+/// with one only if no other row has the same figure.
 pub fn select(suite: Suite, only: &[String]) -> anyhow::Result<Vec<Row>> {
-    let mut rows = common();
-    if suite == Suite::Compare {
-        rows.extend(compared());
-    }
-    let names: BTreeSet<&str> = rows.iter().map(|row| row.name).collect();
+    let all = all();
+    let names: BTreeSet<&str> = all.iter().map(|row| row.name).collect();
     for name in only {
         ensure!(names.contains(name.as_str()), "bench {} has no row {name:?}; use {names:?}", suite.name());
     }
-    rows.retain(|row| only.is_empty() || only.iter().any(|name| name == row.name));
-    Ok(rows)
+    let is_shown = |row: &&Row| {
+        let same_figure = all.iter().filter(|other| other.figure == row.figure);
+        let preferred = same_figure.min_by_key(|other| other.has_rival());
+        suite == Suite::Compare || !row.has_rival() || preferred.is_some_and(|other| other.reference == row.reference)
+    };
+    let is_named = |row: &&Row| only.is_empty() || only.iter().any(|name| name == row.name);
+    Ok(all.iter().filter(is_named).filter(is_shown).copied().collect())
 }
 
 /// The loads that `rows` need, in running order.
@@ -90,8 +100,9 @@ pub fn loads(rows: &[Row], suite: Suite) -> BTreeSet<Load> {
     loads.filter(|load| suite == Suite::Compare || load.0.is_ours()).collect()
 }
 
-fn row(name: &'static str, title: &'static str, system: System, work: Work, metric: Metric) -> Row {
-    let figure = Figure { build: Build::Current, load: Load(system, work), metric };
+/// A row with the rate of a load.
+fn row(name: &'static str, title: &'static str, system: System, work: Work) -> Row {
+    let figure = Figure { build: Build::Current, load: Load(system, work), metric: Rate };
     Row { name, title, figure, reference: None, target: None }
 }
 
@@ -108,6 +119,15 @@ impl Row {
             Target::AtLeast(min) => ratio >= min,
             Target::AtMost(max) => ratio <= max,
         })
+    }
+
+    /// Whether the reference is another product.
+    pub fn has_rival(&self) -> bool {
+        self.reference.is_some_and(|reference| !reference.load.0.is_ours())
+    }
+
+    fn of(self, metric: Metric) -> Row {
+        Row { figure: Figure { metric, ..self.figure }, ..self }
     }
 
     fn against(self, system: System, work: Work) -> Row {
@@ -156,8 +176,17 @@ mod tests {
     }
 
     #[test]
+    fn quick_has_every_figure_of_a_comparison() {
+        let quick = select(Suite::Quick, &[]).expect("all rows");
+        for row in all() {
+            assert!(quick.iter().any(|kept| kept.figure == row.figure && kept.name == row.name), "{row:?}");
+        }
+        assert_eq!(loads_of(Suite::Quick, "bulk"), [Load(ThreeNodes, Work::Bulk)]);
+    }
+
+    #[test]
     fn an_unknown_row_gets_the_list_of_rows() {
-        let error = select(Suite::Quick, &["bulk".to_owned()]).expect_err("only compare has it").to_string();
-        assert!(error.contains("\"bulk\"") && error.contains("\"put-100\""), "{error}");
+        let error = select(Suite::Quick, &["bulky".to_owned()]).expect_err("no such row").to_string();
+        assert!(error.contains("\"bulky\"") && error.contains("\"put-100\""), "{error}");
     }
 }

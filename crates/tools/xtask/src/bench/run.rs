@@ -3,14 +3,14 @@
 use super::deployment::Deployment;
 use super::loads::{Load, System, Work};
 use super::samples::{Build, Figure, Metric, Sample, Samples};
-use super::{Harness, Suite, anabranch, kafka, metrics, rivals, tables};
+use super::{Harness, Suite, anabranch, idle_machine, kafka, metrics, rivals, tables};
 use anyhow::{Context, ensure};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write;
 use std::ops::Range;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 struct Run<'a> {
     harness: &'a Harness<'a>,
@@ -22,7 +22,8 @@ struct Run<'a> {
     started: Instant,
 }
 
-/// Measures `loads`. A system or load that fails is added to `failures`, and the run continues.
+/// Measures `loads`. A system or load that fails is added to `failures`, and the run continues. A machine
+/// that stays busy ends the run.
 pub fn measure(harness: &Harness, loads: &BTreeSet<Load>, failures: &mut Vec<String>) -> anyhow::Result<Samples> {
     let raw = File::create(harness.folder.join(format!("{}.jsonl", harness.suite.name())))?;
     let mut run = Run { harness, loads, failures, samples: Samples::default(), raw, started: Instant::now() };
@@ -35,19 +36,22 @@ pub fn measure(harness: &Harness, loads: &BTreeSet<Load>, failures: &mut Vec<Str
         for system in systems.iter().copied() {
             let has_baseline = system.is_ours() && harness.options.baseline.is_some();
             for build in builds.into_iter().filter(|build| *build == Build::Current || has_baseline) {
-                run.system(system, build, repeat..repeat + 1);
+                run.system(system, build, repeat..repeat + 1)?;
             }
         }
     }
     // Kafka's JVMs take a minute to warm up, so all its repeats share them.
     if has_kafka {
-        run.system(System::Kafka, Build::Current, 0..repeats);
+        run.system(System::Kafka, Build::Current, 0..repeats)?;
     }
     Ok(run.samples)
 }
 
 impl Run<'_> {
-    fn system(&mut self, system: System, build: Build, repeats: Range<usize>) {
+    fn system(&mut self, system: System, build: Build, repeats: Range<usize>) -> anyhow::Result<()> {
+        if !self.harness.options.trial {
+            idle_machine::wait_for_cpus()?;
+        }
         let name = tables::system_name(system, build);
         self.progress(repeats.start, &format!("starting {name}"));
         let harness = self.harness;
@@ -60,7 +64,10 @@ impl Run<'_> {
         };
         let mut deployment = match started {
             Ok(deployment) => deployment,
-            Err(error) => return self.fail(&name, &error),
+            Err(error) => {
+                self.fail(&name, &error);
+                return Ok(());
+            }
         };
         let loads = self.loads;
         for repeat in repeats {
@@ -72,6 +79,7 @@ impl Run<'_> {
                 }
             }
         }
+        Ok(())
     }
 
     /// A comparison tries every count in its first repeat, and then only the best.
@@ -102,8 +110,13 @@ impl Run<'_> {
         deployment.wait_for_idle()?;
         let nodes = if load.0.is_ours() { deployment.addresses.clone() } else { Vec::new() };
         let before = metrics::scrape(&nodes)?;
-        let output = deployment.run(&command)?;
-        let report = serde_json::from_str(&output).with_context(|| format!("the client printed {output:?}"))?;
+        let report = if load.1 == Work::Nothing {
+            command.clear();
+            json!({ "server_cores": deployment.cores_during(Duration::from_secs(seconds.into()))? })
+        } else {
+            let output = deployment.run(&command)?;
+            serde_json::from_str(&output).with_context(|| format!("the client printed {output:?}"))?
+        };
         let increases = metrics::increases(&before, metrics::scrape(&nodes)?);
 
         let sample = Sample { build, load, repeat, clients, report };
@@ -113,7 +126,7 @@ impl Run<'_> {
             "report": sample.report, "metrics": increases,
         });
         writeln!(self.raw, "{line}")?;
-        ensure!(sample.get(Metric::Rate) > 0.0, "no record was counted: {}", sample.report);
+        ensure!(load.1 == Work::Nothing || sample.get(Metric::Rate) > 0.0, "no record was counted: {}", sample.report);
         self.progress(repeat, &format!("{name}, {title}, {clients} clients: {}", tables::summary(&sample)));
         if let Some(error) = sample.report["first_error"].as_str() {
             eprintln!("        first error: {error}");

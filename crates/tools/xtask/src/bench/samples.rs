@@ -17,12 +17,13 @@ pub enum Metric {
     P50,
     P99,
     Cpu,
+    ServerCores,
     ClientCores,
     Failed,
 }
 
 /// One number of one load.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Figure {
     pub build: Build,
     pub load: Load,
@@ -52,6 +53,7 @@ impl Metric {
             Metric::P50 => ("latency_p50_ms", "p50 ms"),
             Metric::P99 => ("latency_p99_ms", "p99 ms"),
             Metric::Cpu => ("server_cpu_us_per_record", "CPU µs/record"),
+            Metric::ServerCores => ("server_cores", "cores"),
             Metric::ClientCores => ("client_cores", "client cores"),
             Metric::Failed => ("failed", "failed"),
         }

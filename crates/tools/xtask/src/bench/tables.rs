@@ -1,6 +1,6 @@
 //! Formats the results as Markdown tables.
 
-use super::loads::{Load, System};
+use super::loads::{Load, System, Work};
 use super::rows::{Row, Target};
 use super::samples::{Build, Figure, Metric, Sample, Samples};
 use std::collections::BTreeSet;
@@ -10,8 +10,15 @@ const RESULT_HEAD: [&str; 6] = ["row", "load", "unit", "result", "reference", "r
 
 /// Both tables for the benchmarks page. Targets and the baseline serve only our tuning, so they are left out.
 pub fn for_page(rows: &[Row], loads: &BTreeSet<Load>, samples: &Samples) -> String {
-    let rows = rows.iter().filter(|row| row.reference.is_none_or(|reference| reference.build == Build::Current));
-    let results = table(&RESULT_HEAD, rows.map(|row| result_cells(row, samples)));
+    let has_baseline = |row: &Row| row.reference.is_some_and(|reference| reference.build == Build::Baseline);
+    let shown = rows.iter().filter_map(|row| {
+        if !has_baseline(row) {
+            return Some(*row);
+        }
+        let is_repeated = rows.iter().any(|other| other.figure == row.figure && !has_baseline(other));
+        (!is_repeated).then_some(Row { reference: None, ..*row })
+    });
+    let results = table(&RESULT_HEAD, shown.map(|row| result_cells(&row, samples)));
     format!("{results}\n{}", loads_of_builds(loads, &[Build::Current], samples))
 }
 
@@ -64,7 +71,8 @@ fn loads_of_builds(loads: &BTreeSet<Load>, builds: &[Build], samples: &Samples) 
     let mut head = vec!["system", "load", "clients", "records/s (range)"];
     head.extend(DETAILS.map(|metric| metric.field_and_unit().1));
     head.push("other client counts");
-    let cases = loads.iter().flat_map(|load| builds.iter().map(move |build| (*build, *load)));
+    let loads = loads.iter().filter(|load| load.1 != Work::Nothing);
+    let cases = loads.flat_map(|load| builds.iter().map(move |build| (*build, *load)));
     let lines = cases.filter_map(|(build, load)| {
         let best = samples.best_clients(build, load)?;
         let figure = |metric| Figure { build, load, metric };
@@ -88,7 +96,8 @@ fn loads_of_builds(loads: &BTreeSet<Load>, builds: &[Build], samples: &Samples) 
 
 /// The numbers of one sample, for the progress line.
 pub fn summary(sample: &Sample) -> String {
-    let metrics = [Metric::Rate].into_iter().chain(DETAILS).filter(|metric| sample.get(*metric) > 0.0);
+    let metrics =
+        [Metric::Rate, Metric::ServerCores].into_iter().chain(DETAILS).filter(|metric| sample.get(*metric) > 0.0);
     let each = metrics.map(|metric| format!("{} {}", metric.field_and_unit().1, number(sample.get(metric))));
     each.collect::<Vec<_>>().join(", ")
 }
@@ -127,7 +136,7 @@ fn cell(value: Option<f64>) -> String {
 }
 
 /// At least three digits, with thousands separated.
-fn number(value: f64) -> String {
+pub fn number(value: f64) -> String {
     if value < 100.0 {
         return format!("{value:.*}", if value < 10.0 { 2 } else { 1 });
     }
@@ -140,7 +149,6 @@ fn number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::loads::Work;
     use super::super::{Suite, rows as all_rows};
     use super::*;
     use serde_json::json;
@@ -169,6 +177,7 @@ mod tests {
         let text = for_page(&selected, &all_rows::loads(&selected, Suite::Compare), &cpu_samples());
         assert!(text.contains("| 150 | one node: 50.0 | 3.00 |\n"), "{text}");
         assert!(text.contains("| three nodes | PutRecord | 64 |"), "{text}");
+        assert!(text.contains("| idle-cluster |"), "{text}");
         for word in ["target", "missed", "baseline"] {
             assert!(!text.contains(word), "{word} in {text}");
         }
@@ -179,7 +188,7 @@ mod tests {
         let samples = cpu_samples();
         let text = rows(&all_rows::select(Suite::Quick, &[]).expect("all rows"), &samples);
         assert!(text.contains("| 150 | one node: 50.0 | 3.00 | ≤ 2.5 | **missed** | 300 | 0.50 |"), "{text}");
-        assert!(text.contains("| 150 | baseline: 300 | 0.50 | ≤ 0.5 | met |"), "{text}");
-        assert!(text.contains("| - | JetStream: - | - | ≤ 0.5 | not measured |"), "{text}");
+        assert!(text.contains("| 1,000 | baseline: 1,000 | 1.00 |  |  |"), "{text}");
+        assert!(text.contains("| - | ferrokinesis: - | - | ≥ 2.5 | not measured |"), "{text}");
     }
 }
