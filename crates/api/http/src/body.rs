@@ -1,13 +1,13 @@
 //! Buffers a request body and hashes it as it arrives.
 //!
-//! Memory is charged and allocated for the bytes received, not for the declared length. A client must therefore send
-//! what it wants to occupy.
+//! Memory is charged for the bytes received, not for the declared length. A client must therefore send what it wants
+//! to occupy.
 
 use crate::options::{HttpLimits, HttpTimeouts};
 use crate::sigv4::BodyHash;
-use anabranch_runtime::{Charge, MemoryBudget, charge_ahead};
+use anabranch_runtime::{Charge, MemoryBudget, ReceiveBuffer, charge_ahead};
 use aws_lc_rs::digest::{Context, SHA256};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body;
 use std::time::Duration;
@@ -23,12 +23,6 @@ const DISCARD_FACTOR: usize = 4;
 /// The last two are each three quarters of the body.
 pub(crate) fn cost(bytes: usize) -> usize {
     charge_ahead(bytes + bytes / 2 * 3, CHARGE_STEP_BYTES)
-}
-
-/// The buffer capacity after `bytes` have arrived. The buffer may use the whole charge, because the other costs begin
-/// only when the body is complete. Capacity counts in full, since the allocator may reuse resident memory.
-fn capacity(bytes: usize, expected_bytes: Option<usize>) -> usize {
-    cost(bytes).min(expected_bytes.unwrap_or(usize::MAX)).max(bytes)
 }
 
 /// A complete body.
@@ -74,7 +68,7 @@ impl BodyReader {
         }
     }
 
-    /// Reads `body` to its end. A body of one frame is not copied. Any other is copied once or twice. Not cancel-safe.
+    /// Reads `body` to its end. A body of one frame is not copied. Any other is usually copied once. Not cancel-safe.
     pub(crate) async fn collect<B: Body<Data = Bytes> + Unpin>(&self, body: &mut B) -> Result<Collected, BodyError> {
         let declared = body.size_hint().exact();
         if declared.is_some_and(|bytes| bytes > self.bytes_max as u64) {
@@ -100,7 +94,7 @@ impl BodyReader {
             if let Some(hash) = &mut hash {
                 hash.update(&data);
             }
-            chunks.push(data);
+            chunks.push(data, &self.memory);
             if !body.is_end_stream() {
                 let wait = || self.memory.wait_for_client(charge.bytes(), reclaimed.clone());
                 client_wait.get_or_insert_with(wait).set_bytes(charge.bytes());
@@ -152,35 +146,32 @@ impl BodyReader {
 struct Chunks {
     expected_bytes: Option<usize>,
     only: Bytes,
-    joined: BytesMut,
+    joined: ReceiveBuffer,
 }
 
 impl Chunks {
     fn new(expected_bytes: Option<usize>) -> Self {
-        Chunks { expected_bytes, only: Bytes::new(), joined: BytesMut::new() }
+        Chunks { expected_bytes, only: Bytes::new(), joined: ReceiveBuffer::default() }
     }
 
     fn len(&self) -> usize {
-        self.only.len() + self.joined.len()
+        self.only.len() + self.joined.arrived()
     }
 
-    fn push(&mut self, data: Bytes) {
+    fn push(&mut self, data: Bytes, memory: &MemoryBudget) {
         if self.len() == 0 {
             self.only = data;
             return;
         }
-        let length = self.len() + data.len();
-        if length > self.joined.capacity() {
-            let mut larger = BytesMut::with_capacity(capacity(length, self.expected_bytes));
-            larger.extend_from_slice(&self.joined);
-            self.joined = larger;
+        // The buffer may use the whole charge, because the other costs begin only when the body is complete.
+        let charged = cost(self.len() + data.len());
+        for piece in [std::mem::take(&mut self.only), data] {
+            self.joined.extend(&piece, self.expected_bytes, charged, memory);
         }
-        self.joined.extend_from_slice(&std::mem::take(&mut self.only));
-        self.joined.extend_from_slice(&data);
     }
 
     fn join(self) -> Bytes {
-        if self.joined.is_empty() { self.only } else { self.joined.freeze() }
+        if self.joined.arrived() == 0 { self.only } else { self.joined.finish() }
     }
 }
 
@@ -217,14 +208,13 @@ mod tests {
     }
 
     #[test]
-    fn the_buffer_never_exceeds_its_charge() {
+    fn a_complete_body_has_no_spare_capacity_with_or_without_the_allowance() {
         let declared = 5 << 20;
-        let mut chunks = Chunks::new(Some(declared));
-        for nth in 1..=declared / 1024 {
-            chunks.push(Bytes::from(vec![7; 1024]));
-            assert!(chunks.joined.capacity() <= cost(nth * 1024), "{nth} KiB have arrived");
+        for memory in [MemoryBudget::unbounded(), MemoryBudget::new(0)] {
+            let mut chunks = Chunks::new(Some(declared));
+            (0..declared / 1024).for_each(|_| chunks.push(Bytes::from(vec![7; 1024]), &memory));
+            assert_eq!(chunks.join().try_into_mut().expect("it has one owner").capacity(), declared);
         }
-        assert_eq!(chunks.joined.capacity(), declared, "a complete body has no spare capacity");
     }
 
     #[tokio::test]

@@ -28,8 +28,8 @@ pub use clock_jump::{ClockJump, DRIFT_TOLERATED, JUMP_TOLERATED, Jump, SETTLED_A
 pub use disk_space::DiskSpace;
 pub use env::Env;
 pub use memory::{
-    BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, SLOW_AFTER, charge_ahead,
-    response_cost,
+    BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, ReceiveBuffer, SLOW_AFTER,
+    charge_ahead, response_cost,
 };
 pub use random::{OsRandom, Random, SeededRandom};
 pub use tasks::{FailureCause, OnFailure, Stragglers, TASK_SPAN_TARGET, TaskFailure, TaskGroup, TaskOutcome};

@@ -4,6 +4,10 @@
 //! on a client, for a request still arriving or a response still being sent, can be reclaimed. When the budget runs
 //! out, the clients that have waited longest are cancelled, so slow clients cannot starve fast ones.
 
+mod receive_buffer;
+
+pub use receive_buffer::ReceiveBuffer;
+
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -27,6 +31,9 @@ const RESPONSE_COST: (usize, usize) = (3, 2);
 /// a MiB, which is what a shard returns in one of its five calls per second.
 const EXPECTED_DIVISOR: usize = 128;
 
+/// The budget divided by this is the allowance of [`ReceiveBuffer`]. It is part of the node's untracked memory.
+const ALLOWANCE_DIVISOR: usize = 8;
+
 /// The charge for a response of `bytes`.
 pub fn response_cost(bytes: usize) -> usize {
     bytes.div_ceil(RESPONSE_COST.1).saturating_mul(RESPONSE_COST.0)
@@ -48,6 +55,8 @@ pub struct MemoryBudget {
 struct Shared {
     bytes_max: usize,
     free: Arc<Semaphore>,
+    /// What is left of the allowance for bytes that clients have declared but not sent.
+    allowance: Arc<Semaphore>,
     /// The total cost of the expected responses from other nodes, at their maximum size.
     expected_bytes: AtomicUsize,
     /// Charges that are waiting on their clients, oldest first.
@@ -87,6 +96,7 @@ impl MemoryBudget {
             shared: Arc::new(Shared {
                 bytes_max,
                 free: Arc::new(Semaphore::new(bytes_max)),
+                allowance: Arc::new(Semaphore::new(bytes_max / ALLOWANCE_DIVISOR)),
                 expected_bytes: AtomicUsize::new(0),
                 waiting: Mutex::default(),
                 next_position: AtomicU64::new(0),
