@@ -23,7 +23,7 @@ const CHARGE_STEP_BYTES: usize = 16 << 10;
 const SMALL_PART_BYTES: usize = 4 << 10;
 
 /// A received byte is held twice: in the request, and in the command that carries its record to the log.
-const COST_PER_BYTE: usize = 2;
+pub(crate) const COST_PER_BYTE: usize = 2;
 /// The decoded size of a repeated field's element, including the spare capacity of its vector.
 const COST_PER_ELEMENT: usize = 192;
 
@@ -114,6 +114,11 @@ impl CallMemory {
         let mut state = self.state.lock();
         state.message_bytes = message_bytes;
         state.elements.grow_to((elements * COST_PER_ELEMENT).saturating_sub(SMALL_PART_BYTES))
+    }
+
+    /// The budget that the call is charged to.
+    pub fn budget(&self) -> MemoryBudget {
+        self.memory.clone()
     }
 
     /// Opens a separate charge for a call's other state. It cannot be evicted.

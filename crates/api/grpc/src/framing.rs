@@ -1,5 +1,7 @@
 //! Splits a request body into its length-prefixed messages. Source: gRPC over HTTP/2, Length-Prefixed-Message.
 
+use crate::charged_body::COST_PER_BYTE;
+use anabranch_runtime::{MemoryBudget, ReceiveBuffer};
 use bytes::{Buf, Bytes};
 use tonic::Status;
 
@@ -13,17 +15,21 @@ pub(crate) struct Framed {
     pub payload: Bytes,
 }
 
-/// The part of a message that has arrived. Its buffer grows with the bytes received, not with the declared length.
+/// The part of a message that has arrived.
+///
+/// Even a message within one chunk is copied. Its records would otherwise keep the connection's read buffer allocated.
 #[derive(Debug)]
 pub(crate) struct Framing {
     bytes_max: usize,
     prefix: Vec<u8>,
-    payload: Vec<u8>,
+    payload: ReceiveBuffer,
+    memory: MemoryBudget,
 }
 
 impl Framing {
-    pub fn new(bytes_max: usize) -> Self {
-        Framing { bytes_max, prefix: Vec::new(), payload: Vec::new() }
+    /// The caller charges `memory` for each chunk.
+    pub fn new(bytes_max: usize, memory: MemoryBudget) -> Self {
+        Framing { bytes_max, prefix: Vec::new(), payload: ReceiveBuffer::default(), memory }
     }
 
     /// Consumes `chunk` up to the end of the next message. Returns `None` once `chunk` is used up.
@@ -43,22 +49,14 @@ impl Framing {
             let limit = self.bytes_max;
             return Err(Status::out_of_range(format!("The message has {length} bytes, but the limit is {limit}.")));
         }
-        let part = chunk.split_to(chunk.len().min(length - self.payload.len()));
-        let payload = if part.len() == length {
-            part
-        } else {
-            let arrived = self.payload.len() + part.len();
-            if arrived > self.payload.capacity() {
-                self.payload.reserve_exact(length.min(arrived * 2) - self.payload.len());
-            }
-            self.payload.extend_from_slice(&part);
-            if arrived < length {
-                return Ok(None);
-            }
-            std::mem::take(&mut self.payload).into()
-        };
+        let arrived = length.min(self.payload.arrived() + chunk.len());
+        let part = chunk.split_to(arrived - self.payload.arrived());
+        self.payload.extend(&part, Some(length), arrived * COST_PER_BYTE, &self.memory);
+        if arrived < length {
+            return Ok(None);
+        }
         self.prefix.clear();
-        Ok(Some(Framed { is_compressed: flag == 1, payload }))
+        Ok(Some(Framed { is_compressed: flag == 1, payload: std::mem::take(&mut self.payload).finish() }))
     }
 
     /// The length of the incomplete message, once its prefix has arrived.
@@ -73,10 +71,10 @@ impl Framing {
     }
 }
 
-/// The prefix of an uncompressed message.
-pub(crate) fn prefix_of(payload: &[u8]) -> Bytes {
+/// An uncompressed message with its prefix.
+pub(crate) fn framed(payload: &[u8]) -> Bytes {
     let length = u32::try_from(payload.len()).expect("the size limit of a message is below 4 GiB");
-    [&[0][..], &length.to_be_bytes()].concat().into()
+    [&[0][..], &length.to_be_bytes(), payload].concat().into()
 }
 
 #[cfg(test)]
@@ -93,14 +91,17 @@ mod tests {
         fn messages_do_not_depend_on_chunk_boundaries(
             payloads in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..30), 0..6),
             chunk_bytes in 1..60_usize,
+            budget_bytes in 0..300_usize,
         ) {
-            let body: Vec<u8> = payloads.iter().flat_map(|payload| [&prefix_of(payload)[..], payload].concat()).collect();
-            let (mut framing, mut found) = (Framing::new(29), Vec::new());
+            let body: Vec<u8> = payloads.iter().flat_map(|payload| framed(payload)).collect();
+            let (mut framing, mut found) = (Framing::new(29, MemoryBudget::new(budget_bytes)), Vec::new());
             for mut chunk in body.chunks(chunk_bytes).map(Bytes::copy_from_slice) {
                 while let Some(message) = framing.next(&mut chunk)? {
-                    found.push(message.payload);
+                    let payload = message.payload.try_into_mut().expect("a message shares no memory");
+                    prop_assert_eq!(payload.capacity(), payload.len());
+                    found.push(payload.to_vec());
                 }
-                prop_assert!(chunk.is_empty() && framing.payload.capacity() <= 2 * framing.payload.len());
+                prop_assert!(chunk.is_empty());
             }
             prop_assert_eq!(found, payloads);
             prop_assert!(!framing.is_partial());
@@ -109,7 +110,8 @@ mod tests {
 
     #[test]
     fn a_bad_prefix_is_rejected_before_its_payload_arrives() {
-        let first = |prefix: &'static [u8]| Framing::new(9).next(&mut prefix.into()).map_err(|status| status.code());
+        let framing = || Framing::new(9, MemoryBudget::unbounded());
+        let first = |prefix: &'static [u8]| framing().next(&mut prefix.into()).map_err(|status| status.code());
         assert_eq!(first(&[1, 0, 0, 0, 9]), Ok(None));
         assert_eq!(first(&[0, 0, 0, 0, 10]), Err(Code::OutOfRange));
         assert_eq!(first(&[2, 0, 0, 0, 0]), Err(Code::Internal));

@@ -1,13 +1,14 @@
 //! Prepares each request message for tonic's decoder: charges it, decompresses it and counts its elements.
 //!
 //! tonic would decompress and decode outside the memory budget. It gets one whole, uncompressed message at a time,
-//! and decodes that before it polls for the next.
+//! and decodes that before it polls for the next. Our own servers get the message through an [`Inbox`], without a copy.
 
 use crate::backpressure::Backpressure;
 use crate::charged_body::{CallMemory, RequestBody, no_memory};
 use crate::element_count::RequestType;
-use crate::framing::{Framed, Framing, PREFIX_BYTES, prefix_of};
+use crate::framing::{Framed, Framing, PREFIX_BYTES, framed};
 use anabranch_http::{GzipError, gunzip};
+use anabranch_proto::Inbox;
 use bytes::Bytes;
 use http::request::Parts;
 use hyper::body::{Body, Frame};
@@ -33,8 +34,8 @@ pub(crate) struct RequestMessages {
     unprepared: Option<(Framed, usize)>,
     /// Set if the call waits for memory instead of failing.
     pub backpressure: Option<Backpressure>,
-    /// The message whose prefix was yielded last.
-    payload: Option<Bytes>,
+    /// `None` for reflection, whose server has tonic's codec.
+    inbox: Option<Inbox>,
 }
 
 impl RequestMessages {
@@ -42,17 +43,22 @@ impl RequestMessages {
     pub fn new(head: &Parts, body: RequestBody, memory: CallMemory, bytes_max: usize) -> Self {
         RequestMessages {
             body,
+            framing: Framing::new(bytes_max, memory.budget()),
             memory,
             request_type: RequestType::of(head.uri.path()),
             is_gzip: head.headers.get("grpc-encoding").is_some_and(|name| name == "gzip"),
             bytes_max,
-            framing: Framing::new(bytes_max),
             chunk: Bytes::new(),
             is_chunk_charged: true,
             unprepared: None,
             backpressure: None,
-            payload: None,
+            inbox: None,
         }
+    }
+
+    /// Delivers the messages to the returned inbox. The server must run in its [`Inbox::scope`].
+    pub fn open_inbox(&mut self) -> Inbox {
+        self.inbox.insert(Inbox::default()).clone()
     }
 
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, BoxError>> {
@@ -149,10 +155,11 @@ impl Body for RequestMessages {
     type Error = BoxError;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
-        if let Some(payload) = self.payload.take() {
-            return Poll::Ready(Some(Ok(Frame::data(payload))));
-        }
-        self.payload = ready!(self.poll_message(cx))?;
-        Poll::Ready(self.payload.as_deref().map(|payload| Ok(Frame::data(prefix_of(payload)))))
+        let Some(message) = ready!(self.poll_message(cx))? else { return Poll::Ready(None) };
+        let data = match &self.inbox {
+            Some(inbox) => inbox.deliver(message),
+            None => framed(&message),
+        };
+        Poll::Ready(Some(Ok(Frame::data(data))))
     }
 }

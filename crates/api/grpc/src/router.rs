@@ -197,7 +197,7 @@ impl GrpcApi {
         }
         let shared_body = RequestBody::new(body);
         let messages = |bytes_max| RequestMessages::new(&parts, shared_body.clone(), bytes.clone(), bytes_max);
-        let body = match service {
+        let mut body = match service {
             REFLECTION | REFLECTION_ALPHA => {
                 let body = messages(REFLECTION_BYTES_MAX);
                 return Ok(self.reflection.call(Request::from_parts(parts, body), bytes.evict).await);
@@ -229,7 +229,8 @@ impl GrpcApi {
             shared: Arc::clone(&self.shared),
             env: Env { tasks: connection.tasks, ..self.env.clone() },
         };
-        within(timeout_after, serve(service, call, Request::from_parts(parts, body))).await
+        let inbox = body.open_inbox();
+        within(timeout_after, inbox.scope(serve(service, call, Request::from_parts(parts, body)))).await
     }
 }
 

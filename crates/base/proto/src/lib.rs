@@ -1,10 +1,13 @@
-//! The generated messages and services of `proto/`. Only [`timeout`] and their codec are written by hand.
+//! The generated messages and services of `proto/`. Only [`timeout`], [`Inbox`] and the codec are written by hand.
 //!
 //! This crate does not validate messages. Each user does so when it converts them to its own types. To learn the APIs,
 //! read the `.proto` files.
 
 mod codec;
+mod inbox;
 pub mod timeout;
+
+pub use inbox::Inbox;
 
 /// The peer protocol: `proto/anabranch/peer/v1/peer.proto`.
 pub mod peer {
