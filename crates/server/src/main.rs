@@ -10,11 +10,16 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// jemalloc's settings: one arena per CPU, and free pages go back to the system after two seconds. The memory budget
-/// depends on them (docs/internals/adr/0008-memory.md). jemalloc reads this symbol as a C string before `main`.
+/// jemalloc's settings. The memory budget depends on them (docs/internals/adr/0008-memory.md).
+///
+/// Small allocations have one arena per CPU, and buffers of 64 KiB or more share one. A background thread returns free
+/// pages to the system within ten seconds. Until then, new buffers reuse them, and the kernel need not clear fresh
+/// ones. jemalloc reads this symbol as a C string before `main`.
+#[cfg(target_env = "gnu")] // The background thread does not work with musl.
 #[allow(unsafe_code, reason = "an exported symbol is the only way to configure jemalloc for every kind of install")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static MALLOC_CONF: &[u8; 57] = b"percpu_arena:percpu,dirty_decay_ms:2000,muzzy_decay_ms:0\0";
+static MALLOC_CONF: &[u8; 131] = b"percpu_arena:percpu,oversize_threshold:65536,\
+    background_thread:true,max_background_threads:1,dirty_decay_ms:10000,muzzy_decay_ms:0\0";
 
 const FAILED: u8 = 1;
 const WRONG_USAGE: u8 = 2;
