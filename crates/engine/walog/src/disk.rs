@@ -14,6 +14,7 @@ use crate::format::batch::BatchHeader;
 use crate::format::layout::whole_blocks;
 use crate::format::segment_header::{FileName, SegmentHeader};
 use crate::state::{Batch, checksummer};
+use crate::zero_ahead::ZeroAhead;
 
 /// An I/O error with its action and path.
 #[derive(Debug)]
@@ -67,8 +68,12 @@ pub(crate) struct Disk {
     options: Arc<Options>,
     salt: u64,
     spares: BTreeSet<u64>,
+    /// The spares that were segments since the log was opened. Their blocks have been written.
+    recycled: BTreeSet<u64>,
     next_spare: u64,
     head: Option<Head>,
+    /// `None` if the head segment was recycled, or was found by recovery.
+    zero_ahead: Option<ZeroAhead>,
     /// Every batch up to this ordinal is synced.
     synced: u64,
 }
@@ -76,7 +81,8 @@ pub(crate) struct Disk {
 impl Disk {
     pub(crate) fn new(fs: Arc<dyn Fs>, dir: &Path, options: Arc<Options>, salt: u64, spares: BTreeSet<u64>) -> Self {
         let next_spare = spares.last().map_or(1, |last| last + 1);
-        Self { fs, dir: dir.to_owned(), options, salt, spares, next_spare, head: None, synced: 0 }
+        let (dir, recycled) = (dir.to_owned(), BTreeSet::new());
+        Self { fs, dir, options, salt, spares, recycled, next_spare, head: None, zero_ahead: None, synced: 0 }
     }
 
     /// Continues at the end that recovery found.
@@ -112,8 +118,11 @@ impl Disk {
         let (position, bytes) = (batch.place.position, batch.buffer.len() as u32);
         let header = BatchHeader { bytes, frames: batch.frames, ordinal: batch.ordinal, synced: self.synced };
         header.write_to(&mut batch.buffer, checksummer(&self.options, self.salt, batch.place.segment), position);
-        batch.buffer.resize(whole_blocks(u64::from(bytes)) as usize, 0);
+        let (padded, capacity) = (whole_blocks(u64::from(bytes)), batch.buffer.capacity() as u64);
+        let write_bytes = self.zero_ahead.as_mut().map_or(padded, |it| it.write_bytes(position, padded, capacity));
+        batch.buffer.resize(write_bytes as usize, 0);
         let written = file.write_at(position, &batch.buffer);
+        batch.buffer.truncate(padded as usize);
         self.at("write", FileName::Segment(batch.place.segment), written)?;
         Ok(file)
     }
@@ -144,6 +153,7 @@ impl Disk {
         self.sync_dir()?;
         let file = self.at("open", to, self.fs.open(&self.path(to)))?;
         self.head = Some(Head { number, file: Arc::clone(&file) });
+        self.zero_ahead = (!self.recycled.remove(&spare)).then(|| ZeroAhead::new(segment_bytes));
         Ok(file)
     }
 
@@ -160,6 +170,7 @@ impl Disk {
             let to = self.path(FileName::Spare(spare));
             self.at("rename", from, self.fs.rename(&self.path(from), &to))?;
             self.spares.insert(spare);
+            self.recycled.insert(spare);
         } else {
             self.at("remove", from, self.fs.remove_file(&self.path(from)))?;
         }
@@ -174,6 +185,7 @@ impl Disk {
     /// Deletes a spare. The caller has already removed it from the state's count.
     pub(crate) fn remove_spare(&mut self) -> Result<(), DiskError> {
         let spare = self.spares.pop_last().expect("only a surplus spare is removed");
+        self.recycled.remove(&spare);
         let name = FileName::Spare(spare);
         self.at("remove", name, self.fs.remove_file(&self.path(name)))?;
         self.sync_dir()

@@ -31,6 +31,7 @@ mod state;
 mod stats;
 mod walog;
 mod writer;
+mod zero_ahead;
 
 pub use config::{OnPoison, OnSync, Options};
 pub use entry::{Done, Entry, GroupLogState, LogId, Quarantine};

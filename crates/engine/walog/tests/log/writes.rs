@@ -62,3 +62,30 @@ fn batches_of_every_size_are_written_from_aligned_memory() {
     }
     log.assert_recovers(dir.path());
 }
+
+#[test]
+fn most_small_batches_overwrite_blocks_that_an_earlier_write_has_zeroed() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let mut log = Recorded::open(dir.path(), 4 << 20);
+    // These fill the first segment and begin the second.
+    let writes: Vec<Write> = (0..300).flat_map(|_| log.append(&[100])).collect();
+    let end = |write: &Write| write.position + write.bytes as u64;
+    assert!(writes.iter().all(|write| write.is_aligned && end(write) <= SEGMENT_BYTES), "{writes:?}");
+    let (mut written, mut first_writes) = (0, 0);
+    for write in &writes[..250] {
+        first_writes += usize::from(end(write) > written);
+        written = written.max(end(write));
+    }
+    assert!(first_writes <= 20, "{first_writes} writes reached new blocks");
+    log.assert_recovers(dir.path());
+}
+
+#[test]
+fn a_bulk_load_with_some_small_batches_is_written_once() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let mut log = Recorded::open(dir.path(), 4 << 20);
+    for bytes in [100, 100, 100, 50_000].repeat(10) {
+        let written: usize = log.append(&[bytes]).iter().map(|write| write.bytes).sum();
+        assert_eq!(written, bytes.next_multiple_of(4096));
+    }
+}
