@@ -61,7 +61,8 @@ pub struct HttpLimits {
     pub concurrent_streams_max: u32,
     /// The flow-control window of an HTTP/2 stream.
     pub stream_window_bytes: u32,
-    /// The flow-control window of an HTTP/2 connection. At least `stream_window_bytes`.
+    /// The flow-control window of an HTTP/2 connection. It must exceed the windows of the 64 Produce streams that may
+    /// wait for memory, or they would block the streams whose turn it is.
     pub connection_window_bytes: u32,
 }
 
@@ -73,7 +74,7 @@ impl Default for HttpLimits {
             connections_max: 10_000,
             concurrent_streams_max: 256,
             stream_window_bytes: 1 << 20,
-            connection_window_bytes: 4 << 20,
+            connection_window_bytes: 68 << 20,
         }
     }
 }
