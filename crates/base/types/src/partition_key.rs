@@ -1,12 +1,16 @@
 //! Partition keys and how they route.
 
 use crate::hash_key::HashKey;
+use bytes::Bytes;
 use md5::{Digest, Md5};
+use std::fmt;
 
 /// 1 to 256 Unicode characters. Source: AWS API model, shape PartitionKey (the limit counts
 /// characters, not bytes).
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PartitionKey(String);
+///
+/// It can be a slice of a request, so that a record needs no allocation of its own.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PartitionKey(Bytes);
 
 /// The text is empty or longer than 256 characters.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,25 +23,48 @@ impl PartitionKey {
     /// # Errors
     /// [`InvalidPartitionKey`] when `key` is empty or too long.
     pub fn new(key: String) -> Result<Self, InvalidPartitionKey> {
-        // A key of at most 256 bytes has at most 256 characters, so the common case skips counting.
-        let characters = if key.len() <= 256 { key.len() } else { key.chars().count() };
-        if characters == 0 || characters > 256 {
-            return Err(InvalidPartitionKey { characters });
-        }
-        Ok(PartitionKey(key))
+        check_length(&key).map(|()| PartitionKey(key.into()))
     }
 
+    /// Returns `None` unless `key` [is valid](Self::is_valid).
+    pub fn from_utf8(key: Bytes) -> Option<Self> {
+        Self::is_valid(&key).then_some(PartitionKey(key))
+    }
+
+    /// Whether `key` is 1 to 256 characters in UTF-8.
+    pub fn is_valid(key: &[u8]) -> bool {
+        (key.is_ascii() && (1..=256).contains(&key.len()))
+            || str::from_utf8(key).is_ok_and(|key| check_length(key).is_ok())
+    }
+
+    /// Checks the encoding again, unlike [`Self::as_bytes`].
     pub fn as_str(&self) -> &str {
+        str::from_utf8(&self.0).expect("it was checked at construction")
+    }
+
+    pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
     pub fn hash_key(&self) -> HashKey {
-        Self::hash_key_of(self.0.as_bytes())
+        Self::hash_key_of(&self.0)
     }
 
     /// The MD5 digest of `key` as an unsigned big-endian number. Source: AWS PutRecord API reference.
     pub fn hash_key_of(key: &[u8]) -> HashKey {
         HashKey(u128::from_be_bytes(Md5::digest(key).into()))
+    }
+}
+
+fn check_length(key: &str) -> Result<(), InvalidPartitionKey> {
+    // A key of at most 256 bytes has at most 256 characters, so the common case skips counting.
+    let characters = if key.len() <= 256 { key.len() } else { key.chars().count() };
+    if (1..=256).contains(&characters) { Ok(()) } else { Err(InvalidPartitionKey { characters }) }
+}
+
+impl fmt::Debug for PartitionKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("PartitionKey").field(&self.as_str()).finish()
     }
 }
 

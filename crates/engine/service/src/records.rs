@@ -110,7 +110,7 @@ pub struct PutEntry {
 impl PutEntry {
     /// The bytes of data and partition key, which both count against throughput and request limits.
     pub fn bytes(&self) -> u64 {
-        (self.data.len() + self.partition_key.as_str().len()) as u64
+        (self.data.len() + self.partition_key.as_bytes().len()) as u64
     }
 
     /// Whether a stream with this maximum record size accepts the record. The partition key counts only against the

@@ -19,6 +19,7 @@ mod view;
 mod wire;
 mod writable;
 
+pub use anabranch_shard::PutChunks;
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
 pub use collect::metrics::collect_metrics;
 pub use collect::reports::{collect_reports, confirmed_leader, leaders_of};

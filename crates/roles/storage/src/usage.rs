@@ -29,8 +29,8 @@ impl Traffic {
     }
 
     pub fn add_put(&self, request: &PutRequest) {
-        let records = request.items.iter().flat_map(|item| &item.records);
-        self.add(records.map(|record| record.counted_bytes().max(RECORD_BYTES_MIN)).sum());
+        let records = request.items.iter().flat_map(|item| item.records.infos());
+        self.add(records.map(|record| record.counted_bytes.max(RECORD_BYTES_MIN)).sum());
     }
 
     /// Updates the average to the monotonic time `now`, and returns it. Call it regularly.

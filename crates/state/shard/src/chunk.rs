@@ -1,4 +1,4 @@
-//! A chunk: records of one shard from one log entry, as the leader packed them.
+//! A chunk: records of one shard from one log entry, as the gateway or the leader packed them.
 //!
 //! ```text
 //! version u8 | flags u8 = 0 | record count u16 | crc32c u32 | records
@@ -96,6 +96,11 @@ pub(crate) fn header(value: &Bytes) -> Result<(u16, u32), Malformed> {
     let records = reader.u16("chunk record count")?;
     let checksum = reader.u32("chunk checksum")?;
     if records == 0 { Err(invalid) } else { Ok((records, checksum)) }
+}
+
+/// Whether a chunk with a valid [`header`] has a known version, no flags and the right checksum.
+pub(crate) fn is_intact(value: &[u8]) -> bool {
+    (PLAIN..=CHUNK_VERSION).contains(&value[0]) && value[1] == 0 && value[4..8] == checksum(value).to_be_bytes()
 }
 
 /// Whether a chunk with a valid [`header`] holds encrypted records.

@@ -12,6 +12,7 @@ pub(crate) mod init;
 pub(crate) mod outcome;
 pub(crate) mod put;
 pub(crate) mod put_builder;
+pub(crate) mod put_chunks;
 pub(crate) mod put_outcome;
 pub(crate) mod seal;
 pub(crate) mod set_retention;

@@ -1,8 +1,8 @@
 //! Parses the records of PutRecord and PutRecords.
 //!
-//! The fast path borrows from the body. It decodes all JSON data into one buffer and leaves CBOR data in place. It
-//! handles only valid requests with the common members. Any other request falls back to the checked path, which
-//! reports the error or accepts it.
+//! The fast path borrows from the body. It puts all keys and JSON data into one buffer and leaves CBOR data in
+//! place. It handles only valid requests with the common members. Any other request falls back to the checked path,
+//! which reports the error or accepts it.
 
 use crate::cbor;
 use crate::encoding::{Encoded, Encoding};
@@ -95,13 +95,15 @@ pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<V
         Data::Base64(text) => base64_simd::STANDARD.estimated_decoded_length(text.0.len()),
         Data::Plain(_) => 0,
     });
-    let mut arena = Vec::with_capacity(capacity.sum());
+    let key_bytes: usize = entries.iter().map(|entry| entry.partition_key.0.len()).sum();
+    let mut arena = Vec::with_capacity(capacity.sum::<usize>() + key_bytes);
     let mut ends = Vec::with_capacity(entries.len());
     for entry in &entries {
         if let Data::Base64(text) = &entry.data {
             base64_simd::STANDARD.decode_append(&text.0[..], &mut arena).ok()?;
         }
         ends.push(arena.len());
+        arena.extend_from_slice(entry.partition_key.0.as_bytes());
     }
     let arena = Bytes::from(arena);
     let mut start = 0;
@@ -111,13 +113,13 @@ pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<V
             Data::Base64(_) => arena.slice(start..end),
             Data::Plain(bytes) => body.slice_ref(bytes),
         };
-        start = end;
+        start = end + entry.partition_key.0.len();
         if data.len() as u64 > limits::RECORD_BYTES_MAX {
             return None;
         }
         decoded.push(PutEntry {
             data,
-            partition_key: PartitionKey::new(entry.partition_key.0.into_owned()).ok()?,
+            partition_key: PartitionKey::from_utf8(arena.slice(end..start))?,
             explicit_hash_key: match entry.explicit_hash_key {
                 Some(text) => Some(HashKey::parse(&text.0).ok()?),
                 None => None,

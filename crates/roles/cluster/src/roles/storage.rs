@@ -4,6 +4,7 @@ use crate::error::NodeError;
 use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, WallTimes};
 use anabranch_catalog::{Ending, Shard};
 use anabranch_limiter::Bucket;
+use anabranch_shard::{PutChunks, PutRecordRef};
 use anabranch_types::{
     AccountId, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordId, ReplicaId, RequestId, ShardId,
     StreamName, StreamUid, Timestamp, record_bytes,
@@ -20,6 +21,7 @@ pub struct ShardKey {
     pub shard: ShardId,
 }
 
+/// A record before it is packed.
 #[derive(Debug, Clone)]
 pub struct PutRecordIn {
     /// Its hash key, within its shard's range.
@@ -31,9 +33,26 @@ pub struct PutRecordIn {
 }
 
 impl PutRecordIn {
-    /// The bytes that count against limits: data and partition key as the client sent them (I8).
-    pub fn counted_bytes(&self) -> u64 {
-        record_bytes(self.partition_key.as_ref().map(|key| key.as_str().as_bytes()), &self.data)
+    pub fn borrowed(&self) -> PutRecordRef<'_> {
+        let partition_key = self.partition_key.as_ref().map(PartitionKey::as_bytes);
+        PutRecordRef { hash_key: self.hash_key, partition_key, data: &self.data }
+    }
+
+    /// The records of `chunks`, as slices of them.
+    pub fn unpack(chunks: &PutChunks) -> impl Iterator<Item = PutRecordIn> {
+        let key = move |key| PartitionKey::from_utf8(chunks.bytes().slice_ref(key)).expect("chunks have valid keys");
+        chunks.records().map(move |record| PutRecordIn {
+            hash_key: record.hash_key,
+            partition_key: record.partition_key.map(key),
+            data: chunks.bytes().slice_ref(record.data),
+        })
+    }
+}
+
+impl FromIterator<PutRecordIn> for PutChunks {
+    fn from_iter<I: IntoIterator<Item = PutRecordIn>>(records: I) -> Self {
+        let records: Vec<_> = records.into_iter().collect();
+        PutChunks::pack(records.iter().map(PutRecordIn::borrowed))
     }
 }
 
@@ -42,7 +61,7 @@ impl PutRecordIn {
 pub struct PutItem {
     pub shard: ShardKey,
     /// Its records, at least one unless the request is a lookup.
-    pub records: Vec<PutRecordIn>,
+    pub records: PutChunks,
     /// The identity of each record (I13). Either all items of a request have them, or none.
     pub ids: Vec<RecordId>,
 }
@@ -165,7 +184,7 @@ pub struct RecordOut {
 }
 
 impl RecordOut {
-    /// As [`PutRecordIn::counted_bytes`].
+    /// The bytes that count against limits: data and partition key as the client sent them (I8).
     pub fn counted_bytes(&self) -> u64 {
         record_bytes(self.partition_key.as_deref(), &self.data)
     }

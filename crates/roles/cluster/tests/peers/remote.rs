@@ -316,7 +316,7 @@ async fn an_unsent_call_is_reported_as_not_executed() {
         partition_key: Some(PartitionKey::new("key".to_owned()).unwrap()),
         data: Bytes::from(vec![0; PeerOptions::default().call_bytes_max]),
     };
-    let items = vec![PutItem { shard: SHARD, records: vec![huge], ids: Vec::new() }];
+    let items = vec![PutItem { shard: SHARD, records: [huge].into_iter().collect(), ids: Vec::new() }];
     let huge = Arc::new(PutRequest { items, ..PutRequest::clone(&put()) });
     let rejected = caller.links.storage(NodeId(2)).put(huge, Attempt::First).await.unwrap_err();
     assert!(matches!(rejected, NodeError::Unavailable { .. }), "{rejected}");

@@ -64,7 +64,7 @@ async fn charge(gateway: &Gateway, bytes: usize, deadline: Duration) -> Result<C
 }
 
 fn key_of(record: &PutRecordIn) -> &[u8] {
-    record.partition_key.as_ref().map_or(&[], |key| key.as_str().as_bytes())
+    record.borrowed().partition_key.unwrap_or_default()
 }
 
 fn encrypted_bytes(record: &PutRecordIn) -> usize {

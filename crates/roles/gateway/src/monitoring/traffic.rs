@@ -40,10 +40,10 @@ impl PutMeter {
     pub fn count(&mut self, gateway: &Gateway, map: &StreamMap, request: &PutRequest, reply: &PutReply) {
         for (item, results) in request.items.iter().zip(&reply.results) {
             let (mut bytes, mut stored, mut throttled) = (0, 0, 0);
-            for (record, result) in item.records.iter().zip(results) {
+            for (record, result) in item.records.infos().iter().zip(results) {
                 match result {
                     RecordResult::Stored { .. } => {
-                        bytes += record.counted_bytes();
+                        bytes += record.counted_bytes;
                         stored += 1;
                     }
                     RecordResult::Throttled { .. } => throttled += 1,

@@ -8,7 +8,7 @@ use super::route::IndexedRecord;
 use crate::gateway::Gateway;
 use anabranch_api::{Numbering, RequestContext};
 use anabranch_catalog::{IDEMPOTENCE_LEVEL, Shard, StreamMap};
-use anabranch_cluster::{Attempt, NodeError, PutItem, PutRequest, RecordResult, ShardKey, StorageNode};
+use anabranch_cluster::{Attempt, NodeError, PutChunks, PutItem, PutRequest, RecordResult, ShardKey, StorageNode};
 use anabranch_types::{GroupId, IDEMPOTENCE_WINDOW_MAX, RecordId, RequestId, ShardId, Timestamp, WriterId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -62,7 +62,7 @@ pub(super) async fn find_in_ancestors(
     let look_up = async |(group, shards): (GroupId, Vec<Candidates>)| {
         let item = |(shard, positions): &Candidates| PutItem {
             shard: ShardKey { stream: map.stream.uid, shard: *shard },
-            records: Vec::new(),
+            records: PutChunks::default(),
             ids: positions.iter().map(|position| ids[*position]).collect(),
         };
         let items = shards.iter().map(item).collect();

@@ -38,11 +38,13 @@ async fn prepare(gateway: &Gateway, rejected: &Arc<PutRequest>, deadline: Durati
         return Some(Arc::clone(rejected));
     }
     let mut request = PutRequest::clone(rejected);
-    let records = request.items.iter_mut().flat_map(|item| &mut item.records);
-    let mut plain: Vec<&mut PutRecordIn> = records.filter(|record| record.partition_key.is_some()).collect();
-    let copies = plain.iter().map(|record| PutRecordIn::clone(record)).enumerate().collect();
-    for (index, encrypted) in encryption::encrypt_records(gateway, &map, copies, deadline).await.ok()? {
-        *plain[index] = encrypted;
+    for item in request.items.iter_mut().filter(|item| item.records.has_plaintext()) {
+        let mut records: Vec<_> = PutRecordIn::unpack(&item.records).collect();
+        let plain = records.iter().cloned().enumerate().filter(|(_, record)| record.partition_key.is_some()).collect();
+        for (index, encrypted) in encryption::encrypt_records(gateway, &map, plain, deadline).await.ok()? {
+            records[index] = encrypted;
+        }
+        item.records = records.into_iter().collect();
     }
     Some(Arc::new(request))
 }

@@ -15,7 +15,7 @@ use anabranch_api::{
 };
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
-use anabranch_types::{AccountId, GroupId, RequestId, SequenceNumber, ShardId, limits};
+use anabranch_types::{AccountId, GroupId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,12 +65,12 @@ pub(crate) async fn put(
         if !found.is_empty() {
             records.iter().for_each(|(position, _)| results[*position] = None);
             for (position, shard, result) in found {
-                results[position] = Some(to_result(context.account, &map, (shard, false), result));
+                results[position] = Some(to_result(context.account, &map, (epoch_of(&map, shard), false), result));
                 meter.count_repeated(result);
             }
             records.retain(|(position, _)| results[*position].is_none());
         }
-        let mut parts = route::split(&map, std::mem::take(&mut records), &ids, request_id, gateway.now());
+        let mut parts = route::split(&map, &records, &ids, request_id, gateway.now());
         let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, deadline))).await;
         // Only the first iteration can fail the whole call. After it, some records may be written.
         if results.iter().all(Option::is_none)
@@ -78,21 +78,19 @@ pub(crate) async fn put(
         {
             return Err(failed(gateway, parts[0].request.group, error));
         }
-        let (mut shards, mut parked) = (BTreeSet::new(), Vec::new());
+        let (mut shards, mut left, mut parked) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         for (part, sent) in parts.iter().zip(sent) {
             let reply = sent.reply.as_ref();
             if let Ok(reply) = reply {
                 meter.count(gateway, &map, &part.request, reply);
+                part.add_closed(reply, &mut shards, &mut left);
             }
             let outcome = reply.map_err(|error| failed(gateway, part.request.group, error));
             collect(context.account, &map, part, outcome, &mut results);
-            let (closed, left) = reply.map(|reply| part.closed(reply)).unwrap_or_default();
-            if !closed.is_empty() {
-                parked.push(sent);
-            }
-            shards.extend(closed);
-            records.extend(left);
+            parked.extend(sent.parked);
         }
+        drop(parts);
+        records.retain(|(position, _)| left.contains(position));
         let timeout = deadline.saturating_sub(gateway.env.clock.monotonic());
         if records.is_empty() || timeout.is_zero() {
             break;
@@ -102,7 +100,6 @@ pub(crate) async fn put(
         drop(parked);
         let Some(moved) = moved else { break };
         map = moved;
-        records.sort_unstable_by_key(|(position, _)| *position);
         // Use a new request id. The child may be in the parent's group, which would deduplicate the old id and report
         // the shard closed again.
         request_id = RequestId(gateway.env.random.u128());
@@ -116,7 +113,7 @@ pub(crate) async fn put(
 /// look stalled.
 struct PartResult<'a> {
     reply: Result<PutReply, NodeError>,
-    _parked: Option<BacklogPermit<'a>>,
+    parked: Option<BacklogPermit<'a>>,
 }
 
 async fn send<'a>(gateway: &'a Gateway, part: &mut Part, deadline: Duration) -> PartResult<'a> {
@@ -139,12 +136,12 @@ async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> 
     let now = gateway.env.clock.monotonic();
     let permit = match gateway.backlogs.enter(part.request.group, part.bytes(), now) {
         Ok(permit) => permit,
-        Err(error) => return PartResult { reply: Err(error), _parked: None },
+        Err(error) => return PartResult { reply: Err(error), parked: None },
     };
     let reply = write(gateway, &part.request, deadline).await;
     let is_parked =
         reply.as_ref().is_ok_and(|reply| reply.results.iter().flatten().any(|result| *result == RecordResult::Closed));
-    PartResult { reply, _parked: is_parked.then_some(permit) }
+    PartResult { reply, parked: is_parked.then_some(permit) }
 }
 
 /// Sends `request` to the group's leader. If this gateway's clock is wrong, the leader rejects the first attempt as too
@@ -199,25 +196,28 @@ fn collect(
     results: &mut [Option<PutResult>],
 ) {
     for (index, (item, positions)) in part.request.items.iter().zip(&part.positions).enumerate() {
-        let shard = item.shard.shard;
-        for (nth, (position, record)) in positions.iter().zip(&item.records).enumerate() {
-            let is_encrypted = record.partition_key.is_none();
+        let epoch = epoch_of(map, item.shard.shard);
+        for (nth, (position, record)) in positions.iter().zip(item.records.infos()).enumerate() {
             results[*position] = Some(match &reply {
-                Ok(reply) => to_result(account, map, (shard, is_encrypted), reply.results[index][nth]),
+                Ok(reply) => to_result(account, map, (epoch, record.is_encrypted), reply.results[index][nth]),
                 Err(error) => Err(error.clone()),
             });
         }
     }
 }
 
+fn epoch_of(map: &StreamMap, shard: ShardId) -> ShardEpoch {
+    map.shard(shard).expect("the record was routed to a shard of this map").epoch()
+}
+
 fn to_result(
     account: AccountId,
     map: &StreamMap,
-    (shard, is_encrypted): (ShardId, bool),
+    (epoch, is_encrypted): (ShardEpoch, bool),
     result: RecordResult,
 ) -> PutResult {
+    let shard = epoch.shard;
     let stored = |counter, arrival, is_encrypted| {
-        let epoch = map.shard(shard).expect("the record was routed to a shard of this map").epoch();
         Ok(PutRecordOutput { shard, sequence_number: SequenceNumber::of_record(epoch, counter, arrival), is_encrypted })
     };
     match result {
@@ -342,7 +342,7 @@ mod tests {
 
     #[test]
     fn a_call_that_wrote_nothing_fails_as_a_whole() {
-        let part = |error| PartResult { reply: Err(error), _parked: None };
+        let part = |error| PartResult { reply: Err(error), parked: None };
         let full = || part(NodeError::Unavailable { reason: "the disk is full".to_owned() });
         let away = || part(NodeError::NotLeader { group: GroupId(7), leader: None });
         let unknown = part(NodeError::Unknown { reason: "no response".to_owned() });

@@ -1,8 +1,8 @@
-//! Routes records to the groups that hold their shards, and tracks their positions in the request.
+//! Routes records to the groups that hold their shards, packs them, and tracks their positions in the request.
 
 use anabranch_api::PutEntry;
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{PutItem, PutRecordIn, PutReply, PutRequest, RecordResult, ShardKey};
+use anabranch_cluster::{PutChunks, PutItem, PutRecordIn, PutReply, PutRequest, RecordResult, ShardKey};
 use anabranch_types::{GroupId, RecordId, RequestId, ShardId, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,30 +15,23 @@ pub(crate) struct Part {
 }
 
 impl Part {
-    /// Returns the shards that `reply` reports as closed, and the records that were therefore not written.
-    pub fn closed(&self, reply: &PutReply) -> (BTreeSet<ShardId>, Vec<IndexedRecord>) {
-        let (mut shards, mut records) = (BTreeSet::new(), Vec::new());
-        for ((item, positions), record_results) in self.request.items.iter().zip(&self.positions).zip(&reply.results) {
-            for ((record, position), result) in item.records.iter().zip(positions).zip(record_results) {
-                if *result == RecordResult::Closed {
-                    shards.insert(item.shard.shard);
-                    records.push((*position, record.clone()));
-                }
+    /// Adds the shards that `reply` reports as closed, and the positions of the records that they therefore lack.
+    pub fn add_closed(&self, reply: &PutReply, shards: &mut BTreeSet<ShardId>, left: &mut BTreeSet<usize>) {
+        for ((item, positions), results) in self.request.items.iter().zip(&self.positions).zip(&reply.results) {
+            for (position, _) in positions.iter().zip(results).filter(|(_, result)| **result == RecordResult::Closed) {
+                shards.insert(item.shard.shard);
+                left.insert(*position);
             }
         }
-        (shards, records)
     }
 
     pub fn count(&self) -> usize {
         self.positions.iter().map(Vec::len).sum()
     }
 
-    /// The bytes of data and partition keys.
+    /// The bytes of its chunks.
     pub fn bytes(&self) -> usize {
-        let records = self.request.items.iter().flat_map(|item| &item.records);
-        records
-            .map(|record| record.data.len() + record.partition_key.as_ref().map_or(0, |key| key.as_str().len()))
-            .sum()
+        self.request.items.iter().map(|item| item.records.bytes().len()).sum()
     }
 }
 
@@ -65,41 +58,40 @@ pub(crate) fn records(entries: Vec<PutEntry>) -> Vec<IndexedRecord> {
     entries.into_iter().map(record).enumerate().collect()
 }
 
-/// Splits records by group and shard. Records of one shard keep the client's order (I4). `ids` are by position, or
-/// empty.
+/// Splits records by group, and packs those of each shard. They keep their order (I4). `ids` are by position, or empty.
 pub(crate) fn split(
     map: &StreamMap,
-    records: Vec<IndexedRecord>,
+    records: &[IndexedRecord],
     ids: &[RecordId],
     request_id: RequestId,
     issued: Timestamp,
 ) -> Vec<Part> {
-    let mut routed: Vec<(GroupId, ShardId, usize, PutRecordIn)> = Vec::with_capacity(records.len());
-    for (position, record) in records {
+    let route = |(index, (_, record)): (usize, &IndexedRecord)| {
         #[cfg(feature = "planted-bugs")]
-        let routed_by = planted::routes_by(record.hash_key);
+        let shard = map.route(planted::routes_by(record.hash_key));
         #[cfg(not(feature = "planted-bugs"))]
-        let routed_by = record.hash_key;
-        let shard = map.route(routed_by);
-        routed.push((shard.group, shard.id, position, record));
-    }
-    routed.sort_by_key(|(group, shard, position, _)| (*group, *shard, *position));
-    let stream = map.stream.uid;
-    let mut parts: Vec<(PutRequest, Vec<Vec<usize>>)> = Vec::new();
-    for (group, shard, position, record) in routed {
-        if parts.last().is_none_or(|(request, _)| request.group != group) {
-            parts.push((PutRequest { group, request_id, issued, items: Vec::new() }, Vec::new()));
-        }
-        let (request, positions) = parts.last_mut().expect("pushed when there was none");
-        let shard = ShardKey { stream, shard };
-        if request.items.last().is_none_or(|item| item.shard != shard) {
-            request.items.push(PutItem { shard, records: Vec::new(), ids: Vec::new() });
-            positions.push(Vec::new());
-        }
-        let item = request.items.last_mut().expect("pushed when there was none");
-        item.records.push(record);
-        item.ids.extend(ids.get(position));
-        positions.last_mut().expect("one list of positions per item").push(position);
-    }
-    parts.into_iter().map(|(request, positions)| Part { request: Arc::new(request), positions }).collect()
+        let shard = map.route(record.hash_key);
+        (shard.group, shard.id, index)
+    };
+    let mut routed: Vec<Routed> = records.iter().enumerate().map(route).collect();
+    // The stable sort is fast on the runs that a Produce call consists of.
+    routed.sort();
+    let item = |routed: &[Routed]| {
+        let own = routed.iter().map(|(_, _, index)| &records[*index]);
+        let positions: Vec<usize> = own.clone().map(|(position, _)| *position).collect();
+        let item = PutItem {
+            shard: ShardKey { stream: map.stream.uid, shard: routed[0].1 },
+            records: PutChunks::pack(own.map(|(_, record)| record.borrowed())),
+            ids: if ids.is_empty() { Vec::new() } else { positions.iter().map(|position| ids[*position]).collect() },
+        };
+        (item, positions)
+    };
+    let part = |routed: &[Routed]| {
+        let (items, positions) = routed.chunk_by(|one, next| one.1 == next.1).map(item).unzip();
+        Part { request: Arc::new(PutRequest { group: routed[0].0, request_id, issued, items }), positions }
+    };
+    routed.chunk_by(|one, next| one.0 == next.0).map(part).collect()
 }
+
+/// A record's group, shard and index.
+type Routed = (GroupId, ShardId, usize);

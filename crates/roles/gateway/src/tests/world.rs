@@ -216,7 +216,7 @@ impl FakeStorage {
 
     fn keep(&self, item: &PutItem, arrival: Timestamp) {
         if let Some(kept) = &mut *self.kept.lock() {
-            for record in &item.records {
+            for record in anabranch_cluster::PutRecordIn::unpack(&item.records) {
                 let counter = Counter::new(0, kept.len() as u64 + 1, 0);
                 let partition_key = record.partition_key.as_ref().map(|key| Bytes::from(key.as_str().to_owned()));
                 kept.push(RecordOut { counter, arrival, partition_key, data: Bytes::copy_from_slice(&record.data) });
@@ -239,7 +239,7 @@ impl StorageNode for FakeStorage {
         if request.is_lookup() {
             return Box::pin(ready(Ok(self.look_up(&request))));
         }
-        let has_plaintext = request.items.iter().flat_map(|item| &item.records).any(|own| own.partition_key.is_some());
+        let has_plaintext = request.items.iter().any(|item| item.records.has_plaintext());
         if has_plaintext && *self.plaintext_rejections.lock() > 0 {
             *self.plaintext_rejections.lock() -= 1;
             return Box::pin(ready(Err(NodeError::plaintext_rejected())));
@@ -251,7 +251,7 @@ impl StorageNode for FakeStorage {
         }
         for (item, results) in request.items.iter().zip(&mut reply.results) {
             // Copy the data as a log would, so that the call's memory is released when it returns.
-            let data = item.records.iter().map(|record| Bytes::copy_from_slice(&record.data)).collect();
+            let data = item.records.records().map(|record| Bytes::copy_from_slice(record.data)).collect();
             self.puts.lock().push((request.request_id, item.shard.shard, data));
             if self.closed.lock().contains(&item.shard.shard) {
                 results.fill(RecordResult::Closed);

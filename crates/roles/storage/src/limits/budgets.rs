@@ -60,17 +60,18 @@ impl Budgets {
         }
     }
 
-    /// Admits or throttles each record of one shard, in order. `sizes` are data and key bytes.
+    /// Admits the records of one shard in order, until one is throttled. Returns its position and the cause, which also
+    /// applies to all later ones. `sizes` are data and key bytes.
     pub fn admit_writes(
         &self,
         shard: ShardNo,
         sizes: impl Iterator<Item = u64>,
         now: Duration,
-    ) -> Vec<Result<(), Exceeded>> {
-        let Some(limits) = &self.limits else { return sizes.map(|_| Ok(())).collect() };
+    ) -> Option<(usize, Exceeded)> {
+        let limits = self.limits.as_ref()?;
         let mut term_state = self.term_state.lock();
         let budget = term_state.by_shard.entry(shard).or_insert_with(|| ShardBudget::new(limits, now));
-        sizes.map(|bytes| budget.admit_write(bytes, 1, now)).collect()
+        sizes.enumerate().find_map(|(at, bytes)| Some((at, budget.admit_write(bytes, 1, now).err()?)))
     }
 
     /// Charges a retried write unconditionally. The budget may go into debt.

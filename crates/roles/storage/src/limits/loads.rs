@@ -56,13 +56,13 @@ impl Loads {
         }
         let Some(meter) = self.meter(item.shard, now) else { return };
         let mut meter = meter.lock();
-        for (record, result) in item.records.iter().zip(results) {
+        for (record, result) in item.records.infos().iter().zip(results) {
             let is_throttled = match result {
                 None => false,
                 Some(RecordResult::Throttled { .. }) => true,
                 Some(_) => continue,
             };
-            meter.note(record.hash_key, record.counted_bytes(), is_throttled, now);
+            meter.note(record.hash_key, record.counted_bytes, is_throttled, now);
         }
     }
 

@@ -1,9 +1,10 @@
 //! Checks records before they are proposed: the shard must be here and open, and each record must fit its hash key
-//! range and budget. Packs the admitted records of several calls into one command.
+//! range and budget. Copies the chunks of several calls into one command, and splits those that are admitted in part.
 
 use crate::hosted_group::HostedGroup;
 use crate::limits::budgets::Budgets;
-use anabranch_cluster::{Attempt, PutItem, PutRecordIn, PutRequest, RecordResult};
+use anabranch_cluster::{Attempt, PutItem, PutRequest, RecordResult};
+use anabranch_limiter::Exceeded;
 use anabranch_shard::{GroupState, PutBuilder, Shard, ShardNo, ShardState, ids_bytes_max};
 use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, HashKeyRange};
 use bytes::Bytes;
@@ -53,8 +54,8 @@ impl AdmittedPut {
 
     /// Upper bound of the encryption overhead, which no limit counts.
     fn encryption_overhead_bytes(&self) -> u64 {
-        let records = self.request.items.iter().flat_map(|item| &item.records);
-        let encrypted = records.filter(|record| record.partition_key.is_none()).count();
+        let records = self.request.items.iter().flat_map(|item| item.records.infos());
+        let encrypted = records.filter(|record| record.is_encrypted).count();
         (encrypted * ENCRYPTION_OVERHEAD_BYTES) as u64
     }
 
@@ -99,7 +100,7 @@ pub(crate) fn admit(
             host.loads.record(item, results, now);
         }
         let (records, bytes) =
-            undecided(&item.records, results).fold((0, 0), |(n, b), r| (n + 1, b + r.counted_bytes()));
+            undecided(item.records.infos(), results).fold((0, 0), |(n, b), r| (n + 1, b + r.counted_bytes));
         if let Some(shard) = shard
             && records > 0
         {
@@ -120,8 +121,8 @@ pub(crate) fn shards_of(state: &GroupState, request: &PutRequest) -> Vec<OpenSha
 }
 
 /// The elements of `all` that have no result.
-fn undecided<'a, T>(all: &'a [T], results: &'a [Option<RecordResult>]) -> impl Iterator<Item = &'a T> {
-    all.iter().zip(results).filter(|(_, result)| result.is_none()).map(|(element, _)| element)
+fn undecided<T>(all: impl IntoIterator<Item = T>, results: &[Option<RecordResult>]) -> impl Iterator<Item = T> {
+    all.into_iter().zip(results).filter(|(_, result)| result.is_none()).map(|(element, _)| element)
 }
 
 /// Sets the results of the rejected records. Returns the shard, unless it rejects all.
@@ -134,19 +135,16 @@ fn admit_item(
     now: Duration,
 ) -> Option<ShardNo> {
     let rejection = match shard {
-        Ok((no, range)) if item.records.iter().all(|record| range.contains(record.hash_key)) => {
-            let sizes = undecided(&item.records, results).map(PutRecordIn::counted_bytes);
+        Ok((no, range)) if item.records.infos().iter().all(|record| range.contains(record.hash_key)) => {
+            let sizes = undecided(item.records.infos(), results).map(|record| record.counted_bytes);
             if attempt == Attempt::Retry {
                 let (records, bytes) = sizes.fold((0, 0), |(records, sum), bytes| (records + 1, sum + bytes));
                 host.budgets.charge_writes(no, bytes, records, now);
                 return Some(no);
             }
-            let admitted = host.budgets.admit_writes(no, sizes, now);
-            for (result, admitted) in results.iter_mut().filter(|result| result.is_none()).zip(admitted) {
-                *result = admitted.err().map(|exceeded| RecordResult::Throttled {
-                    bucket: exceeded.bucket,
-                    retry_after: exceeded.retry_after,
-                });
+            if let Some((admitted, Exceeded { bucket, retry_after })) = host.budgets.admit_writes(no, sizes, now) {
+                let throttled = results.iter_mut().filter(|result| result.is_none()).skip(admitted);
+                throttled.for_each(|result| *result = Some(RecordResult::Throttled { bucket, retry_after }));
             }
             return Some(no);
         }
@@ -189,12 +187,12 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
         builder.begin_request(request.request_id, issued, count).expect("callers respect the record limit of an entry");
         for item in &put.items {
             let (PutItem { records, ids, .. }, results) = (&request.items[item.item], &put.results[item.item]);
-            builder.begin_item_of(item.shard, &undecided(ids, results).copied().collect::<Vec<_>>());
-            for record in undecided(records, results) {
-                match &record.partition_key {
-                    Some(key) => builder.push(record.hash_key, key.as_str().as_bytes(), &record.data),
-                    None => builder.push_encrypted(record.hash_key, &record.data),
-                }
+            if item.records == records.len() as u64 {
+                builder.begin_item_of(item.shard, ids);
+                builder.push_chunks(records);
+            } else {
+                builder.begin_item_of(item.shard, &undecided(ids, results).copied().collect::<Vec<_>>());
+                undecided(records.records(), results).for_each(|record| builder.push_record(record));
             }
         }
     }

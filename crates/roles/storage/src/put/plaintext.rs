@@ -32,7 +32,7 @@ pub(crate) async fn check(host: &HostedGroup, request: &PutRequest) -> Result<()
         let uid = item.shard.stream;
         let is_stale = state.stream(uid).is_some_and(|stream| view.map.version().0 < stream.retention_change);
         let is_encrypted = view.map.stream(uid).is_some_and(|map| map.active_key().is_some());
-        (is_stale || is_encrypted) && item.records.iter().any(|record| record.partition_key.is_some())
+        (is_stale || is_encrypted) && item.records.has_plaintext()
     };
     if request.items.iter().any(is_rejected) { Err(NodeError::plaintext_rejected()) } else { Ok(()) }
 }

@@ -306,7 +306,7 @@ impl Cluster {
             let partition_key = Some(PartitionKey::new("key".to_owned()).unwrap());
             let data = Bytes::copy_from_slice(text.as_bytes());
             let record = PutRecordIn { hash_key: HashKey::MIN, partition_key, data };
-            let items = vec![PutItem { shard: SHARD, records: vec![record], ids: Vec::new() }];
+            let items = vec![PutItem { shard: SHARD, records: [record].into_iter().collect(), ids: Vec::new() }];
             let request = PutRequest { group: GROUP, request_id: RequestId(number), issued: now, items };
             storage.put(Arc::new(request), Attempt::First).await.unwrap();
         }

@@ -1,7 +1,7 @@
 //! Puts whose records have identities (I13).
 
 use crate::world::{FIRST, GROUP, SECOND, STREAM, World, item, log_options, one_item, stored, writes_per_second};
-use anabranch_cluster::{Attempt, PutItem, RecordResult, ShardKey, StorageNode};
+use anabranch_cluster::{Attempt, PutChunks, PutItem, RecordResult, ShardKey, StorageNode};
 use anabranch_types::{RecordId, WriterId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,8 +89,10 @@ async fn a_sealed_shard_reports_the_records_that_it_has_and_a_lookup_writes_noth
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let first = send(&world, 1, numbered(FIRST, &[1])).await;
-    let (expected, lookup) =
-        ([repeated(first[0]), RecordResult::Closed], || PutItem { records: Vec::new(), ..numbered(FIRST, &[1, 2]) });
+    let (expected, lookup) = ([repeated(first[0]), RecordResult::Closed], || PutItem {
+        records: PutChunks::default(),
+        ..numbered(FIRST, &[1, 2])
+    });
     assert_eq!(send(&world, 0, lookup()).await, expected);
     world.storage.seal(GROUP, STREAM, Arc::new([FIRST.shard])).await.unwrap();
     assert_eq!(send(&world, 0, lookup()).await, expected);

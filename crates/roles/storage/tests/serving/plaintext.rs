@@ -58,7 +58,9 @@ async fn start(dir: &Path, view: &ViewWatch) -> World {
 /// Puts one record, and returns whether it was stored or rejected as plaintext.
 async fn accepts(world: &World, id: u128, is_encrypted: bool) -> bool {
     let mut item = item(FIRST, &[&"x".repeat(ENCRYPTION_OVERHEAD_BYTES + 1)]);
-    item.records[0].partition_key.take_if(|_| is_encrypted);
+    let mut records: Vec<_> = anabranch_cluster::PutRecordIn::unpack(&item.records).collect();
+    records[0].partition_key.take_if(|_| is_encrypted);
+    item.records = records.into_iter().collect();
     let reply = world.storage.put(world.request(id, vec![item]), Attempt::First).await;
     !reply.as_ref().is_err_and(NodeError::is_plaintext_rejected) && stored(&one_item(reply.unwrap())).len() == 1
 }

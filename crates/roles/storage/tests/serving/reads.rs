@@ -47,9 +47,11 @@ async fn encrypted_records_are_read_unchanged_and_their_overhead_is_not_counted(
     let world = World::fresh(dir.path()).await;
     let encrypted = |byte: u8| Bytes::from(vec![byte; ENCRYPTION_OVERHEAD_BYTES + 100]);
     let mut items = vec![item(FIRST, &["a", "b", "c"])];
-    for (record, byte) in items[0].records.iter_mut().skip(1).zip([1, 2]) {
+    let mut mixed: Vec<_> = anabranch_cluster::PutRecordIn::unpack(&items[0].records).collect();
+    for (record, byte) in mixed.iter_mut().skip(1).zip([1, 2]) {
         (record.partition_key, record.data) = (None, encrypted(byte));
     }
+    items[0].records = mixed.into_iter().collect();
     let results = one_item(world.storage.put(world.request(1, items), Attempt::First).await.unwrap());
     assert_eq!(stored(&results).len(), 3);
     let read_up_to = async |bytes_max| {

@@ -1,10 +1,10 @@
 //! Packs records into a Put, straight into the bytes of the log entry.
 
-use crate::chunk::{self, CHUNK_BYTES_MAX};
 use crate::chunk_key::ShardNo;
 use crate::codec::Writer;
 use crate::command;
 use crate::command::put::PUT_RECORDS_MAX;
+use crate::command::put_chunks::{ChunkWriter, PutChunks, PutRecordRef};
 use crate::group_state::receipts::ReceiptLimits;
 use crate::record_ids::write_ids;
 use anabranch_types::{HashKey, RecordId, RequestId, Timestamp};
@@ -47,18 +47,9 @@ struct OpenItem {
     hash_keys: Range<usize>,
     lowest: HashKey,
     highest: HashKey,
-    chunks: u16,
+    chunks: ChunkWriter,
     /// The request's `records_left` at the end of the item, if its records have identities.
     ends_at: Option<u32>,
-    chunk: Option<OpenChunk>,
-}
-
-#[derive(Debug)]
-struct OpenChunk {
-    length: Range<usize>,
-    records: u16,
-    /// A chunk holds either encrypted or plain records.
-    is_encrypted: bool,
 }
 
 const REQUEST_COUNT: Range<usize> = 8..10;
@@ -129,7 +120,7 @@ impl PutBuilder {
         request.items += 1;
         let (lowest, highest) = (HashKey::MAX, HashKey::MIN);
         let ends_at = (!ids.is_empty()).then(|| request.records_left.wrapping_sub(ids.len() as u32));
-        request.item = Some(OpenItem { hash_keys, lowest, highest, chunks: 0, ends_at, chunk: None });
+        request.item = Some(OpenItem { hash_keys, lowest, highest, chunks: ChunkWriter::default(), ends_at });
     }
 
     /// Appends a record to the shard of the item.
@@ -137,7 +128,7 @@ impl PutBuilder {
     /// # Panics
     /// If no item was begun, or the request already has all its records.
     pub fn push(&mut self, hash_key: HashKey, partition_key: &[u8], data: &[u8]) {
-        self.push_either(hash_key, Some(partition_key), data);
+        self.push_record(PutRecordRef { hash_key, partition_key: Some(partition_key), data });
     }
 
     /// Appends an encrypted record, which contains its partition key.
@@ -145,33 +136,25 @@ impl PutBuilder {
     /// # Panics
     /// As [`PutBuilder::push`].
     pub fn push_encrypted(&mut self, hash_key: HashKey, record: &[u8]) {
-        self.push_either(hash_key, None, record);
+        self.push_record(PutRecordRef { hash_key, partition_key: None, data: record });
     }
 
-    fn push_either(&mut self, hash_key: HashKey, partition_key: Option<&[u8]>, data: &[u8]) {
-        let record_bytes = chunk::record_bytes(partition_key, data);
-        let length = self.out.len();
+    /// Appends a plain or an encrypted record.
+    ///
+    /// # Panics
+    /// As [`PutBuilder::push`].
+    pub fn push_record(&mut self, record: PutRecordRef<'_>) {
         let request = self.request.as_mut().expect("begin_request comes before push");
-        assert!(request.records_left > 0, "the request has more records than it announced");
-        request.records_left -= 1;
-        let item = request.item.as_mut().expect("begin_item comes before push");
-        item.lowest = item.lowest.min(hash_key);
-        item.highest = item.highest.max(hash_key);
-        let is_encrypted = partition_key.is_none();
-        let ends = |chunk: &OpenChunk| {
-            chunk.is_encrypted != is_encrypted || length - chunk.length.end + record_bytes > CHUNK_BYTES_MAX
-        };
-        if item.chunk.as_ref().is_some_and(ends) {
-            end_chunk(&mut self.out, item);
-        }
-        let chunk = item.chunk.get_or_insert_with(|| {
-            let at = self.out.len();
-            self.out.put_u32(0);
-            chunk::begin(&mut self.out, is_encrypted);
-            OpenChunk { length: at..at + 4, records: 0, is_encrypted }
-        });
-        chunk.records += 1;
-        chunk::push(&mut self.out, partition_key, data);
+        request.add([record.hash_key].into_iter()).push(&mut self.out, record.partition_key, record.data);
+    }
+
+    /// Appends records that are already packed, with one copy.
+    ///
+    /// # Panics
+    /// As [`PutBuilder::push`].
+    pub fn push_chunks(&mut self, chunks: &PutChunks) {
+        let request = self.request.as_mut().expect("begin_request comes before push");
+        request.add(chunks.infos().iter().map(|info| info.hash_key)).extend(&mut self.out, chunks);
     }
 
     /// Bytes of the entry so far.
@@ -214,27 +197,30 @@ impl PutBuilder {
     }
 
     fn end_item(&mut self) {
-        let Some(mut item) = self.request.as_mut().and_then(|request| request.item.take()) else {
+        let Some(item) = self.request.as_mut().and_then(|request| request.item.take()) else {
             return;
         };
-        assert!(item.chunk.is_some(), "an item has at least one record");
+        let chunks = item.chunks.finish(&mut self.out);
+        assert!(chunks > 0, "an item has at least one record");
         // No replica could decode such an entry.
         let left = self.request.as_ref().map(|request| request.records_left);
         assert!(item.ends_at.is_none() || item.ends_at == left, "an item has one identity per record");
-        end_chunk(&mut self.out, &mut item);
         let mut header = &mut self.out[item.hash_keys];
         header.put_u128(item.lowest.0);
         header.put_u128(item.highest.0);
-        header.put_u16(item.chunks);
+        header.put_u16(chunks);
     }
 }
 
-fn end_chunk(out: &mut BytesMut, item: &mut OpenItem) {
-    if let Some(chunk) = item.chunk.take() {
-        item.chunks += 1;
-        let value = &mut out[chunk.length.end..];
-        let length = u32::try_from(value.len()).expect("a chunk is 64 KiB or one record");
-        chunk::seal(value, chunk.records);
-        out[chunk.length].copy_from_slice(&length.to_be_bytes());
+impl OpenRequest {
+    /// Counts records with these hash keys, and returns the writer of their item.
+    fn add(&mut self, hash_keys: impl ExactSizeIterator<Item = HashKey>) -> &mut ChunkWriter {
+        assert!(hash_keys.len() <= self.records_left as usize, "the request has more records than it announced");
+        self.records_left -= hash_keys.len() as u32;
+        let item = self.item.as_mut().expect("begin_item comes before push");
+        for hash_key in hash_keys {
+            (item.lowest, item.highest) = (item.lowest.min(hash_key), item.highest.max(hash_key));
+        }
+        &mut item.chunks
     }
 }

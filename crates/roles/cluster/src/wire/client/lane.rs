@@ -8,6 +8,7 @@ use anabranch_runtime::{Backoff, OnFailure};
 use anabranch_types::NodeId;
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -21,6 +22,8 @@ pub(super) struct Lane {
     name: &'static str,
     pub node: NodeId,
     pub common: Arc<Common>,
+    /// Whether the node's last reply to a put showed that it accepts chunks.
+    pub takes_chunks: AtomicBool,
     state: watch::Sender<State>,
     backoff: Mutex<Backoff>,
 }
@@ -84,7 +87,14 @@ impl State {
 impl Lane {
     pub fn new(name: &'static str, node: NodeId, common: Arc<Common>) -> Self {
         let backoff = Mutex::new(Backoff::new(common.options.reconnect));
-        Lane { name, node, common, state: watch::Sender::new(State::Idle), backoff }
+        Lane {
+            name,
+            node,
+            common,
+            takes_chunks: AtomicBool::new(false),
+            state: watch::Sender::new(State::Idle),
+            backoff,
+        }
     }
 
     /// Waits for the connection. Cancel-safe: connecting continues in the background.

@@ -11,17 +11,19 @@ use crate::call_deadline;
 use crate::error::NodeError;
 use crate::roles::storage::{Attempt, PutReply, PutRequest};
 use crate::wire::coalesce::coalesced;
-use crate::wire::codec;
+use crate::wire::codec::{self, CodecError};
 use crate::wire::config::STREAMED_PUT_BYTES_MAX;
 use anabranch_proto::peer::v1::storage_puts_client::StoragePutsClient;
 use anabranch_proto::peer::v1::{ForwardedPut, ForwardedPutReply, PutReply as ReplyMessage};
 use anabranch_runtime::{Clock, OnFailure};
 use anabranch_telemetry::is_in_trace;
+use anabranch_types::GroupId;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::pin::Pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -52,6 +54,7 @@ struct Queued {
     /// Owned by the caller, so that an abandoned put holds no memory.
     request: Weak<PutRequest>,
     attempt: Attempt,
+    is_packed: bool,
     /// Monotonic time.
     deadline: Duration,
     reply: oneshot::Sender<ReplyMessage>,
@@ -60,11 +63,31 @@ struct Queued {
 /// The callers of the puts that were sent, by tag.
 type Waiting = Arc<Mutex<BTreeMap<u64, oneshot::Sender<ReplyMessage>>>>;
 
+/// Whether `request` travels to the node of `lane` as chunks, on the stream or in a unary call.
+pub(super) fn packs(lane: &Lane, request: &PutRequest) -> bool {
+    lane.takes_chunks.load(Ordering::Relaxed) && !request.is_lookup()
+}
+
+/// Decodes the reply to a put, and learns from it whether the node accepts chunks.
+pub(super) fn read_reply(
+    lane: &Lane,
+    group: GroupId,
+    is_packed: bool,
+    reply: ReplyMessage,
+) -> Result<Result<PutReply, NodeError>, CodecError> {
+    let takes_chunks = reply.takes_chunks;
+    let reply = codec::put_reply_in(reply)?;
+    lane.takes_chunks.store(takes_chunks, Ordering::Relaxed);
+    // A node that was rolled back has seen a put without records. The router's next attempt has the form that it knows.
+    Ok(if is_packed && !takes_chunks { Err(NodeError::NotLeader { group, leader: None }) } else { reply })
+}
+
 /// Sends `request` on the stream of `lane`. Returns `None` if it was not sent and needs a unary call.
 pub(super) async fn put(
     lane: &Lane,
     request: &Arc<PutRequest>,
     attempt: Attempt,
+    is_packed: bool,
 ) -> Option<Result<PutReply, NodeError>> {
     // A trace continues in the headers of a call. A large put would delay the others.
     if is_in_trace() || encoded_bytes_max(request) > STREAMED_PUT_BYTES_MAX {
@@ -73,24 +96,18 @@ pub(super) async fn put(
     let (now, call_max) = (lane.common.env.clock.monotonic(), lane.common.options.call_max);
     let within = call_deadline::left(now).map_or(call_max, |left| left.min(call_max));
     let (reply, replied) = oneshot::channel();
-    enqueue(lane, Queued { request: Arc::downgrade(request), attempt, deadline: now + within, reply }, now)?;
+    enqueue(lane, Queued { request: Arc::downgrade(request), attempt, is_packed, deadline: now + within, reply }, now)?;
     Some(match timeout(within, replied).await {
-        Ok(Ok(reply)) => codec::replied(codec::put_reply_in(reply)),
+        Ok(Ok(reply)) => codec::replied(read_reply(lane, request.group, is_packed, reply)),
         Ok(Err(_)) => Err(NodeError::Unknown { reason: format!("the put stream to node {} ended", lane.node) }),
         Err(_) => Err(NodeError::Unknown { reason: format!("no response within {within:?}") }),
     })
 }
 
 fn encoded_bytes_max(request: &PutRequest) -> usize {
-    let mut bytes = FRAMING_BYTES;
     // The framing of a record covers its identity, but a lookup has no records.
-    if request.is_lookup() {
-        bytes += request.items.iter().map(|item| item.ids.len() * FRAMING_BYTES).sum::<usize>();
-    }
-    for record in request.items.iter().flat_map(|item| &item.records) {
-        bytes += FRAMING_BYTES + record.data.len() + record.partition_key.as_ref().map_or(0, |key| key.as_str().len());
-    }
-    bytes
+    let framing = request.items.iter().map(|item| item.records.len().max(item.ids.len()) * FRAMING_BYTES);
+    FRAMING_BYTES + framing.chain(request.items.iter().map(|item| item.records.bytes().len())).sum::<usize>()
 }
 
 /// Queues `put` if the stream is open and has space. Starts to open a missing stream.
@@ -180,7 +197,7 @@ impl Outgoing {
         }
         waiting.insert(tag, put.reply);
         drop(waiting);
-        Some(ForwardedPut { tag, timeout_ms, put: Some(codec::put_out(&request, put.attempt)) })
+        Some(ForwardedPut { tag, timeout_ms, put: Some(codec::put_out(&request, put.attempt, put.is_packed)) })
     }
 }
 

@@ -106,12 +106,13 @@ impl StorageNode for RemoteStorage {
     fn put(&self, request: Arc<PutRequest>, attempt: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>> {
         async move {
             let link = self.links.link(self.node);
-            if let Some(reply) = put_stream::put(&link.calls, &request, attempt).await {
+            let is_packed = put_stream::packs(&link.calls, &request);
+            if let Some(reply) = put_stream::put(&link.calls, &request, attempt, is_packed).await {
                 return reply;
             }
-            let (group, message) = (request.group, codec::put_out(&request, attempt));
+            let (group, message) = (request.group, codec::put_out(&request, attempt, is_packed));
             let call = |mut client: Client, request: Request<PutMessage>| async move { client.put(request).await };
-            self.call(group, message, call, codec::put_reply_in).await
+            self.call(group, message, call, |reply| put_stream::read_reply(&link.calls, group, is_packed, reply)).await
         }
         .boxed()
     }

@@ -1,4 +1,4 @@
-//! Writing records.
+//! Writing records. A put travels as chunks, and its results as runs. An older node needs one message per record.
 
 use super::error::{throttled_in, throttled_out};
 use super::{
@@ -8,35 +8,47 @@ use super::{
 use crate::error::NodeError;
 use crate::roles::storage::{Attempt, PutItem, PutRecordIn, PutReply, PutRequest, RecordResult};
 use anabranch_proto::peer::v1 as proto;
+use anabranch_shard::{PUT_RECORDS_MAX, PutChunks};
 use anabranch_types::{
     ENCRYPTION_OVERHEAD_BYTES, GroupId, HashKey, PartitionKey, RecordId, RequestId, Timestamp, WriterId,
 };
+use bytes::BufMut;
 use proto::put_reply::Outcome;
 use proto::record_fate::Fate;
 
-/// The most identities in a request. Each takes one byte on the wire and 32 once decoded.
+/// The most identities in a request, and the most results in a reply. Each is far larger in memory than on the wire.
 const IDS_MAX: usize = 1 << 16;
+const HASH_KEY_BYTES: usize = 16;
 
-pub(in crate::wire) fn put_out(request: &PutRequest, attempt: Attempt) -> proto::PutRequest {
+/// A lookup has no records, and must not be packed.
+pub(in crate::wire) fn put_out(request: &PutRequest, attempt: Attempt, is_packed: bool) -> proto::PutRequest {
     proto::PutRequest {
         group: request.group.0,
         request_id: Some(uint128(request.request_id.0)),
         issued_ms: request.issued.as_millis(),
         attempt: attempt_out(attempt),
-        items: request.items.iter().map(item_out).collect(),
+        items: request.items.iter().filter(|_| !is_packed).map(item_out).collect(),
+        packed_items: request.items.iter().filter(|_| is_packed).map(packed_item_out).collect(),
     }
 }
 
 pub(in crate::wire) fn put_in(request: proto::PutRequest) -> Result<(PutRequest, Attempt), CodecError> {
     let attempt = attempt_in(request.attempt)?;
-    if request.items.iter().flat_map(|item| &item.ids).map(|run| run.numbers.len()).sum::<usize>() > IDS_MAX {
+    let (plain, packed) = (request.items.iter(), request.packed_items.iter());
+    let ids = plain.clone().map(|item| &item.ids).chain(packed.clone().map(|item| &item.ids));
+    if ids.flatten().map(|run| run.numbers.len()).sum::<usize>() > IDS_MAX {
         return Err(CodecError::invalid("ids", format!("more than {IDS_MAX}")));
     }
+    let records = plain.map(|item| item.records.len()).chain(packed.map(|item| item.hash_keys.len() / HASH_KEY_BYTES));
+    if records.sum::<usize>() > PUT_RECORDS_MAX as usize {
+        return Err(CodecError::invalid("records", format!("more than {PUT_RECORDS_MAX}")));
+    }
+    let packed = request.packed_items.into_iter().map(packed_item_in);
     let request = PutRequest {
         group: GroupId(request.group),
         request_id: RequestId(uint128_in(request.request_id, "request id")?),
         issued: Timestamp::from_millis(request.issued_ms),
-        items: request.items.into_iter().map(item_in).collect::<Result<_, _>>()?,
+        items: request.items.into_iter().map(item_in).chain(packed).collect::<Result<_, _>>()?,
     };
     let (has_ids, is_lookup) = (request.has_ids(), request.is_lookup());
     for item in &request.items {
@@ -50,28 +62,56 @@ pub(in crate::wire) fn put_in(request: proto::PutRequest) -> Result<(PutRequest,
     Ok((request, attempt))
 }
 
+fn packed_item_out(item: &PutItem) -> proto::PackedPutItem {
+    let mut hash_keys = Vec::with_capacity(item.records.len() * HASH_KEY_BYTES);
+    item.records.infos().iter().for_each(|info| hash_keys.put_u128(info.hash_key.0));
+    proto::PackedPutItem {
+        shard: Some(shard_key_out(item.shard)),
+        chunks: item.records.bytes().clone(),
+        hash_keys: hash_keys.into(),
+        ids: ids_out(&item.ids),
+    }
+}
+
+fn packed_item_in(item: proto::PackedPutItem) -> Result<PutItem, CodecError> {
+    let (hash_keys, []) = item.hash_keys.as_chunks::<HASH_KEY_BYTES>() else {
+        return Err(CodecError::invalid("hash keys", "not 16 bytes each"));
+    };
+    let records = PutChunks::check(item.chunks, hash_keys.iter().map(|key| HashKey(u128::from_be_bytes(*key))));
+    let records = records.map_err(|error| CodecError::invalid("chunks", error))?;
+    Ok(PutItem { shard: shard_key_in(item.shard)?, records, ids: ids_in(item.ids)? })
+}
+
 fn item_out(item: &PutItem) -> proto::PutItem {
-    let records = item.records.iter().map(|record| proto::PutRecord {
+    let records = PutRecordIn::unpack(&item.records).map(|record| proto::PutRecord {
         hash_key: Some(uint128(record.hash_key.0)),
-        partition_key: record.partition_key.as_ref().map(|key| key.as_str().to_owned()),
-        data: record.data.clone(),
+        partition_key: record.partition_key.map(|key| key.as_str().to_owned()),
+        data: record.data,
     });
-    let ids = RecordId::runs(&item.ids).map(|run| proto::RecordIds {
-        writer: Some(uint128(run[0].writer.0)),
-        settled_below: run[0].settled_below,
-        numbers: run.iter().map(|id| id.number).collect(),
-    });
-    proto::PutItem { shard: Some(shard_key_out(item.shard)), records: records.collect(), ids: ids.collect() }
+    proto::PutItem { shard: Some(shard_key_out(item.shard)), records: records.collect(), ids: ids_out(&item.ids) }
 }
 
 fn item_in(item: proto::PutItem) -> Result<PutItem, CodecError> {
-    let mut ids = Vec::new();
-    for proto::RecordIds { writer, settled_below, numbers } in item.ids {
+    let records = item.records.into_iter().map(record_in).collect::<Result<_, _>>()?;
+    Ok(PutItem { shard: shard_key_in(item.shard)?, records, ids: ids_in(item.ids)? })
+}
+
+fn ids_out(ids: &[RecordId]) -> Vec<proto::RecordIds> {
+    let run = |run: &[RecordId]| proto::RecordIds {
+        writer: Some(uint128(run[0].writer.0)),
+        settled_below: run[0].settled_below,
+        numbers: run.iter().map(|id| id.number).collect(),
+    };
+    RecordId::runs(ids).map(run).collect()
+}
+
+fn ids_in(runs: Vec<proto::RecordIds>) -> Result<Vec<RecordId>, CodecError> {
+    let mut ids = Vec::with_capacity(runs.iter().map(|run| run.numbers.len()).sum());
+    for proto::RecordIds { writer, settled_below, numbers } in runs {
         let writer = WriterId(uint128_in(writer, "writer")?);
         ids.extend(numbers.into_iter().map(|number| RecordId { writer, number, settled_below }));
     }
-    let records = item.records.into_iter().map(record_in).collect::<Result<_, _>>()?;
-    Ok(PutItem { shard: shard_key_in(item.shard)?, records, ids })
+    Ok(ids)
 }
 
 fn record_in(record: proto::PutRecord) -> Result<PutRecordIn, CodecError> {
@@ -84,27 +124,47 @@ fn record_in(record: proto::PutRecord) -> Result<PutRecordIn, CodecError> {
     Ok(PutRecordIn { hash_key, partition_key, data: record.data })
 }
 
-pub(in crate::wire) fn put_reply_out(reply: Result<PutReply, NodeError>) -> proto::PutReply {
+/// Only the sender of a packed request knows runs.
+pub(in crate::wire) fn put_reply_out(reply: Result<PutReply, NodeError>, is_packed: bool) -> proto::PutReply {
+    let item = |results: &Vec<RecordResult>| {
+        let runs = results.chunk_by(|one, next| is_packed && successor(*one) == *next);
+        let fate =
+            |run: &[RecordResult]| proto::RecordFate { fate: Some(result_out(run[0])), more: run.len() as u32 - 1 };
+        proto::ItemFates { fates: runs.map(fate).collect() }
+    };
     let outcome = match reply {
-        Ok(reply) => {
-            let items = reply.results.into_iter().map(|fates| proto::ItemFates {
-                fates: fates.into_iter().map(|fate| proto::RecordFate { fate: Some(result_out(fate)) }).collect(),
-            });
-            Outcome::Fates(proto::PutFates { items: items.collect() })
-        }
+        Ok(reply) => Outcome::Fates(proto::PutFates { items: reply.results.iter().map(item).collect() }),
         Err(error) => Outcome::Error(error_out(error)),
     };
-    proto::PutReply { outcome: Some(outcome) }
+    proto::PutReply { outcome: Some(outcome), takes_chunks: true }
 }
 
 pub(in crate::wire) fn put_reply_in(reply: proto::PutReply) -> Result<Result<PutReply, NodeError>, CodecError> {
-    match needed(reply.outcome, "outcome")? {
-        Outcome::Fates(proto::PutFates { items }) => {
-            let fates = items.into_iter().map(|item| item.fates.into_iter().map(result_in).collect());
-            Ok(Ok(PutReply { results: fates.collect::<Result<_, _>>()? }))
-        }
-        Outcome::Error(error) => error_in(error).map(Err),
+    let items = match needed(reply.outcome, "outcome")? {
+        Outcome::Fates(fates) => fates.items,
+        Outcome::Error(error) => return error_in(error).map(Err),
+    };
+    let count = |item: &proto::ItemFates| item.fates.iter().map(|fate| fate.more as usize + 1).sum::<usize>();
+    if items.iter().map(count).sum::<usize>() > IDS_MAX {
+        return Err(CodecError::invalid("fates", format!("more than {IDS_MAX}")));
     }
+    let item_in = |item: proto::ItemFates| {
+        let mut results = Vec::with_capacity(count(&item));
+        for fate in item.fates {
+            let length = fate.more as usize + 1;
+            results.extend(std::iter::successors(Some(result_in(fate)?), |last| Some(successor(*last))).take(length));
+        }
+        Ok(results)
+    };
+    Ok(Ok(PutReply { results: items.into_iter().map(item_in).collect::<Result<_, CodecError>>()? }))
+}
+
+/// The result that continues a run.
+fn successor(mut result: RecordResult) -> RecordResult {
+    if let RecordResult::Stored { counter, .. } | RecordResult::Repeated { counter, .. } = &mut result {
+        *counter = counter.next();
+    }
+    result
 }
 
 fn result_out(fate: RecordResult) -> Fate {

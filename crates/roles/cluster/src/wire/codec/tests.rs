@@ -97,14 +97,14 @@ fn put_request() -> impl Strategy<Value = PutRequest> {
         settled_below,
     });
     let item = (shard_key(), vec((record, id), 1..4)).prop_map(|(shard, records)| {
-        let (records, ids) = records.into_iter().unzip();
-        PutItem { shard, records, ids }
+        let (records, ids): (Vec<_>, _) = records.into_iter().unzip();
+        PutItem { shard, records: records.into_iter().collect(), ids }
     });
     let items = (vec(item, 0..4), 0..3).prop_map(|(mut items, kind)| {
         for item in &mut items {
             match kind {
                 0 => item.ids.clear(),
-                1 => item.records.clear(),
+                1 => item.records = crate::PutChunks::default(),
                 _ => {}
             }
         }
@@ -218,14 +218,18 @@ proptest! {
     #[test]
     fn puts_survive_the_wire(request in put_request(), again in any::<bool>()) {
         let attempt = if again { Attempt::Retry } else { Attempt::First };
-        same(put_in(over_the_wire(put_out(&request, attempt))).unwrap(), (&request, attempt));
+        for is_packed in [false, !request.is_lookup()] {
+            same(put_in(over_the_wire(put_out(&request, attempt, is_packed))).unwrap(), (&request, attempt));
+        }
     }
 
     #[test]
     fn put_replies_survive_the_wire(
         reply in result(vec(vec(record_result(), 0..4), 0..4).prop_map(|results| PutReply { results })),
     ) {
-        same(put_reply_in(over_the_wire(put_reply_out(reply.clone()))).unwrap(), reply);
+        for is_packed in [false, true] {
+            same(put_reply_in(over_the_wire(put_reply_out(reply.clone(), is_packed))).unwrap(), &reply);
+        }
     }
 
     #[test]
@@ -334,7 +338,32 @@ fn good_put() -> proto::PutRequest {
         issued_ms: 3,
         attempt: proto::Attempt::First.into(),
         items: vec![item],
+        packed_items: Vec::new(),
     }
+}
+
+#[test]
+fn the_results_of_a_packed_put_travel_as_runs() {
+    let stored = |position| RecordResult::Stored { counter: Counter::new(0, 7, position), arrival: Timestamp::EPOCH };
+    let throttled = RecordResult::Throttled { bucket: Bucket::WriteBytes, retry_after: Duration::from_millis(3) };
+    let results: Vec<_> = (0..500).chain([600]).map(stored).chain([throttled; 99]).collect();
+    for (is_packed, expected) in [(true, 3), (false, 600)] {
+        let mut sent = put_reply_out(Ok(PutReply { results: vec![results.clone()] }), is_packed);
+        assert_eq!(put_reply_in(sent.clone()).unwrap().unwrap().results[0], results);
+        let Some(proto::put_reply::Outcome::Fates(fates)) = &mut sent.outcome else { panic!("{sent:?}") };
+        assert_eq!(fates.items[0].fates.len(), expected);
+        fates.items[0].fates[0].more = u32::MAX;
+        assert_eq!(put_reply_in(sent).unwrap_err().to_string(), "fates is invalid: more than 65536");
+    }
+}
+
+#[test]
+fn a_packed_put_with_a_corrupt_chunk_is_rejected() {
+    let mut put = put_out(&put_in(good_put()).unwrap().0, Attempt::First, true);
+    let mut chunks = put.packed_items[0].chunks.to_vec();
+    chunks[14] ^= 1;
+    put.packed_items[0].chunks = chunks.into();
+    assert_eq!(put_in(put).unwrap_err().to_string(), "chunks is invalid: malformed chunk at byte 0");
 }
 
 #[test]
@@ -360,7 +389,7 @@ fn a_bad_put_is_rejected_with_its_field() {
 #[test]
 fn bad_replies_are_rejected_with_their_field() {
     let reason = |error: CodecError| error.to_string();
-    assert_eq!(put_reply_in(proto::PutReply { outcome: None }).map_err(reason).unwrap_err(), "outcome is missing");
+    assert_eq!(put_reply_in(proto::PutReply::default()).map_err(reason).unwrap_err(), "outcome is missing");
     let counter = proto::LocateReply { outcome: Some(proto::locate_reply::Outcome::Counter(u64::MAX)) };
     assert!(locate_reply_in(counter).map_err(reason).unwrap_err().starts_with("counter is invalid"));
     let span = proto::Span { seconds: u64::MAX, nanos: 1_000_000_000 };

@@ -89,8 +89,8 @@ impl OpenStream {
     }
 
     async fn respond(&self, put: ForwardedPut, is_accepted: bool) {
-        let tag = put.tag;
-        let reply = Some(codec::put_reply_out(self.put(put, is_accepted).await));
+        let (tag, is_packed) = (put.tag, put.put.as_ref().is_some_and(|put| !put.packed_items.is_empty()));
+        let reply = Some(codec::put_reply_out(self.put(put, is_accepted).await, is_packed));
         // `serve` notices a broken connection.
         let _ = self.replies.send(ForwardedPutReply { tag, reply }).await;
     }
@@ -101,16 +101,15 @@ impl OpenStream {
         // The records, and the command that copies them into the log (D16).
         let charge = options.memory.charge(2 * put.encoded_len() + PUT_OVERHEAD_BYTES);
         let _charge = charge.map_err(|spent| NodeError::Unavailable { reason: spent.to_string() })?;
-        let decoded = codec::put_in(put.put.unwrap_or_default());
-        let (mut request, attempt) = decoded.map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
+        let mut message = put.put.unwrap_or_default();
+        // A slice would keep the stream's whole read buffer in memory while its group is stalled.
+        for item in &mut message.packed_items {
+            item.chunks = Bytes::copy_from_slice(&item.chunks);
+        }
+        let decoded = codec::put_in(message);
+        let (request, attempt) = decoded.map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
         if !is_accepted {
             return Err(NodeError::NotLeader { group: request.group, leader: None });
-        }
-        // A slice would keep the stream's whole read buffer in memory while its group is stalled.
-        for item in &mut request.items {
-            for record in &mut item.records {
-                record.data = Bytes::copy_from_slice(&record.data);
-            }
         }
         match tokio::time::timeout(within, self.storage.put(Arc::new(request), attempt)).await {
             Ok(reply) => reply,

@@ -14,9 +14,10 @@ pub(super) struct LocalStorage(pub Role<dyn StorageNode>);
 #[tonic::async_trait]
 impl StorageCalls for LocalStorage {
     async fn put(&self, request: Request<proto::PutRequest>) -> Result<Response<proto::PutReply>, Status> {
+        let is_packed = !request.get_ref().packed_items.is_empty();
         let (request, attempt) = codec::put_in(request.into_inner()).map_err(malformed)?;
         let reply = self.0.get()?.put(Arc::new(request), attempt).await;
-        Ok(Response::new(codec::put_reply_out(reply)))
+        Ok(Response::new(codec::put_reply_out(reply, is_packed)))
     }
 
     async fn read(&self, request: Request<proto::ReadRequest>) -> Result<Response<proto::ReadReply>, Status> {

@@ -157,7 +157,7 @@ fn put(shard: ShardKey) -> PutRequest {
         partition_key: Some(PartitionKey::new("key".to_owned()).expect("a key")),
         data: Bytes::new(),
     };
-    let items = vec![PutItem { shard, records: vec![record], ids: Vec::new() }];
+    let items = vec![PutItem { shard, records: [record].into_iter().collect(), ids: Vec::new() }];
     PutRequest { group: GroupId(1), request_id: RequestId(1), issued: Timestamp::EPOCH, items }
 }
 

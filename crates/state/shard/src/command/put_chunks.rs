@@ -1,0 +1,280 @@
+//! The records of one shard, packed as a Put carries them. A gateway packs them once, and no later step looks at a
+//! record's bytes again unless only some of them are admitted.
+//!
+//! ```text
+//! chunks: until the end of the bytes, length u32 | chunk (see chunk.rs)
+//! ```
+
+use crate::chunk::{self, CHUNK_BYTES_MAX, CHUNK_HEADER_BYTES};
+use crate::codec::{Malformed, Reader};
+use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, HashKey, PartitionKey, record_bytes};
+use bytes::{BufMut, Bytes, BytesMut};
+
+const LENGTH_BYTES: usize = 4;
+
+/// A record that is not packed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PutRecordRef<'a> {
+    pub hash_key: HashKey,
+    /// Its partition key in UTF-8. `None` if the record is encrypted, key included.
+    pub partition_key: Option<&'a [u8]>,
+    /// Its data, or the whole encrypted record.
+    pub data: &'a [u8],
+}
+
+/// What admission needs to know about a packed record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecordInfo {
+    pub hash_key: HashKey,
+    /// The bytes that count against limits: data and partition key as the client sent them (I8).
+    pub counted_bytes: u64,
+    pub is_encrypted: bool,
+}
+
+impl PutRecordRef<'_> {
+    fn info(&self) -> RecordInfo {
+        let counted_bytes = record_bytes(self.partition_key, self.data);
+        RecordInfo { hash_key: self.hash_key, counted_bytes, is_encrypted: self.partition_key.is_none() }
+    }
+}
+
+/// Valid chunks, and a summary of each of their records.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PutChunks {
+    bytes: Bytes,
+    chunks: u16,
+    infos: Vec<RecordInfo>,
+}
+
+impl PutChunks {
+    /// Copies `records`, in order.
+    ///
+    /// # Panics
+    /// If they need more than 65,535 chunks.
+    pub fn pack<'a>(records: impl Iterator<Item = PutRecordRef<'a>> + Clone) -> Self {
+        let size = |record: PutRecordRef<'_>| chunk::record_bytes(record.partition_key, record.data);
+        let (count, bytes) = records.clone().fold((0, 0), |(count, bytes), record| (count + 1, bytes + size(record)));
+        // Two neighbouring chunks of one kind together exceed the limit of a chunk.
+        let chunks_max = 2 * bytes / (CHUNK_BYTES_MAX - CHUNK_HEADER_BYTES) + 1;
+        let mut out = BytesMut::with_capacity(bytes + chunks_max * (LENGTH_BYTES + CHUNK_HEADER_BYTES));
+        let (mut writer, mut infos) = (ChunkWriter::default(), Vec::with_capacity(count));
+        for record in records {
+            writer.push(&mut out, record.partition_key, record.data);
+            infos.push(record.info());
+        }
+        let chunks = writer.finish(&mut out);
+        PutChunks { bytes: out.freeze(), chunks, infos }
+    }
+
+    /// Checks the chunks that another node has packed, without copying them. Every reader must be able to read what a
+    /// leader accepts, so this covers the checksums, the layout and the partition keys.
+    ///
+    /// # Errors
+    /// [`Malformed`] if they are corrupt, or if there is not one hash key per record.
+    pub fn check(bytes: Bytes, mut hash_keys: impl ExactSizeIterator<Item = HashKey>) -> Result<Self, Malformed> {
+        let (mut reader, mut chunks, mut infos) = (Reader::new(&bytes), 0_u16, Vec::with_capacity(hash_keys.len()));
+        while !reader.is_empty() {
+            let invalid = reader.malformed("chunk");
+            let length = reader.u32("chunk length")?;
+            let value = reader.slice(length as usize, "chunk")?;
+            let (count, _) = chunk::header(&value)?;
+            if !chunk::is_intact(&value) || (count > 1 && value.len() > CHUNK_BYTES_MAX) {
+                return Err(invalid);
+            }
+            chunks = chunks.checked_add(1).ok_or(invalid)?;
+            let mut records = Reader::of_slice(&value[CHUNK_HEADER_BYTES..]);
+            for _ in 0..count {
+                let hash_key = hash_keys.next().ok_or(records.malformed("hash keys (too few)"))?;
+                let record = read_record(&mut records, hash_key, chunk::is_encrypted(&value))?;
+                if !record.partition_key.map_or(record.data.len() >= ENCRYPTION_OVERHEAD_BYTES, PartitionKey::is_valid)
+                {
+                    return Err(records.malformed("partition key"));
+                }
+                infos.push(record.info());
+            }
+            records.end("end of chunk")?;
+        }
+        if hash_keys.len() > 0 {
+            return Err(reader.malformed("hash keys (too many)"));
+        }
+        Ok(PutChunks { bytes, chunks, infos })
+    }
+
+    pub fn bytes(&self) -> &Bytes {
+        &self.bytes
+    }
+
+    /// One per record, in order.
+    pub fn infos(&self) -> &[RecordInfo] {
+        &self.infos
+    }
+
+    /// The number of records.
+    pub fn len(&self) -> usize {
+        self.infos.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.infos.is_empty()
+    }
+
+    pub fn has_plaintext(&self) -> bool {
+        self.infos.iter().any(|info| !info.is_encrypted)
+    }
+
+    /// The records, as slices of [`PutChunks::bytes`].
+    pub fn records(&self) -> impl Iterator<Item = PutRecordRef<'_>> {
+        const CHECKED: &str = "the chunks were packed or checked here";
+        let (mut rest, mut records) = (&self.bytes[..], Reader::of_slice(&[]));
+        self.infos.iter().map(move |info| {
+            if records.is_empty() {
+                let (length, after) = rest.split_first_chunk::<LENGTH_BYTES>().expect(CHECKED);
+                let (value, after) = after.split_at(u32::from_be_bytes(*length) as usize);
+                (records, rest) = (Reader::of_slice(&value[CHUNK_HEADER_BYTES..]), after);
+            }
+            read_record(&mut records, info.hash_key, info.is_encrypted).expect(CHECKED)
+        })
+    }
+}
+
+fn read_record<'a>(
+    reader: &mut Reader<'a>,
+    hash_key: HashKey,
+    is_encrypted: bool,
+) -> Result<PutRecordRef<'a>, Malformed> {
+    let partition_key = if is_encrypted { None } else { Some(reader.borrowed("partition key")?) };
+    Ok(PutRecordRef { hash_key, partition_key, data: reader.borrowed("data")? })
+}
+
+/// Appends records to a buffer as chunks.
+#[derive(Debug, Default)]
+pub(super) struct ChunkWriter {
+    chunks: u16,
+    open: Option<OpenChunk>,
+}
+
+#[derive(Debug)]
+struct OpenChunk {
+    /// Where its header begins. Its length comes before that.
+    start: usize,
+    records: u16,
+    /// A chunk holds either encrypted or plain records.
+    is_encrypted: bool,
+}
+
+impl ChunkWriter {
+    pub fn push(&mut self, out: &mut BytesMut, partition_key: Option<&[u8]>, data: &[u8]) {
+        let (is_encrypted, end) = (partition_key.is_none(), out.len() + chunk::record_bytes(partition_key, data));
+        if self
+            .open
+            .as_ref()
+            .is_some_and(|open| open.is_encrypted != is_encrypted || end - open.start > CHUNK_BYTES_MAX)
+        {
+            self.end_chunk(out);
+        }
+        let open = self.open.get_or_insert_with(|| {
+            out.put_u32(0);
+            let start = out.len();
+            chunk::begin(out, is_encrypted);
+            OpenChunk { start, records: 0, is_encrypted }
+        });
+        open.records += 1;
+        chunk::push(out, partition_key, data);
+    }
+
+    /// Appends whole chunks.
+    pub fn extend(&mut self, out: &mut BytesMut, chunks: &PutChunks) {
+        self.end_chunk(out);
+        self.chunks += chunks.chunks;
+        out.put_slice(&chunks.bytes);
+    }
+
+    /// Completes the last chunk, and returns the number of chunks.
+    pub fn finish(mut self, out: &mut BytesMut) -> u16 {
+        self.end_chunk(out);
+        self.chunks
+    }
+
+    fn end_chunk(&mut self, out: &mut BytesMut) {
+        if let Some(OpenChunk { start, records, .. }) = self.open.take() {
+            self.chunks = self.chunks.checked_add(1).expect("an item has at most 65,535 records");
+            let length = u32::try_from(out.len() - start).expect("a chunk is 64 KiB or one record");
+            out[start - LENGTH_BYTES..start].copy_from_slice(&length.to_be_bytes());
+            chunk::seal(&mut out[start..], records);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{PutBuilder, ShardNo};
+    use anabranch_types::{RequestId, Timestamp};
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    /// A hash key, a partition key and data.
+    type Owned = (u128, Option<String>, Vec<u8>);
+
+    fn records() -> impl Strategy<Value = Vec<Owned>> {
+        let length = prop_oneof![9 => 0..200_usize, 2 => 20_000..40_000_usize, 1 => 65_400..65_600_usize];
+        let data = (length, any::<u8>()).prop_map(|(length, byte)| vec![byte; ENCRYPTION_OVERHEAD_BYTES + length]);
+        prop::collection::vec((any::<u128>(), prop::option::weighted(0.8, "[a-zä€]{1,9}"), data), 1..12)
+    }
+
+    fn borrowed((hash_key, key, data): &Owned) -> PutRecordRef<'_> {
+        PutRecordRef { hash_key: HashKey(*hash_key), partition_key: key.as_deref().map(str::as_bytes), data }
+    }
+
+    fn check(bytes: impl Into<Bytes>, hash_keys: &[Owned]) -> Result<PutChunks, Malformed> {
+        PutChunks::check(bytes.into(), hash_keys.iter().map(|record| HashKey(record.0)))
+    }
+
+    fn command(records: usize, write: impl FnOnce(&mut PutBuilder)) -> Bytes {
+        let mut builder = PutBuilder::new(Timestamp::EPOCH, 0);
+        builder.begin_request(RequestId(1), Timestamp::EPOCH, records as u32).expect("they fit");
+        builder.begin_item(ShardNo(1));
+        write(&mut builder);
+        builder.finish()
+    }
+
+    #[test]
+    fn records_that_no_client_could_have_sent_are_rejected() {
+        for partition_key in [Some(&b""[..]), Some(&b"\xff"[..]), Some(&[b'x'; 257][..]), None] {
+            let record = PutRecordRef { hash_key: HashKey::MIN, partition_key, data: b"too short to be encrypted" };
+            let checked = PutChunks::check(PutChunks::pack([record].into_iter()).bytes, [HashKey::MIN].into_iter());
+            assert_eq!(checked.map_err(|error| error.what), Err("partition key"));
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 128, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn packed_records_pass_the_check_and_read_back(records in records()) {
+            let packed = PutChunks::pack(records.iter().map(borrowed));
+            prop_assert!(packed.records().eq(records.iter().map(borrowed)));
+            prop_assert!(check(packed.bytes.clone(), &records) == Ok(packed));
+        }
+
+        #[test]
+        fn chunks_yield_the_same_command_as_their_records(records in records()) {
+            let packed = PutChunks::pack(records.iter().map(borrowed));
+            let by_record = command(records.len(), |builder| packed.records().for_each(|it| builder.push_record(it)));
+            prop_assert!(command(records.len(), |builder| builder.push_chunks(&packed)) == by_record);
+        }
+
+        #[test]
+        fn every_flipped_bit_truncation_and_wrong_count_is_noticed(
+            records in records(), at: prop::sample::Index, is_in_header: bool, bit in 0..8_u8,
+        ) {
+            let bytes = PutChunks::pack(records.iter().map(borrowed)).bytes;
+            let at = at.index(if is_in_header { LENGTH_BYTES + CHUNK_HEADER_BYTES } else { bytes.len() });
+            let mut flipped = bytes.to_vec();
+            flipped[at] ^= 1 << bit;
+            prop_assert!(check(flipped, &records).is_err() && check(bytes.slice(..at), &records).is_err());
+            prop_assert!(check(bytes.clone(), &records[1..]).is_err());
+            prop_assert!(check(bytes, &[&records[..], &records[..1]].concat()).is_err());
+        }
+    }
+}
