@@ -5,8 +5,10 @@
 
 mod batches;
 mod credits;
+mod intake;
 mod keys;
 mod record;
+mod results;
 mod sequencer;
 mod session;
 #[cfg(test)]

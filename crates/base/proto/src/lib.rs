@@ -5,6 +5,7 @@
 
 mod codec;
 mod inbox;
+pub mod packed_batch;
 pub mod timeout;
 
 pub use inbox::Inbox;

@@ -16,7 +16,7 @@ use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceResponse, ProduceWr
 use crate::streams::hash_key_range;
 use crate::{Error, ErrorKind};
 use anabranch_types::limits::RECORD_BYTES_DEFAULT;
-use anabranch_types::{HashKey, HashKeyRange};
+use anabranch_types::{HashKey, HashKeyRange, SequenceNumber};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -272,6 +272,16 @@ impl<T> Batcher<T> {
         }
         for stored in response.stored {
             self.set_outcome(stored.number, Outcome::Stored(stored.shard_id.into(), stored.sequence_number.into()));
+        }
+        for range in response.stored_ranges {
+            let (shard_id, mut next) =
+                (Arc::<str>::from(range.shard_id), SequenceNumber::parse(&range.first_sequence_number));
+            for number in range.numbers {
+                let invalid = || Error::new(ErrorKind::Other, "the server returned an invalid sequence number");
+                let stored = |own: &SequenceNumber| Outcome::Stored(Arc::clone(&shard_id), own.to_string().into());
+                self.set_outcome(number, next.as_ref().map_or_else(|_| Outcome::Failed(invalid()), stored));
+                next = next.map(|own| SequenceNumber { counter: own.counter.next(), ..own });
+            }
         }
         let mut to_acknowledge = Vec::new();
         for failed in response.failed {

@@ -6,6 +6,7 @@ use crate::client::Pauses;
 use crate::proto::produce_request::Step;
 use crate::proto::{self, AcknowledgeFailure, ProduceOpen, ProduceRequest, ProduceResponse};
 use crate::{Client, Error, stream_ref};
+use anabranch_proto::packed_batch;
 use anabranch_runtime::{OsRandom, Random};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -37,6 +38,8 @@ pub(super) struct Waiter {
 /// A Produce call, which may still be connecting. Its responses end with an error.
 struct Call {
     requests: mpsc::Sender<ProduceRequest>,
+    /// Whether the server accepts packed batches. The response with the first credits shows it.
+    is_packed: bool,
     responses: BoxStream<'static, Result<ProduceResponse, Error>>,
 }
 
@@ -112,7 +115,10 @@ impl Driver {
     fn receive(&mut self, response: Result<ProduceResponse, Error>) {
         match response {
             Ok(response) => {
-                self.call_pauses.take_if(|_| !response.stored.is_empty());
+                self.call_pauses.take_if(|_| !response.stored.is_empty() || !response.stored_ranges.is_empty());
+                if let Some(call) = &mut self.call {
+                    call.is_packed = response.packed;
+                }
                 let failure = response.failed.iter().find(|failed| failed.blocked_by.is_none());
                 let error = failure.and_then(|failed| failed.error.clone()).map(Error::from);
                 if let Some(error) = error.filter(|error| self.config.retry.applies_to(error)) {
@@ -159,7 +165,10 @@ impl Driver {
     fn send(&mut self) {
         let now = self.started.elapsed();
         self.batcher.advance(now);
-        while let Some(batch) = self.batcher.take(now) {
+        while let Some(mut batch) = self.batcher.take(now) {
+            if self.call.as_ref().is_some_and(|call| call.is_packed) {
+                packed_batch::pack(&mut batch);
+            }
             self.request(Step::Batch(batch));
         }
         if self.batcher.metrics.records_pending == 0 {
@@ -188,7 +197,7 @@ impl Driver {
             let ended = stream::once(async { Err(Status::unavailable("the server ended the call")) });
             Ok::<_, Error>(opened.map_err(&failed)?.into_inner().chain(ended).map_err(failed))
         };
-        self.call = Some(Call { requests, responses: opening.try_flatten_stream().boxed() });
+        self.call = Some(Call { requests, is_packed: false, responses: opening.try_flatten_stream().boxed() });
         let record_timeout = match self.config.retry {
             Retry::For(limit) => limit.clamp(Duration::from_secs(1), SERVER_RETRY),
             Retry::Forever => SERVER_RETRY,
@@ -197,6 +206,7 @@ impl Driver {
             stream: stream_ref(&self.config.stream),
             record_timeout: record_timeout.try_into().ok(),
             writer_id: self.writer_id.clone(),
+            packed: true,
         };
         self.request(Step::Open(open));
     }

@@ -5,6 +5,7 @@
 //! put                --records N                    PutRecords, or PutRecord if N is 1
 //!                    [--idle-stream S --idle-subscribers N]    also subscribe to N shards of another stream
 //! produce            --records N                    gRPC Produce, with one stream on each connection
+//!                    [--packed false]               send one message per record, as to an older server
 //! read               --shards N                     GetRecords, repeatedly from the oldest record to the tip
 //! follow             --shards N                     the same with gRPC Follow
 //! jetstream-create                                  create a stream with one replica on each server

@@ -1,7 +1,7 @@
 //! A load of gRPC produce streams, one per connection, limited by credits or by the open loop's rate.
 //!
 //! It frames messages itself and decodes only the fields that it counts, to keep its CPU cost near that of the AWS JSON
-//! client. It never resends a record.
+//! client. It never resends a record. It uses the packed form if the server has it, unless `--packed false` is given.
 
 mod batches;
 mod credits;
@@ -32,12 +32,14 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
     let batch = Batch { records: args.value("records")?, record_bytes: args.record_bytes()? };
     let per_stream = (PREPARED_BYTES / (connections * batch.records * batch.record_bytes).max(1)).max(2);
     let stream = StreamRef { by: Some(stream_ref::By::Name(args.text("stream")?.to_owned())) };
+    let packed = args.value_or("packed", true)?;
     let mut prepared = Vec::new();
     for address in addresses.iter().copied().cycle().take(connections) {
         let batches = Batches::prepare(batch, per_stream);
         let mut writer_id = vec![0; 16];
         crate::requests::random(&mut writer_id);
-        let open = ProduceOpen { stream: Some(stream.clone()), record_timeout: None, writer_id: writer_id.into() };
+        let open =
+            ProduceOpen { stream: Some(stream.clone()), record_timeout: None, writer_id: writer_id.into(), packed };
         let open = frame(&ProduceRequest { step: Some(Step::Open(open)) });
         prepared.push((Link::open(address, PATH, open).await?, batches));
     }

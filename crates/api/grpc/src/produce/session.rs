@@ -2,24 +2,24 @@
 
 use super::batches::{Batch, Batches};
 use super::credits::Credits;
+use super::intake::{self, SentRecord};
 use super::record::{Outcome, QueuedRecord, RecordResult};
+use super::results::Results;
 use super::sequencer::Sequencer;
 use super::writers::{Writers, writer_in};
 use crate::call::Call;
 use crate::charged_body::no_memory;
-use crate::errors::{CallError, error_message};
+use crate::errors::CallError;
 use crate::streaming::{draining, while_open};
 use crate::wire;
 use anabranch_api::{
     ApiError, DescribeStreamSummary, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages,
 };
 use anabranch_proto::v1::produce_request::Step;
-use anabranch_proto::v1::{
-    ProduceBatch, ProduceFailed, ProduceOpen, ProduceRequest, ProduceResponse, ProduceStored, PutEntry,
-};
+use anabranch_proto::v1::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
 use anabranch_types::limits::RECORD_BYTES_MAX;
-use anabranch_types::{GroupId, PartitionKey, WriterId};
+use anabranch_types::{GroupId, WriterId};
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
@@ -28,7 +28,6 @@ use tokio::sync::mpsc;
 use tonic::{Code, Status, Streaming};
 
 const BATCH_RECORDS_MAX: usize = 5_000;
-const RESULTS_MAX: usize = 1_000;
 /// The memory that an unacknowledged failure takes.
 const FAILURE_BYTES: usize = 256;
 /// How long to wait for the backend past its deadline.
@@ -49,12 +48,13 @@ pub(crate) async fn run(
     let Ok(opened) = opened else {
         return Err(Status::deadline_exceeded("The open message did not arrive in time."));
     };
-    let (stream, record_timeout, writer) = opened?;
+    let Opened { stream, record_timeout, writer, is_packed } = opened?;
     let limits = &call.shared.options.limits;
     let mut session = Session {
         stream,
         record_timeout,
         writer,
+        is_packed,
         sequencer: Sequencer::default(),
         credits: Credits::new(limits.produce_records, limits.produce_bytes),
         batches: Batches::default(),
@@ -74,21 +74,26 @@ pub(crate) async fn run(
     })
 }
 
+/// The checked fields of the open message.
+struct Opened {
+    stream: StreamSelector,
+    record_timeout: Duration,
+    writer: Option<WriterId>,
+    is_packed: bool,
+}
+
 /// Reads the open message and looks up the data stream that it names.
-async fn open(
-    call: &Call,
-    inbound: &mut Streaming<ProduceRequest>,
-) -> Result<(StreamSelector, Duration, Option<WriterId>), Status> {
+async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Opened, Status> {
     let first = inbound.message().await?.and_then(|message| {
         call.bytes.release(call.bytes.take_message_bytes());
         message.step
     });
-    let Some(Step::Open(ProduceOpen { stream, record_timeout, writer_id })) = first else {
+    let Some(Step::Open(ProduceOpen { stream, record_timeout, writer_id, packed })) = first else {
         return Err(CallError::field("open", "must be the first message").to_status());
     };
     let opened = async {
         let stream = wire::stream_in(stream).map_err(|error| error.within("open"))?;
-        let timeout = record_timeout_in(call, record_timeout)?;
+        let record_timeout = record_timeout_in(call, record_timeout)?;
         let writer = (!writer_id.is_empty()).then(|| writer_in(&call.caller.principal, &writer_id, "open.writer_id"));
         let writer = writer.transpose()?;
         let input = DescribeStreamSummary { stream: stream.clone() };
@@ -101,7 +106,11 @@ async fn open(
                 {
                     call.env.sleep(wait).await;
                 }
-                result => return result.map(|_| (stream, timeout, writer)).map_err(CallError::from),
+                result => {
+                    return result
+                        .map(|_| Opened { stream, record_timeout, writer, is_packed: packed })
+                        .map_err(CallError::from);
+                }
             }
         }
     };
@@ -139,6 +148,8 @@ struct Session {
     record_timeout: Duration,
     /// The writer of the open message.
     writer: Option<WriterId>,
+    /// Whether stored records are reported as ranges.
+    is_packed: bool,
     sequencer: Sequencer,
     credits: Credits,
     batches: Batches,
@@ -246,42 +257,57 @@ impl Session {
         Ok(())
     }
 
+    /// A protocol violation ends the stream before any record of its batch is written.
     fn take_batch(&mut self, batch: ProduceBatch, message_bytes: usize) -> Result<(), End> {
         let writers = Writers::of(&batch, self.writer, &self.call.caller.principal)?;
-        let ProduceBatch { batch: number, records, .. } = batch;
-        if !(1..=BATCH_RECORDS_MAX).contains(&records.len()) {
-            return Err(CallError::field("batch.records", "must have 1 to 5,000 records").into());
-        }
-        let cost = |entry: &PutEntry| (entry.data.len() + entry.partition_key.len()) as u64;
-        let bytes = records.iter().filter_map(|record| record.entry.as_ref()).map(cost).sum();
-        if !self.batches.begin(number, Batch { pending: records.len(), bytes, message_bytes }) {
-            return Err(CallError::field("batch.batch", "must be above the number of every earlier batch").into());
-        }
-        self.credits.spend(records.len() as u64, bytes).map_err(|error| {
-            End::Status(Status::resource_exhausted(format!("The stream's credits do not cover {error}.")))
-        })?;
-        let deadline = self.call.env.clock.monotonic() + self.record_timeout;
-        let bytes_max = self.record_bytes_max();
+        let ProduceBatch { batch: number, records, packed_records, first_number, .. } = batch;
         if let Some(routes) = self.call.service.routes(&self.call.context(), &self.stream) {
             self.sequencer.set_routes(routes);
         }
-        for (at, record) in records.into_iter().enumerate() {
-            if self.last_record.is_some_and(|last| record.number <= last) {
-                let field = format!("batch.records[{at}].number");
-                return Err(CallError::field(field, "must be above the number of every earlier record").into());
-            }
-            self.last_record = Some(record.number);
-            let id = writers.id_of(&record).map_err(|error| error.within(&format!("batch.records[{at}]")))?;
-            let key =
-                PartitionKey::hash_key_of(record.entry.as_ref().map_or(&[], |entry| entry.partition_key.as_bytes()));
-            let entry = wire::entry_in(record.entry);
-            let entry = entry.and_then(|entry| check_size(&entry, bytes_max).map(|()| entry));
-            let entry = entry.map_err(|error| error.within(&format!("batch.records[{at}].entry")));
-            let mut queued = QueuedRecord::new(record.number, number, key, entry, deadline);
-            queued.id = id;
-            self.sequencer.push(queued);
+        let (pending, bytes) = if packed_records.is_empty() {
+            let records = records.into_iter().map(|record| Ok(record.into()));
+            self.enqueue(number, records, &writers, ("batch.records", ".entry"))?
+        } else if records.is_empty() {
+            let records = intake::packed(&packed_records, first_number);
+            self.enqueue(number, records, &writers, ("batch.packed_records", ""))?
+        } else {
+            return Err(CallError::field("batch.records", "must be empty in a packed batch").into());
+        };
+        if !self.batches.begin(number, Batch { pending, bytes, message_bytes }) {
+            return Err(CallError::field("batch.batch", "must be above the number of every earlier batch").into());
         }
-        Ok(())
+        self.credits.spend(pending as u64, bytes).map_err(|error| {
+            End::Status(Status::resource_exhausted(format!("The stream's credits do not cover {error}.")))
+        })
+    }
+
+    /// Returns the number of records and their bytes. Errors name the fields `list` and `entry`.
+    fn enqueue(
+        &mut self,
+        batch: u64,
+        records: impl Iterator<Item = Result<SentRecord, CallError>>,
+        writers: &Writers,
+        (list, entry): (&str, &str),
+    ) -> Result<(usize, u64), CallError> {
+        let deadline = self.call.env.clock.monotonic() + self.record_timeout;
+        let (bytes_max, mut count, mut bytes) = (self.record_bytes_max(), 0, 0);
+        for record in records.take(BATCH_RECORDS_MAX + 1) {
+            let record = record?;
+            if self.last_record.replace(record.number).is_some_and(|last| record.number <= last) {
+                let field = format!("{list}[{count}].number");
+                return Err(CallError::field(field, "must be above the number of every earlier record"));
+            }
+            let id = writers.id_of(&record).map_err(|error| error.within(&format!("{list}[{count}]")))?;
+            let checked = record.entry.and_then(|entry| check_size(&entry, bytes_max).map(|()| entry));
+            let checked = checked.map_err(|error| error.within(&format!("{list}[{count}]{entry}")));
+            self.sequencer
+                .push(QueuedRecord { id, ..QueuedRecord::new(record.number, batch, record.key, checked, deadline) });
+            (count, bytes) = (count + 1, bytes + record.bytes);
+        }
+        if !(1..=BATCH_RECORDS_MAX).contains(&count) {
+            return Err(CallError::field(list, "must have 1 to 5,000 records"));
+        }
+        Ok((count, bytes))
     }
 
     /// The data stream's current record size limit.
@@ -352,32 +378,20 @@ impl Session {
 
     /// Builds the next response: results, and the credits that they refund.
     fn next_response(&mut self) -> ProduceResponse {
-        let mut message = ProduceResponse::default();
-        for _ in 0..RESULTS_MAX {
+        let mut results = Results::new(self.is_packed);
+        while !results.is_full() {
             let Some(RecordResult { number, batch, outcome }) = self.sequencer.next_result() else { break };
             // A failed record keeps its credit until it is acknowledged. That bounds the open failures.
             let refunds_record = !matches!(outcome, Outcome::Failed(_));
-            match outcome {
-                Outcome::Stored(stored) => message.stored.push(ProduceStored {
-                    number,
-                    shard_id: stored.shard.to_string(),
-                    sequence_number: stored.sequence_number.to_string(),
-                }),
-                Outcome::Failed(error) => {
-                    let error = Some(error_message(&error.error, &error.field));
-                    message.failed.push(ProduceFailed { number, error, blocked_by: None });
-                }
-                Outcome::Blocked(by) => message.failed.push(blocked(number, by)),
-            }
+            results.push(number, outcome);
             let finished = self.batches.complete_record(batch);
             self.credits.refund(u64::from(refunds_record), finished.map_or(0, |batch| batch.bytes));
             if let Some(finished) = finished {
                 self.call.bytes.release(finished.message_bytes);
-                message.finished_batches.push(batch);
+                results.message.finished_batches.push(batch);
             }
         }
-        message.credits = if self.is_reading { self.credits.grant() } else { None };
-        message
+        ProduceResponse { credits: if self.is_reading { self.credits.grant() } else { None }, ..results.message }
     }
 }
 
@@ -387,16 +401,6 @@ fn check_size(entry: &anabranch_api::PutEntry, bytes_max: u64) -> Result<(), Cal
         return Err(CallError::about("data", messages::record_too_large("data", bytes_max)));
     }
     Ok(())
-}
-
-/// AWS has no such code, because its callers order their own writes.
-fn blocked(number: u64, by: u64) -> ProduceFailed {
-    let error = anabranch_proto::v1::Error {
-        code: "BlockedByEarlierFailure".to_owned(),
-        message: format!("Record {by} of the same partition key failed and was not acknowledged."),
-        ..anabranch_proto::v1::Error::default()
-    };
-    ProduceFailed { number, error: Some(error), blocked_by: Some(by) }
 }
 
 fn invalid(error: &impl ToString) -> ApiError {

@@ -1,8 +1,9 @@
 //! Derives the identity of each record from the writers and numbers that a producer sends (I13).
 
+use super::intake::SentRecord;
 use crate::errors::CallError;
 use anabranch_api::Principal;
-use anabranch_proto::v1::{ProduceBatch, ProduceRecord};
+use anabranch_proto::v1::ProduceBatch;
 use anabranch_types::{RecordId, WriterId};
 use std::ops::RangeInclusive;
 
@@ -34,7 +35,7 @@ impl Writers {
     }
 
     /// The record's identity. `None` if the call has no writer.
-    pub fn id_of(&self, record: &ProduceRecord) -> Result<Option<RecordId>, CallError> {
+    pub fn id_of(&self, record: &SentRecord) -> Result<Option<RecordId>, CallError> {
         let (writer, settled_below) = match (self.own, record.writer_index) {
             (None, None) if record.writer_number.is_none() => return Ok(None),
             (None, None) => return Err(CallError::field("writer_number", "needs open.writer_id")),

@@ -30,7 +30,10 @@ pub(crate) fn entry_in(entry: Option<proto::PutEntry>) -> Result<PutEntry, CallE
 }
 
 pub(crate) fn stored_out(stored: PutRecordOutput) -> proto::PutRecordResponse {
-    proto::PutRecordResponse { shard_id: stored.shard.to_string(), sequence_number: stored.sequence_number.to_string() }
+    // `to_string` would grow its buffer twice.
+    let mut sequence_number = String::with_capacity(SEQUENCE_NUMBER_DIGITS);
+    write!(sequence_number, "{}", stored.sequence_number).expect("writing to a string succeeds");
+    proto::PutRecordResponse { shard_id: stored.shard.to_string(), sequence_number }
 }
 
 pub(crate) fn position_in(position: Option<proto::StartingPosition>) -> Result<IteratorStart, CallError> {

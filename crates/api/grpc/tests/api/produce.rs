@@ -258,6 +258,61 @@ async fn a_failure_blocks_its_key_and_no_other_until_it_is_acknowledged() {
     assert_eq!(producer.credits.0, 10_005, "it came back with the acknowledgement");
 }
 
+fn packed(mut request: ProduceRequest) -> ProduceRequest {
+    match &mut request.step {
+        Some(Step::Open(open)) => open.packed = true,
+        Some(Step::Batch(batch)) => anabranch_proto::packed_batch::pack(batch),
+        Some(Step::AcknowledgeFailure(_)) | None => {}
+    }
+    request
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_packed_stream_reports_consecutive_records_as_one_range() {
+    let harness = Harness::open();
+    let at = |position| {
+        let mut output = stored(1, 0);
+        output.sequence_number.counter = anabranch_types::Counter::new(0, 1, position);
+        output
+    };
+    remember(&harness.fake, move |_, nth| Ok(at([0, 1, 2, 9][nth])));
+    let mut producer = Producer::begin(harness.link().await, packed(opening())).await;
+    assert!(producer.receive().await.expect("credits").packed);
+    producer.send(packed(batch(1, &[(5, "a"), (6, ""), (7, "b"), (8, "a"), (9, "c")]))).await;
+    let (mut ranges, mut fields) = (Vec::new(), Vec::new());
+    while producer.credits.1 == 4 << 20 {
+        let response = producer.receive().await.expect("results");
+        assert!(response.stored.is_empty());
+        ranges.extend(response.stored_ranges.into_iter().map(|range| (range.first_sequence_number, range.numbers)));
+        fields.extend(response.failed.into_iter().map(|failed| (failed.number, failed.error.expect("an error").field)));
+    }
+    let first = |position| at(position).sequence_number.to_string();
+    assert_eq!(ranges, [(first(0), vec![5, 7, 8]), (first(9), vec![9])]);
+    assert_eq!(fields, [(6, "batch.packed_records[1].partition_key".to_owned())]);
+    assert_eq!(producer.credits, (10_004, (4 << 20) + 24));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_malformed_packed_batch_ends_the_stream_and_writes_nothing() {
+    let harness = Harness::open();
+    let one = b"\x00\x01a\x00";
+    let plain = vec![ProduceRecord { number: 1, entry: Some(entry("a", "")), ..Default::default() }];
+    for (packed_records, first_number, records, field) in [
+        ([&one[..], b"\x00\x01a\x05"].concat(), 1, Vec::new(), "batch.packed_records[1]"),
+        (b"\x08\x01a\x00".to_vec(), 1, Vec::new(), "batch.packed_records[0]"),
+        (one.repeat(5_001), 1, Vec::new(), "batch.packed_records"),
+        (one.repeat(2), u64::MAX, Vec::new(), "batch.first_number"),
+        (one.to_vec(), 2, plain, "batch.records"),
+    ] {
+        let producer = Producer::begin(harness.link().await, packed(opening())).await;
+        let batch = ProduceBatch { packed_records: packed_records.into(), first_number, records, ..Default::default() };
+        producer.send(produce_request(Step::Batch(batch))).await;
+        let status = producer.end().await;
+        assert_eq!((status.code(), details(&status).field.as_str()), (Code::InvalidArgument, field));
+    }
+    assert_eq!(harness.fake.count("PutRecords"), 0);
+}
+
 /// A batch of records that can never be written, each of a key of its own.
 fn odd_batch(batch: u64, numbers: Range<u64>) -> ProduceRequest {
     let odd = |number: u64| PutEntry { explicit_hash_key: Some("x".to_owned()), ..entry(&number.to_string(), "") };

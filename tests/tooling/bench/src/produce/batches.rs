@@ -3,6 +3,7 @@
 use super::credits::Grant;
 use crate::link::frame;
 use crate::requests::{self, Batch};
+use anabranch_proto::packed_batch;
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{ProduceBatch, ProduceRecord, ProduceRequest, PutEntry};
 use bytes::Bytes;
@@ -36,6 +37,14 @@ impl Batches {
         Batches { prepared, sent: 0, records: batch.records, cost }
     }
 
+    /// Converts all batches to the packed form.
+    pub fn pack(&mut self) {
+        for batch in &mut self.prepared {
+            (0..).zip(&mut batch.records).for_each(|(number, record)| record.number = number);
+            packed_batch::pack(batch);
+        }
+    }
+
     /// The credits that one batch needs.
     pub fn cost(&self) -> Grant {
         self.cost
@@ -48,6 +57,7 @@ impl Batches {
         self.sent += 1;
         let mut batch = std::mem::take(&mut self.prepared[at]);
         (batch.batch, batch.settled_below) = (self.sent, settled_below);
+        batch.first_number = if batch.records.is_empty() { first } else { 0 };
         for (number, record) in (first..).zip(&mut batch.records) {
             record.number = number;
         }

@@ -15,6 +15,19 @@ pub struct Response {
     /// `ProduceResponse.credits`.
     #[prost(message, optional, tag = "4")]
     pub credits: Option<Grant>,
+    /// `ProduceResponse.packed`.
+    #[prost(bool, tag = "5")]
+    pub packed: bool,
+    /// `ProduceResponse.stored_ranges`.
+    #[prost(message, repeated, tag = "6")]
+    pub stored_ranges: Vec<StoredRange>,
+}
+
+/// Part of a `ProduceStoredRange`.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct StoredRange {
+    #[prost(uint64, repeated, tag = "3")]
+    pub numbers: Vec<u64>,
 }
 
 /// Part of a `ProduceStored`.
@@ -52,9 +65,12 @@ mod tests {
             failed: vec![v1::ProduceFailed { number: 8, error: Some(error.clone()), blocked_by: Some(3) }],
             finished_batches: vec![1, 2],
             credits: Some(v1::ProduceCredits { records: 2, bytes: 300 }),
+            packed: true,
+            stored_ranges: vec![v1::ProduceStoredRange { numbers: vec![4, 9], ..Default::default() }],
         };
         let decoded = Response::decode(&*sent.encode_to_vec()).expect("the same fields");
         assert_eq!(decoded.stored, [Stored { number: 7 }]);
+        assert_eq!((decoded.packed, decoded.stored_ranges), (true, vec![StoredRange { numbers: vec![4, 9] }]));
         assert_eq!(decoded.failed, [Failed { number: 8, error: Some(error), blocked_by: Some(3) }]);
         assert_eq!(decoded.credits, Some(Grant { records: 2, bytes: 300 }));
     }

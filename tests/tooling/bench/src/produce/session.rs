@@ -68,6 +68,9 @@ impl Session {
     async fn drive(&mut self, link: Link) -> anyhow::Result<()> {
         let Link { requests_tx, mut responses } = link;
         let first: Response = responses.message().await?.context("the stream ended before its first credits")?;
+        if first.packed {
+            self.batches.pack();
+        }
         self.handle_response(first)?;
         ensure!(self.credits.cover(self.batches.cost()), "a batch exceeds the stream's credits");
         let mut requests_tx = Some(requests_tx);
@@ -112,8 +115,9 @@ impl Session {
         if let Some(grant) = response.credits {
             self.credits.add(grant);
         }
-        for stored in &response.stored {
-            if let Some(due) = self.count(stored.number)? {
+        let in_ranges = response.stored_ranges.iter().flat_map(|range| &range.numbers);
+        for number in response.stored.iter().map(|stored| &stored.number).chain(in_ranges) {
+            if let Some(due) = self.count(*number)? {
                 self.counts.records += 1;
                 self.counts.latencies_us.push(u64::try_from(now.duration_since(due).as_micros())?);
             }
