@@ -1,8 +1,8 @@
-//! Reports a node's addresses, feature level, zone, roles and name to the catalog at every start.
+//! Reports a node's addresses, feature level, zone, roles, name and limits to the catalog.
 
-use anabranch_catalog::{CommandKind, DescribeNode, LabelNode, UpdateNode, UpdateNodeError, Zone};
-use anabranch_cluster::{MetadataNode, NodeError, ViewWatch, propose};
-use anabranch_runtime::Env;
+use anabranch_catalog::{CommandKind, DescribeNode, LabelNode, SetNodeLimits, UpdateNode, UpdateNodeError, Zone};
+use anabranch_cluster::{ClusterView, MetadataNode, NodeError, ViewWatch, propose};
+use anabranch_runtime::{Env, OnFailure};
 use futures::future::BoxFuture;
 use std::time::Duration;
 
@@ -73,6 +73,44 @@ pub fn announce_label<'a>(
             env.sleep(RETRY_EVERY).await;
         }
     })
+}
+
+/// Starts a task that records whether the node enforces the shard limits, whenever the catalog differs.
+///
+/// If the node `is_alone`, the first attempt ends before this returns, so that it decides the placement of the streams
+/// that the node creates next. In a larger cluster the attempt may have to wait for a majority.
+pub async fn announce_limits(
+    metadata: impl MetadataNode + 'static,
+    command: SetNodeLimits,
+    view: ViewWatch,
+    is_alone: bool,
+    env: &Env,
+) {
+    let SetNodeLimits { node, limits, .. } = command;
+    let differs = move |view: &ClusterView| {
+        view.feature_level >= CommandKind::SetNodeLimits.level()
+            && view.map.node(node).is_some()
+            && view.map.node_limits(node) != limits
+    };
+    if is_alone && differs(&view.load()) {
+        propose_limits(&metadata, &command).await;
+    }
+    let task_env = env.clone();
+    env.tasks.spawn("announce-limits", OnFailure::ShutDown, async move {
+        let work = async {
+            loop {
+                view.wait(differs).await;
+                propose_limits(&metadata, &command).await;
+                task_env.sleep(RETRY_EVERY).await;
+            }
+        };
+        task_env.tasks.stopping().run_until_cancelled(work).await;
+    });
+}
+
+async fn propose_limits(metadata: &dyn MetadataNode, command: &SetNodeLimits) {
+    let outcome = propose(metadata, command).await;
+    tracing::debug!(limits = ?command.limits, ?outcome, "reported whether this node enforces the shard limits");
 }
 
 async fn update_catalog(

@@ -20,7 +20,7 @@ mod metrics;
 mod propose;
 mod set_retention;
 
-pub use announce::{NotAMember, announce, announce_label};
+pub use announce::{NotAMember, announce, announce_label, announce_limits};
 pub use bootstrap::FirstNode;
 pub use error::MetadataError;
 pub use joining::Joining;

@@ -6,16 +6,16 @@ use super::groups::NodeFiles;
 use super::join;
 use super::monitor::{DownNodes, Monitor, Readiness, Repairs, Surveyor};
 use super::peers::PeerNet;
-use crate::config::NodeConfig;
+use crate::config::{NodeConfig, ShardLimits};
 use crate::data_dir::Identity;
 use crate::health::Health;
 use crate::listeners::Bound;
 use anabranch_backup::BackupService;
-use anabranch_catalog::{LabelNode, UpdateNode, Zone};
+use anabranch_catalog::{LabelNode, NodeLimits, SetNodeLimits, UpdateNode, Zone};
 use anabranch_cluster::{JoinNode, MetadataNode, MetadataRouter, Router, StorageNode, ViewWatch, reconcile_members};
 use anabranch_gateway::AuthorizedGateway;
 use anabranch_kms::Kms;
-use anabranch_metadata::{Joining, Metadata, MetadataService, announce, announce_label};
+use anabranch_metadata::{Joining, Metadata, MetadataService, announce, announce_label, announce_limits};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::{Hosting, Storage};
 use std::sync::Arc;
@@ -64,8 +64,8 @@ impl Roles {
         Roles { identity, view: view.clone(), service, router, metadata: leaders }
     }
 
-    /// Records this node's addresses, zone, roles and name in the catalog. A sole member waits for the update. In a larger cluster
-    /// it may need a majority, so it runs in the background.
+    /// Records this node's addresses, zone, roles, name and limits in the catalog. A sole member waits for the update.
+    /// In a larger cluster it may need a majority, so it runs in the background.
     pub async fn announce(
         &self,
         config: &NodeConfig,
@@ -84,10 +84,18 @@ impl Roles {
         });
         let (leader, task_env) = (self.metadata.clone(), env.clone());
         let announcing = async move { announce(&leader, update, zone, &task_env).await };
-        if metadata.group().is_alone().await {
-            return Ok(announcing.await?);
+        let is_alone = metadata.group().is_alone().await;
+        if is_alone {
+            announcing.await?;
+        } else {
+            env.tasks.spawn("announce", OnFailure::ShutDown, announcing);
         }
-        env.tasks.spawn("announce", OnFailure::ShutDown, announcing);
+        let limits = match config.limits {
+            ShardLimits::Aws => NodeLimits::Enforced,
+            ShardLimits::Off => NodeLimits::Off,
+        };
+        let limits = SetNodeLimits { node, incarnation, limits };
+        announce_limits(self.metadata.clone(), limits, self.view.clone(), is_alone, env).await;
         Ok(())
     }
 

@@ -47,6 +47,7 @@ mod rotate_token_key;
 mod scale_stream;
 mod seal_parents;
 mod set_busy_groups;
+mod set_node_limits;
 mod set_node_state;
 mod set_policy;
 mod set_retention;
@@ -108,6 +109,7 @@ pub use rotate_token_key::*;
 pub use scale_stream::*;
 pub use seal_parents::*;
 pub use set_busy_groups::*;
+pub use set_node_limits::*;
 pub use set_node_state::*;
 pub use set_policy::*;
 pub use set_retention::*;
@@ -128,8 +130,8 @@ pub use update_warm_throughput::*;
 
 use crate::feature_level::{
     BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, GROUPS_LEVEL,
-    MEMBERSHIP_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, REBALANCE_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL,
-    STREAM_RESTORE_LEVEL, TAGS_LEVEL,
+    MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, REBALANCE_LEVEL, RESHARD_LEVEL, ROLES_LEVEL,
+    SETTINGS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -247,6 +249,7 @@ commands! {
     ActivatePlacedStream = 81, OUTAGE_LEVEL, Normal;
     DeferDrop = 82, OUTAGE_LEVEL, High;
     FinishDrop = 83, OUTAGE_LEVEL, Normal;
+    SetNodeLimits = 90, NODE_LIMITS_LEVEL, High;
 }
 
 impl CommandKind {

@@ -7,6 +7,7 @@ use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::cluster::node::Node;
 use crate::cluster::token_key::TokenKeys;
 use crate::codec::RowValue;
+use crate::commands::NodeLimits;
 use crate::limits::DELETED_STREAMS_MAX;
 use crate::recorded::Recorded;
 use crate::restore::Restore;
@@ -94,6 +95,19 @@ impl<'a> Edit<'a> {
         Arc::make_mut(&mut self.map().nodes).insert(node.id, node);
     }
 
+    /// Changes nothing if the catalog already has `limits` for the node.
+    pub fn put_node_limits(&mut self, node: NodeId, limits: NodeLimits) {
+        let mut nodes = self.catalog.map.limited_nodes.clone();
+        let has_changed = match limits {
+            NodeLimits::Off => nodes.remove(&node),
+            NodeLimits::Enforced => nodes.insert(node),
+        };
+        if has_changed {
+            self.put_set(RowKey::LimitedNodes, &nodes);
+            self.map().limited_nodes = nodes;
+        }
+    }
+
     pub fn put_group(&mut self, group: Group) {
         self.put(RowKey::Group(group.id), &group);
         if self.catalog.map.is_data_group(group.id) {
@@ -109,12 +123,12 @@ impl<'a> Edit<'a> {
     }
 
     pub fn put_busy_groups(&mut self, groups: BTreeSet<GroupId>) {
-        self.put_groups(RowKey::BusyGroups, &groups);
+        self.put_set(RowKey::BusyGroups, &groups);
         self.map().busy_groups = groups;
     }
 
     pub fn put_unavailable_groups(&mut self, groups: BTreeSet<GroupId>) {
-        self.put_groups(RowKey::UnavailableGroups, &groups);
+        self.put_set(RowKey::UnavailableGroups, &groups);
         self.map().unavailable_groups = groups;
     }
 
@@ -126,7 +140,7 @@ impl<'a> Edit<'a> {
         if groups == before {
             return;
         }
-        self.put_groups(RowKey::PendingDrop(uid), &groups);
+        self.put_set(RowKey::PendingDrop(uid), &groups);
         let drops = Arc::make_mut(&mut self.map().pending_drops);
         if groups.is_empty() {
             drops.remove(&uid);
@@ -136,8 +150,11 @@ impl<'a> Edit<'a> {
     }
 
     /// The empty set has no row.
-    fn put_groups(&mut self, key: RowKey, groups: &BTreeSet<GroupId>) {
-        if groups.is_empty() { self.delete(key) } else { self.put(key, groups) }
+    fn put_set<T>(&mut self, key: RowKey, set: &BTreeSet<T>)
+    where
+        BTreeSet<T>: RowValue,
+    {
+        if set.is_empty() { self.delete(key) } else { self.put(key, set) }
     }
 
     pub fn put_account(&mut self, account: Account) {
@@ -174,6 +191,7 @@ impl<'a> Edit<'a> {
     }
 
     pub fn remove_node(&mut self, node: NodeId) {
+        self.put_node_limits(node, NodeLimits::Off);
         self.delete(RowKey::Node(node));
         Arc::make_mut(&mut self.map().nodes).remove(&node);
     }

@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 13;
+pub const FEATURE_LEVEL: u16 = 14;
 
 /// Nodes can join and leave, and replicas have states.
 pub(crate) const MEMBERSHIP_LEVEL: u16 = 2;
@@ -68,3 +68,6 @@ pub const IDEMPOTENCE_LEVEL: u16 = 13;
 pub(crate) const OUTAGE_LEVEL: u16 = 13;
 /// The memory of table items, definitions and client tokens is bounded.
 pub const TABLE_MEMORY_LEVEL: u16 = 13;
+
+/// The catalog records which nodes enforce the shard limits. A stream whose limits fit in one group stays in one.
+pub(crate) const NODE_LIMITS_LEVEL: u16 = 14;

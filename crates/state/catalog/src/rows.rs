@@ -67,6 +67,7 @@ pub(crate) enum RowKey {
     LastBackup,
     UnavailableGroups,
     PendingDrop(StreamUid),
+    LimitedNodes,
 }
 
 impl RowKey {
@@ -99,6 +100,7 @@ impl RowKey {
             RowKey::LastBackup => vec![100],
             RowKey::UnavailableGroups => vec![110],
             RowKey::PendingDrop(uid) => key_of(111, uid),
+            RowKey::LimitedNodes => vec![112],
         };
         key.into()
     }
@@ -144,6 +146,7 @@ impl RowKey {
             100 => RowKey::LastBackup,
             110 => RowKey::UnavailableGroups,
             111 => RowKey::PendingDrop(StreamUid::read(&mut input)?),
+            112 => RowKey::LimitedNodes,
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
         };
         input.end()?;
@@ -192,6 +195,7 @@ row_values! {
     Account = "account row";
     GroupId = "coordination group row";
     BTreeSet<GroupId> = "row of groups";
+    BTreeSet<NodeId> = "row of nodes";
     PolicyRow = "policy row";
     EncryptionSetting = "encryption row";
     DeletedStream = "deleted stream row";

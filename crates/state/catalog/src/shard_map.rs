@@ -7,6 +7,7 @@ use crate::account::Account;
 use crate::cluster::group::Group;
 use crate::cluster::node::{Node, NodeState};
 use crate::cluster::roles::NodeRole;
+use crate::commands::NodeLimits;
 use crate::restore::Restore;
 use crate::stream::StreamMap;
 use crate::stream::deleted::DeletedStream;
@@ -34,6 +35,8 @@ pub struct ShardMap {
     /// The groups that must drop a stream after it has left the catalog. No set is empty.
     pub(crate) pending_drops: Arc<BTreeMap<StreamUid, BTreeSet<GroupId>>>,
     pub(crate) nodes: Arc<BTreeMap<NodeId, Node>>,
+    /// The nodes that have reported that they enforce the shard limits.
+    pub(crate) limited_nodes: BTreeSet<NodeId>,
     pub(crate) accounts: Arc<BTreeMap<AccountId, Account>>,
     pub(crate) restore: Option<Restore>,
     pub(crate) last_backup: Option<Timestamp>,
@@ -63,6 +66,7 @@ impl Default for ShardMap {
             unavailable_groups: BTreeSet::new(),
             pending_drops: Arc::default(),
             nodes: Arc::default(),
+            limited_nodes: BTreeSet::new(),
             accounts: Arc::default(),
             restore: None,
             last_backup: None,
@@ -191,6 +195,11 @@ impl ShardMap {
     /// An account's settings, if they were ever changed.
     pub fn account(&self, id: AccountId) -> Option<&Account> {
         self.accounts.get(&id)
+    }
+
+    /// Whether `node` enforces the shard limits, according to its last report.
+    pub fn node_limits(&self, node: NodeId) -> NodeLimits {
+        if self.limited_nodes.contains(&node) { NodeLimits::Enforced } else { NodeLimits::Off }
     }
 
     /// The next node id. Lower ids are never reused.

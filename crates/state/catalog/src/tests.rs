@@ -16,6 +16,7 @@ mod membership;
 mod monitoring;
 mod nodes;
 mod on_demand;
+mod one_group;
 mod outages;
 mod placement;
 mod policies;

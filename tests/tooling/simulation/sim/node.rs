@@ -6,7 +6,7 @@ use crate::client_port::ClientPort;
 use crate::directory::{Directory, Identity, NodeFiles};
 use crate::network::{CLIENT_PORT, PEER_PORT, SimulatedListener, SimulatedNetwork, host, peer_address};
 use crate::plan::{Plan, START};
-use anabranch_catalog::{FEATURE_LEVEL, NodeAddresses, UpdateNode, Zone};
+use anabranch_catalog::{FEATURE_LEVEL, NodeAddresses, NodeLimits, SetNodeLimits, UpdateNode, Zone};
 use anabranch_cluster::{
     ClusterView, Epochs, JoinNode, JoinReply, JoinRequest, KnownPeers, MetadataNode, MetadataRouter, NodeIdentity,
     PeerLinks, PeerOptions, PeerServer, PeerServices, Peers, Router, SharedSecret, StorageNode, ViewWatch, Writable,
@@ -15,7 +15,7 @@ use anabranch_cluster::{
 use anabranch_consensus::{Group, GroupOptions, InFlight, SnapshotOptions, Snapshots};
 use anabranch_gateway::{AllowAll, AuthorizedGateway, Gateway, GatewayOptions};
 use anabranch_kms::KeyFile;
-use anabranch_metadata::{CatalogMachine, FirstNode, Joining, Metadata, announce};
+use anabranch_metadata::{CatalogMachine, FirstNode, Joining, Metadata, announce, announce_limits};
 use anabranch_runtime::planted::{Bug, is_planted};
 use anabranch_runtime::{Env, OnFailure, SeededRandom, SimulatedClock};
 use anabranch_shard::Policy;
@@ -432,7 +432,7 @@ impl SimulatedNode {
         Ok(())
     }
 
-    /// Records the node's addresses and feature level in the catalog.
+    /// Records the node's addresses, feature level and limits in the catalog.
     async fn announce(
         &self,
         identity: &Identity,
@@ -445,6 +445,10 @@ impl SimulatedNode {
         let at_level = |feature_level| UpdateNode { node, incarnation, addresses: addresses.clone(), feature_level };
         let (update, first) = (at_level(FEATURE_LEVEL), at_level(self.plan.first_level));
         let is_alone = metadata.group().is_alone().await;
+        if self.plan.reports_limits {
+            let limits = SetNodeLimits { node, incarnation, limits: NodeLimits::Enforced };
+            announce_limits(leader.clone(), limits, metadata.view(), is_alone, env).await;
+        }
         if is_alone {
             announce(&leader, first, Zone::new("")?, env).await?;
             if self.plan.first_level == FEATURE_LEVEL {

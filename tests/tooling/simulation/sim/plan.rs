@@ -48,6 +48,9 @@ pub struct Plan {
     pub first_level: u16,
     /// Whether a second stream is repeatedly created and deleted.
     pub deletes_streams: bool,
+    /// Whether nodes report that they enforce the shard limits, which keeps up to eight shards in one group. No put is
+    /// throttled either way.
+    pub reports_limits: bool,
     /// The initial shard count.
     pub shards: u32,
     /// Whether shards are split and merged.
@@ -96,7 +99,7 @@ impl Plan {
         let faults = Fault::draw_all(&mut rng, nodes, safety);
         let joiners = joiners(&faults);
         let broken_per_million = if rng.random_bool(0.3) { rng.random_range(10..=300) } else { 0 };
-        let restores = seed % 7 == 3;
+        let (restores, reports_limits) = (seed % 7 == 3, seed % 17 < 4);
         let mut plan = Plan {
             seed,
             nodes,
@@ -114,7 +117,9 @@ impl Plan {
             replace_down_after: (seed % 3 == 2 && !restores).then_some(Duration::from_secs(3)),
             first_level: if seed % 11 < 2 { EXTENTS_LEVEL - 1 } else { FEATURE_LEVEL },
             deletes_streams: seed % 13 < 4,
-            shards: rng.random_range(1..=6),
+            reports_limits,
+            // With limits, a stream should start near the size at which it leaves its group.
+            shards: rng.random_range(1..=6) + if reports_limits { 3 } else { 0 },
             reshards: seed.is_multiple_of(2),
             reshards_within: Duration::from_millis(500 + seed / 2 % 16 * 250),
             changes_settings: seed.is_multiple_of(3),
@@ -162,6 +167,7 @@ impl Plan {
             reshards_within,
             crashes,
             deletes_streams: false,
+            reports_limits: false,
             ..self.without_faults()
         }
     }

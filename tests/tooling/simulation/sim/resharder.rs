@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// With this many open shards, the client only merges.
 const OPEN_MAX: usize = 8;
+/// The same with shard limits, so that the stream can outgrow one group.
+const LIMITED_OPEN_MAX: usize = 11;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Returns the stream according to a node's catalog.
@@ -69,13 +71,14 @@ impl World {
     /// Requests one split or merge, which may be rejected. Returns the number of new shards that were acknowledged.
     async fn reshard_once(&self, rng: &mut StdRng) -> u32 {
         let (request, draw, history) = (RequestId(rng.random()), rng.random::<u128>(), self.history.clone());
+        let open_max = if self.plan.reports_limits { LIMITED_OPEN_MAX } else { OPEN_MAX };
         let outcome = self.any_node(rng).call(RESPONSE_TIMEOUT, move |serving| async move {
             let map = known(&serving)?;
             let shards: Vec<Shard> = map.open_shards().copied().collect();
             history.record(Event::Open { shards: shards.iter().map(to_checker_shard).collect() });
             let call = context(&serving, request);
             serving.reshard_requests.lock().insert(request);
-            Some(if shards.len() > 1 && (shards.len() >= OPEN_MAX || draw.is_multiple_of(2)) {
+            Some(if shards.len() > 1 && (shards.len() >= open_max || draw.is_multiple_of(2)) {
                 let nth = (draw >> 8) as usize % (shards.len() - 1);
                 let (shard, adjacent) = (shards[nth].id.to_string(), shards[nth + 1].id.to_string());
                 let merge = MergeShards { stream: stream(), shard, adjacent };

@@ -141,7 +141,7 @@ impl Apply for CreateStream {
             return Ok(outcome);
         }
         let created_s = self.validate(edit.catalog())?;
-        let groups = place_stream(edit.catalog(), self.shard_count.get());
+        let groups = place_stream(edit.catalog(), self.shard_count.get(), RETENTION_DEFAULT);
         let tiles = HashKeyRange::tiles(self.shard_count);
         let shards: Vec<Shard> = (0..)
             .zip(tiles.into_iter().zip(groups))

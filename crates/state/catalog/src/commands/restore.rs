@@ -287,12 +287,13 @@ fn with_uid(stream: &StreamMap, uid: StreamUid) -> StreamMap {
 /// The stream with this cluster's groups. Its policies get new ids, because gateways cache policies by id and may hold
 /// those of deleted streams.
 fn adopted(catalog: &Catalog, stream: &StreamMap, retention_min: Duration) -> StreamMap {
-    let groups = place_stream(catalog, stream.open_count());
+    let retention = stream.stream.retention.max(retention_min).min(RETENTION_MAX);
+    let groups = place_stream(catalog, stream.open_count(), retention);
     let open = stream.open_shards().zip(&groups);
     let closed = stream.shards().iter().filter(|shard| !shard.is_open()).zip(groups.iter().cycle());
     let shards = open.chain(closed).map(|(shard, group)| Shard { group: *group, ..*shard }).collect();
     let (mut header, mut policies) = (stream.stream.clone(), stream.policy_rows().clone());
-    header.retention = header.retention.max(retention_min).min(RETENTION_MAX);
+    header.retention = retention;
     header.version = header.version.max(catalog.map.version());
     for policy in policies.values_mut().filter_map(|row| row.policy.as_mut()) {
         header.version = MapVersion(header.version.0 + 1);

@@ -4,7 +4,7 @@
 //! each other, and none of them is much more crowded than an unused group. Leaders only break ties, because they change
 //! and are cheaper to move than shards.
 
-use super::shards::{MEMBERS_COUNTED, SHARDS_PER_GROUP, groups_wanted};
+use super::shards::{MEMBERS_COUNTED, SHARDS_PER_GROUP, fits_one_group, groups_wanted};
 use crate::cluster::group::Group;
 use crate::shard_map::ShardMap;
 use crate::stream::StreamMap;
@@ -71,7 +71,11 @@ fn choose_groups(
     for shard in others.flat_map(|other| other.open_after_round()) {
         candidates.entry(shard.group).and_modify(|open| *open += 1);
     }
-    let wanted = groups_wanted(map, &candidates, stream.open_count()).max(placed.len()).min(stream.open_shards().len());
+    let wanted = if fits_one_group(map, &candidates, stream.open_count(), stream.stream.retention) {
+        1
+    } else {
+        groups_wanted(map, &candidates, stream.open_count()).max(placed.len()).min(stream.open_shards().len())
+    };
     let mut chosen: Vec<GroupId> = Vec::new();
     let mut led: BTreeMap<NodeId, usize> = BTreeMap::new();
     while chosen.len() < wanted {
@@ -80,7 +84,8 @@ fn choose_groups(
             // The discount keeps shards in place unless another group is much emptier.
             let crowding = if is_new { open } else { open.saturating_sub(SHARDS_PER_GROUP) / 3 * 2 };
             let of_leader = leaders.get(&group).and_then(|node| led.get(node)).copied().unwrap_or(0);
-            (is_new && map.busy_groups().contains(&group), crowding, is_new, of_leader, group)
+            let own = placed.get(&group).map_or(0, Vec::len);
+            (is_new && map.busy_groups().contains(&group), crowding, is_new, of_leader, Reverse(own), group)
         };
         let Some((.., group)) = candidates.iter().map(|(group, open)| rank(*group, *open)).min() else { break };
         candidates.remove(&group);

@@ -10,9 +10,17 @@ use crate::stream::shard::Shard;
 use anabranch_types::{GroupId, NodeId, ShardId};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::time::Duration;
 
-/// A stream's shards per group before it uses another group. Each group that a put touches costs an entry in three
-/// logs, so shards should share groups. At AWS's limits four shards carry 4 MiB/s, a small part of a group's capacity.
+/// The most shards whose limits fit easily in one group. Source: together they accept 8,000 records and 8 MiB a second,
+/// a tenth of what one group carried with three nodes on two cores.
+const ONE_GROUP_SHARDS_MAX: u32 = 8;
+/// The longest retention of a stream that is kept in one group. Eight full shards then store 4.6 TiB on each of its
+/// nodes.
+const ONE_GROUP_RETENTION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// A larger stream's shards per group before it uses another group. Each group that a put touches costs an entry in
+/// three logs, so shards should share groups.
 pub(super) const SHARDS_PER_GROUP: u32 = 4;
 
 /// Members beyond this number do not make a group stronger. Otherwise a group with an extra member during a move would
@@ -20,10 +28,12 @@ pub(super) const SHARDS_PER_GROUP: u32 = 4;
 pub(super) const MEMBERS_COUNTED: usize = 3;
 
 /// Assigns the `count` shards of a new stream.
-pub(crate) fn place_stream(catalog: &Catalog, count: u32) -> Vec<GroupId> {
+pub(crate) fn place_stream(catalog: &Catalog, count: u32, retention: Duration) -> Vec<GroupId> {
     let candidates = candidates(catalog);
     let wanted = if catalog.feature_level() < FEW_GROUPS_LEVEL {
         candidates.len()
+    } else if fits_one_group(&catalog.map, &candidates, count, retention) {
+        1
     } else {
         groups_wanted(&catalog.map, &candidates, count)
     };
@@ -48,6 +58,16 @@ pub(crate) fn place_children(
     let staying: Vec<GroupId> =
         stream.open_shards().filter(|shard| !is_parent(shard)).map(|shard| shard.group).collect();
     let after = u32::try_from(staying.len()).expect("shard ids have 31 bits") + count;
+    // A scaling passes through higher counts than its target.
+    let target = stream.scaling().map_or(after, |scaling| scaling.target);
+    if fits_one_group(&catalog.map, &candidates, target, stream.stream.retention) {
+        let own = |group: GroupId| staying.iter().filter(|own| **own == group).count();
+        let rank = |(group, open): (&GroupId, &u32)| {
+            (Reverse(own(*group)), catalog.map.busy_groups().contains(group), *open, *group)
+        };
+        let (.., group) = candidates.iter().map(rank).min().expect("a bootstrapped cluster has a data group");
+        return vec![group; count as usize];
+    }
     let wanted = groups_wanted(&catalog.map, &candidates, after);
     let used: BTreeSet<GroupId> = staying.into_iter().filter(|group| candidates.contains_key(group)).collect();
     let mut usable: BTreeMap<GroupId, u32> = used.iter().map(|group| (*group, candidates[group])).collect();
@@ -81,12 +101,31 @@ fn strength(catalog: &Catalog, group: &Group) -> (bool, bool, usize, bool) {
     (map.is_available(group.id), lost * 2 < members, members.min(MEMBERS_COUNTED), has_no_drops)
 }
 
-/// The number of groups for a stream of `count` shards: one per candidate node, so that every node can lead a part, and
-/// more once each has [`SHARDS_PER_GROUP`].
+/// Whether one group easily carries a stream of `count` shards at their limits. Its puts then share entries, and none
+/// waits for the slowest of several groups.
+///
+/// A group's leader enforces the limits, so every node that could lead must have reported that it does. None has below
+/// [`crate::feature_level::NODE_LIMITS_LEVEL`].
+pub(super) fn fits_one_group(
+    map: &ShardMap,
+    candidates: &BTreeMap<GroupId, u32>,
+    count: u32,
+    retention: Duration,
+) -> bool {
+    count <= ONE_GROUP_SHARDS_MAX
+        && retention <= ONE_GROUP_RETENTION_MAX
+        && nodes_of(map, candidates).is_subset(&map.limited_nodes)
+}
+
+/// The number of groups for a stream of `count` shards that does not fit in one: one per candidate node, so that every
+/// node can lead a part, and more once each has [`SHARDS_PER_GROUP`].
 pub(super) fn groups_wanted(map: &ShardMap, candidates: &BTreeMap<GroupId, u32>, count: u32) -> usize {
+    nodes_of(map, candidates).len().max(count.div_ceil(SHARDS_PER_GROUP) as usize)
+}
+
+fn nodes_of(map: &ShardMap, candidates: &BTreeMap<GroupId, u32>) -> BTreeSet<NodeId> {
     let groups = candidates.keys().filter_map(|group| map.group(*group));
-    let nodes: BTreeSet<NodeId> = groups.flat_map(|group| group.members().map(|member| member.node)).collect();
-    nodes.len().max(count.div_ceil(SHARDS_PER_GROUP) as usize)
+    groups.flat_map(|group| group.members().map(|member| member.node)).collect()
 }
 
 /// The `wanted` groups with the fewest open shards, busy groups last. Ties go to the lowest id.

@@ -98,9 +98,10 @@ impl Loading {
             }
             RowKey::TokenKeys => self.catalog.token_keys.replace(read(&key, value)?).is_some(),
             RowKey::CoordinationGroup => self.map.coordination_group.replace(read(&key, value)?).is_some(),
-            RowKey::BusyGroups => take_groups(&mut self.map.busy_groups, &key, value)?,
-            RowKey::UnavailableGroups => take_groups(&mut self.map.unavailable_groups, &key, value)?,
-            RowKey::PendingDrop(uid) => take_groups(self.pending_drop(*uid), &key, value)?,
+            RowKey::BusyGroups => take_set(&mut self.map.busy_groups, &key, value)?,
+            RowKey::UnavailableGroups => take_set(&mut self.map.unavailable_groups, &key, value)?,
+            RowKey::PendingDrop(uid) => take_set(self.pending_drop(*uid), &key, value)?,
+            RowKey::LimitedNodes => take_set(&mut self.map.limited_nodes, &key, value)?,
             RowKey::Restore => self.map.restore.replace(read(&key, value)?).is_some(),
             RowKey::LastBackup => self.map.last_backup.replace(read(&key, value)?).is_some(),
             RowKey::Node(id) => {
@@ -150,10 +151,9 @@ impl Loading {
                 self.policies.entry(*uid).or_default().insert(*consumer, read(&key, value)?).is_some()
             }
             RowKey::Encryption(uid) => {
-                let setting = &mut self.encryptions.entry(*uid).or_default().setting;
                 // The default has no row.
-                *setting =
-                    read_as(&key, value, |setting: &EncryptionSetting| *setting != EncryptionSetting::default())?;
+                let setting = read_as(&key, value, |row: &EncryptionSetting| *row != EncryptionSetting::default())?;
+                self.encryptions.entry(*uid).or_default().setting = setting;
                 !self.encryption_settings.insert(*uid)
             }
             RowKey::DataKey(uid, id) => {
@@ -199,9 +199,12 @@ impl Loading {
 }
 
 /// Returns whether the row was read before. The empty set has no row.
-fn take_groups(into: &mut BTreeSet<GroupId>, key: &Bytes, value: &Bytes) -> Result<bool, LoadError> {
-    let groups = read_as(key, value, |groups: &BTreeSet<GroupId>| !groups.is_empty())?;
-    Ok(!std::mem::replace(into, groups).is_empty())
+fn take_set<T>(into: &mut BTreeSet<T>, key: &Bytes, value: &Bytes) -> Result<bool, LoadError>
+where
+    BTreeSet<T>: RowValue,
+{
+    let set = read_as(key, value, |set: &BTreeSet<T>| !set.is_empty())?;
+    Ok(!std::mem::replace(into, set).is_empty())
 }
 
 fn read<V: RowValue>(key: &Bytes, value: &Bytes) -> Result<V, LoadError> {

@@ -314,7 +314,7 @@ proptest! {
                     RowKey::Group(GroupId(number as u32)), RowKey::Stream(uid), RowKey::Shard(uid, shard),
                     RowKey::ReshardHistory(uid), RowKey::Round(uid), RowKey::Tagging(uid), RowKey::Monitoring(uid),
                     RowKey::Account(account), RowKey::Capacity(uid), RowKey::Encryption(uid), RowKey::BusyGroups,
-                    RowKey::DataKey(uid, DataKeyId(number as u32))] {
+                    RowKey::DataKey(uid, DataKeyId(number as u32)), RowKey::LimitedNodes] {
             let bytes = key.encode();
             prop_assert_eq!(RowKey::decode(&bytes), Ok(key));
             assert_exact_length(&bytes, RowKey::decode);
