@@ -27,6 +27,7 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
     let mut prepared = Vec::new();
     for address in addresses.iter().copied().cycle().take(connections) {
         let requests = PutRequests::prepare(Signer::new(address), stream, batch, per_connection);
+        let requests = if args.value_or("idempotent", true)? { requests } else { requests.without_invocation_ids() };
         prepared.push((Connection::open(address).await?, requests));
     }
     let window = Window::open(args)?;

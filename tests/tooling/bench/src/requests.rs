@@ -21,7 +21,7 @@ pub struct PutRequests {
     requests: Vec<(u64, Vec<u8>)>,
     next: usize,
     /// The random half of every invocation id. The other half counts the requests.
-    invocations: u64,
+    invocations: Option<u64>,
 }
 
 impl PutRequests {
@@ -35,8 +35,13 @@ impl PutRequests {
         });
         let mut own = [0; 8];
         random(&mut own);
-        let invocations = u64::from_be_bytes(own);
+        let invocations = Some(u64::from_be_bytes(own));
         PutRequests { requests: requests.collect(), signer, operation, renewed: 0, next: 0, invocations }
+    }
+
+    /// Sends no invocation ids, so the server keeps no receipts.
+    pub fn without_invocation_ids(self) -> PutRequests {
+        PutRequests { invocations: None, ..self }
     }
 
     /// The next request, with a valid signature and a new invocation id.
@@ -51,7 +56,8 @@ impl PutRequests {
             self.signer.sign(self.operation, &body, request);
             *signed_with = self.renewed;
         }
-        let id = format!("{:018x}{:018x}", self.invocations, self.next);
+        let Some(invocations) = self.invocations else { return request };
+        let id = format!("{invocations:018x}{:018x}", self.next);
         let at =
             memmem::find(request, INVOCATION_HEADER.as_bytes()).expect("the signer adds it") + INVOCATION_HEADER.len();
         request[at..at + id.len()].copy_from_slice(id.as_bytes());

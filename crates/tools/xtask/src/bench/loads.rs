@@ -26,7 +26,11 @@ pub enum Work {
     /// The same to a Kafka topic that syncs every write.
     SyncedSingle5000,
     PutRecord,
+    /// The same without invocation ids.
+    PlainPutRecord,
     Put100,
+    /// The same without invocation ids.
+    PlainPut100,
     /// [`Work::Put100`] at a quarter of its rate.
     Quarter,
     Put500,
@@ -89,6 +93,8 @@ impl Load {
             (_, Work::Single5000) => ("Produce of 1, 5,000/s", "produce --records 1 --records-per-second 5000"),
             (_, Work::PutRecord) => ("PutRecord", "put --records 1"),
             (_, Work::Put100) => ("PutRecords of 100", "put --records 100"),
+            (_, Work::PlainPutRecord) => ("PutRecord, not idempotent", "put --records 1 --idempotent false"),
+            (_, Work::PlainPut100) => ("PutRecords of 100, not idempotent", "put --records 100 --idempotent false"),
             (_, Work::Quarter) => ("PutRecords of 100, quarter rate", "put --records 100"),
             (_, Work::Put500) => ("PutRecords of 500", "put --records 500"),
             (_, Work::Bulk) => ("Produce of 100", "produce --records 100"),
@@ -112,7 +118,7 @@ impl Load {
             (_, Work::Single5000 | Work::Bulk) => &[16, 4, 1],
             (System::OneNode | System::Ferrokinesis, Work::Put100) => &[16, 4, 64],
             (_, Work::Put500) => &[8, 2, 32],
-            (_, Work::Put100 | Work::Quarter | Work::SmallBulk) => &[16],
+            (_, Work::Put100 | Work::PlainPut100 | Work::Quarter | Work::SmallBulk) => &[16],
             (_, Work::Follow | Work::Read) => &[8],
             _ => &[64],
         }

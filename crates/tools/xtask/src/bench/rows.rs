@@ -39,6 +39,7 @@ fn all() -> Vec<Row> {
     let follow = row("follow", "Catch-up by Follow, three nodes", ThreeNodes, Work::Follow);
     let read = row("catch-up", "Catch-up by GetRecords, three nodes", ThreeNodes, Work::Read);
     let subscribers = row("idle", "1,000 idle subscribers in the data group", OneGroup, Work::Subscribers);
+    let idempotent = |title, work, plain| row("idempotence", title, ThreeNodes, work).against(ThreeNodes, plain);
     vec![
         bulk.against(Kafka, Work::SyncedBulk).at_least(1.25),
         bulk.on(JetStream).at_least(2.0),
@@ -70,6 +71,8 @@ fn all() -> Vec<Row> {
         row("put-100", "PutRecords of 100, one node", OneNode, Work::Put100).on(Ferrokinesis).at_least(2.5),
         row("put-500", "PutRecords of 500, one node", OneNode, Work::Put500).on(Ferrokinesis).at_least(3.0),
         row("quarter", "A quarter of one node's capacity", OneNode, Work::Quarter).of(P99).over_p50().at_most(5.0),
+        idempotent("PutRecord, three nodes", Work::PutRecord, Work::PlainPutRecord).at_least(0.95),
+        idempotent("PutRecords of 100, three nodes", Work::Put100, Work::PlainPut100).at_least(0.95),
         subscribers.of(Cpu).against(OneGroup, Work::NoSubscribers).at_most(1.1),
         // 0.08 cores where the baseline uses 0.25.
         row("idle-cluster", "No load, three nodes", ThreeNodes, Work::Nothing).of(ServerCores).baseline().at_most(0.32),
