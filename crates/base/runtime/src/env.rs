@@ -68,6 +68,17 @@ impl Env {
     pub async fn sleep(&self, span: Duration) {
         tokio::time::sleep(span).await;
     }
+
+    /// The time until the monotonic clock next reaches a multiple of `period`. Periodic tasks that wait for this long
+    /// share their wake-ups.
+    pub fn until_multiple_of(&self, period: Duration) -> Duration {
+        period - Duration::from_nanos_u128(self.clock.monotonic().as_nanos() % period.as_nanos().max(1))
+    }
+
+    /// Waits until the next multiple of `period`, for a task that polls. Cancel-safe.
+    pub async fn tick(&self, period: Duration) {
+        self.sleep(self.until_multiple_of(period)).await;
+    }
 }
 
 impl fmt::Debug for Env {
@@ -96,5 +107,15 @@ mod tests {
         let stopping = frontends.tasks.stopping();
         frontends.tasks.spawn("listener", OnFailure::ShutDown, async move { stopping.cancelled().await });
         assert_eq!(env.tasks.shutdown(Duration::from_secs(1)).await, Ok(()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn ticks_fall_on_multiples_of_their_period() {
+        let env = Env::simulated(Timestamp::EPOCH, 1);
+        env.sleep(Duration::from_millis(70)).await;
+        for expected in [250, 500] {
+            env.tick(Duration::from_millis(250)).await;
+            assert_eq!(env.clock.monotonic(), Duration::from_millis(expected));
+        }
     }
 }

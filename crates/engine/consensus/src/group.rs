@@ -7,6 +7,7 @@ mod barrier;
 pub(crate) mod config;
 pub(crate) mod confirmations;
 mod members;
+mod pacer;
 pub(crate) mod start_guard;
 pub(crate) mod status;
 
@@ -126,10 +127,11 @@ impl Group {
             pending_purge: pending_purge.clone(),
             outgoing: outgoing.clone(),
         };
-        let storage = LogStorage::new(log.clone(), stopped, Arc::clone(&vote_syncs));
+        let storage = LogStorage::new(log.clone(), stopped.clone(), Arc::clone(&vote_syncs));
         let raft = Raft::new(replica.0, config, network, storage, machine.with_outgoing(outgoing.clone()));
         let raft = raft.await.map_err(|error| unreadable(error.to_string()))?;
         vote_syncs.set_metrics(raft.server_metrics());
+        pacer::start(raft.clone(), options, stopped);
         if let Some(outgoing) = &outgoing {
             let metrics = raft.metrics();
             outgoing.set_leads(Box::new(move || metrics.borrow_watched().state == ServerState::Leader));

@@ -158,6 +158,12 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// Fetches a snapshot piece or page of up to [`FETCH_RESPONSE_BYTES_MAX`] bytes, timing out after `within`. A transport
     /// must keep this bulk traffic from delaying other messages.
     fn fetch(&self, from: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>>;
+
+    /// The time until a group's next heartbeat, above zero and at most `interval`. A transport that combines the
+    /// heartbeats of all groups gives them the same moment.
+    fn until_heartbeat(&self, interval: Duration) -> Duration {
+        interval
+    }
 }
 
 /// The maximum size of a fetch response. A page can hold as much as the largest log entry.

@@ -83,7 +83,7 @@ pub fn reconcile_members(
         loop {
             tokio::select! {
                 () = stopping.cancelled() => return,
-                () = env.sleep(POLL_INTERVAL) => {}
+                () = env.tick(POLL_INTERVAL) => {}
                 Ok(()) = changes.changed() => {}
             }
             loop {

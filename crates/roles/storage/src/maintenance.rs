@@ -30,7 +30,7 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
     loop {
         tokio::select! {
             () = stopping.cancelled() => return,
-            () = host.env.sleep(host.options.flush_check_interval) => {}
+            () = host.env.tick(host.options.flush_check_interval) => {}
         }
         let now = host.env.clock.monotonic();
         host.log_hangs.store(host.group.log_hangs(now), Ordering::Relaxed);

@@ -76,7 +76,7 @@ impl DiskWatch {
             self.poll();
             tokio::select! {
                 () = stopping.cancelled() => return,
-                () = self.env.sleep(POLL_INTERVAL) => {}
+                () = self.env.tick(POLL_INTERVAL) => {}
             }
         }
     }

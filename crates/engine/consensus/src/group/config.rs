@@ -89,7 +89,8 @@ impl GroupOptions {
         let config = openraft::Config {
             cluster_name: name.to_owned(),
             heartbeat_interval: millis(self.heartbeat),
-            heartbeat_min_interval: Some(millis(self.heartbeat)),
+            // Below the interval, so that a late heartbeat does not suppress the next one.
+            heartbeat_min_interval: Some(millis(self.heartbeat) * 3 / 4),
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
             // Without pre-vote, a replica that returns from a partition deposes a healthy leader.

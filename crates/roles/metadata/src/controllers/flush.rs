@@ -18,7 +18,7 @@ pub(crate) async fn flush(metadata: &Metadata) {
     loop {
         tokio::select! {
             () = stopping.cancelled() => return,
-            () = metadata.env.sleep(CHECK_EVERY) => {}
+            () = metadata.env.tick(CHECK_EVERY) => {}
         }
         let (status, now) = (metadata.group.status(), metadata.env.clock.monotonic());
         let is_due = now >= due_at || metadata.group.log_is_under_pressure();

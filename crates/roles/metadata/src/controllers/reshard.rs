@@ -63,7 +63,7 @@ pub(crate) async fn run(service: &MetadataService) {
         tokio::select! {
             () = stopping.cancelled() => return,
             Some(uid) = running.next() => drop(busy.remove(&uid)),
-            () = metadata.env.sleep(POLL_INTERVAL) => {}
+            () = metadata.env.tick(POLL_INTERVAL) => {}
             Ok(()) = changes.changed() => {}
         }
     }

@@ -25,7 +25,7 @@ pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
             tracing::debug!(%error, "lease plan not applied");
         }
         tokio::select! {
-            () = host.env.sleep(LEASE_CHECK_EVERY) => {}
+            () = host.env.tick(LEASE_CHECK_EVERY) => {}
             Ok(()) = revisions.changed() => {}
             Ok(()) = catalog_changes.changed() => {}
         }

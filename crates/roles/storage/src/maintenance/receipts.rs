@@ -23,7 +23,7 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
     loop {
         tokio::select! {
             () = stopping.cancelled() => return,
-            () = env.sleep(CHECK_INTERVAL) => {}
+            () = env.tick(CHECK_INTERVAL) => {}
         }
         let hosts = groups.read().clone();
         let size = |(id, host): (&GroupId, &Arc<HostedGroup>)| Some((*id, export(host).or(sizes.get(id).copied())?));
