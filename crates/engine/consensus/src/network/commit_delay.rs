@@ -3,9 +3,13 @@
 //! openraft notifies followers of each commit immediately, in an empty request if it has no entries to send. That
 //! doubles the messages of a moderately busy group. The delay is harmless: followers apply slightly later, and a new
 //! leader commits durable entries regardless of the notifications it received.
+//!
+//! Small entries also repeat the previous commit index for a while. A follower then applies them in batches, instead of
+//! waking its state machine and writing to its store for each.
 
-use crate::raft_types::RaftTypes;
+use crate::raft_types::{RaftLogId, RaftTypes};
 use futures::{Stream, StreamExt, stream};
+use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -13,32 +17,63 @@ use tokio::time::Instant;
 /// The longest delay. It exceeds the gap between entries of a busy group and is short compared with a heartbeat, which
 /// also carries the commit index.
 const WAIT_MAX: Duration = Duration::from_millis(20);
+/// Entries carry a new commit index once this time has passed since the last one.
+const BATCH_FOR: Duration = Duration::from_millis(10);
+/// Or once this many bytes have been sent. Larger batches save little, and would be applied on the blocking pool.
+const BATCH_BYTES: usize = 64 << 10;
 
 type Request = AppendEntriesRequest<RaftTypes>;
 
 struct Delayer<S> {
     /// `None` once it has ended.
     input: Option<S>,
-    /// The first request probes the follower's log and is never delayed.
-    begun: bool,
+    /// `None` before the first request, which probes the follower's log and is never delayed.
+    notified: Option<Notified>,
     /// The newest empty request and the time to send it.
     delayed: Option<(Request, Instant)>,
 }
 
-/// Delays empty requests, and drops each one that a later request supersedes. The later request carries a newer commit
-/// index, and its response covers both.
+/// The last commit index that was passed on unchanged.
+struct Notified {
+    commit: Option<RaftLogId>,
+    at: Instant,
+    /// The commands sent since.
+    bytes: usize,
+}
+
+/// Delays empty requests, and drops each one that a later request supersedes. The response to the later request
+/// covers both.
 pub(crate) fn delay_commits<S>(input: S) -> impl Stream<Item = Request>
 where
     S: Stream<Item = Request> + Unpin,
 {
-    let delayer = Delayer { input: Some(input), begun: false, delayed: None };
+    let delayer = Delayer { input: Some(input), notified: None, delayed: None };
     stream::unfold(delayer, |mut delayer| async move {
-        let next = delayer.next().await?;
+        let mut next = delayer.next().await?;
+        delayer.batch_commits(&mut next);
         Some((next, delayer))
     })
 }
 
 impl<S: Stream<Item = Request> + Unpin> Delayer<S> {
+    /// Replaces the commit index of `request` with the previous one while the follower's batch is young and small.
+    fn batch_commits(&mut self, request: &mut Request) {
+        // The commit of these entries will cause another notification, so the follower is not left waiting.
+        let is_followed_up = request.entries.last().is_some_and(|last| Some(last.log_id) > request.leader_commit);
+        if let Some(notified) = self.notified.as_mut().filter(|_| is_followed_up) {
+            for entry in &request.entries {
+                if let EntryPayload::Normal(command) = &entry.payload {
+                    notified.bytes += command.bytes.len();
+                }
+            }
+            if notified.bytes < BATCH_BYTES && notified.at.elapsed() < BATCH_FOR {
+                request.leader_commit = notified.commit;
+                return;
+            }
+        }
+        self.notified = Some(Notified { commit: request.leader_commit, at: Instant::now(), bytes: 0 });
+    }
+
     async fn next(&mut self) -> Option<Request> {
         while let Some(input) = &mut self.input {
             let next = match &self.delayed {
@@ -46,13 +81,13 @@ impl<S: Stream<Item = Request> + Unpin> Delayer<S> {
                 Some((_, deadline)) => tokio::time::timeout_at(*deadline, input.next()).await,
             };
             match next {
-                Ok(Some(request)) if self.begun && request.entries.is_empty() => {
+                Ok(Some(request)) if self.notified.is_some() && request.entries.is_empty() => {
                     let deadline =
                         self.delayed.take().map_or_else(|| Instant::now() + WAIT_MAX, |(_, deadline)| deadline);
                     self.delayed = Some((request, deadline));
                 }
                 Ok(Some(request)) => {
-                    (self.begun, self.delayed) = (true, None);
+                    self.delayed = None;
                     return Some(request);
                 }
                 Ok(None) => self.input = None,
@@ -102,6 +137,7 @@ mod tests {
         requests.unbounded_send(request(None, 2)).expect("open");
         assert_eq!(sent.next().now_or_never().map(shape), None, "the notification is delayed");
         requests.unbounded_send(request(None, 3)).expect("open");
+        tokio::time::advance(BATCH_FOR).await;
         requests.unbounded_send(request(Some(5), 3)).expect("open");
         assert_eq!(shape(sent.next().await), Some((1, 3)));
         assert_eq!(sent.next().now_or_never().map(shape), None, "the notifications were superseded");
@@ -117,6 +153,25 @@ mod tests {
         requests.unbounded_send(request(None, 5)).expect("open");
         assert_eq!(shape(sent.next().await), Some((0, 5)));
         assert_eq!(since.elapsed().as_millis(), WAIT_MAX.as_millis(), "it is delayed no longer");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn small_entries_repeat_the_commit_index_until_a_batch_is_due() {
+        let (requests, input) = mpsc::unbounded();
+        let mut sent = Box::pin(delay_commits(input));
+        let mut commit_sent_with = async |request| {
+            requests.unbounded_send(request).expect("open");
+            shape(sent.next().await).expect("the stream is open").1
+        };
+        assert_eq!(commit_sent_with(request(Some(5), 4)).await, 4);
+        assert_eq!(commit_sent_with(request(Some(6), 5)).await, 4);
+        tokio::time::advance(BATCH_FOR).await;
+        assert_eq!(commit_sent_with(request(Some(7), 6)).await, 6, "the batch is old");
+        assert_eq!(commit_sent_with(request(Some(8), 7)).await, 6);
+        let large = Entry { id: id(9), kind: KIND_COMMAND, body: vec![0; BATCH_BYTES].into() };
+        let large = Request { entries: vec![decode_entry(large).expect("an entry")], ..request(Some(9), 8) };
+        assert_eq!(commit_sent_with(large).await, 8, "the batch is large");
+        assert_eq!(commit_sent_with(request(Some(10), 10)).await, 10, "no later notification would follow");
     }
 
     #[tokio::test(start_paused = true)]
