@@ -50,8 +50,8 @@ mod tests {
     fn clients_get_the_files_that_the_node_does_not_need() {
         let config = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
         let left = [1_024, 4_096, 65_536].map(|limit| left_for_clients(limit, &config));
-        assert_eq!(left, [128, 1_680, 63_120]);
+        assert_eq!(left, [128, 1_552, 62_992]);
         let of_many_groups = left_for_clients(65_536, &NodeConfig { groups: 106, ..config });
-        assert_eq!(of_many_groups, 63_120 - 100 * 144);
+        assert_eq!(of_many_groups, 62_992 - 100 * 144);
     }
 }

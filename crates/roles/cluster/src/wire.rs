@@ -1,4 +1,4 @@
-//! The network between nodes: gRPC over HTTP/2, one listener and a few connections per peer.
+//! The network between nodes: one listener, and per peer two links for Raft and a few connections for gRPC.
 //!
 //! Roles use it only through [`crate::StorageNode`], [`crate::MetadataNode`] and the consensus `Transport`. Nothing
 //! here retries a call. See docs/internals/adr/0004-peer-transport.md.
@@ -10,6 +10,7 @@ mod codec;
 mod config;
 mod greeting;
 mod identity;
+mod link;
 mod network;
 mod peers;
 mod rejection;

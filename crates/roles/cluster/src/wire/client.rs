@@ -1,7 +1,8 @@
 //! The client side of the peer protocol.
 //!
-//! A link to a node has five lazily opened connections, so that no kind of traffic waits behind another: appends, votes
-//! and heartbeats, role calls, long-poll reads, and snapshots.
+//! Each kind of traffic to a node has its own lazily opened connection, so that none waits behind another. Appends and
+//! small Raft messages each have a framed link. gRPC carries role calls, long-poll reads and snapshots, and also the Raft
+//! traffic while there is no link.
 
 mod append_codec;
 mod call;
@@ -12,6 +13,8 @@ mod failure;
 mod introductions;
 mod join;
 mod lane;
+mod link;
+mod link_lane;
 mod put_stream;
 mod remote_metadata;
 mod remote_storage;
@@ -29,6 +32,7 @@ use crate::wire::peers::Peers;
 use anabranch_runtime::Env;
 use anabranch_types::NodeId;
 use lane::Lane;
+use link_lane::LinkLane;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt;
@@ -53,6 +57,8 @@ struct Common {
 
 /// The connections to one node.
 struct PeerLink {
+    append_link: Arc<LinkLane>,
+    message_link: Arc<LinkLane>,
     appends: Arc<Lane>,
     messages: Arc<Lane>,
     calls: Arc<Lane>,
@@ -92,9 +98,12 @@ impl PeerLinks {
         }
         links.retain(|known, _| self.common.peers.dial_address(*known).is_some());
         let lane = |name| Arc::new(Lane::new(name, node, Arc::clone(&self.common)));
+        let messages = lane("messages");
         let link = PeerLink {
+            append_link: LinkLane::new("append link", &messages),
+            message_link: LinkLane::new("message link", &messages),
             appends: lane("appends"),
-            messages: lane("messages"),
+            messages,
             calls: lane("calls"),
             held_reads: lane("held reads"),
             snapshots: lane("snapshots"),

@@ -63,7 +63,7 @@ pub struct PeerOptions {
     /// Maximum concurrent calls per connection; further calls wait. It exceeds the long polls that clients can hold:
     /// 4,096 gRPC streams, and one subscription on each of 10,000 connections.
     pub streams_max: u32,
-    /// Maximum authenticated connections; each node opens five. The same number may be unauthenticated, and beyond that
+    /// Maximum authenticated connections; each node opens six. The same number may be unauthenticated, and beyond that
     /// a new connection evicts the oldest.
     pub connections_max: usize,
     /// The HTTP/2 flow-control window of a stream.
@@ -101,7 +101,7 @@ impl Default for PeerOptions {
             call_bytes_max: 16 << 20,
             header_bytes_max: 16 << 10,
             streams_max: 16_384,
-            connections_max: 320,
+            connections_max: 384,
             stream_window_bytes: 1 << 20,
             connection_window_bytes: 128 << 20,
         }

@@ -8,8 +8,10 @@ mod appends;
 mod fetches;
 mod gate;
 mod joining_calls;
+mod link;
 mod messages;
 mod metadata_calls;
+mod protocol;
 mod put_streams;
 mod replicas;
 mod role;
@@ -54,6 +56,7 @@ pub struct PeerServer {
     options: PeerOptions,
     env: Env,
     slots: Slots,
+    replicas: Replicas,
     messages: ReplicaMessagesServer<Messages>,
     appends: ReplicaAppendsServer<Appends>,
     fetches: ReplicaSnapshotsServer<Fetches>,
@@ -86,7 +89,7 @@ impl PeerServer {
             (options.message_bytes_max, options.append_bytes_max, options.call_bytes_max);
         let messages = Messages::new(served.replicas.clone(), &options, Arc::clone(&env.clock));
         let fetches = Fetches::new(served.replicas.clone());
-        let appends = Appends::new(served.replicas, env.tasks.stopping());
+        let appends = Appends::new(served.replicas.clone(), env.tasks.stopping());
         let puts = PutStreams {
             storage: served.storage.clone(),
             peers: Arc::clone(&peers),
@@ -105,6 +108,7 @@ impl PeerServer {
             identification,
             peers,
             slots: Slots::new(options.connections_max),
+            replicas: served.replicas,
             messages: ReplicaMessagesServer::new(messages).max_decoding_message_size(message_max),
             appends: ReplicaAppendsServer::new(appends).max_decoding_message_size(append_max),
             fetches: ReplicaSnapshotsServer::new(fetches).max_decoding_message_size(message_max),

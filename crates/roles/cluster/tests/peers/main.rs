@@ -9,6 +9,7 @@ mod memory;
 mod fakes;
 mod impostors;
 mod joining;
+mod links;
 mod moves;
 mod net;
 mod proxies;

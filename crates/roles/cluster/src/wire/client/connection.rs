@@ -5,6 +5,8 @@ use super::lane::Lane;
 use super::put_stream::PutStream;
 use super::status_details::{Checked, drop_broken_details};
 use crate::wire::charged::{Charged, MessageCharge};
+use crate::wire::link::handshake::{self, read_headers, write_headers};
+use crate::wire::network::PeerStream;
 use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
 use anabranch_runtime::response_cost;
@@ -17,10 +19,12 @@ use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
@@ -44,11 +48,14 @@ struct Session {
     common: Arc<Common>,
     node: NodeId,
     address: String,
+    /// Where `address` led.
+    socket: SocketAddr,
     origin: Uri,
     caller: (HeaderName, HeaderValue),
     /// Set when the greeting is no longer valid, because an HTTP/2 proxy has switched to another upstream connection.
     is_outdated: AtomicBool,
     puts: PutStream,
+    link_failed_at: Mutex<Option<Duration>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -90,9 +97,7 @@ pub(super) async fn open(lane: &Lane, address: &str, to: SocketAddr) -> Result<(
     let authority: Authority = address.parse().map_err(|error| failed(&error))?;
     let origin = Uri::builder().scheme("http").authority(authority).path_and_query("/").build();
     let origin = origin.map_err(|error| failed(&error))?;
-    common.identification.check_origin(to.ip()).map_err(|rejection| failed(&rejection))?;
-    let stream = common.options.network.connect(to).await.map_err(|error| failed(&error))?;
-    let stream = common.options.network.secure(stream, address, to).await.map_err(|error| failed(&error))?;
+    let stream = connect(common, address, to).await?;
     let options = &common.options;
     let (mut sender, driver) = Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
@@ -122,12 +127,31 @@ pub(super) async fn open(lane: &Lane, address: &str, to: SocketAddr) -> Result<(
         common: Arc::clone(common),
         node: lane.node,
         address: address.to_owned(),
+        socket: to,
         origin,
         caller: common.identification.caller_header(lane.node, nonce),
         is_outdated: AtomicBool::new(false),
         puts: PutStream::default(),
+        link_failed_at: Mutex::default(),
     };
     Ok((Connection { sender, incarnation: Incarnation(0), greeted: Arc::new(greeted) }, driver))
+}
+
+async fn connect(common: &Common, address: &str, to: SocketAddr) -> Result<Box<dyn PeerStream>, OpenError> {
+    common.identification.check_origin(to.ip()).map_err(|rejection| failed(&rejection))?;
+    let stream = common.options.network.connect(to).await.map_err(|error| failed(&error))?;
+    common.options.network.secure(stream, address, to).await.map_err(|error| failed(&error))
+}
+
+/// Sends `headers` in the handshake of a link, and returns those of the response.
+async fn exchange(
+    common: &Common,
+    stream: &mut Box<dyn PeerStream>,
+    headers: HeaderMap,
+) -> Result<HeaderMap, OpenError> {
+    write_headers(stream, &headers).await.map_err(|error| failed(&error))?;
+    let mut response = read_headers(stream, common.options.header_bytes_max).await.map_err(|error| failed(&error))?;
+    rejection_in(&mut response).map_or(Ok(response), |rejection| Err(OpenError::Rejected(rejection)))
 }
 
 /// Authenticates `node` and returns its nonce for this connection. Does nothing without a secret.
@@ -170,6 +194,26 @@ impl Connection {
     /// The stream for small puts.
     pub fn puts(&self) -> &PutStream {
         &self.greeted.puts
+    }
+
+    /// Opens another connection to the same listener, and completes the handshake of a link on it.
+    pub async fn open_link(&self) -> Result<Box<dyn PeerStream>, OpenError> {
+        let Session { common, node, address, socket, origin, .. } = &*self.greeted;
+        let (identification, client_nonce) = (&common.identification, Nonce(common.env.random.u128()));
+        let mut stream = connect(common, address, *socket).await?;
+        handshake::start(&mut stream).await.map_err(|error| failed(&error))?;
+        let greeting = identification.greet(origin, client_nonce).into_parts().0.headers;
+        let greeted = exchange(common, &mut stream, greeting).await?;
+        let nonce = identification.check_greeting(&greeted, *node, client_nonce).map_err(OpenError::Rejected)?;
+        let caller = HeaderMap::from_iter([identification.caller_header(*node, nonce)]);
+        let responder = exchange(common, &mut stream, caller).await?;
+        identification.check_responder(&responder, *node, self.incarnation).map_err(OpenError::Rejected)?;
+        Ok(stream)
+    }
+
+    /// The monotonic time at which a link to this connection's listener last failed to open.
+    pub fn link_failed_at(&self) -> &Mutex<Option<Duration>> {
+        &self.greeted.link_failed_at
     }
 
     /// The base URI for tonic's clients.

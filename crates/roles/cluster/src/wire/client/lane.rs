@@ -133,6 +133,11 @@ impl Lane {
         connection.leads_to(&peer.address).then(|| connection.clone().to(peer.incarnation))
     }
 
+    /// Waits until the connection is lost or replaced. Cancel-safe.
+    pub async fn changed(&self) {
+        drop(self.state.subscribe().changed().await);
+    }
+
     /// Decides the next step, and records a new attempt in the state.
     fn step(&self, address: &str) -> Step {
         let now = self.common.env.clock.monotonic();

@@ -1,4 +1,4 @@
-//! The consensus transport to replicas on other nodes.
+//! The consensus transport to replicas on other nodes: over a link if one is open, and otherwise over gRPC.
 
 use super::PeerLinks;
 use super::append_codec::{AppendCodec, AppendPart};
@@ -16,8 +16,10 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use http::uri::PathAndQuery;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 use tonic::client::Grpc;
 use tonic::{Request, Streaming};
 
@@ -35,6 +37,10 @@ impl Transport for PeerLinks {
         let reply_max = self.common.options.message_bytes_max;
         async move {
             links.wait_until_accepted(to.node, within).await.map_err(|failure| failure.into_unreached(to))?;
+            if let Some(framed) = link.message_link.current().filter(|_| body.len() <= reply_max) {
+                let late = TransportError::Timeout { peer: to, within };
+                return timeout(within, framed.request(to, kind, body)).await.unwrap_or(Err(late));
+            }
             let request =
                 AskRequest { group: to.group.0, to_replica: to.replica.0, kind: u32::from(kind.code()), body };
             let call = link.messages.call(within, request, |connection, request| async move {
@@ -43,6 +49,7 @@ impl Transport for PeerLinks {
                 client.max_decoding_message_size(reply_max).ask(request).await
             });
             let reply = call.await.map_err(|failure| failure.into_unreached(to))?;
+            link.message_link.open_in_background();
             match reply.outcome {
                 Some(ask_reply::Outcome::Answer(body)) => Ok(body),
                 Some(ask_reply::Outcome::Refused(reason)) => Err(TransportError::Rejected { peer: to, reason }),
@@ -60,9 +67,14 @@ impl Transport for PeerLinks {
     ) -> BoxFuture<'static, Result<AppendResponses, TransportError>> {
         let (links, link) = (self.clone(), self.link(to.node));
         let (append_max, reply_max) = (self.common.options.append_bytes_max, self.common.options.message_bytes_max);
-        let (replies_live, replies_dropped) = oneshot::channel::<()>();
         async move {
             links.wait_until_accepted(to.node, within).await.map_err(|failure| failure.into_unreached(to))?;
+            let late = TransportError::Timeout { peer: to, within };
+            let framed = timeout(within, link.append_link.wait()).await.map_err(|_| late.clone())?;
+            if let Some(framed) = framed.map_err(|no_link| CallFailure::from(no_link).into_unreached(to))? {
+                return timeout(within, framed.append(to, messages)).await.unwrap_or(Err(late));
+            }
+            let (replies_live, replies_dropped) = oneshot::channel::<()>();
             let open = AppendPart::Open(AppendOpen { group: to.group.0, to_replica: to.replica.0 });
             let entries = messages.map(AppendPart::Entries).take_until(replies_dropped.map(drop));
             let parts = futures::stream::iter([open]).chain(entries);
@@ -74,7 +86,9 @@ impl Transport for PeerLinks {
                 client.streaming(request, PathAndQuery::from_static(APPEND), codec).await
             });
             let replies = opened.await.map_err(|failure| failure.into_unreached(to))?;
-            Ok(reply_stream(replies, to, replies_live).boxed())
+            // The stream ends when a link opens after all. After a timeout, consensus reopens it without a pause.
+            let replaced = Arc::clone(&link.append_link).retry().map(move |()| late);
+            Ok(reply_stream(replies, to, replies_live, replaced.boxed()).boxed())
         }
         .boxed()
     }
@@ -97,22 +111,32 @@ impl Transport for PeerLinks {
         }
         .boxed()
     }
+
+    fn until_heartbeat(&self, interval: Duration) -> Duration {
+        self.common.env.until_multiple_of(interval)
+    }
 }
 
 /// Maximum overhead of a fetch reply in addition to its snapshot piece.
 const FRAME_BYTES_MAX: usize = 1 << 10;
 
-/// The stream of replies, which ends after the first error. Dropping it drops `live`.
+/// The stream of replies, which ends after the first error or with that of `replaced`. Dropping it drops `live`.
 fn reply_stream(
     replies: Streaming<AppendReply>,
     peer: Peer,
     live: oneshot::Sender<()>,
+    replaced: BoxFuture<'static, TransportError>,
 ) -> impl futures::Stream<Item = Result<Bytes, TransportError>> + Send + 'static {
-    futures::stream::unfold(Some((replies, live)), move |replies| async move {
-        let (mut replies, live) = replies?;
-        let error = match replies.message().await {
+    futures::stream::unfold(Some((replies, live, replaced)), move |replies| async move {
+        let (mut replies, live, mut replaced) = replies?;
+        let reply = tokio::select! {
+            biased;
+            error = &mut replaced => return Some((Err(error), None)),
+            reply = replies.message() => reply,
+        };
+        let error = match reply {
             Ok(Some(AppendReply { outcome: Some(append_reply::Outcome::Answer(body)) })) => {
-                return Some((Ok(body), Some((replies, live))));
+                return Some((Ok(body), Some((replies, live, replaced))));
             }
             Ok(Some(AppendReply { outcome: Some(append_reply::Outcome::Refused(reason)) })) => {
                 TransportError::Rejected { peer, reason }

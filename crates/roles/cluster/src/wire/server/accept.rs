@@ -1,6 +1,7 @@
 //! Accepts connections and serves each until it or the node ends.
 
 use super::PeerServer;
+use super::protocol::Http2Stream;
 use super::slots::Slot;
 use crate::wire::network::{PeerListener, PeerStream};
 use crate::wire::secret::Nonce;
@@ -25,7 +26,7 @@ const FRAME_BYTES: u32 = 256 << 10;
 
 impl PeerServer {
     /// Accepts from `listener` until the server's tasks stop. Open calls then get the drain time, and append streams
-    /// end at once.
+    /// and links end at once.
     pub async fn serve<L: PeerListener>(self: Arc<Self>, mut listener: L) {
         let stopping = self.env.tasks.stopping();
         loop {
@@ -78,10 +79,11 @@ impl PeerServer {
                 let (server, slot) = (Arc::clone(&self), Arc::clone(&slot));
                 async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
             });
+            let (stream, mut link) = Http2Stream::new(stream);
             let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
             let ended = tokio::select! {
                 ended = connection.as_mut() => ended,
-                () = unknown => {
+                () = &mut unknown => {
                     tracing::debug!(%origin, "closed an unauthenticated connection");
                     Ok(())
                 }
@@ -90,6 +92,16 @@ impl PeerServer {
                     tokio::time::timeout(self.options.drain_max, connection).await.unwrap_or(Ok(()))
                 }
             };
+            if let Ok(stream) = link.try_recv() {
+                return tokio::select! {
+                    biased;
+                    () = stopping.cancelled() => {}
+                    ended = self.serve_link(stream, origin.ip(), &slot, nonce) => {
+                        tracing::debug!(%origin, ?ended, "a link ended");
+                    }
+                    () = unknown => tracing::debug!(%origin, "closed an unauthenticated link"),
+                };
+            }
             // A joining node accepts any responder. A member hangs up when a node without an ID responds to its greeting.
             if slot.has_only_greeted() && self.identification.this.is_joining() {
                 self.peers.record_foreign_call(origin.ip());

@@ -1,4 +1,4 @@
-//! Append streams for the replicas of this node.
+//! Append streams over gRPC, from nodes that have no link to this one.
 
 use super::{Replicas, malformed};
 use crate::node_identity::NodeIdentity;
@@ -94,7 +94,10 @@ impl ReplicaAppends for Appends {
 fn entries(requests: Streaming<AppendRequest>) -> BoxStream<'static, Bytes> {
     let entries = futures::stream::unfold(requests, |mut requests| async {
         match requests.message().await {
-            Ok(Some(AppendRequest { part: Some(Part::Entries(entries)) })) => Some((entries, requests)),
+            // Copied, because a slice would keep tonic's whole buffer for as long as the log or the store keeps an entry.
+            Ok(Some(AppendRequest { part: Some(Part::Entries(entries)) })) => {
+                Some((Bytes::copy_from_slice(&entries), requests))
+            }
             Ok(Some(_)) => {
                 tracing::warn!("closed an append stream after an unexpected message");
                 None

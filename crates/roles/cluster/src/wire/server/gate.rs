@@ -2,6 +2,7 @@
 
 use super::PeerServer;
 use super::slots::Slot;
+use crate::node_identity::NodeIdentity;
 use crate::wire::charged::{Charged, MessageCharge, OnExhaustion};
 use crate::wire::greeting::SERVICE as GREETING;
 use crate::wire::identity::advertised_address;
@@ -17,7 +18,7 @@ use anabranch_proto::peer::v1::storage_puts_server::SERVICE_NAME as PUTS;
 use anabranch_proto::timeout;
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{carries_trace, continue_trace, record_failure};
-use http::{Request, Response};
+use http::{HeaderMap, Request, Response};
 use hyper::body::Incoming;
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -44,12 +45,45 @@ impl PeerServer {
         slot: &Slot,
         nonce: Nonce,
     ) -> Response<Body> {
-        let (headers, identification) = (request.headers(), &self.identification);
-        let checked = match service_of(&request) {
+        let caller = match self.authenticate(service_of(&request), request.headers(), origin, slot, nonce) {
+            Ok(caller) => caller,
+            Err(response) => return *response,
+        };
+        request.extensions_mut().insert(caller);
+        let granted = request.headers().get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
+        let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.call_max));
+        let span = span_of(&request);
+        let mut response = match tokio::time::timeout(within, self.dispatch(request).instrument(span.clone())).await {
+            Ok(response) => response,
+            Err(_) => {
+                let text = format!("the call exceeded its timeout of {within:?}");
+                record_failure(&span, &text);
+                Status::deadline_exceeded(text).into_http()
+            }
+        };
+        let (name, value) = self.identification.responder_header();
+        response.headers_mut().insert(name, value);
+        response
+    }
+
+    /// Checks the `headers` of a call to `service`, and returns its caller.
+    ///
+    /// # Errors
+    /// The whole response, if the call is a greeting or is rejected.
+    pub(super) fn authenticate(
+        &self,
+        service: &str,
+        headers: &HeaderMap,
+        origin: IpAddr,
+        slot: &Slot,
+        nonce: Nonce,
+    ) -> Result<NodeIdentity, Box<Response<Body>>> {
+        let identification = &self.identification;
+        let checked = match service {
             GREETING => match identification.respond_to_greeting(headers, nonce) {
                 Ok(response) => {
                     slot.mark_greeted();
-                    return response;
+                    return Err(Box::new(response));
                 }
                 Err(rejection) => Err(rejection),
             },
@@ -68,27 +102,13 @@ impl PeerServer {
                 }
                 slot.count_rejection(&rejection);
                 self.log_rejection(&rejection, origin);
-                return rejection.into_status().into_http();
+                return Err(Box::new(rejection.into_status().into_http()));
             }
         };
         if is_first_call && let Some(address) = advertised_address(headers) {
             self.options.sources.record(address, origin, self.env.clock.monotonic());
         }
-        request.extensions_mut().insert(caller);
-        let granted = request.headers().get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
-        let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.call_max));
-        let span = span_of(&request);
-        let mut response = match tokio::time::timeout(within, self.dispatch(request).instrument(span.clone())).await {
-            Ok(response) => response,
-            Err(_) => {
-                let text = format!("the call exceeded its timeout of {within:?}");
-                record_failure(&span, &text);
-                Status::deadline_exceeded(text).into_http()
-            }
-        };
-        let (name, value) = self.identification.responder_header();
-        response.headers_mut().insert(name, value);
-        response
+        Ok(caller)
     }
 
     /// Warns of a rejection, unless it is a normal part of a join: this node does not know its own id or the caller yet.

@@ -1,0 +1,35 @@
+//! The flow control of one append stream on a link.
+//!
+//! The receiver never stops reading the socket, so a stalled group cannot block the others. Each stream instead limits
+//! its messages that have no response yet. The limit is part of the peer protocol, and both ends count.
+
+use std::collections::VecDeque;
+
+/// A message may start while the earlier ones total less than this.
+const WINDOW_BYTES: usize = 4 << 20;
+/// What a message costs in addition to its bytes.
+const OVERHEAD_BYTES: usize = 256;
+/// The most messages in a window, and the error that may follow their responses.
+pub(in crate::wire) const MESSAGES_MAX: usize = WINDOW_BYTES / OVERHEAD_BYTES + 1;
+
+#[derive(Default)]
+pub(in crate::wire) struct Window {
+    /// Oldest first.
+    costs: VecDeque<usize>,
+    total: usize,
+}
+
+impl Window {
+    pub fn is_open(&self) -> bool {
+        self.total < WINDOW_BYTES
+    }
+
+    pub fn add_message(&mut self, bytes: usize) {
+        self.costs.push_back(bytes + OVERHEAD_BYTES);
+        self.total += bytes + OVERHEAD_BYTES;
+    }
+
+    pub fn add_response(&mut self) {
+        self.total -= self.costs.pop_front().unwrap_or(0);
+    }
+}
