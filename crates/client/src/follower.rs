@@ -4,11 +4,12 @@ use crate::client::Pauses;
 use crate::poller::{Calls, Poller};
 use crate::proto::starting_position::{Here, Start as At};
 use crate::proto::{FollowRequest, FollowResponse, GetShardIteratorRequest, StartingPosition};
-use crate::{Client, Connection, Error, ErrorKind, stream_ref};
+use crate::{Client, Connection, Error, ErrorKind, chunks, stream_ref};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::SystemTime;
-use tonic::Streaming;
+use tonic::metadata::MetadataValue;
+use tonic::{Request, Streaming};
 
 /// A node allows 256 calls per connection.
 const CALLS_PER_CONNECTION: usize = 200;
@@ -116,12 +117,14 @@ impl Follower {
                 let position = Some(StartingPosition { start: Some(self.position.clone()) });
                 let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
                 let connection = self.client.connect().await?;
-                let opened = connection.records().follow(FollowRequest { stream, shard_id, position }).await;
+                let mut request = Request::new(FollowRequest { stream, shard_id, position });
+                request.metadata_mut().insert("anabranch-packed", MetadataValue::from_static("1"));
+                let opened = connection.records().follow(request).await;
                 let messages = opened.map_err(|status| self.client.failed(&connection, status))?.into_inner();
                 self.call.insert(Box::new((connection, messages)))
             }
         };
         let received = call.1.message().await.map_err(|status| self.client.failed(&call.0, status));
-        received.inspect_err(|_| self.call = None)
+        received.and_then(|message| message.map(chunks::unpack).transpose()).inspect_err(|_| self.call = None)
     }
 }

@@ -22,6 +22,7 @@
 #![allow(clippy::disallowed_methods, reason = "a client never runs in the simulator, so it uses Tokio directly")]
 
 mod aggregation;
+mod chunks;
 mod client;
 mod config;
 mod connection;

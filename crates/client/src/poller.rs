@@ -68,7 +68,12 @@ impl Poller {
                         let shards = Arc::strong_count(&self.calls) as u32;
                         self.due = Instant::now() + PAUSE_MIN.max(PAUSE_PER_SHARD * shards);
                     }
-                    return Ok(Some(FollowResponse { records, millis_behind_latest, child_shards }));
+                    return Ok(Some(FollowResponse {
+                        records,
+                        millis_behind_latest,
+                        child_shards,
+                        ..Default::default()
+                    }));
                 }
                 Err(error) if error.kind() == ErrorKind::Throttled => {
                     self.due = Instant::now() + error.retry_after.unwrap_or(THROTTLE_PAUSE);

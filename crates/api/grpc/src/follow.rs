@@ -6,19 +6,25 @@
 //! A read has a fixed cost: a call to the leader and a seek in every SST file of a bucket. A stream that is behind
 //! therefore reads several messages at once. Only a few streams may do so at a time, which bounds their memory.
 
+mod body;
+mod messages;
+
+pub(crate) use body::FollowBody;
+
 use crate::call::Call;
 use crate::errors::CallError;
+use crate::follow::body::Message;
 use crate::streaming::{BUFFERED_MESSAGES_MAX, while_open};
 use crate::wire;
 use anabranch_api::{
-    ApiError, ErrorCode, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, Record, ShardIterator,
+    ApiError, ErrorCode, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, ReadRecords, ShardIterator,
     StreamSelector,
 };
-use anabranch_proto::v1::{FollowRequest, FollowResponse};
+use anabranch_proto::v1::FollowRequest;
 use anabranch_types::SequenceNumber;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tonic::Status;
+use tonic::{Request, Status};
 
 /// The pause before retrying a throttled read, if the error has no hint.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -30,25 +36,29 @@ pub(crate) struct Cursor {
     iterator: ShardIterator,
     /// The last record that was sent.
     last: Option<SequenceNumber>,
+    /// Whether the client accepts chunks.
+    is_packed: bool,
 }
 
 /// Resolves the requested starting position.
 ///
 /// # Errors
 /// Those of GetShardIterator, and invalid fields.
-pub(crate) async fn locate(call: &Call, request: FollowRequest) -> Result<Cursor, CallError> {
+pub(crate) async fn locate(call: &Call, request: Request<FollowRequest>) -> Result<Cursor, CallError> {
+    let is_packed = request.metadata().contains_key("anabranch-packed");
+    let request = request.into_inner();
     let stream = wire::stream_in(request.stream)?;
     let start = wire::position_in(request.position)?;
     let input = GetShardIterator { stream: stream.clone(), shard: request.shard_id.clone(), start };
     let iterator = call.service.get_shard_iterator(&call.context(), input).await?;
-    Ok(Cursor { stream, shard: request.shard_id, iterator, last: None })
+    Ok(Cursor { stream, shard: request.shard_id, iterator, last: None, is_packed })
 }
 
 /// Sends the records from `cursor` to the end of the shard. Dropping the future stops it.
 ///
 /// # Errors
 /// The final status after a backend error, a drain or the client's deadline.
-pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<FollowResponse>) -> Result<(), Status> {
+pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<Message>) -> Result<(), Status> {
     let mut wait_max = Duration::ZERO;
     // The first result is sent even if it is empty, to confirm the position.
     let mut is_first = true;
@@ -77,10 +87,10 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<F
             }
             Err(error) => return Err(CallError::from(error).to_status()),
         };
-        cursor.last = page.records.last().map(|record| record.sequence_number).or(cursor.last);
+        cursor.last = page.records.last().or(cursor.last);
         let next = page.next.clone();
         is_behind = page.millis_behind_latest > 0;
-        if is_first || !page.records.is_empty() || next.is_none() {
+        if is_first || page.records.last().is_some() || next.is_none() {
             let _wait = call.bytes.wait_for_client(held_bytes(bytes_max, limits.follow_bytes));
             let sent = send(page, limits.follow_bytes, &messages);
             if while_open(&call, &messages, sent).await? != Some(true) {
@@ -99,7 +109,12 @@ fn held_bytes(read_bytes: u64, message_bytes: u64) -> usize {
     usize::try_from(read_bytes.saturating_add(buffered_bytes)).unwrap_or(usize::MAX)
 }
 
-async fn read(call: &Call, cursor: &Cursor, bytes_max: u64, wait_max: Duration) -> Result<GetRecordsOutput, ApiError> {
+async fn read(
+    call: &Call,
+    cursor: &Cursor,
+    bytes_max: u64,
+    wait_max: Duration,
+) -> Result<GetRecordsOutput<ReadRecords>, ApiError> {
     let deadline = call.env.clock.monotonic() + wait_max + call.request_timeout();
     let context = call.context_until(call.new_request_id(), deadline);
     let input = GetRecords {
@@ -109,7 +124,8 @@ async fn read(call: &Call, cursor: &Cursor, bytes_max: u64, wait_max: Duration) 
         bytes_max: Some(bytes_max),
         wait_max,
     };
-    call.service.get_records(&context, input).await
+    let page = call.service.get_chunks(&context, input).await?;
+    Ok(if cursor.is_packed { page } else { page.map_records(|records| ReadRecords::Unpacked(records.unpack())) })
 }
 
 /// Returns an iterator after the last record sent. Fails with `expired` if no record was sent.
@@ -122,35 +138,11 @@ async fn renew_iterator(call: &Call, cursor: &Cursor, expired: ApiError) -> Resu
 }
 
 /// Queues `page` as one or more messages of up to `bytes_max`. Returns false if the client is gone.
-async fn send(page: GetRecordsOutput, bytes_max: u64, messages: &mpsc::Sender<FollowResponse>) -> bool {
-    let GetRecordsOutput { records, millis_behind_latest, child_shards, .. } = page;
-    let mut rest = records.into_iter();
-    while let Some((count, millis_behind_rest)) = split(rest.as_slice(), bytes_max) {
-        let message = FollowResponse {
-            records: rest.by_ref().take(count).map(wire::record_out).collect(),
-            millis_behind_latest: millis_behind_latest.saturating_add(millis_behind_rest).max(1),
-            child_shards: Vec::new(),
-        };
-        if messages.send(message).await.is_err() {
+async fn send(page: GetRecordsOutput<ReadRecords>, bytes_max: u64, queue: &mpsc::Sender<Message>) -> bool {
+    for message in messages::split(page, bytes_max) {
+        if queue.send(message).await.is_err() {
             return false;
         }
     }
-    let last = FollowResponse {
-        records: rest.map(wire::record_out).collect(),
-        millis_behind_latest,
-        child_shards: child_shards.into_iter().map(wire::child_out).collect(),
-    };
-    messages.send(last).await.is_ok()
-}
-
-/// If `records` need several messages: the length of the first, and its lag behind the last in milliseconds.
-fn split(records: &[Record], bytes_max: u64) -> Option<(usize, u64)> {
-    let mut bytes = 0;
-    let fitting = records.iter().take_while(|record| {
-        bytes += (record.data.len() + record.partition_key.len()) as u64;
-        bytes <= bytes_max
-    });
-    let count = fitting.count().max(1);
-    let last = records.get(count..)?.last()?;
-    Some((count, last.arrival.millis_since(records[count - 1].arrival)))
+    true
 }

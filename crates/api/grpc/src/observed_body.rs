@@ -67,6 +67,8 @@ pub(crate) struct ObservedBody {
     pub request_charge: Option<Charge>,
     /// Such a response is sent even without memory. Otherwise the client would repeat the write.
     pub reports_writes: bool,
+    /// Whether `body` charges its own chunks.
+    pub is_charged: bool,
     /// Set once the call has been ended for lack of memory.
     pub is_out_of_memory: bool,
     pub observation: Observation,
@@ -88,6 +90,7 @@ impl Body for ObservedBody {
         }
         let Some(frame) = frame else { return Poll::Ready(None) };
         Poll::Ready(Some(match frame?.into_data() {
+            Ok(data) if self.is_charged => Ok(Frame::data(data)),
             Ok(data) if self.reports_writes => {
                 let request_charge = self.request_charge.take();
                 Ok(Frame::data(self.bytes.outgoing_unconditionally(data, request_charge)))

@@ -5,6 +5,7 @@ use crate::backpressure::{Backpressure, ProduceShare};
 use crate::call::{Call, Shared, new_request_id};
 use crate::charged_body::{CallMemory, RequestBody};
 use crate::errors::CallError;
+use crate::follow::FollowBody;
 use crate::health::HealthService;
 use crate::observed_body::{Observation, ObservedBody};
 use crate::options::GrpcOptions;
@@ -266,6 +267,7 @@ impl Http2Protocol for GrpcApi {
                 Err(full) => Err(full),
             };
             let mut response = result.unwrap_or_else(Status::into_http);
+            let is_charged = FollowBody::install(&mut response);
             observation.head(response.headers());
             let uuid = HeaderValue::try_from(uuid.to_string()).expect("a UUID is ASCII");
             response.headers_mut().insert("x-amzn-requestid", uuid);
@@ -275,8 +277,16 @@ impl Http2Protocol for GrpcApi {
             let request_charge = (!matches!(method, PRODUCE | REFLECT | REFLECT_ALPHA)).then(|| bytes.take_charge());
             let request_charge = request_charge.filter(|_| reports_writes);
             response.map(|body| {
-                ObservedBody { body, bytes, request_charge, reports_writes, is_out_of_memory: false, observation }
-                    .boxed_unsync()
+                ObservedBody {
+                    body,
+                    bytes,
+                    request_charge,
+                    reports_writes,
+                    is_charged,
+                    is_out_of_memory: false,
+                    observation,
+                }
+                .boxed_unsync()
             })
         })
     }

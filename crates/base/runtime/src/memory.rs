@@ -138,21 +138,6 @@ impl MemoryBudget {
         Ok(Charge { permit: permit.expect("the semaphore is never closed"), shared: Arc::clone(&self.shared) })
     }
 
-    /// Copies `bytes` for a response that already holds `held` bytes. The copy stays charged while any slice of it
-    /// lives.
-    ///
-    /// After its first bytes, a response may grow to at most half of the free memory. Under load, responses therefore
-    /// get shorter instead of being rejected.
-    ///
-    /// # Errors
-    /// [`BudgetExhausted`] if the copy does not fit now.
-    pub fn copy_for_response(&self, bytes: &[u8], held: usize) -> Result<Bytes, BudgetExhausted> {
-        if held > 0 && response_cost(held + bytes.len()) > self.free_bytes() / 2 {
-            return Err(BudgetExhausted);
-        }
-        Ok(self.charge(response_cost(bytes.len()))?.hold(Bytes::copy_from_slice(bytes)))
-    }
-
     /// Chooses the size limit for a response from another node. It is `wanted`, reduced if memory is short or many
     /// responses are expected, but not below `minimum`.
     ///
@@ -258,6 +243,20 @@ impl Charge {
         self.shared.reclaim(bytes - self.bytes());
         self.shared.rejected.fetch_add(1, Ordering::Relaxed);
         Err(BudgetExhausted)
+    }
+
+    /// Adds the cost of `bytes` for a response that already holds `held` bytes.
+    ///
+    /// After its first bytes, a response may grow to at most half of the free memory. Under load, responses therefore
+    /// get shorter instead of being rejected.
+    ///
+    /// # Errors
+    /// [`BudgetExhausted`] if the bytes do not fit now.
+    pub fn grow_response(&mut self, bytes: usize, held: usize) -> Result<(), BudgetExhausted> {
+        if held > 0 && response_cost(held + bytes) > self.shared.free.available_permits() / 2 {
+            return Err(BudgetExhausted);
+        }
+        self.grow_to(self.bytes() + response_cost(bytes))
     }
 
     /// Like [`Charge::grow_to`], but waits briefly for reclaimed memory. Cancel-safe.

@@ -4,6 +4,7 @@
 //! Each file stands alone; [`SequenceNumber`] and [`limits`] are good places to start.
 
 mod arn;
+mod chunks;
 mod hash_key;
 mod ids;
 mod kms_key_id;
@@ -21,6 +22,8 @@ mod timestamp;
 mod wrapped_key;
 
 pub use arn::{AccountId, ConsumerArn, InvalidArn, InvalidConsumerArn, InvalidRegion, Region, StreamArn};
+pub use chunks::{CHUNK_LIST_BYTES_MAX, CheckedChunk, Chunk, ChunkList, Chunks, ChunksBuilder};
+pub use chunks::{InvalidChunk, RecordMark, RecordOut, RecordRef};
 pub use hash_key::{HashKey, HashKeyRange, InvalidHashKey, InvalidHashKeyRange};
 pub use ids::{
     ClusterId, DATA_LOSS_REMEDY, DataKeyId, GroupId, Incarnation, MapVersion, NodeId, ReplicaId, RequestId, StreamUid,

@@ -7,6 +7,7 @@ pub const ENCRYPTION_OVERHEAD_BYTES: usize = 43;
 /// whether or not the record is encrypted (I8).
 ///
 /// An encrypted record has no separate partition key, because the key is inside the ciphertext.
+#[inline]
 pub fn record_bytes(partition_key: Option<&[u8]>, data: &[u8]) -> u64 {
     match partition_key {
         Some(key) => (key.len() + data.len()) as u64,

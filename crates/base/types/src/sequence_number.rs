@@ -105,6 +105,12 @@ impl SequenceNumber {
         SequenceNumber { epoch, counter, arrival_s: arrival.as_secs() & MASK_36 }
     }
 
+    /// The part that all numbers of a shard share. A record adds its counter times 2^80, and its arrival second times
+    /// 2^36.
+    pub fn base(epoch: ShardEpoch) -> Self {
+        SequenceNumber { epoch, counter: Counter::ZERO, arrival_s: 0 }
+    }
+
     /// A shard's StartingSequenceNumber: below every record's.
     pub fn starting(epoch: ShardEpoch) -> Self {
         SequenceNumber { epoch, counter: Counter::ZERO, arrival_s: epoch.created_s & MASK_36 }

@@ -3,7 +3,9 @@
 use crate::error::ApiError;
 use crate::stream_selector::StreamSelector;
 use anabranch_types::limits::RECORD_BYTES_MAX;
-use anabranch_types::{HashKey, HashKeyRange, PartitionKey, SequenceNumber, ShardId, StreamArn, Timestamp};
+use anabranch_types::{
+    Chunks, HashKey, HashKeyRange, PartitionKey, SequenceNumber, ShardEpoch, ShardId, StreamArn, Timestamp,
+};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -45,15 +47,61 @@ pub struct ChildShard {
 
 /// A slice of a shard, without gaps (I5).
 #[derive(Debug, Clone)]
-pub struct GetRecordsOutput {
+pub struct GetRecordsOutput<R = Vec<Record>> {
     /// At most 10,000 records and 10 MiB, by sequence number.
-    pub records: Vec<Record>,
+    pub records: R,
     /// The next iterator. Absent at the end of a closed shard.
     pub next: Option<ShardIterator>,
     /// How far the end of this response is behind the newest record. 0 at the tip.
     pub millis_behind_latest: u64,
     /// The child shards, if `next` is absent.
     pub child_shards: Vec<ChildShard>,
+}
+
+impl<R> GetRecordsOutput<R> {
+    pub fn map_records<T>(self, map: impl FnOnce(R) -> T) -> GetRecordsOutput<T> {
+        let GetRecordsOutput { records, next, millis_behind_latest, child_shards } = self;
+        GetRecordsOutput { records: map(records), next, millis_behind_latest, child_shards }
+    }
+}
+
+/// The records of a read, in the form that was cheapest to return.
+#[derive(Debug, Clone)]
+pub enum ReadRecords {
+    /// Plain records in their chunks, and the part of their sequence numbers that the shard determines.
+    Packed {
+        epoch: ShardEpoch,
+        chunks: Chunks,
+    },
+    Unpacked(Vec<Record>),
+}
+
+impl ReadRecords {
+    pub fn unpack(self) -> Vec<Record> {
+        let (epoch, chunks) = match self {
+            ReadRecords::Packed { epoch, chunks } => (epoch, chunks),
+            ReadRecords::Unpacked(records) => return records,
+        };
+        let mut records = Vec::with_capacity(chunks.len());
+        records.extend(chunks.into_records().map(|record| Record {
+            sequence_number: SequenceNumber::of_record(epoch, record.counter, record.arrival),
+            arrival: record.arrival,
+            data: record.data,
+            partition_key: record.partition_key.expect("packed records are plain"),
+            is_encrypted: false,
+        }));
+        records
+    }
+
+    /// The sequence number of the last record.
+    pub fn last(&self) -> Option<SequenceNumber> {
+        match self {
+            ReadRecords::Packed { epoch, chunks } => {
+                chunks.last().map(|last| SequenceNumber::of_record(*epoch, last.counter, last.arrival))
+            }
+            ReadRecords::Unpacked(records) => records.last().map(|record| record.sequence_number),
+        }
+    }
 }
 
 /// A starting position in a shard. Source: AWS GetShardIterator, ShardIteratorType.

@@ -46,6 +46,13 @@ macro_rules! service_trait {
                 None
             }
 
+            /// As `get_records`, but the records stay in their chunks unless they must be decrypted.
+            fn get_chunks<'a>(
+                &'a self,
+                context: &'a RequestContext,
+                request: GetRecords,
+            ) -> Call<'a, GetRecordsOutput<ReadRecords>>;
+
             /// The write load of a stream's open shards, as far as it is known.
             fn shard_loads<'a>(
                 &'a self,

@@ -89,6 +89,14 @@ macro_rules! fake_kinesis {
                 Some(self.record_bytes_max.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
             }
 
+            fn get_chunks<'a>(
+                &'a self,
+                context: &'a RequestContext,
+                request: GetRecords,
+            ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
+                Box::pin(async move { Ok(self.get_records(context, request).await?.map_records(pack)) })
+            }
+
             fn shard_loads<'a>(&'a self, _: &'a RequestContext, _: StreamSelector) -> Call<'a, Vec<ShardWriteLoad>> {
                 Box::pin(ready(Ok(Vec::new())))
             }
@@ -139,6 +147,21 @@ impl FakeKinesis {
         let respond = Arc::clone(&handler.0.lock());
         respond(request).await
     }
+}
+
+fn pack(records: Vec<Record>) -> ReadRecords {
+    let Some(epoch) = records.first().map(|first| first.sequence_number.epoch) else {
+        return ReadRecords::Unpacked(records);
+    };
+    let stored = records.into_iter().map(|Record { sequence_number, arrival, data, partition_key, .. }| {
+        anabranch_types::RecordOut {
+            counter: sequence_number.counter,
+            arrival,
+            partition_key: Some(partition_key),
+            data,
+        }
+    });
+    ReadRecords::Packed { epoch, chunks: stored.collect() }
 }
 
 /// A subscription that delivers `events` and then waits forever. `Ok(None)` ends it.

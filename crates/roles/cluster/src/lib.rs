@@ -20,6 +20,7 @@ mod wire;
 mod writable;
 
 pub use anabranch_shard::PutChunks;
+pub use anabranch_types::RecordOut;
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
 pub use collect::metrics::collect_metrics;
 pub use collect::reports::{collect_reports, confirmed_leader, leaders_of};
@@ -35,7 +36,7 @@ pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
 pub use roles::reports::{GroupReport, MemberReport, NodeUsage, ReplicaUsage, StreamLoad, WallTimes};
 pub use roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart,
-    RecordOut, RecordResult, ShardKey, StateHash, StorageNode, SubscriptionRead,
+    RecordResult, ShardKey, StateHash, StorageNode, SubscriptionRead,
 };
 pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};

@@ -27,6 +27,17 @@ macro_rules! delegate {
 impl Kinesis for Gateway {
     kinesis_operations!(delegate);
 
+    fn get_chunks<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: GetRecords,
+    ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
+        Box::pin(async move {
+            let position = records::get_records::decrypt_iterator(self, &request)?;
+            records::get_records::read(self, context, &request, position).await
+        })
+    }
+
     fn shard_loads<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Vec<ShardWriteLoad>> {
         Box::pin(async move { crate::shard_load::measure(self, context, &stream).await })
     }

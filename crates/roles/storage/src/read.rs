@@ -1,6 +1,7 @@
 //! The read path. Returns only records that are committed (I5) and not expired (I11).
 
 pub(crate) mod barrier;
+mod collected;
 pub(crate) mod corrupt_range;
 mod replicas;
 pub(crate) mod scan_permits;
@@ -10,13 +11,14 @@ pub(crate) mod waiters;
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
+use crate::read::collected::Collected;
 use crate::shared_state::SharedState;
-use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, RecordOut, SubscriptionRead};
+use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, SubscriptionRead};
 use anabranch_limiter::Bucket;
 use anabranch_runtime::{BudgetExhausted, Clock, MemoryBudget};
-use anabranch_shard::{ChunkKey, ReadPlan, ReadStep, Shard, ShardNo, ShardState, TimeSearch};
+use anabranch_shard::{ChunkError, ChunkKey, ReadPlan, ReadStep, Shard, ShardNo, ShardState, TimeSearch};
 use anabranch_store::{Direction, Family, Store, StoreError};
-use anabranch_types::{Counter, Timestamp};
+use anabranch_types::{Chunks, Counter, Timestamp};
 
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
@@ -55,7 +57,7 @@ pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<Rea
     }
     let own = read_own_copy(host, &shared, no, request, &budget).await;
     let reply = replicas::or_other_copy(host, request, own).await?;
-    let bytes = reply.records.iter().map(RecordOut::counted_bytes).sum();
+    let bytes = reply.records.counted_bytes();
     budget.charge(host, no, bytes)?;
     host.traffic.add(bytes);
     metrics::read_served(reply.records.len(), bytes);
@@ -251,7 +253,7 @@ fn empty_reply(shared: &SharedState, no: ShardNo, from: Counter) -> Option<ReadR
         return None;
     }
     let (next, ended) = (from.max(published), ends_below(shard, published));
-    Some(ReadReply { records: Vec::new(), next, millis_behind_latest: 0, ended })
+    Some(ReadReply { records: Chunks::default(), next, millis_behind_latest: 0, ended })
 }
 
 /// Whether the shard is sealed and has no records at or above `published`.
@@ -275,12 +277,10 @@ impl ScanLimit {
 }
 
 struct ScanProgress<'a> {
-    memory: &'a MemoryBudget,
     limit: &'a ScanLimit,
-    records: Vec<RecordOut>,
-    bytes: u64,
-    /// Bytes of the chunks copied so far.
-    held: usize,
+    records: Collected<'a>,
+    /// The number of records, and their data and key bytes.
+    taken: (usize, u64),
     /// No record below this counter is left to read.
     passed: Counter,
     /// Why the scan stopped before the end of the shard.
@@ -322,7 +322,7 @@ fn scan(
         let Some(shard) = state.shard_by_no(no) else { return Ok(None) };
         (state.read_plan(no, from).expect("the shard was found above"), ends_below(shard, published))
     };
-    let mut found = ScanProgress { memory, limit, records: Vec::new(), bytes: 0, held: 0, passed: from, stopped: None };
+    let mut found = ScanProgress { limit, records: Collected::new(memory), taken: (0, 0), passed: from, stopped: None };
     for (nth, step) in plan.steps.iter().enumerate() {
         found.passed = found.passed.max(step.start.min(published));
         // Unindexed buckets may hold nothing of the shard. The next read continues after those that were searched.
@@ -343,7 +343,7 @@ fn scan(
             Err(error) => found.stopped = Some(Stopped::Corrupt(error.to_string())),
         }
         // Records before the corruption are returned. The next read starts at it.
-        if let (Some(Stopped::Corrupt(reason)), []) = (&found.stopped, &found.records[..]) {
+        if let Some(Stopped::Corrupt(reason)) = found.stopped.as_ref().filter(|_| found.records.is_empty()) {
             let reason = reason.clone();
             scan_corrupt_step(&*shared.store, (&plan, step), &request, published, reason, &mut found)?;
         }
@@ -351,20 +351,21 @@ fn scan(
             break;
         }
     }
-    let next = found.records.last().map_or(found.passed, |record| record.counter.next()).max(request.from);
+    let records = found.records.finish();
+    let next = records.last().map_or(found.passed, |record| record.counter.next()).max(request.from);
     match found.stopped {
-        Some(Stopped::NoMemory(spent)) if found.records.is_empty() && found.held == 0 => {
+        Some(Stopped::NoMemory(spent)) if records.is_empty() => {
             Err(NodeError::Unavailable { reason: spent.to_string() })
         }
         Some(Stopped::Full | Stopped::Late | Stopped::NoMemory(_) | Stopped::Corrupt(_)) => {
-            let behind = found.records.last().map_or(0, |record| now.millis_since(record.arrival));
+            let behind = records.last().map_or(0, |record| now.millis_since(record.arrival));
             // A truncated reply is behind, however recent its last record is.
             let millis_behind_latest = behind.max(1);
-            Ok(Some(ReadReply { records: found.records, next, millis_behind_latest, ended: false }))
+            Ok(Some(ReadReply { records, next, millis_behind_latest, ended: false }))
         }
         None => {
             let next = next.max(published);
-            Ok(Some(ReadReply { records: found.records, next, millis_behind_latest: 0, ended: sealed }))
+            Ok(Some(ReadReply { records, next, millis_behind_latest: 0, ended: sealed }))
         }
     }
 }
@@ -406,57 +407,50 @@ fn collect_chunk(
     value: &[u8],
     found: &mut ScanProgress<'_>,
 ) -> ControlFlow<()> {
-    let value = match found.memory.copy_for_response(value, found.held) {
-        Ok(value) => value,
-        Err(spent) => {
-            found.stopped = Some(Stopped::NoMemory(spent));
-            return ControlFlow::Break(());
-        }
-    };
-    found.held += value.len();
-    let corrupt = |error: anabranch_shard::ChunkError| Some(Stopped::Corrupt(error.to_string()));
-    let records = match plan.open(key, value) {
-        Ok(records) => records,
-        Err(error) => {
-            found.stopped = corrupt(error);
-            return ControlFlow::Break(());
-        }
-    };
-    for record in records {
-        let record = match record {
-            Ok(record) => record,
-            Err(error) => {
-                found.stopped = corrupt(error);
-                return ControlFlow::Break(());
+    found.stopped = match copy_records(plan, request, published, (key, value), found) {
+        Ok(ControlFlow::Continue(())) => {
+            if let Ok(key) = ChunkKey::decode(key) {
+                found.passed = found.passed.max(key.last.next().min(published));
             }
-        };
+            // Check before the store reads the next chunk.
+            if !found.is_late() {
+                return ControlFlow::Continue(());
+            }
+            Some(Stopped::Late)
+        }
+        Ok(ControlFlow::Break(stopped)) => stopped,
+        Err(error) => Some(Stopped::Corrupt(error.to_string())),
+    };
+    ControlFlow::Break(())
+}
+
+/// Copies the records of a stored chunk that belong in the reply. Breaks if it leaves some out, with no reason if they
+/// are not published yet.
+fn copy_records(
+    plan: &ReadPlan,
+    request: &ReadRequest,
+    published: Counter,
+    (key, value): (&[u8], &[u8]),
+    found: &mut ScanProgress<'_>,
+) -> Result<ControlFlow<Option<Stopped>>, ChunkError> {
+    let Some(mut chunk) = plan.open(key, value)? else { return Ok(ControlFlow::Continue(())) };
+    let ((mut count, mut bytes), mut is_full) = (found.taken, false);
+    let wanted = chunk.split_while(|record| {
         if record.counter >= published {
-            return ControlFlow::Break(());
+            return false;
         }
-        let out = RecordOut {
-            counter: record.counter,
-            arrival: record.arrival,
-            partition_key: record.partition_key,
-            data: record.data,
-        };
-        let bytes = out.counted_bytes();
-        let full = found.records.len() >= request.records_max || found.bytes + bytes > request.bytes_max;
-        if full && !found.records.is_empty() {
-            found.stopped = Some(Stopped::Full);
-            return ControlFlow::Break(());
-        }
-        found.bytes += bytes;
-        found.records.push(out);
+        (count, bytes) = (count + 1, bytes + record.counted_bytes());
+        is_full = count > 1 && (count > request.records_max || bytes > request.bytes_max);
+        !is_full
+    })?;
+    if let Some(Err(spent)) = wanted.map(|wanted| found.records.push(&wanted)) {
+        return Ok(ControlFlow::Break(Some(Stopped::NoMemory(spent))));
     }
-    if let Ok(key) = ChunkKey::decode(key) {
-        found.passed = found.passed.max(key.last.next().min(published));
+    if !chunk.is_empty() {
+        return Ok(ControlFlow::Break(is_full.then_some(Stopped::Full)));
     }
-    // Check before the store reads the next chunk.
-    if found.is_late() {
-        found.stopped = Some(Stopped::Late);
-        return ControlFlow::Break(());
-    }
-    ControlFlow::Continue(())
+    found.taken = (count, bytes);
+    Ok(ControlFlow::Continue(()))
 }
 
 /// The counter to scan from, skipping expired records without reading them.

@@ -53,6 +53,9 @@ pub enum ChunkError {
     /// Its key or its fields do not follow the layout.
     #[error("chunk is corrupt: {0}")]
     Malformed(#[from] Malformed),
+    /// Its records do not follow the layout.
+    #[error("chunk is corrupt: {0}")]
+    Records(#[from] anabranch_types::InvalidChunk),
 }
 
 /// The bytes that a record adds to a chunk.
@@ -88,8 +91,8 @@ fn checksum(value: &[u8]) -> u32 {
 }
 
 /// Reads a chunk's record count, which is at least 1, and its checksum.
-pub(crate) fn header(value: &Bytes) -> Result<(u16, u32), Malformed> {
-    let mut reader = Reader::new(value);
+pub(crate) fn header(value: &[u8]) -> Result<(u16, u32), Malformed> {
+    let mut reader = Reader::of_slice(value);
     reader.u8("chunk version")?;
     reader.u8("chunk flags")?;
     let invalid = reader.malformed("chunk record count");
@@ -108,6 +111,21 @@ pub(crate) fn is_encrypted(value: &[u8]) -> bool {
     value[0] == ENCRYPTED
 }
 
+/// Checks a stored chunk's version and checksum. Returns its key, its first counter and its record count.
+pub(crate) fn verify(key: &[u8], value: &[u8]) -> Result<(ChunkKey, Counter, u16), ChunkError> {
+    let key = ChunkKey::decode(key)?;
+    let (records, found) = header(value)?;
+    if !(PLAIN..=CHUNK_VERSION).contains(&value[0]) {
+        return Err(ChunkError::Version { found: value[0] });
+    }
+    let computed = checksum(value);
+    if found != computed {
+        return Err(ChunkError::Checksum { found, computed });
+    }
+    let first = key.last.bits().checked_sub(u64::from(records) - 1).and_then(Counter::from_bits);
+    Ok((key, first.ok_or(Malformed { what: "chunk record count", at: 2 })?, records))
+}
+
 /// Reads the records of one chunk, oldest first, each a slice of the chunk's bytes.
 #[derive(Debug, Clone)]
 pub struct ChunkReader {
@@ -124,17 +142,7 @@ impl ChunkReader {
     /// # Errors
     /// [`ChunkError`] when the key or the value is not what was written.
     pub fn open(key: &[u8], value: Bytes) -> Result<Self, ChunkError> {
-        let key = ChunkKey::decode(key)?;
-        let (records, found) = header(&value)?;
-        if !(PLAIN..=CHUNK_VERSION).contains(&value[0]) {
-            return Err(ChunkError::Version { found: value[0] });
-        }
-        let computed = checksum(&value);
-        if found != computed {
-            return Err(ChunkError::Checksum { found, computed });
-        }
-        let first = key.last.bits().checked_sub(u64::from(records) - 1).and_then(Counter::from_bits);
-        let next = first.ok_or(Malformed { what: "chunk record count", at: 2 })?;
+        let (key, next, records) = verify(key, &value)?;
         Ok(ChunkReader { key, value, at: CHUNK_HEADER_BYTES, next, left: records })
     }
 

@@ -7,6 +7,7 @@ use crate::report::{Counts, Report, gather};
 use crate::window::Window;
 use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::{FollowRequest, StartingPosition, StreamRef, stream_ref};
+use anabranch_types::{ChunkList, Chunks};
 use anyhow::Context;
 use bytes::Bytes;
 use std::net::SocketAddr;
@@ -23,13 +24,15 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
     let addresses = args.addresses()?;
     let shards: usize = args.value("shards")?;
     let connections = args.value::<usize>("connections")?.min(shards);
+    // A server without the packed form ignores the request for it.
+    let flags: &[&str] = if args.value_or("packed", true)? { &["anabranch-packed"] } else { &[] };
     let window = Window::open(args)?;
     let meter = CpuMeter::start(args, &window)?;
     let local = LocalSet::new();
     let mut tasks = Vec::new();
     for (index, address) in addresses.iter().copied().cycle().take(connections).enumerate() {
         let own = (index..shards).step_by(connections).collect();
-        let reader = Reader { address, stream: args.text("stream")?.to_owned(), window: window.clone() };
+        let reader = Reader { address, stream: args.text("stream")?.to_owned(), flags, window: window.clone() };
         tasks.push(local.spawn_local(reader.read(own)));
     }
     let counts = gather(local, tasks).await?;
@@ -39,6 +42,7 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
 struct Reader {
     address: SocketAddr,
     stream: String,
+    flags: &'static [&'static str],
     window: Window,
 }
 
@@ -49,6 +53,16 @@ struct Followed {
     records: Vec<Skipped>,
     #[prost(uint64, tag = "2")]
     millis_behind_latest: u64,
+    #[prost(bytes = "bytes", tag = "4")]
+    chunks: Bytes,
+}
+
+impl Followed {
+    /// Visits every record, in either form.
+    fn count(self) -> anyhow::Result<u64> {
+        let lists = if self.chunks.is_empty() { Vec::new() } else { vec![ChunkList::parse(self.chunks)?] };
+        Ok((self.records.len() + Chunks::from_lists(lists).len()) as u64)
+    }
 }
 
 /// A `Record` whose fields are skipped.
@@ -73,7 +87,7 @@ impl Reader {
     }
 
     async fn read_shard(&self, shard: usize, counts: &mut Counts) -> anyhow::Result<()> {
-        let mut responses = Responses::of_one_message(self.address, PATH, self.request(shard)).await?;
+        let mut responses = Responses::of_one_message(self.address, PATH, self.flags, self.request(shard)).await?;
         let mut is_first = true;
         loop {
             let Ok(response) = timeout(SILENCE_MAX, responses.message::<Followed>()).await else {
@@ -83,13 +97,13 @@ impl Reader {
                 return Ok(());
             };
             let followed = response?.context("the shard was closed while it was followed")?;
-            let read = followed.records.len() as u64;
+            let (is_at_tip, read) = (followed.millis_behind_latest == 0, followed.count()?);
             if self.window.counts() {
                 counts.requests += 1;
                 counts.records += read;
             }
             // The first message may be empty and only confirm that the call has started.
-            if followed.millis_behind_latest == 0 && (read > 0 || !is_first) {
+            if is_at_tip && (read > 0 || !is_first) {
                 return Ok(());
             }
             is_first = false;
@@ -109,13 +123,19 @@ impl Reader {
 mod tests {
     use super::*;
     use anabranch_proto::v1;
+    use anabranch_types::{Counter, RecordOut, Timestamp};
     use prost::Message;
 
     #[test]
     fn it_decodes_the_servers_message() {
         let record = v1::Record { partition_key: "key".to_owned(), data: "data".into(), ..v1::Record::default() };
-        let sent = v1::FollowResponse { records: vec![record; 2], millis_behind_latest: 9, child_shards: Vec::new() };
+        let sent = v1::FollowResponse { records: vec![record; 2], millis_behind_latest: 9, ..Default::default() };
         let decoded = Followed::decode(&*sent.encode_to_vec()).expect("the same fields");
         assert_eq!((decoded.records.len(), decoded.millis_behind_latest), (2, 9));
+        let (counter, arrival) = (Counter::ZERO, Timestamp::EPOCH);
+        let record = RecordOut { counter, arrival, partition_key: Some("key".into()), data: "data".into() };
+        let chunks = Chunks::from_iter([record]).into_lists()[0].bytes().repeat(3).into();
+        let sent = v1::FollowResponse { chunks, ..Default::default() };
+        assert_eq!(Followed::decode(&*sent.encode_to_vec()).expect("the same fields").count().expect("valid"), 3);
     }
 }

@@ -42,26 +42,39 @@ impl Link {
     pub async fn open(address: SocketAddr, path: &str, first: Bytes) -> anyhow::Result<Link> {
         let (requests_tx, requests_rx) = mpsc::channel(WAITING_MESSAGES);
         requests_tx.send(first).await?;
-        Ok(Link { requests_tx, responses: Responses::of_call(address, path, requests_rx).await? })
+        Ok(Link { requests_tx, responses: Responses::of_call(address, path, &[], requests_rx).await? })
     }
 }
 
 impl Responses {
     /// Connects, calls `path` with one framed message, and closes the client's side. The server starts such a call only
-    /// after that close.
-    pub async fn of_one_message(address: SocketAddr, path: &str, message: Bytes) -> anyhow::Result<Responses> {
+    /// after that close. `flags` names metadata to set.
+    pub async fn of_one_message(
+        address: SocketAddr,
+        path: &str,
+        flags: &[&str],
+        message: Bytes,
+    ) -> anyhow::Result<Responses> {
         let (requests_tx, requests_rx) = mpsc::channel(1);
         requests_tx.send(message).await?;
         drop(requests_tx);
-        Responses::of_call(address, path, requests_rx).await
+        Responses::of_call(address, path, flags, requests_rx).await
     }
 
-    async fn of_call(address: SocketAddr, path: &str, requests_rx: mpsc::Receiver<Bytes>) -> anyhow::Result<Responses> {
+    async fn of_call(
+        address: SocketAddr,
+        path: &str,
+        flags: &[&str],
+        requests_rx: mpsc::Receiver<Bytes>,
+    ) -> anyhow::Result<Responses> {
         let connection = connect(address).await?;
         let frames = stream::unfold(requests_rx, |mut requests_rx| async {
             requests_rx.recv().await.map(|message| (Ok::<_, Infallible>(Frame::data(message)), requests_rx))
         });
-        let request = Request::post(format!("http://{address}{path}"))
+        let request = Request::post(format!("http://{address}{path}"));
+        let request = flags
+            .iter()
+            .fold(request, |request, flag| request.header(*flag, "1"))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(StreamBody::new(Box::pin(frames)))?;

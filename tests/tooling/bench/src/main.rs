@@ -8,6 +8,7 @@
 //!                    [--packed false]               send one message per record, as to an older server
 //! read               --shards N                     GetRecords, repeatedly from the oldest record to the tip
 //! follow             --shards N                     the same with gRPC Follow
+//!                    [--packed false]               request the records one by one, not in chunks
 //! jetstream-create                                  create a stream with one replica on each server
 //! jetstream-publish                                 publish one record per message
 //! jetstream-read                                    pull consumers that each read the whole stream

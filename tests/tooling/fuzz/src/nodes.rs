@@ -190,7 +190,7 @@ impl StorageNode for Nodes {
 
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
         self.respond(NodeCall::Read(request), |input| ReadReply {
-            records: many(input, |input| record(input, request.from)),
+            records: many(input, |input| record(input, request.from)).into_iter().collect(),
             next: counter(input).max(request.from),
             millis_behind_latest: input.u64(),
             ended: input.byte() & 1 != 0,

@@ -116,9 +116,10 @@ impl Records for Call {
 
     async fn follow(&self, request: Request<FollowRequest>) -> Result<Response<Self::FollowStream>, Status> {
         let permit = streaming::admit(self)?;
-        let cursor = follow::locate(self, request.into_inner()).await.map_err(|error| error.to_status())?;
+        let cursor = follow::locate(self, request).await.map_err(|error| error.to_status())?;
         self.bytes.release_all();
         let run = |messages| follow::run(self.clone(), cursor, messages);
-        Ok(streaming::open(self, permit, "grpc_follow", run))
+        let messages = streaming::open(self, permit, "grpc_follow", run).into_inner();
+        Ok(follow::FollowBody::response(messages, self.bytes.clone()))
     }
 }

@@ -3,12 +3,13 @@
 use crate::fake::{child, number, record};
 use crate::harness::{Harness, account, details, orders};
 use anabranch_api::testing::FakeKinesis;
-use anabranch_api::{ApiError, ErrorCode, GetRecords, GetRecordsOutput, Record, ShardIterator};
+use anabranch_api::{ApiError, ErrorCode, GetRecords, GetRecordsOutput, ReadRecords, Record, ShardIterator};
 use anabranch_grpc_api::{GrpcLimits, GrpcOptions};
 use anabranch_http::Verification;
 use anabranch_proto::v1::records_client::RecordsClient;
 use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::*;
+use anabranch_types::{ChunkList, Chunks, SequenceNumber};
 use futures::FutureExt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -174,6 +175,28 @@ async fn a_follower_that_is_behind_reads_several_messages_at_once_if_it_gets_a_p
         }
         assert_eq!(shard.reads(), reads);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_packed_stream_has_all_records_in_bounded_messages_and_ends_with_the_children() {
+    let harness = Harness::open();
+    let shard = Shard::of(&harness.fake);
+    let texts: Vec<String> = (0..300).map(|nth| format!("{nth} ").repeat(nth * 7)).collect();
+    texts.iter().for_each(|text| shard.write(text));
+    shard.close();
+    let mut request = Request::new(from_latest());
+    request.metadata_mut().insert("anabranch-packed", "1".parse().expect("ASCII"));
+    let mut follower = harness.records().await.follow(request).await.expect("followed").into_inner();
+    let mut read = Vec::new();
+    while let Some(message) = follower.message().await.expect("the call ends with OK") {
+        assert!(message.records.is_empty() && message.chunks.len() <= 256 << 10, "{}", message.chunks.len());
+        let epoch = SequenceNumber::parse(&message.sequence_number_base).expect("a number").epoch;
+        let chunks = Chunks::from_lists(vec![ChunkList::parse(message.chunks).expect("well formed")]);
+        read.extend(ReadRecords::Packed { epoch, chunks }.unpack());
+        let is_last = read.len() == texts.len();
+        assert_eq!((message.millis_behind_latest == 0, !message.child_shards.is_empty()), (is_last, is_last));
+    }
+    assert!(read == shard.state.borrow().0, "{} records", read.len());
 }
 
 #[tokio::test(start_paused = true)]

@@ -41,8 +41,10 @@ fn an_oversized_charge_is_rejected() {
 #[test]
 fn bytes_are_charged_until_the_last_part_of_them_is_dropped() {
     let budget = MemoryBudget::new(14);
-    let copy = budget.copy_for_response(b"12345678", 0).expect("it fits");
-    assert_eq!(budget.copy_for_response(b"12", 0).err(), Some(BudgetExhausted));
+    let mut charge = budget.open();
+    charge.grow_response(8, 0).expect("it fits");
+    let copy = charge.hold(Bytes::from_static(b"12345678"));
+    assert_eq!(budget.open().grow_response(2, 0), Err(BudgetExhausted));
     let part = copy.slice(2..4);
     drop(copy);
     assert_eq!((budget.free_bytes(), &part[..]), (2, &b"34"[..]));
@@ -60,7 +62,8 @@ fn concurrent_responses_get_shorter_and_none_is_rejected() {
     let mut responses: Vec<Vec<Bytes>> = (0..16).map(|_| Vec::new()).collect();
     let grow = |response: &mut Vec<Bytes>| {
         let held = response.iter().map(Bytes::len).sum();
-        budget.copy_for_response(&[7; 1_000], held).map(|more| response.push(more)).is_ok()
+        let mut charge = budget.open();
+        charge.grow_response(1_000, held).map(|()| response.push(charge.hold(vec![7; 1_000].into()))).is_ok()
     };
     while responses.iter_mut().map(grow).filter(|has_grown| *has_grown).count() > 0 {}
     let (minimum, most) = (responses.iter().map(Vec::len).min(), responses.iter().map(Vec::len).max());

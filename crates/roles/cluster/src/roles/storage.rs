@@ -6,8 +6,8 @@ use anabranch_catalog::{Ending, Shard};
 use anabranch_limiter::Bucket;
 use anabranch_shard::{PutChunks, PutRecordRef};
 use anabranch_types::{
-    AccountId, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordId, ReplicaId, RequestId, ShardId,
-    StreamName, StreamUid, Timestamp, record_bytes,
+    AccountId, Chunks, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordId, ReplicaId, RequestId,
+    ShardId, StreamName, StreamUid, Timestamp, record_bytes,
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -172,28 +172,10 @@ pub struct SubscriptionRead {
     pub begins: bool,
 }
 
-#[derive(Debug, Clone)]
-pub struct RecordOut {
-    /// Its position in the shard.
-    pub counter: Counter,
-    pub arrival: Timestamp,
-    /// Its partition key in UTF-8. `None` if the record is encrypted.
-    pub partition_key: Option<Bytes>,
-    /// Its data, or the whole encrypted record.
-    pub data: Bytes,
-}
-
-impl RecordOut {
-    /// The bytes that count against limits: data and partition key as the client sent them (I8).
-    pub fn counted_bytes(&self) -> u64 {
-        record_bytes(self.partition_key.as_deref(), &self.data)
-    }
-}
-
 /// Records of one shard, by counter, without gaps.
 #[derive(Debug, Clone)]
 pub struct ReadReply {
-    pub records: Vec<RecordOut>,
+    pub records: Chunks,
     /// Where the next read starts. Never below the request's `from` (I5).
     pub next: Counter,
     /// How far the reply's end is behind the shard's newest record; 0 at the tip.

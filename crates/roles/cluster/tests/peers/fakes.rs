@@ -130,7 +130,8 @@ pub struct Script {
 
 impl Default for Script {
     fn default() -> Self {
-        let read = ReadReply { records: Vec::new(), next: Counter::ZERO, millis_behind_latest: 0, ended: false };
+        let read =
+            ReadReply { records: Default::default(), next: Counter::ZERO, millis_behind_latest: 0, ended: false };
         Script {
             put: Mutex::new(Ok(PutReply { results: Vec::new() })),
             read: Mutex::new(Ok(read)),

@@ -117,8 +117,7 @@ async fn calls_and_replies_cost_memory_on_both_sides_until_they_are_used() {
     let remote = caller.links.storage(NodeId(2));
 
     *script.read.lock() = Ok(records_of(&[100_000, 200_000]));
-    let mut reply = remote.read(read()).await.unwrap();
-    reply.records.remove(0);
+    let reply = remote.read(read()).await.unwrap().records.to_vec().remove(1);
     assert!(callers.free_bytes() < MEMORY_BYTES - 300_000, "one record holds the reply");
     let busy = callers.charge(callers.free_bytes() - 100_000).unwrap();
     let rejected = remote.read(read()).await;
@@ -160,7 +159,7 @@ async fn a_remote_storage_role_returns_what_the_local_one_returns() {
         partition_key: Some(Bytes::from_static("schlüssel".as_bytes())),
         data: Bytes::from(vec![7; size]),
     };
-    let records = vec![record(0), record(1), record(10 << 20)];
+    let records = [record(0), record(1), record(10 << 20)].into_iter().collect();
     let puts = errors().into_iter().map(Err).chain([Ok(PutReply { results: vec![results, Vec::new()] })]);
     for reply in puts {
         *script.put.lock() = reply;
@@ -170,7 +169,7 @@ async fn a_remote_storage_role_returns_what_the_local_one_returns() {
     }
     let reads = errors().into_iter().map(Err).chain([
         Ok(ReadReply { records, next: Counter::END, millis_behind_latest: u64::MAX, ended: true }),
-        Ok(ReadReply { records: Vec::new(), next: Counter::ZERO, millis_behind_latest: 0, ended: false }),
+        Ok(ReadReply { records: Default::default(), next: Counter::ZERO, millis_behind_latest: 0, ended: false }),
     ]);
     for reply in reads {
         *script.read.lock() = reply;

@@ -58,8 +58,16 @@ impl Kinesis for AuthorizedGateway {
         })
     }
 
-    /// Only the iterator identifies the stream.
     fn get_records<'a>(&'a self, context: &'a RequestContext, request: GetRecords) -> Call<'a, GetRecordsOutput> {
+        Box::pin(async move { Ok(self.get_chunks(context, request).await?.map_records(ReadRecords::unpack)) })
+    }
+
+    /// Only the iterator identifies the stream.
+    fn get_chunks<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: GetRecords,
+    ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
         Box::pin(async move {
             let position = get_records::decrypt_iterator(&self.gateway, &request)?;
             self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;

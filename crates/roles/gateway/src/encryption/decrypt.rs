@@ -6,7 +6,7 @@ use super::kms_errors::kms_failed;
 use super::record_format::{DecryptError, RecordKey, RecordKeyId, plaintext_bytes};
 use crate::gateway::Gateway;
 use crate::resolve::node_failed;
-use anabranch_api::{ApiError, Record, messages};
+use anabranch_api::{ApiError, ReadRecords, Record, messages};
 use anabranch_catalog::{Shard, StreamKey};
 use anabranch_cluster::{NodeError, ReadReply, RecordOut};
 use anabranch_runtime::{BudgetExhausted, MemoryBudget, blocking, response_cost};
@@ -30,8 +30,12 @@ pub(crate) async fn decrypt_records(
     stream: StreamUid,
     shard: &Shard,
     reply: &mut ReadReply,
-) -> Result<Vec<Record>, ApiError> {
-    let mut records = std::mem::take(&mut reply.records);
+) -> Result<ReadRecords, ApiError> {
+    let chunks = std::mem::take(&mut reply.records);
+    if !chunks.has_encrypted() {
+        return Ok(ReadRecords::Packed { epoch: shard.epoch(), chunks });
+    }
+    let mut records: Vec<RecordOut> = chunks.into_records().collect();
     let (mut keys, mut key_error) = (BTreeMap::new(), None);
     for (index, record) in records.iter().enumerate() {
         if let Err(error) = find_key(gateway, stream, shard, record, &mut keys).await {
@@ -43,20 +47,16 @@ pub(crate) async fn decrypt_records(
         records.truncate(index);
         error
     });
-    let (decrypted, failure) = if keys.is_empty() {
-        (records.into_iter().map(|record| to_record(shard, record, None)).collect(), None)
-    } else {
-        decrypt_all(gateway, shard, keys, records).await?
-    };
+    let (decrypted, failure) = decrypt_all(gateway, shard, keys, records).await?;
     let failure = failure.map(|failure| match failure {
         DecryptFailure::NoMemory(spent) => messages::not_yet(spent),
         DecryptFailure::Corrupt { counter, reason } => corrupt(stream, shard, counter, reason),
     });
-    let Some(error) = failure.or(key_error) else { return Ok(decrypted) };
+    let Some(error) = failure.or(key_error) else { return Ok(ReadRecords::Unpacked(decrypted)) };
     let Some(last) = decrypted.last() else { return Err(error) };
     reply.next = last.sequence_number.counter.next();
     (reply.ended, reply.millis_behind_latest) = (false, reply.millis_behind_latest.max(1));
-    Ok(decrypted)
+    Ok(ReadRecords::Unpacked(decrypted))
 }
 
 /// If `record` is encrypted, adds its key to `keys`.

@@ -130,7 +130,7 @@ impl Reader {
                 return Ok(None);
             }
         };
-        let mut records = encryption::decrypt_records(gateway, stream, &shard, &mut reply).await?;
+        let mut records = encryption::decrypt_records(gateway, stream, &shard, &mut reply).await?.unpack();
         records.retain(|record| record.arrival >= not_before);
         assert!(reply.next >= from, "I5: a group's reader went back from {from:?} to {:?}", reply.next);
         self.position = Position::Counter(reply.next);

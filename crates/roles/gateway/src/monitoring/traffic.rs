@@ -3,7 +3,7 @@
 use crate::gateway::Gateway;
 use anabranch_api::{Operation, SubscribeToShardEvent};
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{NodeError, PutReply, PutRequest, ReadReply, RecordOut, RecordResult};
+use anabranch_cluster::{NodeError, PutReply, PutRequest, ReadReply, RecordResult};
 use anabranch_metric_store::{KinesisMetric as Metric, Minute, Scope};
 use anabranch_types::{ConsumerArn, ShardId, ShardMetric};
 use std::time::Duration;
@@ -100,7 +100,7 @@ pub(crate) fn record_read(
     let throttled = matches!(reply, Err(NodeError::Throttled { .. }));
     record_shard(gateway, map, shard, &[(ShardMetric::ReadProvisionedThroughputExceeded, throttled.into())]);
     let delivered = reply.as_ref().ok().map(|reply| {
-        let bytes = reply.records.iter().map(RecordOut::counted_bytes).sum();
+        let bytes = reply.records.counted_bytes();
         let (records, age) = (reply.records.len() as u64, reply.millis_behind_latest);
         let samples = [
             (ShardMetric::OutgoingBytes, bytes),

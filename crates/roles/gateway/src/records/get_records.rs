@@ -8,7 +8,7 @@ use crate::resolve;
 use crate::tokens::cipher::{KeyExpired, TokenError};
 use crate::tokens::iterator::Position;
 use anabranch_api::{
-    ApiError, ChildShard, GetRecords, GetRecordsOutput, Record, RequestContext, ShardIterator, messages,
+    ApiError, ChildShard, GetRecords, GetRecordsOutput, ReadRecords, RequestContext, ShardIterator, messages,
 };
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
@@ -27,7 +27,8 @@ pub(crate) async fn get_records(
     context: &RequestContext,
     request: GetRecords,
 ) -> Result<GetRecordsOutput, ApiError> {
-    read(gateway, context, &request, decrypt_iterator(gateway, &request)?).await
+    let output = read(gateway, context, &request, decrypt_iterator(gateway, &request)?).await?;
+    Ok(output.map_records(ReadRecords::unpack))
 }
 
 /// Reads from `position`, the decrypted iterator of `request`.
@@ -36,7 +37,7 @@ pub(crate) async fn read(
     context: &RequestContext,
     request: &GetRecords,
     position: Position,
-) -> Result<GetRecordsOutput, ApiError> {
+) -> Result<GetRecordsOutput<ReadRecords>, ApiError> {
     let map = stream_of(gateway, context, request, &position).await?;
     let map = resolve::with_shard(gateway, map, position.shard).await?;
     let absent = || messages::shard_absent(position.shard, &position.name, context.account);
@@ -79,10 +80,10 @@ pub(crate) async fn read(
 
 /// Whether readers should see the shard as ended. A shard is sealed before its children open, and until then it reads
 /// like an idle open shard. A long poll spends its remaining time waiting for the children.
-async fn is_over(gateway: &Gateway, position: &Position, records: &[Record], waits_until: Duration) -> bool {
+async fn is_over(gateway: &Gateway, position: &Position, records: &ReadRecords, waits_until: Duration) -> bool {
     let shards = BTreeSet::from([position.shard]);
     let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
-    let timeout = if records.is_empty() { left } else { Duration::ZERO };
+    let timeout = if records.last().is_none() { left } else { Duration::ZERO };
     let closed = parking::wait(&gateway.view, position.stream, &shards, timeout).await;
     closed.is_some() || gateway.view.load().map.stream(position.stream).is_none()
 }
@@ -133,9 +134,9 @@ fn output(
     map: &StreamMap,
     shard: &Shard,
     position: Position,
-    (reply, records): (ReadReply, Vec<Record>),
+    (reply, records): (ReadReply, ReadRecords),
     is_over: bool,
-) -> Result<GetRecordsOutput, ApiError> {
+) -> Result<GetRecordsOutput<ReadRecords>, ApiError> {
     assert!(reply.next >= position.next, "I5: an iterator went back from {:?} to {:?}", position.next, reply.next);
     // Reload the view: keys may have rotated and children may have opened while the read waited.
     let (view, now) = (gateway.view.load(), gateway.now());

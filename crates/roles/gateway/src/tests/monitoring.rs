@@ -88,8 +88,12 @@ async fn successful_and_throttled_reads_are_counted() {
         data: Bytes::from_static(b"ten bytes!"),
     };
     let reads = ScriptedReads::scripted(move |nth, request| {
-        let reply =
-            ReadReply { records: vec![record()], next: request.from, millis_behind_latest: 1_500, ended: false };
+        let reply = ReadReply {
+            records: [record()].into_iter().collect(),
+            next: request.from,
+            millis_behind_latest: 1_500,
+            ended: false,
+        };
         let throttled = NodeError::Throttled { bucket: ScriptedReads::BUCKET, retry_after: Duration::from_secs(1) };
         (Duration::ZERO, if nth == 1 { Err(throttled) } else { Ok(reply) })
     });
@@ -114,7 +118,10 @@ async fn successful_and_throttled_reads_are_counted() {
 async fn iterator_age_reports_the_slowest_recent_reader() {
     let reads = ScriptedReads::scripted(|nth, request| {
         let millis_behind_latest = if nth == 0 { 90_000 } else { 0 };
-        (Duration::ZERO, Ok(ReadReply { records: Vec::new(), next: request.from, millis_behind_latest, ended: false }))
+        (
+            Duration::ZERO,
+            Ok(ReadReply { records: Default::default(), next: request.from, millis_behind_latest, ended: false }),
+        )
     });
     let mut world = World::over(FEATURE_LEVEL, reads);
     world.active("orders", 1);

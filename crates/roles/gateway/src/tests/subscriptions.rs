@@ -78,7 +78,7 @@ fn reply(from: u64, to: u64) -> ReadReply {
 
 /// The reply to a read that waited and found no records.
 fn nothing(request: &ReadRequest) -> ReadReply {
-    ReadReply { records: Vec::new(), next: request.from, millis_behind_latest: 0, ended: false }
+    ReadReply { records: Default::default(), next: request.from, millis_behind_latest: 0, ended: false }
 }
 
 #[tokio::test(start_paused = true)]

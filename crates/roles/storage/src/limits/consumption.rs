@@ -7,8 +7,7 @@ use anabranch_cluster::NodeError;
 use anabranch_limiter::{Consumed, ShardBudget, ShardLimits};
 use anabranch_shard::{ChunkError, ChunkKey, ShardNo};
 use anabranch_store::{Direction, Family, StoreError};
-use anabranch_types::{Counter, Timestamp, record_bytes};
-use bytes::Bytes;
+use anabranch_types::{Counter, Timestamp};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -54,10 +53,12 @@ pub(crate) fn recent_writes(
         let moment = arrival.min(now);
         let consumed = by_moment.entry(moment).or_default();
         consumed.ago = Duration::from_millis(now.millis_since(moment));
-        for record in plan.open(key, Bytes::copy_from_slice(value))? {
-            let record = record?;
-            consumed.write_bytes += record_bytes(record.partition_key.as_deref(), &record.data);
-            consumed.write_records += 1;
+        if let Some(mut chunk) = plan.open(key, value)? {
+            chunk.split_while(|record| {
+                consumed.write_bytes += record.counted_bytes();
+                consumed.write_records += 1;
+                true
+            })?;
         }
         Ok(!consumed.uses_up_writes(limits))
     };

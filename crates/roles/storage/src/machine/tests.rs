@@ -68,8 +68,12 @@ fn records(shared: &SharedState, uid: u64) -> Vec<String> {
     for step in &plan.steps {
         let family = Family::Bucket(step.bucket.0);
         let scanned = shared.store.scan(family, &step.from, &step.to, Direction::Ascending, &mut |key, value| {
-            for record in plan.open(key, Bytes::copy_from_slice(value)).expect("whole") {
-                found.push(String::from_utf8(record.expect("whole").data.to_vec()).expect("text"));
+            if let Some(mut chunk) = plan.open(key, value).expect("whole") {
+                let visited = chunk.split_while(|record| {
+                    found.push(String::from_utf8(record.data.to_vec()).expect("text"));
+                    true
+                });
+                visited.expect("whole");
             }
             ControlFlow::Continue(())
         });

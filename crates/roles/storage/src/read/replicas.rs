@@ -61,7 +61,9 @@ fn as_from_leader(host: &HostedGroup, request: &ReadRequest, mut reply: ReadRepl
     let plan =
         state.shard(request.shard.stream, request.shard.shard).and_then(|shard| state.read_plan(shard.no, reply.next));
     let visible_from = plan.as_ref().map_or(Timestamp::EPOCH, |plan| plan.visible_from);
-    reply.records.retain(|record| record.arrival >= visible_from);
+    if reply.records.first().is_some_and(|first| first.arrival < visible_from) {
+        reply.records = reply.records.into_records().filter(|record| record.arrival >= visible_from).collect();
+    }
     let is_behind = plan.is_some_and(|plan| !plan.steps.is_empty());
     ReadReply { millis_behind_latest: reply.millis_behind_latest.max(is_behind.into()), ..reply }
 }

@@ -326,7 +326,7 @@ impl Cluster {
                 Ok(reply) => reply,
                 Err(error) => return (data, Some(error)),
             };
-            data.extend(reply.records.into_iter().map(|record| record.data));
+            data.extend(reply.records.into_records().map(|record| record.data));
             if reply.millis_behind_latest == 0 {
                 return (data, None);
             }
@@ -368,7 +368,7 @@ async fn i2_a_record_corrupt_at_the_leader_is_read_from_another_replica() {
     cluster.put(&["whole"]).await;
     cluster.nodes[0].corrupt();
     let found = cluster.read().await.unwrap();
-    assert_eq!(found.records[0].data, "whole");
+    assert_eq!(found.records.to_vec()[0].data, "whole");
     let report = cluster.nodes[0].storage.reports().remove(0);
     assert!(report.failure.is_some() && !report.leads(), "it must not lead again: {report:?}");
     cluster.stop().await;
@@ -380,7 +380,7 @@ async fn i2_a_read_error_at_the_leader_fails_over_and_is_not_reported_as_corrupt
     cluster.put(&["whole"]).await;
     cluster.nodes[0].store.is_failing.store(true, Ordering::Relaxed);
     let found = cluster.read().await.unwrap();
-    assert_eq!(found.records[0].data, "whole");
+    assert_eq!(found.records.to_vec()[0].data, "whole");
     let report = cluster.nodes[0].storage.reports().remove(0);
     assert!(report.failure.is_none() && !report.leads(), "it may lead again: {report:?}");
     cluster.stop().await;
@@ -399,7 +399,7 @@ async fn i2_corruption_found_after_the_reader_left_is_reported_and_moves_leaders
     };
     tokio::time::timeout(TIMEOUT, reported).await.expect("the corruption is reported");
     assert!(!storage.reports()[0].leads(), "it must not lead again");
-    assert_eq!(cluster.read().await.unwrap().records[0].data, "whole");
+    assert_eq!(cluster.read().await.unwrap().records.to_vec()[0].data, "whole");
     cluster.stop().await;
 }
 
@@ -435,7 +435,7 @@ async fn i2_undetected_corruption_does_not_spread_through_a_snapshot() {
     cluster.join().await;
     cluster.on_leader(async |group| group.transfer_leader(ReplicaId(3), TIMEOUT).await.is_ok()).await;
     let found = cluster.read().await.unwrap();
-    assert!(found.records[0].data == old, "it is another record");
+    assert!(found.records.to_vec()[0].data == old, "it is another record");
     let report = cluster.nodes[2].storage.reports().remove(0);
     assert!(report.failure.is_none() && report.leads(), "the new replica served the read: {report:?}");
     cluster.stop().await;
@@ -474,7 +474,7 @@ async fn corruption_that_stops_one_replica_of_three_does_not_stop_its_node() {
     cluster.put(&["whole"]).await;
     assert_eq!(node.condition().await, ReplicaCondition::Stopped);
     assert!(node.env.tasks.failure().now_or_never().is_none(), "no task asks the node to shut down");
-    assert_eq!(cluster.read().await.unwrap().records[0].data, "whole");
+    assert_eq!(cluster.read().await.unwrap().records.to_vec()[0].data, "whole");
     cluster.stop().await;
 }
 

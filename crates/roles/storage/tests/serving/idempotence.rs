@@ -48,7 +48,7 @@ async fn concurrent_attempts_store_each_record_once_and_in_order() {
         RecordResult::Stored { counter, .. } | RecordResult::Repeated { counter, .. } => *counter,
         other => panic!("{other:?}"),
     };
-    let read = world.read(FIRST, anabranch_types::Counter::ZERO).await.records;
+    let read = world.read(FIRST, anabranch_types::Counter::ZERO).await.records.to_vec();
     for attempt in &results {
         assert!(attempt.iter().zip(&read).all(|(result, record)| counter(result) == record.counter), "{results:?}");
     }

@@ -25,7 +25,7 @@ async fn queued_puts_share_an_entry_and_get_separate_results() {
     let entries = world.storage.state_hash(GROUP).await.unwrap().applied - before;
     assert_eq!(entries, 2, "one goes alone, since an idle group waits for nothing, and the others together");
     let reply = world.read(FIRST, Counter::ZERO).await;
-    let written: Vec<_> = reply.records.iter().map(|record| record.counter).zip(texts(&reply)).collect();
+    let written: Vec<_> = reply.records.to_vec().iter().map(|record| record.counter).zip(texts(&reply)).collect();
     assert_eq!(written, stored(&results).into_iter().zip(names).collect::<Vec<_>>());
 }
 
@@ -186,7 +186,7 @@ async fn i1_a_restart_keeps_every_acknowledged_record_at_its_number() {
         let (left, now) = world.crash().await;
         world = World::start(dir.path(), left, now, None, log_options()).await;
         let reply = world.read(FIRST, Counter::ZERO).await;
-        let counters: Vec<Counter> = reply.records.iter().map(|record| record.counter).collect();
+        let counters: Vec<Counter> = reply.records.to_vec().iter().map(|record| record.counter).collect();
         assert_eq!(counters, acknowledged, "after run {run}");
         let again = world.put(run * 100 + 9, FIRST, &["again"]).await;
         assert_eq!(stored(&again), acknowledged[acknowledged.len() - 1..], "deduplicated across the restart");
@@ -207,9 +207,9 @@ async fn the_largest_record_survives_a_crash_and_is_read_alone() {
     let (left, now) = world.crash().await;
     world = World::start(dir.path(), left, now, None, log).await;
     let reply = world.read(FIRST, Counter::ZERO).await;
-    assert_eq!(reply.records.iter().map(|record| record.data.len()).collect::<Vec<_>>(), [largest.len()]);
+    assert_eq!(reply.records.to_vec().iter().map(|record| record.data.len()).collect::<Vec<_>>(), [largest.len()]);
     let rest = world.read(FIRST, reply.next).await;
-    assert_eq!(rest.records.iter().map(|record| record.data.len()).collect::<Vec<_>>(), [largest.len()]);
+    assert_eq!(rest.records.to_vec().iter().map(|record| record.data.len()).collect::<Vec<_>>(), [largest.len()]);
     world.crash().await;
 }
 
@@ -256,7 +256,8 @@ async fn a_clock_set_back_permanently_causes_no_rejected_put() {
     }
     let results = world.put(id, FIRST, &["d"]).await;
     assert_eq!(stored(&results).len(), 1, "{results:?}");
-    let counters: Vec<Counter> = world.read(FIRST, Counter::ZERO).await.records.iter().map(|r| r.counter).collect();
+    let counters: Vec<Counter> =
+        world.read(FIRST, Counter::ZERO).await.records.to_vec().iter().map(|r| r.counter).collect();
     assert!(counters.is_sorted_by(|earlier, later| earlier < later), "I3");
     world.crash().await;
 }

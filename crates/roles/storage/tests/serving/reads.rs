@@ -26,7 +26,7 @@ async fn records_are_read_as_written_at_the_numbers_that_were_acknowledged() {
     let later = world.put(2, FIRST, &["c"]).await;
     let reply = world.read(FIRST, Counter::ZERO).await;
     assert_eq!(texts(&reply), ["a", "b", "c"]);
-    let counters: Vec<Counter> = reply.records.iter().map(|record| record.counter).collect();
+    let counters: Vec<Counter> = reply.records.to_vec().iter().map(|record| record.counter).collect();
     assert_eq!(counters, [stored(&results[0]), stored(&later)].concat());
     assert!(counters.is_sorted_by(|earlier, later| earlier < later), "{counters:?}");
     assert_eq!(world.texts(SECOND).await, ["x"]);
@@ -57,7 +57,7 @@ async fn encrypted_records_are_read_unchanged_and_their_overhead_is_not_counted(
     let read_up_to = async |bytes_max| {
         let read = ReadRequest { bytes_max, ..read_of(FIRST, Counter::ZERO) };
         let records = world.storage.read(read).await.unwrap().records;
-        records.into_iter().map(|record| (record.partition_key, record.data)).collect::<Vec<_>>()
+        records.into_records().map(|record| (record.partition_key, record.data)).collect::<Vec<_>>()
     };
     let plain = (Some(Bytes::from_static(b"key")), Bytes::from_static(b"a"));
     assert_eq!(read_up_to(4 + 2 * 100).await, [plain.clone(), (None, encrypted(1)), (None, encrypted(2))]);

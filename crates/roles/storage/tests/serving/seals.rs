@@ -25,7 +25,7 @@ async fn a_sealed_shard_rejects_puts_and_its_readers_reach_its_end() {
     assert_eq!(stored(&results[1]).len(), 1, "the other shard accepts records");
     let end = world.read(FIRST, Counter::ZERO).await;
     assert_eq!((texts(&end), end.ended), (vec!["last".to_owned()], true));
-    assert!(endings[0].closed >= end.records[0].arrival, "the end is not before the last record");
+    assert!(endings[0].closed >= end.records.to_vec()[0].arrival, "the end is not before the last record");
 
     world.pass(Duration::from_secs(60)).await;
     let all = world.storage.seal(GROUP, STREAM, Arc::new([SECOND.shard, FIRST.shard])).await.unwrap();

@@ -273,7 +273,7 @@ pub fn one_item(mut reply: PutReply) -> Vec<RecordResult> {
 }
 
 pub fn texts(reply: &ReadReply) -> Vec<String> {
-    reply.records.iter().map(|record| String::from_utf8(record.data.to_vec()).unwrap()).collect()
+    reply.records.to_vec().iter().map(|record| String::from_utf8(record.data.to_vec()).unwrap()).collect()
 }
 
 pub fn item(shard: ShardKey, records: &[&str]) -> PutItem {

@@ -1,11 +1,10 @@
 //! Finds the key ranges that hold a shard's records from a given position.
 
-use crate::chunk::{ChunkError, ChunkReader, Record};
+use crate::chunk::{self, CHUNK_HEADER_BYTES, ChunkError};
 use crate::chunk_key::{CHUNK_KEY_BYTES, ChunkKey, ShardNo};
 use crate::group_state::GroupState;
 use crate::group_state::bucket::BucketId;
-use anabranch_types::{Counter, Timestamp};
-use bytes::Bytes;
+use anabranch_types::{Chunk, Counter, RecordMark, Timestamp};
 
 /// A range of keys of one bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,20 +42,19 @@ pub struct ReadPlan {
 }
 
 impl ReadPlan {
-    /// The records of a chunk that this plan serves, oldest first.
+    /// Verifies a stored chunk, and returns the part that this plan serves. `None` if the chunk has expired.
     ///
     /// # Errors
-    /// [`ChunkError`] when the chunk is not what was written. The iterator ends after its
-    /// first error.
-    pub fn open(
-        &self,
-        key: &[u8],
-        value: Bytes,
-    ) -> Result<impl Iterator<Item = Result<Record, ChunkError>> + use<>, ChunkError> {
-        let chunk = ChunkReader::open(key, value)?;
-        let (from, expired) = (self.from, chunk.key().arrival < self.visible_from);
-        let kept = move |record: &Record| !expired && record.counter >= from;
-        Ok(chunk.filter(move |read| read.as_ref().map_or(true, kept)))
+    /// [`ChunkError`] when the chunk is not what was written.
+    pub fn open<'a>(&self, key: &[u8], value: &'a [u8]) -> Result<Option<Chunk<'a>>, ChunkError> {
+        let (ChunkKey { arrival, .. }, counter, count) = chunk::verify(key, value)?;
+        if arrival < self.visible_from {
+            return Ok(None);
+        }
+        let first = RecordMark { counter, arrival };
+        let mut chunk = Chunk::new(first, chunk::is_encrypted(value), count, &value[CHUNK_HEADER_BYTES..])?;
+        chunk.split_while(|record| record.counter < self.from)?;
+        Ok(Some(chunk))
     }
 }
 

@@ -14,7 +14,6 @@ use crate::roles::storage::{
 use crate::wire::charged::MessageCharge;
 use crate::wire::codec::{self, CodecError};
 use anabranch_catalog::Ending;
-use anabranch_proto::peer::v1::read_reply::Outcome;
 use anabranch_proto::peer::v1::storage_calls_client::StorageCallsClient;
 use anabranch_proto::peer::v1::{
     BackupRequest, CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty, LoadsRequest, LocateRequest,
@@ -92,14 +91,12 @@ impl RemoteStorage {
 /// The smallest size that a read shrinks to when memory is short. Below this it is rejected.
 const READ_BYTES_LEAST: usize = 64 << 10;
 
-/// Makes the reply's records keep its charge alive.
-fn charged(mut reply: Response<ReadReplyMessage>, charge: &MessageCharge) -> Response<ReadReplyMessage> {
-    if let Some(Outcome::Records(records)) = &mut reply.get_mut().outcome {
-        for record in &mut records.records {
-            record.data = charge.hold(std::mem::take(&mut record.data));
-        }
-    }
-    reply
+/// Decodes a reply whose records keep its charge alive.
+fn charged(reply: ReadReplyMessage, charge: &MessageCharge) -> Result<Result<ReadReply, NodeError>, CodecError> {
+    Ok(codec::read_reply_in(reply)?.map(|mut reply| {
+        reply.records.hold_with(|list| charge.hold(list));
+        reply
+    }))
 }
 
 impl StorageNode for RemoteStorage {
@@ -132,13 +129,13 @@ impl StorageNode for RemoteStorage {
             let bytes_max = expected.as_ref().map_or(request.bytes_max, |answer| answer.bytes() as u64);
             // Charge bytes only as they arrive, so that a silent group holds no memory.
             let (charge, request) = (MessageCharge::new(memory.open()), ReadRequest { bytes_max, ..request });
-            let call = |mut client: Client, mut request: Request<ReadMessage>| async move {
+            let call = |mut client: Client, mut request: Request<ReadMessage>| {
                 request.extensions_mut().insert(charge.clone());
-                client.read(request).await.map(|reply| charged(reply, &charge))
+                async move { client.read(request).await }
             };
             let link = self.links.link(self.node);
             let lane = if waits { &link.held_reads } else { &link.calls };
-            self.call_on(lane, request.group, codec::read_out(request), call, codec::read_reply_in).await
+            self.call_on(lane, request.group, codec::read_out(request), call, |reply| charged(reply, &charge)).await
         }
         .boxed()
     }
@@ -146,11 +143,11 @@ impl StorageNode for RemoteStorage {
     fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
         async move {
             let charge = MessageCharge::new(self.links.common.options.memory.open());
-            let call = |mut client: Client, mut request: Request<ReadMessage>| async move {
+            let call = |mut client: Client, mut request: Request<ReadMessage>| {
                 request.extensions_mut().insert(charge.clone());
-                client.read_replica(request).await.map(|reply| charged(reply, &charge))
+                async move { client.read_replica(request).await }
             };
-            self.call(request.group, codec::read_out(request), call, codec::read_reply_in).await
+            self.call(request.group, codec::read_out(request), call, |reply| charged(reply, &charge)).await
         }
         .boxed()
     }

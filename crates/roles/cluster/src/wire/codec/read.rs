@@ -5,9 +5,10 @@ use super::{
     span_out, uint128, uint128_in,
 };
 use crate::error::NodeError;
-use crate::roles::storage::{ReadReply, ReadRequest, ReadStart, RecordOut, ShardKey, SubscriptionRead};
+use crate::roles::storage::{ReadReply, ReadRequest, ReadStart, ShardKey, SubscriptionRead};
 use anabranch_proto::peer::v1 as proto;
-use anabranch_types::{Counter, GroupId, MapVersion, RequestId, Timestamp};
+use anabranch_types::{ChunkList, Chunks, Counter, GroupId, MapVersion, RecordOut, RequestId, Timestamp};
+use bytes::Bytes;
 use std::time::Duration;
 
 pub(in crate::wire) fn read_out(request: ReadRequest) -> proto::ReadRequest {
@@ -20,6 +21,7 @@ pub(in crate::wire) fn read_out(request: ReadRequest) -> proto::ReadRequest {
         wait_max: (!request.wait_max.is_zero()).then(|| span_out(request.wait_max)),
         subscription: request.subscription.map(subscription_out),
         attempt: attempt_out(request.attempt),
+        accepts_chunks: true,
     }
 }
 
@@ -58,15 +60,18 @@ fn subscription_in(read: proto::SubscriptionRead) -> Result<SubscriptionRead, Co
     })
 }
 
-pub(in crate::wire) fn read_reply_out(reply: Result<ReadReply, NodeError>) -> proto::ReadReply {
+/// Older nodes do not set `accepts_chunks`, and get the records one by one.
+pub(in crate::wire) fn read_reply_out(reply: Result<ReadReply, NodeError>, accepts_chunks: bool) -> proto::ReadReply {
     use proto::read_reply::Outcome;
     let outcome = match reply {
-        Ok(reply) => Outcome::Records(proto::Records {
-            records: reply.records.into_iter().map(record_out).collect(),
-            next: reply.next.bits(),
-            millis_behind_latest: reply.millis_behind_latest,
-            ended: reply.ended,
-        }),
+        Ok(ReadReply { records, next, millis_behind_latest, ended }) => {
+            let (chunks, records) = if accepts_chunks {
+                (records.into_lists().iter().map(|list| list.bytes().clone()).collect(), Vec::new())
+            } else {
+                (Vec::new(), records.into_records().map(record_out).collect())
+            };
+            Outcome::Records(proto::Records { records, next: next.bits(), millis_behind_latest, ended, chunks })
+        }
         Err(error) => Outcome::Error(error_out(error)),
     };
     proto::ReadReply { outcome: Some(outcome) }
@@ -76,13 +81,21 @@ pub(in crate::wire) fn read_reply_in(reply: proto::ReadReply) -> Result<Result<R
     use proto::read_reply::Outcome;
     match needed(reply.outcome, "outcome")? {
         Outcome::Records(reply) => Ok(Ok(ReadReply {
-            records: reply.records.into_iter().map(record_in).collect::<Result<_, _>>()?,
+            records: records_in(reply.chunks, reply.records)?,
             next: counter_in(reply.next, "next")?,
             millis_behind_latest: reply.millis_behind_latest,
             ended: reply.ended,
         })),
         Outcome::Error(error) => error_in(error).map(Err),
     }
+}
+
+fn records_in(lists: Vec<Bytes>, records: Vec<proto::Record>) -> Result<Chunks, CodecError> {
+    if lists.is_empty() {
+        return records.into_iter().map(record_in).collect();
+    }
+    let lists = lists.into_iter().map(ChunkList::parse).collect::<Result<_, _>>();
+    lists.map(Chunks::from_lists).map_err(|error| CodecError::invalid("chunks", error))
 }
 
 fn record_out(record: RecordOut) -> proto::Record {

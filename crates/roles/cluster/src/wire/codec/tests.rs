@@ -6,13 +6,13 @@ use crate::roles::metadata::CreateStreamReply;
 use crate::roles::reports::StreamLoad;
 use crate::roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart,
-    RecordOut, RecordResult, SubscriptionRead,
+    RecordResult, SubscriptionRead,
 };
 use anabranch_catalog::{Closed, Ending, Parents, Shard};
 use anabranch_limiter::{Bucket, Cut, HeaviestKey, LoadRate, ShardLoad};
 use anabranch_types::{
-    AccountId, ENCRYPTION_OVERHEAD_BYTES, GroupId, HashKey, HashKeyRange, MapVersion, NodeId, PartitionKey, RequestId,
-    SequenceNumber, ShardEpoch, StreamName, Timestamp,
+    AccountId, ENCRYPTION_OVERHEAD_BYTES, GroupId, HashKey, HashKeyRange, MapVersion, NodeId, PartitionKey, RecordOut,
+    RequestId, SequenceNumber, ShardEpoch, StreamName, Timestamp,
 };
 use bytes::Bytes;
 use proptest::collection::vec;
@@ -126,7 +126,7 @@ fn read_reply() -> impl Strategy<Value = ReadReply> {
         partition_key,
         data,
     });
-    (vec(record, 0..5), counter(), any::<u64>(), any::<bool>()).prop_map(
+    (vec(record, 0..5).prop_map(FromIterator::from_iter), counter(), any::<u64>(), any::<bool>()).prop_map(
         |(records, next, millis_behind_latest, ended)| ReadReply { records, next, millis_behind_latest, ended },
     )
 }
@@ -245,8 +245,12 @@ proptest! {
     }
 
     #[test]
-    fn read_replies_survive_the_wire(reply in result(read_reply())) {
-        same(read_reply_in(over_the_wire(read_reply_out(reply.clone()))).unwrap(), reply);
+    fn read_replies_survive_the_wire(reply in result(read_reply()), accepts_chunks: bool) {
+        let message = read_reply_out(reply.clone(), accepts_chunks);
+        if let Some(proto::read_reply::Outcome::Records(sent)) = &message.outcome {
+            assert!(if accepts_chunks { sent.records.is_empty() } else { sent.chunks.is_empty() });
+        }
+        same(read_reply_in(over_the_wire(message)).unwrap(), reply);
     }
 
     #[test]
@@ -398,6 +402,9 @@ fn bad_replies_are_rejected_with_their_field() {
     let records = proto::Records { records: vec![record], ..Default::default() };
     let reply = proto::ReadReply { outcome: Some(proto::read_reply::Outcome::Records(records)) };
     assert!(read_reply_in(reply).map_err(reason).unwrap_err().starts_with("partition key is invalid"));
+    let records = proto::Records { chunks: vec![Bytes::from_static(b"short")], ..Default::default() };
+    let reply = proto::ReadReply { outcome: Some(proto::read_reply::Outcome::Records(records)) };
+    assert!(read_reply_in(reply).map_err(reason).unwrap_err().starts_with("chunks is invalid"));
 }
 
 #[test]

@@ -21,13 +21,15 @@ impl StorageCalls for LocalStorage {
     }
 
     async fn read(&self, request: Request<proto::ReadRequest>) -> Result<Response<proto::ReadReply>, Status> {
+        let accepts_chunks = request.get_ref().accepts_chunks;
         let request = codec::read_in(request.into_inner()).map_err(malformed)?;
-        Ok(Response::new(codec::read_reply_out(self.0.get()?.read(request).await)))
+        Ok(Response::new(codec::read_reply_out(self.0.get()?.read(request).await, accepts_chunks)))
     }
 
     async fn read_replica(&self, request: Request<proto::ReadRequest>) -> Result<Response<proto::ReadReply>, Status> {
+        let accepts_chunks = request.get_ref().accepts_chunks;
         let request = codec::read_in(request.into_inner()).map_err(malformed)?;
-        Ok(Response::new(codec::read_reply_out(self.0.get()?.read_replica(request).await)))
+        Ok(Response::new(codec::read_reply_out(self.0.get()?.read_replica(request).await, accepts_chunks)))
     }
 
     async fn locate(&self, request: Request<proto::LocateRequest>) -> Result<Response<proto::LocateReply>, Status> {

@@ -167,7 +167,8 @@ async fn read(storage: &RemoteStorage, shard: ShardKey) -> bool {
     let (subscription, attempt) = (None, Attempt::First);
     let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
     let Ok(reply) = storage.read(request).await else { return false };
-    let keys = reply.records.iter().filter_map(|record| record.partition_key.as_deref());
+    let records = reply.records.to_vec();
+    let keys = records.iter().filter_map(|record| record.partition_key.as_deref());
     let texts = keys.map(std::str::from_utf8).all(|key| key.is_ok());
     assert!(texts, "keys are UTF-8: {reply:?}");
     true

@@ -1,0 +1,156 @@
+//! Walks and cuts one chunk without copying it.
+
+use super::{RecordMark, Summary};
+use crate::record_bytes::record_bytes;
+use crate::sequence_number::Counter;
+use crate::timestamp::Timestamp;
+use bytes::{Buf, BufMut};
+
+/// The bytes of a chunk before its records.
+pub(super) const HEADER_BYTES: usize = 24;
+const PLAIN: u8 = 1;
+const ENCRYPTED: u8 = 2;
+
+/// Names the part that does not follow the layout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("packed records have an invalid {0}")]
+pub struct InvalidChunk(pub(super) &'static str);
+
+/// A record inside a chunk.
+#[derive(Debug, Clone, Copy)]
+pub struct RecordRef<'a> {
+    pub counter: Counter,
+    pub arrival: Timestamp,
+    /// `None` if the record is encrypted.
+    pub partition_key: Option<&'a [u8]>,
+    pub data: &'a [u8],
+}
+
+impl RecordRef<'_> {
+    /// The bytes that count against limits (I8).
+    #[inline]
+    pub fn counted_bytes(&self) -> u64 {
+        record_bytes(self.partition_key, self.data)
+    }
+}
+
+/// Records with consecutive counters and one arrival time. Their layout is checked as they are visited.
+#[derive(Debug, Clone, Copy)]
+pub struct Chunk<'a> {
+    first: RecordMark,
+    is_encrypted: bool,
+    count: u16,
+    records: &'a [u8],
+}
+
+/// A chunk of at least one record, whose layout is valid.
+#[derive(Debug, Clone, Copy)]
+pub struct CheckedChunk<'a> {
+    chunk: Chunk<'a>,
+    counted_bytes: u64,
+}
+
+impl<'a> Chunk<'a> {
+    /// A chunk of the `count` records that are packed in `records`.
+    ///
+    /// # Errors
+    /// [`InvalidChunk`] if `count` is 0, or the last counter needs more than 63 bits.
+    pub fn new(first: RecordMark, is_encrypted: bool, count: u16, records: &'a [u8]) -> Result<Self, InvalidChunk> {
+        let last = count.checked_sub(1).and_then(|more| Counter::from_bits(first.counter.bits() + u64::from(more)));
+        last.map(|_| Chunk { first, is_encrypted, count, records }).ok_or(InvalidChunk("record count"))
+    }
+
+    /// Takes the first chunk from `list`.
+    pub(super) fn read(list: &mut &'a [u8]) -> Result<Self, InvalidChunk> {
+        let mut header = list.split_off(..HEADER_BYTES).ok_or(InvalidChunk("header"))?;
+        let counter = Counter::from_bits(header.get_u64()).ok_or(InvalidChunk("counter"))?;
+        let first = RecordMark { counter, arrival: Timestamp::from_millis(header.get_u64()) };
+        let (version @ (PLAIN | ENCRYPTED), 0) = (header.get_u8(), header.get_u8()) else {
+            return Err(InvalidChunk("version"));
+        };
+        let (count, length) = (header.get_u16(), header.get_u32());
+        Chunk::new(first, version == ENCRYPTED, count, list.split_off(..length as usize).ok_or(InvalidChunk("length"))?)
+    }
+
+    /// Whether all its records have been split off.
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Splits off the records before the first one that `accept` rejects. Returns `None` if there are none.
+    ///
+    /// # Errors
+    /// [`InvalidChunk`] if a visited record does not follow the layout, or bytes follow the last one.
+    pub fn split_while(
+        &mut self,
+        mut accept: impl FnMut(&RecordRef<'a>) -> bool,
+    ) -> Result<Option<CheckedChunk<'a>>, InvalidChunk> {
+        let (whole, mut counted_bytes) = (*self, 0);
+        while self.count > 0 {
+            let (RecordMark { counter, arrival }, mut rest) = (self.first, self.records);
+            let partition_key = if self.is_encrypted { None } else { Some(string(&mut rest)?) };
+            let record = RecordRef { counter, arrival, partition_key, data: string(&mut rest)? };
+            if self.count == 1 && !rest.is_empty() {
+                return Err(InvalidChunk("length"));
+            }
+            if !accept(&record) {
+                break;
+            }
+            counted_bytes += record.counted_bytes();
+            (self.first.counter, self.count, self.records) = (counter.next(), self.count - 1, rest);
+        }
+        let records = &whole.records[..whole.records.len() - self.records.len()];
+        let chunk = Chunk { count: whole.count - self.count, records, ..whole };
+        Ok((!chunk.is_empty()).then_some(CheckedChunk { chunk, counted_bytes }))
+    }
+}
+
+impl CheckedChunk<'_> {
+    /// The bytes that it adds to a list.
+    pub fn list_bytes(&self) -> usize {
+        HEADER_BYTES + self.chunk.records.len()
+    }
+
+    pub(super) fn summary(&self) -> Summary {
+        let Chunk { first, is_encrypted, count, .. } = self.chunk;
+        let counter = Counter::from_bits(first.counter.bits() + u64::from(count - 1)).expect("`Chunk::new` checks it");
+        let (last, counted_bytes) = (RecordMark { counter, ..first }, self.counted_bytes);
+        Summary { first, last, records: count.into(), counted_bytes, has_encrypted: is_encrypted }
+    }
+
+    pub(super) fn write(&self, list: &mut Vec<u8>) {
+        let Chunk { first, is_encrypted, count, records } = self.chunk;
+        list.put_u64(first.counter.bits());
+        list.put_u64(first.arrival.as_millis());
+        list.put_slice(&[if is_encrypted { ENCRYPTED } else { PLAIN }, 0]);
+        list.put_u16(count);
+        list.put_u32(u32::try_from(records.len()).expect("a chunk is far below 4 GiB"));
+        list.put_slice(records);
+    }
+}
+
+/// Takes a byte string and its varint length from `bytes`.
+#[inline]
+fn string<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8], InvalidChunk> {
+    let mut length = 0;
+    // Four bytes hold 256 MiB, far more than a record.
+    for shift in [0, 7, 14, 21] {
+        let Some(byte) = bytes.split_off_first() else { break };
+        length |= usize::from(byte & 0x7f) << shift;
+        if byte & 0x80 == 0 {
+            return bytes.split_off(..length).ok_or(InvalidChunk("record length"));
+        }
+    }
+    Err(InvalidChunk("record length"))
+}
+
+/// Writes what [`string`] reads.
+pub(super) fn write_string(out: &mut Vec<u8>, bytes: &[u8]) {
+    let mut length = bytes.len();
+    while length >= 0x80 {
+        out.push(length as u8 | 0x80);
+        length >>= 7;
+    }
+    out.push(length as u8);
+    out.extend_from_slice(bytes);
+}

@@ -1,0 +1,42 @@
+//! The records that a scan has found. This is their only copy between the store and the reader's connection.
+
+use anabranch_runtime::{BudgetExhausted, Charge, MemoryBudget};
+use anabranch_types::{CheckedChunk, Chunks, ChunksBuilder};
+
+pub(super) struct Collected<'a> {
+    memory: &'a MemoryBudget,
+    chunks: ChunksBuilder,
+    /// One per list, so that memory is released while a response is sent.
+    charges: Vec<Charge>,
+}
+
+impl<'a> Collected<'a> {
+    pub fn new(memory: &'a MemoryBudget) -> Self {
+        Collected { memory, chunks: ChunksBuilder::default(), charges: Vec::new() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.charges.is_empty()
+    }
+
+    /// Copies `chunk`, if the response may grow by that much.
+    pub fn push(&mut self, chunk: &CheckedChunk<'_>) -> Result<(), BudgetExhausted> {
+        let (bytes, held) = (chunk.list_bytes(), self.chunks.list_bytes());
+        match self.charges.last_mut().filter(|_| !self.chunks.starts_list(chunk)) {
+            Some(charge) => charge.grow_response(bytes, held)?,
+            None => {
+                let mut charge = self.memory.open();
+                charge.grow_response(bytes, held)?;
+                self.charges.push(charge);
+            }
+        }
+        self.chunks.push(chunk);
+        Ok(())
+    }
+
+    pub fn finish(self) -> Chunks {
+        let (mut chunks, mut charges) = (self.chunks.finish(), self.charges.into_iter());
+        chunks.hold_with(|list| charges.next().expect("every list has a charge").hold(list));
+        chunks
+    }
+}
