@@ -1,5 +1,6 @@
 //! A draining node. An incomplete request keeps it from exiting.
 
+use crate::harness::deadline;
 use crate::harness::http::{call, connect, get, wait_until_draining};
 use crate::harness::node::Node;
 use rustix::process::Signal;
@@ -60,7 +61,11 @@ fn a_second_signal_ends_a_draining_node_with_1() {
         let _open = begin_call(address);
         drain(&node, address);
 
-        node.signal(second);
+        // An immediate repeat of the first signal is ignored.
+        deadline::until("the node's exit", || {
+            node.signal(second);
+            (!node.is_alive()).then_some(())
+        });
         let end = node.end();
         assert_eq!(end.code, Some(1), "{}", end.stderr);
         let last = end.stderr.lines().last().unwrap_or_default();

@@ -3,7 +3,11 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fmt;
 use std::io;
+use std::time::{Duration, Instant};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// `timeout` signals its child and then its process group, so one request to stop can arrive twice.
+const REPEAT_WINDOW: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopSignal {
@@ -27,20 +31,41 @@ impl fmt::Display for StopSignal {
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
+    last: LastSignal,
 }
 
 impl Signals {
     /// Installs the handlers. Call it inside the async runtime, before opening anything.
     pub fn install() -> io::Result<Self> {
-        Ok(Signals { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
+        let (terminate, interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+        Ok(Signals { terminate, interrupt, last: LastSignal::default() })
     }
 
-    /// Waits for the next signal. Cancel-safe.
+    /// Waits for the next signal that is not an immediate repeat of the last one. Cancel-safe.
     pub async fn next(&mut self) -> StopSignal {
-        tokio::select! {
-            _ = self.terminate.recv() => StopSignal::Terminate,
-            _ = self.interrupt.recv() => StopSignal::Interrupt,
+        loop {
+            let signal = tokio::select! {
+                _ = self.terminate.recv() => StopSignal::Terminate,
+                _ = self.interrupt.recv() => StopSignal::Interrupt,
+            };
+            if self.last.accept(signal, Instant::now()) {
+                return signal;
+            }
         }
+    }
+}
+
+#[derive(Debug, Default)]
+struct LastSignal(Option<(StopSignal, Instant)>);
+
+impl LastSignal {
+    /// Whether `signal` is a new request to stop.
+    fn accept(&mut self, signal: StopSignal, now: Instant) -> bool {
+        let is_new = self.0.is_none_or(|(last, at)| last != signal || now.duration_since(at) >= REPEAT_WINDOW);
+        if is_new {
+            self.0 = Some((signal, now));
+        }
+        is_new
     }
 }
 
@@ -60,6 +85,14 @@ pub fn raise_open_file_limit() {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_immediate_repeat_of_a_signal_is_ignored() {
+        let (mut last, start) = (LastSignal::default(), Instant::now());
+        let mut accept = |signal, millis| last.accept(signal, start + Duration::from_millis(millis));
+        assert_eq!([0, 1, 200, 300].map(|millis| accept(StopSignal::Terminate, millis)), [true, false, false, true]);
+        assert!(accept(StopSignal::Interrupt, 300));
+    }
 
     #[test]
     fn the_soft_limit_is_raised_to_the_hard_limit() {
