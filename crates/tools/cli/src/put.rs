@@ -2,14 +2,16 @@
 
 mod json;
 mod pace;
+mod turns;
 
 use crate::lines::Lines;
 use crate::output::{counted, note, progress};
 use crate::{Connection, Interrupted, stop_on_signal};
-use anabranch_client::{Client, Producer, ProducerConfig, Receipt, UserRecord};
+use anabranch_client::{ErrorKind, Producer, ProducerConfig, Receipt, UserRecord};
 use anabranch_types::{InvalidPartitionKey, PartitionKey};
 use anyhow::{Context, anyhow, bail};
 use clap::{Args, ValueEnum};
+use futures::future::OptionFuture;
 use indicatif::ProgressBar;
 use pace::Backlog;
 use serde_json::value::RawValue;
@@ -21,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, thread};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use turns::Turns;
 
 /// The lines that are read ahead of the producer.
 const READ_AHEAD_LINES: usize = 4_096;
@@ -74,19 +77,10 @@ enum Keys {
     Field(String),
     /// The key that the input has for the record.
     Own,
-    /// A hash key in each shard, and the next one to use. One key per shard keeps the lines of a shard in order.
-    InTurn(Vec<u128>, usize),
+    InTurn(Turns),
 }
 
 impl Keys {
-    async fn in_turn(client: &Client, stream: &str) -> anyhow::Result<Self> {
-        let shards = client.list_shards(stream).await?;
-        let open = shards.iter().filter(|shard| shard.ending_sequence_number.is_none());
-        let hash_keys = open.map(crate::stream::middle).collect::<anyhow::Result<Vec<_>>>()?;
-        anyhow::ensure!(!hash_keys.is_empty(), "stream {stream} has no open shard");
-        Ok(Keys::InTurn(hash_keys, 0))
-    }
-
     fn record(&mut self, own_key: Option<String>, line: Vec<u8>) -> anyhow::Result<UserRecord> {
         Ok(match self {
             Keys::Fixed(key) => UserRecord::new(key.clone(), line),
@@ -95,10 +89,7 @@ impl Keys {
                 own_key.context("the line has no partition_key; add it, or use --key or --key-field")?,
                 line,
             ),
-            Keys::InTurn(hash_keys, next) => {
-                let at = std::mem::replace(next, (*next + 1) % hash_keys.len());
-                UserRecord { explicit_hash_key: Some(hash_keys[at]), ..UserRecord::new(at.to_string(), line) }
-            }
+            Keys::InTurn(turns) => turns.record(line),
         })
     }
 }
@@ -228,8 +219,9 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
     let keys = match key.map(Keys::Fixed).or(key_field.map(Keys::Field)) {
         Some(keys) => keys,
         None if format == Format::Json => Keys::Own,
-        None => Keys::in_turn(&client, &stream).await?,
+        None => Keys::InTurn(Turns::new(&client, &stream).await?),
     };
+    let turns = if let Keys::InTurn(turns) = &keys { Some(turns.clone()) } else { None };
     let bar = match size {
         _ if io::stdin().is_terminal() && files.iter().any(|path| is_stdin(path)) => {
             let unit = if format == Format::File { "the record" } else { "one record per line" };
@@ -252,26 +244,57 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
     let mut config = ProducerConfig::new(&stream);
     config.aggregate = aggregate;
     let producer = Producer::new(&client, config);
-    let reporting = async {
-        pace::report_throttling(&client, &producer, &bar, options).await;
+    let watching = async {
+        let following =
+            OptionFuture::from(turns.as_ref().map(|turns| turns.follow_reshards(&client, &stream, &producer)));
+        tokio::join!(pace::report_throttling(&client, &producer, &bar, options), following);
         std::future::pending().await
     };
+    let mut failures = Failures::default();
     let result = tokio::select! {
-        result = write(&producer, lines, &bar) => result,
-        never = reporting => never,
+        result = write(&producer, lines, &bar, &mut failures) => result,
+        never = watching => never,
     };
     bar.finish_and_clear();
-    let metrics = producer.metrics();
-    let failures = match metrics.records_failed {
-        0 => String::new(),
-        failed => format!("; {failed} failed"),
-    };
-    note(&format!("put {} to {stream}{failures}", counted(metrics.records_stored, "record")));
+    note(&format!("put {} to {stream}{failures}", counted(producer.metrics().records_stored, "record")));
     result
 }
 
+/// The records without an acknowledgement. A user who sends an unconfirmed one again may duplicate it.
+#[derive(Default)]
+struct Failures {
+    failed: u64,
+    unconfirmed: u64,
+}
+
+impl Failures {
+    fn add(&mut self, kind: ErrorKind) {
+        match kind {
+            ErrorKind::TimedOut | ErrorKind::UnknownOutcome => self.unconfirmed += 1,
+            _ => self.failed += 1,
+        }
+    }
+}
+
+impl fmt::Display for Failures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.failed > 0 {
+            write!(f, "; {} failed", self.failed)?;
+        }
+        if self.unconfirmed > 0 {
+            write!(f, "; {} unconfirmed, which the stream may have stored", self.unconfirmed)?;
+        }
+        Ok(())
+    }
+}
+
 /// Writes lines until the input ends, a line fails or a signal arrives. It then waits for the buffered records.
-async fn write(producer: &Producer, mut lines: mpsc::Receiver<Line>, bar: &ProgressBar) -> anyhow::Result<()> {
+async fn write(
+    producer: &Producer,
+    mut lines: mpsc::Receiver<Line>,
+    bar: &ProgressBar,
+    failures: &mut Failures,
+) -> anyhow::Result<()> {
     let stop = stop_on_signal()?;
     let (issued, mut receipts) = mpsc::channel::<(Place, usize, Receipt)>(RECEIPTS_MAX);
     let (backlog, mut space) = watch::channel(Backlog::new());
@@ -308,6 +331,7 @@ async fn write(producer: &Producer, mut lines: mpsc::Receiver<Line>, bar: &Progr
             backlog.send_modify(|backlog| backlog.remove(cost));
             if let Err(error) = result {
                 stop.cancel();
+                failures.add(error.kind());
                 first_failure = first_failure.and_then(|()| Err(error).context(place));
                 continue;
             }

@@ -183,7 +183,7 @@ async fn scale(client: &Client, stream: &str, target: u32) -> anyhow::Result<()>
 }
 
 /// The first and the last hash key of a shard.
-fn range(shard: &Shard) -> anyhow::Result<(u128, u128)> {
+pub(crate) fn range(shard: &Shard) -> anyhow::Result<(u128, u128)> {
     let range = shard.hash_key_range.as_ref().and_then(|range| range.start.parse().ok().zip(range.end.parse().ok()));
     range.filter(|(start, end)| start <= end).with_context(|| format!("{} has no valid hash key range", shard.shard_id))
 }
