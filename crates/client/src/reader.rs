@@ -60,6 +60,8 @@ impl ReaderConfig {
 /// streaming calls, and polls the others in turn.
 pub struct Reader {
     config: ReaderConfig,
+    /// The local time at which the server's clock reaches `until`.
+    waits_until: Option<SystemTime>,
     followers: Arc<Followers>,
     /// Where shards start that are created while reading.
     child_position: At,
@@ -99,7 +101,15 @@ impl Reader {
         shards.retain(|shard| config.selects(&shard.shard_id));
         let closed = shards.iter().filter(|shard| shard.ending_sequence_number.is_some());
         let is_latest = config.start == Start::Latest;
+        let waits_until = match config.until.filter(|_| !config.stop_at_newest) {
+            Some(until) => {
+                let left = until.duration_since(client.server_time(&config.stream).await?).unwrap_or_default();
+                Some(SystemTime::now().checked_add(left).unwrap_or(until))
+            }
+            None => None,
+        };
         let mut reader = Reader {
+            waits_until,
             followers: Arc::new(Followers::new(client, &config.stream)),
             child_position: if is_latest { At::TrimHorizon(Here {}) } else { position.clone() },
             lineage: Lineage::default(),
@@ -166,7 +176,7 @@ impl Reader {
 
     /// Starts to read a shard's next message. Once `until` has passed, the shard is read up to its newest record.
     fn read(&self, mut follower: Follower, stops_at_newest: bool) {
-        let (followers, until) = (Arc::clone(&self.followers), self.config.until.filter(|_| !stops_at_newest));
+        let (followers, until) = (Arc::clone(&self.followers), self.waits_until.filter(|_| !stops_at_newest));
         self.reads.push(Box::pin(async move {
             if let Some(until) = until {
                 if let Ok(left) = until.duration_since(SystemTime::now())

@@ -3,6 +3,8 @@
 use crate::proto::{self, shard_filter::Filter, stream_ref::By};
 use crate::{Client, Error};
 use anabranch_types::{HashKey, HashKeyRange};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tonic::Response;
 
 /// Refers to a stream by its name or its ARN.
 pub fn stream_ref(stream: &str) -> Option<proto::StreamRef> {
@@ -60,6 +62,20 @@ impl Client {
     /// Lists the shards that are open or still hold records, ordered by ID.
     pub async fn list_shards(&self, stream: &str) -> Result<Vec<proto::Shard>, Error> {
         self.filter_shards(stream, None).await
+    }
+
+    /// Reads the clock of a node, to compare with arrival times. It needs the right to list the shards of `stream`.
+    /// It returns the local time if the node is too old to report its own.
+    pub async fn server_time(&self, stream: &str) -> Result<SystemTime, Error> {
+        let request =
+            proto::ListShardsRequest { stream: stream_ref(stream), max_results: Some(1), ..Default::default() };
+        let millis = self.call(request, |c, request| async move {
+            let response = c.streams().list_shards(request).await?;
+            let text = response.metadata().get("anabranch-time").and_then(|value| value.to_str().ok());
+            Ok(Response::new(text.and_then(|text| text.parse().ok())))
+        });
+        let time = millis.await?.and_then(|millis| UNIX_EPOCH.checked_add(Duration::from_millis(millis)));
+        Ok(time.unwrap_or_else(SystemTime::now))
     }
 
     pub(crate) async fn filter_shards(&self, stream: &str, filter: Option<Filter>) -> Result<Vec<proto::Shard>, Error> {

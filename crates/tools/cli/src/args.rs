@@ -13,7 +13,7 @@ const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:4567";
 /// The variables from which AWS's tools take the endpoint of Kinesis, in their order of precedence.
 const AWS_ENDPOINT_VARIABLES: [&str; 2] = ["AWS_ENDPOINT_URL_KINESIS", "AWS_ENDPOINT_URL"];
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct Connection {
     /// URLs of nodes, separated by commas. The first that works is used [default: http://127.0.0.1:4567].
     #[arg(long, env = "ANABRANCH_ENDPOINT", value_name = "URL")]

@@ -5,9 +5,9 @@ mod skip;
 use crate::Connection;
 use crate::args::Listing;
 use crate::output::{self, cell, escape, print, table};
-use crate::times::{FROM, start};
+use crate::times::{self, FROM, StartArg, start};
 use anabranch_client::proto::*;
-use anabranch_client::{Client, Error, ErrorKind, Start, group_ref, stream_ref};
+use anabranch_client::{Client, Error, ErrorKind, group_ref, stream_ref};
 use anabranch_types::SequenceNumber;
 use clap::{Args, Subcommand};
 use futures::future::join_all;
@@ -48,7 +48,7 @@ enum Command {
         group: GroupName,
         /// Where the group restarts, as for `tail`.
         #[arg(long, alias = "to", value_name = FROM, value_parser = start)]
-        from: Start,
+        from: StartArg,
     },
     /// Skip corrupt records that a group has reached. Its running workers continue after them.
     Skip {
@@ -122,6 +122,7 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
             output::list(listing, &described?, to_text)
         }
         Command::Reset { group, from } => {
+            let from = from.at(times::now(client, &group.stream).await?)?;
             let request =
                 ResetConsumerGroupRequest { group: group_ref(&group.stream, group.name()), start: Some(from.into()) };
             client

@@ -5,15 +5,15 @@ mod last;
 use crate::args::shard;
 use crate::output::note;
 use crate::printer::{PrintArgs, Printer};
-use crate::times::{FROM, start, until};
+use crate::times::{self, FROM, StartArg, UntilArg, start, until};
 use crate::{Connection, stop_on_signal};
-use anabranch_client::{Consumer, ConsumerConfig, Event, Lease, Reader, ReaderConfig, Start};
+use anabranch_client::{Client, Consumer, ConsumerConfig, Event, Lease, Reader, ReaderConfig, Start};
 use anabranch_types::SequenceNumber;
 use anyhow::Context;
 use clap::{Args, value_parser};
 use std::io::IsTerminal;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -28,7 +28,7 @@ pub struct TailArgs {
     /// Where to start: the oldest record, the next new one, a time such as 2026-01-02T15:04Z, or an age such as 15m
     /// [default: now, or start with --exit-at-end or --until].
     #[arg(long, value_name = FROM, value_parser = start)]
-    from: Option<Start>,
+    from: Option<StartArg>,
     /// Start with the newest N records of all shards together.
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1_000_000), conflicts_with = "from")]
     last: Option<u32>,
@@ -38,7 +38,7 @@ pub struct TailArgs {
     after: Option<SequenceNumber>,
     /// Print only the records that arrived before this time or age, and then exit.
     #[arg(long, value_name = "now|TIME|DURATION", value_parser = until)]
-    until: Option<SystemTime>,
+    until: Option<UntilArg>,
     /// Exit after the newest record of each shard, instead of waiting for more.
     #[arg(long)]
     exit_at_end: bool,
@@ -60,7 +60,7 @@ pub struct ConsumeArgs {
     group: String,
     /// Where a new group starts, as for `tail`. An existing group continues from its checkpoints.
     #[arg(long, value_name = FROM, default_value = "start", value_parser = start)]
-    from: Start,
+    from: StartArg,
     /// Name of this worker. After a crash, the same name gets its shards back at once [default: a random name].
     #[arg(long, value_name = "NAME")]
     worker: Option<String>,
@@ -70,36 +70,53 @@ pub struct ConsumeArgs {
     connection: Connection,
 }
 
+impl TailArgs {
+    fn has_end(&self) -> bool {
+        self.exit_at_end || self.until.is_some()
+    }
+
+    async fn config(&self, client: &Client) -> anyhow::Result<ReaderConfig> {
+        let now = times::now(client, &self.stream).await?;
+        let start = match &self.from {
+            Some(from) => from.at(now)?,
+            None if self.has_end() || self.after.is_some() => Start::Oldest,
+            None => Start::Latest,
+        };
+        let until = self.until.as_ref().map(|until| until.at(now)).transpose().map_err(anyhow::Error::msg)?;
+        if let (Start::At(from), Some(until)) = (start, until) {
+            anyhow::ensure!(from < until, "--until must be later than --from; a larger age is an earlier time");
+        }
+        let mut config = ReaderConfig::new(&self.stream, start);
+        (config.shards, config.until, config.stop_at_newest) = (self.shard.clone(), until, self.exit_at_end);
+        if let Some(number) = self.after {
+            (config.shards, config.after) = (vec![number.epoch.shard.to_string()], Some(number.to_string()));
+        }
+        Ok(config)
+    }
+}
+
 pub(crate) async fn tail(args: TailArgs) -> anyhow::Result<()> {
     let stop = stop_on_signal()?;
     let mut printer = Printer::new(&args.print, &stop)?;
-    let has_end = args.exit_at_end || args.until.is_some();
-    let start = args.from.unwrap_or(if has_end || args.after.is_some() { Start::Oldest } else { Start::Latest });
-    if let (Start::At(from), Some(until)) = (start, args.until) {
-        anyhow::ensure!(from < until, "--until must be later than --from; a larger age is an earlier time");
-    }
-    let mut config = ReaderConfig::new(&args.stream, start);
-    (config.shards, config.until, config.stop_at_newest) = (args.shard, args.until, args.exit_at_end);
-    if let Some(number) = args.after {
-        (config.shards, config.after) = (vec![number.epoch.shard.to_string()], Some(number.to_string()));
-    }
     let open = async {
-        let client = args.connection.open().await?;
+        let client = args.connection.clone().open().await?;
+        let mut config = args.config(&client).await?;
         let surplus = match args.last {
             Some(count) => last::narrow(&client, &mut config, count as usize).await?,
             None => last::Surplus::default(),
         };
-        anyhow::Ok((Reader::with_config(&client, config).await?, surplus))
+        anyhow::Ok((config.start, Reader::with_config(&client, config).await?, surplus))
     };
-    let Some((mut reader, mut surplus)) = stop.run_until_cancelled(open).await.transpose()? else { return Ok(()) };
-    if start == Start::Latest && args.last.is_none() && std::io::stderr().is_terminal() {
+    let opened = stop.run_until_cancelled(open).await.transpose()?;
+    let Some((start, mut reader, mut surplus)) = opened else { return Ok(()) };
+    if start == Start::Latest && std::io::stderr().is_terminal() {
         note("Waiting for new records. `--last 10` or `--from start` also prints earlier ones.");
     }
     while let Some(Some(mut batch)) = stop.run_until_cancelled(reader.try_next()).await.transpose()? {
         surplus.remove_from(&mut batch);
         printer.print(&batch).await;
     }
-    if !has_end && !stop.is_cancelled() {
+    if !args.has_end() && !stop.is_cancelled() {
         note(&format!("The shards are closed. `anabranch stream describe {}` shows their children.", args.stream));
     }
     printer.result()
@@ -107,10 +124,11 @@ pub(crate) async fn tail(args: TailArgs) -> anyhow::Result<()> {
 
 pub(crate) async fn consume(args: ConsumeArgs) -> anyhow::Result<()> {
     let client = args.connection.open().await?;
+    let start = args.from.at(times::now(&client, &args.stream).await?)?;
     let stop = stop_on_signal()?;
     let printer = Arc::new(Mutex::new(Printer::new(&args.print, &stop)?));
     let mut config = ConsumerConfig::new(args.stream, args.group);
-    config.start = args.from;
+    config.start = start;
     config.worker_name = args.worker.unwrap_or(config.worker_name);
     // A join that is cancelled could leave a worker behind, which would hold shards until its leases expire.
     let mut consumer = Consumer::join(&client, config).await?;

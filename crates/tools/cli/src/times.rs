@@ -1,7 +1,7 @@
 //! The values of `--from` and `--until`.
 
 use crate::output::note;
-use anabranch_client::Start;
+use anabranch_client::{Client, Start};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -12,15 +12,47 @@ const DATE_LENGTH: usize = "2026-01-02".len();
 const FORMS: &str = "now, a date such as 2026-01-02, a time with a zone such as 2026-01-02T15:04Z, seconds since 1970, \
                      or an age such as 15m";
 
-/// Parses the value of `--from`.
-pub(crate) fn start(text: &str) -> Result<Start, String> {
-    start_at(text.trim(), SystemTime::now()).inspect(|_| note_zone(text.trim()))
+/// A valid value of `--from`. It stays text until the server's time is known.
+#[derive(Debug, Clone)]
+pub(crate) struct StartArg(String);
+
+impl StartArg {
+    pub fn at(&self, now: SystemTime) -> anyhow::Result<Start> {
+        start_at(&self.0, now).map_err(|error| anyhow::anyhow!("--from {}: {error}, by the server's clock", self.0))
+    }
 }
 
-/// Parses the value of `--until`, which may be in the future.
-pub(crate) fn until(text: &str) -> Result<SystemTime, String> {
-    let time = time_at(text.trim(), SystemTime::now()).unwrap_or_else(|| Err(format!("use {FORMS}")));
-    time.inspect(|_| note_zone(text.trim()))
+/// A valid value of `--until`, which may be in the future.
+#[derive(Debug, Clone)]
+pub(crate) struct UntilArg(String);
+
+impl UntilArg {
+    pub fn at(&self, now: SystemTime) -> Result<SystemTime, String> {
+        time_at(&self.0, now).unwrap_or_else(|| Err(format!("use {FORMS}")))
+    }
+}
+
+pub(crate) fn start(text: &str) -> Result<StartArg, String> {
+    let text = text.trim();
+    start_at(text, SystemTime::now())?;
+    note_zone(text);
+    Ok(StartArg(text.to_owned()))
+}
+
+pub(crate) fn until(text: &str) -> Result<UntilArg, String> {
+    let until = UntilArg(text.trim().to_owned());
+    until.at(SystemTime::now())?;
+    note_zone(&until.0);
+    Ok(until)
+}
+
+/// The time from which `now` and ages count. Arrival times are the server's, and our clock may differ by minutes.
+pub(crate) async fn now(client: &Client, stream: &str) -> anyhow::Result<SystemTime> {
+    match client.server_time(stream).await {
+        // The caller may lack the right to list shards. The command's next call reports any other cause.
+        Err(error) if !error.is_retryable() => Ok(SystemTime::now()),
+        time => Ok(time?),
+    }
 }
 
 /// The user may have meant local midnight.
@@ -47,7 +79,8 @@ fn time_at(text: &str, now: SystemTime) -> Option<Result<SystemTime, String>> {
         return Some(Ok(now));
     }
     let before = |age| now.checked_sub(age).unwrap_or(UNIX_EPOCH);
-    let time = age(text).map(|age| age.map(before)).or_else(|| epoch(text)).or_else(|| calendar(text))?;
+    // A bare 0 is a valid age, but its user may mean 1970 or the first record.
+    let time = epoch(text).or_else(|| age(text).map(|age| age.map(before))).or_else(|| calendar(text))?;
     Some(time.map(|time| time.max(UNIX_EPOCH)))
 }
 
@@ -59,7 +92,7 @@ fn age(text: &str) -> Option<Result<Duration, String>> {
     })
 }
 
-/// The length of a number decides its unit. Both ranges start in 1973.
+/// The length of a number decides its unit. Both ranges start in 2001, so 202601021504 is not read as 1976.
 fn epoch(text: &str) -> Option<Result<SystemTime, String>> {
     let (is_marked, number) = text.strip_prefix('@').map_or((false, text), |number| (true, number));
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
@@ -67,8 +100,8 @@ fn epoch(text: &str) -> Option<Result<SystemTime, String>> {
     let count: u64 = whole.parse().ok().filter(|_| is_digits)?;
     let nanos = format!("{fraction:0<9.9}").parse().ok()?;
     Some(match whole.len() {
-        length @ ..=10 if is_marked || length >= 9 => Ok(UNIX_EPOCH + Duration::new(count, nanos)),
-        12 | 13 if !is_marked && fraction.is_empty() => Ok(UNIX_EPOCH + Duration::from_millis(count)),
+        length @ ..=10 if is_marked || length == 10 => Ok(UNIX_EPOCH + Duration::new(count, nanos)),
+        13 if !is_marked && fraction.is_empty() => Ok(UNIX_EPOCH + Duration::from_millis(count)),
         _ => Err(format!(
             "{text} is ambiguous; write an age with its unit such as 15m, a date such as 2026-01-02, or seconds since \
              1970 with 10 digits"
@@ -135,7 +168,10 @@ mod tests {
             ("1M", "minutes or months"),
             ("1h30M", "minutes or months"),
             ("15", "with its unit"),
+            ("0", "ambiguous"),
             ("20260102", "a date such as"),
+            ("202601020010", "a date such as"),
+            ("260102001", "a date such as"),
             ("2026-01-02 00:10", "write 2026-01-02T00:10Z for UTC"),
             ("2026-01-03", "future"),
             ("01/02/2026", "use start"),

@@ -194,7 +194,9 @@ impl Streams for Call {
     }
 
     async fn list_shards(&self, request: Request<ListShardsRequest>) -> Result<Response<ListShardsResponse>, Status> {
-        into_response(self.shards(request.into_inner()).await)
+        let mut response = into_response(self.shards(request.into_inner()).await)?;
+        response.metadata_mut().insert("anabranch-time", self.env.now().as_millis().into());
+        Ok(response)
     }
 
     async fn measure_shard_load(
