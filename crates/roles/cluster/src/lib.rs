@@ -35,8 +35,8 @@ pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
 pub use roles::reports::{GroupReport, MemberReport, NodeUsage, ReplicaUsage, StreamLoad, WallTimes};
 pub use roles::storage::{
-    Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart,
-    RecordResult, ShardKey, StateHash, StorageNode, SubscriptionRead,
+    Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest,
+    ReadStart, RecordResult, ShardKey, StateHash, StorageNode, SubscriptionRead,
 };
 pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};

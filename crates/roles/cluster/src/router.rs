@@ -5,7 +5,7 @@ pub(crate) mod leader_calls;
 use crate::call_deadline;
 use crate::error::NodeError;
 use crate::roles::metadata::{CreateStreamReply, MetadataNode, propose};
-use crate::roles::storage::{Attempt, StorageNode};
+use crate::roles::storage::{Attempt, ReadReply, ReadRequest, StorageNode};
 use crate::router::leader_calls::{LeaderCalls, Nodes};
 use crate::view::{ClusterView, ViewWatch};
 use crate::wire::PeerLinks;
@@ -37,6 +37,17 @@ impl Router {
         let remote = move |node| Arc::new(links.storage(node)) as Arc<dyn StorageNode>;
         let leader = |local: &dyn StorageNode, group| local.leader(group);
         LeaderCalls::new(ClusterNodes { this, local, leader, remote, view }, env)
+    }
+
+    /// One attempt of a client's read on `leader`. This node's follower serves the records if it has many of them.
+    ///
+    /// # Errors
+    /// Those of [`StorageNode::read`].
+    pub async fn read(&self, leader: Arc<dyn StorageNode>, request: ReadRequest) -> Result<ReadReply, NodeError> {
+        match self.local() {
+            Some(local) => local.read_through(leader, request).await,
+            None => leader.read(request).await,
+        }
     }
 }
 
@@ -75,6 +86,10 @@ where
     fn present(&self) -> BTreeSet<NodeId> {
         let view = self.view.load();
         view.map.nodes().filter(|node| node.state != NodeState::Lost).map(|node| node.id).collect()
+    }
+
+    fn local(&self) -> Option<&N> {
+        Some(&self.local)
     }
 
     fn leader(&self, group: GroupId) -> Option<NodeId> {

@@ -38,6 +38,9 @@ pub struct StorageOptions {
     pub scans: Arc<Semaphore>,
     /// Separate permits for reads at the tip, so that they do not queue behind lagging readers.
     pub tip_scans: Arc<Semaphore>,
+    /// A follower serves the reads of its own gateway that are expected to return this much. At least 1. A smaller reply
+    /// costs less to forward than a further call to the leader.
+    pub follower_read_bytes_min: u64,
     /// The single permit to rewrite a bucket, shared by all groups. It bounds the disk traffic and the extra space.
     pub rewrites: Arc<Semaphore>,
     /// The node's CloudWatch metrics. Its gateway writes them, and all gateways read them through this role.
@@ -68,6 +71,7 @@ impl Default for StorageOptions {
             memory: MemoryBudget::unbounded(),
             scans: Arc::new(Semaphore::new(SCANS_MAX)),
             tip_scans: Arc::new(Semaphore::new(SCANS_MAX)),
+            follower_read_bytes_min: 128 << 10,
             rewrites: Arc::new(Semaphore::new(1)),
             metrics: Arc::default(),
             view: None,

@@ -14,6 +14,7 @@ const IDEMPOTENCE_WINDOW: &str = "anabranch_storage_idempotence_window_seconds";
 const RECEIPT_BYTES: &str = "anabranch_storage_receipt_bytes";
 const RECORDS_READ: &str = "anabranch_storage_records_read_total";
 const READ_BYTES: &str = "anabranch_storage_read_bytes_total";
+const FOLLOWER_READ_BYTES: &str = "anabranch_storage_follower_read_bytes_total";
 const READS_THROTTLED: &str = "anabranch_storage_reads_throttled_total";
 const SCRUBBED_BYTES: &str = "anabranch_storage_scrubbed_bytes_total";
 const SCRUB_PASSES: &str = "anabranch_storage_scrub_passes_total";
@@ -32,6 +33,7 @@ pub fn describe() {
     describe_gauge!(RECEIPT_BYTES, Unit::Bytes, "memory for recognising resent records, by group");
     describe_counter!(RECORDS_READ, Unit::Count, "records returned to readers");
     describe_counter!(READ_BYTES, Unit::Bytes, "data and key bytes returned to readers");
+    describe_counter!(FOLLOWER_READ_BYTES, Unit::Bytes, "the part of the read bytes that followers served");
     describe_counter!(READS_THROTTLED, Unit::Count, "read calls throttled by shard limits or a busy disk");
     describe_counter!(SCRUBBED_BYTES, Unit::Bytes, "bytes read by the scrub and by verifications for repairs");
     describe_counter!(SCRUB_PASSES, Unit::Count, "completed passes of the scrub over all replicas of this node");
@@ -76,6 +78,11 @@ pub(crate) fn receipts(group: GroupId, window: Duration, bytes: u64) {
 pub(crate) fn read_served(records: usize, bytes: u64) {
     counter!(RECORDS_READ).increment(records as u64);
     counter!(READ_BYTES).increment(bytes);
+}
+
+pub(crate) fn follower_read_served(records: usize, bytes: u64) {
+    read_served(records, bytes);
+    counter!(FOLLOWER_READ_BYTES).increment(bytes);
 }
 
 pub(crate) fn scrubbed(bytes: u64) {

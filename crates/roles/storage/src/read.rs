@@ -3,6 +3,8 @@
 pub(crate) mod barrier;
 mod collected;
 pub(crate) mod corrupt_range;
+pub(crate) mod grant;
+pub(crate) mod local;
 mod replicas;
 pub(crate) mod scan_permits;
 pub(crate) mod tip;
@@ -34,21 +36,7 @@ const SCAN_MAX: Duration = Duration::from_millis(500);
 
 #[tracing::instrument(name = "storage.read", skip_all, fields(group = %host.id(), shard = %request.shard.shard))]
 pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
-    let no_such_shard = || NodeError::NoSuchShard { group: host.id() };
-    #[cfg(feature = "planted-bugs")]
-    let skips_barrier = anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::ReadsWithoutBarrier);
-    #[cfg(not(feature = "planted-bugs"))]
-    let skips_barrier = false;
-    if !skips_barrier {
-        barrier::pass(host, &request).await?;
-    }
-    let shared = host.current.load();
-    let no = {
-        let state = shared.state.read();
-        state.shard(request.shard.stream, request.shard.shard).ok_or_else(no_such_shard)?.no
-    };
-    let budget = ReadBudget::of(&request);
-    budget.begin(host, no, &request).await?;
+    let (shared, no, budget) = begin(host, &request).await?;
     let from =
         if request.wait_max.is_zero() { request.from } else { wait_for_more(host, &shared, no, &request).await? };
     let request = ReadRequest { from, ..request };
@@ -64,11 +52,33 @@ pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<Rea
     Ok(reply)
 }
 
+/// Passes the barrier, and finds the shard and its budget.
+async fn begin(
+    host: &HostedGroup,
+    request: &ReadRequest,
+) -> Result<(Arc<SharedState>, ShardNo, ReadBudget), NodeError> {
+    #[cfg(feature = "planted-bugs")]
+    let skips_barrier = anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::ReadsWithoutBarrier);
+    #[cfg(not(feature = "planted-bugs"))]
+    let skips_barrier = false;
+    if !skips_barrier {
+        barrier::pass(host, request).await?;
+    }
+    let shared = host.current.load();
+    let (no, budget) = (shard_no(host, &shared, request)?, ReadBudget::of(request));
+    budget.begin(host, no, request).await?;
+    Ok((shared, no, budget))
+}
+
+fn shard_no(host: &HostedGroup, shared: &SharedState, request: &ReadRequest) -> Result<ShardNo, NodeError> {
+    let no = shared.state.read().shard(request.shard.stream, request.shard.shard).map(|shard| shard.no);
+    no.ok_or(NodeError::NoSuchShard { group: host.id() })
+}
+
 /// Reads what this replica has applied, without a barrier or a budget.
 pub(crate) async fn read_replica(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
     let shared = host.current.load();
-    let no = shared.state.read().shard(request.shard.stream, request.shard.shard).map(|shard| shard.no);
-    let no = no.ok_or(NodeError::NoSuchShard { group: host.id() })?;
+    let no = shard_no(host, &shared, &request)?;
     read_own_copy(host, &shared, no, request, &ReadBudget::LongPoll).await
 }
 

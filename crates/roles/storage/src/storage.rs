@@ -11,8 +11,8 @@ use crate::stopped::{self, StoppedReplicas};
 use crate::{create_shards, drop_stream, locate, maintenance, metrics, put, read, scrub, seal, set_retention};
 use anabranch_catalog::{Ending, ReplicaCondition};
 use anabranch_cluster::{
-    Attempt, GroupReport, NewRetention, NewShards, NodeError, NodeUsage, PutReply, PutRequest, ReadReply, ReadRequest,
-    ReadStart, Router, ShardKey, StateHash, StorageNode, StreamLoad, WallTimes,
+    Attempt, GroupReport, NewRetention, NewShards, NodeError, NodeUsage, PutReply, PutRequest, ReadGrant, ReadReply,
+    ReadRequest, ReadStart, Router, ShardKey, StateHash, StorageNode, StreamLoad, WallTimes,
 };
 use anabranch_consensus::GroupOptions;
 use anabranch_metric_store::{Minute, decode, encode};
@@ -213,6 +213,27 @@ impl StorageNode for Storage {
 
     fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
         Box::pin(async move { read::read_replica(&*self.host_of(request.group)?, request).await })
+    }
+
+    fn read_through(
+        &self,
+        leader: Arc<dyn StorageNode>,
+        request: ReadRequest,
+    ) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        Box::pin(async move {
+            match self.hosted(request.group) {
+                Some(host) => read::local::read(&host, &*leader, request).await,
+                None => leader.read(request).await,
+            }
+        })
+    }
+
+    fn grant_read(&self, request: ReadRequest) -> BoxFuture<'_, Result<Option<ReadGrant>, NodeError>> {
+        Box::pin(async move { read::grant::grant(&*self.host_of(request.group)?, request).await.map(Some) })
+    }
+
+    fn charge_read(&self, request: ReadRequest, bytes: u64) -> BoxFuture<'_, Result<(), NodeError>> {
+        Box::pin(async move { read::grant::charge(&*self.host_of(request.group)?, &request, bytes) })
     }
 
     fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {

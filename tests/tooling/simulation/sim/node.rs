@@ -402,6 +402,8 @@ impl SimulatedNode {
         StorageOptions {
             scrub: self.plan.scrubs().then_some(scrub),
             tick_every: TICK_EVERY,
+            // The records of a run are small.
+            follower_read_bytes_min: 1,
             limits: None,
             flush_after_bytes,
             flush_every,

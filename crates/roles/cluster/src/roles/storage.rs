@@ -184,6 +184,25 @@ pub struct ReadReply {
     pub ended: bool,
 }
 
+/// The leader's admission of a read that a follower serves, and the shard as the leader has it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadGrant {
+    /// The shard's number in its group, which is never used again.
+    pub shard_no: u32,
+    /// The shard's newest record, unless it has none.
+    pub newest: Option<Counter>,
+    /// No record lies between `newest` and this counter.
+    pub published: Counter,
+    /// Whether no record will follow `newest`.
+    pub is_sealed: bool,
+    /// Records that arrived earlier have expired (I11).
+    pub visible_from: Timestamp,
+    /// The leader's time, from which a reader's lag is measured.
+    pub now: Timestamp,
+    /// Whether the bytes of the read count against a limit.
+    pub is_metered: bool,
+}
+
 /// Shards of one stream to be created in one group.
 #[derive(Debug, Clone)]
 pub struct NewShards {
@@ -219,7 +238,8 @@ pub struct StateHash {
 }
 
 /// A node that hosts replication groups. A node that does not lead the group returns [`NodeError::NotLeader`], except
-/// from [`StorageNode::read_replica`], [`StorageNode::report`], [`StorageNode::state_hash`],
+/// from [`StorageNode::read_replica`], [`StorageNode::read_through`],
+/// [`StorageNode::report`], [`StorageNode::state_hash`],
 /// [`StorageNode::wall_times`] and [`StorageNode::query_metrics`].
 ///
 /// `anabranch-storage` implements it for this node, and `wire/client/remote_storage.rs` for other nodes.
@@ -234,6 +254,26 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Reads the records that this node's replica has applied, for a leader that cannot read its own. It neither waits
     /// nor uses a budget.
     fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::NotLeader { group: request.group, leader: None })))
+    }
+
+    /// As `leader.read`, but takes the records from this node's follower if that is cheaper. Only for the local role.
+    fn read_through(
+        &self,
+        leader: Arc<dyn StorageNode>,
+        request: ReadRequest,
+    ) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        Box::pin(async move { leader.read(request).await })
+    }
+
+    /// Admits a read that the caller serves from its follower. It does not wait for records. `None` if this node is too
+    /// old to grant reads.
+    fn grant_read(&self, _request: ReadRequest) -> BoxFuture<'_, Result<Option<ReadGrant>, NodeError>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
+
+    /// Charges the bytes of a granted read to its limit (I8).
+    fn charge_read(&self, request: ReadRequest, _bytes: u64) -> BoxFuture<'_, Result<(), NodeError>> {
         Box::pin(std::future::ready(Err(NodeError::NotLeader { group: request.group, leader: None })))
     }
 

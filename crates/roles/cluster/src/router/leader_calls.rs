@@ -35,6 +35,11 @@ pub trait Nodes<N: ?Sized>: Send + Sync + 'static {
     /// All nodes of the cluster that are not permanently lost.
     fn present(&self) -> BTreeSet<NodeId>;
 
+    /// The role on this node, if there is one.
+    fn local(&self) -> Option<&N> {
+        None
+    }
+
     /// The locally known leader of `group`. May be stale.
     fn leader(&self, _group: GroupId) -> Option<NodeId> {
         None
@@ -78,6 +83,11 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     /// The role on `node`, leader or not. `None` if the cluster has no such node.
     pub fn node(&self, node: NodeId) -> Option<Arc<N>> {
         self.nodes.node(node)
+    }
+
+    /// As [`Nodes::local`].
+    pub(crate) fn local(&self) -> Option<&N> {
+        self.nodes.local()
     }
 
     /// The nodes that may lead `group`.

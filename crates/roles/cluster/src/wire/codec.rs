@@ -19,6 +19,7 @@ pub(super) use membership::{propose_reply_in, propose_reply_out, version_reply_i
 pub(super) use membership::{report_reply_in, report_reply_out, state_hash_reply_in, state_hash_reply_out};
 pub(super) use membership::{wall_times_reply_in, wall_times_reply_out};
 pub(super) use put::{put_in, put_out, put_reply_in, put_reply_out};
+pub(super) use read::{charge_read_in, grant_reply_in, grant_reply_out};
 pub(super) use read::{locate_in, locate_out, locate_reply_in, locate_reply_out};
 pub(super) use read::{read_in, read_out, read_reply_in, read_reply_out};
 pub(super) use seal::{seal_in, seal_out, seal_reply_in, seal_reply_out};

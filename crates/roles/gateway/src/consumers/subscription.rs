@@ -191,8 +191,7 @@ impl ShardSubscription {
         let call = gateway.router.call_long_poll(group, deadline, wait, |node, attempt| {
             // A retry waits only for the remaining time.
             let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
-            let read = ReadRequest { wait_max: left.max(WAIT_MIN), attempt, ..read };
-            async move { node.read(read).await }
+            gateway.router.read(node, ReadRequest { wait_max: left.max(WAIT_MIN), attempt, ..read })
         });
         call.await
     }

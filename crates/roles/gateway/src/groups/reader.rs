@@ -110,8 +110,8 @@ impl Reader {
             attempt: Attempt::First,
         };
         let deadline = gateway.deadline(context, READ_WAIT + gateway.options.read_timeout);
-        let call = gateway.router.call_long_poll(shard.group, deadline, READ_WAIT, |node, attempt| async move {
-            node.read(ReadRequest { attempt, ..read }).await
+        let call = gateway.router.call_long_poll(shard.group, deadline, READ_WAIT, |node, attempt| {
+            gateway.router.read(node, ReadRequest { attempt, ..read })
         });
         let reply = call.await;
         // Throttling only paces a group. Its workers never see that as an error.

@@ -61,8 +61,7 @@ pub(crate) async fn read(
         let left = deadline.saturating_sub(gateway.env.clock.monotonic()).saturating_sub(timeout);
         let wait_max = read.wait_max.min(left.max(WAIT_MIN));
         let bytes_max = if attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(RETRY_BYTES_MAX) };
-        let read = ReadRequest { bytes_max, wait_max, attempt, ..read };
-        async move { node.read(read).await }
+        gateway.router.read(node, ReadRequest { bytes_max, wait_max, attempt, ..read })
     });
     let reply = reply.await;
     record_read(gateway, &map, position.shard, &reply, request.wait_max.is_zero().then_some(started));

@@ -110,11 +110,11 @@ impl Nodes<dyn StorageNode> for Reachable {
     }
 }
 
-struct Node {
-    storage: Arc<Storage>,
-    store: Arc<TestStore>,
+pub struct Node {
+    pub storage: Arc<Storage>,
+    pub store: Arc<TestStore>,
     log: Walog,
-    env: Env,
+    pub env: Env,
 }
 
 impl Node {
@@ -153,7 +153,7 @@ impl Node {
         Node { storage, store, log, env }
     }
 
-    fn group(&self) -> Group {
+    pub fn group(&self) -> Group {
         self.storage.hosted(GROUP).unwrap().group().clone()
     }
 
@@ -205,7 +205,7 @@ impl Node {
     }
 
     /// The same for some chunks, numbered from 0.
-    fn corrupt_chunks(&self, is_hit: impl Fn(usize) -> bool) {
+    pub fn corrupt_chunks(&self, is_hit: impl Fn(usize) -> bool) {
         let (mut batch, mut numbers) = (Batch::new(), 0..);
         for family in self.store.buckets().into_iter().map(Family::Bucket) {
             let flip = &mut |key: &[u8], value: &[u8]| {
@@ -239,15 +239,15 @@ fn from_the_beginning() -> ReadRequest {
 }
 
 /// A group that node 1 leads.
-struct Cluster {
-    nodes: Vec<Node>,
+pub struct Cluster {
+    pub nodes: Vec<Node>,
     transport: LocalTransport,
     reachable: Reachable,
     dir: TempDir,
 }
 
 impl Cluster {
-    async fn start(count: u64) -> Cluster {
+    pub async fn start(count: u64) -> Cluster {
         let mut cluster = Cluster {
             nodes: Vec::new(),
             transport: LocalTransport::default(),
@@ -335,7 +335,7 @@ impl Cluster {
     }
 
     /// Waits until every store has all records.
-    async fn settle(&self) {
+    pub async fn settle(&self) {
         let applied = self.nodes[0].group().status().applied_index;
         for node in &self.nodes {
             node.purge(applied).await;
@@ -353,7 +353,7 @@ impl Cluster {
         router.call(GROUP, deadline, operation).await
     }
 
-    async fn stop(self) {
+    pub async fn stop(self) {
         for Node { storage, log, env, .. } in self.nodes {
             storage.shutdown().await;
             env.tasks.shutdown(TIMEOUT).await.unwrap();

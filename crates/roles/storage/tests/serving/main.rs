@@ -4,6 +4,7 @@
 
 mod corruption;
 mod doubles;
+mod follower_reads;
 mod idempotence;
 mod limits;
 mod maintenance;

@@ -8,17 +8,18 @@ use crate::call_deadline;
 use crate::error::NodeError;
 use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, WallTimes};
 use crate::roles::storage::{
-    Attempt, NewRetention, NewShards, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, ShardKey, StateHash,
-    StorageNode,
+    Attempt, NewRetention, NewShards, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest, ReadStart, ShardKey,
+    StateHash, StorageNode,
 };
 use crate::wire::charged::MessageCharge;
 use crate::wire::codec::{self, CodecError};
 use anabranch_catalog::Ending;
 use anabranch_proto::peer::v1::storage_calls_client::StorageCallsClient;
 use anabranch_proto::peer::v1::{
-    BackupRequest, CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty, LoadsRequest, LocateRequest,
-    MetricsRequest, PutRequest as PutMessage, ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest,
-    SetRetentionRequest, StateHashRequest, TransferLeaderRequest, UsageRequest, VerifyRequest,
+    BackupRequest, ChargeReadRequest, CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty,
+    GrantReadReply, LoadsRequest, LocateRequest, MetricsRequest, PutRequest as PutMessage,
+    ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest, SetRetentionRequest, StateHashRequest,
+    TransferLeaderRequest, UsageRequest, VerifyRequest,
 };
 use anabranch_runtime::BudgetExhausted;
 use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, ShardId, StreamUid};
@@ -28,7 +29,7 @@ use futures::future::BoxFuture;
 use prost::Message;
 use std::future::Future;
 use std::sync::Arc;
-use tonic::{Request, Response, Status};
+use tonic::{Code, Request, Response, Status};
 
 /// Calls the storage role of one node. A call without a reply fails with [`NodeError::NotLeader`] if it was certainly
 /// not sent, and with [`NodeError::Unknown`] otherwise.
@@ -150,6 +151,23 @@ impl StorageNode for RemoteStorage {
             self.call(request.group, codec::read_out(request), call, |reply| charged(reply, &charge)).await
         }
         .boxed()
+    }
+
+    fn grant_read(&self, request: ReadRequest) -> BoxFuture<'_, Result<Option<ReadGrant>, NodeError>> {
+        let call = |mut client: Client, request| async move {
+            match client.grant_read(request).await {
+                // An older node.
+                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(GrantReadReply::default())),
+                reply => reply,
+            }
+        };
+        self.call(request.group, codec::read_out(request), call, codec::grant_reply_in).boxed()
+    }
+
+    fn charge_read(&self, request: ReadRequest, bytes: u64) -> BoxFuture<'_, Result<(), NodeError>> {
+        let call = |mut client: Client, request| async move { client.charge_read(request).await };
+        let message = ChargeReadRequest { read: Some(codec::read_out(request)), bytes };
+        self.call(request.group, message, call, codec::done_in).boxed()
     }
 
     fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {

@@ -5,7 +5,7 @@ use super::{
     span_out, uint128, uint128_in,
 };
 use crate::error::NodeError;
-use crate::roles::storage::{ReadReply, ReadRequest, ReadStart, ShardKey, SubscriptionRead};
+use crate::roles::storage::{ReadGrant, ReadReply, ReadRequest, ReadStart, ShardKey, SubscriptionRead};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{ChunkList, Chunks, Counter, GroupId, MapVersion, RecordOut, RequestId, Timestamp};
 use bytes::Bytes;
@@ -117,6 +117,47 @@ fn record_in(record: proto::Record) -> Result<RecordOut, CodecError> {
         partition_key: record.partition_key,
         data: record.data,
     })
+}
+
+pub(in crate::wire) fn grant_reply_out(reply: Result<Option<ReadGrant>, NodeError>) -> proto::GrantReadReply {
+    use proto::grant_read_reply::Outcome;
+    let grant_out = |grant: ReadGrant| proto::ReadGrant {
+        shard_no: grant.shard_no,
+        newest: grant.newest.map(Counter::bits),
+        published: grant.published.bits(),
+        is_sealed: grant.is_sealed,
+        visible_from_ms: grant.visible_from.as_millis(),
+        now_ms: grant.now.as_millis(),
+        is_metered: grant.is_metered,
+    };
+    let outcome = match reply {
+        Ok(grant) => grant.map(grant_out).map(Outcome::Grant),
+        Err(error) => Some(Outcome::Error(error_out(error))),
+    };
+    proto::GrantReadReply { outcome }
+}
+
+pub(in crate::wire) fn grant_reply_in(
+    reply: proto::GrantReadReply,
+) -> Result<Result<Option<ReadGrant>, NodeError>, CodecError> {
+    use proto::grant_read_reply::Outcome;
+    match reply.outcome {
+        Some(Outcome::Grant(grant)) => Ok(Ok(Some(ReadGrant {
+            shard_no: grant.shard_no,
+            newest: grant.newest.map(|bits| counter_in(bits, "newest")).transpose()?,
+            published: counter_in(grant.published, "published")?,
+            is_sealed: grant.is_sealed,
+            visible_from: Timestamp::from_millis(grant.visible_from_ms),
+            now: Timestamp::from_millis(grant.now_ms),
+            is_metered: grant.is_metered,
+        }))),
+        Some(Outcome::Error(error)) => error_in(error).map(Err),
+        None => Ok(Ok(None)),
+    }
+}
+
+pub(in crate::wire) fn charge_read_in(request: proto::ChargeReadRequest) -> Result<(ReadRequest, u64), CodecError> {
+    Ok((read_in(needed(request.read, "read")?)?, request.bytes))
 }
 
 pub(in crate::wire) fn locate_out(group: GroupId, shard: ShardKey, start: ReadStart) -> proto::LocateRequest {

@@ -254,6 +254,20 @@ proptest! {
     }
 
     #[test]
+    fn read_grants_survive_the_wire(
+        reply in result(option::of((
+            (any::<u32>(), option::of(counter()), counter()),
+            (timestamp(), timestamp(), any::<bool>(), any::<bool>()),
+        ))),
+    ) {
+        let grant = |((shard_no, newest, published), (visible_from, now, is_sealed, is_metered))| {
+            crate::ReadGrant { shard_no, newest, published, is_sealed, visible_from, now, is_metered }
+        };
+        let reply = reply.map(|fields| fields.map(grant));
+        same(grant_reply_in(over_the_wire(grant_reply_out(reply.clone()))).unwrap(), reply);
+    }
+
+    #[test]
     fn locating_survives_the_wire(
         (group, shard, at) in (any::<u32>(), shard_key(), option::of(timestamp())),
         reply in result(counter()),

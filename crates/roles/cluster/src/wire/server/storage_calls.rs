@@ -32,6 +32,22 @@ impl StorageCalls for LocalStorage {
         Ok(Response::new(codec::read_reply_out(self.0.get()?.read_replica(request).await, accepts_chunks)))
     }
 
+    async fn grant_read(
+        &self,
+        request: Request<proto::ReadRequest>,
+    ) -> Result<Response<proto::GrantReadReply>, Status> {
+        let request = codec::read_in(request.into_inner()).map_err(malformed)?;
+        Ok(Response::new(codec::grant_reply_out(self.0.get()?.grant_read(request).await)))
+    }
+
+    async fn charge_read(
+        &self,
+        request: Request<proto::ChargeReadRequest>,
+    ) -> Result<Response<proto::DoneReply>, Status> {
+        let (request, bytes) = codec::charge_read_in(request.into_inner()).map_err(malformed)?;
+        Ok(Response::new(codec::done_out(self.0.get()?.charge_read(request, bytes).await)))
+    }
+
     async fn locate(&self, request: Request<proto::LocateRequest>) -> Result<Response<proto::LocateReply>, Status> {
         let (group, shard, start) = codec::locate_in(request.into_inner()).map_err(malformed)?;
         Ok(Response::new(codec::locate_reply_out(self.0.get()?.locate(group, shard, start).await)))
