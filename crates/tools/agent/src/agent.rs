@@ -1,11 +1,11 @@
 //! Runs all flows and saves their checkpoints.
 
 use crate::checkpoints::{CheckpointError, Checkpoints};
-use crate::config::Config;
+use crate::config::{Config, FlowConfig};
 use crate::descriptors::Descriptors;
 use crate::flow::{Flow, Shared};
 use crate::metrics;
-use anabranch_client::{Client, Producer, ProducerConfig, Retry};
+use anabranch_client::{Client, ErrorKind, Producer, ProducerConfig, Retry};
 use anabranch_runtime::blocking;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
@@ -21,6 +21,8 @@ use tokio_util::sync::CancellationToken;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(500);
 /// The shortest pause between two saves. New lines wait for a save, so a busy log causes one after another.
 const SAVE_PAUSE_MIN: Duration = Duration::from_millis(50);
+/// The pause between attempts to verify that the endpoint is a node.
+const VERIFY_PAUSE: Duration = Duration::from_secs(2);
 /// The memory for unacknowledged records. The streams get equal shares.
 const BUFFER_BYTES: usize = 4 << 20;
 const STREAM_BUFFER_BYTES_MIN: usize = 256 << 10;
@@ -47,6 +49,7 @@ pub enum AgentError {
 
 /// An agent that has found its files and holds the lock on its checkpoint file.
 pub struct Agent {
+    client: Client,
     flows: Vec<Arc<Flow>>,
     checkpoints: Mutex<Checkpoints>,
     save_wanted: Arc<Notify>,
@@ -62,14 +65,17 @@ impl Agent {
     pub async fn open(config: Config) -> Result<Self, AgentError> {
         blocking(move || {
             let checkpoints = Checkpoints::open(&config.checkpoint_file)?;
+            report_replaced_flows(&config.flows, &checkpoints);
             let producers = producers(&config.client, config.flows.iter().map(|flow| flow.stream.as_str()).collect());
             let (descriptors, key_seed) = (Descriptors::of_process(config.flows.len()), checkpoints.key_seed());
-            let shared = Shared { descriptors, key_seed, save_wanted: Arc::default() };
+            let shared =
+                Shared { descriptors, key_seed, saved_at: checkpoints.saved_at(), save_wanted: Arc::default() };
             let flows = config.flows.into_iter().map(|flow| {
                 let (stored, producer) = (checkpoints.get(&flow.id()), producers[flow.stream.as_str()].clone());
                 Flow::open(flow, stored.map(<[_]>::to_vec), producer, shared.clone()).map(Arc::new)
             });
             let agent = Agent {
+                client: config.client,
                 flows: flows.collect::<Result<_, _>>()?,
                 checkpoints: Mutex::new(checkpoints),
                 save_wanted: shared.save_wanted,
@@ -100,6 +106,7 @@ impl Agent {
         let result = tokio::select! {
             result = flows => result,
             Err(error) = agent.save_periodically() => Err(error.into()),
+            never = verify_endpoint(&agent.client) => match never {},
         };
         tasks.shutdown().await;
         let saved = blocking(move || agent.save()).await?;
@@ -140,6 +147,41 @@ impl Agent {
             flow.saved(number, checkpoints.get(&flow.id).filter(|_| result.is_ok()));
         }
         result
+    }
+}
+
+/// Logs why the endpoint is not usable, until it has been found to be a node. The agent keeps running in any case: the
+/// fault can be a proxy's, and an exit would let rotations delete unsent lines.
+async fn verify_endpoint(client: &Client) -> Infallible {
+    let mut reported = None;
+    while let Err(error) = client.verify().await {
+        if reported.replace(error.kind()) != Some(error.kind()) {
+            if error.kind() == ErrorKind::Unavailable {
+                tracing::warn!("{error}; retrying. If the node is up, check the endpoint, including http or https");
+            } else {
+                tracing::error!("{error}");
+            }
+        }
+        sleep(VERIFY_PAUSE).await;
+    }
+    std::future::pending().await
+}
+
+/// An edit of a flow's pattern or stream creates a new flow, which skips or repeats lines of the old one.
+fn report_replaced_flows(flows: &[FlowConfig], checkpoints: &Checkpoints) {
+    let configured: HashSet<_> = flows.iter().map(FlowConfig::id).collect();
+    for flow in flows.iter().filter(|flow| checkpoints.get(&flow.id()).is_none()) {
+        let is_similar =
+            |(stream, path): (&str, &str)| stream == flow.stream.as_str() || flow.path.to_string_lossy() == path;
+        let is_replaced = |id: &&str| !configured.contains(*id) && id.split_once(':').is_some_and(is_similar);
+        for earlier in checkpoints.flows().filter(is_replaced) {
+            tracing::warn!(
+                flow = flow.id(),
+                earlier,
+                "a new flow starts at its initialPosition, and not where the earlier flow stopped; \
+                 to send the lines in between, configure the earlier flow again"
+            );
+        }
     }
 }
 

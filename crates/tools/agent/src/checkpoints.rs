@@ -1,5 +1,6 @@
 //! The checkpoint file: one JSON document, replaced atomically and locked against other agents.
 
+use crate::content::Stamp;
 use crate::tracker::FileCheckpoint;
 use anabranch_runtime::{OsRandom, Random};
 use serde::{Deserialize, Serialize};
@@ -17,10 +18,16 @@ pub enum CheckpointError {
     #[error("another agent is using the checkpoint file {0}; stop it, or set a different checkpointFile")]
     Locked(PathBuf),
     /// The file has other content.
-    #[error("cannot read the checkpoint file {path}: {reason}; set a different checkpointFile to start afresh")]
+    #[error(
+        "cannot read the checkpoint file {path}: {reason}; set a different checkpointFile to start afresh at \
+         initialPosition"
+    )]
     Invalid { path: PathBuf, reason: String },
     /// A file operation failed.
-    #[error("cannot use the checkpoint file {path}: {error}; set checkpointFile to a writable location")]
+    #[error(
+        "cannot use the checkpoint file {path}: {error}; make its directory writable, or move the file and set \
+         checkpointFile. Without the file, the agent starts afresh at initialPosition"
+    )]
     Io { path: PathBuf, error: io::Error },
 }
 
@@ -43,8 +50,9 @@ pub(crate) struct Checkpoints {
     path: PathBuf,
     document: Document,
     dirty: bool,
+    saved_at: Option<i64>,
     /// A separate file, because each save replaces the checkpoint file.
-    _lock: File,
+    lock: File,
 }
 
 impl Checkpoints {
@@ -53,12 +61,8 @@ impl Checkpoints {
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let failed = |error| CheckpointError::Io { path: path.clone(), error };
         let invalid = |reason| CheckpointError::Invalid { path: path.clone(), reason };
-        fs::create_dir_all(directory(&path)).map_err(failed)?;
-        let lock = File::create(path.with_added_extension("lock")).map_err(failed)?;
-        lock.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => CheckpointError::Locked(path.clone()),
-            TryLockError::Error(error) => failed(error),
-        })?;
+        let lock = lock(&path)?;
+        let saved_at = fs::metadata(&path).ok().map(|metadata| Stamp::of(&metadata).modified);
         let mut document = match File::open(&path).map(BufReader::new) {
             Ok(mut reader) => {
                 if reader.fill_buf().map_err(failed)?.starts_with(b"SQLite format") {
@@ -75,7 +79,17 @@ impl Checkpoints {
             return Err(invalid(format!("it has version {}, and this agent reads 1 to {VERSION}", document.version)));
         }
         document.version = VERSION;
-        Ok(Checkpoints { path, document, dirty: true, _lock: lock })
+        Ok(Checkpoints { path, document, dirty: true, saved_at, lock })
+    }
+
+    /// The modification time that the file had when it was opened.
+    pub fn saved_at(&self) -> Option<i64> {
+        self.saved_at
+    }
+
+    /// The IDs of the stored flows.
+    pub fn flows(&self) -> impl Iterator<Item = &str> {
+        self.document.flows.keys().map(String::as_str)
     }
 
     pub fn key_seed(&self) -> u32 {
@@ -96,6 +110,10 @@ impl Checkpoints {
     /// Writes and syncs the file if anything changed.
     pub fn save(&mut self) -> Result<(), CheckpointError> {
         if self.dirty {
+            // A cleanup job can delete the directory, and the lock file with it.
+            if !directory(&self.path).exists() {
+                self.lock = lock(&self.path)?;
+            }
             self.replace().map_err(|error| CheckpointError::Io { path: self.path.clone(), error })?;
             self.dirty = false;
         }
@@ -110,6 +128,18 @@ impl Checkpoints {
         fs::rename(&temporary, &self.path)?;
         File::open(directory(&self.path))?.sync_all()
     }
+}
+
+/// Creates the directory of the checkpoint file at `path`, and locks the file.
+fn lock(path: &Path) -> Result<File, CheckpointError> {
+    let failed = |error| CheckpointError::Io { path: path.to_owned(), error };
+    fs::create_dir_all(directory(path)).map_err(failed)?;
+    let lock = File::create(path.with_added_extension("lock")).map_err(failed)?;
+    lock.try_lock().map_err(|error| match error {
+        TryLockError::WouldBlock => CheckpointError::Locked(path.to_owned()),
+        TryLockError::Error(error) => failed(error),
+    })?;
+    Ok(lock)
 }
 
 fn directory(path: &Path) -> &Path {
@@ -131,6 +161,19 @@ mod tests {
         drop(first);
         let second = Checkpoints::open(&path).unwrap();
         assert_eq!((second.get("flow"), second.get("other")), (Some(&[][..]), None));
+    }
+
+    #[test]
+    fn a_deleted_directory_is_created_and_locked_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("state/checkpoints");
+        let mut first = Checkpoints::open(&path).unwrap();
+        fs::remove_dir_all(directory.path().join("state")).unwrap();
+        first.set("flow", Vec::new());
+        first.save().unwrap();
+        assert!(matches!(Checkpoints::open(&path), Err(CheckpointError::Locked(_))));
+        drop(first);
+        assert!(Checkpoints::open(&path).unwrap().get("flow").is_some());
     }
 
     #[test]

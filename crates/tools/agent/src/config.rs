@@ -54,11 +54,14 @@ pub struct Overrides {
     pub endpoint: Option<String>,
     /// Replaces `checkpointFile`.
     pub checkpoint_file: Option<PathBuf>,
+    /// Replaces `awsAccessKeyId` and `awsSecretAccessKey`.
+    pub credentials: Option<Credentials>,
 }
 
 /// A validated configuration.
 pub struct Config {
     pub(crate) client: Client,
+    endpoints: Vec<String>,
     pub(crate) checkpoint_file: PathBuf,
     pub(crate) shutdown_timeout: Duration,
     pub(crate) flows: Vec<FlowConfig>,
@@ -89,6 +92,11 @@ impl Config {
         &self.warnings
     }
 
+    /// The URLs of the nodes.
+    pub fn endpoints(&self) -> &[String] {
+        &self.endpoints
+    }
+
     /// One line for each flow, with its pattern and its stream.
     pub fn summary(&self) -> String {
         self.flows.iter().map(|flow| format!("{} -> {}\n", flow.path.display(), flow.stream.as_str())).collect()
@@ -98,8 +106,10 @@ impl Config {
         let mut top = Section::new(String::new(), json)?;
         let checkpoint_file = overrides.checkpoint_file.clone().or(top.text("checkpointFile")?.map(PathBuf::from));
         let checkpoint_file = checkpoint_file.unwrap_or_else(|| CHECKPOINT_FILE_DEFAULT.into());
+        let endpoints = endpoints(&mut top, overrides)?;
         let mut config = Config {
-            client: client(&mut top, overrides)?,
+            client: client(&mut top, endpoints.clone(), overrides)?,
+            endpoints,
             checkpoint_file: std::path::absolute(checkpoint_file)
                 .map_err(|error| format!("checkpointFile: {error}"))?,
             shutdown_timeout: top.millis("shutdownTimeoutMillis", 0)?.unwrap_or(Duration::from_secs(10)),
@@ -154,10 +164,13 @@ impl Config {
     }
 }
 
-fn client(top: &mut Section, overrides: &Overrides) -> Result<Client, String> {
+fn endpoints(top: &mut Section, overrides: &Overrides) -> Result<Vec<String>, String> {
     let endpoint = overrides.endpoint.clone().or(top.text("kinesis.endpoint")?);
     let endpoint = endpoint.ok_or("kinesis.endpoint is required: set it or --endpoint to the URL of a node")?;
-    let urls: Vec<_> = endpoint.split(',').map(|url| node_url("kinesis.endpoint", url)).collect::<Result<_, _>>()?;
+    endpoint.split(',').map(|url| node_url("kinesis.endpoint", url)).collect()
+}
+
+fn client(top: &mut Section, urls: Vec<String>, overrides: &Overrides) -> Result<Client, String> {
     let mut config = ClientConfig::from_env(urls).map_err(|error| error.to_string())?;
     config.region = top.text("kinesis.region")?.unwrap_or(config.region);
     match (top.text("awsAccessKeyId")?, top.text("awsSecretAccessKey")?) {
@@ -165,6 +178,7 @@ fn client(top: &mut Section, overrides: &Overrides) -> Result<Client, String> {
         (None, None) => {}
         _ => return Err("awsAccessKeyId and awsSecretAccessKey must be set together".to_owned()),
     }
+    config.credentials = overrides.credentials.clone().or(config.credentials);
     Client::new(config).map_err(|error| error.to_string())
 }
 

@@ -38,6 +38,13 @@ pub(crate) enum Problem {
     NulBytes,
     #[error("the record continues a line that was taken to be complete and was already sent")]
     SplitLine,
+    #[error("a rotated or deleted file ends without a newline; the rest of the line may start the next file")]
+    UnfinishedLine,
+    #[error(
+        "skipHeaderLines applies to this file, but its first line is not the header of the log's earlier files; \
+         if the writer does not repeat the header after a truncation, rotate the log by rename"
+    )]
+    OtherHeader,
 }
 
 impl From<Abandoned> for Problem {
@@ -59,6 +66,8 @@ impl Problem {
             Problem::InvalidUtf16 => "invalid_utf16",
             Problem::NulBytes => "nul_bytes",
             Problem::SplitLine => "split_line",
+            Problem::UnfinishedLine => "unfinished_line",
+            Problem::OtherHeader => "other_header",
         }
     }
 }

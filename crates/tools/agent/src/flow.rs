@@ -27,6 +27,8 @@ pub(crate) struct Shared {
     pub descriptors: Descriptors,
     /// Gives equally named files of different agents different partition keys.
     pub key_seed: u32,
+    /// The modification time of the checkpoint file before this start.
+    pub saved_at: Option<i64>,
     /// Requests a save of the checkpoints.
     pub save_wanted: Arc<Notify>,
 }
@@ -92,11 +94,15 @@ impl Flow {
             ordered: config.partition_keys == PartitionKeys::File,
             options: config.checksum,
             descriptors: shared.descriptors.clone(),
+            saved_at: shared.saved_at,
         };
         let mut tracker = Tracker::new(settings, stored, clock.monotonic());
         tracker.watch(clock.monotonic());
         if let Some(error) = tracker.first_scan_error() {
             return Err(AgentError::FirstScan(error.clone()));
+        }
+        if tracker.status().followed == 0 {
+            tracing::info!(pattern = ?config.path, "no file matches the filePattern yet");
         }
         Ok(Flow {
             id,
@@ -230,14 +236,20 @@ impl Flow {
 
     fn convert(&self, pipeline: &mut Pipeline, batch: Batch, records: &mut Vec<(u128, u64, UserRecord)>) {
         let (file, now) = (batch.path, self.clock.wall());
+        let skip = |line: u64, problem: Problem| {
+            tracing::warn!(?file, line, "skipped a record: {problem}");
+            self.metrics.skipped(problem);
+        };
+        if let Some(problem) = batch.skipped {
+            skip(1, problem);
+        }
         for entry in batch.entries {
             let (line, mut notes) = (entry.record.line, Vec::from_iter(entry.problem));
             let data = match pipeline.convert(entry.record, now, &mut notes) {
                 Ok(Some(data)) => data,
                 Ok(None) => continue,
                 Err(problem) => {
-                    tracing::warn!(?file, line, "skipped a record: {problem}");
-                    self.metrics.skipped(problem);
+                    skip(line, problem);
                     continue;
                 }
             };

@@ -17,6 +17,8 @@ static DATE: LazyLock<Regex> =
 static DATED: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"^(.+?)[._-][12][0-9]{3}-?[01][0-9]-?[0-3][0-9](?:[T._:-]?[0-9]+)*(\.[A-Za-z]+)?$").expect("valid")
 });
+/// `app-7.log` or `app.log.7`.
+static COUNTED: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"^(.+?)[._-][0-9]+(\.[A-Za-z]+)?$").expect("valid"));
 /// The parts of a name that change from one rotation to the next.
 static COUNTER: LazyLock<Regex> = LazyLock::new(|| {
     let words = "Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec|Mon|Tue|Wed|Thu|Fri|Sat|Sun";
@@ -53,7 +55,16 @@ pub(crate) fn is_renumbered(original: &str, name: &str) -> bool {
 
 /// The name without its date and the numbers that follow the date.
 pub(crate) fn undated(name: &str) -> Option<String> {
-    let parts = DATED.captures(name)?;
+    without(&DATED, name)
+}
+
+/// The name without a number at its end or before its extension.
+pub(crate) fn uncounted(name: &str) -> Option<String> {
+    without(&COUNTED, name)
+}
+
+fn without(pattern: &Regex, name: &str) -> Option<String> {
+    let parts = pattern.captures(name)?;
     Some(format!("{}{}", &parts[1], parts.get(2).map_or("", |extension| extension.as_str())))
 }
 

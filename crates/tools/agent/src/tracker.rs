@@ -14,7 +14,8 @@ mod text;
 
 pub(crate) use saved::FileCheckpoint;
 
-use crate::content::{FileId, Stamp};
+use crate::content::{Content, FileId, Stamp};
+use crate::convert::Problem;
 use crate::descriptors::Descriptors;
 use crate::pattern::FilePattern;
 use crate::splitter::{End, Splitter, State};
@@ -60,6 +61,8 @@ pub(crate) struct Settings {
     /// A checksum of the flow's options. Other options can give other records.
     pub options: u32,
     pub descriptors: Descriptors,
+    /// The modification time of the checkpoint file before this start.
+    pub saved_at: Option<i64>,
 }
 
 /// Consecutive records of one file. It is empty if only skipped bytes were read.
@@ -69,6 +72,8 @@ pub(crate) struct Batch {
     /// The name under which the file was written. All generations of a log share it.
     pub log: String,
     pub entries: Vec<Entry>,
+    /// Set if the file's first line was skipped and may have been a record.
+    pub skipped: Option<Problem>,
     /// The number of the checkpoint that must be saved before the entries are sent under their writers.
     pub checkpoint: u64,
 }
@@ -90,6 +95,8 @@ pub(crate) struct Tracker {
     settings: Settings,
     /// Set until the flow's very first scan has succeeded.
     initial: Option<InitialPosition>,
+    /// Set after a restart, until a scan has found all files that are newer than the checkpoint.
+    saved_at: Option<i64>,
     files: Vec<TrackedFile>,
     /// The file and end position of each unacknowledged batch, oldest first.
     in_flight: VecDeque<(u64, Position)>,
@@ -114,6 +121,7 @@ impl Tracker {
         let files = stored.into_iter().flatten().zip(0..);
         let files: Vec<_> = files.map(|(saved, key)| TrackedFile::stored(key, saved, &settings, now)).collect();
         Tracker {
+            saved_at: settings.saved_at.filter(|_| initial.is_none()),
             settings,
             initial,
             counter: files.len() as u64,
@@ -185,7 +193,7 @@ impl Tracker {
 
     fn next_batch(&mut self, index: usize, now: Duration) -> Option<Batch> {
         let file = &mut self.files[index];
-        let had_cr_line_ends = file.read.cr_line_ends;
+        let (had_cr_line_ends, was_in_first_line) = (file.read.cr_line_ends, file.read.cursor.lines == 0);
         let entries = file.read_records(&self.settings, now).unwrap_or_else(|error| {
             if !std::mem::replace(&mut file.reported, true) {
                 tracing::warn!(file = ?file.path, %error, "cannot read a file; retrying");
@@ -209,7 +217,27 @@ impl Tracker {
         self.in_flight.push_back((file.key, file.read));
         let covered = file.covered.filter(|(offset, _)| file.read.cursor.offset <= *offset);
         let checkpoint = covered.map_or(self.checkpoints + 1, |(_, checkpoint)| checkpoint);
-        Some(Batch { path: file.path.clone(), log: file.saved.first_name.clone(), entries, checkpoint })
+        let file = &self.files[index];
+        let skipped_header = self.settings.splitter.header_lines > 0 && was_in_first_line && file.read.cursor.lines > 0;
+        let skipped = (skipped_header && self.starts_unlike_earlier_generations(file)).then_some(Problem::OtherHeader);
+        Some(Batch { path: file.path.clone(), log: file.saved.first_name.clone(), entries, skipped, checkpoint })
+    }
+
+    /// A writer does not notice a copy and truncation, and so continues without a header.
+    fn starts_unlike_earlier_generations(&self, file: &TrackedFile) -> bool {
+        let first_line = |file: &TrackedFile| {
+            let mut head = Content::open(&file.path, file.saved.id).ok()?.head().ok()?;
+            head.truncate(memchr::memchr2(b'\r', b'\n', &head).unwrap_or(head.len()));
+            Some(head).filter(|line| !line.is_empty())
+        };
+        let is_earlier = |other: &&TrackedFile| {
+            other.saved.rotated
+                && other.key != file.key
+                && other.stamp.modified <= file.stamp.modified
+                && other.saved.first_name == file.saved.first_name
+        };
+        let mut earlier = self.files.iter().filter(is_earlier).filter_map(first_line).peekable();
+        earlier.peek().is_some() && first_line(file).is_some_and(|line| earlier.all(|other| other != line))
     }
 
     /// Records that the first `batches` batches of this tracker are acknowledged completely.

@@ -1,7 +1,8 @@
 //! `anabranch agent`: ship files to streams until a stop signal.
 
-use crate::args::LogArgs;
+use crate::args::{LogArgs, ignored_endpoint};
 use crate::process::{Signals, raise_open_file_limit};
+use crate::profile::Profile;
 use anabranch_agent::{Agent, Config, Overrides, serve_metrics};
 use anabranch_telemetry::Metrics;
 use anyhow::Context;
@@ -36,6 +37,8 @@ pub struct AgentArgs {
     #[arg(long, env = "ANABRANCH_CHECK", value_parser = BoolishValueParser::new())]
     check: bool,
     #[command(flatten)]
+    profile: Profile,
+    #[command(flatten)]
     logs: LogArgs,
 }
 
@@ -44,14 +47,20 @@ pub struct AgentArgs {
 /// # Errors
 /// The configuration is invalid, the agent failed, or a second signal interrupted its shutdown.
 pub(crate) fn run(args: AgentArgs) -> anyhow::Result<()> {
-    let overrides = Overrides { endpoint: args.endpoint, checkpoint_file: args.checkpoint_file };
+    let credentials = args.profile.credentials()?;
+    let overrides = Overrides { endpoint: args.endpoint, checkpoint_file: args.checkpoint_file, credentials };
     let config = Config::load(&args.config, &overrides)?;
+    let mut warnings = config.warnings().to_vec();
+    if overrides.endpoint.is_none() {
+        let used: Vec<_> = config.endpoints().iter().map(String::as_str).collect();
+        warnings.extend(ignored_endpoint(&used, |name| std::env::var(name).ok()));
+    }
     if args.check {
-        let warnings: String = config.warnings().iter().map(|warning| format!("warning: {warning}\n")).collect();
+        let warnings: String = warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
         return Ok(write!(std::io::stdout(), "{}{warnings}", config.summary())?);
     }
     let telemetry = args.logs.start()?;
-    for warning in config.warnings() {
+    for warning in warnings {
         tracing::warn!("{warning}");
     }
     raise_open_file_limit();

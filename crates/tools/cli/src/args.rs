@@ -44,20 +44,22 @@ pub(crate) fn or_default_endpoint(urls: Vec<String>) -> Vec<String> {
     if !urls.is_empty() {
         return urls;
     }
-    if let Some(warning) = ignored_endpoint(|name| std::env::var(name).ok()) {
-        note(&warning);
+    if let Some(warning) = ignored_endpoint(&[DEFAULT_ENDPOINT], |name| std::env::var(name).ok()) {
+        note(&format!("WARNING: {warning}"));
     }
     vec![DEFAULT_ENDPOINT.to_owned()]
 }
 
-fn ignored_endpoint(variable: impl Fn(&str) -> Option<String>) -> Option<String> {
+/// A warning if the variables of AWS's tools name an endpoint that is not among `used`.
+pub(crate) fn ignored_endpoint(used: &[&str], variable: impl Fn(&str) -> Option<String>) -> Option<String> {
     let set = |name| Some((name, variable(name).filter(|url| !url.trim().is_empty())?));
     let (name, url) = AWS_ENDPOINT_VARIABLES.into_iter().find_map(set)?;
-    let plain = url.trim().trim_end_matches('/').to_ascii_lowercase().replace("//localhost:", "//127.0.0.1:");
-    (plain != DEFAULT_ENDPOINT).then(|| {
+    let plain =
+        |url: &str| url.trim().trim_end_matches('/').to_ascii_lowercase().replace("//localhost:", "//127.0.0.1:");
+    used.iter().all(|used| plain(used) != plain(&url)).then(|| {
         format!(
-            "WARNING: this command uses {DEFAULT_ENDPOINT} and ignores {name}={url}; choose a node with --endpoint or \
-             ANABRANCH_ENDPOINT"
+            "this command uses {} and ignores {name}={url}; choose a node with --endpoint or ANABRANCH_ENDPOINT",
+            used.join(",")
         )
     })
 }
@@ -115,7 +117,9 @@ mod tests {
     #[test]
     fn only_an_aws_endpoint_that_differs_from_the_default_gets_a_warning() {
         let warning = |kinesis: &str, all: &str| {
-            ignored_endpoint(|name| Some(if name.ends_with("KINESIS") { kinesis } else { all }.to_owned()))
+            ignored_endpoint(&[DEFAULT_ENDPOINT], |name| {
+                Some(if name.ends_with("KINESIS") { kinesis } else { all }.to_owned())
+            })
         };
         assert_eq!(warning("", ""), None);
         assert_eq!(warning("http://localhost:4567/", "http://s3:9000"), None);

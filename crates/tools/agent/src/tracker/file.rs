@@ -58,6 +58,8 @@ pub(super) struct TrackedFile {
     pub turn: u64,
     /// Records up to this offset may be sent once the checkpoint with this number is saved.
     pub covered: Option<(u64, u64)>,
+    /// The time of the last scan that found it live, and its head then.
+    pub last_scan: Option<(Duration, Fingerprint)>,
     /// Whether its loss or read error has been logged.
     pub reported: bool,
     pub reported_unfinished: bool,
@@ -80,6 +82,7 @@ impl TrackedFile {
             exhausted: None,
             turn: 0,
             covered: None,
+            last_scan: None,
             reported: false,
             reported_unfinished: false,
         }

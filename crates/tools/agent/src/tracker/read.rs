@@ -5,6 +5,7 @@ use super::saved::{Cut, Position};
 use super::text::{Encoding, Entry, split};
 use super::{PAUSE, QUIET, Settings};
 use crate::content::{FINGERPRINT_BYTES, Fingerprint};
+use crate::convert::Problem;
 use crate::splitter::{End, State, count_lines};
 use std::io;
 use std::time::Duration;
@@ -90,6 +91,13 @@ impl TrackedFile {
                 self.read = Position { tail, ..position };
                 self.extend_known(self.read_mark());
                 entries.iter_mut().for_each(|entry| entry.writer = self.saved.writer_of(entry.number));
+                // A rotation can fall inside a line. With a timeout, the user expects lines without a newline.
+                if self.read.unterminated
+                    && settings.unfinished_line_timeout.is_none()
+                    && let Some(last) = entries.last_mut()
+                {
+                    last.problem.get_or_insert(Problem::UnfinishedLine);
+                }
                 return Ok(Some(entries));
             }
             if at_end && compressed {

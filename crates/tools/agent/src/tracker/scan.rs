@@ -2,6 +2,7 @@
 
 use super::file::{Presence, TrackedFile};
 use super::generations::Rotation;
+use super::saved::Position;
 use super::successor::{COMPARED_BYTES, Successor, derivation, has_input};
 use super::{GRACE, InitialPosition, QUIET, Tracker, UNFINISHED};
 use crate::content::{Content, FileId, Stamp};
@@ -30,6 +31,23 @@ pub(super) struct Deferred {
 
 impl Tracker {
     pub(super) fn scan(&mut self, now: Duration) {
+        let last_key = self.counter;
+        self.scan_once(now);
+        let Some(saved_at) = self.saved_at else { return };
+        if self.errors.is_empty() {
+            self.saved_at = None;
+        }
+        // A log that was created while the agent was down can have been rotated too.
+        let (known, mut new): (Vec<_>, Vec<_>) = self.files.iter_mut().partition(|file| file.key <= last_key);
+        let logs: HashSet<_> = known.iter().map(|file| &file.saved.first_name).collect();
+        new.retain(|file| !file.saved.rotated && !logs.contains(&file.saved.first_name));
+        if !new.is_empty() {
+            new.into_iter().for_each(|file| file.assume_empty_at(saved_at));
+            self.scan_once(now);
+        }
+    }
+
+    fn scan_once(&mut self, now: Duration) {
         let mut errors = HashSet::new();
         // Truncations are detected before listing, so that the listing includes their copies.
         for file in &mut self.files {
@@ -132,7 +150,7 @@ impl Tracker {
         };
         // If several tracked files fit, the one with the most evidence wins.
         self.files.sort_by_key(|file| Reverse((file.read.cursor.offset, file.saved.known.offset, file.saved.head.len)));
-        let mut assumed = self.files.iter().filter_map(Rotation::assumed_for).collect();
+        let mut assumed = self.files.iter().filter_map(|file| Rotation::assumed_for(file, now)).collect();
         for kind in [Successor::SameInode, Successor::Copy, Successor::ShorterCopy, Successor::OfEmpty] {
             if kind == Successor::OfEmpty {
                 self.select_generations(&mut untracked, std::mem::take(&mut assumed), listing);
@@ -150,7 +168,7 @@ impl Tracker {
             unclaimed(listed, self.adopt(listed, now).map(|()| true));
         }
         if !raced {
-            self.files.iter_mut().for_each(|file| file.finish_scan(&self.settings));
+            self.files.iter_mut().for_each(|file| file.finish_scan(&self.settings, now));
         }
         if errors.is_empty() {
             self.initial = None;
@@ -167,7 +185,7 @@ impl Tracker {
             let file = by_key[&rotation.key];
             file.presence == Presence::Stored || file.may_hide_rotation()
         });
-        let shown = self.files.iter().filter_map(Rotation::shown_by);
+        let shown = self.files.iter().filter_map(|file| Rotation::shown_by(file, listing));
         let rotations: Vec<_> = shown.chain(assumed).collect();
         let names: HashSet<_> = listing.files.iter().map(|listed| &listed.name).collect();
         for listed in untracked {
@@ -211,7 +229,11 @@ impl Tracker {
         if self.initial.is_some_and(|initial| initial == InitialPosition::End || listed.selection != Selection::Match) {
             file.skip_existing(listed.stamp.size)?;
         }
-        tracing::info!(file = ?listed.path, offset = file.read.cursor.offset, "tracking a file");
+        if file.read == Position::default() {
+            tracing::info!(file = ?listed.path, "tracking a file from its start");
+        } else {
+            tracing::info!(file = ?listed.path, "tracking a file; a new flow does not send its existing lines");
+        }
         file.rest(&self.settings.descriptors);
         self.deferred.remove(&listed.id);
         self.files.push(file);
@@ -288,7 +310,8 @@ impl Tracker {
         self.files.retain(|file| {
             let name = names::plain(&file.saved.name);
             // A later scan could select such a file as an unseen generation, and would then send it again.
-            let has_rotated_name = || name != names::plain(&file.saved.first_name) || names::undated(name).is_some();
+            let has_counter = || names::undated(name).or_else(|| names::uncounted(name)).is_some();
+            let has_rotated_name = || name != names::plain(&file.saved.first_name) || has_counter();
             (file.presence == Presence::Listed && (file.selected || has_rotated_name()))
                 || file.unchanged_for(now) < GRACE
                 || (file.is_reachable() && file.bytes_after(file.read) > 0)

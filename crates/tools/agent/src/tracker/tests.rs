@@ -57,6 +57,7 @@ impl World {
             ordered: false,
             options: 0,
             descriptors: Descriptors::new(100),
+            saved_at: None,
         };
         let mut tracker = Tracker::new(settings.clone(), None, now);
         tracker.scan(now);
@@ -140,6 +141,7 @@ impl World {
             if self.saved.as_ref().is_none_or(|saved| saved.0 < checkpoint) {
                 self.saved = self.tracker.checkpoint();
             }
+            self.problems.extend(batches.iter().filter_map(|batch| batch.skipped));
             self.read_batches += batches.len() as u64;
             for entry in batches.into_iter().flat_map(|batch| batch.entries) {
                 if self.identities.insert((entry.writer, entry.number)) {
@@ -262,11 +264,6 @@ proptest! {
         let header = [String::new(), "id,text\n".to_owned(), "h".repeat(1500) + "\n"][header].clone();
         let mut world = World::new(glob, &header);
         world.form = form;
-        // If a file is empty before and after its first rotation, such a name looks like another log.
-        if form == "app.#.log" {
-            world.write(1);
-            world.scan();
-        }
         if closed {
             world.settings.descriptors = Descriptors::new(0);
             world.crash();
@@ -278,6 +275,7 @@ proptest! {
         world.stream.sort();
         prop_assert!(world.stream == world.written, "{} of {} lines", world.stream.len(), world.written.len());
         prop_assert_eq!(world.tracker.status().backlog_bytes, 0);
+        prop_assert!(world.problems.is_empty(), "{:?}", world.problems);
     }
 }
 

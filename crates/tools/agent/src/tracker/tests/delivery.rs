@@ -116,3 +116,30 @@ fn the_checkpoints_of_every_version_resume_where_they_stopped() {
         assert_eq!((world.stream.concat().as_str(), world.lost()), ("3\n5\n", 0));
     }
 }
+
+#[test]
+fn a_line_that_a_rotation_cuts_in_two_is_reported() {
+    for rotation in [Event::Rename, Event::CopyTruncate(false)] {
+        let mut world = World::new("app.log", "");
+        world.append("app.log", "one\ntw");
+        world.ship_after(Duration::ZERO);
+        apply(&mut world, rotation);
+        world.append("app.log", "o\n");
+        world.settle();
+        assert_eq!(world.stream, ["one\n", "o\n", "tw"]);
+        assert_eq!(world.problems, [Problem::UnfinishedLine]);
+    }
+}
+
+#[test]
+fn a_row_that_is_skipped_because_the_writer_did_not_repeat_its_header_is_reported() {
+    let mut world = World::new("app.log", "id\n");
+    for (header, row) in [("id\n", "1\n"), ("", "2\n"), ("id\n", "3\n")] {
+        world.header = header.to_owned();
+        apply(&mut world, Event::CopyTruncate(false));
+        world.append("app.log", row);
+        world.settle();
+    }
+    assert_eq!(world.stream, ["1\n", "3\n"]);
+    assert_eq!(world.problems, [Problem::OtherHeader]);
+}

@@ -2,6 +2,7 @@
 
 use super::*;
 use std::os::unix::fs::symlink;
+use std::time::SystemTime;
 
 #[test]
 fn generations_that_were_never_seen_are_read_under_any_numbered_name_and_in_order() {
@@ -188,4 +189,110 @@ fn more_files_than_descriptors_are_followed_and_the_loss_of_a_closed_one_is_coun
     fs::remove_file(&world.tracker.files.iter().find(|file| file.content.is_none()).unwrap().path).unwrap();
     world.settle();
     assert_eq!((world.stream.len(), world.lost()), (40, 1));
+}
+
+#[test]
+fn the_first_copy_of_a_log_that_was_empty_at_the_last_scan_is_read() {
+    for (compressed, later_lines) in [(false, 0), (false, 3), (true, 0), (true, 3)] {
+        let mut world = World::new("app.log", "");
+        world.form = "app.#.log";
+        // The clock of a file system is coarse, and the test is faster than any writer.
+        fs::File::open(world.path("app.log")).unwrap().set_modified(SystemTime::now() - GRACE).unwrap();
+        world.scan();
+        world.write(5);
+        apply(&mut world, Event::CopyTruncate(false));
+        if compressed {
+            apply(&mut world, Event::Compress(false));
+        }
+        world.write(later_lines);
+        world.settle();
+        assert_eq!((&world.stream, world.lost()), (&world.written, 0), "compressed: {compressed}");
+    }
+}
+
+#[test]
+fn the_log_of_another_process_is_not_taken_for_such_a_copy() {
+    // It is written after the followed log, was created long before that log's first line, or starts differently.
+    for (start, other_ahead, own_ahead) in [("", 1, 0), ("", 0, 60), ("first\n", 0, 1)] {
+        let mut world = World::with_files("app.log", "", &[("app.log", start)]);
+        world.append("app.1.log", "another process\n");
+        world.write(1);
+        let now = SystemTime::now();
+        for (name, seconds) in [("app.1.log", other_ahead), ("app.log", own_ahead)] {
+            fs::File::open(world.path(name)).unwrap().set_modified(now + PAUSE * seconds).unwrap();
+        }
+        world.settle();
+        assert_eq!(world.stream, world.written, "{start:?}, {other_ahead}, {own_ahead}");
+    }
+}
+
+#[test]
+fn a_log_that_was_created_and_rotated_during_an_outage_is_read_in_full() {
+    let target = "../elsewhere/0.log";
+    for (live, form) in [("app.log", "app.#.log"), ("app.log", "old/app.log.#"), (target, "../elsewhere/0.log.#")] {
+        let mut world = World::with_files("app.log", "", &[]);
+        world.form = form;
+        world.append(&world.rotated(9), "from before the first start\n");
+        fs::File::open(world.path(&world.rotated(9))).unwrap().set_modified(SystemTime::now() - GRACE * 2).unwrap();
+        let saved_at = (SystemTime::now() - GRACE).duration_since(SystemTime::UNIX_EPOCH).unwrap();
+        world.settings.saved_at = Some(saved_at.as_nanos() as i64);
+        world.crash();
+        if live == target {
+            symlink(target, world.path("app.log")).unwrap();
+        }
+        world.write(5);
+        world.rename(live, &world.rotated(1));
+        world.write(5);
+        world.settle();
+        world.crash();
+        world.settle();
+        assert_eq!((&world.stream, world.lost()), (&world.written, 0), "{form}");
+    }
+}
+
+#[test]
+fn generations_in_a_directory_for_each_month_are_read() {
+    let mut world = World::new("app.log", "");
+    world.write(20);
+    world.ship_after(Duration::ZERO);
+    world.crash();
+    for month in ["2026-01", "2026-02", "2026-03"] {
+        world.write(5);
+        fs::create_dir(world.path(month)).unwrap();
+        world.rename("app.log", &format!("{month}/app-{month}-01-1.log"));
+    }
+    world.append("old/app-2026-03-01-1.log", "restored by hand\n");
+    world.write(5);
+    world.settle();
+    world.stream.sort();
+    assert_eq!((&world.stream, world.lost()), (&world.written, 0));
+}
+
+#[test]
+fn the_numbered_files_that_a_link_pointed_to_during_an_outage_are_read_once() {
+    let mut world = World::with_files("app.log", "", &[]);
+    for number in 8..=13 {
+        let _ = fs::remove_file(world.path("app.log"));
+        symlink(format!("../elsewhere/web-{number}.log"), world.path("app.log")).unwrap();
+        world.write(5);
+        if !(9..=10).contains(&number) {
+            world.settle();
+            world.settle();
+            world.crash();
+        }
+    }
+    world.stream.sort();
+    assert_eq!((&world.stream, world.lost()), (&world.written, 0));
+}
+
+#[test]
+fn the_removal_of_a_link_selects_no_other_numbered_file() {
+    let mut world = World::with_files("app.log", "", &[]);
+    symlink("../elsewhere/worker-1.log", world.path("app.log")).unwrap();
+    world.write(5);
+    world.settle();
+    fs::remove_file(world.path("app.log")).unwrap();
+    world.append("../elsewhere/worker-2.log", "another process\n");
+    world.settle();
+    assert_eq!(world.stream, world.written);
 }
