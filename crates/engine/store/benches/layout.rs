@@ -287,7 +287,7 @@ fn families(flags: &Flags, dir: &Path) {
         if (bucket + 1).is_power_of_two() || bucket + 1 == per_database {
             let each = u32::try_from(databases).expect("few");
             println!(
-                "with {} families: batch that takes a spare {:?}, flush that makes the next {:?}, rss_kib={}",
+                "with {} families: batch that creates a bucket {:?}, flush that creates its column family {:?}, rss_kib={}",
                 bucket + 1,
                 writing / each,
                 flushing / each,

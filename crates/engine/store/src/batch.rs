@@ -4,6 +4,7 @@
 //! instead of copied.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 
@@ -14,7 +15,7 @@ use crate::StoreError;
 pub enum Family {
     /// Applied index, membership, shard rows, deduplication windows and leases. Always exists.
     Meta,
-    /// Records of one time bucket; keys start with a 4-byte shard number.
+    /// Records of one time bucket; keys start with a 4-byte shard number. A flush may delete the empty key.
     Bucket(u32),
 }
 
@@ -39,6 +40,22 @@ pub enum Operation<'a> {
     DropBucket(u32),
 }
 
+/// One change that owns its bytes.
+pub(crate) enum Change {
+    /// A value of `None` deletes the key.
+    Set {
+        family: Family,
+        key: Bytes,
+        value: Option<Bytes>,
+    },
+    DeleteRange {
+        family: Family,
+        keys: Range<Bytes>,
+    },
+    CreateBucket(u32),
+    DropBucket(u32),
+}
+
 /// An operation, with the lengths of its byte strings in the buffer.
 #[derive(Debug, Clone)]
 enum Recorded {
@@ -58,7 +75,7 @@ pub struct Batch {
     shared_bytes: usize,
 }
 
-/// The approximate memtable overhead of one entry.
+/// The approximate overhead of one entry.
 const OPERATION_OVERHEAD_BYTES: usize = 32;
 
 impl Batch {
@@ -73,11 +90,17 @@ impl Batch {
         self.recorded.push(Recorded::Put { family, key: key.len(), value: value.len() });
     }
 
-    /// Sets `key` to `value` without copying the value into the batch.
+    /// Sets `key` to `value` without copying the value. The store may keep the whole buffer of `value` until a flush, so
+    /// the caller reports the rest of that buffer with [`Batch::count_pinned`].
     pub fn put_shared(&mut self, family: Family, key: &[u8], value: Bytes) {
         self.data.extend_from_slice(key);
         self.shared_bytes += value.len();
         self.recorded.push(Recorded::PutShared { family, key: key.len(), value });
+    }
+
+    /// Counts `bytes` that shared values keep in memory in addition to their own.
+    pub fn count_pinned(&mut self, bytes: usize) {
+        self.shared_bytes += bytes;
     }
 
     /// Removes `key` if it exists.
@@ -120,7 +143,7 @@ impl Batch {
         self.recorded.is_empty()
     }
 
-    /// Keys and values in bytes, plus a fixed overhead per operation.
+    /// Keys, values and pinned memory in bytes, plus a fixed overhead per operation.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.data.len() + self.shared_bytes + self.recorded.len() * OPERATION_OVERHEAD_BYTES
@@ -148,10 +171,30 @@ impl Batch {
         })
     }
 
-    /// Checks that every operation's bucket exists, given which ones exist before the batch. Returns the number of
-    /// buckets that the batch creates.
-    pub(crate) fn check(&self, exists: impl Fn(u32) -> bool) -> Result<usize, StoreError> {
-        let mut creates = 0;
+    /// The operations in the order they were added. Their keys and copied values share one buffer.
+    pub(crate) fn into_changes(self) -> impl Iterator<Item = Change> {
+        let mut rest = Bytes::from(self.data.into_boxed_slice());
+        self.recorded.into_iter().map(move |recorded| {
+            let mut take = |length: usize| rest.split_to(length);
+            match recorded {
+                Recorded::Put { family, key, value } => {
+                    Change::Set { family, key: take(key), value: Some(take(value)) }
+                }
+                Recorded::PutShared { family, key, value } => {
+                    Change::Set { family, key: take(key), value: Some(value) }
+                }
+                Recorded::Delete { family, key } => Change::Set { family, key: take(key), value: None },
+                Recorded::DeleteRange { family, from, to } => {
+                    Change::DeleteRange { family, keys: take(from)..take(to) }
+                }
+                Recorded::CreateBucket(bucket) => Change::CreateBucket(bucket),
+                Recorded::DropBucket(bucket) => Change::DropBucket(bucket),
+            }
+        })
+    }
+
+    /// Checks that every operation's bucket exists, given which ones exist before the batch.
+    pub(crate) fn check(&self, exists: impl Fn(u32) -> bool) -> Result<(), StoreError> {
         let mut changed = BTreeMap::new();
         for recorded in &self.recorded {
             match *recorded {
@@ -166,15 +209,14 @@ impl Batch {
                     }
                 }
                 Recorded::CreateBucket(bucket) => {
-                    let there = changed.insert(bucket, true).unwrap_or_else(|| exists(bucket));
-                    creates += usize::from(!there);
+                    changed.insert(bucket, true);
                 }
                 Recorded::DropBucket(bucket) => {
                     changed.insert(bucket, false);
                 }
             }
         }
-        Ok(creates)
+        Ok(())
     }
 }
 
@@ -221,8 +263,7 @@ mod tests {
         batch.create_bucket(1);
         batch.put(Family::Bucket(1), b"k", b"v");
         batch.drop_bucket(1);
-        assert_eq!(batch.check(|_| false), Ok(1));
-        assert_eq!(batch.check(|_| true), Ok(0));
+        assert_eq!(batch.check(|_| false), Ok(()));
         batch.put(Family::Bucket(1), b"k", b"v");
         assert_eq!(batch.check(|_| true), Err(StoreError::UnknownBucket { bucket: 1 }));
     }

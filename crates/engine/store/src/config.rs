@@ -5,10 +5,11 @@ pub struct StoreOptions {
     /// The owner must call [`Store::flush`](crate::Store::flush) before
     /// [`Store::unflushed_bytes`](crate::Store::unflushed_bytes) exceeds this. Default 32 MiB.
     ///
-    /// As a backstop, a column family whose memtable reaches twice this size triggers an atomic flush. With `n` column
-    /// families being written, a store holds at most about `2 n + 1` times this size, and normally no more than this
-    /// size.
+    /// As a backstop, a store that holds twice this size flushes before its next write.
     pub flush_after_bytes: usize,
+    /// A flush of at least this size writes its SST files directly and ingests them. Default 1 MiB. A smaller one goes
+    /// through the memtables, which costs two more copies but fewer syncs.
+    pub ingest_from_bytes: u64,
     /// The maximum number of open SST files. Default 128. Each pins the top level of its index in the shared cache.
     pub open_files_max: u32,
     /// The free disk space that a compaction leaves for concurrent flushes. Default 256 MiB.
@@ -22,7 +23,13 @@ pub struct StoreOptions {
 
 impl Default for StoreOptions {
     fn default() -> Self {
-        Self { flush_after_bytes: 32 << 20, open_files_max: 128, compaction_reserve_bytes: 256 << 20, compress: true }
+        Self {
+            flush_after_bytes: 32 << 20,
+            ingest_from_bytes: 1 << 20,
+            open_files_max: 128,
+            compaction_reserve_bytes: 256 << 20,
+            compress: true,
+        }
     }
 }
 
@@ -31,9 +38,10 @@ impl Default for StoreOptions {
 pub struct SharedOptions {
     /// The size of the block cache. Default 64 MiB.
     pub block_cache_bytes: usize,
-    /// The memtable budget of all stores (D16). Default 256 MiB. Above it, the store being written flushes atomically.
+    /// The memory for the unflushed writes of all stores (D16). Default 256 MiB. Above it, a store that holds more than
+    /// an even share flushes before its next write.
     pub memtable_bytes_max: usize,
-    /// The number of concurrent flushes, across all stores. Default 2.
+    /// The number of concurrent memtable flushes, across all stores. Default 2.
     pub flush_threads: u16,
     /// The write rate limit for flushes and compactions, across all stores. Default none.
     pub write_bytes_per_second: Option<u32>,

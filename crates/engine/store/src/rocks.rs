@@ -1,14 +1,20 @@
 //! The RocksDB store: one database per replication group, with its WAL disabled.
 //!
-//! Buckets live in numbered column families, and the [`ledger`] maps one to the other. Creating a bucket takes a spare
-//! column family and dropping one changes a record, so both are ordinary writes in the atomic batch. Creating and
-//! removing column families is slow and immediately durable, so it happens in [`flush`].
+//! Writes are [`held`] in memory, and reads merge them with the database. Only a [`flush`] changes the database, in one
+//! atomic step, so a write never waits for RocksDB.
 //!
-//! Lock order: `flushing`, `compaction_disabled`, `pool`, `buckets`.
+//! Buckets live in numbered column families, and the [`ledger`] maps one to the other. Creating or dropping a bucket
+//! changes a record, which is an ordinary write. Creating and removing column families is slow and immediately durable,
+//! so it happens in a flush.
+//!
+//! Lock order: `flushing`, `compaction_disabled`, `state`.
 
+mod budget;
 mod files;
 mod filtered;
 mod flush;
+mod held;
+mod ingest;
 mod intact;
 mod ledger;
 mod linked;
@@ -26,12 +32,14 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
-use rocksdb::{Options, WriteOptions};
+use parking_lot::Mutex;
+use rocksdb::Options;
 
+use self::budget::Charge;
 use self::files::Files;
 use self::ledger::FamilyNumber;
 pub use self::options::SharedResources;
+use self::write::State;
 use crate::{
     Batch, Direction, Family, FoundVisitor, KeyRange, OpenError, Rewrite, Store, StoreError, StoreOptions, StoreStats,
     Visitor,
@@ -49,14 +57,13 @@ pub struct RocksStore {
     db: Db,
     bucket_options: Options,
     compaction_reserve_bytes: u64,
+    ingest_from_bytes: u64,
     /// Column families whose automatic compaction is off.
     compaction_disabled: Mutex<BTreeSet<FamilyNumber>>,
-    write_options: WriteOptions,
-    /// Held during a flush. A column family created after the flush selected its set could receive part of a batch, and
-    /// the flush would then persist only the other part.
+    /// Held by whatever writes to the database.
     flushing: Mutex<()>,
-    pool: Mutex<FamilyPool>,
-    buckets: RwLock<Buckets>,
+    state: Mutex<State>,
+    charge: Charge,
     unflushed_bytes: AtomicU64,
     /// The size of the SST files at the last flush, plus the bytes of a running one.
     flushed_bytes: AtomicU64,
@@ -69,17 +76,6 @@ pub struct RocksStore {
 
 /// The column family of each bucket.
 type Buckets = BTreeMap<u32, FamilyNumber>;
-
-/// The column families that hold no live bucket. Its lock also serializes writers.
-#[derive(Debug)]
-struct FamilyPool {
-    /// Empty column families, ready to become buckets.
-    spares: Vec<FamilyNumber>,
-    /// The column families of dropped buckets. The next flush makes the drops durable and then removes them.
-    pending_drops: Vec<FamilyNumber>,
-    /// Higher than the number of any column family or record.
-    next_number: FamilyNumber,
-}
 
 impl RocksStore {
     /// Opens the store in `dir`, or creates one if `dir` is missing or empty.
@@ -103,7 +99,7 @@ impl RocksStore {
     }
 
     /// Translates an error and latches the first one. Corruption is recorded for the next open.
-    fn fail(&self, operation: &'static str, error: rocksdb::Error) -> StoreError {
+    fn fail(&self, operation: &'static str, error: impl Into<String>) -> StoreError {
         let error = self.read_failed(operation, error);
         // Keep the first failure, since it causes the later ones.
         let is_first = self.failure.set(error.to_string()).is_ok();
@@ -117,7 +113,7 @@ impl RocksStore {
     }
 
     /// Translates an error without latching it. Corruption shows in the statistics from now on.
-    fn read_failed(&self, operation: &'static str, error: rocksdb::Error) -> StoreError {
+    fn read_failed(&self, operation: &'static str, error: impl Into<String>) -> StoreError {
         let error = translate(operation, error);
         if matches!(error, StoreError::Corrupt { .. }) {
             self.files.note_corruption();
@@ -141,22 +137,23 @@ fn is_corruption(error: &rocksdb::Error) -> bool {
     error.kind() == rocksdb::ErrorKind::Corruption || is_lost
 }
 
-/// Classifies a RocksDB error.
-fn translate(operation: &'static str, error: rocksdb::Error) -> StoreError {
-    let kind = error.kind();
-    let reason = error.into_string();
-    match kind {
-        rocksdb::ErrorKind::Corruption => StoreError::Corrupt { operation, reason },
-        rocksdb::ErrorKind::IOError if reason.contains("No space left on device") => {
-            StoreError::DiskFull { operation, reason }
-        }
+/// Classifies an error by RocksDB's message.
+fn translate(operation: &'static str, error: impl Into<String>) -> StoreError {
+    let reason = error.into();
+    match reason.split(':').next() {
+        Some("Corruption") => StoreError::Corrupt { operation, reason },
+        Some("IO error") if reason.contains("No space left on device") => StoreError::DiskFull { operation, reason },
         _ => StoreError::Engine { operation, reason },
     }
 }
 
 impl Store for RocksStore {
     fn write(&self, batch: Batch) -> Result<(), StoreError> {
-        self.write_batch(&batch)
+        self.write_batch(batch)
+    }
+
+    fn may_stall(&self) -> bool {
+        self.charge.is_nearly_full()
     }
 
     fn flush(&self) -> Result<(), StoreError> {
@@ -193,7 +190,7 @@ impl Store for RocksStore {
     }
 
     fn buckets(&self) -> Vec<u32> {
-        self.buckets.read().keys().copied().collect()
+        self.state.lock().buckets.keys().copied().collect()
     }
 
     fn unflushed_bytes(&self) -> u64 {

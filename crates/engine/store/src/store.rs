@@ -48,11 +48,18 @@ pub trait Store: Send + Sync + 'static {
     /// Creating an existing bucket and dropping a missing one are no-ops, so replaying log entries is harmless. A
     /// dropped bucket disappears for readers immediately. Its data is deleted after a flush makes the drop durable.
     ///
+    /// It waits for the disk only if the memory for unflushed writes is full.
+    ///
     /// # Errors
     /// [`StoreError::UnknownBucket`] if an operation names a bucket that does not exist at that point in the batch.
     /// Nothing is changed then. Any other error is latched: the store serves reads but rejects writes and flushes until
     /// it is reopened.
     fn write(&self, batch: Batch) -> Result<(), StoreError>;
+
+    /// Whether the next write may wait for a flush.
+    fn may_stall(&self) -> bool {
+        false
+    }
 
     /// Makes all earlier writes durable, atomically across column families.
     ///
@@ -116,15 +123,15 @@ pub trait Store: Send + Sync + 'static {
     /// The buckets that exist, ascending.
     fn buckets(&self) -> Vec<u32>;
 
-    /// Bytes written since the last flush began, as counted by [`Batch::bytes`]. Includes those of a failed flush.
+    /// The memory of the writes since the last flush began, which is at least their [`Batch::bytes`]. Includes those of a
+    /// failed flush.
     fn unflushed_bytes(&self) -> u64;
 
     /// Flushes and creates a copy in `dir` that opens as a separate store. `dir` must not exist, but its parent must.
     /// Returns the metadata entry `row` as it is in the copy, which identifies the point in time that was copied.
     ///
-    /// Writes block at that point until those since the flush are flushed too. On the same file system the copy shares
-    /// the SST files, including any corruption, so all existing data is verified first. That can take minutes and fails
-    /// as soon as `is_wanted` returns false.
+    /// On the same file system the copy shares the SST files, including any corruption, so all existing data is verified
+    /// first. That can take minutes and fails as soon as `is_wanted` returns false.
     ///
     /// # Errors
     /// Those of [`Store::flush`], and errors of verifying and copying. The caller must then remove `dir`.

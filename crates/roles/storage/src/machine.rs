@@ -116,6 +116,7 @@ impl Machine for ShardMachine {
                         let index = planted::index_of(planted::Bug::AppliesByLocalCount, index);
                         let outcome =
                             state.get_or_insert_with(|| shared.state.write()).apply(index, &command, &mut effects);
+                        write_mutations(std::mem::take(&mut effects.mutations), command.len(), &mut batch);
                         outcome.map_err(|error| MachineError(error.to_string()))?
                     }
                 });
@@ -124,7 +125,7 @@ impl Machine for ShardMachine {
             state.map_or_else(|| shared.state.read().latest(), |state| state.latest())
         };
         let changes = Changes::of(&effects, has_raft_entry);
-        write_mutations(effects.take_mutations(), &mut batch);
+        write_mutations(effects.take_mutations(), 0, &mut batch);
         batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
         shared.store.write(batch).map_err(|error| MachineError(error.to_string()))?;
         // Advance only after the write: a flush reports this position, and the log is purged up to it.
@@ -133,9 +134,10 @@ impl Machine for ShardMachine {
         Ok(outcomes)
     }
 
-    /// A small table command can examine large items, and any coordination entry may wait for a table query.
+    /// A small table command can examine large items, and any coordination entry may wait for a table query. Any
+    /// entry may wait for a flush while memory is short.
     fn may_be_slow(&self, command: &[u8]) -> bool {
-        anabranch_coordination::is_entry(command)
+        anabranch_coordination::is_entry(command) || self.current.load().store.may_stall()
     }
 
     fn begin_flush(&mut self) -> FlushJob {

@@ -37,7 +37,7 @@ pub fn describe() {
     describe_counter!(READS_THROTTLED, Unit::Count, "read calls throttled by shard limits or a busy disk");
     describe_counter!(SCRUBBED_BYTES, Unit::Bytes, "bytes read by the scrub and by verifications for repairs");
     describe_counter!(SCRUB_PASSES, Unit::Count, "completed passes of the scrub over all replicas of this node");
-    describe_gauge!(UNFLUSHED, Unit::Bytes, "applied bytes not yet flushed to the store, by group");
+    describe_gauge!(UNFLUSHED, Unit::Bytes, "memory of the applied writes that await a flush, by group");
     describe_gauge!(BUCKETS, Unit::Count, "buckets of records, by group");
     describe_gauge!(RECLAIMABLE, Unit::Bytes, "disk space that pending rewrites of buckets will free, by group");
 }

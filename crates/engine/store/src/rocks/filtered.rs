@@ -2,16 +2,70 @@
 
 #![allow(unsafe_code, reason = "the table filter exists only in the C API")]
 
-use std::ffi::{CStr, c_char, c_uchar, c_void};
+use std::ffi::{CStr, CString, c_char, c_uchar, c_void};
 use std::marker::PhantomData;
 use std::ops::{ControlFlow, Range};
 use std::{ptr, slice};
 
 use librocksdb_sys as ffi;
-use rocksdb::{AsColumnFamilyRef, AsRawPtr, ReadTier};
+use rocksdb::{AsColumnFamilyRef, AsRawPtr};
 
 use super::{Db, Handle};
 use crate::Visitor;
+
+/// Precedes the sequence number in the host id of a file that a flush has ingested.
+const INGESTED_AT: &str = "ingested at ";
+
+/// What the table filter can tell about a file. It does not see the file's name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Origin {
+    /// RocksDB wrote the file under this number. Files from outside all have the number 1.
+    Number(u64),
+    /// A flush ingested it with this sequence number.
+    Ingested(u64),
+}
+
+/// The host id by which the filter recognises a file that is ingested with `sequence`.
+pub(super) fn ingested_host_id(sequence: u64) -> CString {
+    CString::new(format!("{INGESTED_AT}{sequence}")).expect("it has no zero byte")
+}
+
+/// The level of each file of the column family `name`, and both origins that it may have. The oldest run is first.
+pub(super) fn files_of(db: &Db, name: &str) -> Vec<(i32, [Origin; 2])> {
+    // SAFETY: the indexes are below the count, and the strings are read before the list is destroyed.
+    unsafe {
+        let files = ffi::rocksdb_livefiles(db.as_raw_ptr());
+        let text = |text| CStr::from_ptr(text).to_string_lossy();
+        let describe = |at| {
+            let file = text(ffi::rocksdb_livefiles_name(files, at));
+            let number = file.trim_start_matches('/').trim_end_matches(".sst").parse();
+            let number = Origin::Number(number.expect("RocksDB names files by their number"));
+            let sequence = Origin::Ingested(ffi::rocksdb_livefiles_largest_seqno(files, at));
+            (ffi::rocksdb_livefiles_level(files, at), [number, sequence])
+        };
+        // RocksDB lists the newest run first. Sequence numbers give no order, because a compaction may reset them.
+        let all = (0..ffi::rocksdb_livefiles_count(files)).rev();
+        let own = all.filter(|at| text(ffi::rocksdb_livefiles_column_family_name(files, *at)) == name);
+        let described = own.map(describe).collect();
+        ffi::rocksdb_livefiles_destroy(files);
+        described
+    }
+}
+
+/// Runs a call of the C API that reports failure through its last argument. An error is RocksDB's message.
+pub(super) fn checked<T>(call: impl FnOnce(*mut *mut c_char) -> T) -> Result<T, String> {
+    let mut error = ptr::null_mut();
+    let result = call(&raw mut error);
+    if error.is_null() {
+        return Ok(result);
+    }
+    // SAFETY: the call has stored an allocated string, which the caller must free.
+    unsafe {
+        let reason = CStr::from_ptr(error).to_string_lossy().into_owned();
+        ffi::rocksdb_free(error.cast());
+        Err(reason)
+    }
+}
 
 /// The entries of the memtables and of some SST files, as they were when it was created.
 pub(super) struct Filtered<'a> {
@@ -23,24 +77,19 @@ pub(super) struct Filtered<'a> {
 }
 
 impl<'a> Filtered<'a> {
-    /// `accepts` receives the number under which each file was written. Without it, no file is opened.
-    pub(super) fn new<F: Fn(u64) -> bool>(
+    pub(super) fn new<F: Fn(Origin) -> bool>(
         db: &'a Db,
         family: &'a Handle<'_>,
         keys: Range<&'a [u8]>,
-        accepts: Option<&'a F>,
+        accepts: &'a F,
     ) -> Self {
         // SAFETY: every pointer that RocksDB keeps is borrowed for `'a`, and `drop` frees the options last.
         unsafe {
             let options = ffi::rocksdb_readoptions_create();
             ffi::rocksdb_readoptions_set_fill_cache(options, 0);
             ffi::rocksdb_readoptions_set_iterate_upper_bound(options, keys.end.as_ptr().cast(), keys.end.len());
-            if let Some(accepts) = accepts {
-                let state = ptr::from_ref(accepts).cast_mut().cast();
-                ffi::rocksdb_readoptions_set_table_filter(options, state, None, Some(filter::<F>));
-            } else {
-                ffi::rocksdb_readoptions_set_read_tier(options, ReadTier::Memtable as i32);
-            }
+            let state = ptr::from_ref(accepts).cast_mut().cast();
+            ffi::rocksdb_readoptions_set_table_filter(options, state, None, Some(filter::<F>));
             let iterator = ffi::rocksdb_create_iterator_cf(db.as_raw_ptr(), options, family.inner());
             Filtered { iterator, options, from: keys.start, borrowed: PhantomData }
         }
@@ -60,14 +109,7 @@ impl<'a> Filtered<'a> {
                 }
                 ffi::rocksdb_iter_next(self.iterator);
             }
-            let mut error = ptr::null_mut();
-            ffi::rocksdb_iter_get_error(self.iterator, &raw mut error);
-            if error.is_null() {
-                return Ok(ControlFlow::Continue(()));
-            }
-            let reason = CStr::from_ptr(error).to_string_lossy().into_owned();
-            ffi::rocksdb_free(error.cast());
-            Err(reason)
+            checked(|error| ffi::rocksdb_iter_get_error(self.iterator, error)).map(ControlFlow::Continue)
         }
     }
 }
@@ -83,12 +125,19 @@ impl Drop for Filtered<'_> {
 }
 
 /// RocksDB calls it on the thread that creates or moves the iterator.
-unsafe extern "C" fn filter<F: Fn(u64) -> bool>(
+unsafe extern "C" fn filter<F: Fn(Origin) -> bool>(
     state: *mut c_void,
     table: *const ffi::rocksdb_table_properties_t,
 ) -> c_uchar {
     // SAFETY: `state` is the `&F` of `Filtered::new`, and `table` is valid during the call.
-    unsafe { (*state.cast::<F>())(ffi::rocksdb_table_properties_orig_file_number(table)).into() }
+    unsafe {
+        let mut length = 0;
+        let host_id = ffi::rocksdb_table_properties_db_host_id(table, &raw mut length);
+        let sequence =
+            str::from_utf8(bytes(host_id, length)).ok().and_then(|id| id.strip_prefix(INGESTED_AT)?.parse().ok());
+        let number = Origin::Number(ffi::rocksdb_table_properties_orig_file_number(table));
+        (*state.cast::<F>())(sequence.map_or(number, Origin::Ingested)).into()
+    }
 }
 
 unsafe fn bytes<'a>(start: *const c_char, length: usize) -> &'a [u8] {

@@ -6,19 +6,20 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use parking_lot::MutexGuard;
 use rocksdb::checkpoint::Checkpoint;
-use rocksdb::{FlushOptions, properties};
+use rocksdb::{FlushOptions, WriteBatch, properties};
 
-use super::ledger::{FamilyNumber, LEDGER_FAMILY, META_FAMILY};
-use super::options::BUCKET_FILES_MAX;
+use super::held::{Column, Held};
+use super::ingest::Ingestion;
+use super::ledger::FamilyNumber;
+use super::options::{BUCKET_FILES_MAX, write_options};
 use super::{Handle, RocksStore, open, translate};
-use crate::{Family, Store, StoreError, directory};
+use crate::{StoreError, directory};
 
 /// What a flush covers.
-#[derive(Debug)]
 struct Selection {
-    /// All column families other than the ledger and the metadata.
-    families: Vec<FamilyNumber>,
-    /// Those whose drop this flush makes durable.
+    held: Held,
+    buckets: Vec<FamilyNumber>,
+    /// The column families whose drop this flush makes durable.
     drops: Vec<FamilyNumber>,
     /// The unflushed bytes when the flush began. They are subtracted from the counter.
     covered_bytes: u64,
@@ -29,7 +30,7 @@ impl RocksStore {
     pub(super) fn flush_all(&self) -> Result<(), StoreError> {
         let flushing = self.flushing.lock();
         let result = self.flush_locked(&flushing);
-        // An owner that flushes again immediately must not starve a writer that waits for a spare.
+        // An owner that flushes again immediately must not starve a writer that waits for memory.
         MutexGuard::unlock_fair(flushing);
         result
     }
@@ -50,57 +51,94 @@ impl RocksStore {
 
     pub(super) fn copy_to(&self, dir: &Path, row: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let flushing = self.flushing.lock();
-        // Flush twice, so that little is left to flush while writes are blocked.
         self.flush_locked(&flushing)?;
-        self.flush_locked(&flushing)?;
-        let writes_wait = self.pool.lock();
-        let row = self.get(Family::Meta, row)?;
-        // This flushes again, which is safe while no column family is being created. An error here concerns `dir`, so
-        // it is not latched.
+        // Later writes are only held, so the database stays as it is.
+        let row = self.db.get_cf(&self.handle(Column::Meta), row).map_err(|error| self.read_failed("get", error))?;
+        // An error here concerns `dir`, so it is not latched.
         Checkpoint::new(&self.db)
             .and_then(|checkpoint| checkpoint.create_checkpoint(dir))
             .map_err(|error| translate("checkpoint", error))?;
-        drop(writes_wait);
         // RocksDB syncs the contents of `dir`, but not its directory entry.
         directory::sync_parent(dir).map_err(checkpoint_error)?;
-        Ok(row)
+        Ok(row.map(Bytes::from))
     }
 
     pub(super) fn flush_locked(&self, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
         self.check_not_failed()?;
-        self.flush_selected(&self.select())?;
-        self.ensure_spare(flushing)
+        let selection = self.select();
+        self.flushed_bytes.fetch_add(selection.covered_bytes, Ordering::Relaxed);
+        self.create_buckets(&selection, flushing).and_then(|()| self.persist(&selection)).inspect_err(|_| {
+            self.unflushed_bytes.fetch_add(selection.covered_bytes, Ordering::Relaxed);
+        })?;
+        self.finish(selection)
     }
 
-    /// Selects the column families to flush. Spares are included, because one may become a bucket and receive part of a
-    /// batch before RocksDB switches memtables.
     fn select(&self) -> Selection {
         // The lock excludes writers, so every counted byte has been applied.
-        let pool = self.pool.lock();
-        let buckets = self.buckets.read();
-        let families = buckets.values().chain(&pool.spares).chain(&pool.pending_drops);
+        let mut state = self.state.lock();
+        state.since_flush = Some(Held::new());
+        state.flushes_begun += 1;
         Selection {
-            families: families.copied().collect(),
-            drops: pool.pending_drops.clone(),
+            held: state.held.clone(),
+            buckets: state.buckets.values().copied().collect(),
+            drops: state.pending_drops.clone(),
             covered_bytes: self.unflushed_bytes.swap(0, Ordering::Relaxed),
         }
     }
 
-    fn flush_selected(&self, selection: &Selection) -> Result<(), StoreError> {
-        self.flushed_bytes.fetch_add(selection.covered_bytes, Ordering::Relaxed);
-        self.update_auto_compaction(&selection.families);
-        let names = selection.families.iter().map(|family| family.name());
-        let names = [LEDGER_FAMILY, META_FAMILY].map(str::to_owned).into_iter().chain(names);
-        let handles: Vec<Handle<'_>> =
-            names.map(|name| self.db.cf_handle(&name).expect("recorded column families exist")).collect();
-        let handles: Vec<&Handle<'_>> = handles.iter().collect();
-        self.db.flush_cfs_opt(&handles, &FlushOptions::default()).map_err(|error| {
-            self.unflushed_bytes.fetch_add(selection.covered_bytes, Ordering::Relaxed);
-            self.fail("flush", error)
-        })?;
+    /// Creates the column families of new buckets. A crash leaves them empty, and the next open removes them.
+    fn create_buckets(&self, selection: &Selection, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
+        let mut new = selection.buckets.iter().filter(|family| self.db.cf_handle(&family.name()).is_none());
+        new.try_for_each(|family| self.create_family(*family, flushing))
+    }
+
+    /// Makes the selected writes durable, atomically across column families.
+    fn persist(&self, selection: &Selection) -> Result<(), StoreError> {
+        self.update_auto_compaction(&selection.buckets);
+        if selection.covered_bytes >= self.ingest_from_bytes && !selection.held.is_empty() {
+            let files = Ingestion::write(&self.db, &selection.held).map_err(|error| self.fail("flush", error))?;
+            let Err(error) = files.commit(|| {}) else { return Ok(()) };
+            // Ingestion reads a block of the existing files. A corrupt one must not stop the store.
+            let error = self.read_failed("flush", error);
+            tracing::warn!(dir = %self.dir().display(), %error, "cannot ingest SST files; flushing through the memtables");
+        }
+        self.flush_memtables(&selection.held).map_err(|error| self.fail("flush", error))
+    }
+
+    fn flush_memtables(&self, held: &Held) -> Result<(), rocksdb::Error> {
+        let mut batch = WriteBatch::default();
+        for (column, changes) in held {
+            let family = self.handle(*column);
+            changes.deleted_ranges().for_each(|range| batch.delete_range_cf(&family, &range.start, &range.end));
+            for (key, value) in changes.entries() {
+                match value {
+                    Some(value) => batch.put_cf(&family, key, value),
+                    None => batch.delete_cf(&family, key),
+                }
+            }
+        }
+        self.db.write_opt(batch, &write_options())?;
+        let others = held.keys().copied().filter(|column| *column != Column::Ledger);
+        let handles: Vec<Handle<'_>> = others.chain([Column::Ledger]).map(|column| self.handle(column)).collect();
+        self.db.flush_cfs_opt(&handles.iter().collect::<Vec<_>>(), &FlushOptions::default())
+    }
+
+    /// Frees the memory of the flushed writes, and the disk space of the dropped buckets.
+    fn finish(&self, selection: Selection) -> Result<(), StoreError> {
+        let mut state = self.state.lock();
+        let later = state.since_flush.take().expect("set when the flush began");
+        let flushed = std::mem::replace(&mut state.held, later);
+        // Freeing many entries takes long, so writers must not wait for it.
+        drop(state);
+        drop((flushed, selection.held));
+        self.charge.release(selection.covered_bytes);
         self.flushes.fetch_add(1, Ordering::Relaxed);
         self.measure_tables();
         self.remove_dropped(&selection.drops)
+    }
+
+    fn handle(&self, column: Column) -> Handle<'_> {
+        self.db.cf_handle(&column.name()).expect("the flush has created it")
     }
 
     /// Enables or disables compaction for each bucket, depending on free disk space. Buckets are checked separately, so
@@ -110,7 +148,7 @@ impl RocksStore {
     fn update_auto_compaction(&self, buckets: &[FamilyNumber]) {
         let mut disabled = self.compaction_disabled.lock();
         for bucket in buckets {
-            let family = self.db.cf_handle(&bucket.name()).expect("recorded column families exist");
+            let family = self.handle(Column::Bucket(*bucket));
             let was_disabled = disabled.contains(bucket);
             let files = self.db.property_int_value_cf(&family, properties::num_files_at_level(0)).ok().flatten();
             let files_min = if was_disabled { BUCKET_FILES_MAX } else { BUCKET_FILES_MAX / 2 };
@@ -141,53 +179,29 @@ impl RocksStore {
         for family in drops {
             let name = family.name();
             // Keep the handle, so that the SST files are deleted here and not under RocksDB's lock on its column
-            // families.
-            let handle = self.db.cf_handle(&name);
+            // families. A bucket that was dropped before its first flush has none.
+            let Some(handle) = self.db.cf_handle(&name) else { continue };
             self.db.drop_cf(&name).map_err(|error| self.fail("drop bucket", error))?;
             drop(handle);
             self.compaction_disabled.lock().remove(family);
         }
-        let mut pool = self.pool.lock();
-        pool.pending_drops.retain(|family| !drops.contains(family));
+        self.state.lock().pending_drops.retain(|family| !drops.contains(family));
         open::forget(&self.db, drops.iter().copied()).map_err(|error| self.fail("drop bucket", error))
     }
 
-    /// Creates a column family in advance, so that starting a bucket needs no disk access during apply. A store without
-    /// buckets needs none.
-    fn ensure_spare(&self, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
-        if self.buckets.read().is_empty() { Ok(()) } else { self.create_spares_locked(1, flushing) }
-    }
-
-    /// Ensures that `wanted` spare column families exist. Waits for a running flush.
-    pub(super) fn create_spares(&self, wanted: usize) -> Result<(), StoreError> {
-        self.create_spares_locked(wanted, &self.flushing.lock())
-    }
-
-    fn create_spares_locked(&self, wanted: usize, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
-        while self.pool.lock().spares.len() < wanted {
-            let family = self.create_family(flushing)?;
-            self.pool.lock().spares.push(family);
-        }
-        Ok(())
-    }
-
     /// Creates an empty column family with the options of a bucket.
-    pub(super) fn create_family(&self, _flushing: &MutexGuard<'_, ()>) -> Result<FamilyNumber, StoreError> {
-        let family = {
-            let mut pool = self.pool.lock();
-            let family = pool.next_number;
-            pool.next_number = family.next();
-            family
-        };
+    pub(super) fn create_family(&self, family: FamilyNumber, _flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
         // Compaction starts enabled. A flush checks the free space long before there are enough files to compact.
-        self.db.create_cf(family.name(), &self.bucket_options).map_err(|error| self.fail("create bucket", error))?;
-        Ok(family)
+        self.db.create_cf(family.name(), &self.bucket_options).map_err(|error| self.fail("create bucket", error))
     }
 }
 
 fn checkpoint_error(error: std::io::Error) -> StoreError {
     StoreError::Engine { operation: "checkpoint", reason: error.to_string() }
 }
+
+#[cfg(test)]
+mod crashes;
 
 #[cfg(test)]
 mod tests {
@@ -197,7 +211,7 @@ mod tests {
 
     use super::super::verify;
     use super::*;
-    use crate::{Batch, Direction, SharedOptions, SharedResources, StoreOptions};
+    use crate::{Batch, Direction, Family, SharedOptions, SharedResources, Store, StoreOptions};
 
     fn open(dir: &Path) -> RocksStore {
         open_with(dir, 0)
@@ -205,7 +219,7 @@ mod tests {
 
     fn open_with(dir: &Path, compaction_reserve_bytes: u64) -> RocksStore {
         let shared = SharedResources::new(&SharedOptions::default()).expect("shared resources");
-        let options = StoreOptions { compaction_reserve_bytes, ..StoreOptions::default() };
+        let options = StoreOptions { compaction_reserve_bytes, ingest_from_bytes: 0, ..StoreOptions::default() };
         RocksStore::open(dir, &options, &shared).expect("opens")
     }
 
@@ -216,24 +230,6 @@ mod tests {
         batch.put(Family::Bucket(index), b"record", b"v");
         batch.put(Family::Meta, b"applied", &index.to_be_bytes());
         store.write(batch).expect("write");
-    }
-
-    #[test]
-    fn a_bucket_created_as_a_flush_begins_is_flushed_with_its_batch_or_not_at_all() {
-        let temporary = tempfile::tempdir().expect("temporary directory");
-        let store = open(temporary.path());
-        apply(&store, 1);
-        store.flush().expect("flush");
-        // The flush has selected its column families, but RocksDB has not switched memtables yet.
-        let selection = store.select();
-        apply(&store, 2);
-        store.flush_selected(&selection).expect("flush");
-        assert!(store.unflushed_bytes() > 0, "later writes count as unflushed");
-        drop(store);
-        let store = open(temporary.path());
-        let applied = store.get(Family::Meta, b"applied").expect("get").expect("flushed");
-        let second = store.get(Family::Bucket(2), b"record");
-        assert_eq!(applied.as_ref() == 2_u32.to_be_bytes(), second == Ok(Some("v".into())), "{applied:?} {second:?}");
     }
 
     #[test]
@@ -332,9 +328,11 @@ mod tests {
     }
 
     fn with_corrupt_bucket(dir: &std::path::Path) -> RocksStore {
-        let store = open(dir);
+        let mut store = open(dir);
+        // Ingestion would find the corruption first.
+        store.ingest_from_bytes = u64::MAX;
         flush_one(&store, 0).expect("written");
-        let bucket = store.buckets.read()[&1].name();
+        let bucket = store.state.lock().buckets[&1].name();
         let tables = store.db.live_files().expect("listed");
         let table = tables.iter().find(|table| table.column_family_name == bucket).expect("it was flushed");
         let path = dir.join(table.name.trim_start_matches('/'));
@@ -342,6 +340,18 @@ mod tests {
         content[0] ^= 1;
         std::fs::write(&path, content).expect("written");
         store
+    }
+
+    #[test]
+    fn a_corrupt_block_that_fails_an_ingestion_does_not_fail_the_flush() {
+        let temporary = tempfile::tempdir().expect("temporary directory");
+        let mut store = with_corrupt_bucket(temporary.path());
+        store.ingest_from_bytes = 0;
+        flush_one(&store, 1).expect("flushed through the memtables");
+        assert!(store.stats().corrupt);
+        flush_one(&store, 2).expect("ingested");
+        let tables = store.db.live_files().expect("listed");
+        assert_eq!(tables.iter().filter(|table| table.start_key.as_deref().is_none_or(<[u8]>::is_empty)).count(), 1);
     }
 
     #[test]

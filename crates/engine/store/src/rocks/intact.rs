@@ -2,7 +2,7 @@
 //!
 //! A seek positions every sorted run of a bucket, so one corrupt block can fail every seek in a range of keys. The keys
 //! of a series are written in ascending order, so the runs can also be read one after the other, from the oldest to the
-//! memtables. A corrupt block then hides only its own entries. Nothing is written to the disk.
+//! held writes. A corrupt block then hides only its own entries. Nothing is written to the disk.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -10,8 +10,8 @@ use std::ops::{ControlFlow, Range};
 
 use rocksdb::properties;
 
-use super::filtered::Filtered;
-use super::{Db, Handle, RocksStore, translate};
+use super::filtered::{Filtered, Origin, files_of};
+use super::{Db, Handle, RocksStore};
 use crate::{Direction, Family, Found, FoundVisitor, KeyRange, StoreError, Visitor};
 
 const OPERATION: &str = "scan";
@@ -20,9 +20,7 @@ const ATTEMPTS_MAX: usize = 16;
 /// Consecutive corrupt blocks that are passed one at a time. Beyond them the scan also jumps, to bound its time.
 const EXACT_BLOCKS_MAX: usize = 32;
 /// The number under which a rewrite writes each of its files. They are the oldest of their column family.
-const REWRITTEN_FILE: u64 = 1;
-/// The runs to pass for a read of the memtables alone.
-const MEMTABLES: Range<usize> = 0..0;
+const REWRITTEN_FILE: Origin = Origin::Number(1);
 
 impl RocksStore {
     /// See [`Store::scan_intact`](crate::Store::scan_intact).
@@ -38,9 +36,18 @@ impl RocksStore {
         if self.scan_range(family, from, &series.end, order, &mut advancing(&mut next, visit)).is_ok() {
             return Ok(());
         }
+        // Every iterator includes the memtables, through which held writes may pass. Reads of files must end before those.
+        let (held, _) = self.view(family, drop)?;
+        let unflushed = held.range(&series.start, &series.end).next().map_or(&series.end[..], |(key, _)| key);
         for _ in 0..ATTEMPTS_MAX {
-            match Runs::of(self, bucket, &series.start)?.scan(&mut next, &series.end, visit) {
-                Ok(()) | Err(Stop::Visitor) => return Ok(()),
+            let runs = Runs::of(self, bucket, &series.start)?;
+            match runs.walk(0..runs.count, &mut next, unflushed, visit) {
+                Ok(()) => {
+                    let mut entries = held.range(&next, &series.end).filter_map(|(key, value)| Some((key, value?)));
+                    let _ = entries.try_for_each(|(key, value)| visit(Found::Entry { key, value }));
+                    return Ok(());
+                }
+                Err(Stop::Visitor) => return Ok(()),
                 Err(Stop::Failed(reason)) => return Err(StoreError::Engine { operation: OPERATION, reason }),
                 Err(Stop::Changed) => {}
             }
@@ -74,7 +81,7 @@ struct Runs<'a> {
     family: Handle<'a>,
     version: Option<u64>,
     /// The run of each file.
-    files: BTreeMap<u64, usize>,
+    files: BTreeMap<Origin, usize>,
     count: usize,
     series_start: &'a [u8],
 }
@@ -85,35 +92,23 @@ fn version(db: &Db, family: &Handle<'_>) -> Option<u64> {
 
 impl<'a> Runs<'a> {
     fn of(store: &'a RocksStore, bucket: u32, series_start: &'a [u8]) -> Result<Self, StoreError> {
-        // The lock keeps the column family from being removed, which would hide its files from the list.
-        let buckets = store.buckets.read();
-        let name = buckets.get(&bucket).ok_or(StoreError::UnknownBucket { bucket })?.name();
-        let family = store.db.cf_handle(&name).expect("recorded column families exist");
-        let version = version(&store.db, &family);
-        let tables = store.db.live_files().map_err(|error| translate(OPERATION, error))?;
-        let (mut files, mut count, mut level) = (BTreeMap::from([(REWRITTEN_FILE, 0)]), 0, 0);
-        // RocksDB lists the newest run first. Sequence numbers give no order, because a compaction may reset them.
-        for table in tables.iter().rev().filter(|table| table.column_family_name == name) {
-            count += usize::from(table.level == 0 || table.level != level);
-            level = table.level;
-            let number = table.name.trim_start_matches('/').trim_end_matches(".sst").parse();
-            files.insert(number.expect("RocksDB names files by their number"), count - 1);
+        let list = |family: Handle<'a>, name: &str| (version(&store.db, &family), files_of(&store.db, name), family);
+        let column = || store.state.lock().column(Family::Bucket(bucket));
+        // A removed column family has no files in the list, so the bucket must still have it afterwards.
+        let (version, tables, family) = loop {
+            let before = column()?;
+            let listed = store.db.cf_handle(&before.name()).map(|family| list(family, &before.name()));
+            if column()? == before {
+                break listed.ok_or(StoreError::UnknownBucket { bucket })?;
+            }
+        };
+        let (mut files, mut count, mut previous) = (BTreeMap::from([(REWRITTEN_FILE, 0)]), 0, 0);
+        for (level, origins) in tables {
+            count += usize::from(level == 0 || level != previous);
+            previous = level;
+            files.extend(origins.map(|origin| (origin, count - 1)));
         }
         Ok(Runs { db: &store.db, family, version, files, count, series_start })
-    }
-
-    fn scan(&self, next: &mut Vec<u8>, to: &[u8], visit: &mut FoundVisitor<'_>) -> Result<(), Stop> {
-        // Every iterator includes the memtables, so reads of files must end where those begin.
-        let mut unflushed = to.to_vec();
-        let found = self.read(MEMTABLES, self.series_start..to, &mut |key, _| {
-            unflushed = key.to_vec();
-            ControlFlow::Break(())
-        });
-        is_stopped(found)?;
-        self.walk(0..self.count, next, &unflushed, visit)?;
-        let from = next.clone();
-        let corrupt = self.read(MEMTABLES, &from[..]..to, &mut advancing(next, visit))?;
-        corrupt.map_or(Ok(()), |reason| Err(Stop::Failed(reason)))
     }
 
     /// Reads `runs` together, and halves them until a corrupt block is in a run of its own.
@@ -199,12 +194,12 @@ impl<'a> Runs<'a> {
         }
         // The list of files changes shortly before the version does, so an unknown file also shows a change.
         let has_changed = Cell::new(false);
-        let accepts = |file: u64| {
+        let accepts = |file: Origin| {
             let run = self.files.get(&file);
             has_changed.set(has_changed.get() || run.is_none());
             run.is_some_and(|run| runs.contains(run))
         };
-        let entries = Filtered::new(self.db, &self.family, keys, (!runs.is_empty()).then_some(&accepts));
+        let entries = Filtered::new(self.db, &self.family, keys, &accepts);
         if version(self.db, &self.family) != self.version {
             return Err(Stop::Changed);
         }

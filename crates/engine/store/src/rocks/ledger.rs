@@ -4,7 +4,7 @@
 //! family "default"  b"format"              -> version u32
 //!                   b"family/" number u64  -> state u8 (1 live, 2 dropped) | bucket u32
 //! family "meta"     the owner's metadata
-//! family "f<number, 16 hex digits>"  one bucket, or an empty spare
+//! family "f<number, 16 hex digits>"  one bucket
 //! ```
 //!
 //! Numbers are big-endian. A column family's number is not reused while a record names it.
@@ -22,7 +22,7 @@ const RECORD_PREFIX: &[u8] = b"family/";
 const STATE_LIVE: u8 = 1;
 const STATE_DROPPED: u8 = 2;
 
-/// Identifies the column family of a bucket or a spare.
+/// Identifies the column family of a bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FamilyNumber(pub(super) u64);
 

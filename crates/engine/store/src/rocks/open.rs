@@ -5,13 +5,14 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use rocksdb::{ColumnFamilyDescriptor, FlushOptions, Options, WriteBatch};
 
+use super::budget::Charge;
 use super::files::Files;
 use super::ledger::{self, FORMAT_KEY, FamilyNumber, LEDGER_FAMILY, LedgerError, META_FAMILY, Record};
 use super::options::{SharedResources, write_options};
-use super::{Buckets, Db, FamilyPool, RocksStore, rewrite};
+use super::{Buckets, Db, RocksStore, State, rewrite};
 use crate::{FORMAT_VERSION, OpenError, StoreOptions, directory};
 
 pub(super) fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources) -> Result<RocksStore, OpenError> {
@@ -27,17 +28,17 @@ pub(super) fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources)
         .into_iter()
         .chain(families.iter().map(|family| ColumnFamilyDescriptor::new(family.name(), found_options.clone())));
     let db = Db::open_cf_descriptors(&database, dir, descriptors).map_err(|error| engine(dir, error))?;
-    let (buckets, pool) = reconcile(dir, &db, &families)?;
+    let state = reconcile(dir, &db, &families)?;
     rewrite::remove_unfinished(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
     let store = RocksStore {
         db,
         bucket_options: shared.bucket(options),
         compaction_reserve_bytes: options.compaction_reserve_bytes,
+        ingest_from_bytes: options.ingest_from_bytes,
         compaction_disabled: Mutex::new(families),
-        write_options: write_options(),
         flushing: Mutex::new(()),
-        pool: Mutex::new(pool),
-        buckets: RwLock::new(buckets),
+        state: Mutex::new(state),
+        charge: Charge::new(&shared.budget, (options.flush_after_bytes as u64).saturating_mul(2)),
         unflushed_bytes: AtomicU64::new(0),
         flushed_bytes: AtomicU64::new(0),
         flushes: AtomicU64::new(0),
@@ -91,9 +92,9 @@ fn holds_tables(dir: &Path) -> Result<bool, OpenError> {
     Ok(false)
 }
 
-/// Reconciles the column families with the ledger. Completes flushed drops, removes surplus spares and rejects any
-/// other mismatch.
-fn reconcile(dir: &Path, db: &Db, families: &BTreeSet<FamilyNumber>) -> Result<(Buckets, FamilyPool), OpenError> {
+/// Reconciles the column families with the ledger. Completes flushed drops, removes empty ones without a
+/// record and rejects any other mismatch.
+fn reconcile(dir: &Path, db: &Db, families: &BTreeSet<FamilyNumber>) -> Result<State, OpenError> {
     let records = ledger::records(db).map_err(|error| unreadable(dir, error))?;
     let tables = db.live_files().map_err(|error| engine(dir, error))?;
     let holding: BTreeSet<&str> = tables.iter().map(|table| table.column_family_name.as_str()).collect();
@@ -113,15 +114,13 @@ fn reconcile(dir: &Path, db: &Db, families: &BTreeSet<FamilyNumber>) -> Result<(
     let is_dropped =
         |(family, record): &(FamilyNumber, Record)| matches!(record, Record::Dropped(_)).then_some(*family);
     let dropped: BTreeSet<FamilyNumber> = records.iter().filter_map(is_dropped).collect();
-    let mut spares: Vec<FamilyNumber> = unknown.copied().collect();
-    let surplus = spares.split_off(spares.len().min(1));
-    for family in surplus.iter().chain(dropped.intersection(families)) {
+    for family in unknown.chain(dropped.intersection(families)) {
         db.drop_cf(&family.name()).map_err(|error| engine(dir, error))?;
     }
     forget(db, dropped.iter().copied()).map_err(|error| engine(dir, error))?;
     let newest = families.last().copied().max(on_record.last().copied());
     let next_number = newest.map_or(FamilyNumber(1), FamilyNumber::next);
-    Ok((live, FamilyPool { spares, pending_drops: Vec::new(), next_number }))
+    Ok(State::new(live, next_number))
 }
 
 /// The recorded buckets and their column families.

@@ -1,10 +1,14 @@
 //! RocksDB settings, and the resources that a node's stores share.
 
+use std::sync::Arc;
+
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, BlockBasedTablePinningTier, Cache, ChecksumType, DBCompactionStyle,
-    DBCompressionType, Env, LogLevel, Options, ReadOptions, WriteBufferManager, WriteOptions,
+    DBCompressionType, Env, LogLevel, Options, ReadOptions, WriteOptions,
 };
 
+use super::budget::Budget;
+use super::ingest::anabranch_headers_match_library;
 use crate::{Family, OpenError, SharedOptions, StoreOptions};
 
 /// Settings for which the Rust binding has no method.
@@ -21,17 +25,15 @@ const RATE_FAIRNESS: i32 = 10;
 /// The memtable arena block size. Entries below a quarter of it share blocks. With RocksDB's default, a column family
 /// with a single entry would use 1 MiB.
 const ARENA_BLOCK_BYTES: usize = 64 << 10;
-/// Memtables per column family that may wait for a flush before writes stall.
-const MEMTABLES_MAX: i32 = 4;
-/// The number of sorted runs in a bucket that triggers compaction. Each flush adds one, as a file in level 0.
+/// The number of sorted runs in a bucket that triggers compaction. Each flush adds one.
 pub(super) const BUCKET_FILES_MAX: i32 = 64;
 /// High enough that a bucket's file count never stalls writes.
 const FILES_NEVER: i32 = 1 << 20;
 
-/// The block cache, memtable budget, background threads and rate limiter of all stores. Create one per process.
+/// The block cache, memory budget, background threads and rate limiter of all stores. Create one per process.
 pub struct SharedResources {
     block_cache: Cache,
-    memtables: WriteBufferManager,
+    pub(super) budget: Arc<Budget>,
     base: Options,
 }
 
@@ -39,8 +41,12 @@ impl SharedResources {
     /// Creates the resources. Memory is allocated on use.
     ///
     /// # Errors
-    /// [`OpenError::SharedResources`] if RocksDB rejects the settings.
+    /// [`OpenError::SharedResources`] if RocksDB rejects the settings, or is not the bundled version.
     pub fn new(options: &SharedOptions) -> Result<Self, OpenError> {
+        if !anabranch_headers_match_library() {
+            let reason = "the linked RocksDB is not the bundled version; build without ROCKSDB_LIB_DIR".to_owned();
+            return Err(OpenError::SharedResources { reason });
+        }
         let to_open_error = |error: rocksdb::Error| OpenError::SharedResources { reason: error.into_string() };
         let mut env = Env::new().map_err(to_open_error)?;
         env.set_high_priority_background_threads(i32::from(options.flush_threads.max(1)));
@@ -53,8 +59,7 @@ impl SharedResources {
         Ok(Self {
             // An estimated entry charge of 0 lets the cache's table grow with its content.
             block_cache: Cache::new_hyper_clock_cache(options.block_cache_bytes, 0),
-            // Do not stall writes. Above the budget, the store being written flushes.
-            memtables: WriteBufferManager::new_write_buffer_manager(options.memtable_bytes_max, false),
+            budget: Budget::new(options.memtable_bytes_max as u64),
             base,
         })
     }
@@ -68,7 +73,7 @@ impl SharedResources {
     /// Bytes that unflushed entries of all stores hold now.
     #[must_use]
     pub fn memtable_bytes(&self) -> u64 {
-        self.memtables.get_usage() as u64
+        self.budget.bytes()
     }
 
     pub(super) fn database(&self, options: &StoreOptions) -> Options {
@@ -78,7 +83,6 @@ impl SharedResources {
         // Without a WAL, only an atomic flush makes all column families recover to the same batch.
         database.set_atomic_flush(true);
         database.set_paranoid_checks(true);
-        database.set_write_buffer_manager(&self.memtables);
         database.set_max_background_jobs(2);
         database.set_max_open_files(i32::try_from(options.open_files_max).unwrap_or(i32::MAX));
         database.set_table_cache_num_shard_bits(2);
@@ -132,8 +136,6 @@ impl SharedResources {
 
     fn family(&self, options: &StoreOptions) -> Options {
         let mut family = self.base.clone();
-        family.set_write_buffer_size(options.flush_after_bytes.saturating_mul(2));
-        family.set_max_write_buffer_number(MEMTABLES_MAX);
         family.set_arena_block_size(ARENA_BLOCK_BYTES);
         let compression = if options.compress { DBCompressionType::Lz4 } else { DBCompressionType::None };
         family.set_compression_type(compression);

@@ -1,11 +1,12 @@
 //! Reading entries and statistics.
 
+use std::cmp;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use rocksdb::{Range, properties};
 
-use super::ledger::{FamilyNumber, LEDGER_FAMILY, META_FAMILY};
+use super::held::{Changes, Column};
 use super::options::scan_options;
 use super::{Handle, RocksStore};
 use crate::{Direction, Family, KeyRange, StoreError, StoreStats, Visitor};
@@ -13,67 +14,93 @@ use crate::{Direction, Family, KeyRange, StoreError, StoreStats, Visitor};
 impl RocksStore {
     /// See [`Store::get`](crate::Store::get).
     pub(super) fn read_value(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        let handle = self.readable(family)?;
+        let (held, handle) = self.view(family, |handle| handle)?;
+        let (None, Some(handle)) = (held.get(key), handle) else { return Ok(held.get(key).flatten().cloned()) };
         let value = self.db.get_cf(&handle, key).map_err(|error| self.read_failed("get", error))?;
         Ok(value.map(Bytes::from))
     }
 
     /// See [`Store::scan`](crate::Store::scan).
-    pub(super) fn scan_range(
-        &self,
+    pub(super) fn scan_range<'a>(
+        &'a self,
         family: Family,
         from: &[u8],
         to: &[u8],
         direction: Direction,
         visit: &mut Visitor<'_>,
     ) -> Result<(), StoreError> {
-        let handle = self.readable(family)?;
         if from >= to {
-            return Ok(());
+            return self.state.lock().column(family).map(drop);
         }
-        let mut entries = self.db.raw_iterator_cf_opt(&handle, scan_options(family, from, to));
-        match direction {
-            Direction::Ascending => entries.seek_to_first(),
-            Direction::Descending => entries.seek_to_last(),
+        let open = |handle: Handle<'a>| (self.db.raw_iterator_cf_opt(&handle, scan_options(family, from, to)), handle);
+        let (held, mut opened) = self.view(family, open)?;
+        let mut stored = opened.as_mut().map(|(stored, _)| stored);
+        let ascends = direction == Direction::Ascending;
+        if let Some(stored) = &mut stored {
+            if ascends { stored.seek_to_first() } else { stored.seek_to_last() }
         }
-        while let Some((key, value)) = entries.item() {
-            if visit(key, value).is_break() {
+        let mut changes = held.range(from, to);
+        let mut next_change = || if ascends { changes.next() } else { changes.next_back() };
+        let mut change = next_change();
+        loop {
+            let entry = stored.as_ref().and_then(|stored| stored.item());
+            if let (None, Some(stored)) = (entry, &stored) {
+                // Held entries must not follow a gap.
+                stored.status().map_err(|error| self.read_failed("scan", error))?;
+            }
+            let order = match (change, entry) {
+                (None, None) => return Ok(()),
+                (Some(_), None) => cmp::Ordering::Less,
+                (None, Some(_)) => cmp::Ordering::Greater,
+                (Some((changed, _)), Some((key, _))) if ascends => changed.cmp(key),
+                (Some((changed, _)), Some((key, _))) => key.cmp(changed),
+            };
+            let found = if order.is_le() {
+                change.and_then(|(key, value)| Some((key, value?)))
+            } else {
+                entry.filter(|(key, _)| !held.hides(key))
+            };
+            if found.is_some_and(|(key, value)| visit(key, value).is_break()) {
                 return Ok(());
             }
-            match direction {
-                Direction::Ascending => entries.next(),
-                Direction::Descending => entries.prev(),
+            if order.is_le() {
+                change = next_change();
+            }
+            if let Some(stored) = stored.as_mut().filter(|_| order.is_ge()) {
+                if ascends { stored.next() } else { stored.prev() }
             }
         }
-        entries.status().map_err(|error| self.read_failed("scan", error))
     }
 
     /// See [`Store::range_bytes`](crate::Store::range_bytes).
     pub(super) fn estimate_ranges(&self, bucket: u32, ranges: &[KeyRange]) -> Result<Vec<u64>, StoreError> {
-        let handle = self.readable(Family::Bucket(bucket))?;
+        let (_, Some(handle)) = self.view(Family::Bucket(bucket), |handle| handle)? else {
+            return Ok(vec![0; ranges.len()]);
+        };
         let ranges: Vec<Range<'_>> = ranges.iter().map(|range| Range::new(&range.start, &range.end)).collect();
         Ok(self.db.get_approximate_sizes_cf(&handle, &ranges))
     }
 
     /// Updates the size that [`Store::disk_bytes`](crate::Store::disk_bytes) reports.
     pub(super) fn measure_tables(&self) {
-        let mut names: Vec<String> = self.buckets.read().values().map(|family| family.name()).collect();
-        names.extend([LEDGER_FAMILY, META_FAMILY].map(str::to_owned));
-        let handles = names.iter().filter_map(|name| self.db.cf_handle(name));
+        let buckets: Vec<Column> = self.state.lock().buckets.values().copied().map(Column::Bucket).collect();
+        let columns = buckets.into_iter().chain([Column::Ledger, Column::Meta]);
+        let handles = columns.filter_map(|column| self.db.cf_handle(&column.name()));
         let sizes = handles.map(|handle| self.db.property_int_value_cf(&handle, properties::LIVE_SST_FILES_SIZE));
         self.flushed_bytes.store(sizes.filter_map(|size| size.ok().flatten()).sum(), Ordering::Relaxed);
     }
 
     /// See [`Store::stats`](crate::Store::stats).
     pub(super) fn read_stats(&self) -> StoreStats {
-        let (families, pending_drops) = {
-            let pool = self.pool.lock();
-            let families: Vec<FamilyNumber> =
-                self.buckets.read().values().chain(&pool.pending_drops).chain(&pool.spares).copied().collect();
-            (families, pool.pending_drops.len() as u64)
+        let (families, buckets, pending_drops) = {
+            let state = self.state.lock();
+            let families: Vec<Column> =
+                state.buckets.values().chain(&state.pending_drops).copied().map(Column::Bucket).collect();
+            (families, state.buckets.len() as u64, state.pending_drops.len() as u64)
         };
         let mut stats = StoreStats {
-            buckets: self.buckets.read().len() as u64,
+            buckets,
+            memtable_bytes: self.charge.bytes(),
             pending_drops,
             unflushed_bytes: self.unflushed_bytes.load(Ordering::Relaxed),
             flushes: self.flushes.load(Ordering::Relaxed),
@@ -82,10 +109,9 @@ impl RocksStore {
             corrupt: self.files.is_corrupt() || self.files.has_found_corruption(),
             ..StoreStats::default()
         };
-        let names = families.into_iter().map(FamilyNumber::name);
-        for name in [LEDGER_FAMILY, META_FAMILY].map(str::to_owned).into_iter().chain(names) {
-            // The column family may have been removed since it was listed.
-            let Some(handle) = self.db.cf_handle(&name) else { continue };
+        for column in [Column::Ledger, Column::Meta].into_iter().chain(families) {
+            // The column family may not exist yet, or may have been removed since it was listed.
+            let Some(handle) = self.db.cf_handle(&column.name()) else { continue };
             let number = |property| self.db.property_int_value_cf(&handle, property).ok().flatten().unwrap_or(0);
             stats.memtable_bytes += number(properties::SIZE_ALL_MEM_TABLES);
             stats.table_bytes += number(properties::LIVE_SST_FILES_SIZE);
@@ -95,15 +121,23 @@ impl RocksStore {
         stats
     }
 
-    /// Returns a handle that keeps the column family readable even if its bucket is dropped.
-    fn readable(&self, family: Family) -> Result<Handle<'_>, StoreError> {
-        match family {
-            Family::Meta => Ok(self.db.cf_handle(META_FAMILY).expect("opened with the store and never dropped")),
-            Family::Bucket(bucket) => {
-                // Hold the lock, or a rewrite could remove the column family and the bucket would seem to be dropped.
-                let buckets = self.buckets.read();
-                let handle = buckets.get(&bucket).and_then(|number| self.db.cf_handle(&number.name()));
-                handle.ok_or(StoreError::UnknownBucket { bucket })
+    /// Returns the held changes of `family` and the result of `open`, which show the same point in time. `open` is not
+    /// called if the column family does not exist yet. Its handle keeps it readable even if the bucket is dropped.
+    pub(super) fn view<'a, T>(
+        &'a self,
+        family: Family,
+        open: impl Fn(Handle<'a>) -> T,
+    ) -> Result<(Changes, Option<T>), StoreError> {
+        loop {
+            let (column, held, flushes_begun) = {
+                let state = self.state.lock();
+                let column = state.column(family)?;
+                (column, state.held.get(&column).cloned().unwrap_or_default(), state.flushes_begun)
+            };
+            let opened = self.db.cf_handle(&column.name()).map(&open);
+            // A flush that began meanwhile may have stored later writes, or removed the column family.
+            if self.state.lock().flushes_begun == flushes_begun {
+                return Ok((held, opened));
             }
         }
     }

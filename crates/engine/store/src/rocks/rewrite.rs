@@ -6,14 +6,14 @@
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use rocksdb::{IngestExternalFileOptions, SstFileWriter, WriteBatch};
+use rocksdb::{IngestExternalFileOptions, SstFileWriter};
 
 use super::ledger::{FamilyNumber, Record};
 use super::{RocksStore, translate};
 use crate::{Direction, Family, Rewrite, StoreError};
 
-/// Begins the name of a file that has not been ingested yet. RocksDB ignores such names.
-const FILE_PREFIX: &str = "rewrite-";
+/// Begins the name of a file that a rewrite or a flush has not ingested yet. RocksDB ignores such names.
+pub(super) const FILE_PREFIX: &str = "rewrite-";
 const OPERATION: &str = "rewrite";
 
 impl RocksStore {
@@ -26,9 +26,11 @@ impl RocksStore {
         }
         let family = self.create_dropped_family(rewrite.bucket)?;
         let replaced = self.ingest(family, &rewrite.files).and_then(|()| self.switch(rewrite.bucket, family));
-        self.pool.lock().pending_drops.push(*replaced.as_ref().unwrap_or(&family));
+        if replaced.is_err() {
+            self.state.lock().pending_drops.push(family);
+        }
         self.flush_all()?;
-        replaced.map(|_| None)
+        replaced.map(|()| None)
     }
 
     /// Copies the next entries into a new file, unless none is left.
@@ -71,12 +73,12 @@ impl RocksStore {
     }
 
     /// Creates a column family that is durably recorded as dropped. Ingested files are durable at once, and a crash
-    /// before the switch must not leave data without a record.
+    /// before the switch must not leave data without a record. The flush also leaves no write to the bucket held.
     fn create_dropped_family(&self, bucket: u32) -> Result<FamilyNumber, StoreError> {
         let flushing = self.flushing.lock();
-        let family = self.create_family(&flushing)?;
-        let recorded = self.db.put_opt(family.key(), Record::Dropped(bucket).encode(), &self.write_options);
-        recorded.map_err(|error| self.fail(OPERATION, error))?;
+        let family = self.state.lock().new_family();
+        self.create_family(family, &flushing)?;
+        self.state.lock().record(family, Record::Dropped(bucket));
         self.flush_locked(&flushing)?;
         Ok(family)
     }
@@ -85,6 +87,7 @@ impl RocksStore {
         if files.is_empty() {
             return Ok(());
         }
+        let _flushing = self.flushing.lock();
         let handle = self.db.cf_handle(&family.name()).expect("created for this rewrite");
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
@@ -92,20 +95,16 @@ impl RocksStore {
         ingested.map_err(|error| translate(OPERATION, error))
     }
 
-    /// Makes `family` the column family of `bucket`. Returns the previous one, which is recorded as dropped.
-    fn switch(&self, bucket: u32, family: FamilyNumber) -> Result<FamilyNumber, StoreError> {
-        let _writers = self.pool.lock();
-        let mut buckets = self.buckets.write();
-        let current = buckets.get_mut(&bucket).ok_or(StoreError::UnknownBucket { bucket })?;
-        let mut batch = WriteBatch::default();
-        batch.put(family.key(), Record::Live(bucket).encode());
-        batch.put(current.key(), Record::Dropped(bucket).encode());
-        self.db.write_opt(batch, &self.write_options).map_err(|error| self.fail(OPERATION, error))?;
-        Ok(std::mem::replace(current, family))
+    /// Makes `family` the column family of `bucket`, unless that was dropped.
+    fn switch(&self, bucket: u32, family: FamilyNumber) -> Result<(), StoreError> {
+        let mut state = self.state.lock();
+        state.column(Family::Bucket(bucket))?;
+        state.assign(bucket, Some(family));
+        Ok(())
     }
 }
 
-/// Removes the files of rewrites that a crash interrupted.
+/// Removes the files of rewrites and flushes that a crash interrupted.
 pub(super) fn remove_unfinished(dir: &Path) -> std::io::Result<()> {
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;

@@ -7,19 +7,19 @@ use std::ops::ControlFlow;
 
 use rocksdb::{Options, ReadOptions};
 
-use super::ledger::{LEDGER_FAMILY, META_FAMILY};
+use super::ledger::LEDGER_FAMILY;
 use super::{Db, RocksStore, is_corruption, translate};
 use crate::{Family, StoreError, Visitor};
 
 impl RocksStore {
     /// See [`Store::scrub`](crate::Store::scrub).
     pub(super) fn scrub_family(&self, family: Family, from: &[u8], visit: &mut Visitor<'_>) -> Result<(), StoreError> {
-        let name = match family {
-            Family::Meta => META_FAMILY.to_owned(),
-            Family::Bucket(bucket) => {
-                self.buckets.read().get(&bucket).ok_or(StoreError::UnknownBucket { bucket })?.name()
-            }
-        };
+        let column = self.state.lock().column(family)?;
+        let name = column.name();
+        if self.db.cf_handle(&name).is_none() {
+            // The bucket has not been flushed yet.
+            return Ok(());
+        }
         let read = self.open_files_of(&name).and_then(|files| {
             if family == Family::Meta {
                 read_family(&files, LEDGER_FAMILY, &[], &mut |_, _| ControlFlow::Continue(()))?;
@@ -28,7 +28,7 @@ impl RocksStore {
         });
         read.map_err(|error| match family {
             // The bucket was dropped, or was read whole and rewritten.
-            Family::Bucket(bucket) if self.buckets.read().get(&bucket).is_none_or(|now| now.name() != name) => {
+            Family::Bucket(bucket) if self.state.lock().column(family) != Ok(column) => {
                 StoreError::UnknownBucket { bucket }
             }
             _ if is_corruption(&error) => self.found_by_scrub(error.into_string()),

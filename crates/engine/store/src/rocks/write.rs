@@ -1,135 +1,117 @@
-//! Writes a batch's entries and its ledger changes in one RocksDB write batch.
+//! Applies a batch to the held writes. Only a flush passes them to RocksDB.
 
-use std::borrow::Cow;
 use std::sync::atomic::Ordering;
 
-use parking_lot::RwLockUpgradableReadGuard;
-use rocksdb::WriteBatch;
+use bytes::Bytes;
 
-use super::ledger::{FamilyNumber, META_FAMILY, Record};
-use super::{Buckets, FamilyPool, Handle, RocksStore};
-use crate::{Batch, Family, Operation, StoreError};
+use super::held::{Changes, Column, Held};
+use super::ledger::{FamilyNumber, Record};
+use super::{Buckets, RocksStore};
+use crate::batch::Change;
+use crate::{Batch, Family, StoreError};
 
-/// The header size of a write batch. Source: RocksDB, write_batch.cc, kHeader.
-const BATCH_HEADER_BYTES: usize = 12;
+/// The memory of a held entry, in addition to what [`Batch::bytes`] counts.
+const ENTRY_BYTES: usize = 96;
+
+/// The buckets and the held writes. Its lock is never held during a call to RocksDB.
+pub(super) struct State {
+    pub(super) buckets: Buckets,
+    /// The column families of dropped buckets. The next flush makes the drops durable and then removes them.
+    pub(super) pending_drops: Vec<FamilyNumber>,
+    /// Higher than the number of any column family or record.
+    next_number: FamilyNumber,
+    /// The writes that are not durable. Readers see them instead of the database's entries.
+    pub(super) held: Held,
+    /// During a flush, the writes since it began. They replace `held` at its end.
+    pub(super) since_flush: Option<Held>,
+    pub(super) flushes_begun: u64,
+}
+
+impl State {
+    pub(super) fn new(buckets: Buckets, next_number: FamilyNumber) -> Self {
+        let (pending_drops, held) = (Vec::new(), Held::new());
+        State { buckets, pending_drops, next_number, held, since_flush: None, flushes_begun: 0 }
+    }
+
+    pub(super) fn column(&self, family: Family) -> Result<Column, StoreError> {
+        let Family::Bucket(bucket) = family else { return Ok(Column::Meta) };
+        self.buckets.get(&bucket).copied().map(Column::Bucket).ok_or(StoreError::UnknownBucket { bucket })
+    }
+
+    /// Reserves the number of a new column family.
+    pub(super) fn new_family(&mut self) -> FamilyNumber {
+        let family = self.next_number;
+        self.next_number = family.next();
+        family
+    }
+
+    /// Enters `family` in the ledger.
+    pub(super) fn record(&mut self, family: FamilyNumber, record: Record) {
+        self.set(Column::Ledger, &family.key().into(), Some(&Bytes::copy_from_slice(&record.encode())));
+    }
+
+    /// Makes `family` the column family of `bucket`, and drops the previous one. `None` drops the bucket.
+    pub(super) fn assign(&mut self, bucket: u32, family: Option<FamilyNumber>) {
+        if let Some(previous) = self.buckets.remove(&bucket) {
+            self.record(previous, Record::Dropped(bucket));
+            self.pending_drops.push(previous);
+            self.each_held().for_each(|held| drop(held.remove(&Column::Bucket(previous))));
+        }
+        if let Some(family) = family {
+            self.record(family, Record::Live(bucket));
+            self.buckets.insert(bucket, family);
+        }
+    }
+
+    /// Applies a change of a checked batch. Returns the number of entries that it adds.
+    fn apply(&mut self, change: Change) -> usize {
+        let column = |family| self.column(family).expect("the batch was checked");
+        match change {
+            Change::Set { family, key, value } => return self.set(column(family), &key, value.as_ref()),
+            Change::DeleteRange { family, keys } => {
+                self.changes(column(family)).for_each(|changes| changes.delete_range(keys.clone()));
+            }
+            Change::CreateBucket(bucket) if self.buckets.contains_key(&bucket) => {}
+            Change::CreateBucket(bucket) => {
+                let family = self.new_family();
+                self.assign(bucket, Some(family));
+            }
+            Change::DropBucket(bucket) => self.assign(bucket, None),
+        }
+        0
+    }
+
+    fn set(&mut self, column: Column, key: &Bytes, value: Option<&Bytes>) -> usize {
+        self.changes(column).map(|changes| usize::from(changes.set(key.clone(), value.cloned()))).sum()
+    }
+
+    fn changes(&mut self, column: Column) -> impl Iterator<Item = &mut Changes> {
+        self.each_held().map(move |held| held.entry(column).or_default())
+    }
+
+    fn each_held(&mut self) -> impl Iterator<Item = &mut Held> {
+        std::iter::once(&mut self.held).chain(&mut self.since_flush)
+    }
+}
 
 impl RocksStore {
     /// See [`Store::write`](crate::Store::write).
-    pub(super) fn write_batch(&self, batch: &Batch) -> Result<(), StoreError> {
+    pub(super) fn write_batch(&self, batch: Batch) -> Result<(), StoreError> {
+        if self.charge.is_full() {
+            // A running flush usually frees enough.
+            let flushing = self.flushing.lock();
+            if self.charge.is_full() {
+                self.flush_locked(&flushing)?;
+            }
+        }
         self.check_not_failed()?;
-        loop {
-            let mut pool = self.pool.lock();
-            let creates = {
-                let buckets = self.buckets.read();
-                batch.check(|bucket| buckets.contains_key(&bucket))?
-            };
-            if creates <= pool.spares.len() {
-                return self.apply(batch, &mut pool);
-            }
-            // Creating spares takes `flushing`, which precedes `pool` in the lock order.
-            drop(pool);
-            self.create_spares(creates)?;
-        }
-    }
-
-    fn apply(&self, batch: &Batch, pool: &mut FamilyPool) -> Result<(), StoreError> {
-        let buckets = self.buckets.upgradable_read();
-        let (engine_batch, after, dropped) = {
-            let mut plan = Plan::new(self, &buckets, batch.bytes());
-            for operation in batch.operations() {
-                plan.add(operation, pool);
-            }
-            let after = match plan.buckets {
-                Cow::Borrowed(_) => None,
-                Cow::Owned(after) => Some(after),
-            };
-            (plan.engine_batch, after, plan.dropped)
-        };
-        if let Some(after) = after {
-            // Block readers, so that any reader that sees the batch also sees its buckets.
-            let mut buckets = RwLockUpgradableReadGuard::upgrade(buckets);
-            self.db.write_opt(engine_batch, &self.write_options).map_err(|error| self.fail("write", error))?;
-            *buckets = after;
-        } else {
-            self.db.write_opt(engine_batch, &self.write_options).map_err(|error| self.fail("write", error))?;
-        }
-        pool.pending_drops.extend(dropped);
-        self.unflushed_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
+        let mut state = self.state.lock();
+        batch.check(|bucket| state.buckets.contains_key(&bucket))?;
+        let batch_bytes = batch.bytes();
+        let entries: usize = batch.into_changes().map(|change| state.apply(change)).sum();
+        let bytes = (batch_bytes + entries * ENTRY_BYTES) as u64;
+        self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.charge.add(bytes);
         Ok(())
-    }
-}
-
-/// A write batch under construction, and the buckets that will exist after it.
-struct Plan<'store, 'lock> {
-    store: &'store RocksStore,
-    engine_batch: WriteBatch,
-    buckets: Cow<'lock, Buckets>,
-    dropped: Vec<FamilyNumber>,
-    /// Caches lookups, since a batch uses few column families repeatedly.
-    handles: Vec<(Option<FamilyNumber>, Handle<'store>)>,
-}
-
-impl<'store, 'lock> Plan<'store, 'lock> {
-    /// Preallocates `bytes`, because a write batch copies its content each time it grows.
-    fn new(store: &'store RocksStore, buckets: &'lock Buckets, bytes: usize) -> Self {
-        Self {
-            store,
-            engine_batch: WriteBatch::with_capacity_bytes(bytes + BATCH_HEADER_BYTES),
-            buckets: Cow::Borrowed(buckets),
-            dropped: Vec::new(),
-            handles: Vec::new(),
-        }
-    }
-
-    /// Adds an operation. The batch must be checked and there must be enough spares.
-    fn add(&mut self, operation: Operation<'_>, pool: &mut FamilyPool) {
-        match operation {
-            Operation::Put { family, key, value } => {
-                let handle = self.handle(family);
-                self.engine_batch.put_cf(&handle, key, value);
-            }
-            Operation::Delete { family, key } => {
-                let handle = self.handle(family);
-                self.engine_batch.delete_cf(&handle, key);
-            }
-            Operation::DeleteRange { family, from, to } => {
-                let handle = self.handle(family);
-                self.engine_batch.delete_range_cf(&handle, from, to);
-            }
-            Operation::CreateBucket(bucket) => self.create_bucket(bucket, pool),
-            Operation::DropBucket(bucket) => self.drop_bucket(bucket),
-        }
-    }
-
-    fn create_bucket(&mut self, bucket: u32, pool: &mut FamilyPool) {
-        if self.buckets.contains_key(&bucket) {
-            return;
-        }
-        let family = pool.spares.pop().expect("spares were counted before");
-        self.engine_batch.put(family.key(), Record::Live(bucket).encode());
-        self.buckets.to_mut().insert(bucket, family);
-    }
-
-    fn drop_bucket(&mut self, bucket: u32) {
-        if !self.buckets.contains_key(&bucket) {
-            return;
-        }
-        let family = self.buckets.to_mut().remove(&bucket).expect("checked above");
-        self.engine_batch.put(family.key(), Record::Dropped(bucket).encode());
-        self.dropped.push(family);
-    }
-
-    fn handle(&mut self, family: Family) -> Handle<'store> {
-        let number = match family {
-            Family::Meta => None,
-            Family::Bucket(bucket) => Some(*self.buckets.get(&bucket).expect("the batch was checked")),
-        };
-        if let Some((_, handle)) = self.handles.iter().find(|(known, _)| *known == number) {
-            return handle.clone();
-        }
-        let name = number.map_or_else(|| META_FAMILY.to_owned(), FamilyNumber::name);
-        let handle = self.store.db.cf_handle(&name).expect("recorded column families exist");
-        self.handles.push((number, handle.clone()));
-        handle
     }
 }

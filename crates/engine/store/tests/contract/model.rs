@@ -171,7 +171,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 12, ..ProptestConfig::default() })]
     #[test]
     fn disk_agrees_with_a_map_through_crashes(steps in prop::collection::vec(step(), 1..30)) {
-        run::<OnDisk>(&steps);
+        // About half of the flushes are ingested.
+        run::<OnDisk<400>>(&steps);
     }
 
     #[test]

@@ -96,8 +96,8 @@ fn empty_column_families_without_a_record_are_removed() {
     assert_eq!(store.buckets(), [1, 2, 3, 4, 5, 6, 7]);
     drop(store);
     drop(open(temporary.path()).expect("opens"));
-    // The ledger, the metadata, bucket 1, and at most one spare.
-    assert!(families(temporary.path()).len() <= 4, "{:?}", families(temporary.path()));
+    // The ledger, the metadata and bucket 1.
+    assert_eq!(families(temporary.path()).len(), 3, "{:?}", families(temporary.path()));
 }
 
 #[test]

@@ -28,7 +28,7 @@ macro_rules! contract {
         mod $name {
             use super::*;
             fn story<S: Subject>(mut $subject: S) { let _ = &mut $subject; $body }
-            #[test] fn on_disk() { story($crate::contract::subject::OnDisk::create()); }
+            #[test] fn on_disk() { story(<$crate::contract::subject::OnDisk>::create()); }
             #[test] fn on_disk_killed() { story($crate::contract::subject::Killed::create()); }
             #[test] fn in_memory() { story($crate::contract::subject::InMemory::create()); }
         }
@@ -55,14 +55,14 @@ impl Subject for InMemory {
     }
 }
 
-/// RocksDB, crashed by dropping it.
-pub struct OnDisk {
+/// RocksDB, crashed by dropping it. Flushes from the given size are ingested.
+pub struct OnDisk<const INGEST_FROM_BYTES: u64 = { u64::MAX }> {
     store: RocksStore,
     temporary: tempfile::TempDir,
     dir: PathBuf,
 }
 
-/// Small memtables, so that tests also trigger automatic flushes.
+/// Little memory, so that tests also trigger automatic flushes.
 pub fn small_options() -> StoreOptions {
     StoreOptions { flush_after_bytes: 1 << 20, ..StoreOptions::default() }
 }
@@ -72,14 +72,15 @@ pub fn shared() -> SharedResources {
         .expect("shared resources")
 }
 
-impl OnDisk {
+impl<const INGEST_FROM_BYTES: u64> OnDisk<INGEST_FROM_BYTES> {
     fn open(temporary: tempfile::TempDir, dir: PathBuf) -> Self {
-        let store = RocksStore::open(&dir, &small_options(), &shared()).expect("opens");
+        let options = StoreOptions { ingest_from_bytes: INGEST_FROM_BYTES, ..small_options() };
+        let store = RocksStore::open(&dir, &options, &shared()).expect("opens");
         Self { store, temporary, dir }
     }
 }
 
-impl Subject for OnDisk {
+impl<const INGEST_FROM_BYTES: u64> Subject for OnDisk<INGEST_FROM_BYTES> {
     fn create() -> Self {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let dir = temporary.path().join("store");
@@ -100,8 +101,8 @@ impl Subject for OnDisk {
     }
 }
 
-/// RocksDB, crashed by opening a copy of its files taken while it runs.
-pub struct Killed(OnDisk);
+/// RocksDB, crashed by opening a copy of its files taken while it runs. Every flush is ingested.
+pub struct Killed(OnDisk<0>);
 
 impl Subject for Killed {
     fn create() -> Self {

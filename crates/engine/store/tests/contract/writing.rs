@@ -85,8 +85,9 @@ contract! {
         let bytes = batch.bytes() as u64;
         subject.store().write(batch.clone()).expect("write");
         subject.store().write(batch).expect("write");
-        assert_eq!(subject.store().unflushed_bytes(), 2 * bytes);
-        assert_eq!(subject.store().stats().unflushed_bytes, 2 * bytes);
+        let unflushed = subject.store().unflushed_bytes();
+        assert!((2 * bytes..4 * bytes + 100).contains(&unflushed), "{unflushed}");
+        assert_eq!(subject.store().stats().unflushed_bytes, unflushed);
         subject.store().flush().expect("flush");
         assert_eq!(subject.store().unflushed_bytes(), 0);
         assert_eq!(subject.store().stats().flushes, 1);

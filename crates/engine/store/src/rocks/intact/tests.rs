@@ -37,9 +37,15 @@ fn flip(dir: &Path, series: u8, number: u16) {
 }
 
 impl Bucket {
+    /// A flush of three or more numbers is ingested, and a smaller one goes through the memtables.
     fn new() -> Self {
         let (dir, shared) = (tempfile::tempdir().unwrap(), SharedResources::new(&SharedOptions::default()).unwrap());
-        let options = StoreOptions { compress: false, compaction_reserve_bytes: 0, ..StoreOptions::default() };
+        let options = StoreOptions {
+            compress: false,
+            compaction_reserve_bytes: 0,
+            ingest_from_bytes: 128 << 10,
+            ..StoreOptions::default()
+        };
         Bucket { store: RocksStore::open(dir.path(), &options, &shared).unwrap(), dir }
     }
 
@@ -107,6 +113,19 @@ fn any_corrupt_block_costs_only_its_own_entry() {
             assert_eq!(bucket.scan(hit, from), all_but(from..12, &[]), "{}", mark(hit, number));
         }
         flip(bucket.dir.path(), hit, number);
+    }
+}
+
+#[test]
+fn ingested_files_and_memtable_files_are_read_in_the_order_of_their_entries() {
+    let bucket = Bucket::new();
+    // Enough ingested files to fill the levels and reach level 0.
+    let bounds = [0, 3, 6, 9, 12, 15, 18, 21, 24, 25, 28, 30, 33];
+    bounds.windows(2).for_each(|pair| bucket.flush(pair[0]..pair[1]));
+    for number in 0..33 {
+        flip(bucket.dir.path(), 2, number);
+        assert_eq!(bucket.scan(2, 0), all_but(0..33, &[number]));
+        flip(bucket.dir.path(), 2, number);
     }
 }
 

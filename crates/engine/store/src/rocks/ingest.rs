@@ -1,0 +1,155 @@
+//! Writes held changes to one SST file per column family, and adds all files to the database in one atomic step.
+
+#![allow(unsafe_code, reason = "the Rust binding has no atomic ingestion, so this calls `ingest.cc` and the C API")]
+
+use std::ffi::{CString, c_char, c_void};
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::DirEntryExt;
+use std::path::{Path, PathBuf};
+
+use librocksdb_sys as ffi;
+use rocksdb::{AsColumnFamilyRef, AsRawPtr};
+
+use super::filtered::{checked, ingested_host_id};
+use super::held::{Changes, Column, Held};
+use super::rewrite::FILE_PREFIX;
+use super::{Db, Handle};
+use crate::directory;
+
+type RawFamily = *mut ffi::rocksdb_column_family_handle_t;
+
+#[link(name = "anabranch_ingest", kind = "static")]
+unsafe extern "C" {
+    /// Whether the linked RocksDB has the version for which `ingest.cc` was compiled.
+    pub(super) safe fn anabranch_headers_match_library() -> bool;
+    fn anabranch_writer_create(
+        db: *mut ffi::rocksdb_t,
+        family: RawFamily,
+        host_id: *const c_char,
+    ) -> *mut ffi::rocksdb_sstfilewriter_t;
+    fn anabranch_ingestion_prepare(
+        db: *mut ffi::rocksdb_t,
+        families: *const RawFamily,
+        paths: *const *const c_char,
+        count: usize,
+        error: *mut *mut c_char,
+    ) -> *mut c_void;
+    fn anabranch_ingestion_commit(db: *mut ffi::rocksdb_t, prepared: *mut c_void, error: *mut *mut c_char);
+}
+
+/// SST files that the database does not have yet. Nothing else may write to the database while this exists. Errors are
+/// RocksDB's messages.
+pub(super) struct Ingestion<'db> {
+    db: &'db Db,
+    files: Vec<(Handle<'db>, PathBuf)>,
+}
+
+impl<'db> Ingestion<'db> {
+    /// Writes and syncs the files. `held` must not be empty, and its column families must exist.
+    pub(super) fn write(db: &'db Db, held: &Held) -> Result<Self, String> {
+        let mut ingestion = Ingestion { db, files: Vec::new() };
+        for (column, changes) in held {
+            let family = db.cf_handle(&column.name()).expect("the flush has created it");
+            let path = db.path().join(format!("{FILE_PREFIX}{}", column.name()));
+            ingestion.files.push((family.clone(), path.clone()));
+            write_file(db, &family, &path, changes, matches!(column, Column::Bucket(_)))?;
+        }
+        Ok(ingestion)
+    }
+
+    /// Adds all files durably, or none. `on_linked` runs once they have their final names, before the MANIFEST lists them.
+    pub(super) fn commit(self, on_linked: impl FnOnce()) -> Result<(), String> {
+        let families: Vec<RawFamily> = self.files.iter().map(|(family, _)| family.inner()).collect();
+        let paths: Vec<CString> = self.files.iter().map(|(_, path)| c_path(path)).collect();
+        let paths: Vec<*const c_char> = paths.iter().map(|path| path.as_ptr()).collect();
+        // While a snapshot exists, every file gets the next sequence number, which `write_file` has recorded in it.
+        let _snapshot = self.db.snapshot();
+        // SAFETY: both arrays have one valid element per file, and outlive the call.
+        let prepared = checked(|error| unsafe {
+            anabranch_ingestion_prepare(self.db.as_raw_ptr(), families.as_ptr(), paths.as_ptr(), paths.len(), error)
+        })?;
+        let links = self.links();
+        on_linked();
+        // SAFETY: `prepared` is valid, and is not used again.
+        let committed = checked(|error| unsafe { anabranch_ingestion_commit(self.db.as_raw_ptr(), prepared, error) });
+        if committed.as_ref().is_err_and(|reason| !reason.starts_with("Corruption")) {
+            // RocksDB has removed its links, but a MANIFEST whose sync failed may list them. The next open would then
+            // find the store corrupt. It removes the files if they are not listed.
+            for (path, link) in links {
+                let _ = fs::hard_link(path, &link).and_then(|()| directory::sync_parent(&link));
+            }
+        }
+        committed
+    }
+
+    /// Each file with the name that RocksDB has given it.
+    fn links(&self) -> Vec<(&Path, PathBuf)> {
+        let entries = fs::read_dir(self.db.path()).into_iter().flatten().flatten();
+        let names: Vec<(u64, PathBuf)> = entries.map(|entry| (entry.ino(), entry.path())).collect();
+        let link = |path: &PathBuf| {
+            let (inode, _) = names.iter().find(|(_, name)| name == path)?;
+            names.iter().find(|(other, name)| other == inode && name != path).map(|(_, name)| name.clone())
+        };
+        self.files.iter().filter_map(|(_, path)| Some((path.as_path(), link(path)?))).collect()
+    }
+}
+
+impl Drop for Ingestion<'_> {
+    fn drop(&mut self) {
+        for (_, path) in &self.files {
+            // A commit has moved the file. The next open removes any other that remains.
+            let _ = fs::remove_file(path);
+        }
+    }
+}
+
+fn write_file(db: &Db, family: &Handle<'_>, path: &Path, changes: &Changes, is_bucket: bool) -> Result<(), String> {
+    // A file left by an earlier flush may be a link to a live SST file, which must not be truncated.
+    let _ = fs::remove_file(path);
+    let (path, host_id) = (c_path(path), ingested_host_id(db.latest_sequence_number() + 1));
+    // RocksDB puts a file that overlaps no other into the last level, where small files would never be merged. A
+    // tombstone for the empty key makes a bucket's files overlap, so each is a sorted run, as after a memtable flush.
+    let needs_overlap = is_bucket && changes.get(&[]).is_none_or(|value| value.is_none());
+    let entries = changes.entries().filter(|(key, _)| !(needs_overlap && key.is_empty()));
+    let mut entries = needs_overlap.then_some((&[][..], None)).into_iter().chain(entries);
+    // SAFETY: every pointer is valid for its length during its call, and the writer is destroyed once, at the end.
+    unsafe {
+        let writer = anabranch_writer_create(db.as_raw_ptr(), family.inner(), host_id.as_ptr());
+        let mut write = || {
+            checked(|error| ffi::rocksdb_sstfilewriter_open(writer, path.as_ptr(), error))?;
+            // A range deletion does not cover the entries of its own file.
+            for range in changes.deleted_ranges() {
+                let (from, to) = (range.start.as_ptr().cast(), range.end.as_ptr().cast());
+                let (from_bytes, to_bytes) = (range.start.len(), range.end.len());
+                checked(|error| {
+                    ffi::rocksdb_sstfilewriter_delete_range(writer, from, from_bytes, to, to_bytes, error);
+                })?;
+            }
+            entries.try_for_each(|(key, value)| {
+                let (start, length) = (key.as_ptr().cast(), key.len());
+                checked(|error| match value {
+                    Some(value) => {
+                        ffi::rocksdb_sstfilewriter_put(
+                            writer,
+                            start,
+                            length,
+                            value.as_ptr().cast(),
+                            value.len(),
+                            error,
+                        );
+                    }
+                    None => ffi::rocksdb_sstfilewriter_delete(writer, start, length, error),
+                })
+            })?;
+            checked(|error| ffi::rocksdb_sstfilewriter_finish(writer, error))
+        };
+        let written = write();
+        ffi::rocksdb_sstfilewriter_destroy(writer);
+        written
+    }
+}
+
+fn c_path(path: &Path) -> CString {
+    CString::new(path.as_os_str().as_bytes()).expect("RocksDB has opened the directory by this name")
+}
