@@ -97,9 +97,10 @@ mod tests {
             let (mut framing, mut found) = (Framing::new(29, MemoryBudget::new(budget_bytes)), Vec::new());
             for mut chunk in body.chunks(chunk_bytes).map(Bytes::copy_from_slice) {
                 while let Some(message) = framing.next(&mut chunk)? {
-                    let payload = message.payload.try_into_mut().expect("a message shares no memory");
+                    prop_assert!(message.payload.is_empty() || message.payload.is_unique());
+                    let payload = Vec::from(message.payload);
                     prop_assert_eq!(payload.capacity(), payload.len());
-                    found.push(payload.to_vec());
+                    found.push(payload);
                 }
                 prop_assert!(chunk.is_empty());
             }
