@@ -7,7 +7,7 @@ use anabranch_limiter::Bucket;
 use anabranch_shard::{PutChunks, PutRecordRef};
 use anabranch_types::{
     AccountId, Chunks, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordId, ReplicaId, RequestId,
-    ShardId, StreamName, StreamUid, Timestamp, record_bytes,
+    ShardId, StreamName, StreamUid, Timestamp,
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
