@@ -12,7 +12,7 @@ rpc = importlib.import_module("anabranch.v1.records_pb2_grpc")
 
 REFERENCE = (grpc_stubs.ROOT / "docs/reference/grpc.md").read_text()
 DOCUMENTED = {}
-exec(re.search(r"### Packed form.*?```python\n(.*?)```", REFERENCE, re.DOTALL)[1], DOCUMENTED)
+exec(re.search(r"### Packed form.*?```python\n(.*?)```", REFERENCE, re.DOTALL)[1], DOCUMENTED)  # noqa: S102 (our own docs)
 PACKED = [("anabranch-packed", "1")]
 
 
@@ -23,7 +23,9 @@ def _follow(node, stream, position, metadata):
     with grpc.insecure_channel(node.api.removeprefix("http://")) as channel:
         for response in rpc.RecordsStub(channel).Follow(request, metadata=metadata, timeout=60):
             found += DOCUMENTED["unpack"](response)
-            found += [(r.sequence_number, r.arrival.ToMilliseconds(), r.partition_key, r.data) for r in response.records]
+            found += [
+                (r.sequence_number, r.arrival.ToMilliseconds(), r.partition_key, r.data) for r in response.records
+            ]
             fields |= {name for name in ("chunks", "records") if getattr(response, name)}
             if response.millis_behind_latest == 0:
                 break
