@@ -103,8 +103,9 @@ pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<V
             base64_simd::STANDARD.decode_append(&text.0[..], &mut arena).ok()?;
         }
         ends.push(arena.len());
-        arena.extend_from_slice(entry.partition_key.0.as_bytes());
     }
+    let mut key_start = arena.len();
+    entries.iter().for_each(|entry| arena.extend_from_slice(entry.partition_key.0.as_bytes()));
     let arena = Bytes::from(arena);
     let mut start = 0;
     let mut decoded = Vec::with_capacity(entries.len());
@@ -113,13 +114,14 @@ pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<V
             Data::Base64(_) => arena.slice(start..end),
             Data::Plain(bytes) => body.slice_ref(bytes),
         };
-        start = end + entry.partition_key.0.len();
+        let key = arena.slice(key_start..key_start + entry.partition_key.0.len());
+        (start, key_start) = (end, key_start + key.len());
         if data.len() as u64 > limits::RECORD_BYTES_MAX {
             return None;
         }
         decoded.push(PutEntry {
             data,
-            partition_key: PartitionKey::from_utf8(arena.slice(end..start))?,
+            partition_key: PartitionKey::from_utf8(key)?,
             explicit_hash_key: match entry.explicit_hash_key {
                 Some(text) => Some(HashKey::parse(&text.0).ok()?),
                 None => None,
