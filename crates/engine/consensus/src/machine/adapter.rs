@@ -27,7 +27,7 @@ const APPLY_ENTRIES_MAX: usize = 256;
 const APPLY_BYTES_MAX: usize = 4 << 20;
 /// Larger batches are applied on the blocking pool.
 ///
-/// Up to this size, an apply copies the bytes twice and inserts 100 to 200 rows, which takes a fraction of a
+/// Up to this size, an apply copies the bytes at most once and inserts 100 to 200 rows, which takes a fraction of a
 /// millisecond. Moving it to the pool would cost every replica two thread switches and delay the leader's response.
 /// Only tiny puts from about a thousand concurrent callers would produce enough rows to take longer.
 const APPLY_INLINE_BYTES: usize = 128 << 10;
