@@ -117,14 +117,14 @@ def the_window_is_exported(node, stream):
     assert {float(seconds) for seconds in wait_until(windows, "the gauge")} == {600}
 
 
-def _produce(node, stream, writer_id, records, **batch):
+def _produce(node, stream, writer_id, records, unique_numbers=True, **batch):
     """Sends `records` on a new call. Returns the sequence number or the error code of each."""
     records = [
         pb.ProduceRecord(number=number, entry={"partition_key": f"key-{data}", "data": data.encode()}, **identity)
         for number, data, identity in records
     ]
     requests = [
-        pb.ProduceRequest(open={"stream": {"name": stream}, "writer_id": writer_id}),
+        pb.ProduceRequest(open={"stream": {"name": stream}, "writer_id": writer_id, "unique_numbers": unique_numbers}),
         pb.ProduceRequest(batch={"batch": 1, "records": records, **batch}),
     ]
     results = {}
@@ -157,6 +157,7 @@ def produce_rejects_a_number_that_its_writer_has_settled(node, stream):
     [
         (b"short", {}, {}, "open.writer_id"),
         (b"", {"writer_number": 1}, {}, "batch.records[0].writer_number"),
+        (b"w" * 16, {}, {"unique_numbers": False}, "batch.records[0].writer_number"),
         (b"w" * 16, {"writer_index": 0}, {}, "batch.records[0].writer_index"),
         (b"w" * 16, {}, {"writers": [{"writer_id": b""}]}, "batch.writers[0].writer_id"),
     ],

@@ -27,7 +27,8 @@ def _produce(node, stream, batches, writer_id=b""):
     """Sends each batch as the iterator yields it. Returns each record's shard and sequence number, and the ranges."""
     requests, number, results, ranges = queue.SimpleQueue(), 0, {}, 0
     with grpc.insecure_channel(node.api.removeprefix("http://")) as channel:
-        requests.put(pb.ProduceRequest(open={"stream": {"name": stream}, "writer_id": writer_id, "packed": True}))
+        options = {"writer_id": writer_id, "packed": True, "unique_numbers": True}
+        requests.put(pb.ProduceRequest(open={"stream": {"name": stream}, **options}))
         responses = rpc.RecordsStub(channel).Produce(iter(requests.get, None))
         assert next(responses).packed
         for batch in batches:

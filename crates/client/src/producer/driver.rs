@@ -207,6 +207,7 @@ impl Driver {
             record_timeout: record_timeout.try_into().ok(),
             writer_id: self.writer_id.clone(),
             packed: true,
+            unique_numbers: true,
         };
         self.request(Step::Open(open));
     }

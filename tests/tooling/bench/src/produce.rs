@@ -38,8 +38,13 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
         let batches = Batches::prepare(batch, per_stream);
         let mut writer_id = vec![0; 16];
         crate::requests::random(&mut writer_id);
-        let open =
-            ProduceOpen { stream: Some(stream.clone()), record_timeout: None, writer_id: writer_id.into(), packed };
+        let open = ProduceOpen {
+            stream: Some(stream.clone()),
+            record_timeout: None,
+            writer_id: writer_id.into(),
+            packed,
+            unique_numbers: true,
+        };
         let open = frame(&ProduceRequest { step: Some(Step::Open(open)) });
         prepared.push((Link::open(address, PATH, open).await?, batches));
     }

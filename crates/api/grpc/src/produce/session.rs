@@ -6,7 +6,7 @@ use super::intake::{self, SentRecord};
 use super::record::{Outcome, QueuedRecord, RecordResult};
 use super::results::Results;
 use super::sequencer::Sequencer;
-use super::writers::{Writers, writer_in};
+use super::writers::{CallWriter, Writers, writer_in};
 use crate::call::Call;
 use crate::charged_body::no_memory;
 use crate::errors::CallError;
@@ -18,8 +18,8 @@ use anabranch_api::{
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
+use anabranch_types::GroupId;
 use anabranch_types::limits::RECORD_BYTES_MAX;
-use anabranch_types::{GroupId, WriterId};
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
@@ -78,7 +78,7 @@ pub(crate) async fn run(
 struct Opened {
     stream: StreamSelector,
     record_timeout: Duration,
-    writer: Option<WriterId>,
+    writer: Option<CallWriter>,
     is_packed: bool,
 }
 
@@ -88,14 +88,14 @@ async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Op
         call.bytes.release(call.bytes.take_message_bytes());
         message.step
     });
-    let Some(Step::Open(ProduceOpen { stream, record_timeout, writer_id, packed })) = first else {
+    let Some(Step::Open(ProduceOpen { stream, record_timeout, writer_id, packed, unique_numbers })) = first else {
         return Err(CallError::field("open", "must be the first message").to_status());
     };
     let opened = async {
         let stream = wire::stream_in(stream).map_err(|error| error.within("open"))?;
         let record_timeout = record_timeout_in(call, record_timeout)?;
         let writer = (!writer_id.is_empty()).then(|| writer_in(&call.caller.principal, &writer_id, "open.writer_id"));
-        let writer = writer.transpose()?;
+        let writer = writer.transpose()?.map(|id| CallWriter { id, has_unique_numbers: unique_numbers });
         let input = DescribeStreamSummary { stream: stream.clone() };
         let context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
         loop {
@@ -147,7 +147,7 @@ struct Session {
     stream: StreamSelector,
     record_timeout: Duration,
     /// The writer of the open message.
-    writer: Option<WriterId>,
+    writer: Option<CallWriter>,
     /// Whether stored records are reported as ranges.
     is_packed: bool,
     sequencer: Sequencer,

@@ -17,15 +17,22 @@ pub(super) fn writer_in(caller: &Principal, id: &[u8], field: &str) -> Result<Wr
     Ok(anabranch_http::writer_id(caller, &[id]))
 }
 
+/// The writer of a call.
+#[derive(Clone, Copy)]
+pub(super) struct CallWriter {
+    pub id: WriterId,
+    /// Many clients start their numbers again on each call. Such a number as an identity would drop new records.
+    pub has_unique_numbers: bool,
+}
+
 /// The writers of one batch, each with its `settled_below`.
 pub(super) struct Writers {
-    own: Option<(WriterId, u64)>,
+    own: Option<(CallWriter, u64)>,
     others: Vec<(WriterId, u64)>,
 }
 
 impl Writers {
-    /// `own` is the call's writer.
-    pub fn of(batch: &ProduceBatch, own: Option<WriterId>, caller: &Principal) -> Result<Self, CallError> {
+    pub fn of(batch: &ProduceBatch, own: Option<CallWriter>, caller: &Principal) -> Result<Self, CallError> {
         let mut others = Vec::with_capacity(batch.writers.len());
         for (at, writer) in batch.writers.iter().enumerate() {
             let id = writer_in(caller, &writer.writer_id, "writer_id");
@@ -40,10 +47,13 @@ impl Writers {
             (None, None) if record.writer_number.is_none() => return Ok(None),
             (None, None) => return Err(CallError::field("writer_number", "needs open.writer_id")),
             (None, Some(_)) => return Err(CallError::field("writer_index", "needs open.writer_id")),
-            (Some(own), None) => own,
+            (Some((own, settled_below)), None) => (own.id, settled_below),
             (Some(_), Some(index)) => *(self.others.get(index as usize))
                 .ok_or_else(|| CallError::field("writer_index", "must be an index of batch.writers"))?,
         };
-        Ok(Some(RecordId { writer, number: record.writer_number.unwrap_or(record.number), settled_below }))
+        let default = self.own.filter(|(own, _)| own.has_unique_numbers).map(|_| record.number);
+        let number = (record.writer_number.or(default))
+            .ok_or_else(|| CallError::field("writer_number", "is required with open.writer_id"))?;
+        Ok(Some(RecordId { writer, number, settled_below }))
     }
 }
