@@ -20,13 +20,20 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>, env: Env, options: StorageOptions) {
     let stopping = env.tasks.stopping();
     let mut sizes = BTreeMap::new();
+    // The window starts when the feature level allows receipts. A node that has no catalog yet sees level 0.
+    let mut window_max = Duration::MAX;
     loop {
+        let level = options.view.as_ref().map_or(0, |view| view.load().feature_level);
+        let is_off = (1..IDEMPOTENCE_LEVEL).contains(&level);
+        window_max = if is_off { Duration::ZERO } else { window_max.saturating_add(CHECK_INTERVAL) };
         tokio::select! {
             () = stopping.cancelled() => return,
             () = env.tick(CHECK_INTERVAL) => {}
         }
         let hosts = groups.read().clone();
-        let size = |(id, host): (&GroupId, &Arc<HostedGroup>)| Some((*id, export(host).or(sizes.get(id).copied())?));
+        let size = |(id, host): (&GroupId, &Arc<HostedGroup>)| {
+            Some((*id, export(host, window_max).or(sizes.get(id).copied())?))
+        };
         sizes = hosts.iter().filter_map(size).collect();
         let limit = fair_limit(sizes.values().copied().collect(), options.receipts.bytes_max);
         hosts.values().for_each(|host| host.receipt_bytes_max.store(limit, Ordering::Relaxed));
@@ -34,12 +41,10 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
 }
 
 /// Returns the size of the group's receipts. `None` during an apply, which may be long.
-fn export(host: &HostedGroup) -> Option<u64> {
-    let is_on = host.options.view.as_ref().is_none_or(|view| view.load().feature_level >= IDEMPOTENCE_LEVEL);
+fn export(host: &HostedGroup, window_max: Duration) -> Option<u64> {
     let shared = host.current.load();
     let state = shared.state.try_read().filter(|state| state.policy().is_some())?;
-    let window = if is_on { state.receipt_window(host.env.now()) } else { Duration::ZERO };
-    metrics::receipts(host.id(), window, state.receipt_bytes());
+    metrics::receipts(host.id(), state.receipt_window(host.env.now()).min(window_max), state.receipt_bytes());
     Some(state.receipt_bytes())
 }
 
