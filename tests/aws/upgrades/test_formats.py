@@ -93,6 +93,11 @@ def a_directory_of_feature_level_13_keeps_its_receipts_and_its_restored_stream(s
     _check_records(node, ["flushed", "logged"])
 
 
+def a_directory_of_feature_level_14_keeps_its_records(start_node, tmp_path):
+    """The node enforced the shard limits for the part `flushed`, and not for the part `logged`."""
+    _check_records(start_node(data_dir=_unpack(14, tmp_path)), ["flushed", "logged"])
+
+
 def _put_part(node, stream, part):
     def set_id(request, **_):
         request.headers["amz-sdk-invocation-id"] = str(uuid.uuid5(uuid.NAMESPACE_OID, part))

@@ -4,6 +4,7 @@
 //! stream             --shards N                     create a stream and wait until it is active
 //! put                --records N                    PutRecords, or PutRecord if N is 1
 //!                    [--idle-stream S --idle-subscribers N]    also subscribe to N shards of another stream
+//!                    [--idempotent false]           send no invocation ids
 //! produce            --records N                    gRPC Produce, with one stream on each connection
 //!                    [--packed false]               send one message per record, as to an older server
 //! read               --shards N                     GetRecords, repeatedly from the oldest record to the tip
