@@ -14,5 +14,5 @@ fn main() {
         .define("NDEBUG", None)
         .include(PathBuf::from(bundled).join("rocksdb/include"))
         .file(SOURCE)
-        .compile("anabranch_ingest");
+        .compile("ingest");
 }

@@ -19,7 +19,7 @@ use crate::directory;
 
 type RawFamily = *mut ffi::rocksdb_column_family_handle_t;
 
-#[link(name = "anabranch_ingest", kind = "static")]
+#[link(name = "ingest", kind = "static")]
 unsafe extern "C" {
     /// Whether the linked RocksDB has the version for which `ingest.cc` was compiled.
     pub(super) safe fn anabranch_headers_match_library() -> bool;
