@@ -19,8 +19,8 @@ pub(super) async fn wait_for_own_account(own: AccountId, view: &ViewWatch, healt
     let reason = format!(
         "this node is configured for account {own}, but the cluster's streams belong to {theirs}: set `account`"
     );
+    health.unready("account", reason.clone());
     tracing::error!(reason, "not serving clients");
-    health.unready("account", reason);
     view.wait(|view| other_account(own, &view.map).is_none()).await;
     health.ready("account");
 }

@@ -48,7 +48,7 @@ fn batch(index: u8, operations: &[Operation]) -> Batch {
     batch
 }
 
-/// Copies the files as a kill would leave them. The tests write too few files for a compaction to change them.
+/// Copies the files as a kill would leave them. No compaction may change them meanwhile.
 fn image(store: &RocksStore, to: PathBuf) -> PathBuf {
     fs::create_dir(&to).unwrap();
     for file in fs::read_dir(store.dir()).unwrap().map(Result::unwrap) {
@@ -65,6 +65,10 @@ fn manifest(dir: &Path) -> PathBuf {
 fn crash_at_each_step(history: &[Vec<Operation>], torn_percent: u64) {
     let temporary = tempfile::tempdir().unwrap();
     let (store, model) = (open(&temporary.path().join("store")), MemoryStore::new());
+    // Buckets get too few files for a compaction.
+    for column in [Column::Meta, Column::Ledger] {
+        store.db.set_options_cf(&store.handle(column), &[("disable_auto_compactions", "true")]).unwrap();
+    }
     let batches: Vec<Batch> = history.iter().zip(0..).map(|(operations, index)| batch(index, operations)).collect();
     let write = |index: usize| {
         store.write(batches[index].clone()).and_then(|()| model.write(batches[index].clone())).unwrap();
