@@ -52,15 +52,15 @@ pub(super) trait Endpoint {
 ///
 /// # Errors
 /// If the connection breaks, is silent for too long, or carries an invalid frame.
-pub(super) async fn run(
+pub(super) async fn run<E: Endpoint>(
     stream: Box<dyn PeerStream>,
-    endpoint: &mut impl Endpoint,
+    endpoint: &mut E,
     options: &PeerOptions,
 ) -> io::Result<()> {
     let now = Instant::now();
     let mut driver = Driver {
         stream,
-        reader: Reader::new(options),
+        reader: if E::IS_CALLER { Reader::of_responses(options) } else { Reader::new(options) },
         writer: Writer::default(),
         options,
         read_at: now,

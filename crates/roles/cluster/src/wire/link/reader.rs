@@ -50,6 +50,11 @@ impl Reader {
         }
     }
 
+    /// The caller's reader. A listener sends no messages, so nothing may make the caller buffer one.
+    pub fn of_responses(options: &PeerOptions) -> Self {
+        Reader { message_bytes_max: 0, ..Reader::new(options) }
+    }
+
     /// Reads once. Call it only after [`Reader::next_frame`] has returned `None`.
     pub fn poll_read(&mut self, cx: &mut Context<'_>, stream: &mut (impl AsyncRead + Unpin)) -> Poll<io::Result<()>> {
         let read = match &mut self.fragment {

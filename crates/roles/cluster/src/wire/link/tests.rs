@@ -171,6 +171,14 @@ impl<const IS_CALLER: bool> Endpoint for Idle<IS_CALLER> {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_caller_rejects_a_message_at_its_first_fragment() {
+    let (caller, mut listener) = duplex(100);
+    listener.write_all(&fragment(3, 1, b"x", 1 << 20)).await.unwrap();
+    let error = run(Box::new(caller), &mut Idle::<true>, &options()).await.unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::InvalidData, "{error}");
+}
+
 /// Forwards bytes in both directions, except that it drops those from `one` after `cut_at`.
 async fn forward(mut one: DuplexStream, mut other: DuplexStream, cut_at: Instant) {
     loop {
