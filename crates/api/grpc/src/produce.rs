@@ -15,4 +15,6 @@ mod session;
 mod tests;
 mod writers;
 
+pub(crate) use intake::count_packed;
+pub(crate) use record::PENDING_RECORD_BYTES;
 pub(crate) use session::run;

@@ -4,9 +4,10 @@
 //! and decodes that before it polls for the next. Our own servers get the message through an [`Inbox`], without a copy.
 
 use crate::backpressure::Backpressure;
-use crate::charged_body::{CallMemory, RequestBody, no_memory};
+use crate::charged_body::{COST_PER_BYTE, CallMemory, RequestBody, no_memory};
 use crate::element_count::RequestType;
 use crate::framing::{Framed, Framing, PREFIX_BYTES, framed};
+use crate::produce::{PENDING_RECORD_BYTES, count_packed};
 use anabranch_http::{GzipError, gunzip};
 use anabranch_proto::Inbox;
 use bytes::Bytes;
@@ -125,6 +126,12 @@ impl RequestMessages {
     fn prepare(&self, Framed { is_compressed, payload }: &Framed, charged: &mut usize) -> Result<Bytes, Status> {
         let payload = if *is_compressed { self.decompress(payload, charged)? } else { payload.clone() };
         let elements = self.request_type.map_or(Ok(0), |request| request.count_elements(&payload))?;
+        if self.backpressure.is_some() {
+            // Produce keeps each record until its batch is finished, and four bytes on the wire can be one.
+            let bytes = payload.len() + (elements + count_packed(&payload)) * PENDING_RECORD_BYTES / COST_PER_BYTE;
+            self.memory.grow_by(bytes.saturating_sub(*charged)).map_err(|_| no_memory())?;
+            *charged = bytes.max(*charged);
+        }
         self.memory.decoding(PREFIX_BYTES + *charged, elements).map_err(|_| no_memory())?;
         Ok(payload)
     }

@@ -1,5 +1,6 @@
 //! Reads the records of a batch, in either of its forms.
 
+use super::session::BATCH_RECORDS_MAX;
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::PutEntry;
@@ -7,6 +8,7 @@ use anabranch_proto::packed_batch::{PackedRecord, unpack};
 use anabranch_proto::v1::ProduceRecord;
 use anabranch_types::{HashKey, PartitionKey};
 use bytes::Bytes;
+use prost::Message;
 
 /// A record as the client sent it.
 pub(super) struct SentRecord {
@@ -45,6 +47,25 @@ pub(super) fn packed(records: &Bytes, first_number: u64) -> impl Iterator<Item =
         };
         Ok(SentRecord { number, writer_number, writer_index, key, bytes, entry })
     })
+}
+
+/// A `ProduceRequest` of which only the packed records are decoded.
+#[derive(Message)]
+struct PackedRequest {
+    #[prost(message, optional, tag = "2")]
+    batch: Option<PackedBatch>,
+}
+
+#[derive(Message)]
+struct PackedBatch {
+    #[prost(bytes = "bytes", tag = "5")]
+    packed_records: Bytes,
+}
+
+/// The number of packed records in an encoded `ProduceRequest`, up to the limit of a batch. 0 if it is malformed.
+pub(crate) fn count_packed(request: &Bytes) -> usize {
+    let Ok(PackedRequest { batch: Some(batch) }) = PackedRequest::decode(request.clone()) else { return 0 };
+    unpack(&batch.packed_records).take(BATCH_RECORDS_MAX).count()
 }
 
 #[cfg(test)]

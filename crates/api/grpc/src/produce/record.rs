@@ -5,6 +5,9 @@ use anabranch_api::{PutEntry, PutRecordOutput};
 use anabranch_types::{HashKey, RecordId};
 use std::time::Duration;
 
+/// The charge for a record in its queue, besides its data and key.
+pub(crate) const PENDING_RECORD_BYTES: usize = 256;
+
 /// A record without a result yet.
 #[derive(Debug, Clone)]
 pub(super) struct QueuedRecord {

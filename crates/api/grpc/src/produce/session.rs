@@ -27,7 +27,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tonic::{Code, Status, Streaming};
 
-const BATCH_RECORDS_MAX: usize = 5_000;
+pub(super) const BATCH_RECORDS_MAX: usize = 5_000;
 /// The memory that an unacknowledged failure takes.
 const FAILURE_BYTES: usize = 256;
 /// How long to wait for the backend past its deadline.

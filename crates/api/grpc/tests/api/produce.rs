@@ -293,6 +293,25 @@ async fn a_packed_stream_reports_consecutive_records_as_one_range() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn tiny_records_are_charged_until_their_batch_is_finished() {
+    let records: Vec<(u64, &str)> = (1..=1_000).map(|number| (number, "a")).collect();
+    for request in [batch(1, &records), packed(batch(1, &records))] {
+        let harness = Harness::open();
+        let (free, gate) = (harness.memory.free_bytes(), gated_puts(&harness));
+        let mut producer = Producer::open(harness.link().await).await;
+        producer.send(request).await;
+        while harness.fake.count("PutRecords") == 0 {
+            tokio::task::yield_now().await;
+        }
+        assert!(free - harness.memory.free_bytes() >= 1_000 * 256);
+        gate.add_permits(1);
+        producer.results(1_000).await;
+        harness.env.sleep(SLOW_AFTER).await;
+        assert!(free - harness.memory.free_bytes() < 1_000 * 256);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_malformed_packed_batch_ends_the_stream_and_writes_nothing() {
     let harness = Harness::open();
     let one = b"\x00\x01a\x00";
@@ -379,7 +398,7 @@ async fn a_stream_without_memory_for_another_failure_continues() {
     let gate = gated_puts(&harness);
     let mut producer = Producer::open(harness.link().await).await;
     // With the next batch, nearly all of the first 16 KiB that a stream is charged.
-    producer.send(sized_batch(1, &[(1, "a", 7_800)])).await;
+    producer.send(sized_batch(1, &[(1, "a", 7_050)])).await;
     while harness.fake.count("PutRecords") == 0 {
         tokio::task::yield_now().await;
     }
