@@ -17,7 +17,7 @@ use super::keys::{Keys, NoSuchFailure};
 use super::record::{Outcome, QueuedRecord, RecordResult};
 use anabranch_api::{ApiError, ErrorCode, PutResult, Route, Routes};
 use anabranch_types::{GroupId, HashKey, HashKeyRange};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -152,13 +152,23 @@ impl Sequencer {
         let results = outcome.unwrap_or_else(|error| vec![Err(error); records.len()]);
         assert_eq!(results.len(), records.len(), "the backend returns one result per record");
         let (failures, mut again) = (self.keys.failures(), Vec::new());
+        let mut retried_keys = HashSet::new();
         for (record, result) in records.into_iter().zip(results) {
             match result {
                 Ok(stored) => self.keys.finish(&record, Outcome::Stored(stored)),
                 Err(error) => match pause(&error) {
                     // A transient error proves that the record was not written.
                     Some(_) if self.keys.finish_if_blocked(&record) => {}
-                    Some(pause) if now + pause < record.deadline => again.push((record, error, pause)),
+                    Some(pause) if now + pause < record.deadline => {
+                        retried_keys.insert(record.key);
+                        again.push((record, error, pause));
+                    }
+                    // Failing now would block the earlier record, and the client would resend that one second. An
+                    // unknown outcome cannot wait, because it could then be reported as blocked, and so as not written.
+                    _ if retried_keys.contains(&record.key) && error.code != ErrorCode::InternalFailure => {
+                        let entry = Err(Box::new(error.clone().into()));
+                        again.push((QueuedRecord { entry, ..record }, error, Duration::ZERO));
+                    }
                     Some(_) | None => self.keys.fail(&record, Box::new(error.into())),
                 },
             }

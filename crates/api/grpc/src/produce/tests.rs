@@ -224,6 +224,22 @@ fn a_failure_blocks_its_key_until_it_is_acknowledged() {
 }
 
 #[test]
+fn a_failure_waits_for_an_earlier_record_of_its_key_that_is_retried() {
+    for error in [throttled(60_000), ApiError::new(ErrorCode::NumberSettled, "settled")] {
+        let mut sequencer = with_shards(&[1]);
+        push_all(&mut sequencer, &[(1, 0), (2, 0)]);
+        take(&mut sequencer, START).expect("a call");
+        sequencer.push(record(3, 0));
+        sequencer.settle(GroupId(1), Ok(vec![Err(throttled(0)), Err(error.clone())]), START);
+        assert_eq!(take(&mut sequencer, START), Some((1, vec![1])));
+        all_stored(&mut sequencer, 1);
+        assert_eq!(take(&mut sequencer, START), None);
+        let results = [(1, Outcome::Stored(stored())), (2, failed(error)), (3, Outcome::Blocked(2))];
+        assert_eq!(outcomes(&mut sequencer), results);
+    }
+}
+
+#[test]
 fn an_unwritable_record_fails_in_order() {
     let mut sequencer = with_shards(&[1]);
     [record(1, 0), malformed(2, 0), record(3, 0)].into_iter().for_each(|record| sequencer.push(record));
