@@ -176,7 +176,17 @@ async fn put_by_leader(
         let request = Arc::clone(request);
         async move { node.put(request, attempt).await.map(|reply| (reply, attempt)) }
     });
-    call.await
+    let (reply, attempt) = call.await?;
+    check_counts(request, &reply)?;
+    Ok((reply, attempt))
+}
+
+/// Checks that `reply`, which can come from another node, has one result per record.
+fn check_counts(request: &PutRequest, reply: &PutReply) -> Result<(), NodeError> {
+    if request.items.iter().map(|item| item.records.len()).eq(reply.results.iter().map(Vec::len)) {
+        return Ok(());
+    }
+    Err(NodeError::Unknown { reason: "the leader's reply does not have one result per record".to_owned() })
 }
 
 /// Returns an error for the whole call if every part failed and was certainly not written.
@@ -324,6 +334,24 @@ mod planted {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use anabranch_cluster::{PutItem, PutRecordIn, ShardKey};
+    use anabranch_types::{HashKey, StreamUid, Timestamp};
+
+    #[test]
+    fn a_reply_without_one_result_per_record_has_an_unknown_outcome() {
+        let record = |_| PutRecordIn { hash_key: HashKey::MIN, partition_key: None, data: vec![7; 100].into() };
+        let shard = ShardKey { stream: StreamUid(1), shard: ShardId(0) };
+        let items = vec![PutItem { shard, records: (0..2).map(record).collect(), ids: Vec::new() }];
+        let request = PutRequest { group: GroupId(7), request_id: RequestId(1), issued: Timestamp::EPOCH, items };
+        let check = |counts: &[usize]| {
+            let results = counts.iter().map(|count| vec![RecordResult::Closed; *count]).collect();
+            check_counts(&request, &PutReply { results })
+        };
+        assert!(check(&[2]).is_ok());
+        for counts in [&[][..], &[1], &[3], &[1, 1], &[2, 0]] {
+            assert!(matches!(check(counts), Err(NodeError::Unknown { .. })), "{counts:?}");
+        }
+    }
 
     #[test]
     fn only_records_that_were_certainly_not_written_get_service_unavailable() {
