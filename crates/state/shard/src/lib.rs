@@ -46,5 +46,4 @@ pub use group_state::shard::{Parents, Shard, ShardState};
 pub use group_state::stream::Stream;
 pub use read::plan::{ReadPlan, ReadStep};
 pub use read::time_search::TimeSearch;
-pub use record_ids::ids_bytes_max;
 pub use stored_chunk::StoredChunk;

@@ -15,9 +15,11 @@ use crate::command::put::PUT_RECORDS_MAX;
 use anabranch_types::{RecordId, WriterId};
 use bytes::BufMut;
 
-/// An upper bound of the bytes that `ids`, or some of them, add to a Put.
-pub fn ids_bytes_max(ids: &[RecordId]) -> usize {
-    3 + RecordId::runs(ids).map(|run| 16 + 10 + 3 + 10 * run.len()).sum::<usize>()
+/// The bytes that `ids` add to a Put.
+pub(crate) fn ids_bytes(ids: &[RecordId]) -> usize {
+    let mut out = Vec::new();
+    write_ids(&mut out, ids);
+    out.len()
 }
 
 pub(crate) fn write_ids(out: &mut impl BufMut, ids: &[RecordId]) {
@@ -95,10 +97,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn ids_round_trip_within_their_bound_and_every_truncation_is_rejected(ids in prop::collection::vec(id(), 0..30)) {
+        fn ids_round_trip_and_every_truncation_is_rejected(ids in prop::collection::vec(id(), 0..30)) {
             let mut out = Vec::new();
             write_ids(&mut out, &ids);
-            prop_assert!(out.len() <= ids_bytes_max(&ids));
             let out = Bytes::from(out);
             for cut in 0..out.len() {
                 prop_assert!(read_ids(&mut Reader::new(&out.slice(..cut))).is_err());

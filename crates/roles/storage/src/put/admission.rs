@@ -5,8 +5,8 @@ use crate::hosted_group::HostedGroup;
 use crate::limits::budgets::Budgets;
 use anabranch_cluster::{Attempt, PutItem, PutRequest, RecordResult};
 use anabranch_limiter::Exceeded;
-use anabranch_shard::{GroupState, PutBuilder, Shard, ShardNo, ShardState, ids_bytes_max};
-use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, HashKeyRange};
+use anabranch_shard::{GroupState, PutBuilder, Shard, ShardNo, ShardState};
+use anabranch_types::HashKeyRange;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -32,6 +32,8 @@ pub(crate) struct AdmittedItem {
     /// Data and key bytes of the admitted records.
     pub bytes: u64,
     pub records: u64,
+    /// Upper bound of the bytes that it adds to a command.
+    command_bytes_max: usize,
 }
 
 impl AdmittedPut {
@@ -44,19 +46,10 @@ impl AdmittedPut {
         self.items.iter().map(|item| item.records).sum()
     }
 
-    /// Upper bound of the bytes that this put adds to a command.
+    /// Upper bound of the bytes that this put adds to a command. It must be tight, because the store keeps the
+    /// command's whole buffer until a flush, and counts only its length.
     pub fn command_bytes_max(&self) -> usize {
-        let frames = (self.records() + 8 * self.items.len() as u64 + 8) * RECORD_OVERHEAD;
-        let ids: usize = self.items.iter().map(|item| ids_bytes_max(&self.request.items[item.item].ids)).sum();
-        let bytes = usize::try_from(self.bytes() + frames + self.encryption_overhead_bytes());
-        bytes.expect("an entry's size fits in usize") + ids
-    }
-
-    /// Upper bound of the encryption overhead, which no limit counts.
-    fn encryption_overhead_bytes(&self) -> u64 {
-        let records = self.request.items.iter().flat_map(|item| item.records.infos());
-        let encrypted = records.filter(|record| record.is_encrypted).count();
-        (encrypted * ENCRYPTION_OVERHEAD_BYTES) as u64
+        PutBuilder::REQUEST_BYTES_MAX + self.items.iter().map(|item| item.command_bytes_max).sum::<usize>()
     }
 
     pub fn has_closed_shard(&self) -> bool {
@@ -104,7 +97,8 @@ pub(crate) fn admit(
         if let Some(shard) = shard
             && records > 0
         {
-            items.push(AdmittedItem { item: index, shard, bytes, records });
+            let command_bytes_max = item_bytes_max(item, results);
+            items.push(AdmittedItem { item: index, shard, bytes, records, command_bytes_max });
         }
     }
     let (budgets, may_be_written) = (Arc::clone(&host.budgets), AtomicBool::new(false));
@@ -155,8 +149,14 @@ fn admit_item(
     None
 }
 
-/// Maximum framing bytes per record: two lengths, and a chunk header if the record is alone in its chunk.
-const RECORD_OVERHEAD: u64 = 18;
+/// Upper bound of the bytes that [`pack`] writes for the records of `item` that have no result.
+fn item_bytes_max(item: &PutItem, results: &[Option<RecordResult>]) -> usize {
+    if results.iter().all(Option::is_none) {
+        return PutBuilder::item_header_bytes(&item.ids) + item.records.bytes().len();
+    }
+    let ids: Vec<_> = undecided(&item.ids, results).copied().collect();
+    PutBuilder::item_header_bytes(&ids) + item.records.kept_bytes_max(results.iter().map(Option::is_none))
+}
 
 /// Packs the admitted records of `puts` into one command, copying each once. Marks the puts as possibly written.
 ///

@@ -6,7 +6,7 @@ use crate::command;
 use crate::command::put::PUT_RECORDS_MAX;
 use crate::command::put_chunks::{ChunkWriter, PutChunks, PutRecordRef};
 use crate::group_state::receipts::ReceiptLimits;
-use crate::record_ids::write_ids;
+use crate::record_ids::{ids_bytes, write_ids};
 use anabranch_types::{HashKey, RecordId, RequestId, Timestamp};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::Range;
@@ -55,6 +55,14 @@ struct OpenItem {
 const REQUEST_COUNT: Range<usize> = 8..10;
 
 impl PutBuilder {
+    /// The header of a Put with identities, and that of one request.
+    pub const REQUEST_BYTES_MAX: usize = 24 + 24;
+
+    /// The bytes of an item with these identities, without its chunks. It has one less in a Put without identities.
+    pub fn item_header_bytes(ids: &[RecordId]) -> usize {
+        4 + 34 + ids_bytes(ids)
+    }
+
     /// Starts an empty Put with time `arrival`. `capacity_bytes` is only an allocation hint.
     pub fn new(arrival: Timestamp, capacity_bytes: usize) -> Self {
         let mut out = BytesMut::with_capacity(capacity_bytes);

@@ -104,6 +104,14 @@ impl PutChunks {
         &self.bytes
     }
 
+    /// An upper bound of the bytes that the kept records take when they are packed again. They need no more chunks than
+    /// all records do, so only the headers of the chunks that they save are spare.
+    pub fn kept_bytes_max(&self, is_kept: impl Iterator<Item = bool>) -> usize {
+        let omitted = self.records().zip(is_kept).filter(|(_, is_kept)| !is_kept);
+        let omitted: usize = omitted.map(|(record, _)| chunk::record_bytes(record.partition_key, record.data)).sum();
+        self.bytes.len() - omitted
+    }
+
     /// One per record, in order.
     pub fn infos(&self) -> &[RecordInfo] {
         &self.infos
@@ -208,8 +216,9 @@ impl ChunkWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::group_state::receipts::ReceiptLimits;
     use crate::{PutBuilder, ShardNo};
-    use anabranch_types::{RequestId, Timestamp};
+    use anabranch_types::{RecordId, RequestId, Timestamp, WriterId};
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 
@@ -262,6 +271,24 @@ mod tests {
             let packed = PutChunks::pack(records.iter().map(borrowed));
             let by_record = command(records.len(), |builder| packed.records().for_each(|it| builder.push_record(it)));
             prop_assert!(command(records.len(), |builder| builder.push_chunks(&packed)) == by_record);
+        }
+
+        #[test]
+        fn the_size_of_a_command_is_known_before_it_is_built(records in records(), is_kept: [bool; 12]) {
+            let packed = PutChunks::pack(records.iter().map(borrowed));
+            let kept = || (0_u64..).zip(packed.records()).filter(|(at, _)| is_kept[*at as usize]);
+            let id = |number| RecordId { writer: WriterId(1), number, settled_below: 0 };
+            let ids: Vec<_> = kept().map(|(number, _)| id(number)).collect();
+            prop_assume!(!ids.is_empty());
+            let limits = ReceiptLimits { bytes_max: 1, young_for: std::time::Duration::ZERO };
+            let mut builder = PutBuilder::with_ids(Timestamp::EPOCH, 0, limits);
+            builder.begin_request(RequestId(1), Timestamp::EPOCH, ids.len() as u32).expect("they fit");
+            builder.begin_item_of(ShardNo(1), &ids);
+            kept().for_each(|(_, record)| builder.push_record(record));
+            let headers = PutBuilder::REQUEST_BYTES_MAX + PutBuilder::item_header_bytes(&ids);
+            let (bytes, bytes_max) = (builder.finish().len(), headers + packed.kept_bytes_max(is_kept.into_iter()));
+            let spare_max = usize::from(packed.chunks - 1) * (LENGTH_BYTES + CHUNK_HEADER_BYTES);
+            prop_assert!((bytes..=bytes + spare_max).contains(&bytes_max), "{} for {}", bytes_max, bytes);
         }
 
         #[test]
