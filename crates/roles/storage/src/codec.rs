@@ -9,8 +9,9 @@ use anabranch_types::Timestamp;
 /// The chunks of a smaller command are copied. It may share its buffer with much else, which a slice would pin.
 const SHARED_COMMAND_BYTES_MIN: usize = 32 << 10;
 
-/// Adds `mutations` to `batch`, in order. Their chunks are slices of one command of `command_bytes`.
-pub(crate) fn write_mutations(mutations: Vec<Mutation>, command_bytes: usize, batch: &mut Batch) {
+/// Adds `mutations` to `batch`, in order. Their chunks are slices of one command of `command_bytes`. Returns whether
+/// the batch now pins that command.
+pub(crate) fn write_mutations(mutations: Vec<Mutation>, command_bytes: usize, batch: &mut Batch) -> bool {
     let chunks = mutations.iter().map(|mutation| match mutation {
         Mutation::PutChunk { value, .. } => value.len(),
         _ => 0,
@@ -38,6 +39,7 @@ pub(crate) fn write_mutations(mutations: Vec<Mutation>, command_bytes: usize, ba
             Mutation::DropBucket(bucket) => batch.drop_bucket(bucket.0),
         }
     }
+    shares
 }
 
 /// The command that creates `new` in a group.

@@ -96,6 +96,7 @@ impl Machine for ShardMachine {
         let shared = self.current.load();
         let (mut effects, mut batch, mut applied) = (Effects::new(), Batch::new(), self.applied.clone());
         let has_raft_entry = entries.iter().any(|entry| !matches!(entry.payload, Payload::Command(_)));
+        let (mut pins, mut unshared_bytes) = (false, 0);
         let latest = {
             // Async threads read the shards' state, so its lock is not held during table work.
             let mut state = None;
@@ -108,6 +109,7 @@ impl Machine for ShardMachine {
                     }
                     Payload::Command(command) if anabranch_coordination::is_entry(&command) => {
                         state = None;
+                        unshared_bytes += command.len();
                         shared.coordination.apply(entry.id.index, &command, &mut batch)?
                     }
                     Payload::Command(command) => {
@@ -116,7 +118,11 @@ impl Machine for ShardMachine {
                         let index = planted::index_of(planted::Bug::AppliesByLocalCount, index);
                         let outcome =
                             state.get_or_insert_with(|| shared.state.write()).apply(index, &command, &mut effects);
-                        write_mutations(std::mem::take(&mut effects.mutations), command.len(), &mut batch);
+                        if write_mutations(std::mem::take(&mut effects.mutations), command.len(), &mut batch) {
+                            pins = true;
+                        } else {
+                            unshared_bytes += command.len();
+                        }
                         outcome.map_err(|error| MachineError(error.to_string()))?
                     }
                 });
@@ -124,6 +130,10 @@ impl Machine for ShardMachine {
             }
             state.map_or_else(|| shared.state.read().latest(), |state| state.latest())
         };
+        if pins {
+            // A follower's commands are slices of one message, so a pinned command also pins its neighbours.
+            batch.count_pinned(unshared_bytes);
+        }
         let changes = Changes::of(&effects, has_raft_entry);
         write_mutations(effects.take_mutations(), 0, &mut batch);
         batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());

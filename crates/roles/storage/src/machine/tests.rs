@@ -199,3 +199,24 @@ fn the_first_entry_of_a_new_leader_wakes_the_readers_of_every_shard() {
     feeder.machine.apply(vec![Committed { id, payload: Payload::Blank }]).expect("applied");
     assert!(waiting.initialized());
 }
+
+#[test]
+fn a_pinned_command_counts_the_commands_that_arrived_with_it() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let mut feeder = Feeder::new(on_disk(dir.path(), "group"), 1);
+    let no = feeder.machine.current.load().state.read().shard(feeder.uid, ShardId(0)).expect("created").no;
+    let mut put = PutBuilder::new(NOW, 100);
+    put.begin_request(RequestId(1), NOW, 1).expect("one");
+    put.begin_item(no);
+    put.push(HashKey(7), b"key", &vec![7; 64 << 10]);
+    let command = put.finish();
+    // Only the first of these writes a chunk. The others are its retries.
+    let message = Bytes::from(command.repeat(10));
+    let entries = message.chunks(command.len()).zip(feeder.next_index..).map(|(command, index)| Committed {
+        id: LogId { term: 1, index },
+        payload: Payload::Command(message.slice_ref(command)),
+    });
+    feeder.machine.apply(entries.collect()).expect("applied");
+    assert!(!message.is_unique(), "the store holds a slice");
+    assert!(feeder.machine.unflushed_bytes() >= message.len() as u64, "{}", feeder.machine.unflushed_bytes());
+}
