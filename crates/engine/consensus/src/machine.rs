@@ -64,6 +64,11 @@ pub trait Machine: Send + 'static {
         false
     }
 
+    /// Whether the next apply may wait for the disk, whatever its entries. It then runs on the blocking pool.
+    fn may_stall(&self) -> bool {
+        false
+    }
+
     /// Returns a job that makes everything applied so far durable. The job returns what is durable, which may include
     /// later entries. The log may be purged up to that point.
     fn begin_flush(&mut self) -> FlushJob;

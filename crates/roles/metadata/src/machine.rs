@@ -196,6 +196,10 @@ impl Machine for CatalogMachine {
         Ok(outcomes)
     }
 
+    fn may_stall(&self) -> bool {
+        self.store.may_stall()
+    }
+
     fn begin_flush(&mut self) -> FlushJob {
         let applied = self.applied.clone();
         let rewritten = self.rewrite_if_corrupt(&applied).map_err(|error| MachineError(error.to_string()));

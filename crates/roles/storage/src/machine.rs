@@ -144,10 +144,13 @@ impl Machine for ShardMachine {
         Ok(outcomes)
     }
 
-    /// A small table command can examine large items, and any coordination entry may wait for a table query. Any
-    /// entry may wait for a flush while memory is short.
+    /// A small table command can examine large items, and any coordination entry may wait for a table query.
     fn may_be_slow(&self, command: &[u8]) -> bool {
-        anabranch_coordination::is_entry(command) || self.current.load().store.may_stall()
+        anabranch_coordination::is_entry(command)
+    }
+
+    fn may_stall(&self) -> bool {
+        self.current.load().store.may_stall()
     }
 
     fn begin_flush(&mut self) -> FlushJob {

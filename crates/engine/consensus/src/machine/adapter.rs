@@ -83,9 +83,9 @@ impl MachineAdapter {
         let started = Instant::now();
         let may_be_slow = || {
             let machine = self.machine.lock();
-            entries
-                .iter()
-                .any(|entry| matches!(&entry.payload, Payload::Command(command) if machine.may_be_slow(command)))
+            let is_slow =
+                |entry: &Committed| matches!(&entry.payload, Payload::Command(command) if machine.may_be_slow(command));
+            machine.may_stall() || entries.iter().any(is_slow)
         };
         let outcomes = if bytes <= APPLY_INLINE_BYTES && !may_be_slow() {
             self.machine.lock().apply(entries)
@@ -251,4 +251,57 @@ fn snapshot_of(state: &AppliedState) -> io::Result<SnapshotOf<RaftTypes, Snapsho
 
 fn machine_failed(error: MachineError) -> io::Error {
     io::Error::other(error.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::FlushJob;
+    use anabranch_walog::LogId;
+    use bytes::Bytes;
+    use std::path::Path;
+    use std::thread::{self, ThreadId};
+
+    /// A machine whose memory is full. It must not be applied on `async_thread`.
+    struct Full {
+        async_thread: ThreadId,
+    }
+
+    impl Machine for Full {
+        fn applied(&self) -> AppliedState {
+            AppliedState::default()
+        }
+
+        fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
+            assert_ne!(thread::current().id(), self.async_thread);
+            Ok(vec![Bytes::new(); entries.len()])
+        }
+
+        fn may_stall(&self) -> bool {
+            true
+        }
+
+        fn begin_flush(&mut self) -> FlushJob {
+            unreachable!("the test only applies")
+        }
+
+        fn unflushed_bytes(&self) -> u64 {
+            0
+        }
+
+        fn begin_checkpoint(&mut self, _dir: PathBuf) -> CheckpointJob {
+            unreachable!("the test only applies")
+        }
+
+        fn install(&mut self, _dir: &Path) -> Result<(), MachineError> {
+            unreachable!("the test only applies")
+        }
+    }
+
+    #[tokio::test]
+    async fn a_blank_entry_that_may_wait_for_a_flush_is_applied_on_the_blocking_pool() {
+        let adapter = MachineAdapter::new(Box::new(Full { async_thread: thread::current().id() }));
+        let entries = vec![Committed { id: LogId { term: 1, index: 1 }, payload: Payload::Blank }];
+        adapter.apply_batch(Batch { entries, responders: vec![None], bytes: 0 }).await.expect("applied");
+    }
 }
