@@ -1,4 +1,4 @@
-//! Records on their way from the store to a reader, still in their chunks.
+//! The chunks that a read carries from the store to a reader.
 //!
 //! ```text
 //! list:   chunks, until the end of the bytes
