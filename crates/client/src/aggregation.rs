@@ -53,7 +53,7 @@ struct Tag {
 
 /// One record of an aggregate.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Part {
+pub struct Part {
     pub index: u64,
     pub partition_key: Arc<str>,
     pub data: Bytes,
@@ -110,7 +110,7 @@ pub(crate) fn encode<'a>(records: impl Iterator<Item = &'a UserRecord> + Clone) 
 }
 
 /// The records of an aggregate that count in a shard with the hash keys `range`. `None` if `data` is no valid aggregate.
-pub(crate) fn decode(data: &Bytes, range: HashKeyRange) -> Option<Vec<Part>> {
+pub fn decode(data: &Bytes, range: HashKeyRange) -> Option<Vec<Part>> {
     let (message, digest) = data.strip_prefix(&MAGIC)?.split_last_chunk::<DIGEST_BYTES>()?;
     if message.is_empty() || Md5::digest(message)[..] != *digest {
         return None;

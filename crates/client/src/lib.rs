@@ -36,6 +36,9 @@ mod record;
 mod streams;
 mod verify;
 
+/// For the web console. It is not part of the stable API.
+#[doc(hidden)]
+pub use aggregation::decode as unpack_aggregate;
 /// The generated messages and stubs, for [`Client::call`]. Messages gain fields and events as the API grows, so build
 /// them with `..Default::default()`, and ignore events that you do not know.
 pub use anabranch_proto::v1 as proto;

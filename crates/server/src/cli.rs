@@ -100,6 +100,9 @@ pub struct DevArgs {
     #[arg(long = "allow-origin", env = "ANABRANCH_ALLOW_ORIGIN", value_name = "ORIGIN", value_delimiter = ',',
           value_parser = origin)]
     pub allowed_origins: Vec<String>,
+    /// Do not serve the web console.
+    #[arg(long, env = "ANABRANCH_NO_CONSOLE", value_parser = BoolishValueParser::new())]
+    pub no_console: bool,
     /// The 12-digit ID of the account that owns all streams.
     #[arg(long, env = "ANABRANCH_ACCOUNT", value_name = "DIGITS", default_value_t = AccountId::DEFAULT, value_parser = account)]
     pub account: AccountId,
@@ -221,6 +224,7 @@ impl DevArgs {
             quotas: if self.no_limits { QuotaConfig::lifted() } else { QuotaConfig::default() },
             access: Access::Anyone,
             allowed_origins: self.allowed_origins,
+            console: !self.no_console,
             users_file: None,
             feature_level: self.feature_level.unwrap_or(FEATURE_LEVEL),
             groups: self.groups,

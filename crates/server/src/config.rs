@@ -132,6 +132,8 @@ pub struct NodeConfig {
     pub users_file: Option<PathBuf>,
     /// Origins allowed by CORS in addition to localhost. Applies only to [`Access::Anyone`].
     pub allowed_origins: Vec<String>,
+    /// Whether the node serves the web console.
+    pub console: bool,
     /// The feature level that the node reports. Tests set it below the build's level to simulate a mixed-version
     /// cluster (D15).
     pub feature_level: u16,

@@ -53,6 +53,15 @@ impl Bound {
         let tls = self.tls.map(|address| format!(" tls=https://{address}")).unwrap_or_default();
         format!("anabranch ready api=http://{}{tls} node={node} data={}", self.plain, data_dir.display())
     }
+
+    /// The URL at which a browser on this machine finds the web console.
+    pub fn console_url(&self) -> String {
+        let (address, path) = (self.plain, anabranch_console::ROOT);
+        if address.ip().is_unspecified() {
+            return format!("http://localhost:{}{path}", address.port());
+        }
+        format!("http://{address}{path}")
+    }
 }
 
 /// Prints the ready line, which is a node's only output on stdout. Call it once every component serves.

@@ -5,6 +5,7 @@
 //!
 //! - an [`Http2Protocol`] such as gRPC, which reads and authenticates its own requests;
 //! - an [`EndpointRoutes`] path: an unauthenticated `GET` or `HEAD` for health, status or metrics;
+//! - [`Pages`]: the files of the web console;
 //! - an [`AdminRoutes`] path: an operator's signed `POST`;
 //! - a [`Service`] such as Kinesis, chosen by the service name in the signature.
 //!
@@ -23,6 +24,7 @@ mod endpoints;
 mod gzip;
 mod metrics;
 mod options;
+mod pages;
 mod protocol;
 mod request;
 mod response;
@@ -44,6 +46,7 @@ pub use connection::Listener;
 pub use endpoints::{EndpointFuture, EndpointResponse, EndpointRoutes};
 pub use gzip::{GzipError, gunzip, is_gzip};
 pub use options::{HttpLimits, HttpOptions, HttpTimeouts};
+pub use pages::Pages;
 pub use protocol::{ConnectionContext, Http2Protocol, ProtocolBody, ProtocolFuture};
 pub use response::{ResponseBody, StreamingBody};
 pub use server::HttpServer;

@@ -2,6 +2,7 @@
 
 use crate::admin::AdminRoutes;
 use crate::endpoints::EndpointRoutes;
+use crate::pages::Pages;
 use crate::sigv4::Verification;
 use anabranch_runtime::MemoryBudget;
 use anabranch_types::{AccountId, Region};
@@ -25,6 +26,8 @@ pub struct HttpOptions {
     /// The health, status and metrics endpoints.
     pub endpoints: EndpointRoutes,
     pub admin_routes: AdminRoutes,
+    /// The files of the web console.
+    pub pages: Option<Pages>,
     pub limits: HttpLimits,
     /// The budget for all requests and responses (D16).
     pub memory: MemoryBudget,
@@ -41,6 +44,7 @@ impl HttpOptions {
             allowed_origins: Vec::new(),
             endpoints: EndpointRoutes::none(),
             admin_routes: AdminRoutes::none(),
+            pages: None,
             limits: HttpLimits::default(),
             memory: MemoryBudget::new(MEMORY_BYTES),
             timeouts: HttpTimeouts::default(),

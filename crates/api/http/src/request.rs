@@ -216,7 +216,7 @@ impl HttpServer {
             return Ok(());
         }
         let message = "This node accepts any credentials, so a web page from another host may call it only if the \
-                       page's origin is allowed.";
+                       page's origin is allowed. Start the node with --allow-origin to allow one.";
         Err(ApiError::new(ErrorCode::AccessDenied, message))
     }
 

@@ -2,6 +2,7 @@
 
 use crate::body::BodyReader;
 use crate::connection::{ConnectionSlots, ConnectionState, MalformedHeads};
+use crate::cors;
 use crate::options::HttpOptions;
 use crate::protocol::Http2Protocol;
 use crate::response::{ResponseBody, full_body};
@@ -99,10 +100,15 @@ impl HttpServer {
         let is_read = head.method == Method::GET || head.method == Method::HEAD;
         let endpoint = if is_read { self.options.endpoints.find(path) } else { None };
         let admin = if head.method == Method::POST { self.options.admin_routes.find(path) } else { None };
-        let mut response = match (endpoint, admin) {
-            (Some(endpoint), _) => self.handle_endpoint(endpoint, &head, connection).await,
-            (None, Some(handler)) => self.handle_admin(handler, &head, &mut body, connection).await,
-            (None, None) => self.handle_aws(self.service_for(&head), &head, &mut body, connection).await,
+        let page = if is_read { self.page(&head) } else { None };
+        let mut response = match (page, endpoint, admin) {
+            (Some(page), ..) => {
+                let (parts, body) = page.into_parts();
+                Response::from_parts(parts, full_body(self.hold_if_unauthenticated(body, &head, connection).await))
+            }
+            (None, Some(endpoint), _) => self.handle_endpoint(endpoint, &head, connection).await,
+            (None, None, Some(handler)) => self.handle_admin(handler, &head, &mut body, connection).await,
+            (None, None, None) => self.handle_aws(self.service_for(&head), &head, &mut body, connection).await,
         };
         if head.method == Method::HEAD {
             // hyper omits the body only in HTTP/1.1.
@@ -113,6 +119,14 @@ impl HttpServer {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         response
+    }
+
+    /// The file that a `GET` or `HEAD` request wants, or the rejection of a browser that may not read anything.
+    fn page(&self, head: &Parts) -> Option<Response<Bytes>> {
+        if self.verifier.accepts_anyone() && cors::may_be_rebound(head, &self.options.allowed_origins) {
+            return Some(cors::foreign_host());
+        }
+        self.options.pages.as_ref()?.find(head)
     }
 
     /// Chooses the service by the name in the signature, or by [`Service::recognizes`], or else the default.

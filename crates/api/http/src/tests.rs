@@ -5,6 +5,7 @@ mod admin;
 mod compression;
 mod connections;
 mod fake_service;
+mod pages;
 mod responses;
 mod routing;
 mod transports;

@@ -6,6 +6,7 @@
 //! Start with the table of operations in `operations.rs`.
 
 mod account;
+mod browse;
 mod cloudwatch;
 mod consumer_groups;
 mod consumers;
@@ -30,6 +31,7 @@ mod tags;
 pub mod testing;
 
 pub use account::*;
+pub use browse::*;
 pub use cloudwatch::*;
 pub use consumer_groups::*;
 pub use consumers::*;

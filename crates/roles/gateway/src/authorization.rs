@@ -5,6 +5,7 @@
 
 mod actions;
 mod authorized_gateway;
+mod browse;
 mod cloudwatch;
 mod coordination;
 mod identity;

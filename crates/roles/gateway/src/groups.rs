@@ -7,8 +7,9 @@ mod reader;
 mod session;
 
 pub(crate) use describe::describe;
-pub(crate) use kcl::describe_kcl;
+pub(crate) use kcl::{describe_kcl, kcl_streams};
 pub(crate) use lag_metrics::{LagMetrics, measure_lag};
+pub(crate) use reader::read_budget;
 
 use crate::coordination::{self, unexpected_reply};
 use crate::gateway::Gateway;

@@ -7,6 +7,7 @@
 
 mod account;
 mod authorization;
+mod browse;
 mod call_rates;
 mod consumers;
 mod convert;

@@ -28,6 +28,8 @@ pub(crate) async fn measure(
         bytes_per_second: load.short.bytes_per_second,
         records_per_second: load.short.records_per_second,
         throttled_per_second: load.refused_per_second,
+        split_at: load.cut.map(|cut| cut.at),
+        heaviest_key: load.heaviest.map(|heaviest| (heaviest.key, heaviest.per_mille)),
     });
     Ok(loads.collect())
 }

@@ -9,6 +9,7 @@ use crate::node::{
 };
 use crate::run::{Signals, drain_unless_signalled, run_until_stopped, start_unless_stopped};
 use crate::workers;
+use anabranch_catalog::NodeRole;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_telemetry::{Metrics, Telemetry};
 use std::sync::Arc;
@@ -97,7 +98,11 @@ async fn run_in(
     let start = node.start(config, directory, listeners);
     match start_unless_stopped(&mut signals, start).await {
         Some(started) => {
-            listeners::announce_ready(&started?, directory.identity().node, directory.path());
+            let bound = started?;
+            listeners::announce_ready(&bound, directory.identity().node, directory.path());
+            if config.console && config.roles.has(NodeRole::Gateway) {
+                tracing::info!("the web console is at {}", bound.console_url());
+            }
             let drain = |deadline| node.drain(deadline);
             run_until_stopped(signals, &env.tasks, &health, config.drain_timeout, drain).await?;
         }

@@ -21,6 +21,9 @@ tls_listen = "127.0.0.1:4568"
 # More host names or IP addresses for the self-signed certificate.
 # tls_names = ["kinesis.example"]
 
+# Whether these addresses also serve the web console, under /console/.
+console = true
+
 # What this node does. Gateways serve clients, metadata nodes vote on the catalog, and storage nodes
 # hold records. See docs/operations/roles.md.
 roles = ["gateway", "metadata", "storage"]

@@ -54,6 +54,7 @@ struct FileConfig {
     groups: u32,
     #[serde(default = "default_drain_timeout_seconds")]
     drain_timeout_seconds: u32,
+    console: Option<bool>,
     #[serde(default)]
     credentials: Vec<Credential>,
     credentials_file: Option<PathBuf>,
@@ -204,6 +205,7 @@ impl FileConfig {
             quotas: self.quotas,
             access: Access::Credentials(self.credentials),
             allowed_origins: Vec::new(),
+            console: self.console.unwrap_or(true),
             users_file: self.users_file,
             feature_level: FEATURE_LEVEL,
             groups: self.groups,

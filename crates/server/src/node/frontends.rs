@@ -8,7 +8,7 @@ mod certificate;
 use super::admin::{NodeOperations, Reporter};
 use super::error::StartError;
 use super::roles::Roles;
-use crate::config::NodeConfig;
+use crate::config::{Access, NodeConfig};
 use crate::data_dir::DataDir;
 use crate::endpoints::{Endpoints, Render};
 use crate::health::Health;
@@ -17,6 +17,7 @@ use crate::open_files;
 use anabranch_aws_api::KinesisService;
 use anabranch_catalog::NodeRole;
 use anabranch_cloudwatch_api::{CloudWatchService, StsService};
+use anabranch_console::{ConsoleService, Settings};
 use anabranch_dynamodb_api::DynamoDbService;
 use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
 use anabranch_grpc_api::{GrpcApi, GrpcOptions};
@@ -107,14 +108,19 @@ impl Frontends {
         let address = listener.local_addr()?;
         let endpoints = Endpoints::new(health.clone(), render_metrics, Arc::clone(&env.clock));
         let AuthConfig { verification, identities, watched_users } = AuthConfig::of(config)?;
-        let http_options = http_options(config, verification.clone(), &endpoints, memory);
+        let mut http_options = http_options(config, verification.clone(), &endpoints, memory);
+        let settings = console_settings(config, &listeners.bound()?);
+        http_options.pages = config.console.then(|| anabranch_console::pages(&settings));
         let grpc_options = grpc_options(config, verification, http_options.timeouts.drain);
         let backends = Backends::default();
         let grpc = GrpcApi::new(backends.kinesis.clone(), grpc_options, env.clone());
         let server = HttpServer::new(KinesisService::new(backends.kinesis.clone()), http_options, env.clone());
         let server = server.with_service(DynamoDbService::new(backends.tables.clone()));
         let server = server.with_service(CloudWatchService::new(backends.metrics.clone()));
-        let server = server.with_service(StsService::new(backends.identity.clone()));
+        let mut server = server.with_service(StsService::new(backends.identity.clone()));
+        if config.console {
+            server = server.with_service(ConsoleService::new(backends.console.clone()));
+        }
         let server = Arc::new(server.with_protocol(grpc));
         env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&server).serve_tcp(listener, None));
         if let Some((callers, file)) = watched_users {
@@ -216,6 +222,14 @@ fn http_options(
     options.memory = memory;
     options.timeouts.drain = config.drain_timeout - DRAIN_RESERVE_MAX.min(config.drain_timeout / 4);
     options
+}
+
+fn console_settings(config: &NodeConfig, bound: &Bound) -> Settings {
+    Settings {
+        needs_login: matches!(config.access, Access::Credentials(_)),
+        region: config.region.as_ref().map(ToString::to_string),
+        tls_port: bound.tls.map(|address| address.port()),
+    }
 }
 
 /// Produce streams get half of the drain time for requests. Records that are unacknowledged by then have an unknown

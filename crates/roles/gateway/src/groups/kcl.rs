@@ -5,11 +5,11 @@ use crate::coordination::{self, unexpected_reply};
 use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupDescription, RequestContext, ShardProgress, StreamSelector};
-use anabranch_catalog::StreamMap;
+use anabranch_catalog::{ShardMap, StreamMap};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
 use anabranch_table::{Item, Query as TableQuery, Read, Response, Value};
-use anabranch_types::{Counter, SequenceNumber, ShardId, Timestamp};
+use anabranch_types::{AccountId, Counter, SequenceNumber, ShardId, StreamName, Timestamp};
 use std::collections::BTreeSet;
 
 pub(crate) async fn describe_kcl(
@@ -42,9 +42,44 @@ pub(crate) async fn describe_kcl(
     Ok(GroupDescription { workers: workers.into_iter().collect(), shards, ..GroupDescription::default() })
 }
 
+/// The streams that the leases among `items` belong to. Empty if there are no leases, and one `None` if the leases
+/// identify no stream.
+///
+/// An application with one stream does not store its name. Its checkpoints contain only the shard's creation second,
+/// which several streams can share.
+pub(crate) fn kcl_streams(
+    items: impl Iterator<Item = Item>,
+    map: &ShardMap,
+    account: AccountId,
+) -> BTreeSet<Option<StreamName>> {
+    let (mut streams, mut has_leases) = (BTreeSet::new(), false);
+    for item in items {
+        let (Some(key), Some(checkpoint)) = (text(&item, "leaseKey"), text(&item, "checkpoint")) else { continue };
+        has_leases = true;
+        if let [_, stream, _, _] = key.split(':').collect::<Vec<_>>()[..] {
+            streams.extend(StreamName::new(stream).ok().map(Some));
+        } else if let Ok(SequenceNumber { epoch, .. }) = SequenceNumber::parse(checkpoint) {
+            let mut owners = map.streams().filter(|map| {
+                map.stream.account == account && map.shard(epoch.shard).is_some_and(|shard| shard.epoch() == epoch)
+            });
+            if let (Some(only), None) = (owners.next(), owners.next()) {
+                streams.insert(Some(only.stream.name.clone()));
+            }
+        }
+    }
+    if has_leases && streams.is_empty() {
+        streams.insert(None);
+    }
+    streams
+}
+
+fn text<'a>(item: &'a Item, name: &str) -> Option<&'a str> {
+    if let Value::String(text) = item.get(name)? { Some(text.as_str()) } else { None }
+}
+
 /// `None` for a finished shard, a lease of another stream, and the items that KCL 3 keeps about its workers.
 fn progress(item: &Item, map: &StreamMap) -> Option<Unmeasured> {
-    let text = |name: &str| if let Value::String(text) = item.get(name)? { Some(text.as_str()) } else { None };
+    let text = |name: &str| text(item, name);
     let number =
         |name: &str| if let Value::Number(number) = item.get(name)? { number.to_string().parse().ok() } else { None };
     // An application with several streams uses the key ACCOUNT:STREAM:CREATED:SHARD.

@@ -32,7 +32,7 @@ pub(super) struct Reader {
 
 /// Gives each group the read budget of a registered consumer, which the shard's leader tracks by consumer id. Catalog
 /// versions never have the highest bit. The leader prefers the higher subscription id, which is the later epoch.
-pub(super) fn read_budget(group_id: u64, epoch: u64) -> SubscriptionRead {
+pub(crate) fn read_budget(group_id: u64, epoch: u64) -> SubscriptionRead {
     let (consumer, subscription) = (MapVersion(1 << 63 | group_id), RequestId(epoch.into()));
     SubscriptionRead { consumer, subscription, begun: Timestamp::EPOCH, begins: false }
 }

@@ -61,6 +61,9 @@ impl SharedArgs {
         if args.no_limits {
             words.push("--no-limits".to_owned());
         }
+        if args.no_console {
+            words.push("--no-console".to_owned());
+        }
         if args.call_limits {
             words.push("--call-limits".to_owned());
         }

@@ -1,6 +1,7 @@
 //! The gateway, as each API frontend sees it.
 
 use anabranch_api::{IdentityService, Kinesis, MetricService, TableService};
+use anabranch_console::ConsoleBackend;
 use anabranch_gateway::AuthorizedGateway;
 use anabranch_http::Backend;
 use std::sync::Arc;
@@ -11,6 +12,7 @@ pub(super) struct Backends {
     pub tables: Backend<dyn TableService>,
     pub metrics: Backend<dyn MetricService>,
     pub identity: Backend<dyn IdentityService>,
+    pub console: Backend<dyn ConsoleBackend>,
 }
 
 impl Backends {
@@ -18,6 +20,7 @@ impl Backends {
         self.tables.set(Arc::clone(gateway) as _);
         self.metrics.set(Arc::clone(gateway) as _);
         self.identity.set(Arc::clone(gateway) as _);
+        self.console.set(Arc::clone(gateway) as _);
         self.kinesis.set(Arc::clone(gateway) as _);
     }
 
@@ -25,6 +28,7 @@ impl Backends {
         self.tables.disable(message);
         self.metrics.disable(message);
         self.identity.disable(message);
+        self.console.disable(message);
         self.kinesis.disable(message);
     }
 }

@@ -1,0 +1,121 @@
+//! The operations on consumer groups and KCL applications.
+
+use crate::input::{Stream, invalid};
+use crate::service::ConsoleBackend;
+use anabranch_api::{
+    ApiError, Application, ConsumerGroups, ErrorCode, GroupSelector, GroupStart, GroupUpdate, RequestContext,
+    ShardProgress, StreamSelector,
+};
+use anabranch_types::{ConsumerName, Timestamp};
+use serde::{Deserialize, Serialize};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Named {
+    stream: Stream,
+    name: String,
+    #[serde(default)]
+    is_kcl: bool,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Reset {
+    group: Named,
+    start: Start,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Start {
+    Oldest,
+    Latest,
+    Time(u64),
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ApplicationOut {
+    name: String,
+    is_kcl: bool,
+    stream: Option<String>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct ProgressOut {
+    workers: Vec<String>,
+    shards: Vec<LeaseOut>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct LeaseOut {
+    shard: u32,
+    owner: Option<String>,
+    checkpoint: Option<String>,
+    lag_millis: Option<u128>,
+}
+
+impl Named {
+    fn group(self) -> Result<GroupSelector, ApiError> {
+        let name = ConsumerName::new(&self.name).map_err(invalid)?;
+        Ok(GroupSelector { stream: StreamSelector::by_name(self.stream.0), name })
+    }
+}
+
+fn groups(backend: &dyn ConsoleBackend) -> Result<&dyn ConsumerGroups, ApiError> {
+    backend
+        .consumer_groups()
+        .ok_or_else(|| ApiError::new(ErrorCode::UnknownOperation, "No consumer groups are served."))
+}
+
+pub(crate) async fn list(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+) -> Result<Vec<ApplicationOut>, ApiError> {
+    let out = |Application { name, is_kcl, stream }| ApplicationOut {
+        name,
+        is_kcl,
+        stream: stream.map(|stream| stream.to_string()),
+    };
+    Ok(backend.applications(context).await?.into_iter().map(out).collect())
+}
+
+pub(crate) async fn describe(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    request: Named,
+) -> Result<ProgressOut, ApiError> {
+    let description = if request.is_kcl {
+        groups(backend)?.describe_kcl(context, StreamSelector::by_name(request.stream.0), request.name).await?
+    } else {
+        groups(backend)?.describe(context, request.group()?).await?
+    };
+    let out = |progress: ShardProgress| LeaseOut {
+        shard: progress.shard.0,
+        owner: progress.owner,
+        checkpoint: progress.checkpoint.map(|checkpoint| checkpoint.sequence_number.to_string()),
+        lag_millis: progress.lag.map(|lag| lag.as_millis()),
+    };
+    Ok(ProgressOut { workers: description.workers, shards: description.shards.into_iter().map(out).collect() })
+}
+
+pub(crate) async fn reset(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    request: Reset,
+) -> Result<bool, ApiError> {
+    let start = match request.start {
+        Start::Oldest => GroupStart::Oldest,
+        Start::Latest => GroupStart::Latest,
+        Start::Time(millis) => GroupStart::Timestamp(Timestamp::from_millis(millis)),
+    };
+    groups(backend)?.update(context, request.group.group()?, GroupUpdate::Reset(start)).await.map(|_| true)
+}
+
+pub(crate) async fn delete(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    request: Named,
+) -> Result<bool, ApiError> {
+    groups(backend)?.update(context, request.group()?, GroupUpdate::Delete).await.map(|_| true)
+}

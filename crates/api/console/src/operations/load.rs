@@ -1,0 +1,96 @@
+//! GetLoad: the write load of a stream's open shards, with their best split points and their hot keys.
+
+use super::records::user_records;
+use crate::input::OfStream;
+use crate::service::ConsoleBackend;
+use anabranch_api::{ApiError, Browse, BrowseStart, RequestContext, ShardWriteLoad, StreamSelector};
+use anabranch_types::limits::{SHARD_WRITE_BYTES_PER_SECOND, SHARD_WRITE_RECORDS_PER_SECOND};
+use anabranch_types::{HashKey, PartitionKey, ShardId, StreamName};
+use serde::Serialize;
+use std::cmp::Reverse;
+
+/// A key is hot if it causes this share of its shard's load, in thousandths.
+const HOT_SHARE_PER_MILLE: u32 = 300;
+/// No key is hot in a shard below this share of its capacity, in thousandths.
+const HOT_SHARD_PER_MILLE: u64 = 100;
+/// Naming a key costs reads, so only this many of the busiest shards get names.
+const NAMED_KEYS_MAX: usize = 4;
+/// How many of a shard's newest records are searched for a hot key's name.
+const SAMPLE_RECORDS: usize = 100;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LoadOut {
+    shard: u32,
+    /// The share of the shard's capacity, in thousandths. The other numbers are per second.
+    per_mille: u64,
+    bytes: u64,
+    records: u64,
+    throttled: u64,
+    split_at: Option<String>,
+    hot_key: Option<HotKeyOut>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct HotKeyOut {
+    hash: String,
+    /// Its share of the shard's load, in thousandths.
+    per_mille: u32,
+    name: Option<String>,
+}
+
+/// Returns the busiest shards first.
+pub(crate) async fn measure(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    request: OfStream,
+) -> Result<Vec<LoadOut>, ApiError> {
+    let stream = request.stream.0;
+    let mut loads = backend.shard_loads(context, StreamSelector::by_name(stream.clone())).await?;
+    loads.sort_by_key(|load| Reverse(per_mille(load)));
+    let (mut output, mut named) = (Vec::with_capacity(loads.len()), 0);
+    for load in loads {
+        let is_busy = per_mille(&load) >= HOT_SHARD_PER_MILLE;
+        let mut hot_key = None;
+        if let Some((hash, per_mille)) = load.heaviest_key.filter(|key| is_busy && key.1 >= HOT_SHARE_PER_MILLE) {
+            named += 1;
+            let name = if named <= NAMED_KEYS_MAX {
+                key_name(backend, context, &stream, load.shard, hash).await
+            } else {
+                None
+            };
+            hot_key = Some(HotKeyOut { hash: hash.to_string(), per_mille, name });
+        }
+        output.push(LoadOut {
+            shard: load.shard.0,
+            per_mille: per_mille(&load),
+            bytes: load.bytes_per_second,
+            records: load.records_per_second,
+            throttled: load.throttled_per_second,
+            split_at: load.split_at.map(|key| key.to_string()),
+            hot_key,
+        });
+    }
+    Ok(output)
+}
+
+fn per_mille(load: &ShardWriteLoad) -> u64 {
+    let bytes = load.bytes_per_second.saturating_mul(1_000) / SHARD_WRITE_BYTES_PER_SECOND;
+    bytes.max(load.records_per_second.saturating_mul(1_000) / SHARD_WRITE_RECORDS_PER_SECOND)
+}
+
+/// Leaders measure only hashes. The name comes from a record, so a caller that may not read records gets none.
+async fn key_name(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    stream: &StreamName,
+    shard: ShardId,
+    hash: HashKey,
+) -> Option<String> {
+    let start = BrowseStart::Newest(SAMPLE_RECORDS);
+    let read = backend.browse(context, Browse { stream: stream.clone(), shard, start, records_max: SAMPLE_RECORDS });
+    let read = read.await.ok()?;
+    let mut records = read.records.iter().flat_map(|record| user_records(record, read.range));
+    records.find(|record| PartitionKey::hash_key_of(record.key.as_bytes()) == hash).map(|record| record.key.to_string())
+}

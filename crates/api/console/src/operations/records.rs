@@ -1,0 +1,212 @@
+//! ReadRecords: one read of each of several shards, unpacked, filtered and truncated.
+//!
+//! A browser opens at most six connections to a host, so one call covers many shards. The page merges them by time.
+
+use crate::input::{Stream, invalid};
+use crate::service::ConsoleBackend;
+use anabranch_api::{ApiError, Browse, BrowseStart, Browsed, ErrorCode, IteratorStart, Record, RequestContext};
+use anabranch_types::limits::{GET_RECORDS_COUNT_MAX, RECORD_BYTES_MAX};
+use anabranch_types::{Counter, HashKeyRange, SequenceNumber, ShardId, Timestamp};
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
+use memchr::memmem::Finder;
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+const SHARDS_MAX: usize = 128;
+const CONCURRENT_READS: usize = 8;
+/// An upper bound for a record in a response, without its data.
+const RECORD_OVERHEAD_BYTES: usize = 2 << 10;
+/// A larger aggregate stays packed, because unpacking can take fifty times its size.
+const AGGREGATE_BYTES_MAX: usize = 1 << 20;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ReadRecords {
+    stream: Stream,
+    cursors: Vec<Cursor>,
+    /// The most records to return per shard.
+    limit: usize,
+    /// The most bytes to return per record.
+    data_bytes: usize,
+    /// Whether to return the last matches of a read instead of the first, which keeps a live view at the tip.
+    #[serde(default)]
+    keep_last: bool,
+    /// The exact partition key. Empty matches all.
+    #[serde(default)]
+    key: String,
+    /// Bytes that the data must contain.
+    #[serde(default)]
+    text: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Cursor {
+    shard: u32,
+    start: Start,
+    /// The index of the first wanted record, if an aggregate is at `start`.
+    #[serde(default)]
+    part: u64,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Start {
+    Oldest,
+    Newest,
+    Time(u64),
+    Sequence(String),
+    Counter(String),
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Slice {
+    /// Where the next read starts.
+    cursor: Cursor,
+    records: VecDeque<RecordOut>,
+    /// The numbers of examined and of matching records.
+    scanned: usize,
+    matched: usize,
+    /// The arrival time of the last examined record.
+    until: Option<u64>,
+    is_at_tip: bool,
+    children: Vec<u32>,
+    /// Why this shard cannot be read now. The other shards continue.
+    error: Option<String>,
+}
+
+#[derive(Serialize)]
+struct RecordOut {
+    shard: u32,
+    sequence: String,
+    part: Option<u64>,
+    time: u64,
+    key: String,
+    size: usize,
+    /// The first bytes, in base64.
+    data: String,
+}
+
+/// A record as its producer wrote it.
+pub(super) struct UserRecord {
+    /// Its index, if it is in an aggregate.
+    part: Option<u64>,
+    pub key: Arc<str>,
+    data: Bytes,
+}
+
+impl ReadRecords {
+    /// An upper bound for the memory of the response.
+    ///
+    /// # Errors
+    /// `InvalidArgument` if the response could be larger than the largest record.
+    pub fn memory_bytes(&self) -> Result<usize, ApiError> {
+        let records = self.cursors.len().saturating_mul(self.limit);
+        let bytes = records.saturating_mul(self.data_bytes.saturating_add(RECORD_OVERHEAD_BYTES));
+        if self.limit == 0
+            || self.cursors.len() > SHARDS_MAX
+            || bytes > RECORD_BYTES_MAX as usize + RECORD_OVERHEAD_BYTES
+        {
+            return Err(invalid(format_args!(
+                "a read covers up to {SHARDS_MAX} shards, and from one record to 10 MiB"
+            )));
+        }
+        // The data is in memory twice, in base64.
+        Ok(bytes * 3)
+    }
+}
+
+pub(crate) async fn read(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    request: &ReadRecords,
+) -> Result<Vec<Slice>, ApiError> {
+    let cursors = futures::stream::iter(request.cursors.clone());
+    cursors.map(|cursor| read_shard(backend, context, request, cursor)).buffered(CONCURRENT_READS).try_collect().await
+}
+
+async fn read_shard(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    request: &ReadRecords,
+    cursor: Cursor,
+) -> Result<Slice, ApiError> {
+    let sequence = |text| SequenceNumber::parse(text).map_err(invalid);
+    let start = match &cursor.start {
+        Start::Oldest => BrowseStart::Iterator(IteratorStart::TrimHorizon),
+        Start::Newest => BrowseStart::Newest(request.limit * 2),
+        Start::Time(millis) => BrowseStart::Iterator(IteratorStart::AtTimestamp(Timestamp::from_millis(*millis))),
+        Start::Sequence(text) => BrowseStart::Iterator(IteratorStart::AtSequenceNumber(sequence(text)?)),
+        Start::Counter(bits) => {
+            BrowseStart::Counter(bits.parse().ok().and_then(Counter::from_bits).ok_or_else(|| invalid("no cursor"))?)
+        }
+    };
+    let scans = request.keep_last || !request.key.is_empty() || !request.text.is_empty();
+    let records_max = if scans { GET_RECORDS_COUNT_MAX } else { request.limit };
+    let browse = Browse { stream: request.stream.0.clone(), shard: ShardId(cursor.shard), start, records_max };
+    let (records, children) = Default::default();
+    let slice = Slice { cursor, records, scanned: 0, matched: 0, until: None, is_at_tip: false, children, error: None };
+    match backend.browse(context, browse).await {
+        Ok(browsed) => Ok(select(request, slice, &browsed)),
+        Err(error) if matches!(error.code, ErrorCode::AccessDenied | ErrorCode::InvalidArgument) => Err(error),
+        Err(error) => Ok(Slice { error: Some(error.message.into_owned()), ..slice }),
+    }
+}
+
+/// Fills an empty `slice` with the matching records, and moves its cursor behind the examined ones.
+fn select(request: &ReadRecords, mut slice: Slice, browsed: &Browsed) -> Slice {
+    let (shard, text) = (slice.cursor.shard, Finder::new(&request.text));
+    let cursor = |counter: Counter, part| Cursor { shard, start: Start::Counter(counter.bits().to_string()), part };
+    let users = browsed.records.iter().enumerate().flat_map(|(nth, record)| {
+        let first_part = if nth == 0 { slice.cursor.part } else { 0 };
+        let users = user_records(record, browsed.range).into_iter();
+        users.filter(move |user| user.part.is_none_or(|part| part >= first_part)).map(move |user| (record, user))
+    });
+    let (mut kept, mut stop) = (VecDeque::new(), None);
+    for (record, user) in users {
+        if kept.len() == request.limit && !request.keep_last {
+            stop = Some(cursor(record.sequence_number.counter, user.part.unwrap_or(0)));
+            break;
+        }
+        (slice.scanned, slice.until) = (slice.scanned + 1, Some(record.arrival.as_millis()));
+        if (request.key.is_empty() || *user.key == *request.key) && text.find(&user.data).is_some() {
+            slice.matched += 1;
+            if kept.len() == request.limit {
+                kept.pop_front();
+            }
+            kept.push_back((record, user));
+        }
+    }
+    let out = |(record, user): (&Record, UserRecord)| RecordOut {
+        shard,
+        sequence: record.sequence_number.to_string(),
+        part: user.part,
+        time: record.arrival.as_millis(),
+        key: user.key.to_string(),
+        size: user.data.len(),
+        data: base64_simd::STANDARD.encode_to_string(&user.data[..user.data.len().min(request.data_bytes)]),
+    };
+    slice.records = kept.into_iter().map(out).collect();
+    if let Some(cursor) = stop {
+        return Slice { cursor, ..slice };
+    }
+    // A throttled read has not passed the aggregate at the cursor.
+    let part = if browsed.records.is_empty() && !browsed.is_at_tip { slice.cursor.part } else { 0 };
+    let children = browsed.children.iter().map(|child| child.0).collect();
+    Slice { cursor: cursor(browsed.next, part), is_at_tip: browsed.is_at_tip, children, ..slice }
+}
+
+/// The records in `record` that a consumer of a shard with the hash keys `range` gets.
+pub(super) fn user_records(record: &Record, range: HashKeyRange) -> Vec<UserRecord> {
+    let data = Some(&record.data).filter(|data| data.len() <= AGGREGATE_BYTES_MAX);
+    let Some(parts) = data.and_then(|data| anabranch_client::unpack_aggregate(data, range)) else {
+        let key = String::from_utf8_lossy(&record.partition_key).into();
+        return vec![UserRecord { part: None, key, data: record.data.clone() }];
+    };
+    parts
+        .into_iter()
+        .map(|part| UserRecord { part: Some(part.index), key: part.partition_key, data: part.data })
+        .collect()
+}

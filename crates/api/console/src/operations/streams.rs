@@ -1,0 +1,56 @@
+//! ListStreams and ListShards. Each returns everything in one response.
+
+use crate::input::OfStream;
+use crate::service::ConsoleBackend;
+use anabranch_api::{ApiError, RequestContext, ShardSpan, StreamOverview};
+use serde::Serialize;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StreamOut {
+    name: String,
+    status: &'static str,
+    mode: &'static str,
+    shards: Option<u32>,
+    retention_hours: Option<u64>,
+}
+
+/// Times are milliseconds since the Unix epoch. Hash keys are strings, because they do not fit in JSON numbers.
+#[derive(Serialize)]
+pub(crate) struct ShardOut {
+    id: u32,
+    parents: Vec<u32>,
+    start: String,
+    end: String,
+    group: u32,
+    opened: u64,
+    closed: Option<u64>,
+}
+
+pub(crate) async fn list(backend: &dyn ConsoleBackend, context: &RequestContext) -> Result<Vec<StreamOut>, ApiError> {
+    let out = |StreamOverview { name, status, mode, details }| StreamOut {
+        name: name.to_string(),
+        status: status.as_str(),
+        mode: mode.as_str(),
+        shards: details.as_ref().map(|details| details.open_shards),
+        retention_hours: details.map(|details| details.retention.as_secs() / 3600),
+    };
+    Ok(backend.streams(context, None).await?.into_iter().map(out).collect())
+}
+
+pub(crate) async fn shards(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    request: OfStream,
+) -> Result<Vec<ShardOut>, ApiError> {
+    let out = |shard: ShardSpan| ShardOut {
+        id: shard.id.0,
+        parents: shard.parents.iter().map(|parent| parent.0).collect(),
+        start: shard.range.start().to_string(),
+        end: shard.range.end().to_string(),
+        group: shard.group.0,
+        opened: shard.opened.as_millis(),
+        closed: shard.closed.map(|closed| closed.as_millis()),
+    };
+    Ok(backend.shards(context, request.stream.0).await?.into_iter().map(out).collect())
+}

@@ -1,0 +1,104 @@
+//! Connects the console's operations to the HTTP server. A call is a signed `POST` with a JSON body and the header
+//! `X-Amz-Target: Console.OPERATION`.
+
+use crate::input::{BODY_BYTES_MAX, parse};
+use crate::operations::{applications, load, records, streams, traffic};
+use anabranch_api::{ApiError, BrowseService, ErrorCode, IdentityService, Kinesis, MetricService};
+use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
+use anabranch_types::RequestId;
+use bytes::Bytes;
+use http::request::Parts;
+use serde::Serialize;
+use serde_json::json;
+
+const CONTENT_TYPE: &str = "application/json";
+const READS: [&str; 8] = [
+    "Console.DescribeApplication",
+    "Console.GetCallerIdentity",
+    "Console.GetLoad",
+    "Console.GetTraffic",
+    "Console.ListApplications",
+    "Console.ListShards",
+    "Console.ListStreams",
+    "Console.ReadRecords",
+];
+const WRITES: [&str; 2] = ["Console.DeleteGroup", "Console.ResetGroup"];
+
+/// The services that the console calls. Each authorizes its caller.
+pub trait ConsoleBackend: Kinesis + BrowseService + MetricService + IdentityService {}
+
+impl<T: Kinesis + BrowseService + MetricService + IdentityService> ConsoleBackend for T {}
+
+/// The console's protocol in front of a [`ConsoleBackend`].
+pub struct ConsoleService {
+    backend: Backend<dyn ConsoleBackend>,
+}
+
+impl ConsoleService {
+    pub fn new(backend: Backend<dyn ConsoleBackend>) -> Self {
+        ConsoleService { backend }
+    }
+
+    async fn serve(&self, call: &Call<'_>) -> Result<Bytes, ApiError> {
+        let (backend, context, body) = (&**self.backend.get()?, &call.context, &call.body);
+        Ok(match self.operation(call.head).name {
+            "Console.DeleteGroup" => encode(applications::delete(backend, context, parse(body)?).await?),
+            "Console.DescribeApplication" => encode(applications::describe(backend, context, parse(body)?).await?),
+            "Console.GetCallerIdentity" => encode(backend.caller_arn(context)?),
+            "Console.GetLoad" => encode(load::measure(backend, context, parse(body)?).await?),
+            "Console.GetTraffic" => encode(traffic::get(backend, call, parse(body)?).await?),
+            "Console.ListApplications" => encode(applications::list(backend, context).await?),
+            "Console.ListShards" => encode(streams::shards(backend, context, parse(body)?).await?),
+            "Console.ListStreams" => encode(streams::list(backend, context).await?),
+            "Console.ReadRecords" => {
+                let request: records::ReadRecords = parse(body)?;
+                let _charge = call.memory.charge(request.memory_bytes()?).map_err(|_| no_memory())?;
+                encode(records::read(backend, context, &request).await?)
+            }
+            "Console.ResetGroup" => encode(applications::reset(backend, context, parse(body)?).await?),
+            _ => return Err(ApiError::new(ErrorCode::UnknownOperation, "No such operation. Reload the page.")),
+        })
+    }
+}
+
+impl Service for ConsoleService {
+    fn signing_name(&self) -> &'static str {
+        "console"
+    }
+
+    fn is_ready(&self) -> bool {
+        self.backend.is_ready()
+    }
+
+    fn body_bytes_max(&self) -> usize {
+        BODY_BYTES_MAX
+    }
+
+    fn operation(&self, head: &Parts) -> OperationInfo {
+        let target = head.headers.get("x-amz-target");
+        let found = READS.into_iter().chain(WRITES).find(|name| target.is_some_and(|target| target == name));
+        found.map_or(OperationInfo::UNKNOWN, |name| OperationInfo { name, is_read: READS.contains(&name) })
+    }
+
+    fn call<'a>(&'a self, call: Call<'a>) -> ReplyFuture<'a> {
+        Box::pin(async move {
+            match self.serve(&call).await {
+                Ok(body) => Reply::ok(CONTENT_TYPE, body),
+                Err(error) => self.reject(call.head, call.context.request_id, Rejection::Other(error)),
+            }
+        })
+    }
+
+    fn reject(&self, _: &Parts, _: RequestId, rejection: Rejection) -> Reply {
+        let body = encode(json!({ "__type": rejection.code(), "message": rejection.message() }));
+        Reply::error(rejection.status(), rejection.code(), CONTENT_TYPE, body)
+    }
+}
+
+fn encode(output: impl Serialize) -> Bytes {
+    serde_json::to_vec(&output).expect("all keys are strings").into()
+}
+
+pub(crate) fn no_memory() -> ApiError {
+    ApiError::new(ErrorCode::ServiceUnavailable, "The node has no memory free for this request; retry.")
+}

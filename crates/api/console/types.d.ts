@@ -1,0 +1,68 @@
+// The types that the JSDoc comments in web/ use. Times are milliseconds since the Unix epoch.
+
+// The globals of web/vendor. Preact declares its own.
+declare const preactHooks: typeof import('preact/hooks');
+declare const htm: typeof import('htm').default;
+
+type Children = import('preact').ComponentChildren;
+type Tone = 'good' | 'warn' | 'bad' | 'info' | 'plain';
+type Params = Record<string, string | undefined>;
+type Polled<T> = { data?: T; error?: Error; loaded?: number };
+type Column<T> = { title: string; cell: (row: T) => Children; style?: string };
+
+type Settings = { needsLogin: boolean; region: string | null; tlsPort: number | null };
+/** `keys` has a signing key for each day and service. */
+type Session = { accessKey: string; token: string; user: string; expires: number; keys: Record<string, CryptoKey> };
+
+// The responses of src/operations.
+type Stream = { name: string; status: string; mode: string; shards: number | null; retentionHours: number | null };
+type Shard = {
+  id: number; parents: number[]; start: string; end: string; group: number; opened: number; closed: number | null;
+};
+type HotKey = { hash: string; perMille: number; name: string | null };
+type Load = {
+  shard: number; perMille: number; bytes: number; records: number; throttled: number;
+  splitAt: string | null; hotKey: HotKey | null;
+};
+type Series = Record<string, number[] | undefined>;
+type Traffic = { now: number; started: number; total: Series; streams: Record<string, Series> };
+type Application = { name: string; isKcl: boolean; stream: string | null };
+type Lease = { shard: number; owner: string | null; checkpoint: string | null; lagMillis: number | null };
+type Progress = { workers: string[]; shards: Lease[] };
+type Start = 'oldest' | 'newest' | { time: number } | { sequence: string } | { counter: string };
+type Cursor = { shard: number; start: Start; part?: number };
+type StreamRecord = {
+  shard: number; sequence: string; part: number | null; time: number; key: string; size: number; data: string;
+};
+type Slice = {
+  cursor: Cursor; records: StreamRecord[]; scanned: number; matched: number; until: number | null;
+  isAtTip: boolean; children: number[]; error: string | null;
+};
+type Operations = {
+  DeleteGroup: true; DescribeApplication: Progress; GetCallerIdentity: string; GetLoad: Load[]; GetTraffic: Traffic;
+  ListApplications: Application[]; ListShards: Shard[]; ListStreams: Stream[]; ReadRecords: Slice[]; ResetGroup: true;
+};
+
+/** An application with its progress. `lag` is the highest of its shards, or null if one is unknown. */
+type Consumer = Application & { progress?: Progress; lag: number | null };
+type Finding = { tone: Tone; title: string; detail: string; href: string };
+
+// DescribeStreamSummary of the Kinesis API.
+type Summary = {
+  StreamName: string; StreamARN: string; StreamStatus: string; StreamModeDetails: { StreamMode: string };
+  OpenShardCount: number; RetentionPeriodHours: number; EncryptionType: string; MaxRecordSizeInKiB: number;
+  StreamCreationTimestamp: number; ConsumerCount: number;
+};
+
+// GET /status, which crates/api/admin defines.
+type ClusterNode = {
+  id: number; name: string; roles: string[]; down: boolean; addresses: string[]; state: string; zone: string;
+  replicas: number | null; stored_bytes: number | null; free_bytes: number | null;
+};
+type Replica = { node: number; state: string; lag_entries: number | null; down: boolean };
+type Group = { id: number; replicas: Replica[]; leader: number | null; failure: string | null };
+type Status = {
+  version: string; node: number; ready: boolean; reasons: string[]; uptime_seconds: number; nodes: ClusterNode[];
+  groups: Group[]; repairs: string[]; shards: { group: number }[];
+  streams: { name: string; open_shards: number; stored_bytes: number | null }[];
+};

@@ -1,0 +1,31 @@
+// Consumer groups and KCL applications, with their lag.
+
+import { call } from './client.js';
+
+/** Leaves some of the browser's six connections to the rest of the page. */
+const CONCURRENT_CALLS = 3;
+
+/** A shard with unknown lag may be the furthest behind, so the whole lag is then unknown. @param {Progress} progress */
+export function lagOf({ shards }) {
+  if (shards.some(lease => lease.lagMillis === null)) return null;
+  return shards.reduce((most, lease) => Math.max(most, lease.lagMillis ?? 0), 0);
+}
+
+/**
+ * Returns the consumers of `stream` or of all streams, furthest behind first.
+ * @param {string} [stream]
+ */
+export async function listConsumers(stream) {
+  const applications = (await call('ListApplications')).filter(one => !stream || one.stream === stream);
+  /** @type {Consumer[]} */
+  const consumers = applications.map(application => ({ ...application, lag: null }));
+  const waiting = consumers.filter(consumer => consumer.stream).values();
+  await Promise.all(Array.from({ length: CONCURRENT_CALLS }, async () => {
+    for (const consumer of waiting) {
+      // The consumer's own page shows the error.
+      consumer.progress = await call('DescribeApplication', consumer).catch(() => undefined);
+      consumer.lag = consumer.progress ? lagOf(consumer.progress) : null;
+    }
+  }));
+  return consumers.sort((a, b) => (b.lag ?? -1) - (a.lag ?? -1) || a.name.localeCompare(b.name));
+}

@@ -1,0 +1,62 @@
+// Decides what needs attention.
+
+import { currentRate } from './api/traffic.js';
+import { bytes, duration, plural, rate } from './format.js';
+import { consumerHref, href } from './router.js';
+
+export const LAG_WARNING_MILLIS = 60_000;
+const FREE_BYTES_WARNING = 2 ** 30;
+
+/** A replica remembers its last leader, so the votes decide. @param {Group} group @returns {[Tone, string]} */
+export function groupState({ replicas, leader, failure }) {
+  const voters = replicas.filter(replica => replica.state === 'voter');
+  const live = voters.filter(replica => !replica.down);
+  if (live.length * 2 <= voters.length) return ['bad', 'No majority'];
+  if (failure) return ['bad', 'Replica failed'];
+  if (!live.some(replica => replica.node === leader)) return ['warn', 'No leader'];
+  return live.length < voters.length ? ['warn', 'Degraded'] : ['good', 'Healthy'];
+}
+
+/** @param {Status} status @returns {Finding[]} */
+export function clusterFindings({ node, ready, reasons, nodes, groups, repairs }) {
+  /** @type {Finding[]} */
+  const findings = [];
+  /** @type {(tone: Tone, title: string, detail: string) => void} */
+  const add = (tone, title, detail) => findings.push({ tone, title, detail, href: href('cluster') });
+  if (!ready) add('bad', `Node ${node} is not ready`, reasons.join('. '));
+  for (const { id, down, state, free_bytes: free } of nodes) {
+    if (state === 'lost') add('bad', `Node ${id} has lost its data`, 'The cluster replaces its replicas.');
+    else if (down) add('bad', `Node ${id} is down`, `It does not respond to node ${node}.`);
+    else if (free !== null && free < FREE_BYTES_WARNING) {
+      add('warn', `Node ${id} is almost full`, `It rejects puts after ${bytes(free)} more.`);
+    }
+  }
+  for (const group of groups) {
+    const [tone, state] = groupState(group);
+    if (tone !== 'good' && state !== 'Degraded') {
+      add(tone, `Group ${group.id}: ${state.toLowerCase()}`, group.failure ?? 'It cannot serve reads or writes.');
+    }
+  }
+  if (repairs.length) add('warn', `${plural(repairs.length, 'repair')} needed or in progress`, repairs[0]);
+  return findings;
+}
+
+/** @param {Traffic} traffic @returns {Finding[]} */
+export function trafficFindings({ streams, now }) {
+  return Object.entries(streams).flatMap(([stream, series]) => {
+    const [writes, reads] = [series.throttledWrites, series.throttledReads].map(sums => currentRate(sums, now));
+    if (!writes && !reads) return [];
+    const detail = writes ? `Shards reject records at ${rate(writes)}.` : `Shards reject reads at ${rate(reads)}.`;
+    return [{ tone: 'warn', title: `${stream} is throttled`, detail, href: href(`streams/${stream}`) }];
+  });
+}
+
+/** @param {Consumer[]} consumers @returns {Finding[]} */
+export function consumerFindings(consumers) {
+  return consumers.filter(({ lag }) => (lag ?? 0) >= LAG_WARNING_MILLIS).map(consumer => ({
+    tone: 'warn',
+    title: `${consumer.name} is ${duration(consumer.lag)} behind`,
+    detail: `It reads ${consumer.stream} with ${plural(consumer.progress?.workers.length ?? 0, 'worker')}.`,
+    href: consumerHref(consumer),
+  }));
+}

@@ -1,0 +1,100 @@
+// Nodes, replication groups and repairs, as the node that served the page sees them.
+
+import { getStatus } from '../api/client.js';
+import { bytes, count, duration, label, plural } from '../format.js';
+import { clusterFindings, groupState } from '../health.js';
+import { usePoll } from '../ui/hooks.js';
+import { Card, Page, Stats, badge, meter, statusBadge } from '../ui/parts.js';
+import { Notice, Stale, when } from '../ui/states.js';
+import { pagedTable, table } from '../ui/table.js';
+import { html } from '../view.js';
+
+/** An item of `Stats`. Old data never counts as healthy. @param {Polled<Status>} status */
+export function healthStat({ data, error }) {
+  if (error || !data) return ['Health', error ? 'Unknown' : '–'];
+  const isDown = !data.ready || data.groups.some(group => groupState(group)[1] === 'No majority');
+  const isDegraded = clusterFindings(data).length > 0;
+  const [tone, text] = isDown ? ['bad', 'Impaired'] : isDegraded ? ['warn', 'Degraded'] : ['good', 'Healthy'];
+  const up = data.nodes.filter(node => !node.down && node.state !== 'lost').length;
+  return ['Health', html`<a class="health ${tone}" href="#/cluster">${text}</a>`,
+    `${up} of ${plural(data.nodes.length, 'node')} up`];
+}
+
+/** @param {ClusterNode} node */
+function nodeState({ down, state }) {
+  return down || state === 'lost' ? badge('bad', down ? 'Down' : 'Lost') : statusBadge(state);
+}
+
+/** @param {ClusterNode} node */
+function diskUse({ stored_bytes: stored, free_bytes: free }) {
+  if (stored === null || free === null) return bytes(stored);
+  const share = stored / (stored + free || 1);
+  return html`${meter(share, share > 0.85 ? 'load-5' : 'load-2', bytes(stored))}<small>${bytes(free)} free</small>`;
+}
+
+/** @type {Column<ClusterNode>[]} */
+const NODE_COLUMNS = [
+  { title: 'Node', cell: node => html`<b class="whole">Node ${node.id}</b><small>${node.name}</small>` },
+  { title: 'State', cell: nodeState },
+  { title: 'Zone', cell: node => node.zone || '–' },
+  { title: 'Address', style: 'wide muted', cell: node => html`<code>${node.addresses[0]}</code>` },
+  { title: 'Roles', style: 'wide muted', cell: node => node.roles.map(label).join(', ') },
+  { title: 'Replicas', style: 'number wide', cell: node => count(node.replicas) },
+  { title: 'Disk', style: 'gauge disk', cell: diskUse },
+];
+
+/** @param {Group} group */
+function replicas(group) {
+  const hasLeader = groupState(group)[1] !== 'No majority';
+  return html`<span class="row">${group.replicas.toSorted((a, b) => a.node - b.node).map(replica => {
+    const name = `Node ${replica.node}`;
+    if (replica.down) return badge('bad', `${name} · down`);
+    if (hasLeader && replica.node === group.leader) return badge('info', `${name} · leader`);
+    return badge('plain', replica.state === 'voter' ? name : `${name} · ${replica.state}`);
+  })}</span>`;
+}
+
+/** @param {{ status: Status, params: Params }} props */
+function Groups({ status, params }) {
+  /** @type {Map<number, number>} */
+  const shards = new Map();
+  for (const { group } of status.shards) shards.set(group, (shards.get(group) ?? 0) + 1);
+  const elsewhere = [...shards.keys()].filter(id => !status.groups.some(group => group.id === id)).length;
+  /** @type {Column<Group>[]} */
+  const columns = [
+    { title: 'Group', cell: ({ id }) => html`<b class="whole">${id ? `Group ${id}` : 'Catalog'}</b>` },
+    { title: 'State', cell: group => badge(...groupState(group)) },
+    { title: 'Replicas', cell: replicas },
+    { title: 'Shards', style: 'number wide', cell: ({ id }) => count(shards.get(id)) },
+  ];
+  return html`<${Card} title="Replication groups" note="The groups with a replica on node ${status.node}">
+    ${elsewhere > 0 && html`<${Notice} tone="info">
+      Other nodes hold ${plural(elsewhere, 'more group')}. <code>anabranch group ls</code> lists all.
+    <//>`}
+    ${pagedTable(columns, status.groups, group => group.id, params)}
+  <//>`;
+}
+
+/** @param {{ params: Params }} props */
+export function Cluster({ params }) {
+  const status = usePoll(getStatus, [], 3000);
+  return html`<${Page} title="Cluster"><${Stale} polls=${[status]} />${when(status, data => {
+    const zones = new Set(data.nodes.map(node => node.zone).filter(Boolean));
+    const nodes = data.nodes.toSorted((a, b) => a.zone.localeCompare(b.zone));
+    const stored = data.nodes.reduce((sum, node) => sum + (node.stored_bytes ?? 0), 0);
+    const failures = data.groups.flatMap(({ id, failure }) => (failure ? [`Group ${id}: ${failure}`] : []));
+    return html`<${Stats} items=${[
+        healthStat(status),
+        ['Nodes', count(nodes.length), zones.size ? `in ${plural(zones.size, 'zone')}` : 'without zones'],
+        ['Stored', bytes(stored), 'on the nodes that respond'],
+        ['Repairs', data.repairs.length ? count(data.repairs.length) : 'None', 'in progress'],
+        ['Version', data.version, `node ${data.node}, up for ${duration(data.uptime_seconds * 1000)}`],
+      ]} />
+      ${[...data.reasons, ...failures].map(text => html`<${Notice} tone="bad">${text}<//>`)}
+      <${Card} title="Nodes" note="As node ${data.node} sees them">${table(NODE_COLUMNS, nodes, node => node.id)}<//>
+      ${data.repairs.length > 0 && html`<${Card} title="Repairs">
+        <ul class="repairs">${data.repairs.map(text => html`<li>${text}</li>`)}</ul>
+      <//>`}
+      <${Groups} status=${data} params=${params} />`;
+  })}<//>`;
+}

@@ -1,0 +1,110 @@
+// One consumer group or KCL application: the owner and lag of each shard.
+
+import { call, dynamodb, now } from '../api/client.js';
+import { lagOf } from '../api/consumers.js';
+import { count, duration, localTime } from '../format.js';
+import { changed, href } from '../router.js';
+import { Action, ConfirmName, Field, useSubmit } from '../ui/dialog.js';
+import { usePoll } from '../ui/hooks.js';
+import { Card, Page, Stats, badge } from '../ui/parts.js';
+import { Empty, Stale, when } from '../ui/states.js';
+import { pagedTable } from '../ui/table.js';
+import { html, useState } from '../view.js';
+import { kindOf, lagMeter } from './consumers.js';
+
+function PositionFields() {
+  const [to, setTo] = useState('oldest');
+  /** @param {{ currentTarget: HTMLSelectElement }} event */
+  const choose = event => setTo(event.currentTarget.value);
+  return html`<${Field} title="Continue at">
+      <select name="to" onChange=${choose}>
+        <option value="oldest">The oldest record</option>
+        <option value="latest">The next new record</option>
+        <option value="time">A time</option>
+      </select>
+    <//>
+    ${to === 'time' && html`<${Field} title="Local time">
+      <input name="time" type="datetime-local" step="1" required defaultValue=${localTime(now()).slice(0, 19)} />
+    <//>`}`;
+}
+
+/** @param {{ group: Application }} props */
+function Reset({ group }) {
+  /** @param {Record<string, string>} values */
+  async function run({ to, time }) {
+    await call('ResetGroup', { group, start: to === 'time' ? { time: new Date(time).getTime() } : to });
+    return `Reset ${group.name}.`;
+  }
+  return html`<${Action} name="Reset" icon="reset" title="Reset ${group.name}" isDestructive run=${run}>
+    <p>This discards all checkpoints. The workers then repeat or skip records.</p>
+    <${PositionFields} /><${ConfirmName} name=${group.name} />
+  <//>`;
+}
+
+/** @param {{ application: Application }} props */
+function Delete({ application }) {
+  const { name, isKcl } = application;
+  async function run() {
+    await (isKcl ? dynamodb('DeleteTable', { TableName: name }) : call('DeleteGroup', application));
+    location.assign(href('consumers'));
+    return `Deleted ${name}.`;
+  }
+  return html`<${Action} name="Delete" icon="delete" title="Delete ${name}" isDestructive run=${run}>
+    <p>${isKcl
+      ? 'This permanently deletes the lease table, with the checkpoints of all its streams. Stop the workers first. '
+        + 'They start again at their initial position.'
+      : 'This permanently deletes the group and its checkpoints. The records stay.'}</p>
+    <${ConfirmName} name=${name} />
+  <//>`;
+}
+
+function ChooseStream() {
+  const { submit } = useSubmit(async ({ stream }) => location.assign(changed({ stream })));
+  return html`<${Card}><${Empty} icon="streams" title="Which stream does it read?">
+    <p>Its leases do not identify one stream.</p>
+    <form class="row" onSubmit=${submit}>
+      <input name="stream" required aria-label="Stream" placeholder="Stream" /><button>Show</button>
+    </form>
+  <//><//>`;
+}
+
+/** @param {{ application: Application, params: Params }} props */
+function Leases({ application, params }) {
+  const progress = usePoll(() => call('DescribeApplication', application), [], 2000);
+  const stream = `streams/${application.stream}`;
+  return html`<${Stale} polls=${[progress]} />${when(progress, data => {
+    const most = data.shards.reduce((lag, lease) => Math.max(lag, lease.lagMillis ?? 0), 0);
+    const unowned = data.shards.filter(lease => !lease.owner).length;
+    /** @param {Lease} lease */
+    const checkpoint = ({ checkpoint: at }) => (at
+      ? html`<a class="mono" title=${at} href=${href(`${stream}/records`, { from: 'sequence', at })}>${at}</a>`
+      : 'None yet');
+    /** @type {Column<Lease>[]} */
+    const columns = [
+      { title: 'Shard', style: 'whole', cell: ({ shard }) => html`<a href=${href(stream, { shard })}>${shard}</a>` },
+      { title: 'Owner', cell: lease => lease.owner ?? badge('plain', 'None') },
+      { title: 'Checkpoint', style: 'wide muted', cell: checkpoint },
+      { title: 'Lag', style: 'gauge', cell: lease => lagMeter(lease.lagMillis, most) },
+    ];
+    return html`<${Stats} items=${[
+        ['Lag', lagOf(data) === 0 ? 'None' : duration(lagOf(data)), 'age of the oldest unprocessed record'],
+        ['Workers', count(data.workers.length), application.isKcl ? 'named in leases' : 'in the group'],
+        ['Shards', count(data.shards.length), `${count(unowned)} without an owner`],
+        ['Stream', html`<a href=${href(stream)}>${application.stream}</a>`],
+      ]} />
+      <${Card} title="Shards" note="Finished shards are not listed">
+        ${pagedTable(columns, data.shards, lease => lease.shard, params)}
+      <//>`;
+  })}`;
+}
+
+/** @param {{ name: string, isKcl: boolean, params: Params }} props */
+export function ConsumerPage({ name, isKcl, params }) {
+  const application = { name, isKcl, stream: params.stream ?? null };
+  const actions = html`${!isKcl && html`<${Reset} group=${application} />`}<${Delete} application=${application} />`;
+  return html`<${Page} title=${name} parent="consumers" badges=${badge('plain', kindOf(isKcl))} actions=${actions}>
+    ${params.stream
+      ? html`<${Leases} key=${params.stream} application=${application} params=${params} />`
+      : html`<${ChooseStream} />`}
+  <//>`;
+}

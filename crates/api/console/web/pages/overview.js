@@ -1,0 +1,74 @@
+// The cluster at a glance: health, traffic, lag and what needs attention.
+
+import { call, getStatus } from '../api/client.js';
+import { listConsumers } from '../api/consumers.js';
+import { count, plural } from '../format.js';
+import { clusterFindings, consumerFindings, trafficFindings } from '../health.js';
+import { consumerHref } from '../router.js';
+import { Welcome } from '../stream/welcome.js';
+import { TrafficCharts, trafficStats, useTraffic } from '../ui/chart.js';
+import { usePoll } from '../ui/hooks.js';
+import { Icon } from '../ui/icon.js';
+import { Card, Page, Stats } from '../ui/parts.js';
+import { Empty, Loading, Notice, Stale, when } from '../ui/states.js';
+import { table } from '../ui/table.js';
+import { html } from '../view.js';
+import { healthStat } from './cluster.js';
+import { NoConsumers, consumerColumns } from './consumers.js';
+
+const FINDINGS_MAX = 6;
+const CONSUMERS_MAX = 5;
+
+/** @param {{ status: Polled<Status>, traffic: Polled<Traffic>, consumers: Polled<Consumer[]> }} props */
+function Attention({ status, traffic, consumers }) {
+  const findings = [
+    ...(status.data ? clusterFindings(status.data) : []),
+    ...(traffic.data ? trafficFindings(traffic.data) : []),
+    ...consumerFindings(consumers.data ?? []),
+  ];
+  const polls = Object.entries({ nodes: status, throttling: traffic, consumers });
+  const unknown = polls.filter(([, poll]) => poll.error).map(([name]) => name);
+  if (!findings.length && !unknown.length) {
+    return polls.some(([, poll]) => !poll.data) ? html`<${Loading} />` : html`
+      <${Empty} icon="good" tone="good" title="Nothing needs attention">
+        <p>All nodes respond, no stream is throttled, and no consumer is known to be a minute behind.</p>
+      <//>`;
+  }
+  return html`${unknown.length > 0 && html`<${Notice} tone="info">Could not check ${unknown.join(' or ')}.<//>`}
+    <ul class="findings">${findings.slice(0, FINDINGS_MAX).map(({ tone, title, detail, href }) => html`<li>
+      <a href=${href}>
+        <span class="emblem ${tone}"><${Icon} name=${tone} /></span>
+        <span><b>${title}</b><small>${detail}</small></span><${Icon} name="next" />
+      </a>
+    </li>`)}</ul>
+    ${findings.length > FINDINGS_MAX && html`<footer>and ${count(findings.length - FINDINGS_MAX)} more</footer>`}`;
+}
+
+/** @param {{ params: Params }} props */
+export function Overview({ params }) {
+  const streams = usePoll(() => call('ListStreams'), []);
+  const status = usePoll(getStatus, []);
+  const traffic = useTraffic(params);
+  const consumers = usePoll(listConsumers, []);
+  const shards = status.data?.streams.reduce((sum, stream) => sum + stream.open_shards, 0);
+  const columns = consumerColumns(consumers.data ?? []).filter(({ title }) => /Name|Stream|Lag/.test(title));
+  const stats = [
+    healthStat(status),
+    ['Streams', count(streams.data?.length), shards !== undefined && plural(shards, 'open shard')],
+    ...trafficStats(traffic.data),
+  ];
+  return html`<${Page} title="Overview">
+    <${Stale} polls=${[streams, status, traffic, consumers]} />
+    <${Stats} items=${stats} />
+    ${streams.data?.length === 0 ? html`<${Welcome} />` : html`
+      <${TrafficCharts} traffic=${traffic} params=${params} />
+      <div class="columns">
+        <${Card} title="Consumers that lag most" actions=${html`<a href="#/consumers">All consumers</a>`}>
+          ${when(consumers, all => (all.length
+            ? table(columns, all.slice(0, CONSUMERS_MAX), consumerHref)
+            : html`<${NoConsumers} />`))}
+        <//>
+        <${Card} title="Needs attention"><${Attention} status=${status} traffic=${traffic} consumers=${consumers} /><//>
+      </div>`}
+  <//>`;
+}

@@ -1,0 +1,47 @@
+// One stream: its title, its actions and its tabs.
+
+import { kinesis } from '../api/client.js';
+import { label } from '../format.js';
+import { PutRecord } from '../records/put.js';
+import { href } from '../router.js';
+import { ChangeRetention, DeleteStream, ScaleStream } from '../stream/actions.js';
+import { Shards } from '../stream/shards.js';
+import { useChanges, usePoll } from '../ui/hooks.js';
+import { Icon } from '../ui/icon.js';
+import { Page, badge, statusBadge } from '../ui/parts.js';
+import { Empty } from '../ui/states.js';
+import { html } from '../view.js';
+import { ConsumerList } from './consumers.js';
+import { Records } from './records.js';
+
+const TABS = [['', 'Shards', 'split'], ['records', 'Records', 'records'], ['consumers', 'Consumers', 'consumers']];
+
+/** @param {{ name: string, tab?: string, params: Params }} props */
+export function StreamPage({ name, tab = '', params }) {
+  /** @type {Polled<Summary>} */
+  const polled = usePoll(
+    async () => (await kinesis('DescribeStreamSummary', { StreamName: name })).StreamDescriptionSummary, [name], 2000);
+  // Positions in a deleted stream mean nothing in a new one of the same name.
+  const incarnation = useChanges(polled.data?.StreamCreationTimestamp);
+  if (polled.error?.name === 'ResourceNotFoundException') {
+    return html`<${Page} title=${name} parent="streams">
+      <${Empty} icon="search" title="This stream does not exist"><a href="#/streams">Go to the streams</a><//>
+    <//>`;
+  }
+  const summary = polled.data;
+  const mode = summary?.StreamModeDetails.StreamMode;
+  const badges = summary && mode && html`${statusBadge(summary.StreamStatus)}${badge('plain', label(mode))}`;
+  const actions = summary && html`<${PutRecord} stream=${name} />
+    ${mode === 'PROVISIONED' && html`<${ScaleStream} summary=${summary} />`}
+    <${ChangeRetention} summary=${summary} /><${DeleteStream} stream=${name} />`;
+  return html`<${Page} key=${incarnation} title=${name} parent="streams" badges=${badges} actions=${actions}>
+    <nav class="tabs" aria-label="Views of the stream">${TABS.map(([path, title, icon]) => html`
+      <a href=${href(`streams/${name}${path && '/'}${path}`)} aria-current=${path === tab && 'page'}>
+        <${Icon} name=${icon} />${title}
+      </a>`)}
+    </nav>
+    ${tab === 'records' ? html`<${Records} stream=${name} params=${params} />`
+      : tab === 'consumers' ? html`<${ConsumerList} stream=${name} params=${params} />`
+      : html`<${Shards} stream=${name} summary=${summary} params=${params} />`}
+  <//>`;
+}

@@ -1,0 +1,67 @@
+// The list of streams.
+
+import { call, getStatus } from '../api/client.js';
+import { currentRate, rates, seriesOf } from '../api/traffic.js';
+import { byteRate, bytes, count, duration, label, plural } from '../format.js';
+import { href } from '../router.js';
+import { CreateStream, DeleteStream } from '../stream/actions.js';
+import { Welcome } from '../stream/welcome.js';
+import { sparkline, useTraffic } from '../ui/chart.js';
+import { usePoll } from '../ui/hooks.js';
+import { Card, Page, Search, badge, matches, statusBadge } from '../ui/parts.js';
+import { Empty, Stale, when } from '../ui/states.js';
+import { pagedTable } from '../ui/table.js';
+import { html } from '../view.js';
+
+/** @param {Traffic | undefined} traffic @param {Status | undefined} status @returns {Column<Stream>[]} */
+function columns(traffic, status) {
+  const stored = new Map(status?.streams.map(stream => [stream.name, stream.stored_bytes]));
+  /** @param {Stream} stream @param {string} series */
+  const current = ({ name }, series) => (traffic ? currentRate(seriesOf(traffic, name)[series], traffic.now) : 0);
+  /** @param {string} series @returns {(stream: Stream) => string} */
+  const flow = series => stream => (traffic ? byteRate(current(stream, series)) : '–');
+  /** @param {Stream} stream */
+  const name = stream => html`<div class="named">
+    <a href=${href(`streams/${stream.name}`)}>${stream.name}</a>
+    ${stream.status !== 'ACTIVE' && statusBadge(stream.status)}
+    ${current(stream, 'throttledWrites') > 0 && badge('warn', 'Throttled')}
+  </div>`;
+  return [
+    { title: 'Name', cell: name },
+    { title: 'Mode', style: 'wide muted', cell: stream => label(stream.mode) },
+    { title: 'Shards', style: 'number', cell: stream => count(stream.shards) },
+    {
+      title: 'In, last 15 min',
+      style: 'wide trend',
+      cell: stream => traffic && sparkline(rates(seriesOf(traffic, stream.name).bytesIn, traffic.now, 15)),
+    },
+    { title: 'In', style: 'number', cell: flow('bytesIn') },
+    { title: 'Out', style: 'number wide', cell: flow('bytesOut') },
+    { title: 'Stored', style: 'number wide', cell: stream => bytes(stored.get(stream.name)) },
+    { title: 'Retention', style: 'number wide', cell: ({ retentionHours: hours }) => duration(hours && hours * 3.6e6) },
+    { title: 'Actions', style: 'actions', cell: stream => html`<${DeleteStream} stream=${stream.name} isIcon />` },
+  ];
+}
+
+/** @param {{ params: Params }} props */
+export function Streams({ params }) {
+  const streams = usePoll(() => call('ListStreams'), []);
+  const traffic = useTraffic({});
+  const status = usePoll(getStatus, [], 15_000);
+  if (streams.data?.length === 0) {
+    return html`<${Page} title="Streams"><${Stale} polls=${[streams]} /><${Welcome} /><//>`;
+  }
+  const found = streams.data?.filter(stream => matches(params, stream.name)) ?? [];
+  return html`<${Page} title="Streams" actions=${html`<${CreateStream} />`}>
+    <${Stale} polls=${[streams, traffic]} />
+    <${Card}>
+      <header>
+        <${Search} name="Search streams" params=${params} />
+        <p role="status">${streams.data && plural(found.length, 'stream')}</p>
+      </header>
+      ${when(streams, () => (found.length
+        ? pagedTable(columns(traffic.data, status.data), found, stream => stream.name, params)
+        : html`<${Empty} icon="search" title="No stream matches"><p>No name contains “${params.q}”.</p><//>`))}
+    <//>
+  <//>`;
+}

@@ -1,0 +1,70 @@
+// One record, in a drawer.
+
+import { call } from '../api/client.js';
+import { bytes, localTime, shardId } from '../format.js';
+import { changed } from '../router.js';
+import { Dialog, useSubmit } from '../ui/dialog.js';
+import { usePoll } from '../ui/hooks.js';
+import { Icon } from '../ui/icon.js';
+import { Facts, Segments } from '../ui/parts.js';
+import { Notice, when } from '../ui/states.js';
+import { html, useMemo } from '../view.js';
+import { decode, hexDump, isJson, prettyJson, textOf } from './data.js';
+import { shardOf } from './reader.js';
+
+const SHOWN_BYTES = 64 * 1024;
+
+/** The sequence number, and after a dot the index within an aggregate. @param {StreamRecord} record */
+export const recordId = ({ sequence, part }) => (part === null ? sequence : `${sequence}.${part}`);
+
+/** @param {string} stream @param {string} id @param {number} dataBytes */
+async function getRecord(stream, id, dataBytes) {
+  if (!/^\d+(\.\d+)?$/.test(id)) throw new Error('The address has no valid sequence number.');
+  const [sequence, part = 0] = id.split('.');
+  const cursors = [{ shard: shardOf(sequence), start: { sequence }, part: Number(part) }];
+  const [{ records: [record], error }] = await call('ReadRecords', { stream, cursors, limit: 1, dataBytes });
+  if (record?.sequence !== sequence) throw new Error(error ?? 'This record has expired or never existed.');
+  return record;
+}
+
+/** @param {{ stream: string, record: StreamRecord, format?: string }} props */
+function Content({ stream, record, format }) {
+  const isCut = record.size > SHOWN_BYTES;
+  const { formats, shown, content } = useMemo(() => {
+    const data = decode(record.data);
+    const text = textOf(data, isCut);
+    const formats = text === null ? ['Hex', 'Text'] : [...(isJson(text, isCut) ? ['JSON'] : []), 'Text', 'Hex'];
+    const shown = formats.find(one => one.toLowerCase() === format) ?? formats[0];
+    if (shown === 'Hex') return { formats, shown, content: hexDump(data, innerWidth < 700 ? 8 : 16) };
+    return { formats, shown, content: shown === 'JSON' ? prettyJson(text ?? '') : new TextDecoder().decode(data) };
+  }, [record, format]);
+  const download = useSubmit(async () => {
+    const { data } = isCut ? await getRecord(stream, recordId(record), record.size) : record;
+    const url = URL.createObjectURL(new Blob([decode(data)], { type: 'application/octet-stream' }));
+    Object.assign(document.createElement('a'), { href: url, download: `${recordId(record)}.bin` }).click();
+    URL.revokeObjectURL(url);
+  });
+  return html`<${Facts} items=${{
+      'Partition key': html`<code>${record.key}</code>`,
+      Arrived: localTime(record.time).replace('T', ' '),
+      Shard: html`<code>${shardId(record.shard)}</code>`,
+      'Sequence number': html`<code>${record.sequence}</code>`,
+      Aggregate: record.part !== null && `Sub-sequence number ${record.part}`,
+      Size: bytes(record.size),
+    }} />
+    <form class="row apart" onSubmit=${download.submit}>
+      <${Segments} name="format" value=${shown.toLowerCase()} options=${formats.map(one => [one.toLowerCase(), one])} />
+      <button aria-disabled=${Boolean(download.isBusy)}><${Icon} name="download" />Download</button>
+    </form>
+    ${download.error && html`<${Notice} tone="bad">${download.error.message}<//>`}
+    ${isCut && html`<${Notice} tone="info">This is the first ${bytes(SHOWN_BYTES)}. The download has all of it.<//>`}
+    <pre class="data" tabindex="0" role="region" aria-label="Data">${content}</pre>`;
+}
+
+/** @param {{ stream: string, id: string, format?: string }} props */
+export function RecordDrawer({ stream, id, format }) {
+  const record = usePoll(() => getRecord(stream, id, SHOWN_BYTES), [id], 3_600_000);
+  return html`<${Dialog} title="Record" style="drawer" onClose=${() => location.assign(changed({ record: '' }))}>
+    ${when(record, data => html`<${Content} stream=${stream} record=${data} format=${format} />`)}
+  <//>`;
+}

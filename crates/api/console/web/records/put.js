@@ -1,0 +1,25 @@
+// The form that puts one record.
+
+import { kinesis } from '../api/client.js';
+import { Action, Field } from '../ui/dialog.js';
+import { html } from '../view.js';
+import { encode } from './data.js';
+
+/** @param {{ stream: string }} props */
+export function PutRecord({ stream }) {
+  /** @param {Record<string, string>} values */
+  async function run({ key, data, encoding }) {
+    const Data = encoding === 'base64' ? data.replace(/\s/g, '') : encode(new TextEncoder().encode(data));
+    const { ShardId } = await kinesis('PutRecord', { StreamName: stream, PartitionKey: key, Data });
+    return `Stored the record in shard ${Number(ShardId.split('-')[1])}.`;
+  }
+  return html`<${Action} name="Put record" icon="add" style="primary" title="Put a record" verb="Put" run=${run}>
+    <${Field} title="Partition key" hint="Records with the same key stay in order.">
+      <input name="key" required autocomplete="off" autocapitalize="off" />
+    <//>
+    <${Field} title="Data"><textarea class="mono" name="data" rows="7" spellcheck=${false} /><//>
+    <${Field} title="Encoding">
+      <select name="encoding"><option value="text">Text or JSON</option><option value="base64">Base64</option></select>
+    <//>
+  <//>`;
+}

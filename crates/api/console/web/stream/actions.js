@@ -1,0 +1,124 @@
+// The forms that create, change and delete a stream.
+
+import { kinesis } from '../api/client.js';
+import { keyRange, plural, shardId } from '../format.js';
+import { href } from '../router.js';
+import { Action, ConfirmName, Field } from '../ui/dialog.js';
+import { html, useState } from '../view.js';
+
+function CapacityFields() {
+  const [isOnDemand, setOnDemand] = useState(false);
+  return html`<${Field} title="Capacity">
+      <select name="mode" onChange=${() => setOnDemand(!isOnDemand)}>
+        <option value="PROVISIONED">Provisioned: you set the shards</option>
+        <option value="ON_DEMAND">On demand: shards follow the load</option>
+      </select>
+    <//>
+    ${!isOnDemand && html`<${Field} title="Shards" hint="A shard accepts 1 MiB or 1,000 records per second.">
+      <input name="shards" type="number" min="1" defaultValue="1" required />
+    <//>`}`;
+}
+
+export function CreateStream() {
+  /** @param {Record<string, string>} values */
+  async function run({ stream, mode, shards }) {
+    const ShardCount = shards ? Number(shards) : undefined;
+    await kinesis('CreateStream', { StreamName: stream, ShardCount, StreamModeDetails: { StreamMode: mode } });
+    location.assign(href(`streams/${stream}`));
+    return `Created ${stream}.`;
+  }
+  return html`<${Action} name="Create stream" icon="add" style="primary" title="Create a stream" verb="Create"
+    run=${run}>
+    <${Field} title="Name" hint="Up to 128 letters, digits, hyphens, underscores and dots.">
+      <input name="stream" required pattern=${'[\\w.\\-]{1,128}'} autocomplete="off" autocapitalize="off" />
+    <//>
+    <${CapacityFields} />
+  <//>`;
+}
+
+/** @param {{ stream: string, isIcon?: boolean }} props */
+export function DeleteStream({ stream, isIcon }) {
+  async function run() {
+    await kinesis('DeleteStream', { StreamName: stream, EnforceConsumerDeletion: true });
+    if (!isIcon) location.assign(href('streams'));
+    return `Deleted ${stream}.`;
+  }
+  return html`<${Action} name="Delete" icon="delete" style=${isIcon ? 'quiet square' : 'square'}
+    title="Delete ${stream}" isDestructive run=${run}>
+    <p>This permanently deletes the stream with all its records, consumer groups and registered consumers.</p>
+    <${ConfirmName} name=${stream} />
+  <//>`;
+}
+
+/** @param {{ summary: Summary }} props */
+export function ScaleStream({ summary: { StreamName, OpenShardCount: open } }) {
+  /** @param {Record<string, string>} values */
+  async function run({ shards }) {
+    await kinesis('UpdateShardCount', { StreamName, TargetShardCount: Number(shards), ScalingType: 'UNIFORM_SCALING' });
+    return `Scaling ${StreamName} to ${plural(Number(shards), 'shard')}.`;
+  }
+  return html`<${Action} name="Scale" icon="scale" title="Scale ${StreamName}" run=${run}>
+    <p>The stream has ${plural(open, 'open shard')}. Scaling divides the hash keys evenly, while puts continue.</p>
+    <${Field} title="Shards"><input name="shards" type="number" min="1" defaultValue=${open * 2} required /><//>
+  <//>`;
+}
+
+/** @param {{ stream: string, current: number }} props */
+function RetentionFields({ stream, current }) {
+  const [hours, setHours] = useState(current);
+  /** @param {{ currentTarget: HTMLInputElement }} event */
+  const change = event => setHours(event.currentTarget.valueAsNumber);
+  return html`<${Field} title="Hours" hint="From 24 hours to 8,760, which is one year.">
+      <input name="hours" type="number" min="24" max="8760" defaultValue=${current} required onInput=${change} />
+    <//>
+    ${hours < current && html`<p>This permanently deletes the records that are older than ${plural(hours, 'hour')}.</p>
+      <${ConfirmName} name=${stream} />`}`;
+}
+
+/** @param {{ summary: Summary }} props */
+export function ChangeRetention({ summary: { StreamName, RetentionPeriodHours: current } }) {
+  /** @param {Record<string, string>} values */
+  async function run({ hours }) {
+    const operation = `${Number(hours) < current ? 'Decrease' : 'Increase'}StreamRetentionPeriod`;
+    await kinesis(operation, { StreamName, RetentionPeriodHours: Number(hours) });
+    return `${StreamName} keeps records for ${hours} hours.`;
+  }
+  return html`<${Action} name="Retention" icon="clock" title="Change the retention" verb="Save" run=${run}>
+    <${RetentionFields} stream=${StreamName} current=${current} />
+  <//>`;
+}
+
+/** @param {{ stream: string, shard: Shard, load?: Load }} props */
+export function SplitShard({ stream, shard, load }) {
+  /** @param {Record<string, string>} values */
+  async function run({ key }) {
+    await kinesis('SplitShard', { StreamName: stream, ShardToSplit: shardId(shard.id), NewStartingHashKey: key });
+    return `Splitting shard ${shard.id}.`;
+  }
+  const suggested = load?.splitAt ?? String((BigInt(shard.start) + BigInt(shard.end) + 1n) / 2n);
+  const hint = `The suggested key ${load?.splitAt ? 'divides the current load most evenly' : 'halves the range'}.`;
+  return html`<${Action} name="Split" icon="split" title="Split shard ${shard.id}" run=${run}>
+    <p>Two new shards take over the hash keys ${keyRange(shard)}. Records stay in order for each key.</p>
+    <${Field} title="First hash key of the second shard" hint=${hint}>
+      <input class="mono" name="key" required pattern="[0-9]{1,39}" defaultValue=${suggested} />
+    <//>
+  <//>`;
+}
+
+/** @param {{ stream: string, shard: Shard, neighbours: Shard[] }} props */
+export function MergeShards({ stream, shard, neighbours }) {
+  /** @param {Record<string, string>} values */
+  async function run({ other }) {
+    const AdjacentShardToMerge = shardId(Number(other));
+    await kinesis('MergeShards', { StreamName: stream, ShardToMerge: shardId(shard.id), AdjacentShardToMerge });
+    return `Merging shards ${shard.id} and ${other}.`;
+  }
+  return html`<${Action} name="Merge" icon="merge" title="Merge shard ${shard.id}" run=${run}>
+    <p>One new shard takes over the hash keys of both, with the capacity of one.</p>
+    <${Field} title="Adjacent shard">
+      <select name="other">
+        ${neighbours.map(one => html`<option value=${one.id}>Shard ${one.id}, ${keyRange(one)}</option>`)}
+      </select>
+    <//>
+  <//>`;
+}

@@ -1,0 +1,96 @@
+// Dialogs, and the forms in them that change something.
+
+import { html, useId, useLayoutEffect, useRef, useState } from '../view.js';
+import { refresh } from './hooks.js';
+import { Icon } from './icon.js';
+import { Notice } from './states.js';
+
+/** The browser traps the focus and closes it on Escape. @param {DialogProps} props */
+export function Dialog({ title, style, onClose, children }) {
+  const [ref, id] = [useRef(/** @type {HTMLDialogElement | null} */ (null)), useId()];
+  useLayoutEffect(() => {
+    const opener = /** @type {HTMLElement | null} */ (document.activeElement);
+    ref.current?.showModal();
+    ref.current?.querySelector('input')?.focus();
+    return () => queueMicrotask(() => opener?.focus());
+  }, []);
+  return html`<dialog ref=${ref} class=${style} aria-labelledby=${id} onClose=${onClose}>
+    <header>
+      <h2 id=${id}>${title}</h2>
+      <button class="quiet square" aria-label="Close" onClick=${onClose}><${Icon} name="close" /></button>
+    </header>
+    ${children}
+  </dialog>`;
+}
+/** @typedef {{ title: string, style?: string, onClose: () => void, children: Children }} DialogProps */
+
+/** @param {{ title: string, hint?: Children, children: Children }} props */
+export const Field = ({ title, hint, children }) => html`<div class="field">
+  <label><span>${title}</span>${children}</label>${hint && html`<small>${hint}</small>`}
+</div>`;
+
+/** Keeps a form invalid until the user has typed `name`. @param {{ name: string }} props */
+export const ConfirmName = ({ name }) => html`<${Field} title=${html`Type <b>${name}</b> to confirm`}>
+  <input required autocomplete="off" autocapitalize="off" pattern=${name.replace(/[^\w-]/g, '\\$&')} />
+<//>`;
+
+/**
+ * Handles the submission of a form.
+ * @param {(values: Record<string, string>) => Promise<void>} run
+ */
+export function useSubmit(run) {
+  const [state, setState] = useState(/** @type {{ isBusy?: boolean, error?: Error }} */ ({}));
+  /** @param {SubmitEvent & { currentTarget: HTMLFormElement }} event */
+  function submit(event) {
+    event.preventDefault();
+    if (state.isBusy) return;
+    setState({ isBusy: true });
+    const values = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(event.currentTarget)));
+    run(values).then(() => setState({}), error => setState({ error }));
+  }
+  return { ...state, submit };
+}
+
+/**
+ * @typedef {object} ActionProps
+ * @property {string} name The text of the button.
+ * @property {string} icon
+ * @property {string} [style] The classes of the button. With `square`, it shows only the icon.
+ * @property {string} title
+ * @property {string} [verb] The text of the form's button, if it is not `name`.
+ * @property {boolean} [isDestructive]
+ * @property {(values: Record<string, string>) => Promise<string>} run Returns the message of success.
+ * @property {Children} children The fields.
+ */
+
+/** @param {ActionProps & { onClose: () => void }} props */
+function ActionForm({ name, title, verb = name, isDestructive, run, onClose, children }) {
+  const { isBusy, error, submit } = useSubmit(async values => {
+    dispatchEvent(new CustomEvent('toast', { detail: await run(values) }));
+    onClose();
+    // Later than a navigation by `run`, so that the page of a deleted stream does not load again.
+    setTimeout(refresh, 50);
+  });
+  const isUnknown = error?.name === 'Unreachable';
+  return html`<${Dialog} title=${title} onClose=${onClose}>
+    <form onSubmit=${submit}>
+      ${children}
+      ${error && html`<${Notice} tone="bad">${error.message}${isUnknown && ' The change may have been applied.'}<//>`}
+      <div class="row end">
+        <button type="button" onClick=${onClose}>Cancel</button>
+        <button class=${isDestructive ? 'danger' : 'primary'} aria-disabled=${Boolean(isBusy)}>${verb}</button>
+      </div>
+    </form>
+  <//>`;
+}
+
+/** A button that opens a form. The form keeps its first props, so a poll cannot change its target. */
+export function Action(/** @type {ActionProps} */ props) {
+  const [opened, setOpened] = useState(/** @type {ActionProps | null} */ (null));
+  const { name, icon, style, title } = props;
+  const isIcon = style?.includes('square');
+  return html`<button class=${style} aria-label=${isIcon ? title : undefined} onClick=${() => setOpened(props)}>
+      <${Icon} name=${icon} />${!isIcon && name}
+    </button>
+    ${opened && html`<${ActionForm} ...${opened} onClose=${() => setOpened(null)} />`}`;
+}

@@ -1,0 +1,111 @@
+//! Authorizes the console's views and reads with the actions of the Kinesis operations that show the same data.
+
+use super::authorized_gateway::AuthorizedGateway;
+use crate::target::Target;
+use crate::{browse, coordination, groups, resolve};
+use anabranch_api::*;
+use anabranch_coordination::{Query, Reply};
+use anabranch_table::{Query as TableQuery, Read, Response};
+use anabranch_types::StreamName;
+
+const TABLES_PER_PAGE: u32 = 100;
+/// How many items of a table are examined to find the streams of a KCL application.
+const LEASES_EXAMINED: u32 = 100;
+
+impl BrowseService for AuthorizedGateway {
+    fn streams<'a>(&'a self, context: &'a RequestContext, only: Option<StreamName>) -> Call<'a, Vec<StreamOverview>> {
+        Box::pin(async move {
+            if let Some(stream) = only.map(StreamSelector::by_name) {
+                self.authorize(context, Operation::DescribeStreamSummary, Target::Stream(&stream)).await?;
+                return Ok(vec![browse::overview(&*resolve::stream(&self.gateway, context, &stream).await?, true)]);
+            }
+            self.authorize(context, Operation::ListStreams, Target::Account).await?;
+            let maps = self.gateway.view.load().map.streams_after(context.account, None, usize::MAX).streams;
+            let mut streams = Vec::with_capacity(maps.len());
+            for map in maps {
+                let target = Target::StreamName(&map.stream.name);
+                let may_describe = self.authorize(context, Operation::DescribeStreamSummary, target).await.is_ok();
+                streams.push(browse::overview(&map, may_describe));
+            }
+            Ok(streams)
+        })
+    }
+
+    fn shards<'a>(&'a self, context: &'a RequestContext, stream: StreamName) -> Call<'a, Vec<ShardSpan>> {
+        Box::pin(async move {
+            let stream = StreamSelector::by_name(stream);
+            self.authorize(context, Operation::ListShards, Target::Stream(&stream)).await?;
+            Ok(resolve::stream(&self.gateway, context, &stream).await?.shards().iter().map(browse::span).collect())
+        })
+    }
+
+    fn applications<'a>(&'a self, context: &'a RequestContext) -> Call<'a, Vec<Application>> {
+        Box::pin(async move {
+            self.identify(context)?;
+            let Reply::Groups(groups) = coordination::query(&self.gateway, context, Query::ListGroups(None)).await?
+            else {
+                return Err(coordination::unexpected_reply());
+            };
+            let mut applications = Vec::new();
+            for GroupSummary { key, .. } in groups {
+                let Some(map) = self.gateway.view.load().map.stream(key.stream).cloned() else { continue };
+                let target = Target::StreamName(&map.stream.name);
+                if map.stream.account == context.account
+                    && self.authorize_named(context, "ListConsumerGroups", target).await.is_ok()
+                {
+                    let stream = Some(map.stream.name.clone());
+                    applications.push(Application { name: key.name, is_kcl: false, stream });
+                }
+            }
+            applications.extend(self.kcl_applications(context).await?);
+            Ok(applications)
+        })
+    }
+
+    fn browse<'a>(&'a self, context: &'a RequestContext, request: Browse) -> Call<'a, Browsed> {
+        Box::pin(async move {
+            for operation in [Operation::GetShardIterator, Operation::GetRecords] {
+                self.authorize(context, operation, Target::StreamName(&request.stream)).await?;
+            }
+            browse::read(&self.gateway, context, request).await
+        })
+    }
+}
+
+impl AuthorizedGateway {
+    async fn kcl_applications(&self, context: &RequestContext) -> Result<Vec<Application>, ApiError> {
+        let (mut applications, mut after) = (Vec::new(), None);
+        loop {
+            let list = TableQuery::ListTables { after, limit: TABLES_PER_PAGE };
+            let Some(Response::TableNames(tables, has_more)) = self.query_if_allowed(context, list).await? else {
+                return Ok(applications);
+            };
+            after = tables.last().cloned();
+            for name in tables {
+                let read = Read { table: name.clone(), limit: Some(LEASES_EXAMINED), ..Read::default() };
+                if let Some(Response::Page(page)) = self.query_if_allowed(context, TableQuery::Scan(read, None)).await?
+                {
+                    let items = page.items.iter().flatten().map(|item| item.decode());
+                    let streams = groups::kcl_streams(items, &self.gateway.view.load().map, context.account);
+                    let application = |stream| Application { name: name.clone(), is_kcl: true, stream };
+                    applications.extend(streams.into_iter().map(application));
+                }
+            }
+            if !has_more {
+                return Ok(applications);
+            }
+        }
+    }
+
+    /// `None` if the caller may not run `query`, or if its table is gone.
+    async fn query_if_allowed(
+        &self,
+        context: &RequestContext,
+        query: TableQuery,
+    ) -> Result<Option<Response>, ApiError> {
+        match TableService::query(self, context, query).await {
+            Err(error) if error.code == ErrorCode::AccessDenied => Ok(None),
+            result => Ok(result?.ok()),
+        }
+    }
+}

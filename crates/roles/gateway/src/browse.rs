@@ -1,0 +1,30 @@
+//! The views and reads of the web console. `authorization/browse.rs` authorizes them.
+
+mod read;
+
+pub(crate) use read::read;
+
+use crate::convert;
+use anabranch_api::{ShardSpan, StreamDetails, StreamOverview};
+use anabranch_catalog::{Shard, StreamMap};
+
+pub(crate) fn overview(map: &StreamMap, with_details: bool) -> StreamOverview {
+    let details = with_details.then(|| StreamDetails {
+        open_shards: map.open_count(),
+        retention: map.stream.retention,
+        consumers: map.consumers().map(|consumer| consumer.name.clone()).collect(),
+    });
+    let (name, status) = (map.stream.name.clone(), convert::status(map.stream.status));
+    StreamOverview { name, status, mode: map.mode(), details }
+}
+
+pub(crate) fn span(shard: &Shard) -> ShardSpan {
+    ShardSpan {
+        id: shard.id,
+        parents: shard.parents.parent().into_iter().chain(shard.parents.adjacent()).collect(),
+        range: shard.range,
+        group: shard.group,
+        opened: shard.opened,
+        closed: shard.closed.map(|closed| closed.at),
+    }
+}
