@@ -19,6 +19,7 @@ usage: cargo xtask <command>
   sim [--seeds A..B]    simulate whole clusters; --seed N runs one and keeps its trace
   chaos [--minutes M]   kill, pause and replace real nodes under load; --seed N repeats a run
   fuzz [TARGET...]      fuzz the parsers; --minutes M sets the time, --grow keeps inputs that reach new code
+  screenshot            regenerate the README's picture of the web console
   verify [--quick]      check formatting, lints and project rules; never edits
   fix                   apply the automatic fixes for what verify reports
   layers                check that each crate uses only lower layers (alias: floors)
@@ -46,6 +47,7 @@ pub enum Command {
     Sim { words: Vec<String> },
     Chaos { words: Vec<String> },
     Fuzz { words: Vec<String> },
+    Screenshot,
     Verify { quick: bool },
     Fix,
     Layers,
@@ -87,6 +89,7 @@ impl Command {
             ["sim", ..] => Ok(Command::Sim { words: args[1..].to_vec() }),
             ["chaos", ..] => Ok(Command::Chaos { words: args[1..].to_vec() }),
             ["fuzz", ..] => Ok(Command::Fuzz { words: args[1..].to_vec() }),
+            ["screenshot"] => Ok(Command::Screenshot),
             ["verify"] => Ok(Command::Verify { quick: false }),
             ["verify", "--quick"] => Ok(Command::Verify { quick: true }),
             ["fix"] => Ok(Command::Fix),
@@ -118,6 +121,7 @@ impl Command {
             Command::Sim { words } => sim::sim(workspace, &words),
             Command::Chaos { words } => chaos::chaos(workspace, &words),
             Command::Fuzz { words } => fuzz::fuzz(workspace, &words),
+            Command::Screenshot => test::screenshot(workspace),
             Command::Verify { quick } => verify::verify(workspace, quick),
             Command::Fix => fix::fix(workspace),
             Command::Layers => layers::check(workspace),

@@ -12,6 +12,7 @@ mod conda;
 mod deny;
 mod fix;
 mod fuzz;
+mod javascript;
 mod layers;
 mod packages;
 mod prerequisites;

@@ -11,6 +11,8 @@ pub enum Purpose {
     Build,
     Test,
     Lint,
+    /// Drives the web console in a browser.
+    Browse,
 }
 
 /// Something the build or the tests need from the system.
@@ -54,7 +56,7 @@ const PREREQUISITES: &[Prerequisite] = &[
         what: "Python's venv",
         why: "the AWS clients and the Python linters run in their own environment",
         package: "python3-venv",
-        purposes: &[Purpose::Test, Purpose::Lint],
+        purposes: &[Purpose::Test, Purpose::Lint, Purpose::Browse],
         required: true,
         present: |workspace| works(workspace.command("python3").args(["-c", "import ensurepip, venv"])),
     },
@@ -65,6 +67,30 @@ const PREREQUISITES: &[Prerequisite] = &[
         purposes: &[Purpose::Lint],
         required: true,
         present: |workspace| works(workspace.command("shellcheck").arg("--version")),
+    },
+    Prerequisite {
+        what: "npm",
+        why: "it installs the web console's linter, type checker and accessibility rules",
+        package: "npm",
+        purposes: &[Purpose::Lint, Purpose::Browse],
+        required: true,
+        present: |workspace| works(workspace.command("npm").arg("--version")),
+    },
+    Prerequisite {
+        what: "Chromium",
+        why: "the tests of the web console drive it",
+        package: "chromium",
+        purposes: &[Purpose::Browse],
+        required: true,
+        present: |workspace| works(workspace.command("chromium").arg("--version")),
+    },
+    Prerequisite {
+        what: "the Inter font",
+        why: "the README's screenshot uses it",
+        package: "fonts-inter",
+        purposes: &[Purpose::Browse],
+        required: false,
+        present: |workspace| works(workspace.command("fc-list").args(["--quiet", "Inter"])),
     },
     Prerequisite {
         what: "ccache",

@@ -4,7 +4,7 @@ use crate::build::{Builder, Profile};
 use crate::prerequisites::{self, Purpose};
 use crate::steps::Steps;
 use crate::workspace::{self, Workspace};
-use crate::{conda, python, sim};
+use crate::{conda, javascript, python, sim};
 use anyhow::Context;
 
 const NEXTEST_VERSION: &str = "0.9.132";
@@ -91,6 +91,15 @@ pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Re
     steps.finish()
 }
 
+/// `cargo xtask screenshot`: writes the README's picture of the web console.
+///
+/// # Errors
+/// When the build or the browser fails.
+pub fn screenshot(workspace: &Workspace) -> anyhow::Result<()> {
+    prerequisites::ensure(workspace, Purpose::Browse)?;
+    python::pytest(workspace, Profile::Dev, &["tests/aws/console/screenshot.py"], &[])
+}
+
 /// Prefers nextest, which runs the tests of all binaries in parallel.
 fn rust(workspace: &Workspace, dev: &Builder) -> anyhow::Result<()> {
     let mut cargo = dev.cargo();
@@ -109,6 +118,8 @@ fn rustdoc(dev: &Builder) -> anyhow::Result<()> {
 }
 
 fn fast_aws(workspace: &Workspace) -> anyhow::Result<()> {
+    prerequisites::ensure(workspace, Purpose::Browse)?;
+    javascript::environment(workspace)?;
     let slow = slow_tests(workspace)?;
     let mut args = vec!["tests/aws", "--numprocesses", "auto", "--maxprocesses", "4", "--dist", "worksteal"];
     args.extend(slow.iter().flat_map(|test| ["--deselect", test]));

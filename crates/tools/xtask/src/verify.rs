@@ -4,10 +4,10 @@ use crate::build::{Builder, Profile};
 use crate::prerequisites::{self, Purpose};
 use crate::steps::Steps;
 use crate::workspace::{self, Workspace};
-use crate::{deny, layers, scripts, tidy};
+use crate::{deny, javascript, layers, scripts, tidy};
 use std::process::Command;
 
-/// Runs every check. `quick` omits the tooling workspace, the scripts and the dependencies.
+/// Runs every check. `quick` omits the tooling workspace, the scripts, the JavaScript and the dependencies.
 ///
 /// # Errors
 /// Names the checks that failed.
@@ -29,6 +29,7 @@ pub fn verify(workspace: &Workspace, quick: bool) -> anyhow::Result<()> {
     if !quick {
         steps.run("clippy on tooling", "cargo xtask fix, then edit by hand", || clippy(dev.tooling_cargo()));
         steps.run("scripts", "edit the files named above", || scripts::check(workspace));
+        steps.run("javascript", "edit the files named above, in crates/api/console", || javascript::check(workspace));
         steps.run("deny", "see deny.toml; a new exception needs its reason there", || deny::check(workspace));
     }
     steps.finish()

@@ -1,0 +1,44 @@
+//! The npm packages that check the web console: its linter, its type checker and the tests' accessibility rules.
+//!
+//! They are installed in the target directory, so that the checkout stays free of `node_modules`.
+
+use crate::workspace::{self, Workspace};
+use anyhow::Context;
+use std::fs;
+use std::path::PathBuf;
+
+const CONSOLE: &str = "crates/api/console";
+const LOCK: &str = "package-lock.json";
+
+/// Runs the `check` script of the console's `package.json` on a copy of the crate.
+///
+/// # Errors
+/// When it reports a finding.
+pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
+    let environment = environment(workspace)?;
+    workspace::run(workspace.command("rm").arg("-rf").arg(environment.join("web")))?;
+    workspace::run(workspace.command("cp").arg("-R").arg(format!("{CONSOLE}/.")).arg(&environment))?;
+    workspace::run(workspace.command("npm").current_dir(environment).args(["run", "--silent", "check"]))
+}
+
+/// Installs the packages, or installs them again when the pins have changed.
+///
+/// # Errors
+/// When npm fails.
+pub fn environment(workspace: &Workspace) -> anyhow::Result<PathBuf> {
+    let (console, environment) = (workspace.root().join(CONSOLE), workspace.target().join("javascript"));
+    let stamp = environment.join("made-from.txt");
+    let pins = fs::read_to_string(console.join(LOCK)).with_context(|| format!("read {CONSOLE}/{LOCK}"))?;
+    if fs::read_to_string(&stamp).is_ok_and(|made_from| made_from == pins) {
+        return Ok(environment);
+    }
+    eprintln!("   installing the npm packages of {CONSOLE}/{LOCK}");
+    fs::create_dir_all(&environment)?;
+    for file in ["package.json", LOCK] {
+        fs::copy(console.join(file), environment.join(file))?;
+    }
+    let install = ["ci", "--ignore-scripts", "--no-audit", "--no-fund"];
+    workspace::run(workspace.command("npm").current_dir(&environment).args(install))?;
+    fs::write(&stamp, pins)?;
+    Ok(environment)
+}
