@@ -29,7 +29,7 @@ mod write;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -68,6 +68,8 @@ pub struct RocksStore {
     /// The size of the SST files at the last flush, plus the bytes of a running one.
     flushed_bytes: AtomicU64,
     flushes: AtomicU64,
+    /// How many more flushes leave their records in the page cache.
+    cached_flushes: AtomicU8,
     /// The first failure. Set once, cleared by reopening.
     failure: OnceLock<String>,
     /// Declared last so that it is dropped after `db`.

@@ -9,11 +9,15 @@ use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{FlushOptions, WriteBatch, properties};
 
 use super::held::{Column, Held};
-use super::ingest::Ingestion;
+use super::ingest::{Ingestion, PageCache};
 use super::ledger::FamilyNumber;
 use super::options::{BUCKET_FILES_MAX, write_options};
 use super::{Handle, RocksStore, open, translate};
 use crate::{StoreError, directory};
+
+/// For how many flushes a scan of a bucket keeps new records in the page cache. A busy store flushes several times
+/// between two polls of a reader.
+pub(super) const CACHED_FLUSHES: u8 = 16;
 
 /// What a flush covers.
 struct Selection {
@@ -96,13 +100,21 @@ impl RocksStore {
     fn persist(&self, selection: &Selection) -> Result<(), StoreError> {
         self.update_auto_compaction(&selection.buckets);
         if selection.covered_bytes >= self.ingest_from_bytes && !selection.held.is_empty() {
-            let files = Ingestion::write(&self.db, &selection.held).map_err(|error| self.fail("flush", error))?;
+            let files = Ingestion::write(&self.db, &selection.held, self.next_page_cache())
+                .map_err(|error| self.fail("flush", error))?;
             let Err(error) = files.commit(|| {}) else { return Ok(()) };
             // Ingestion reads a block of the existing files. A corrupt one must not stop the store.
             let error = self.read_failed("flush", error);
             tracing::warn!(dir = %self.dir().display(), %error, "cannot ingest SST files; flushing through the memtables");
         }
         self.flush_memtables(&selection.held).map_err(|error| self.fail("flush", error))
+    }
+
+    /// Filling the page cache is the largest cost of a flush, and most replicas have no reader. Their flushes evict
+    /// what they have written, so the kernel reuses the same few pages.
+    fn next_page_cache(&self) -> PageCache {
+        let left = self.cached_flushes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        if left.is_ok() { PageCache::Keep } else { PageCache::Evict }
     }
 
     fn flush_memtables(&self, held: &Held) -> Result<(), rocksdb::Error> {
@@ -207,6 +219,8 @@ mod crashes;
 mod tests {
     use std::ops::ControlFlow;
 
+    use proptest::prelude::Rng;
+    use proptest::test_runner::{RngAlgorithm, TestRng};
     use rocksdb::WaitForCompactOptions;
 
     use super::super::verify;
@@ -244,6 +258,38 @@ mod tests {
         let applied = store.checkpoint_after(read_all, &copy, b"applied").expect("nothing is corrupt");
         assert_eq!(applied.expect("written"), 2_u32.to_be_bytes().as_slice());
         assert_eq!(open(&copy).buckets(), [1, 2]);
+    }
+
+    #[test]
+    fn records_stay_in_the_page_cache_only_for_some_flushes_after_a_read() {
+        let temporary = tempfile::tempdir().expect("temporary directory");
+        let store = open(temporary.path());
+        apply(&store, 1);
+        let scan = |family, direction| store.scan(family, &[], &[0xff], direction, &mut |_, _| ControlFlow::Break(()));
+        scan(Family::Meta, Direction::Ascending).and(scan(Family::Bucket(1), Direction::Descending)).expect("scan");
+        assert_eq!(store.next_page_cache(), PageCache::Evict);
+        scan(Family::Bucket(1), Direction::Ascending).expect("scan");
+        let kept = (0..100).take_while(|_| store.next_page_cache() == PageCache::Keep).count();
+        assert_eq!(kept, usize::from(CACHED_FLUSHES));
+    }
+
+    #[test]
+    fn text_is_compressed_although_it_follows_records_that_do_not_compress() {
+        const RECORD_BYTES: usize = 16 << 10;
+        let temporary = tempfile::tempdir().expect("temporary directory");
+        let (store, mut batch) = (open(temporary.path()), Batch::new());
+        let mut random = TestRng::deterministic_rng(RngAlgorithm::XorShift);
+        batch.create_bucket(1);
+        for index in 0..2_100_u32 {
+            let mut value = [b'a'; RECORD_BYTES];
+            if index < 100 {
+                random.fill_bytes(&mut value);
+            }
+            batch.put(Family::Bucket(1), &index.to_be_bytes(), &value);
+        }
+        store.write(batch).and_then(|()| store.flush()).expect("flush");
+        let records = store.stats().table_bytes / RECORD_BYTES as u64;
+        assert!((100..1_000).contains(&records), "the files have the size of {records} records");
     }
 
     #[test]

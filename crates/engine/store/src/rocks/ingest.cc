@@ -1,5 +1,6 @@
 // The parts of ingestion that RocksDB's C API lacks. ingest.rs declares and uses them.
 
+#include <rocksdb/advanced_compression.h>
 #include <rocksdb/db.h>
 #include <rocksdb/sst_file_writer.h>
 #include <rocksdb/version.h>
@@ -22,14 +23,14 @@ extern "C" bool anabranch_headers_match_library() {
   return GetRocksVersionAsString(false) == std::to_string(ROCKSDB_MAJOR) + "." + std::to_string(ROCKSDB_MINOR);
 }
 
-// The C API's writer evicts its file from the page cache, which would send the readers of recent records to the disk.
+// The C API's writer always evicts its file from the page cache, and cannot use a compression manager.
 extern "C" Handle<SstFileWriter>* anabranch_writer_create(Handle<DB>* db, Handle<ColumnFamilyHandle>* family,
-                                                          const char* host_id) {
+                                                          const char* host_id, bool evicts) {
   Options options = db->rep->GetOptions(family->rep);
   options.db_host_id = host_id;
-  const bool invalidate_page_cache = false;
-  return new Handle<SstFileWriter>{
-      new SstFileWriter(EnvOptions(options), options, family->rep, invalidate_page_cache, Env::IO_HIGH)};
+  // Tries only one block in ten while most blocks do not compress. The file's format stays the same.
+  if (options.compression != kNoCompression) options.compression_manager = CreateAutoSkipCompressionManager();
+  return new Handle<SstFileWriter>{new SstFileWriter(EnvOptions(options), options, family->rep, evicts, Env::IO_HIGH)};
 }
 
 // The C API ingests into one column family at a time, which is not atomic.

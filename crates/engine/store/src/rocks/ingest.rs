@@ -3,10 +3,10 @@
 #![allow(unsafe_code, reason = "the Rust binding has no atomic ingestion, so this calls `ingest.cc` and the C API")]
 
 use std::ffi::{CString, c_char, c_void};
-use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::DirEntryExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use librocksdb_sys as ffi;
 use rocksdb::{AsColumnFamilyRef, AsRawPtr};
@@ -27,6 +27,7 @@ unsafe extern "C" {
         db: *mut ffi::rocksdb_t,
         family: RawFamily,
         host_id: *const c_char,
+        evicts: bool,
     ) -> *mut ffi::rocksdb_sstfilewriter_t;
     fn anabranch_ingestion_prepare(
         db: *mut ffi::rocksdb_t,
@@ -38,6 +39,13 @@ unsafe extern "C" {
     fn anabranch_ingestion_commit(db: *mut ffi::rocksdb_t, prepared: *mut c_void, error: *mut *mut c_char);
 }
 
+/// What happens to the pages of a file once they are on disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PageCache {
+    Keep,
+    Evict,
+}
+
 /// SST files that the database does not have yet. Nothing else may write to the database while this exists. Errors are
 /// RocksDB's messages.
 pub(super) struct Ingestion<'db> {
@@ -46,14 +54,16 @@ pub(super) struct Ingestion<'db> {
 }
 
 impl<'db> Ingestion<'db> {
-    /// Writes and syncs the files. `held` must not be empty, and its column families must exist.
-    pub(super) fn write(db: &'db Db, held: &Held) -> Result<Self, String> {
+    /// Writes and syncs the files. `held` must not be empty, and its column families must exist. `records` applies
+    /// to the files of buckets.
+    pub(super) fn write(db: &'db Db, held: &Held, records: PageCache) -> Result<Self, String> {
         let mut ingestion = Ingestion { db, files: Vec::new() };
         for (column, changes) in held {
             let family = db.cf_handle(&column.name()).expect("the flush has created it");
             let path = db.path().join(format!("{FILE_PREFIX}{}", column.name()));
             ingestion.files.push((family.clone(), path.clone()));
-            write_file(db, &family, &path, changes, matches!(column, Column::Bucket(_)))?;
+            let is_bucket = matches!(column, Column::Bucket(_));
+            write_file(db, &family, &path, changes, is_bucket, if is_bucket { records } else { PageCache::Keep })?;
         }
         Ok(ingestion)
     }
@@ -69,30 +79,42 @@ impl<'db> Ingestion<'db> {
         let prepared = checked(|error| unsafe {
             anabranch_ingestion_prepare(self.db.as_raw_ptr(), families.as_ptr(), paths.as_ptr(), paths.len(), error)
         })?;
-        let links = self.links();
+        // RocksDB removes its links if the commit fails, but a MANIFEST whose sync failed may list them.
+        let spares = self.link_spares();
         on_linked();
         // SAFETY: `prepared` is valid, and is not used again.
         let committed = checked(|error| unsafe { anabranch_ingestion_commit(self.db.as_raw_ptr(), prepared, error) });
-        if committed.as_ref().is_err_and(|reason| !reason.starts_with("Corruption")) {
-            // RocksDB has removed its links, but a MANIFEST whose sync failed may list them. The next open would then
-            // find the store corrupt. It removes the files if they are not listed.
-            for (path, link) in links {
-                let _ = fs::hard_link(path, &link).and_then(|()| directory::sync_parent(&link));
-            }
+        if committed.as_ref().err().is_none_or(|reason| reason.starts_with("Corruption")) {
+            spares.iter().for_each(|spare| drop(fs::remove_file(spare)));
         }
         committed
     }
 
-    /// Each file with the name that RocksDB has given it.
-    fn links(&self) -> Vec<(&Path, PathBuf)> {
-        let entries = fs::read_dir(self.db.path()).into_iter().flatten().flatten();
-        let names: Vec<(u64, PathBuf)> = entries.map(|entry| (entry.ino(), entry.path())).collect();
-        let link = |path: &PathBuf| {
-            let (inode, _) = names.iter().find(|(_, name)| name == path)?;
-            names.iter().find(|(other, name)| other == inode && name != path).map(|(_, name)| name.clone())
+    /// Links each file once more, as [`FILE_PREFIX`] and the name that RocksDB has given it. Returns those links.
+    fn link_spares(&self) -> Vec<PathBuf> {
+        let entries: Vec<_> = fs::read_dir(self.db.path()).into_iter().flatten().flatten().collect();
+        let link = |(_, path): &(Handle<'_>, PathBuf)| {
+            let inode = entries.iter().find(|entry| entry.path() == *path)?.ino();
+            let name = entries.iter().find(|entry| entry.ino() == inode && entry.path() != *path)?.file_name();
+            let spare = path.with_file_name(format!("{FILE_PREFIX}{}", name.display()));
+            fs::hard_link(path, &spare).ok().map(|()| spare)
         };
-        self.files.iter().filter_map(|(_, path)| Some((path.as_path(), link(path)?))).collect()
+        self.files.iter().filter_map(link).collect()
     }
+}
+
+/// Returns the files of a failed commit to their names, before the database opens. RocksDB removes those that its
+/// MANIFEST does not list.
+pub(super) fn restore_spares(dir: &Path) -> io::Result<()> {
+    for spare in fs::read_dir(dir)? {
+        let spare = spare?.path();
+        let name = spare.file_name().and_then(|name| name.to_str()?.strip_prefix(FILE_PREFIX));
+        if let Some(name) = name.filter(|name| spare.extension() == Some("sst".as_ref()) && !dir.join(name).exists()) {
+            fs::rename(&spare, dir.join(name))?;
+            directory::sync_parent(&spare)?;
+        }
+    }
+    Ok(())
 }
 
 impl Drop for Ingestion<'_> {
@@ -104,7 +126,14 @@ impl Drop for Ingestion<'_> {
     }
 }
 
-fn write_file(db: &Db, family: &Handle<'_>, path: &Path, changes: &Changes, is_bucket: bool) -> Result<(), String> {
+fn write_file(
+    db: &Db,
+    family: &Handle<'_>,
+    path: &Path,
+    changes: &Changes,
+    is_bucket: bool,
+    pages: PageCache,
+) -> Result<(), String> {
     // A file left by an earlier flush may be a link to a live SST file, which must not be truncated.
     let _ = fs::remove_file(path);
     let (path, host_id) = (c_path(path), ingested_host_id(db.latest_sequence_number() + 1));
@@ -115,7 +144,8 @@ fn write_file(db: &Db, family: &Handle<'_>, path: &Path, changes: &Changes, is_b
     let mut entries = needs_overlap.then_some((&[][..], None)).into_iter().chain(entries);
     // SAFETY: every pointer is valid for its length during its call, and the writer is destroyed once, at the end.
     unsafe {
-        let writer = anabranch_writer_create(db.as_raw_ptr(), family.inner(), host_id.as_ptr());
+        let writer =
+            anabranch_writer_create(db.as_raw_ptr(), family.inner(), host_id.as_ptr(), pages == PageCache::Evict);
         let mut write = || {
             checked(|error| ffi::rocksdb_sstfilewriter_open(writer, path.as_ptr(), error))?;
             // A range deletion does not cover the entries of its own file.

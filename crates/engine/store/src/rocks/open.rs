@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU8, AtomicU64};
 
 use parking_lot::Mutex;
 use rocksdb::{ColumnFamilyDescriptor, FlushOptions, Options, WriteBatch};
@@ -12,7 +12,7 @@ use super::budget::Charge;
 use super::files::Files;
 use super::ledger::{self, FORMAT_KEY, FamilyNumber, LEDGER_FAMILY, LedgerError, META_FAMILY, Record};
 use super::options::{SharedResources, write_options};
-use super::{Buckets, Db, RocksStore, State, rewrite};
+use super::{Buckets, Db, RocksStore, State, ingest, rewrite};
 use crate::{FORMAT_VERSION, OpenError, StoreOptions, directory};
 
 pub(super) fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources) -> Result<RocksStore, OpenError> {
@@ -42,6 +42,7 @@ pub(super) fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources)
         unflushed_bytes: AtomicU64::new(0),
         flushed_bytes: AtomicU64::new(0),
         flushes: AtomicU64::new(0),
+        cached_flushes: AtomicU8::new(0),
         failure: OnceLock::new(),
         files,
     };
@@ -60,6 +61,7 @@ fn existing_families(dir: &Path, database: &Options) -> Result<BTreeSet<FamilyNu
         directory::create(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
         return Ok(BTreeSet::new());
     }
+    ingest::restore_spares(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
     let peek = Db::open_cf_for_read_only(database, dir, [LEDGER_FAMILY], false).map_err(|error| engine(dir, error))?;
     if let Some(found) = ledger::version(&peek).map_err(|error| unreadable(dir, error))?
         && found > FORMAT_VERSION

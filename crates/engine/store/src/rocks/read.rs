@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use rocksdb::{Range, properties};
 
+use super::flush::CACHED_FLUSHES;
 use super::held::{Changes, Column};
 use super::options::scan_options;
 use super::{Handle, RocksStore};
@@ -34,8 +35,12 @@ impl RocksStore {
         }
         let open = |handle: Handle<'a>| (self.db.raw_iterator_cf_opt(&handle, scan_options(family, from, to)), handle);
         let (held, mut opened) = self.view(family, open)?;
-        let mut stored = opened.as_mut().map(|(stored, _)| stored);
         let ascends = direction == Direction::Ascending;
+        // Only maintenance scans backwards.
+        if ascends && family != Family::Meta {
+            self.cached_flushes.store(CACHED_FLUSHES, Ordering::Relaxed);
+        }
+        let mut stored = opened.as_mut().map(|(stored, _)| stored);
         if let Some(stored) = &mut stored {
             if ascends { stored.seek_to_first() } else { stored.seek_to_last() }
         }

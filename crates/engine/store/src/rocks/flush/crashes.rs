@@ -86,7 +86,7 @@ fn crash_at_each_step(history: &[Vec<Operation>], torn_percent: u64) {
     write(2);
     store.create_buckets(&selection, &flushing).unwrap();
     let mut crashes = vec![(crash("created"), &before)];
-    let files = Ingestion::write(&store.db, &selection.held).unwrap();
+    let files = Ingestion::write(&store.db, &selection.held, PageCache::Evict).unwrap();
     crashes.push((crash("written"), &before));
     let mut linked = PathBuf::new();
     files
@@ -99,7 +99,14 @@ fn crash_at_each_step(history: &[Vec<Operation>], torn_percent: u64) {
     let [from, to] = [&linked, &torn].map(|dir| fs::metadata(manifest(dir)).unwrap().len());
     let file = fs::File::options().write(true).open(manifest(&torn)).unwrap();
     file.set_len(from + (to - from) * torn_percent / 100).unwrap();
-    crashes.extend([(linked, &before), (torn, &before), (crash("committed"), &after)]);
+    // The MANIFEST's sync has failed, and RocksDB has removed its links.
+    let unsynced = crash("unsynced");
+    for spare in fs::read_dir(&linked).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap()) {
+        if let Some(name) = spare.strip_prefix("rewrite-").filter(|name| name.contains('.')) {
+            fs::rename(unsynced.join(name), unsynced.join(&spare)).unwrap();
+        }
+    }
+    crashes.extend([(linked, &before), (torn, &before), (unsynced, &after), (crash("committed"), &after)]);
     write(4);
     store.finish(selection).unwrap();
     crashes.push((crash("finished"), &after));
