@@ -27,7 +27,8 @@ fn flip(dir: &Path, series: u8, number: u16) {
     let mark = mark(series, number);
     let paths = std::fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
     for path in paths.filter(|path| path.extension().is_some_and(|extension| extension == "sst")) {
-        let mut content = std::fs::read(&path).unwrap();
+        // A compaction of the ledger may have removed the file.
+        let mut content = std::fs::read(&path).unwrap_or_default();
         if let Some(at) = content.windows(mark.len()).position(|window| window == mark.as_bytes()) {
             content[at + 100] ^= 1;
             return std::fs::write(&path, content).unwrap();
