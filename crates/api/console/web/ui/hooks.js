@@ -1,7 +1,7 @@
 // Hooks that follow the server and the window.
 
 import { now } from '../api/client.js';
-import { useEffect, useLayoutEffect, useRef, useState } from '../view.js';
+import { useLayoutEffect, useRef, useState } from '../view.js';
 
 /** Makes every poll on the page load now. */
 export const refresh = () => dispatchEvent(new Event('refresh'));
@@ -15,7 +15,8 @@ export const refresh = () => dispatchEvent(new Event('refresh'));
  */
 export function usePoll(load, inputs, millis = 5000) {
   const [state, setState] = useState(/** @type {Polled<T>} */ ({}));
-  useEffect(() => {
+  // A layout effect sends the request before the first paint.
+  useLayoutEffect(() => {
     let [timer, latest] = [0, 0];
     async function poll() {
       clearTimeout(timer);
