@@ -55,6 +55,8 @@ pub enum NodeError {
 
 /// The reason of [`NodeError::plaintext_rejected`]. Peers compare it, so it is part of the peer protocol.
 const PLAINTEXT_REJECTED: &str = "the nodes do not agree yet on whether the stream is encrypted";
+/// The same for [`NodeError::stale_routing`].
+const STALE_ROUTING: &str = "this node has not yet seen the stream's latest settings";
 
 impl NodeError {
     /// A leader rejects plaintext because the stream is encrypted, or may be. The error is a kind of
@@ -65,5 +67,14 @@ impl NodeError {
 
     pub fn is_plaintext_rejected(&self) -> bool {
         matches!(self, NodeError::Unavailable { reason } if reason == PLAINTEXT_REJECTED)
+    }
+
+    /// A leader rejects a put because the stream's record distribution has changed since it was routed, or may have.
+    pub fn stale_routing() -> Self {
+        NodeError::Unavailable { reason: STALE_ROUTING.to_owned() }
+    }
+
+    pub fn is_stale_routing(&self) -> bool {
+        matches!(self, NodeError::Unavailable { reason } if reason == STALE_ROUTING)
     }
 }

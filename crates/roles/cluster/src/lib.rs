@@ -36,7 +36,7 @@ pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
 pub use roles::reports::{GroupReport, MemberReport, NodeUsage, ReplicaUsage, StreamLoad, WallTimes};
 pub use roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest,
-    ReadStart, RecordResult, ShardKey, StateHash, StorageNode, SubscriptionRead,
+    ReadStart, RecordResult, RoutedBy, ShardKey, StateHash, StorageNode, SubscriptionRead,
 };
 pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};

@@ -10,6 +10,7 @@ use crate::limits::subscriptions::Subscriptions;
 use crate::machine::ShardMachine;
 use crate::put::batches::PutBatches;
 use crate::put::plaintext::PlaintextFence;
+use crate::put::routing::RoutingFences;
 use crate::queues::LedQueues;
 use crate::read::barrier::LastBarrier;
 use crate::read::tip::Tip;
@@ -49,6 +50,7 @@ pub struct HostedGroup {
     pub(crate) subscriptions: Subscriptions,
     pub(crate) batches: PutBatches,
     pub(crate) plaintext: PlaintextFence,
+    pub(crate) routing: RoutingFences,
     /// Set only in the coordination group.
     pub(crate) coordination: OnceLock<Coordination>,
     pub(crate) queues: LedQueues,
@@ -120,6 +122,7 @@ impl HostedGroup {
             subscriptions: Subscriptions::default(),
             batches,
             plaintext: PlaintextFence::default(),
+            routing: RoutingFences::default(),
             coordination: OnceLock::new(),
             queues: LedQueues::default(),
             writable,

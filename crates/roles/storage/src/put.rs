@@ -7,6 +7,7 @@ pub(crate) mod admission;
 pub(crate) mod batches;
 mod idempotent;
 pub(crate) mod plaintext;
+pub(crate) mod routing;
 
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
@@ -85,7 +86,8 @@ async fn prepare(host: &HostedGroup, request: &PutRequest) -> Result<(), NodeErr
     batches::check_not_stalled(host)?;
     let shards: Vec<_> = request.items.iter().map(|item| item.shard).collect();
     host.ensure_budgets(&shards).await?;
-    plaintext::check(host, request).await
+    plaintext::check(host, request).await?;
+    routing::check(host, request)
 }
 
 /// Proposes `admitted`, and refunds its budget if it was certainly not written.

@@ -2,12 +2,12 @@
 
 use crate::error::NodeError;
 use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, WallTimes};
-use anabranch_catalog::{Ending, Shard};
+use anabranch_catalog::{Ending, Shard, StreamMap};
 use anabranch_limiter::Bucket;
 use anabranch_shard::{PutChunks, PutRecordRef};
 use anabranch_types::{
-    AccountId, Chunks, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordId, ReplicaId, RequestId,
-    ShardId, StreamName, StreamUid, Timestamp,
+    AccountId, Chunks, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordDistribution, RecordId,
+    ReplicaId, RequestId, ShardId, StreamName, StreamUid, Timestamp,
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -76,6 +76,8 @@ pub struct PutRequest {
     pub issued: Timestamp,
     /// One per shard.
     pub items: Vec<PutItem>,
+    /// Set if the records have identities, unless the sender is an older node.
+    pub routed_by: Option<RoutedBy>,
 }
 
 impl PutRequest {
@@ -83,9 +85,26 @@ impl PutRequest {
         self.items.iter().any(|item| !item.ids.is_empty())
     }
 
-    /// Whether it has identities without records. It then only queries what closed shards know about them.
+    /// Whether it has identities without records. It then only queries what the shards know about them.
     pub fn is_lookup(&self) -> bool {
         self.has_ids() && self.items.iter().all(|item| item.records.is_empty())
+    }
+}
+
+/// The state of a stream by which a gateway chose the shards of a put.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RoutedBy {
+    /// The map version that last changed the stream.
+    pub version: MapVersion,
+    /// The strategy and the time of its change. Peers compare it, so its form is part of the peer protocol.
+    pub distribution: u64,
+}
+
+impl RoutedBy {
+    pub fn of(map: &StreamMap) -> Self {
+        let changed = map.distribution().changed.map_or(0, Timestamp::as_millis);
+        let is_auto = map.distribution().strategy == RecordDistribution::Auto;
+        RoutedBy { version: map.stream.version, distribution: (changed << 1) | u64::from(is_auto) }
     }
 }
 

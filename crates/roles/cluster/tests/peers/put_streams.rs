@@ -22,7 +22,7 @@ fn put(group: GroupId, data_bytes: usize) -> Arc<PutRequest> {
     let record = PutRecordIn { hash_key: HashKey(7), partition_key, data: Bytes::from(vec![7; data_bytes]) };
     let shard = ShardKey { stream: StreamUid(1), shard: ShardId(0) };
     let items = vec![PutItem { shard, records: [record].into_iter().collect(), ids: Vec::new() }];
-    Arc::new(PutRequest { group, request_id: RequestId(1), issued: Timestamp::EPOCH, items })
+    Arc::new(PutRequest { group, request_id: RequestId(1), issued: Timestamp::EPOCH, items, routed_by: None })
 }
 
 /// A caller with an open stream, and a callee that accepts no unary put.

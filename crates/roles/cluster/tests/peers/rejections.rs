@@ -128,7 +128,13 @@ async fn without_a_secret_no_other_machine_is_called() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rejected_put_is_reported_as_not_executed() {
     let (caller, callee, book) = pair(storing(Arc::new(Script::default()))).await;
-    let put = PutRequest { group: GroupId(7), request_id: RequestId(1), issued: Timestamp::EPOCH, items: Vec::new() };
+    let put = PutRequest {
+        group: GroupId(7),
+        request_id: RequestId(1),
+        issued: Timestamp::EPOCH,
+        items: Vec::new(),
+        routed_by: None,
+    };
     let put = Arc::new(put);
     let env = Env::system();
     let of_another_cluster = NodeIdentity { cluster: ClusterId(9), ..identity(1) };

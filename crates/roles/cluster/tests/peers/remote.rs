@@ -63,6 +63,7 @@ fn put() -> Arc<PutRequest> {
         request_id: RequestId(u128::MAX),
         issued: Timestamp::from_millis(u64::MAX),
         items,
+        routed_by: None,
     })
 }
 

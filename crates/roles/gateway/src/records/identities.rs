@@ -5,13 +5,15 @@
 //! has can be stored only in the shard that it is sent to now.
 //!
 //! After a change of the record distribution, the shards that the other strategy chooses are queried too. They may be
-//! open, so an attempt that is still in flight there is missed, and its record is stored twice.
+//! open, so their leaders first fence the attempts that were routed before the change.
 
 use super::route::IndexedRecord;
 use crate::gateway::Gateway;
 use anabranch_api::{Numbering, RequestContext};
 use anabranch_catalog::{IDEMPOTENCE_LEVEL, Shard, StreamMap};
-use anabranch_cluster::{Attempt, NodeError, PutChunks, PutItem, PutRequest, RecordResult, ShardKey, StorageNode};
+use anabranch_cluster::{
+    Attempt, NodeError, PutChunks, PutItem, PutRequest, RecordResult, RoutedBy, ShardKey, StorageNode,
+};
 use anabranch_types::{GroupId, HashKey, IDEMPOTENCE_WINDOW_MAX, RecordId, RequestId, ShardId, Timestamp, WriterId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,7 +45,7 @@ pub(super) fn of_call(gateway: &Gateway, context: &RequestContext, map: &StreamM
 pub(super) type Found = (usize, ShardId, RecordResult);
 
 /// Queries every ancestor of the records' shards that closed within the window. Usually there is none.
-/// `former` has a further hash key to follow for each position of the call, or is empty.
+/// `former` has a further hash key to follow for each of `records`, or is empty.
 ///
 /// # Errors
 /// The first failure of a lookup. None of the records may then be written.
@@ -72,7 +74,8 @@ pub(super) async fn find_stored(
             ids: positions.iter().map(|position| ids[*position]).collect(),
         };
         let items = shards.iter().map(item).collect();
-        let request = Arc::new(PutRequest { group, request_id: RequestId(0), issued: now, items });
+        let routed_by = Some(RoutedBy::of(map));
+        let request = Arc::new(PutRequest { group, request_id: RequestId(0), issued: now, items, routed_by });
         let call = |node: Arc<dyn StorageNode>| {
             let request = Arc::clone(&request);
             async move { node.put(request, Attempt::First).await }
@@ -119,10 +122,10 @@ fn plan(
     now: Timestamp,
 ) -> Vec<(GroupId, Vec<Candidates>)> {
     let mut to_visit = BTreeMap::<ShardId, Vec<Trail>>::new();
-    for (position, record) in records {
+    for (index, (position, record)) in records.iter().enumerate() {
         let trail = Trail { position: *position, key: record.hash_key, is_former: false };
         to_visit.entry(map.route(trail.key).id).or_default().push(trail);
-        if let Some(&key) = former.get(*position).filter(|key| **key != trail.key) {
+        if let Some(&key) = former.get(index).filter(|key| **key != trail.key) {
             to_visit.entry(map.route(key).id).or_default().push(Trail { key, is_former: true, ..trail });
         }
     }

@@ -16,7 +16,6 @@ use anabranch_api::{
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
 use anabranch_types::{AccountId, GroupId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,8 +32,8 @@ pub(crate) async fn put_records(
     Ok(PutRecordsOutput { results: results? })
 }
 
-/// Writes `entries` independently and returns their results in order. Records whose shard is split or merged meanwhile
-/// are routed again.
+/// Writes `entries` independently and returns their results in order. Records are routed again if their shard or the
+/// record distribution changes meanwhile.
 ///
 /// # Errors
 /// `ServiceUnavailable` if nothing was written because the nodes accept no writes (disk full, draining, no leader).
@@ -46,27 +45,30 @@ pub(crate) async fn put(
     context: &RequestContext,
     map: &Arc<StreamMap>,
     operation: Operation,
-    mut entries: Vec<PutEntry>,
+    entries: Vec<PutEntry>,
     meter: &mut PutMeter,
 ) -> Result<Vec<PutResult>, ApiError> {
     let mut results: Vec<Option<PutResult>> = vec![None; entries.len()];
     let deadline = gateway.deadline(context, gateway.options.put_timeout);
-    let mut map = Arc::clone(map);
+    let mut map = distribution::map_for(gateway, map, &entries).await?;
     let (ids, mut request_id) = (identities::of_call(gateway, context, &map, entries.len()), context.request_id);
     #[cfg(feature = "planted-bugs")]
     let ids = planted::as_request_id(context, ids, &mut request_id);
-    let keyless = distribution::missing_keys(gateway, &mut map, &entries).await?;
-    let former = distribution::apply(gateway, &map, &mut entries, &ids);
+    let (keys, records) = distribution::records(&map, entries);
     // Encrypt once, so that a retry sends identical bytes to whichever shard it reaches.
-    let mut records = encryption::encrypt_records(gateway, &map, route::records(entries), deadline).await?;
+    let mut records = encryption::encrypt_records(gateway, &map, records, deadline).await?;
+    // The whole call can fail only until a record may be stored.
+    let mut can_fail = true;
     loop {
+        let former = distribution::apply(gateway, &map, &keys, &ids, &mut records);
         let found = match identities::find_stored(gateway, &map, &ids, &records, &former, deadline).await {
             Ok(found) => found,
-            Err(error) if results.iter().all(Option::is_none) => return Err(ancestor_failed(&error)),
-            // The records keep the error that their closed shard gave them.
+            Err(error) if can_fail => return Err(ancestor_failed(&error)),
+            // The records keep the error of the previous iteration.
             Err(_) => break,
         };
         if !found.is_empty() {
+            can_fail = false;
             records.iter().for_each(|(position, _)| results[*position] = None);
             for (position, shard, result) in found {
                 results[position] = Some(to_result(context.account, &map, (epoch_of(&map, shard), false), result));
@@ -75,39 +77,37 @@ pub(crate) async fn put(
             records.retain(|(position, _)| results[*position].is_none());
         }
         // Not before the lookup: an earlier attempt may have stored the record while the stream was `AUTO`.
-        if let Some(position) = keyless.iter().find(|position| results[**position].is_none()) {
-            return Err(distribution::missing_key_error(&map, operation, *position));
+        for (position, error) in distribution::reject_keyless(&map, operation, &keys, &mut records) {
+            if can_fail {
+                return Err(error);
+            }
+            results[position] = Some(Err(error));
         }
         let mut parts = route::split(&map, &records, &ids, request_id, gateway.now());
         let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, deadline))).await;
-        // Only the first iteration can fail the whole call. After it, some records may be written.
-        if results.iter().all(Option::is_none)
-            && let Some(error) = whole_call_error(&sent)
-        {
-            return Err(failed(gateway, parts[0].request.group, error));
-        }
-        let (mut shards, mut left, mut parked) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+        let failure = whole_call_error(&sent).filter(|_| can_fail);
+        let failure = failure.map(|error| failed(gateway, parts[0].request.group, error));
+        can_fail = failure.is_some();
+        let (mut left, mut parked) = (parking::Unrouted::default(), Vec::new());
         for (part, sent) in parts.iter().zip(sent) {
             let reply = sent.reply.as_ref();
             if let Ok(reply) = reply {
                 meter.count(gateway, &map, &part.request, reply);
-                part.add_closed(reply, &mut shards, &mut left);
             }
+            left.add(part, reply);
             let outcome = reply.map_err(|error| failed(gateway, part.request.group, error));
             collect(context.account, &map, part, outcome, &mut results);
             parked.extend(sent.parked);
         }
         drop(parts);
-        records.retain(|(position, _)| left.contains(position));
+        records.retain(|(position, _)| left.positions.contains(position));
         let timeout = deadline.saturating_sub(gateway.env.clock.monotonic());
-        if records.is_empty() || timeout.is_zero() {
-            break;
-        }
-        tracing::debug!(stream = %map.stream.name, records = records.len(), ?shards, "records wait for a reshard");
-        let moved = parking::wait(&gateway.view, map.stream.uid, &shards, timeout).await;
+        map = match (left.next_map(&gateway.view, &map, timeout).await, failure) {
+            (Some(next), _) => next,
+            (None, Some(error)) => return Err(error),
+            (None, None) => break,
+        };
         drop(parked);
-        let Some(moved) = moved else { break };
-        map = moved;
         // Use a new request id. The child may be in the parent's group, which would deduplicate the old id and report
         // the shard closed again.
         request_id = RequestId(gateway.env.random.u128());
@@ -117,7 +117,7 @@ pub(crate) async fn put(
 
 /// The result of sending one group's share of a put.
 ///
-/// Holds its backlog permit only while records wait for a reshard. Otherwise a slow sibling group would make this one
+/// Holds its backlog permit only while records wait for a new map. Otherwise a slow sibling group would make this one
 /// look stalled.
 struct PartResult<'a> {
     reply: Result<PutReply, NodeError>,
@@ -132,7 +132,9 @@ async fn send<'a>(gateway: &'a Gateway, part: &mut Part, deadline: Duration) -> 
         part.request = request;
         sent = try_send(gateway, part, deadline).await;
     }
-    if let Err(error) = &sent.reply {
+    if let Err(error) = &sent.reply
+        && !error.is_stale_routing()
+    {
         let (group, view) = (part.request.group, gateway.view.load());
         let cause = if view.map.is_available(group) { error.to_string() } else { lost_majority(group) };
         gateway.failures.record(group, part.count(), &cause, gateway.env.clock.monotonic());
@@ -147,8 +149,10 @@ async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> 
         Err(error) => return PartResult { reply: Err(error), parked: None },
     };
     let reply = write(gateway, &part.request, deadline).await;
-    let is_parked =
-        reply.as_ref().is_ok_and(|reply| reply.results.iter().flatten().any(|result| *result == RecordResult::Closed));
+    let is_parked = match &reply {
+        Ok(reply) => reply.results.iter().flatten().any(|result| *result == RecordResult::Closed),
+        Err(error) => error.is_stale_routing(),
+    };
     PartResult { reply, parked: is_parked.then_some(permit) }
 }
 
@@ -351,7 +355,13 @@ mod tests {
         let record = |_| PutRecordIn { hash_key: HashKey::MIN, partition_key: None, data: vec![7; 100].into() };
         let shard = ShardKey { stream: StreamUid(1), shard: ShardId(0) };
         let items = vec![PutItem { shard, records: (0..2).map(record).collect(), ids: Vec::new() }];
-        let request = PutRequest { group: GroupId(7), request_id: RequestId(1), issued: Timestamp::EPOCH, items };
+        let request = PutRequest {
+            group: GroupId(7),
+            request_id: RequestId(1),
+            issued: Timestamp::EPOCH,
+            items,
+            routed_by: None,
+        };
         let check = |counts: &[usize]| {
             let results = counts.iter().map(|count| vec![RecordResult::Closed; *count]).collect();
             check_counts(&request, &PutReply { results })

@@ -1,10 +1,8 @@
 //! Routes records to the groups that hold their shards, packs them, and tracks their positions in the request.
 
-use anabranch_api::PutEntry;
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{PutChunks, PutItem, PutRecordIn, PutReply, PutRequest, RecordResult, ShardKey};
+use anabranch_cluster::{PutChunks, PutItem, PutRecordIn, PutRequest, RoutedBy, ShardKey};
 use anabranch_types::{GroupId, RecordId, RequestId, ShardId, Timestamp};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The part of a call that goes to one group.
@@ -15,16 +13,6 @@ pub(crate) struct Part {
 }
 
 impl Part {
-    /// Adds the shards that `reply` reports as closed, and the positions of the records that they therefore lack.
-    pub fn add_closed(&self, reply: &PutReply, shards: &mut BTreeSet<ShardId>, left: &mut BTreeSet<usize>) {
-        for ((item, positions), results) in self.request.items.iter().zip(&self.positions).zip(&reply.results) {
-            for (position, _) in positions.iter().zip(results).filter(|(_, result)| **result == RecordResult::Closed) {
-                shards.insert(item.shard.shard);
-                left.insert(*position);
-            }
-        }
-    }
-
     pub fn count(&self) -> usize {
         self.positions.iter().map(Vec::len).sum()
     }
@@ -47,16 +35,6 @@ mod planted {
 
 /// A record and its position in the client's request.
 pub(crate) type IndexedRecord = (usize, PutRecordIn);
-
-/// Computes each record's hash key and position.
-pub(crate) fn records(entries: Vec<PutEntry>) -> Vec<IndexedRecord> {
-    let record = |entry: PutEntry| PutRecordIn {
-        hash_key: entry.hash_key(),
-        partition_key: Some(entry.partition_key),
-        data: entry.data,
-    };
-    entries.into_iter().map(record).enumerate().collect()
-}
 
 /// Splits records by group, and packs those of each shard. They keep their order (I4). `ids` are by position, or empty.
 pub(crate) fn split(
@@ -86,9 +64,10 @@ pub(crate) fn split(
         };
         (item, positions)
     };
+    let routed_by = (!ids.is_empty()).then(|| RoutedBy::of(map));
     let part = |routed: &[Routed]| {
         let (items, positions) = routed.chunk_by(|one, next| one.1 == next.1).map(item).unzip();
-        Part { request: Arc::new(PutRequest { group: routed[0].0, request_id, issued, items }), positions }
+        Part { request: Arc::new(PutRequest { group: routed[0].0, request_id, issued, items, routed_by }), positions }
     };
     routed.chunk_by(|one, next| one.0 == next.0).map(part).collect()
 }

@@ -107,3 +107,39 @@ async fn the_shards_of_the_former_distribution_are_queried_only_within_the_windo
     assert_eq!(put(&world, "orders", 1, &[1, 1]).await, Ok(vec![0, 1]));
     assert_eq!(*world.storage.lookups.lock(), [ShardId(0)]);
 }
+
+/// Makes a stream `AUTO` without the gateway's knowledge, and fences the group of its first shard.
+fn missed_change(shards: u32) -> World {
+    let mut world = World::new();
+    let map = world.active("orders", shards);
+    let (uid, now, mode, request) = (map.stream.uid, map.stream.created, StreamMode::OnDemand, RequestId(71));
+    world.lag();
+    world.apply(UpdateStreamMode { uid, mode, warm_mibps: None, now, stream_limit: 1, changes_per_day: 0, request });
+    let change = world.apply(SetDistribution { uid, strategy: RecordDistribution::Auto, now, request: RequestId(72) });
+    world.storage.fences.lock().insert(map.shards()[0].group, change.version);
+    world
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_that_cannot_see_the_new_distribution_fails_the_whole_call() {
+    let world = missed_change(2);
+    let entry = PutEntry {
+        data: Bytes::new(),
+        partition_key: PartitionKey::new("key".to_owned()).expect("valid"),
+        explicit_hash_key: Some(HashKey::MIN),
+    };
+    let call = RequestContext { numbering: Numbering::ByPosition(WriterId(1)), ..context() };
+    let outcome = world.gateway.put_records(&call, PutRecords { stream: named("orders"), entries: vec![entry] }).await;
+    assert_eq!(outcome.err().map(|error| error.code), Some(ErrorCode::ServiceUnavailable));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_records_that_a_fence_rejects_are_routed_by_the_new_distribution() {
+    let world = missed_change(64);
+    let map = world.gateway.view.load().map.streams().next().cloned().expect("a stream");
+    let unfenced = map.shards().iter().find(|shard| shard.group != map.shards()[0].group).expect("several groups");
+    let keys = [unfenced.range.start().0, 1];
+    let (shards, _) = futures::future::join(put(&world, "orders", 1, &keys), world.gateway.refresh()).await;
+    assert_eq!(shards, Ok(vec![unfenced.id.0, map.route(WriterId(1 << 64).spread(1)).id.0]));
+    assert_eq!(world.storage.receipts.lock().len(), 2);
+}

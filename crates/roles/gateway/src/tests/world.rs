@@ -199,6 +199,8 @@ pub struct FakeStorage {
     pub kept: Mutex<Option<Vec<RecordOut>>>,
     /// How many more puts with plaintext are rejected.
     pub plaintext_rejections: Mutex<u32>,
+    /// Puts to these groups are rejected if they were routed before the version.
+    pub fences: Mutex<BTreeMap<GroupId, MapVersion>>,
     /// The identities of the stored records. Only lookups consult them.
     pub receipts: Mutex<Vec<(ShardId, RecordId)>>,
     /// The shard of each item of each lookup.
@@ -243,6 +245,9 @@ impl StorageNode for FakeStorage {
         if has_plaintext && *self.plaintext_rejections.lock() > 0 {
             *self.plaintext_rejections.lock() -= 1;
             return Box::pin(ready(Err(NodeError::plaintext_rejected())));
+        }
+        if request.routed_by.is_some_and(|by| Some(&by.version) < self.fences.lock().get(&request.group)) {
+            return Box::pin(ready(Err(NodeError::stale_routing())));
         }
         let mut reply = taken(&request);
         if self.clock.lock().is_some_and(|now| request.issued > now.plus(Duration::from_secs(10))) {

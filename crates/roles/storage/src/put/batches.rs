@@ -11,6 +11,7 @@
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use crate::put::admission::{self, AdmittedPut};
+use crate::put::{plaintext, routing};
 use anabranch_cluster::NodeError;
 use anabranch_consensus::Admission;
 use anabranch_runtime::OnFailure;
@@ -241,17 +242,24 @@ impl State {
 }
 
 /// Reserves in-flight capacity in the group, proposes one entry and sends each caller its result.
-async fn write(host: &HostedGroup, mut batch: Vec<QueuedPut>) {
-    let bytes_max = batch.iter().map(|put| put.command_bytes_max).sum();
+async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
+    // Before the reservation, because a fence needs one too while it holds this lock.
+    let _fences = host.routing.read().await;
+    let bytes_max = queued.iter().map(|put| put.command_bytes_max).sum();
     let reservation = host.group.admit(bytes_max).await;
-    // Drop abandoned puts only now: on a stalled disk the reservation can outlast their callers.
-    let mut puts = Vec::with_capacity(batch.len());
-    batch.retain(|waiting| {
-        let put = waiting.put();
-        let is_live = put.is_some();
-        puts.extend(put);
-        is_live
-    });
+    let caught_up = if host.options.view.is_some() { plaintext::catch_up(host).await } else { Ok(()) };
+    let (mut batch, mut puts) = (Vec::with_capacity(queued.len()), Vec::with_capacity(queued.len()));
+    for waiting in queued {
+        // Drop abandoned puts only now: on a stalled disk the reservation can outlast their callers.
+        let Some(put) = waiting.put() else { continue };
+        // A fence may have been set while the put was queued.
+        if let Err(error) = caught_up.clone().and_then(|()| routing::check(host, &put.request)) {
+            let _ = waiting.reply.send(Err(error));
+        } else {
+            batch.push(waiting);
+            puts.push(put);
+        }
+    }
     if batch.is_empty() {
         return;
     }

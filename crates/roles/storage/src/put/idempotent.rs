@@ -5,7 +5,7 @@
 //! leader looks again.
 
 use super::admission::{self, OpenShard};
-use super::{all_too_old, merge_results, prepare, propose};
+use super::{all_too_old, merge_results, prepare, propose, routing};
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{Attempt, NodeError, PutItem, PutRequest, RecordResult};
 use anabranch_shard::{GroupState, ItemOutcome, Recalled, RequestOutcome, ShardState};
@@ -61,9 +61,10 @@ pub(super) async fn write(
     Err(NodeError::Unavailable { reason: "other attempts are writing the same records".to_owned() })
 }
 
-/// Finds records in closed shards. A record that its shard lacks gets `Closed`.
+/// Finds the records of earlier attempts. A record that its shard lacks gets `Closed`.
 ///
-/// A sealed shard gains no receipts, so any replica that has applied the seal can respond.
+/// A sealed shard gains no receipts, so any replica that has applied the seal can respond. An open shard is
+/// queried after a change of the record distribution, and its leader first fences the earlier attempts.
 pub(super) async fn look_up(host: &HostedGroup, request: &PutRequest) -> Result<Vec<Vec<RecordResult>>, NodeError> {
     let is_sealed = |item: &PutItem| {
         let shared = host.current.load();
@@ -72,6 +73,10 @@ pub(super) async fn look_up(host: &HostedGroup, request: &PutRequest) -> Result<
     };
     if !request.items.iter().all(is_sealed) {
         host.read_barrier().await?;
+        let shards = admission::shards_of(&host.current.load().state.read(), request);
+        if shards.iter().any(Result::is_ok) {
+            Box::pin(routing::fence(host, request)).await?;
+        }
     }
     let known = recall(&host.current.load().state.read(), request);
     let or_closed = |result: Option<RecordResult>| result.unwrap_or(RecordResult::Closed);

@@ -21,11 +21,7 @@ pub(crate) struct PlaintextFence {
 /// [`NodeError::plaintext_rejected`] if one is, or if this node's view is too old to show it.
 pub(crate) async fn check(host: &HostedGroup, request: &PutRequest) -> Result<(), NodeError> {
     let Some(view) = &host.options.view else { return Ok(()) };
-    let (term, caught_up_term) = (host.group.term(), &host.plaintext.caught_up_term);
-    if caught_up_term.load(Ordering::Acquire) < term {
-        host.read_barrier().await?;
-        caught_up_term.fetch_max(term, Ordering::Release);
-    }
+    catch_up(host).await?;
     let shared = host.current.load();
     let (state, view) = (shared.state.read(), view.load());
     let is_rejected = |item: &PutItem| {
@@ -35,4 +31,14 @@ pub(crate) async fn check(host: &HostedGroup, request: &PutRequest) -> Result<()
         (is_stale || is_encrypted) && item.records.has_plaintext()
     };
     if request.items.iter().any(is_rejected) { Err(NodeError::plaintext_rejected()) } else { Ok(()) }
+}
+
+/// Waits until this leader has applied the fences that its predecessors wrote. That takes one barrier per term.
+pub(super) async fn catch_up(host: &HostedGroup) -> Result<(), NodeError> {
+    let (term, caught_up_term) = (host.group.term(), &host.plaintext.caught_up_term);
+    if caught_up_term.load(Ordering::Acquire) < term {
+        host.read_barrier().await?;
+        caught_up_term.fetch_max(term, Ordering::Release);
+    }
+    Ok(())
 }

@@ -307,7 +307,8 @@ impl Cluster {
             let data = Bytes::copy_from_slice(text.as_bytes());
             let record = PutRecordIn { hash_key: HashKey::MIN, partition_key, data };
             let items = vec![PutItem { shard: SHARD, records: [record].into_iter().collect(), ids: Vec::new() }];
-            let request = PutRequest { group: GROUP, request_id: RequestId(number), issued: now, items };
+            let request =
+                PutRequest { group: GROUP, request_id: RequestId(number), issued: now, items, routed_by: None };
             storage.put(Arc::new(request), Attempt::First).await.unwrap();
         }
     }

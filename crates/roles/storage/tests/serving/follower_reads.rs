@@ -49,7 +49,7 @@ impl Pair {
         for number in numbers {
             let items = vec![item(FIRST, &[&number.to_string().repeat(RECORD_BYTES)])];
             let (request_id, issued) = (RequestId(number.into()), self.leader().env.now());
-            let request = PutRequest { group: GROUP, request_id, issued, items };
+            let request = PutRequest { group: GROUP, request_id, issued, items, routed_by: None };
             self.leader().storage.put(Arc::new(request), Attempt::First).await.unwrap();
         }
     }

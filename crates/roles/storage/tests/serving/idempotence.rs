@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Records of one writer, whose text is their number.
-fn numbered(shard: ShardKey, numbers: &[u64]) -> PutItem {
+pub fn numbered(shard: ShardKey, numbers: &[u64]) -> PutItem {
     let texts: Vec<String> = numbers.iter().map(u64::to_string).collect();
     let ids = numbers.iter().map(|number| RecordId { writer: WriterId(7), number: *number, settled_below: 0 });
     PutItem { ids: ids.collect(), ..item(shard, &texts.iter().map(String::as_str).collect::<Vec<_>>()) }

@@ -12,6 +12,7 @@ mod plaintext;
 mod puts;
 mod reads;
 mod retention;
+mod routing;
 mod seals;
 mod space;
 mod world;

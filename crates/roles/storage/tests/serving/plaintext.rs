@@ -16,16 +16,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Applies `command` and returns the resulting view.
-fn apply(catalog: &mut Catalog, command: &impl Command) -> ClusterView {
+pub fn apply(catalog: &mut Catalog, command: &impl Command) -> ClusterView {
     let index = catalog.changed_at() + 1;
     catalog.apply(index, &command.encode(), &mut Vec::new()).unwrap();
     assert_eq!(catalog.changed_at(), index, "the command is accepted");
     ClusterView { map: catalog.shard_map(), keys: None, feature_level: FEATURE_LEVEL }
 }
 
-/// The views of [`STREAM`] before its encryption starts, after that, and after it has stopped.
-fn views() -> [ClusterView; 3] {
-    let (catalog, uid, now) = (&mut Catalog::default(), STREAM, START);
+/// Creates [`STREAM`] in an empty catalog.
+pub fn create_stream(catalog: &mut Catalog) -> ClusterView {
+    let (uid, now) = (STREAM, START);
     let bootstrap = Bootstrap {
         cluster: ClusterId(7),
         node: NodeId(1),
@@ -42,7 +42,13 @@ fn views() -> [ClusterView; 3] {
         let (shard_count, request) = (NonZeroU32::MIN, RequestId(number.into()));
         apply(catalog, &CreateStream { account, name, shard_count, now, shard_limit: 100, request });
     }
-    let before = apply(catalog, &ActivateStream { uid });
+    apply(catalog, &ActivateStream { uid })
+}
+
+/// The views of [`STREAM`] before its encryption starts, after that, and after it has stopped.
+fn views() -> [ClusterView; 3] {
+    let (catalog, uid, now) = (&mut Catalog::default(), STREAM, START);
+    let before = create_stream(catalog);
     let master = KmsKeyId::new("alias/orders").unwrap();
     let wrapped = WrappedKey { master: master.clone(), bytes: vec![1] };
     let started = apply(catalog, &StartStreamEncryption { uid, master, wrapped, now, request: RequestId(100) });
@@ -50,7 +56,7 @@ fn views() -> [ClusterView; 3] {
     [before, started, apply(catalog, &StopStreamEncryption { uid, now, request: RequestId(101) })]
 }
 
-async fn start(dir: &Path, view: &ViewWatch) -> World {
+pub async fn start(dir: &Path, view: &ViewWatch) -> World {
     let (env, store) = (Env::simulated(START, 1), Arc::new(MemoryStore::new()));
     World::start_with_view(Some(view.clone()), &[], env, dir, store, None, log_options()).await.with_shards().await
 }

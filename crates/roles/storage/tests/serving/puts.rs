@@ -232,7 +232,7 @@ async fn records_from_a_gateway_with_a_wrong_clock_are_counted_as_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let (issued, items) = (world.env.now().plus(Duration::from_secs(60)), vec![item(FIRST, &["a", "b"])]);
-    let request = PutRequest { group: GROUP, request_id: RequestId(1), issued, items };
+    let request = PutRequest { group: GROUP, request_id: RequestId(1), issued, items, routed_by: None };
     let reply = world.storage.put(Arc::new(request), Attempt::First).await.unwrap();
     assert_eq!(one_item(reply), [RecordResult::TooOld; 2]);
     assert_eq!(reported.rejected.load(Ordering::Relaxed), 2);

@@ -235,7 +235,7 @@ impl World {
     }
 
     pub fn request(&self, id: u128, items: Vec<PutItem>) -> Arc<PutRequest> {
-        Arc::new(PutRequest { group: GROUP, request_id: RequestId(id), issued: self.env.now(), items })
+        Arc::new(PutRequest { group: GROUP, request_id: RequestId(id), issued: self.env.now(), items, routed_by: None })
     }
 
     pub async fn put(&self, id: u128, shard: ShardKey, records: &[&str]) -> Vec<RecordResult> {

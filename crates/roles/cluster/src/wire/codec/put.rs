@@ -6,11 +6,11 @@ use super::{
     uint128_in,
 };
 use crate::error::NodeError;
-use crate::roles::storage::{Attempt, PutItem, PutRecordIn, PutReply, PutRequest, RecordResult};
+use crate::roles::storage::{Attempt, PutItem, PutRecordIn, PutReply, PutRequest, RecordResult, RoutedBy};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_shard::{PUT_RECORDS_MAX, PutChunks};
 use anabranch_types::{
-    ENCRYPTION_OVERHEAD_BYTES, GroupId, HashKey, PartitionKey, RecordId, RequestId, Timestamp, WriterId,
+    ENCRYPTION_OVERHEAD_BYTES, GroupId, HashKey, MapVersion, PartitionKey, RecordId, RequestId, Timestamp, WriterId,
 };
 use bytes::BufMut;
 use proto::put_reply::Outcome;
@@ -29,6 +29,7 @@ pub(in crate::wire) fn put_out(request: &PutRequest, attempt: Attempt, is_packed
         attempt: attempt_out(attempt),
         items: request.items.iter().filter(|_| !is_packed).map(item_out).collect(),
         packed_items: request.items.iter().filter(|_| is_packed).map(packed_item_out).collect(),
+        routed_by: request.routed_by.map(|by| proto::RoutedBy { version: by.version.0, distribution: by.distribution }),
     }
 }
 
@@ -49,6 +50,9 @@ pub(in crate::wire) fn put_in(request: proto::PutRequest) -> Result<(PutRequest,
         request_id: RequestId(uint128_in(request.request_id, "request id")?),
         issued: Timestamp::from_millis(request.issued_ms),
         items: request.items.into_iter().map(item_in).chain(packed).collect::<Result<_, _>>()?,
+        routed_by: request
+            .routed_by
+            .map(|by| RoutedBy { version: MapVersion(by.version), distribution: by.distribution }),
     };
     let (has_ids, is_lookup) = (request.has_ids(), request.is_lookup());
     for item in &request.items {

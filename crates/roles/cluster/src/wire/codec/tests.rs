@@ -6,7 +6,7 @@ use crate::roles::metadata::CreateStreamReply;
 use crate::roles::reports::StreamLoad;
 use crate::roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart,
-    RecordResult, SubscriptionRead,
+    RecordResult, RoutedBy, SubscriptionRead,
 };
 use anabranch_catalog::{Closed, Ending, Parents, Shard};
 use anabranch_limiter::{Bucket, Cut, HeaviestKey, LoadRate, ShardLoad};
@@ -110,12 +110,15 @@ fn put_request() -> impl Strategy<Value = PutRequest> {
         }
         items
     });
-    (any::<u32>(), any::<u128>(), timestamp(), items).prop_map(|(group, request_id, issued, items)| PutRequest {
-        group: GroupId(group),
-        request_id: RequestId(request_id),
-        issued,
-        items,
-    })
+    (any::<u32>(), any::<u128>(), timestamp(), items, any::<Option<(u64, u64)>>()).prop_map(
+        |(group, request_id, issued, items, by)| PutRequest {
+            group: GroupId(group),
+            request_id: RequestId(request_id),
+            issued,
+            items,
+            routed_by: by.map(|(version, distribution)| RoutedBy { version: MapVersion(version), distribution }),
+        },
+    )
 }
 
 fn read_reply() -> impl Strategy<Value = ReadReply> {
@@ -357,6 +360,7 @@ fn good_put() -> proto::PutRequest {
         attempt: proto::Attempt::First.into(),
         items: vec![item],
         packed_items: Vec::new(),
+        routed_by: None,
     }
 }
 

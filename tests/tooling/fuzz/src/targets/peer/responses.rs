@@ -158,7 +158,7 @@ fn put(shard: ShardKey) -> PutRequest {
         data: Bytes::new(),
     };
     let items = vec![PutItem { shard, records: [record].into_iter().collect(), ids: Vec::new() }];
-    PutRequest { group: GroupId(1), request_id: RequestId(1), issued: Timestamp::EPOCH, items }
+    PutRequest { group: GroupId(1), request_id: RequestId(1), issued: Timestamp::EPOCH, items, routed_by: None }
 }
 
 async fn read(storage: &RemoteStorage, shard: ShardKey) -> bool {
