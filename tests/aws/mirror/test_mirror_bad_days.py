@@ -122,6 +122,40 @@ def a_foreign_record_between_copies_is_noticed_and_not_skipped(source, target, m
     assert target.read() == source.written | {"foreign": [b"x"]}
 
 
+@pytest.mark.parametrize("closed", ["split-twin", "merged-twin", "no-twin"])
+def a_foreign_record_just_before_a_reshard_is_noticed_and_not_skipped(source, target, mirror, kinesis_proxy, closed):
+    proxy, foreign = kinesis_proxy(target.api), {}
+
+    def intrude(request, forward):
+        proxy.hooks.clear()
+        foreign.update(target.call("put_record", PartitionKey="foreign", Data=b"x"))
+        return forward(request)
+
+    mirror.target, proxy.hooks = proxy.api, {"SplitShard": intrude, "MergeShards": intrude}
+    if closed == "split-twin":
+        source.create(1).write(1).split(0)
+    elif closed == "merged-twin":
+        source.create(2).write(1).merge(0, 1)
+    else:
+        source.create(2)
+        target.create(1)
+    set_lease(source, source.shards()[-1]["ShardId"], "TRIM_HORIZON")
+    source.write(1)
+    for _ in range(2):
+        log = mirror.failure()
+        assert f"record {foreign['SequenceNumber']} " in log
+    mirror.target = target.api
+    move = mirror.arguments("checkpoints", "--kcl", "app")
+    mirror.output(*move, "--to-group", "app")
+    assert mirror.output("consume", target.name, "--group", "app", "--count", 1) == b"x\n"
+    mirror.catch_up("--allow-foreign-records")
+    source.write(1)
+    mirror.catch_up()
+    assert target.read() == source.written | {"foreign": [b"x"]}
+    mirror.output(*move)
+    assert leases(target)[foreign["ShardId"]][0] == "SHARD_END"
+
+
 def only_a_part_of_a_backlog_is_read_back_from_a_node(source, target, mirror, kinesis_proxy):
     proxy, read = kinesis_proxy(target.api), []
 

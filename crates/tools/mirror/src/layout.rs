@@ -32,6 +32,17 @@ pub(crate) fn find<'a>(target: &'a Shards, twins: &Twins, range: Range) -> Optio
     unused.filter(|(_, shard)| shard.hash_keys == range).map(|(id, _)| id).min()
 }
 
+/// The listed shards from which a twin descends.
+pub(crate) fn ancestors(target: &Shards, is_twin: impl Fn(&String) -> bool) -> BTreeSet<&String> {
+    let mut ancestors = BTreeSet::new();
+    for (id, shard) in target.iter().rev() {
+        if is_twin(id) || ancestors.contains(id) {
+            ancestors.extend(shard.parents.iter().filter(|parent| target.contains_key(*parent)));
+        }
+    }
+    ancestors
+}
+
 /// The next step towards shards of the `wanted` ranges. It never closes a twin that is still being written.
 pub(crate) fn plan<'a>(target: &'a Shards, twins: &Twins, wanted: &[Range]) -> Option<Step<'a>> {
     wanted.iter().find_map(|range| {

@@ -254,6 +254,7 @@ impl Mirror {
             return Ok((0, false));
         }
         let shards = target.stream.list().await?;
+        let (audited, mut assigned) = (layout::ancestors(&shards, |id| twins.contains_key(id)), Vec::new());
         for (id, progress) in waiting {
             let range = self.journal.borrow().state.shards[&id].hash_keys;
             // After a gap in the lineage, a shard and its descendant can both be waiting.
@@ -262,11 +263,16 @@ impl Mirror {
             }
             if let Some(twin) = layout::find(&shards, &twins, range) {
                 twins.insert(twin.clone(), false);
-                self.save(&id, &Progress { twin: Some(twin.clone()), ..progress })?;
+                assigned.push((id, Progress { twin: Some(twin.clone()), ..progress }));
             } else {
                 wanted.push(range);
             }
         }
+        // A saved twin lets checkpoints pass its ancestors. One that is still being copied is audited by its own task.
+        let mut closed = layout::ancestors(&shards, |id| twins.contains_key(id));
+        closed.retain(|id| !audited.contains(id) && twins.get(*id) != Some(&false));
+        self.audit_closed(target, closed).await?;
+        assigned.iter().try_for_each(|(id, progress)| self.save(id, progress))?;
         let Some(step) = layout::plan(&shards, &twins, &wanted) else { return Ok((wanted.len(), false)) };
         target.reshard(step).await?;
         Ok((wanted.len(), true))

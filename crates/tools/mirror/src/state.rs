@@ -113,6 +113,11 @@ impl State {
         }
     }
 
+    /// The progress by the id of its twin.
+    pub fn twins(&self) -> BTreeMap<&String, &Progress> {
+        self.progress.values().filter_map(|progress| Some((progress.twin.as_ref()?, progress))).collect()
+    }
+
     pub fn check_streams(&self, path: &Path, source: &Identity, target: Option<&Identity>) -> anyhow::Result<()> {
         let sides =
             [("source", Some(&self.header.source), Some(source)), ("target", self.header.target.as_ref(), target)];

@@ -56,8 +56,7 @@ impl<'a> Twin<'a> {
 
     /// The twin's records that `progress` does not account for.
     fn tail(&self, progress: &Progress) -> Window<'a> {
-        let position = Position::resume(progress.ignored.as_ref().or(progress.target.as_ref()), None);
-        Window::new(Pages::of_stream(&self.target.stream, self.id, position))
+        Window::new(Pages::of_stream(&self.target.stream, self.id, tail_start(progress)))
     }
 
     /// Advances `progress` over the records that an earlier run has copied, and completes that run's last batch.
@@ -146,12 +145,7 @@ impl<'a> Twin<'a> {
 
     fn tolerate(&mut self, number: &str, is_duplicate: bool) -> anyhow::Result<()> {
         let twin = self.id;
-        ensure!(
-            is_duplicate || self.mirror.options.allow_foreign_records,
-            "record {number} in the target's {twin} is not a copy of the source's next records. Another producer \
-             wrote it, it is a late duplicate, or its original has expired. Stop other producers, and add \
-             --allow-foreign-records to continue. A consumer that is moved afterwards can miss such records"
-        );
+        ensure!(is_duplicate || self.mirror.options.allow_foreign_records, foreign(twin, number));
         if !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(twin, number, is_duplicate, "the target has an extra record; later ones are not logged");
         }
@@ -284,6 +278,18 @@ struct Stored {
     /// The number of the first record's copy, if a put has returned it.
     first: String,
     last: String,
+}
+
+fn tail_start(progress: &Progress) -> Position {
+    Position::resume(progress.ignored.as_ref().or(progress.target.as_ref()), None)
+}
+
+fn foreign(shard: &str, number: &str) -> String {
+    format!(
+        "record {number} in the target's {shard} is not a copy of the source's next records. Another producer wrote \
+         it, it is a late duplicate, or its original has expired. Stop other producers, and add \
+         --allow-foreign-records to continue. A consumer that is moved afterwards can miss such records"
+    )
 }
 
 /// Moves `progress` to a pair of sequence numbers, each with its time.

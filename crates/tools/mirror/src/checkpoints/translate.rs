@@ -2,6 +2,7 @@
 
 use super::{Checkpoint, Checkpoints, MovedCheckpoint};
 use crate::compare::{Window, align};
+use crate::layout::ancestors;
 use crate::reader::{Position, Reader};
 use crate::record::{BATCH_RECORDS_MAX, Record, order, rfc3339};
 use crate::source::Pages;
@@ -10,7 +11,7 @@ use crate::stream::{Shards, Stream};
 use anabranch_types::HashKeyRange;
 use anyhow::{Context, ensure};
 use futures::{StreamExt, TryStreamExt};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 const BEHIND: &str = "the application is ahead of the mirror; let `anabranch mirror run` catch up first";
@@ -57,12 +58,15 @@ pub(super) async fn all(
         }
         Ok(())
     })?;
+    let (listed, twins) = (&target.shards.borrow().clone(), state.twins());
+    let audited = &ancestors(listed, |id| twins.contains_key(id));
     let (checkpoints, anchors, none) = (&checkpoints, &anchors, &Progress::default());
     let results = futures::stream::iter(lineage.keys()).map(|shard| async move {
         let checkpoint = checkpoints.get(shard).unwrap_or(&Checkpoint::Start);
         let (newest, anchor) = (state.progress.get(shard).unwrap_or(none), anchors.get(shard).unwrap_or(none));
+        let may_end = newest.twin.as_ref().is_some_and(|twin| audited.contains(twin) || !listed.contains_key(twin));
         let translation =
-            Translation { source, target, shard, checkpoint, newest, anchor, from_ms: state.header.from_ms };
+            Translation { source, target, shard, checkpoint, newest, anchor, may_end, from_ms: state.header.from_ms };
         translation.run().await.with_context(|| format!("cannot translate the checkpoint of {shard}"))
     });
     let results: Vec<_> = results.buffered(SHARDS_AT_ONCE).try_collect().await?;
@@ -71,12 +75,7 @@ pub(super) async fn all(
 
 /// Gives every shard of the target a checkpoint. The ancestors of twins that are no twins themselves are empty.
 pub(super) fn complete(shards: &Shards, mut twins: Checkpoints) -> Checkpoints {
-    let (mut ancestors, mut all) = (BTreeSet::new(), Checkpoints::new());
-    for (id, shard) in shards.iter().rev() {
-        if twins.contains_key(id) || ancestors.contains(id) {
-            ancestors.extend(shard.parents.iter().cloned());
-        }
-    }
+    let (ancestors, mut all) = (ancestors(shards, |id| twins.contains_key(id)), Checkpoints::new());
     for (id, shard) in shards {
         let may_start = shard.parents.iter().all(|parent| all.get(parent).is_none_or(|at| *at == Checkpoint::End));
         let own = twins.remove(id).or(ancestors.contains(id).then_some(Checkpoint::End));
@@ -93,6 +92,8 @@ struct Translation<'a> {
     newest: &'a Progress,
     /// The last saved progress that the checkpoint covers, and that follows no unnoticed foreign record.
     anchor: &'a Progress,
+    /// The twin has expired, or the mirror has read it to its end since it closed.
+    may_end: bool,
     from_ms: Option<u64>,
 }
 
@@ -114,10 +115,9 @@ impl Translation<'_> {
             return Ok(None);
         };
         let (translated, exact) = if *self.checkpoint == Checkpoint::End {
-            let is_closed = self.target.shards.borrow().get(twin).is_none_or(|twin| twin.ending.is_some());
             ensure!(self.newest.done, BEHIND);
             // The twin of a merge's parent stays open until the other parent is copied.
-            (if is_closed { Checkpoint::End } else { after(self.newest.target.clone(), None) }, is_closed)
+            (if self.may_end { Checkpoint::End } else { after(self.newest.target.clone(), None) }, self.may_end)
         } else {
             self.locate(twin, next_ms).await?
         };

@@ -1,19 +1,44 @@
-//! Finds foreign records between a twin's copies, where a translated checkpoint would pass them.
+//! Finds foreign records between a twin's copies and in closed shards, where a translated checkpoint would pass them.
 //!
 //! Sequence numbers have gaps, so the records are counted. That uses the twin's read limits, so small batches share a read.
 
-use super::{Stored, Twin};
+use super::{Stored, Twin, foreign, tail_start};
 use crate::compare::Window;
+use crate::mirror::Mirror;
 use crate::reader::{Position, Reader};
 use crate::record::{BATCH_RECORDS_MAX, order};
 use crate::source::Pages;
 use crate::state::{Progress, Unaudited};
+use crate::target::Target;
 use anabranch_types::SequenceNumber;
-use std::collections::HashSet;
+use anyhow::bail;
+use futures::{StreamExt, TryStreamExt};
+use std::collections::{BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 const UNAUDITED_BYTES_MAX: u64 = 512 << 10;
+
+impl Mirror {
+    /// A finished twin accepts records until a reshard closes it, and so does a shard between two reshard steps.
+    pub(crate) async fn audit_closed(&self, target: &Target, shards: BTreeSet<&String>) -> anyhow::Result<()> {
+        if self.options.allow_foreign_records {
+            return Ok(());
+        }
+        let tails: Vec<_> = {
+            let journal = self.journal.borrow();
+            let twins = journal.state.twins();
+            shards.into_iter().map(|id| (id, twins.get(id).copied().map_or(Position::Oldest, tail_start))).collect()
+        };
+        let checks = futures::stream::iter(tails).map(|(id, start)| async move {
+            match Reader::new(&target.stream, id, start).first().await? {
+                Some(record) => bail!(foreign(id, &record.number)),
+                None => anyhow::Ok(()),
+            }
+        });
+        checks.buffer_unordered(16).try_collect().await
+    }
+}
 
 impl Twin<'_> {
     /// Call it before `progress` advances over a batch.
