@@ -275,15 +275,22 @@ mod tests {
         journal.state
     }
 
-    #[test]
-    fn version_1_is_read_and_written_without_a_change() {
-        let (directory, fixture) = (tempfile::tempdir().unwrap(), include_str!("state-1.txt"));
+    fn round_trip(fixture: &str) -> State {
+        let directory = tempfile::tempdir().unwrap();
         let (path, mut written) = (directory.path().join("state"), MAGIC.as_bytes().to_vec());
         fs::write(&path, fixture).unwrap();
         assert!(scan(&path, |entry| written.write_all(&encode(&entry))).unwrap());
         assert_eq!(String::from_utf8(written).unwrap(), fixture);
-        let state = State::load(&path).unwrap().unwrap();
+        State::load(&path).unwrap().unwrap()
+    }
+
+    #[test]
+    fn version_1_is_read_and_written_without_a_change() {
+        let state = round_trip(include_str!("state-1.txt"));
         assert_eq!(state.progress.values().map(|progress| progress.records).sum::<u64>(), 10);
+        let state = round_trip(include_str!("state-1-unaudited.txt"));
+        let start = state.progress["shardId-000000000000"].unaudited.as_ref().unwrap();
+        assert_eq!((start.records, start.bytes), (2, 6));
     }
 
     #[test]
