@@ -263,6 +263,27 @@ tests:
               summary: Group billing of stream orders is 20m 0s behind.
               runbook: docs/operations/runbook.md#anabranchconsumergrouplagging
 
+  - name: the queues fill the memory of a node, which matters only to groups that have some
+    interval: 1m
+    input_series:
+      - series: anabranch_storage_queue_records{job="anabranch", instance="a", group="1"}
+        values: 199999x9 200000x10
+      - series: anabranch_storage_queue_records_max{job="anabranch", instance="a", group="1"}
+        values: 200000x20
+      - series: anabranch_storage_queue_records{job="anabranch", instance="a", group="2"}
+        values: 0x20
+      - series: anabranch_storage_queue_records_max{job="anabranch", instance="a", group="2"}
+        values: 0x20
+    alert_rule_test:
+      - {alertname: AnabranchQueueMemoryFull, eval_time: 14m}
+      - alertname: AnabranchQueueMemoryFull
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: anabranch, group: "1", severity: warning}
+            exp_annotations:
+              summary: The queues of replication group 1 have no memory for more unacknowledged records.
+              runbook: docs/operations/runbook.md#anabranchqueuememoryfull
+
   - name: a channel lags, and then loses records while another node reports it
     interval: 1m
     input_series:

@@ -130,6 +130,17 @@ groups:
           summary: Group {{ $labels.group }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind.
           runbook: docs/operations/runbook.md#anabranchconsumergrouplagging
 
+      - alert: AnabranchQueueMemoryFull
+        expr: >-
+          max by (job, namespace, group) (
+            (anabranch_storage_queue_records{job="anabranch"} > 0) >= anabranch_storage_queue_records_max{job="anabranch"}
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The queues of replication group {{ $labels.group }} have no memory for more unacknowledged records.
+          runbook: docs/operations/runbook.md#anabranchqueuememoryfull
+
       # Twice the highest freshness. Records are kept for at least 24 hours.
       - alert: AnabranchChannelLagging
         expr: max by (job, namespace, stream, channel) (anabranch_channel_lag_seconds{job="anabranch"}) > 1800

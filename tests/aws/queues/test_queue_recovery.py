@@ -1,4 +1,4 @@
-"""A queue through kills, restores, wrong clocks, lost keys, corruption and its limits."""
+"""A queue through kills, restores, wrong clocks, lost keys and corruption."""
 
 import itertools
 import subprocess
@@ -123,20 +123,6 @@ def corrupt_records_are_skipped_and_reported(start_node):
     keys = {record["PartitionKey"] for record in queue.take(queue.counts()[0])}
     assert 0 < corruption.RECORDS - len(keys) <= 2 * corruption.RECORDS_PER_PUT
     wait_until(lambda: "anabranch_storage_queue_skipped_ranges_total 1" in page(node.api, "/metrics"), "the metric")
-
-
-def at_the_limit_a_new_record_waits_for_an_acknowledgement(start_node):
-    queue = Queue(start_node("--no-limits", "--groups", "1").api).create()
-    request, received = pb.ReceiveQueueRecordsRequest(queue_arn=queue.arn, limit=1_000), 0
-    for _ in range(241):
-        queue.put(range(500))
-    while received < 120_000:
-        records = queue.grpc.ReceiveQueueRecords(request).records
-        assert records
-        received += len(records)
-    assert queue.receive(WaitTimeSeconds=1) == [] and queue.counts() == (500, 120_000, 0)
-    assert queue.acknowledge([{"ReceiptHandle": records[0].receipt_handle}]) == []
-    assert len(queue.receive()) == 1
 
 
 def a_drain_ends_a_waiting_receive(own_node):

@@ -1,5 +1,6 @@
 //! Options of the storage role.
 
+use crate::queues::memory::QueueMemory;
 use crate::scrub::ScrubOptions;
 use anabranch_cluster::ViewWatch;
 use anabranch_limiter::ShardLimits;
@@ -31,6 +32,8 @@ pub struct StorageOptions {
     pub policy: Policy,
     /// The bounds of the receipt table of each group that this node leads.
     pub receipts: ReceiptLimits,
+    /// Bounds the unacknowledged records and dead letters across all groups.
+    pub queues: Arc<QueueMemory>,
     /// The budget that read responses are charged to (D16).
     pub memory: MemoryBudget,
     /// Limits concurrent store scans across all groups. Each scan holds a store block, up to the size of the largest
@@ -52,9 +55,10 @@ pub struct StorageOptions {
 }
 
 impl StorageOptions {
-    /// Scales the receipt tables to the node's memory budget.
+    /// Scales the receipt tables and the queues to the node's memory budget.
     pub fn set_memory_budget(&mut self, budget_bytes: u64) {
         self.receipts = ReceiptLimits::of_budget(budget_bytes);
+        self.queues = Arc::new(QueueMemory::of_budget(budget_bytes));
     }
 }
 
@@ -69,6 +73,7 @@ impl Default for StorageOptions {
             scrub: None,
             policy: Policy::default(),
             receipts: ReceiptLimits::default(),
+            queues: Arc::new(QueueMemory::of_budget(u64::MAX)),
             memory: MemoryBudget::unbounded(),
             scans: Arc::new(Semaphore::new(SCANS_MAX)),
             tip_scans: Arc::new(Semaphore::new(SCANS_MAX)),

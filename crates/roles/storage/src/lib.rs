@@ -39,5 +39,6 @@ pub use hosted_group::{HostParts, HostedGroup};
 pub use hosting::{FilesError, Hosting, HostingError, ReplicaFiles, ReplicaLost, initial_members};
 pub use machine::ShardMachine;
 pub use metrics::describe;
+pub use queues::memory::QueueMemory;
 pub use scrub::ScrubOptions;
 pub use storage::Storage;

@@ -37,7 +37,6 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
         host.tip.advance(host.current.load().published(), now);
         host.traffic.update(now);
         crate::queues::maintain(&host);
-        metrics::queue_records(host.id(), host.current.load().queues.read().pending_count());
         metrics::unflushed(host.id(), flush_largest::unflushed_bytes(&host));
         // Compare indexes, not bytes: an entry that writes no bytes still pins the log.
         let status = host.group.status();

@@ -17,6 +17,7 @@ const READ_BYTES: &str = "anabranch_storage_read_bytes_total";
 const FOLLOWER_READ_BYTES: &str = "anabranch_storage_follower_read_bytes_total";
 const READS_THROTTLED: &str = "anabranch_storage_reads_throttled_total";
 const QUEUE_RECORDS: &str = "anabranch_storage_queue_records";
+const QUEUE_RECORDS_MAX: &str = "anabranch_storage_queue_records_max";
 const QUEUE_SKIPS: &str = "anabranch_storage_queue_skipped_ranges_total";
 const SCRUBBED_BYTES: &str = "anabranch_storage_scrubbed_bytes_total";
 const SCRUB_PASSES: &str = "anabranch_storage_scrub_passes_total";
@@ -38,6 +39,7 @@ pub fn describe() {
     describe_counter!(FOLLOWER_READ_BYTES, Unit::Bytes, "the part of the read bytes that followers served");
     describe_counter!(READS_THROTTLED, Unit::Count, "read calls throttled by shard limits or a busy disk");
     describe_gauge!(QUEUE_RECORDS, Unit::Count, "delivered and unacknowledged records of all queues, by group");
+    describe_gauge!(QUEUE_RECORDS_MAX, Unit::Count, "queue records that the node has memory for, by group");
     describe_counter!(QUEUE_SKIPS, Unit::Count, "ranges of records that a queue skipped as corrupt on every replica");
     describe_counter!(SCRUBBED_BYTES, Unit::Bytes, "bytes read by the scrub and by verifications for repairs");
     describe_counter!(SCRUB_PASSES, Unit::Count, "completed passes of the scrub over all replicas of this node");
@@ -89,7 +91,8 @@ pub(crate) fn follower_read_served(records: usize, bytes: u64) {
     counter!(FOLLOWER_READ_BYTES).increment(bytes);
 }
 
-pub(crate) fn queue_records(group: GroupId, count: usize) {
+pub(crate) fn queue_records(group: GroupId, count: usize, max: usize) {
+    gauge!(QUEUE_RECORDS_MAX, "group" => group.to_string()).set(max as f64);
     gauge!(QUEUE_RECORDS, "group" => group.to_string()).set(count as f64);
 }
 

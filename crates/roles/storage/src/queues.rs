@@ -4,6 +4,7 @@
 
 mod backlog;
 mod dispatcher;
+pub(crate) mod memory;
 mod reader;
 mod round;
 mod state;
@@ -131,6 +132,7 @@ async fn run(host: &HostedGroup, key: QueueKey, calls: &mut mpsc::Receiver<(Call
 /// periodically.
 pub(crate) fn maintain(host: &Arc<HostedGroup>) {
     let is_leader = host.group.is_leader();
+    host.options.queues.report(host.id(), host.current.load().queues.read().pending_count());
     host.queues.dispatchers.lock().retain(|_, sender| !sender.is_closed());
     host.queues.backlogs.lock().retain(|key, _| is_leader && Definition::find(host, *key).is_ok());
     let Some(view) = host.options.view.as_ref().filter(|_| is_leader) else { return };

@@ -113,7 +113,7 @@ impl Storage {
             tracing::warn!(%group, %left, "aborted tasks of a removed replica that did not stop in time");
         }
         metrics::unflushed(group, 0);
-        metrics::queue_records(group, 0);
+        self.options.queues.report(group, 0);
         host.group.shutdown().await;
     }
 
@@ -199,7 +199,7 @@ async fn watch(
     groups.write().remove(&host.id());
     stopping.cancel();
     metrics::unflushed(host.id(), 0);
-    metrics::queue_records(host.id(), 0);
+    host.options.queues.report(host.id(), 0);
     host.group.shutdown().await;
     Ok(())
 }

@@ -5,8 +5,8 @@
 pub const UNACKNOWLEDGED_MAX: usize = 120_000;
 /// The dead letters of a queue, divided in the same way.
 pub const DEAD_LETTERS_MAX: usize = 100_000;
-/// The records of both kinds in all queues of one data group.
-pub const GROUP_RECORDS_MAX: usize = 1_000_000;
+/// Replaces both limits while the memory for queues is full, so that failing queues do not stop the others.
+pub const RESERVED_RECORDS: usize = 1_000;
 /// Counting stops at so many visible records. Source: AWS's metric of them.
 pub const COUNTED_MAX: u64 = 1_000_000;
 /// The most records that one entry delivers, forgets or releases after their deadlines. Apply depends on it, so a

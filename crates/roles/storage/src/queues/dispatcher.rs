@@ -9,7 +9,7 @@ use super::{CALLS_MAX, Definition, Reply, malformed, retry, with_queue};
 use crate::hosted_group::HostedGroup;
 use crate::read::waiters::Signal;
 use anabranch_cluster::{NodeError, ViewWatch};
-use anabranch_queue::limits::{DEAD_LETTERS_MAX, ENTRY_RECORDS_MAX, GROUP_RECORDS_MAX, UNACKNOWLEDGED_MAX};
+use anabranch_queue::limits::{DEAD_LETTERS_MAX, ENTRY_RECORDS_MAX, RESERVED_RECORDS, UNACKNOWLEDGED_MAX};
 use anabranch_queue::{Batch, Call, Entry, Kind, Outcome, Queue, QueueKey, decode, encode};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -135,12 +135,17 @@ impl<'h> Dispatcher<'h> {
         self.host.check_writable().ok().map(|()| Duration::from_millis(due.saturating_sub(self.clock_ms())))
     }
 
+    /// How many more records the memory allows in all queues of the group.
+    fn room(&self) -> usize {
+        let pending = self.host.current.load().queues.read().pending_count();
+        self.host.options.queues.records_max(self.host.id()).saturating_sub(pending)
+    }
+
     /// How many new records the limits allow.
     fn new_max(&self) -> usize {
-        let shared = self.host.current.load();
-        let queues = shared.queues.read();
-        let own = (UNACKNOWLEDGED_MAX / self.groups).saturating_sub(queues.get(self.key).pending_count(Kind::Ordinary));
-        own.min(GROUP_RECORDS_MAX.saturating_sub(queues.pending_count()))
+        let own = self.queue(|queue| queue.pending_count(Kind::Ordinary));
+        let left = |max: usize| max.div_ceil(self.groups).saturating_sub(own);
+        self.room().clamp(left(RESERVED_RECORDS), left(UNACKNOWLEDGED_MAX))
     }
 
     async fn serve(&mut self, calls: Vec<(Call, Reply)>) -> Result<(), NodeError> {
@@ -178,12 +183,14 @@ impl<'h> Dispatcher<'h> {
 
     async fn commit(&self, batch: Batch) -> Result<Outcome, NodeError> {
         let (host, settings) = (self.host, self.definition.attachment.queue());
+        // Otherwise records would keep passing through the reserve into the dead letters.
+        let dead_letters_max = if self.room() == 0 { RESERVED_RECORDS } else { DEAD_LETTERS_MAX };
         let batch = Batch {
             after: self.applied,
             clock_ms: self.clock_ms(),
             now: host.env.now(),
             max_receive_count: settings.and_then(|settings| settings.max_receive_count).map(u32::from),
-            dead_letters_max: DEAD_LETTERS_MAX / self.groups,
+            dead_letters_max: dead_letters_max.div_ceil(self.groups),
             ..batch
         };
         let entry = Entry::Batch(self.definition.version, batch).encode(self.key);
@@ -205,7 +212,11 @@ impl<'h> Dispatcher<'h> {
             let new_max = self.new_max();
             if new_max == 0 && !std::mem::replace(&mut self.has_logged_limit, true) {
                 let (queue, group) = (self.definition.attachment.name.as_str(), self.host.id());
-                tracing::warn!(queue, %group, "too many unacknowledged records; new ones wait for acknowledgements");
+                let cause = match self.room() {
+                    0 => "the memory for queues is full",
+                    _ => "too many unacknowledged records",
+                };
+                tracing::warn!(queue, %group, "{cause}; new records wait for acknowledgements");
             }
             if kind == Kind::Ordinary && new_max > 0 {
                 signals = self.reader.signals();
