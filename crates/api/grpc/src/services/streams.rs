@@ -96,6 +96,8 @@ impl Call {
             encryption_key_id: found.encryption_key.map(|key| key.to_string()),
             shard_metrics: wire::metrics_out(found.shard_metrics),
             consumer_count: found.consumer_count,
+            queue_count: found.queue_count,
+            channel_count: found.channel_count,
             warm_throughput: found.warm_throughput.map(wire::warm_throughput_out),
             limits: Some(wire::stream_limits_out(found.limits)),
             record_distribution_strategy: wire::distribution_out(found.distribution),

@@ -35,6 +35,7 @@ async fn a_stream_is_created_and_described_with_all_its_settings() {
     let request = DescribeStreamSummaryRequest { stream: orders() };
     let summary = client.describe_stream_summary(request).await.expect("described").into_inner();
     assert_eq!((summary.mode(), summary.consumer_count), (StreamMode::OnDemand, 2));
+    assert_eq!((summary.queue_count, summary.channel_count), (3, 1));
     assert_eq!(summary.encryption_key_id.as_deref(), Some("alias/orders"));
     let metrics: Vec<_> = summary.shard_metrics().collect();
     assert_eq!(metrics, [ShardMetric::IncomingBytes, ShardMetric::IteratorAgeMilliseconds]);
