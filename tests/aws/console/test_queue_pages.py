@@ -79,7 +79,7 @@ def a_failing_channel_needs_attention_and_shows_its_cause(start_node, new_tab):
         # More calls than the account's rate allows.
         tab.page.evaluate("for (let i = 0; i < 20; i++) dispatchEvent(new Event('refresh'))")
         tab.open()
-        tab.link("orders-archive has written 1 dead letter").click()
+        tab.link("orders-archive has written 1 dead letter in the last 15 minutes").click()
         tab.act("Freshness", {"Freshness": "120"})
         tab.sees("120 seconds")
         tab.expects_failed_requests = True
@@ -106,6 +106,10 @@ def lag_needs_attention_and_missing_numbers_are_not_taken_for_health(start_node,
         expect(tab.link("orders-archive is lagging")).to_contain_text("10 min behind")
         expect(tab.link("invoices")).to_contain_text("days behind")
         _audit(tab)
+        changes = {"deadLetters": 7}
+        tab.sees("invoices has 7 dead letters")
+        # Those of the channel are not recent.
+        expect(tab.link("orders-archive")).to_have_count(0)
         changes = None
         tab.sees("Could not check 1 queue or 1 channel")
         tab.page.unroute_all(behavior="ignoreErrors")

@@ -2,7 +2,7 @@
 
 import { queueLag } from './api/attachments.js';
 import { knownLag } from './api/consumers.js';
-import { currentRate } from './api/traffic.js';
+import { currentRate, seriesOf } from './api/traffic.js';
 import { bytes, duration, plural, rate } from './format.js';
 import { consumerHref, href } from './router.js';
 
@@ -94,8 +94,8 @@ export function channelState({ counts, freshnessSeconds = 0 }) {
   return counts.expiredUntil === null ? ['good', 'Healthy'] : ['warn', 'Incomplete'];
 }
 
-/** @param {Listed<Channel>} channel @returns {Finding[]} */
-export function channelFindings(channel) {
+/** @param {Listed<Channel>} channel @param {Traffic} [traffic] @returns {Finding[]} */
+export function channelFindings(channel, traffic) {
   const { id, name, stream, bucket, counts, deadLetterUrl } = channel;
   const [[tone, state], link] = [channelState(channel), href(`channels/${id}`)];
   if (counts && tone !== 'good') {
@@ -103,7 +103,10 @@ export function channelFindings(channel) {
       : `Bucket ${bucket} is ${duration(counts.lagMillis)} behind ${stream}.`;
     return [{ tone, title: `${name} is ${state.toLowerCase()}`, detail, href: link }];
   }
-  if (!counts?.deadLetters) return [];
-  const title = `${name} has written ${plural(counts.deadLetters, 'dead letter')}`;
+  const sums = (traffic && seriesOf(traffic, stream).deadLetters) ?? [];
+  // The stream's samples can be those of an earlier channel.
+  const recent = Math.min(sums.reduce((sum, one) => sum + one, 0), counts?.deadLetters ?? 0);
+  if (!recent) return [];
+  const title = `${name} has written ${plural(recent, 'dead letter')} in the last ${sums.length} minutes`;
   return [{ tone: 'info', title, detail: `See ${deadLetterUrl}`, href: link }];
 }

@@ -1,6 +1,6 @@
 //! GetTraffic: sums per minute from the `AWS/Kinesis` metrics, for one stream or for all.
 //!
-//! With GetMetricData, a page would send and receive six series for each of thousands of streams.
+//! With GetMetricData, a page would send and receive seven series for each of thousands of streams.
 
 use crate::input::{Stream, invalid};
 use crate::service::{ConsoleBackend, no_memory};
@@ -20,12 +20,13 @@ const SELECTIONS_MAX: usize = 500;
 const SELECTION_BYTES: usize = 64 << 10;
 
 /// Each series, and the metric of a stream or of a registered consumer that adds to it.
-const OF_STREAM: [(&str, &str); 5] = [
+const OF_STREAM: [(&str, &str); 6] = [
     ("bytesIn", "IncomingBytes"),
     ("recordsIn", "IncomingRecords"),
     ("bytesOut", "GetRecords.Bytes"),
     ("throttledWrites", "WriteProvisionedThroughputExceeded"),
     ("throttledReads", "ReadProvisionedThroughputExceeded"),
+    ("deadLetters", "DeliveryToS3.FailedRecordCount"),
 ];
 const OF_CONSUMER: (&str, &str) = ("bytesOut", "SubscribeToShardEvent.Bytes");
 

@@ -29,7 +29,7 @@ function Attention({ status, traffic, consumers }) {
     ...(status.data ? clusterFindings(status.data) : []),
     ...(traffic.data ? trafficFindings(traffic.data) : []),
     ...consumerFindings(consumers.data ?? []),
-    ...(channels.data ?? []).flatMap(channelFindings),
+    ...(channels.data ?? []).flatMap(channel => channelFindings(channel, traffic.data)),
     ...(queues.data ?? []).flatMap(queueFindings),
   ].sort((a, b) => TONES_BY_URGENCY.indexOf(a.tone) - TONES_BY_URGENCY.indexOf(b.tone));
   const polls = Object.entries({ nodes: status, throttling: traffic, consumers, queues, channels });
