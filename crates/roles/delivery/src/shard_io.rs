@@ -49,8 +49,8 @@ impl ShardIo<'_> {
 }
 
 impl Io for ShardIo<'_> {
-    async fn probe(&self) -> Result<ReadGrant, Stop> {
-        self.channel.probe(self.shard).await.map_err(|error| self.read_failed(&error))
+    async fn probe(&self, from: Counter) -> Result<ReadGrant, Stop> {
+        self.channel.probe(self.shard, from).await.map_err(|error| self.read_failed(&error))
     }
 
     async fn read(&self, from: Counter) -> Result<(Option<Vec<Record>>, Counter), Stop> {

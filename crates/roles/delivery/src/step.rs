@@ -24,7 +24,7 @@ pub(crate) enum Stop {
 
 /// The calls of a step, for one shard of one channel.
 pub(crate) trait Io {
-    async fn probe(&self) -> Result<ReadGrant, Stop>;
+    async fn probe(&self, from: Counter) -> Result<ReadGrant, Stop>;
     /// Returns some records, or `None` if they are corrupt on every replica, and where the next read starts.
     async fn read(&self, from: Counter) -> Result<(Option<Vec<Record>>, Counter), Stop>;
     async fn swap(&self, expected: Option<u64>, cursor: Cursor, added: Totals) -> Result<(), Stop>;
@@ -55,7 +55,7 @@ impl<I: Io> Step<'_, I> {
     }
 
     async fn begin(&mut self) -> Result<bool, Stop> {
-        let (cursor, tip) = (self.cursor, self.io.probe().await?);
+        let (cursor, tip) = (self.cursor, self.io.probe(self.cursor.next).await?);
         if tip.newest.is_none_or(|newest| newest < cursor.next) {
             // A shard forgets its newest record when that expires.
             let expiry = if tip.newest.is_none() { cursor.expiry(tip.visible_from) } else { Totals::default() };
@@ -68,7 +68,7 @@ impl<I: Io> Step<'_, I> {
         }
         let (batch, next) = self.read(tip.published).await?;
         // Records can expire during the read.
-        let mut expiry = cursor.expiry(self.io.probe().await?.visible_from);
+        let mut expiry = cursor.expiry(self.io.probe(cursor.next).await?.visible_from);
         expiry.include(Totals { expired: batch.has_gap.then_some((cursor.since, tip.now)), ..Totals::default() });
         let (arrival, last) = batch.arrivals.unwrap_or((tip.now, tip.now));
         let has_more = next < tip.published;

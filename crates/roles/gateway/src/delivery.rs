@@ -95,9 +95,9 @@ impl ChannelHandle {
         Cursor { version: 0, next, since: self.definition.created.max(shard.opened), stage: Stage::Reading }
     }
 
-    /// Describes `shard` as its leader has it, without reading a record.
-    pub async fn probe(&self, shard: &Shard) -> Result<ReadGrant, ApiError> {
-        let read = self.request(shard, Counter::ZERO);
+    /// Describes `shard` from `from` on as its leader has it, without reading a record.
+    pub async fn probe(&self, shard: &Shard, from: Counter) -> Result<ReadGrant, ApiError> {
+        let read = self.request(shard, from);
         let call =
             self.gateway.router.call(shard.group, self.deadline(), |node| async move { node.grant_read(read).await });
         call.await.map_err(|error| read_failed(&error))?.ok_or_else(messages::cluster_below_level)

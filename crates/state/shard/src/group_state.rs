@@ -46,6 +46,8 @@ pub struct GroupState {
     pub(crate) policy: Option<Policy>,
     /// Only ticks advance it, and it never decreases.
     pub(crate) trim_clock: Timestamp,
+    /// [`Shard::trimmed`] covers the records that expired after the trim clock had this value. Not stored.
+    pub(crate) trims_known_from: Timestamp,
     pub(crate) next_shard: u32,
     pub(crate) streams: BTreeMap<StreamUid, Stream>,
     pub(crate) shards: BTreeMap<ShardNo, Shard>,

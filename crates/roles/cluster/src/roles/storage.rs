@@ -214,7 +214,8 @@ pub struct ReadGrant {
     pub published: Counter,
     /// Whether no record will follow `newest`.
     pub is_sealed: bool,
-    /// Records that arrived earlier have expired (I11).
+    /// Of the records from the read's position on, those that arrived earlier have expired (I11). It need not advance
+    /// while none of them expires.
     pub visible_from: Timestamp,
     /// The leader's time, from which a reader's lag is measured.
     pub now: Timestamp,

@@ -78,7 +78,7 @@ impl World {
 }
 
 impl Io for World {
-    async fn probe(&self) -> Result<ReadGrant, Stop> {
+    async fn probe(&self, _: Counter) -> Result<ReadGrant, Stop> {
         let grant = || ReadGrant {
             shard_no: 0,
             newest: (self.expired.get()..self.written.get()).next_back().map(counter),

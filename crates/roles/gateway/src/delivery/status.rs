@@ -3,7 +3,7 @@
 use super::ChannelHandle;
 use anabranch_api::ChannelDelivery;
 use anabranch_catalog::Shard;
-use anabranch_channel::{Cursor, Progress, Stage, Totals, utc};
+use anabranch_channel::{Cursor, Progress, Stage, utc};
 use anabranch_cluster::ReadRequest;
 use anabranch_types::Timestamp;
 use std::time::Duration;
@@ -31,7 +31,15 @@ impl ChannelHandle {
         }
         // During an outage of the store, no step gets far enough to log an expiry.
         let (mut totals, horizon) = (progress.totals, now.minus(self.map.stream.retention));
-        totals.include(Totals { expired: (oldest < horizon).then_some((oldest, horizon)), ..Totals::default() });
+        for (shard, cursor) in &shards {
+            if oldest.max(cursor.since) >= horizon || self.gateway.env.clock.monotonic() >= deadline {
+                break;
+            }
+            // An old cursor alone proves no loss: the cluster may have been stopped.
+            if let Ok(tip) = self.probe(shard, cursor.next).await {
+                totals.include(cursor.expiry(tip.visible_from));
+            }
+        }
         ChannelDelivery {
             lag: Duration::from_millis(now.millis_since(oldest)),
             delivered_records: totals.records,

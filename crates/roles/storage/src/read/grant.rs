@@ -20,7 +20,7 @@ pub(crate) async fn grant(host: &HostedGroup, request: ReadRequest) -> Result<Re
         newest: shard.newest.map(|newest| newest.last),
         published,
         is_sealed: matches!(shard.state, ShardState::Sealed { .. }),
-        visible_from: state.visible_from(shard),
+        visible_from: state.expired_before(shard, request.from),
         now: host.env.now(),
         is_metered: host.limits_of(request.shard.stream).is_some(),
     })

@@ -137,7 +137,17 @@ fn add(state: &mut GroupState, stream: StreamUid, shard: NewShard, effects: &mut
     let no = ShardNo(state.next_shard);
     state.next_shard = state.next_shard.checked_add(1).expect("four billion shards of one group");
     let NewShard { epoch, range, parents } = shard;
-    let shard = Shard { no, stream, epoch, range, parents, state: ShardState::Open, newest: None, extents: Vec::new() };
+    let shard = Shard {
+        no,
+        stream,
+        epoch,
+        range,
+        parents,
+        state: ShardState::Open,
+        newest: None,
+        extents: Vec::new(),
+        trimmed: None,
+    };
     effects.put_row(RowKey::Shard(no).encode(), shard.encode());
     state.numbers.insert((stream, epoch.shard), no);
     state.shards.insert(no, shard);

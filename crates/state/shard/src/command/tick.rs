@@ -48,6 +48,9 @@ impl Tick {
         state.buckets.close_if(end, effects, |open| open.bucket.opened <= self.now && open.is_aged(self.now, rules));
         let horizon = state.trim_clock.minus(rules.kept_for());
         let dropped = state.buckets.drop_unindexed_before(horizon, effects);
+        if !dropped.is_empty() {
+            state.trims_known_from = state.trim_clock;
+        }
         if let Some(bucket) = dropped.last().filter(|_| !state.has_extents()) {
             // Match what a restart would load, because the state hash covers it.
             for shard in state.shards.values_mut() {

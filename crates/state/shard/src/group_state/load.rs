@@ -97,6 +97,7 @@ impl GroupState {
             shard.extents.sort_by_key(|extent| extent.last);
             shard.newest = shard.extents.last().map(|extent| Newest { last: extent.last, arrival: extent.arrival });
         }
+        state.trims_known_from = state.trim_clock;
         state.check_relations()?;
         state.load_newest(&mut newest_chunk)?;
         Ok(state)

@@ -4,7 +4,7 @@ use crate::chunk_key::ShardNo;
 use crate::codec::{Malformed, Reader, Writer};
 use crate::group_state::bucket::Newest;
 use crate::group_state::extent::Extent;
-use anabranch_types::{HashKeyRange, ShardEpoch, ShardId, StreamUid, Timestamp};
+use anabranch_types::{Counter, HashKeyRange, ShardEpoch, ShardId, StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 
 pub(crate) const SHARD_ROW_VERSION: u8 = 1;
@@ -47,6 +47,8 @@ pub struct Shard {
     pub newest: Option<Newest>,
     /// Its records in the indexed buckets, oldest first. Each extent has a row of its own.
     pub extents: Vec<Extent>,
+    /// The last record of the extents that this replica has removed since it was loaded. Not stored.
+    pub(crate) trimmed: Option<Counter>,
 }
 
 impl Shard {
@@ -76,7 +78,7 @@ impl Shard {
             _ => return Err(invalid),
         };
         reader.end("shard row")?;
-        Ok(Shard { no, stream, epoch, range, parents, state, newest: None, extents: Vec::new() })
+        Ok(Shard { no, stream, epoch, range, parents, state, newest: None, extents: Vec::new(), trimmed: None })
     }
 
     /// The earliest arrival time for a new record. The trim clock is later than every dropped record, so the result is

@@ -5,7 +5,8 @@
 use crate::effects::Effects;
 use crate::group_state::GroupState;
 use crate::group_state::bucket::{Bucket, BucketId};
-use anabranch_types::Counter;
+use crate::group_state::shard::Shard;
+use anabranch_types::{Counter, Timestamp};
 use std::collections::BTreeSet;
 
 /// An open bucket closes early once one part in this many is garbage, because replicas rewrite only closed buckets.
@@ -17,6 +18,18 @@ const GARBAGE_MIN_PART: u64 = 64;
 const BUCKETS_MAX: usize = 80;
 
 impl GroupState {
+    /// Like [`visible_from`](Self::visible_from) for the records at or above `from`, but it does not advance while none
+    /// of them expires. A reader that has been away can thus tell that it has missed nothing. Replicas may differ in it.
+    pub fn expired_before(&self, shard: &Shard, from: Counter) -> Timestamp {
+        let visible_from = self.visible_from(shard);
+        let is_old = |bucket| self.buckets.get(bucket).is_none_or(|bucket| bucket.first_arrival < visible_from);
+        // A restore leaves out the expired records of earlier generations.
+        let may_have_expired = from < Counter::new(self.generation, 0, 0)
+            || shard.trimmed >= Some(from)
+            || self.extents_to_read(shard).any(|extent| extent.last >= from && is_old(extent.bucket));
+        if may_have_expired { visible_from } else { self.streams[&shard.stream].visible_from(self.trims_known_from) }
+    }
+
     /// Call it after every change that can hide records. Returns the number of dropped buckets. Does nothing before
     /// `EnableExtents`.
     pub(crate) fn trim(&mut self, effects: &mut Effects) -> usize {
@@ -58,6 +71,7 @@ impl GroupState {
                     && buckets.get(extent.bucket).is_none_or(|bucket| bucket.last_arrival < visible_from);
                 if is_expired {
                     effects.delete_extent(no, extent.bucket);
+                    shard.trimmed = shard.trimmed.max(Some(extent.last));
                 }
                 !is_expired
             });

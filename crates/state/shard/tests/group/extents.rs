@@ -209,3 +209,18 @@ fn impossible_extents_are_rejected() {
         assert!(rejection(b"Sx\0\0\0\0\0\0\0\0", &changed).ends_with("in bucket 0 is impossible"), "byte {at}");
     }
 }
+
+#[test]
+fn an_expiry_concerns_only_the_readers_that_had_not_passed_its_records() {
+    let mut world = with_extents(POLICY, &[SHORT]);
+    let behind = world.state.latest();
+    put(&mut world, 0, 1);
+    let (passed, then) = (world.state.latest(), Timestamp::from_millis(world.now_ms));
+    pass(&mut world, 3600);
+    put(&mut world, 0, 1);
+    let has_missed =
+        |state: &GroupState, from| state.expired_before(state.shard_by_no(ShardNo(0)).unwrap(), from) > then;
+    assert!(has_missed(&world.state, behind) && !has_missed(&world.state, passed));
+    let restarted = GroupState::load(world.disk.rows.clone(), |_, _| Ok::<_, Infallible>(None)).unwrap();
+    assert!(has_missed(&restarted, behind));
+}
