@@ -28,7 +28,7 @@ pub(crate) struct Batch {
     pub counts: [u64; 2],
     /// Of the first and the last record.
     pub arrivals: Option<(Timestamp, Timestamp)>,
-    /// Whether corrupt records were left out.
+    /// Whether unreadable records were left out.
     pub has_gap: bool,
 }
 

@@ -85,7 +85,7 @@ impl Io for ShardIo<'_> {
 pub(crate) fn report(channel: &ChannelHandle, shard: ShardId, added: Totals) {
     if let Some((from, until)) = added.expired {
         let (name, from, until, counted) = (&channel.definition.name, utc(from), utc(until), added.expired_records);
-        tracing::error!(channel = %name, %shard, from, until, counted, "records of this period may have expired undelivered or become corrupt");
+        tracing::error!(channel = %name, %shard, from, until, counted, "records of this period may have expired undelivered or become corrupt or undecryptable");
         channel.record(&[(Metric::DeliveryExpiredRecords, counted)]);
     }
     if added.records + added.dead_letters > 0 {

@@ -25,7 +25,7 @@ pub(crate) enum Stop {
 /// The calls of a step, for one shard of one channel.
 pub(crate) trait Io {
     async fn probe(&self, from: Counter) -> Result<ReadGrant, Stop>;
-    /// Returns some records, or `None` if they are corrupt on every replica, and where the next read starts.
+    /// Returns some records, or `None` if they must be skipped as unreadable, and where the next read starts.
     async fn read(&self, from: Counter) -> Result<(Option<Vec<Record>>, Counter), Stop>;
     async fn swap(&self, expected: Option<u64>, cursor: Cursor, added: Totals) -> Result<(), Stop>;
     async fn presence(&self, object: Object, from: Counter, range: Range) -> Result<Presence, Stop>;
@@ -70,7 +70,7 @@ impl<I: Io> Step<'_, I> {
         // Records can expire during the read.
         let mut expiry = cursor.expiry(self.io.probe(cursor.next).await?.visible_from);
         expiry.include(Totals { expired: batch.has_gap.then_some((cursor.since, tip.now)), ..Totals::default() });
-        let (arrival, last) = batch.arrivals.unwrap_or((tip.now, tip.now));
+        let (arrival, last) = batch.arrivals.unwrap_or((cursor.since, cursor.since));
         let has_more = next < tip.published;
         let since = if has_more { last } else { tip.now };
         let range = Range { next, since, arrival, token: self.random.u64(), counts: batch.counts };
@@ -115,7 +115,7 @@ impl<I: Io> Step<'_, I> {
             let (records, after) = match self.io.read(next).await {
                 Ok(page) => page,
                 // The records before an unreadable one must not wait for it.
-                Err(_) if may_end && batch.arrivals.is_some() => break,
+                Err(_) if may_end && (batch.arrivals.is_some() || batch.has_gap) => break,
                 Err(stop) => return Err(stop),
             };
             batch.has_gap |= records.is_none();

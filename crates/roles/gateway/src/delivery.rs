@@ -4,21 +4,23 @@
 mod status;
 
 use crate::coordination::{self, unexpected_reply};
-use crate::encryption::decrypt_records;
+use crate::encryption::{decrypt_prefix, decrypt_records};
 use crate::gateway::Gateway;
 use crate::groups::read_budget;
 use crate::resolve::{read_failed, shard_read_failed};
-use anabranch_api::{ApiError, Numbering, Principal, Record, RequestContext, messages};
+use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, Record, RequestContext, messages};
 use anabranch_catalog::{Attachment, Shard, ShardMap, StreamMap};
 use anabranch_channel::{ChannelKey, Cursor, Destination, Progress, Stage};
 use anabranch_cluster::{Attempt, NodeError, ReadGrant, ReadRequest, ShardKey, ViewWatch};
 use anabranch_coordination::{Command, Query, Reply};
 use anabranch_metric_store::{KinesisMetric, Minute, Scope};
-use anabranch_types::{AccountId, AttachmentId, ChannelSettings, Counter, Region, RequestId, limits};
+use anabranch_types::{AccountId, AttachmentId, ChannelSettings, Chunks, Counter, Region, RequestId, limits};
 use std::sync::Arc;
 use std::time::Duration;
 
 const READ_BYTES_MAX: u64 = 1 << 20;
+/// A record that cannot be decrypted is skipped this long before it expires, which leaves time for those after it.
+const SKIP_MARGIN: Duration = Duration::from_secs(15 * 60);
 
 /// A channel and its stream, in one version of the catalog.
 #[derive(Clone)]
@@ -104,7 +106,7 @@ impl ChannelHandle {
     }
 
     /// Returns the next records in the clear, and where the read after this one starts. `None` stands for records
-    /// that are corrupt on every replica.
+    /// that are corrupt on every replica, or that cannot be decrypted and are about to expire.
     pub async fn read(&self, shard: &Shard, from: Counter) -> Result<(Option<Vec<Record>>, Counter), ApiError> {
         let (router, read) = (&self.gateway.router, self.request(shard, from));
         let reply = router.call(shard.group, self.deadline(), |node| router.read(node, read)).await;
@@ -119,8 +121,29 @@ impl ChannelHandle {
                 };
             }
         };
-        let records = decrypt_records(&self.gateway, self.map.stream.uid, shard, &mut reply).await?.unpack();
-        Ok((Some(records), reply.next))
+        let stored = reply.records.clone();
+        match decrypt_records(&self.gateway, self.map.stream.uid, shard, &mut reply).await {
+            Ok(records) => Ok((Some(records.unpack()), reply.next)),
+            Err(error) => Ok((None, self.skip_undecryptable(shard, stored).await.ok_or(error)?)),
+        }
+    }
+
+    /// The position after the leading records that can no longer wait for their key, if there are any. A lost key looks
+    /// like one that will return, so they wait for as long as they can.
+    async fn skip_undecryptable(&self, shard: &Shard, records: Chunks) -> Option<Counter> {
+        // In whole minutes, or a step could follow this time through a busy shard without end.
+        let (due, mut next) = (Minute::of(self.gateway.now().plus(SKIP_MARGIN).minus(self.map.stream.retention)), None);
+        for record in records.into_records() {
+            if Minute::of(record.arrival) >= due {
+                break;
+            }
+            let after = record.counter.next();
+            match decrypt_prefix(&self.gateway, self.map.stream.uid, shard, vec![record]).await {
+                Ok((_, Some(error))) if error.code != ErrorCode::ServiceUnavailable => next = Some(after),
+                _ => break,
+            }
+        }
+        next
     }
 
     /// Adds samples to the stream's CloudWatch metrics.

@@ -68,7 +68,7 @@ impl ChannelHandle {
                 0 => "Records may have".to_owned(),
                 count => format!("{count} or more records have"),
             };
-            problems.push(format!("{records} expired undelivered or become corrupt."));
+            problems.push(format!("{records} expired undelivered or become corrupt or undecryptable."));
             problems.push(format!("They arrived from {} to {}.", utc(from), utc(until)));
         }
         (Some(status), (!problems.is_empty()).then(|| problems.join(" ")))
