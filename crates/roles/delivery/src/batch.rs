@@ -52,14 +52,23 @@ impl Batch {
             || self.arrivals.is_some_and(|(first, _)| first.as_secs() / 3600 != record.arrival.as_secs() / 3600)
     }
 
-    pub fn push(&mut self, record: &Record) {
+    /// Returns false if `record` has more than `invalid_parts_max` invalid parts. The batch is then unusable.
+    #[must_use]
+    pub fn push(&mut self, record: &Record, invalid_parts_max: u64) -> bool {
         self.record_bytes += record.data.len() + record.partition_key.len();
         self.arrivals = Some((self.arrivals.map_or(record.arrival, |(first, _)| first), record.arrival));
         let hash_keys = self.layout.hash_keys;
-        let push = |index: u64, data: &[u8]| self.push_part(record, Some(index), data);
+        let earlier = self.counts[Object::DeadLetters as usize];
+        let fits = |batch: &Batch| batch.counts[Object::DeadLetters as usize] - earlier <= invalid_parts_max;
+        let push = |index: u64, data: &[u8]| {
+            if fits(self) {
+                self.push_part(record, Some(index), data);
+            }
+        };
         if anabranch_client::visit_aggregate(&record.data, hash_keys, push).is_none() {
             self.push_part(record, None, &record.data);
         }
+        fits(self)
     }
 
     pub fn finish(self) -> [Bytes; 2] {

@@ -47,8 +47,8 @@ impl Delivery {
 
     /// A worker ends by itself when its channel is deleted.
     async fn start_workers(self: Arc<Self>) {
-        let (view, slots) = (self.gateway.view(), Arc::new(Semaphore::new(limits::STEPS_AT_ONCE)));
-        let mut started = BTreeSet::new();
+        let slots = Arc::new(worker::Slots { all: Semaphore::new(limits::STEPS_AT_ONCE), costly: Semaphore::new(1) });
+        let (view, mut started) = (self.gateway.view(), BTreeSet::new());
         loop {
             view.wait(|view| channels(&view.map) != started).await;
             let current = channels(&view.load().map);

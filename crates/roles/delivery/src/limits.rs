@@ -4,6 +4,9 @@ use std::time::Duration;
 
 /// The steps that a node takes at a time, across all channels. Only a step holds records, so this bounds the memory.
 pub(crate) const STEPS_AT_ONCE: usize = 4;
+/// Only one of those steps may have an aggregate with more invalid parts than this. A range cannot end within a record,
+/// and one record can give over a million dead letters.
+pub(crate) const INVALID_PARTS_MAX: u64 = 10_000;
 /// A range ends with the record by which its objects reach this size.
 pub(crate) const OBJECT_BYTES: usize = 8 << 20;
 /// The same for the size of its records before compression.

@@ -18,6 +18,8 @@ use bytes::Bytes;
 pub(crate) enum Stop {
     /// Another node has changed the cursor, or the outcome of a change is unknown.
     Stale,
+    /// An aggregate exceeds [`Step::invalid_parts_max`]. The step can be taken again with a higher limit.
+    Costly,
     Read(String),
     Store(String),
 }
@@ -37,11 +39,12 @@ pub(crate) struct Step<'a, I> {
     pub random: &'a dyn Random,
     pub layout: Layout,
     pub cursor: Cursor,
+    pub invalid_parts_max: u64,
 }
 
 impl<I: Io> Step<'_, I> {
     /// Returns whether more records may be waiting.
-    pub async fn take(mut self, is_stored: bool) -> Result<bool, Stop> {
+    pub async fn take(&mut self, is_stored: bool) -> Result<bool, Stop> {
         if !is_stored {
             // Store the cursor before reading. After a long pause, a missing cursor may be one that was deleted.
             self.cursor.version = self.random.u64();
@@ -110,7 +113,7 @@ impl<I: Io> Step<'_, I> {
     /// Reads from the cursor up to `until`, and returns how far it got. Only a range that is not logged can end earlier.
     async fn read(&self, until: Counter) -> Result<(Batch, Counter), Stop> {
         let (mut batch, mut next) = (Batch::new(self.layout), self.cursor.next);
-        let may_end = self.cursor.stage == Stage::Reading;
+        let (may_end, invalid_parts_max) = (self.cursor.stage == Stage::Reading, self.invalid_parts_max);
         while next < until {
             let (records, after) = match self.io.read(next).await {
                 Ok(page) => page,
@@ -123,13 +126,15 @@ impl<I: Io> Step<'_, I> {
                 for record in records.iter().flatten() {
                     let counter = record.sequence_number.counter;
                     if counter >= until || (may_end && batch.ends_before(record)) {
-                        return (batch, Some(counter));
+                        return Ok((batch, Some(counter)));
                     }
-                    batch.push(record);
+                    if !batch.push(record, invalid_parts_max) {
+                        return Err(Stop::Costly);
+                    }
                 }
-                (batch, None)
+                Ok((batch, None))
             };
-            let (pushed, end) = blocking(push).await.map_err(|error| Stop::Read(error.to_string()))?;
+            let (pushed, end) = blocking(push).await.map_err(|error| Stop::Read(error.to_string()))??;
             (batch, next) = (pushed, end.unwrap_or(after).min(until));
             if end.is_some() {
                 break;

@@ -2,7 +2,7 @@
 
 use crate::Delivery;
 use crate::batch::Layout;
-use crate::limits::{RETRY_PAUSE, STEPS_AT_ONCE, TICK, UPLOAD_MARGIN};
+use crate::limits::{INVALID_PARTS_MAX, RETRY_PAUSE, STEPS_AT_ONCE, TICK, UPLOAD_MARGIN};
 use crate::shard_io::{Buckets, ShardIo};
 use crate::standby::Standby;
 use crate::step::{Step, Stop};
@@ -22,14 +22,21 @@ use tokio::sync::Semaphore;
 type Schedule = BTreeMap<ShardId, (Duration, Option<Duration>)>;
 type Outcome = (ShardEpoch, Result<bool, Stop>);
 
+/// The permits for the steps of all channels on this node.
+pub(crate) struct Slots {
+    pub all: Semaphore,
+    /// Needed in addition after [`Stop::Costly`].
+    pub costly: Semaphore,
+}
+
 struct Worker {
     delivery: Arc<Delivery>,
-    slots: Arc<Semaphore>,
+    slots: Arc<Slots>,
     key: ChannelKey,
     buckets: Buckets,
 }
 
-pub(crate) async fn run(delivery: Arc<Delivery>, slots: Arc<Semaphore>, key: ChannelKey) {
+pub(crate) async fn run(delivery: Arc<Delivery>, slots: Arc<Slots>, key: ChannelKey) {
     let (worker, mut schedule) = (Worker { delivery, slots, key, buckets: Buckets::default() }, Schedule::new());
     let env = &worker.delivery.env;
     let work = async {
@@ -121,13 +128,21 @@ impl Worker {
     }
 
     async fn step(&self, channel: &ChannelHandle, shard: &Shard, stored: Option<Cursor>) -> Outcome {
-        let _slot = self.slots.acquire().await;
+        let slot = self.slots.all.acquire().await;
         let (io, settings) =
             (ShardIo { delivery: &self.delivery, channel, buckets: &self.buckets, shard }, channel.settings());
         let layout = Layout { format: settings.format, compression: settings.compression, hash_keys: shard.range };
         let cursor = stored.unwrap_or_else(|| channel.first_cursor(shard));
-        let step = Step { io: &io, random: &*self.delivery.env.random, layout, cursor };
-        (shard.epoch(), step.take(stored.is_some()).await)
+        let random = &*self.delivery.env.random;
+        let mut step = Step { io: &io, random, layout, cursor, invalid_parts_max: INVALID_PARTS_MAX };
+        let mut result = step.take(stored.is_some()).await;
+        drop(slot);
+        if result == Err(Stop::Costly) {
+            let _slots = (self.slots.costly.acquire().await, self.slots.all.acquire().await);
+            step.invalid_parts_max = u64::MAX;
+            result = step.take(true).await;
+        }
+        (shard.epoch(), result)
     }
 
     /// The status shows the first shard that failed until that one recovers, so an outage causes few writes.
@@ -139,7 +154,7 @@ impl Worker {
     ) -> Result<(), ApiError> {
         let failure = match result {
             Ok(_) => None,
-            Err(Stop::Stale) => return Ok(()),
+            Err(Stop::Stale | Stop::Costly) => return Ok(()),
             Err(Stop::Read(cause) | Stop::Store(cause)) => {
                 Some((shard, format!("node {} {cause}", self.delivery.node)))
             }

@@ -8,7 +8,7 @@ use proptest::test_runner::RngSeed;
 
 fn objects(format: Format, compression: Compression, records: &[impl AsRef<[u8]>]) -> [Bytes; 2] {
     let mut batch = Batch::new(layout(format, compression));
-    records.iter().for_each(|data| batch.push(&record(0, data.as_ref())));
+    assert!(records.iter().all(|data| batch.push(&record(0, data.as_ref()), 1)));
     batch.finish()
 }
 
@@ -35,9 +35,9 @@ fn deeply_nested_json_is_delivered() {
 #[test]
 fn a_range_ends_at_the_hour_and_at_the_size_limit() {
     let mut batch = Batch::new(layout(Format::ByteArray, Compression::None));
-    batch.push(&record(4, &vec![0; OBJECT_BYTES - 1]));
+    assert!(batch.push(&record(4, &vec![0; OBJECT_BYTES - 1]), 1));
     assert!(!batch.ends_before(&record(5, b"")) && batch.ends_before(&record(6, b"")));
-    batch.push(&record(5, b"1"));
+    assert!(batch.push(&record(5, b"1"), 1));
     assert!(batch.ends_before(&record(5, b"")));
 }
 

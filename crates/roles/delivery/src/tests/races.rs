@@ -55,7 +55,11 @@ impl World {
                 return;
             }
             let layout = layout(RecordFormat::Json, ChannelCompression::None);
-            drop(Step { io: self, random: &*self.env.random, layout, cursor }.take(stored.is_some()).await);
+            drop(
+                Step { io: self, random: &*self.env.random, layout, cursor, invalid_parts_max: 1 }
+                    .take(stored.is_some())
+                    .await,
+            );
         }
     }
 
