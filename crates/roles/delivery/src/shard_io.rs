@@ -1,6 +1,7 @@
 //! Connects a step to the cluster and the store, and reports what it has done.
 
 use crate::Delivery;
+use crate::batch::{Batch, Layout};
 use crate::step::{Io, Stop};
 use anabranch_api::{ApiError, Record};
 use anabranch_catalog::Shard;
@@ -12,33 +13,59 @@ use anabranch_runtime::blocking;
 use anabranch_s3::{Bucket, Presence};
 use anabranch_types::{Counter, ShardId, StorageClass};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 /// The client for each [`Object`] of a channel, from its first use on.
 pub(crate) type Buckets = [OnceCell<Bucket>; 2];
 
+/// This node's last failed calls for a channel, which [`ShardIo::repeat_failed`] repeats.
+#[derive(Default)]
+pub(crate) struct Failed {
+    read: Option<(Shard, Counter)>,
+    /// For each [`Object`], unless one was stored since.
+    writes: [Option<(Shard, Counter, Range)>; 2],
+}
+
 pub(crate) struct ShardIo<'a> {
     pub delivery: &'a Delivery,
     pub channel: &'a ChannelHandle,
     pub buckets: &'a Buckets,
+    pub failed: &'a Mutex<Failed>,
     pub shard: &'a Shard,
 }
 
 impl ShardIo<'_> {
+    /// Checks that this node has recovered. A step does not show that if another gateway has done its work.
+    pub async fn repeat_failed(&self, layout: Layout) -> Result<(), Stop> {
+        let read = self.failed.lock().read.take();
+        if let Some((shard, from)) = read {
+            ShardIo { shard: &shard, ..*self }.read(from).await?;
+        }
+        for object in Object::ALL {
+            let Some((shard, from, range)) = self.failed.lock().writes[object as usize] else { continue };
+            // Only a write tests the right to write. This object has no records, and a key of its own.
+            let empty = Batch::new(layout).finish()[object as usize].clone();
+            ShardIo { shard: &shard, ..*self }.put(object, from, Range { token: 0, ..range }, empty).await?;
+        }
+        Ok(())
+    }
+
     /// Checks every key, because the operator may have withdrawn the bucket, or the channel may come from a backup.
     async fn locate(&self, object: Object, from: Counter, range: Range) -> Result<(&Bucket, String), Stop> {
         let key = self.channel.destination().key(object, (self.shard.id, from, range.token), range.arrival);
-        let key = key.map_err(|error| self.store_failed(object, &error.to_string()))?;
+        let key = key.map_err(|error| self.store_failed(object, from, range, &error.to_string()))?;
         let open = || {
             let (store, settings) = (self.delivery.store.clone(), self.channel.settings().clone());
             let open = move || Bucket::open(&store, object.bucket(&settings), settings.kms_key.as_ref());
             async move { blocking(open).await.unwrap_or_else(|error| Err(error.to_string())) }
         };
         let bucket = self.buckets[object as usize].get_or_try_init(open).await;
-        Ok((bucket.map_err(|cause| self.store_failed(object, &cause))?, key))
+        Ok((bucket.map_err(|cause| self.store_failed(object, from, range, &cause))?, key))
     }
 
-    fn store_failed(&self, object: Object, cause: &str) -> Stop {
+    fn store_failed(&self, object: Object, from: Counter, range: Range, cause: &str) -> Stop {
+        self.failed.lock().writes[object as usize] = Some((*self.shard, from, range));
         self.channel.record(&[(Metric::DeliverySuccess, 0)]);
         Stop::Store(format!("cannot write to bucket {}: {cause}", object.bucket(self.channel.settings()).name))
     }
@@ -54,7 +81,10 @@ impl Io for ShardIo<'_> {
     }
 
     async fn read(&self, from: Counter) -> Result<(Option<Vec<Record>>, Counter), Stop> {
-        self.channel.read(self.shard, from).await.map_err(|error| self.read_failed(&error))
+        self.channel.read(self.shard, from).await.map_err(|error| {
+            self.failed.lock().read = Some((*self.shard, from));
+            self.read_failed(&error)
+        })
     }
 
     async fn swap(&self, expected: Option<u64>, cursor: Cursor, added: Totals) -> Result<(), Stop> {
@@ -70,14 +100,18 @@ impl Io for ShardIo<'_> {
 
     async fn presence(&self, object: Object, from: Counter, range: Range) -> Result<Presence, Stop> {
         let (bucket, key) = self.locate(object, from, range).await?;
-        bucket.presence(&key).await.map_err(|cause| self.store_failed(object, &cause))
+        let presence = bucket.presence(&key).await.map_err(|cause| self.store_failed(object, from, range, &cause))?;
+        self.failed.lock().writes[object as usize].take_if(|_| matches!(presence, Presence::Stored { .. }));
+        Ok(presence)
     }
 
     async fn put(&self, object: Object, from: Counter, range: Range, body: Bytes) -> Result<(), Stop> {
         let (bucket, key) = self.locate(object, from, range).await?;
         let class =
             if object == Object::Records { self.channel.settings().storage_class } else { StorageClass::Standard };
-        bucket.put(&key, body, class).await.map_err(|cause| self.store_failed(object, &cause))
+        bucket.put(&key, body, class).await.map_err(|cause| self.store_failed(object, from, range, &cause))?;
+        self.failed.lock().writes[object as usize] = None;
+        Ok(())
     }
 }
 

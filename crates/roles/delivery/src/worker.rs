@@ -3,7 +3,7 @@
 use crate::Delivery;
 use crate::batch::Layout;
 use crate::limits::{INVALID_PARTS_MAX, RETRY_PAUSE, STEPS_AT_ONCE, TICK, UPLOAD_MARGIN};
-use crate::shard_io::{Buckets, ShardIo};
+use crate::shard_io::{Buckets, Failed, ShardIo};
 use crate::standby::Standby;
 use crate::step::{Step, Stop};
 use anabranch_api::ApiError;
@@ -13,6 +13,7 @@ use anabranch_gateway::ChannelHandle;
 use anabranch_types::{NodeId, ShardEpoch, ShardId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,11 +35,12 @@ struct Worker {
     slots: Arc<Slots>,
     key: ChannelKey,
     buckets: Buckets,
+    failed: Mutex<Failed>,
 }
 
 pub(crate) async fn run(delivery: Arc<Delivery>, slots: Arc<Slots>, key: ChannelKey) {
-    let (worker, mut schedule) = (Worker { delivery, slots, key, buckets: Buckets::default() }, Schedule::new());
-    let env = &worker.delivery.env;
+    let worker = Worker { delivery, slots, key, buckets: Buckets::default(), failed: Mutex::default() };
+    let (env, mut schedule) = (&worker.delivery.env, Schedule::new());
     let work = async {
         let mut standby = Standby::default();
         loop {
@@ -104,7 +106,9 @@ impl Worker {
             while !store_fails && steps.len() < STEPS_AT_ONCE {
                 let Some(id) = due.next() else { break };
                 let Some(shard) = channel.map.shard(id) else { continue };
-                steps.push(self.step(&channel, shard, progress.cursors.get(&shard.epoch()).copied()));
+                let is_shown = progress.failure.as_ref().is_some_and(|(shown, _)| *shown == shard.epoch());
+                let stored = progress.cursors.get(&shard.epoch()).copied();
+                steps.push(self.step(&channel, shard, stored, is_shown && !adopted.contains(&id)));
             }
             let Some((shard, result)) = steps.next().await else { break };
             store_fails |= matches!(result, Err(Stop::Store(_)));
@@ -127,10 +131,11 @@ impl Worker {
         Ok(())
     }
 
-    async fn step(&self, channel: &ChannelHandle, shard: &Shard, stored: Option<Cursor>) -> Outcome {
+    /// `clears` is whether a success removes the failure from the channel's status.
+    async fn step(&self, channel: &ChannelHandle, shard: &Shard, stored: Option<Cursor>, clears: bool) -> Outcome {
         let slot = self.slots.all.acquire().await;
-        let (io, settings) =
-            (ShardIo { delivery: &self.delivery, channel, buckets: &self.buckets, shard }, channel.settings());
+        let io = ShardIo { delivery: &self.delivery, channel, buckets: &self.buckets, failed: &self.failed, shard };
+        let settings = channel.settings();
         let layout = Layout { format: settings.format, compression: settings.compression, hash_keys: shard.range };
         let cursor = stored.unwrap_or_else(|| channel.first_cursor(shard));
         let random = &*self.delivery.env.random;
@@ -141,6 +146,10 @@ impl Worker {
             let _slots = (self.slots.costly.acquire().await, self.slots.all.acquire().await);
             step.invalid_parts_max = u64::MAX;
             result = step.take(true).await;
+        }
+        if clears && result.is_ok() {
+            let _slot = self.slots.all.acquire().await;
+            result = io.repeat_failed(layout).await.and(result);
         }
         (shard.epoch(), result)
     }
