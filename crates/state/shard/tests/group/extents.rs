@@ -221,6 +221,5 @@ fn an_expiry_concerns_only_the_readers_that_had_not_passed_its_records() {
     let has_missed =
         |state: &GroupState, from| state.expired_before(state.shard_by_no(ShardNo(0)).unwrap(), from) > then;
     assert!(has_missed(&world.state, behind) && !has_missed(&world.state, passed));
-    let restarted = GroupState::load(world.disk.rows.clone(), |_, _| Ok::<_, Infallible>(None)).unwrap();
-    assert!(has_missed(&restarted, behind));
+    assert!(has_missed(&world.disk.load(), behind));
 }

@@ -79,6 +79,10 @@ fn same(read: &[Record], expected: &[Record]) -> Result<(), TestCaseError> {
 fn check_reads(world: &World, model: &Model, from: usize) -> Result<(), TestCaseError> {
     for shard in world.state.shards() {
         let visible = model.visible(shard);
+        let all = model.records.get(&shard.no).map_or(&[][..], Vec::as_slice);
+        if let Some(expired) = all[..all.len() - visible.len()].last() {
+            prop_assert!(expired.arrival < world.state.expired_before(shard, expired.counter), "no expiry is hidden");
+        }
         let plan = world.state.read_plan(shard.no, Counter::ZERO).expect("it exists");
         same(&world.disk.read(&plan), &visible)?;
         let horizon = world.disk.search(world.state.horizon_search(shard.no, Counter::ZERO).expect("it exists"), 200);
