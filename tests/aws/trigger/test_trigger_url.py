@@ -80,15 +80,38 @@ def an_endpoint_that_is_down_uses_no_retry_attempts(triggers, endpoint):
     assert worker.metric("records_total", "exhausted") == 0
 
 
-def an_https_response_may_end_with_its_connection_unless_it_has_a_length(triggers, endpoint, tmp_path):
-    key, certificate, url = tmp_path / "key", tmp_path / "certificate", endpoint.option.replace("http:", "https:")
-    triggers.commands.environment |= {"SSL_CERT_FILE": str(certificate), "SSL_CERT_DIR": str(tmp_path / "none")}
-    assert "set SSL_CERT_FILE" in triggers.commands.error("trigger", triggers.stream, "--group=app", url)
-    fields = ["-subj=/CN=hook", "-addext=subjectAltName=IP:127.0.0.1", "-addext=basicConstraints=CA:FALSE"]
+def _issue(certificate, *fields):
+    key = certificate.with_suffix(".key")
     openssl("req", "-x509", "-newkey=rsa:2048", "-nodes", "-keyout", key, "-out", certificate, *fields)
+    return key
+
+
+def _use_tls(endpoint, certificate, *signer):
+    fields = ["-subj=/CN=hook", "-addext=subjectAltName=IP:127.0.0.1", "-addext=basicConstraints=CA:FALSE"]
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(certificate, key)
+    context.load_cert_chain(certificate, _issue(certificate, *fields, *signer))
     endpoint.socket = context.wrap_socket(endpoint.socket, server_side=True)
+
+
+def the_ca_file_applies_to_an_https_url(triggers, endpoint, tmp_path):
+    authority, other, url = tmp_path / "authority", tmp_path / "other", endpoint.option.replace("http:", "https:")
+    _use_tls(endpoint, tmp_path / "hook", "-CA", authority, "-CAkey", _issue(authority, "-subj=/CN=private"))
+    key = _issue(other, "-subj=/CN=other")
+    endpoint.listen()
+    triggers.put("a")
+    worker = triggers.start(url, f"--ca-file={other}")
+    worker.logged("UnknownIssuer")
+    worker.stop()
+    triggers.start(url, f"--ca-file={authority}")
+    assert endpoint.next().respond() == ["a"]
+    assert str(key) in triggers.commands.error("trigger", triggers.stream, "--group=app", url, f"--ca-file={key}")
+
+
+def an_https_response_may_end_with_its_connection_unless_it_has_a_length(triggers, endpoint, tmp_path):
+    certificate, url = tmp_path / "certificate", endpoint.option.replace("http:", "https:")
+    triggers.commands.environment |= {"SSL_CERT_FILE": str(certificate), "SSL_CERT_DIR": str(tmp_path / "none")}
+    assert "set --ca-file" in triggers.commands.error("trigger", triggers.stream, "--group=app", url)
+    _use_tls(endpoint, certificate)
     triggers.put("a", "b")
     triggers.start(url, "--batch-size=2", WINDOW, "--report-batch-item-failures")
     endpoint.next().respond(headers=[("Content-Length", "100")])

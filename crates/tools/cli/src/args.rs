@@ -27,16 +27,24 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Fails at once if no endpoint is reachable, or none is a node. Later failures are retried.
     pub async fn open(self) -> anyhow::Result<Client> {
+        connect(self.config()?).await
+    }
+
+    pub fn config(self) -> anyhow::Result<ClientConfig> {
         let urls = or_default_endpoint(self.endpoint);
         let mut config = ClientConfig::from_env(urls.iter().map(|url| url.trim()).filter(|url| !url.is_empty()))?;
         config.ca_file = self.ca_file.filter(|path| !path.is_empty()).map(Into::into).or(config.ca_file);
         config.credentials = self.profile.credentials()?;
-        let client = Client::new(config)?;
-        client.verify().await?;
-        Ok(client)
+        Ok(config)
     }
+}
+
+/// Fails at once if no endpoint is reachable, or none is a node. Later failures are retried.
+pub(crate) async fn connect(config: ClientConfig) -> anyhow::Result<Client> {
+    let client = Client::new(config)?;
+    client.verify().await?;
+    Ok(client)
 }
 
 /// Returns `urls`, or else the default. It warns if AWS's tools in the same shell use another endpoint than that.

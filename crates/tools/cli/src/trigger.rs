@@ -1,11 +1,12 @@
 //! `anabranch trigger`: invoke a Lambda handler with a stream's records until a stop signal.
 
-use crate::args::{Connection, LogArgs};
+use crate::args::{Connection, LogArgs, connect};
 use crate::process::raise_open_file_limit;
 use crate::service::Service;
 use crate::times::{self, FROM, StartArg, start};
 use anabranch_client::ConsumerConfig;
 use anabranch_trigger::{Batching, Config, Filter, Target, Trigger};
+use anyhow::Context;
 use clap::{ArgGroup, Args, value_parser};
 use http::{HeaderName, HeaderValue, Uri};
 use std::net::SocketAddr;
@@ -25,7 +26,7 @@ pub struct TriggerArgs {
     /// Shell command that starts a Lambda runtime, such as 'python -m awslambdaric app.handler'.
     #[arg(long, value_name = "COMMAND")]
     exec: Option<String>,
-    /// Post each event to this URL.
+    /// Post each event to this URL. --ca-file also applies to it.
     #[arg(long, value_name = "URL", value_parser = url)]
     url: Option<Uri>,
     /// Header for the requests to --url. Can be repeated.
@@ -113,14 +114,19 @@ fn age(text: &str) -> Result<i32, &'static str> {
 
 impl TriggerArgs {
     async fn prepare(self) -> anyhow::Result<Trigger> {
-        let client = self.connection.open().await?;
+        let settings = self.connection.config()?;
+        let authorities = match (&settings.ca_file, self.url.as_ref().and_then(Uri::scheme_str)) {
+            (Some(path), Some("https")) => anabranch_http::read_authorities(path).context("cannot use --ca-file")?,
+            _ => rustls::RootCertStore::empty(),
+        };
+        let client = connect(settings).await?;
         let mut consumer = ConsumerConfig::new(&self.stream, self.group);
         consumer.start = self.from.at(times::now(&client, &self.stream).await?)?;
         consumer.worker_name = self.worker.unwrap_or(consumer.worker_name);
         consumer.lease_time = self.lease_time.map(Duration::from_secs);
         let config = Config {
             target: match self.url {
-                Some(url) => Target::Url(Box::new(url), self.header.into_iter().collect()),
+                Some(url) => Target::Url(Box::new(url), self.header.into_iter().collect(), authorities),
                 None => Target::Command(self.exec.expect("the parser requires --url or --exec")),
             },
             timeout: Duration::from_secs(self.timeout),

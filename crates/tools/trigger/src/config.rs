@@ -2,6 +2,7 @@
 
 use crate::Filter;
 use http::{HeaderMap, Uri};
+use rustls::RootCertStore;
 use std::time::Duration;
 
 /// Lambda's limit for an event, and for a response.
@@ -27,7 +28,8 @@ pub struct Config {
 
 #[derive(Debug, Clone)]
 pub enum Target {
-    Url(Box<Uri>, HeaderMap),
+    /// The authorities are trusted in addition to the system's.
+    Url(Box<Uri>, HeaderMap, RootCertStore),
     /// A shell command that starts a Lambda runtime.
     Command(String),
 }

@@ -35,7 +35,9 @@ pub(crate) enum Handler {
 impl Handler {
     pub async fn start(config: &Config, names: &Names) -> Result<Self, String> {
         Ok(match &config.target {
-            Target::Url(url, headers) => Handler::Url(Box::new(url::Endpoint::new(url, headers, config.timeout)?)),
+            Target::Url(url, headers, roots) => {
+                Handler::Url(Box::new(url::Endpoint::new(url, headers, roots.clone(), config.timeout)?))
+            }
             Target::Command(line) => Handler::Command(Box::new(pool::Pool::start(line, names, config.timeout).await?)),
         })
     }

@@ -10,6 +10,7 @@ use hyper::body::Incoming;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::{Client, ResponseFuture, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
+use rustls::RootCertStore;
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ const IDLE_TIME: Duration = Duration::from_secs(1);
 const PROBE_TIME: Duration = Duration::from_secs(5);
 /// The statuses that blame the event. Others, such as 404 and 503, would reject every batch of the stream.
 const FAILURE_STATUSES: [u16; 5] = [400, 409, 413, 422, 500];
-const TRUST_HINT: &str = "; set SSL_CERT_FILE to a PEM file of the authority that signed the URL's certificate";
+const TRUST_HINT: &str = "; set --ca-file to a PEM file of the authority that signed the URL's certificate";
 
 pub(crate) struct Endpoint {
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
@@ -31,8 +32,7 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    pub fn new(url: &Uri, headers: &HeaderMap, timeout: Duration) -> Result<Self, String> {
-        let mut roots = rustls::RootCertStore::empty();
+    pub fn new(url: &Uri, headers: &HeaderMap, mut roots: RootCertStore, timeout: Duration) -> Result<Self, String> {
         if url.scheme_str() == Some("https") {
             let found = rustls_native_certs::load_native_certs();
             for error in &found.errors {
