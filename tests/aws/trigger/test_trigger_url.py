@@ -4,6 +4,9 @@ import json
 import ssl
 
 import pytest
+from aws_lambda_powertools.utilities.data_classes import KinesisStreamEvent
+from aws_lambda_powertools.utilities.parser import parse
+from aws_lambda_powertools.utilities.parser.models import KinesisDataStreamModel
 from data_commands import SECONDS_MAX, is_in_order_per_key, numbered
 from iam_roles import openssl
 from triggers import Endpoint, Triggers, texts
@@ -171,6 +174,24 @@ def the_checkpoint_waits_for_the_slowest_of_parallel_batches(triggers, endpoint)
     while len(seen) < len(lines):
         seen += endpoint.next().respond()
     assert sorted(seen) == sorted(lines) and is_in_order_per_key(seen)
+
+
+def records_without_a_key_run_in_parallel_and_powertools_accepts_them(triggers, endpoint, client, new_name):
+    name = triggers.stream = new_name()
+    client.create_stream(
+        StreamName=name, StreamModeDetails={"StreamMode": "ON_DEMAND"}, RecordDistributionStrategy="AUTO"
+    )
+    put = client.put_records(StreamName=name, Records=[{"Data": b"x"}] * 10)["Records"]
+    assert len({record["ShardId"] for record in put}) < len(put)
+    endpoint.listen()
+    triggers.start(endpoint.option, "--parallelization-factor=10", "--batch-size=1", timeout=900)
+    for call in [endpoint.next() for _ in put]:
+        event = json.loads(call.body)
+        [wrapped], [parsed] = KinesisStreamEvent(event).records, parse(event, KinesisDataStreamModel).Records
+        assert (wrapped.kinesis.partition_key, wrapped.kinesis.data_as_bytes()) == ("", b"x")
+        assert (parsed.kinesis.partitionKey, parsed.kinesis.data) == ("", b"x")
+        call.respond()
+    client.delete_stream(StreamName=name)
 
 
 def filtered_records_are_skipped_and_checkpointed(triggers, endpoint, stream):
