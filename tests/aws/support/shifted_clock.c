@@ -1,6 +1,8 @@
 // Loaded before libc, it adds CLOCK_SHIFT_SECONDS to the time of day of a process.
+// The size of the file CLOCK_JUMP_FILE, in seconds, is added to its monotonic clock.
 #define _GNU_SOURCE
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -9,6 +11,11 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = (int)syscall(SYS_clock_gettime, clock, time);
     if (result == 0 && clock == CLOCK_REALTIME) {
         time->tv_sec += atol(getenv("CLOCK_SHIFT_SECONDS"));
+    }
+    const char *path = getenv("CLOCK_JUMP_FILE");
+    struct stat file;
+    if (result == 0 && clock == CLOCK_MONOTONIC && path && stat(path, &file) == 0) {
+        time->tv_sec += file.st_size;
     }
     return result;
 }

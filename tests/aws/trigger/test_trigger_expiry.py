@@ -2,16 +2,26 @@
 
 import json
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
+import grpc
 import programs
+import pytest
 from cluster import wait_until
 from data_commands import SECONDS_MAX, Commands
+from mirroring import Stream, hash_keys, shard_id
 from triggers import Endpoint, Triggers
 
 
-def a_gap_is_recorded_only_if_the_group_may_have_missed_records(start_node, tmp_path):
+@pytest.fixture
+def library(tmp_path):
     library, source = tmp_path / "shifted_clock.so", programs.ROOT / "tests/aws/support/shifted_clock.c"
     subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+    return library
+
+
+def a_gap_is_recorded_only_if_the_group_may_have_missed_records(start_node, library, tmp_path):
     gaps = {"lost": 1, "raised": 1, "split": 2, "kept": 0, "new": 0}
     node = start_node("--groups=1", *(f"--stream={name}:1" for name in [*gaps, "failed"]))
     run = Commands(node.api).output
@@ -43,3 +53,62 @@ def a_gap_is_recorded_only_if_the_group_may_have_missed_records(start_node, tmp_
             worker.wait(lambda worker=worker, count=count: worker.metric("retention_gaps_total") >= count)
     streams = [document["KinesisBatchInfo"]["streamArn"].split("/")[1] for document in triggers.discarded("failed")]
     assert set(streams) == {"raised", "split"} and streams.count("raised") == 1
+
+
+@contextmanager
+def _unavailable(api, shards):
+    """A gRPC proxy that acts as a node without a quorum for `shards`: their reads fail, and their leases are silent."""
+
+    class Forward(grpc.GenericRpcHandler):
+        def service(self, details):
+            def forward(request, context):
+                if details.method.endswith("/GetShardIterator") and any(shard.encode() in request for shard in shards):
+                    context.abort(grpc.StatusCode.UNAVAILABLE, "no leader")
+                call = channel.unary_stream(details.method)(request, metadata=details.invocation_metadata)
+                context.send_initial_metadata(call.initial_metadata())
+                yield from (message for message in call if b"unread" not in message)
+
+            return grpc.unary_stream_rpc_method_handler(forward)
+
+    with grpc.insecure_channel(api.removeprefix("http://"), [("grpc.enable_http_proxy", 0)]) as channel:
+        server = grpc.server(ThreadPoolExecutor(8), [Forward()], options=[("grpc.http2.max_ping_strikes", 0)])
+        port = server.add_insecure_port("127.0.0.1:0")
+        server.start()
+        try:
+            yield f"http://127.0.0.1:{port}"
+        finally:
+            server.stop(None)
+
+
+def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, library, tmp_path):
+    node, jump = start_node("--groups=1"), tmp_path / "jump"
+    stream, (checkpointed, unstarted, idle) = Stream(node.api).create(3), map(shard_id, range(3))
+
+    def put(shard, data):
+        key = str(hash_keys(stream.shards()[shard])[0])
+        return stream.call("put_record", PartitionKey="k", ExplicitHashKey=key, Data=data)["SequenceNumber"]
+
+    read = put(0, b"read")
+    Commands(node.api).output("consume", stream.name, "--group=app", "--count=1")
+    put(0, b"unread")
+    put(1, b"unread")
+    node.stop()
+    node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(24 * 3600 - 20 * 60)}
+    with (
+        _unavailable(node.restart().api, [checkpointed, unstarted]) as api,
+        Endpoint() as endpoint,
+        Triggers(api, stream.name, tmp_path) as triggers,
+    ):
+        triggers.commands.environment |= node.environment | {"CLOCK_JUMP_FILE": str(jump)}
+        worker = triggers.start(endpoint.option, "--lease-time=3600", "--log-filter=info,anabranch_trigger=debug")
+        worker.wait(lambda: worker.metric("shards") == 3)
+        # The records reach their retention between these two checks.
+        for checks, minutes in enumerate([5, 30], 1):
+            jump.write_bytes(bytes(minutes * 60))
+            line = f'has no unread records shard="{idle}"'
+            worker.wait(lambda checks=checks, line=line: worker.stderr.read_text().count(line) == checks)
+        worker.wait(lambda: worker.metric("retention_gaps_total") >= 2)
+        worker.stop()
+    gaps = [json.loads(line)["KinesisBatchInfo"] for line in worker.stdout.read_text().splitlines()[1:]]
+    assert {gap["shardId"]: gap["afterSequenceNumber"] for gap in gaps} == {checkpointed: read, unstarted: None}
+    assert worker.stderr.read_text().count("processing a shard") == 3

@@ -3,8 +3,8 @@
 //! Nothing remains of such records, so a gap is recorded whenever it cannot be ruled out.
 
 use crate::delivery::Delivery;
-use anabranch_client::proto::{self, starting_position};
-use anabranch_client::{Client, Error, Event, Lease, Position, Start, stream_ref};
+use anabranch_client::proto::starting_position::{Here, Start as At};
+use anabranch_client::{Client, Error, Event, Lease, Position, Start, proto, stream_ref};
 use anabranch_types::SequenceNumber;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -47,9 +47,9 @@ impl Source {
     }
 
     /// Where a gap would begin in a shard without a checkpoint. `None` if nothing can have expired.
-    async fn overdue_start(&self, shard: &str, start: Option<Start>, now: SystemTime) -> Option<SystemTime> {
+    async fn overdue_start(&self, shard: &str, start: Start, now: SystemTime) -> Option<SystemTime> {
         let is_overdue = |time: &SystemTime| *time + self.retention < now;
-        let start = if let Some(Start::At(time)) = start { time } else { UNIX_EPOCH };
+        let start = if let Start::At(time) = start { time } else { UNIX_EPOCH };
         let start = Some(start.max(self.unread_since)).filter(is_overdue)?;
         let shards = self.client.list_shards(&self.stream).await.unwrap_or_default();
         let listed = shards.iter().find(|other| other.shard_id == shard);
@@ -58,9 +58,8 @@ impl Source {
         Some(start.max(created)).filter(is_overdue)
     }
 
-    async fn oldest(&self, shard: &str) -> Result<Option<(Position, SystemTime)>, Error> {
-        let start = Some(starting_position::Start::TrimHorizon(starting_position::Here {}));
-        let (stream, position) = (stream_ref(&self.stream), Some(proto::StartingPosition { start }));
+    async fn first(&self, shard: &str, start: At) -> Result<Option<(Position, SystemTime)>, Error> {
+        let (stream, position) = (stream_ref(&self.stream), Some(proto::StartingPosition { start: Some(start) }));
         let request = proto::GetShardIteratorRequest { stream, shard_id: shard.to_owned(), position };
         let page = self.client.call(request, |c, request| async move {
             let iterator = c.records().get_shard_iterator(request).await?;
@@ -76,7 +75,9 @@ impl Source {
 /// How far one shard has been read.
 pub(crate) struct Watch {
     last: Option<Position>,
-    /// No unread record arrived earlier.
+    /// The start of a shard without a checkpoint, until a read of it succeeds.
+    start: Option<Start>,
+    /// No unread record arrived earlier, unless `start` is set.
     read_until: SystemTime,
     /// The end of the last recorded gap.
     recorded_until: SystemTime,
@@ -85,24 +86,33 @@ pub(crate) struct Watch {
 }
 
 impl Watch {
-    pub async fn new(delivery: &Delivery, lease: &mut Lease) -> Self {
-        let (last, now) = (lease.initial_checkpoint().cloned(), delivery.now());
-        let (shard, start) = (lease.shard_id().to_owned(), lease.start());
-        let read_until = match last.as_ref().and_then(|last| SequenceNumber::parse(&last.sequence_number).ok()) {
-            Some(number) if !number.is_between_records() => UNIX_EPOCH + Duration::from_secs(number.arrival_s),
-            _ => delivery.source.overdue_start(&shard, start, now).await.unwrap_or(now),
+    pub fn new(lease: &Lease, now: SystemTime) -> Self {
+        let last = lease.initial_checkpoint().cloned();
+        let (start, read_until) = match last.as_ref().and_then(|last| SequenceNumber::parse(&last.sequence_number).ok())
+        {
+            Some(number) if !number.is_between_records() => (None, UNIX_EPOCH + Duration::from_secs(number.arrival_s)),
+            _ => (lease.start().or(Some(Start::Oldest)), now),
         };
-        Watch { last, read_until, recorded_until: UNIX_EPOCH, probe: None }
+        Watch { last, start, read_until, recorded_until: UNIX_EPOCH, probe: None }
     }
 
-    /// Notes that a read has waited for a whole [`CHECK_INTERVAL`], so the shard is read to its tip.
-    pub fn note_idle(&mut self, now: SystemTime) {
-        self.read_until = now - CHECK_INTERVAL;
-    }
-
-    /// Returns `event` once any gap before it is recorded, so that no checkpoint passes an unrecorded gap.
-    pub async fn check(mut self, delivery: &Delivery, shard: &str, event: Option<Event>) -> (Self, Option<Event>) {
-        let from = self.read_until.max(self.recorded_until);
+    /// Returns `event` once any gap before it is recorded, so that no checkpoint passes an unrecorded gap. `is_idle`
+    /// means that the lease has waited for records for a whole [`CHECK_INTERVAL`].
+    pub async fn check(
+        mut self,
+        delivery: &Delivery,
+        shard: &str,
+        event: Option<Event>,
+        is_idle: bool,
+    ) -> (Self, Option<Event>) {
+        let idle_since = delivery.now() - CHECK_INTERVAL;
+        // This precedes the search for a gap, because expiry also leaves nothing to read.
+        let is_at_tip = is_idle && self.is_at_tip(&delivery.source, shard).await;
+        let overdue = match self.start {
+            Some(start) => Box::pin(delivery.source.overdue_start(shard, start, delivery.now())).await,
+            None => None,
+        };
+        let from = overdue.unwrap_or(self.read_until).max(self.recorded_until);
         if let Some(until) = self.gap_end(delivery, shard, from).await {
             while !delivery.discards.record_gap(shard, self.last.as_ref(), from..until).await {
                 tokio::time::sleep(RETRY_PAUSE).await;
@@ -112,9 +122,21 @@ impl Watch {
         if let Some(Event::Records(batch)) = &event
             && let Some(record) = batch.records.last()
         {
-            (self.last, self.read_until) = (Some(record.position()), record.arrival);
+            (self.last, self.start, self.read_until) = (Some(record.position()), None, record.arrival);
+        } else if is_at_tip {
+            tracing::debug!(shard, "an idle shard has no unread records");
+            (self.start, self.read_until) = (None, idle_since);
         }
         (self, event)
+    }
+
+    /// The lease of an unavailable shard is as silent as that of an idle one, so only a read can distinguish them.
+    async fn is_at_tip(&self, source: &Source, shard: &str) -> bool {
+        let start = match &self.last {
+            Some(last) => At::AfterSequenceNumber(last.sequence_number.to_string()),
+            None => At::AtTimestamp(self.read_until.into()),
+        };
+        matches!(source.first(shard, start).await, Ok(None))
     }
 
     /// Asks the shard, because the retention may have been raised after records expired.
@@ -125,7 +147,7 @@ impl Watch {
         {
             return None;
         }
-        let oldest = delivery.source.oldest(shard).await.unwrap_or_else(|error| {
+        let oldest = delivery.source.first(shard, At::TrimHorizon(Here {})).await.unwrap_or_else(|error| {
             tracing::warn!(shard, %error, "cannot check whether unread records have expired");
             None
         });

@@ -59,8 +59,7 @@ impl<'a> Shard<'a> {
         let (mut running, mut has_ended) = (FuturesUnordered::new(), false);
         // A check owns the watch while it runs. Reading waits for it, but the invocations continue.
         let (mut watch, mut checking) = (None::<Watch>, FuturesUnordered::new());
-        let first = Box::pin(Watch::new(delivery, lease)).await;
-        checking.push(first.check(delivery, id, None));
+        checking.push(Watch::new(lease, delivery.now()).check(delivery, id, None, false));
         let (mut check_at, mut is_idle, mut is_corrupt) = (Instant::now(), false, false);
         loop {
             if let Some(position) = self.backlog.checkpoint() {
@@ -95,7 +94,7 @@ impl<'a> Shard<'a> {
                 event = lease.next(), if is_reading => match event {
                     Ok(event @ (Event::Records(_) | Event::ShardEnded)) => {
                         is_corrupt = false;
-                        checking.extend(watch.take().map(|watch| watch.check(delivery, id, Some(event))));
+                        checking.extend(watch.take().map(|watch| watch.check(delivery, id, Some(event), false)));
                     }
                     Ok(Event::HandoverRequested | Event::ShutdownRequested | Event::LeaseLost) => stop.cancel(),
                     Err(error) if error.kind() == ErrorKind::Corrupt => {
@@ -105,10 +104,7 @@ impl<'a> Shard<'a> {
                     Err(error) => return Err(error),
                 },
                 () = sleep_until(check_at), if watch.is_some() && !has_ended => {
-                    if is_idle && let Some(watch) = &mut watch {
-                        watch.note_idle(delivery.now());
-                    }
-                    checking.extend(watch.take().map(|watch| watch.check(delivery, id, None)));
+                    checking.extend(watch.take().map(|watch| watch.check(delivery, id, None, is_idle)));
                 }
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if is_active && due.is_some() => {}
             }
