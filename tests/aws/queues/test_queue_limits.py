@@ -1,6 +1,8 @@
 """The limits of unacknowledged records and dead letters."""
 
-from cluster import wait_until
+import re
+
+from cluster import page, wait_until
 from queue_client import Queue, pb
 
 
@@ -30,15 +32,12 @@ def at_the_limit_a_new_record_waits_for_an_acknowledgement(start_node):
     assert len(queue.receive()) == 1
 
 
-def a_queue_that_fills_the_memory_leaves_a_reserve_to_the_others(start_node):
-    budget = {
-        "ANABRANCH_SERVER_MEMORY_BUDGET_BYTES": str(176 << 20),
-        "ANABRANCH_SERVER_MEMORY_MEMTABLE_BYTES": str(44 << 20),
-    }
-    node = start_node("--no-limits", "--groups", "1", environment=budget)
-    stuck, other = _filled(node.api, "stuck", 105_000), _filled(node.api, "other", 2_500, receives=1)
-    _take_all(stuck, 104_857)
-    wait_until(lambda: node.metric("anabranch_storage_queue_records_max") == 104_857, "the gauge")
+def queues_that_fill_the_memory_leave_a_reserve_to_the_others(start_node):
+    node = start_node("--no-limits", "--groups", "1")
+    _take_all(_filled(node.api, "first", 120_000), 120_000)
+    stuck, other = _filled(node.api, "stuck", 109_000), _filled(node.api, "other", 2_500, receives=1)
+    _take_all(stuck, 108_780)
+    wait_until(lambda: re.search(r"queue_records_max.* 228780\n", page(node.api, "/metrics")), "the gauge")
 
     for _ in range(2):
         assert other.hide(_take_all(other, 1_000), 0) == []
