@@ -123,7 +123,12 @@ impl ChannelHandle {
         };
         let stored = reply.records.clone();
         match decrypt_records(&self.gateway, self.map.stream.uid, shard, &mut reply).await {
-            Ok(records) => Ok((Some(records.unpack()), reply.next)),
+            Ok(records) => {
+                let records = records.unpack();
+                // Pass the unused counters before an undecryptable record, so that a range that ends there completes.
+                let unread = if records.len() < stored.len() { stored.into_records().nth(records.len()) } else { None };
+                Ok((Some(records), unread.map_or(reply.next, |record| record.counter)))
+            }
             Err(error) => Ok((None, self.skip_undecryptable(shard, stored).await.ok_or(error)?)),
         }
     }
