@@ -2,19 +2,35 @@
 
 import importlib
 import json
+import subprocess
 import threading
+from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import unquote
 
 import clients
 import grpc
 import grpc_stubs  # noqa: F401 - generates the modules below
+import programs
 from cluster import wait_until
 from data_commands import SECONDS_MAX
 
 pb = importlib.import_module("anabranch.v1.channels_pb2")
 rpc = importlib.import_module("anabranch.v1.channels_pb2_grpc")
 OWNER = "000000000000"
+# In the key of the object with which a gateway tests the store.
+EMPTY_TOKEN = "0" * 16
+
+
+def shifted_clock(directory, hours):
+    """The variables that set a node's clock ahead."""
+    library, source = directory / "shifted_clock.so", programs.ROOT / "tests/aws/support/shifted_clock.c"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+    return {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(round(hours * 3600))}
+
+
+def shift_signatures(monkeypatch, hours):
+    monkeypatch.setattr("botocore.auth.get_current_datetime", lambda: datetime.now(UTC) + timedelta(hours=hours))
 
 
 def create_stream(api, name):
@@ -65,6 +81,7 @@ class Store(ThreadingHTTPServer):
     def __init__(self):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.is_down, self.objects, self.headers, self.replaced = False, {}, {}, []
+        self.before_put = lambda _key: None
         self.variables = {
             "ANABRANCH_CHANNEL_BUCKET": "lake,shared/streams",
             "ANABRANCH_S3_ENDPOINT": f"http://127.0.0.1:{self.server_address[1]}",
@@ -94,6 +111,7 @@ class _Handler(BaseHTTPRequestHandler):
     def do_PUT(self):
         store, key, is_down = self.server, unquote(self.path), self.server.is_down
         body = self.rfile.read(size := int(self.headers["Content-Length"]))
+        store.before_put(key)
         if len(body) == size and (not is_down or "unconfirmed" in key):
             store.headers[key] = self.headers
             if store.objects.setdefault(key, body) != body:

@@ -3,16 +3,22 @@
 import base64
 import gzip
 import re
-import subprocess
 import time
-from datetime import UTC, datetime, timedelta
 
 import boto3
 import clients
-import programs
 import pytest
 import reading
-from archive import Store, create_channel, create_stream, reason, wait_active, wait_for_delivery
+from archive import (
+    Store,
+    create_channel,
+    create_stream,
+    reason,
+    shift_signatures,
+    shifted_clock,
+    wait_active,
+    wait_for_delivery,
+)
 from botocore.exceptions import ClientError
 from cluster import page, wait_until
 from data_commands import Commands, numbered
@@ -111,8 +117,6 @@ def a_withdrawn_bucket_shows_in_status_and_metrics_until_it_is_permitted_again(s
 
 
 def records_that_expire_in_an_outage_are_reported_unless_their_object_exists(store, start_node, tmp_path, monkeypatch):
-    library, source = tmp_path / "shifted_clock.so", programs.ROOT / "tests/aws/support/shifted_clock.c"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
     node, arns, store.is_down = start_node("--no-limits", environment=store.variables), {}, True
     for stream in ("lost", "unconfirmed"):
         create_stream(node.api, stream)
@@ -121,8 +125,8 @@ def records_that_expire_in_an_outage_are_reported_unless_their_object_exists(sto
     for arn in arns.values():
         assert "STOREKEY" not in wait_for_delivery(node.api, arn, lambda own: own.failure).failure
 
-    node.environment = store.variables | {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}
-    monkeypatch.setattr("botocore.auth.get_current_datetime", lambda: datetime.now(UTC) + timedelta(hours=25))
+    node.environment = store.variables | shifted_clock(tmp_path, 25)
+    shift_signatures(monkeypatch, 25)
     _restart(node)
     client = clients.kinesis(node.api)
     wait_until(lambda: not any(any(reading.stream_to_tip(client, name).values()) for name in arns), "the expiry")
