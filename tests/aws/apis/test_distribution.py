@@ -4,19 +4,26 @@ import hashlib
 import importlib
 import json
 import queue
+import subprocess
+import threading
 import uuid
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import cbor
 import clients
 import grpc
 import grpc_stubs
+import proxies
 import pytest
 import reading
+import servers
 from botocore.exceptions import ClientError
-from cluster import page, wait_until
+from cluster import Cluster, Member, free_address, page, wait_until
 from data_commands import SECONDS_MAX, Commands, numbered
 from lost_responses import reshard, stored
+from node import binary
 
 assert grpc_stubs.FOLDER, "importing it generates the stubs"
 pb = importlib.import_module("anabranch.v1.records_pb2")
@@ -52,14 +59,15 @@ def _keys(client, name):
     return Counter(record.get("PartitionKey") for records in shards for record in records)
 
 
-def _attempt(api, name, records, invocation):
+def _attempt(api, name, records, invocation, may_fail=False, before_send=lambda: None):
     def set_id(request, **_):
         request.headers["amz-sdk-invocation-id"] = str(uuid.UUID(int=invocation))
+        before_send()
 
     client = clients.kinesis(api)
     client.meta.events.register("before-send.kinesis.*", set_id)
     response = client.put_records(StreamName=name, Records=records)
-    assert response["FailedRecordCount"] == 0
+    assert may_fail or response["FailedRecordCount"] == 0
     return response["Records"]
 
 
@@ -182,6 +190,84 @@ def a_retry_through_any_node_is_stored_once_across_changes_of_strategy_and_shard
     reshard(client, name, is_split=False)
     retry_all_and_put()
     assert _keys(client, name) == {"hot": 160, None: 80}
+
+
+def attempts_through_all_nodes_that_race_with_a_change_of_strategy_store_each_record_once(start_cluster):
+    apis, start = start_cluster().apis(), threading.Barrier(4, timeout=SECONDS_MAX)
+    client = clients.kinesis(apis[0], attempts=10)
+    name = _create(client, "raced", BY_KEY)
+    arn = _summary(client, name)["StreamARN"]
+    Commands(apis[0]).output("stream", "limits", name, "--write-records", 100_000)
+    with ThreadPoolExecutor(3) as pool:
+        for call, strategy in enumerate([AUTO, BY_KEY] * 100, 1):
+            attempts = [pool.submit(_attempt, api, name, HOT, call, before_send=start.wait) for api in apis]
+            start.wait()
+            client.update_stream_record_distribution_strategy(StreamARN=arn, RecordDistributionStrategy=strategy)
+            assert attempts[0].result() == attempts[1].result() == attempts[2].result(), f"call {call}"
+    assert _keys(client, name) == {"hot": 200 * len(HOT)}
+
+
+@pytest.fixture
+def remote_gateway(tmp_path):
+    """A node with all roles, a node that is only a gateway, and the proxy between them."""
+    if lacking := proxies.lacking():
+        pytest.skip(lacking)
+    with proxies.Proxy() as proxy, ExitStack() as cleanup:
+        cluster = Cluster(tmp_path)
+        cleanup.callback(cluster.end)
+        subprocess.run([binary(), "key", "new", "--file", cluster.key_file], check=True)
+
+        def start(name, *options):
+            config, peer = tmp_path / f"{name}.toml", free_address()
+            advertised = proxy.door(name, peer)
+            config.write_text(f"""
+data_dir = "{tmp_path / name}"
+listen = "{free_address()}"
+encryption.key_file = "{cluster.key_file}"
+credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
+cluster = {{ peer_listen = "{peer}", advertise_peer = "{advertised}" }}
+""")
+            member = Member(
+                [binary(), "server", "--config", config, *options], tmp_path / name, cluster.log, advertised
+            )
+            servers.start(cluster, [member])
+            return member
+
+        near = start("near", "--bootstrap")
+        yield near, start("far", "--roles", "gateway", "--join", near.peer), proxy
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_encrypted", "changes_back"),
+    [
+        (BY_KEY, AUTO, False, False),
+        (AUTO, BY_KEY, False, False),
+        (AUTO, BY_KEY, True, False),
+        (BY_KEY, AUTO, False, True),
+    ],
+)
+def an_attempt_that_a_change_of_strategy_and_its_retry_overtake_stores_nothing(
+    remote_gateway, before, after, is_encrypted, changes_back
+):
+    near, far, proxy = remote_gateway
+    client, remote = clients.kinesis(near.api, attempts=10), clients.kinesis(far.api, attempts=10)
+    name = _create(client, "once", before)
+    if is_encrypted:
+        client.start_stream_encryption(StreamName=name, EncryptionType="KMS", KeyId="alias/aws/kinesis")
+    wait_until(lambda: _summary(remote, name) == _summary(client, name), "equal views")
+    remote.put_record(StreamName=name, PartitionKey="connects", Data=b"")
+    proxy.tell("stall", proxies.ALL, proxies.ALL)
+    with ThreadPoolExecutor() as pool:
+        delayed = pool.submit(_attempt, far.api, name, HOT, 1, may_fail=True)
+        wait_until(lambda: far.metric("anabranch_aws_requests_in_flight"), "the first attempt")
+        _switch(client, name, after)
+        retried = _attempt(near.api, name, HOT, 1)
+        if changes_back:
+            _switch(client, name, before)
+        proxy.heal()
+    assert _keys(client, name) == {"connects": 1, "hot": 40}
+    # On a slow machine, the stall outlasts the gateway's timeout.
+    assert delayed.result() == retried or all("ErrorCode" in result for result in delayed.result())
 
 
 def an_aggregating_producer_loses_nothing_while_the_strategy_changes(node, client, auto):

@@ -1,13 +1,15 @@
 //! Identities of records, and their lookup in closed shards (I13).
 
-use super::world::{World, context, named};
+use super::world::{FakeStorage, World, context, named};
+use crate::GatewayOptions;
 use anabranch_api::{ApiError, ErrorCode, Kinesis, Numbering, PutEntry, PutRecords, RequestContext};
-use anabranch_catalog::{IDEMPOTENCE_LEVEL, ReshardStep, SetDistribution, UpdateStreamMode};
+use anabranch_catalog::{FEATURE_LEVEL, IDEMPOTENCE_LEVEL, ReshardStep, SetDistribution, UpdateStreamMode};
 use anabranch_types::{
     HashKey, IDEMPOTENCE_WINDOW_MAX, PartitionKey, RecordDistribution, RequestId, ShardId, StreamMode, StreamUid,
     WriterId,
 };
 use bytes::Bytes;
+use std::sync::Arc;
 use std::time::Duration;
 
 const MIDDLE: u128 = 1 << 127;
@@ -110,7 +112,9 @@ async fn the_shards_of_the_former_distribution_are_queried_only_within_the_windo
 
 /// Makes a stream `AUTO` without the gateway's knowledge, and fences the group of its first shard.
 fn missed_change(shards: u32) -> World {
-    let mut world = World::new();
+    let storage = Arc::new(FakeStorage::default());
+    let mut world = World::of_groups(4, FEATURE_LEVEL, Arc::clone(&storage) as _, GatewayOptions::default());
+    world.storage = storage;
     let map = world.active("orders", shards);
     let (uid, now, mode, request) = (map.stream.uid, map.stream.created, StreamMode::OnDemand, RequestId(71));
     world.lag();
