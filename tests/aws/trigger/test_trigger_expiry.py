@@ -112,3 +112,30 @@ def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, library,
     gaps = [json.loads(line)["KinesisBatchInfo"] for line in worker.stdout.read_text().splitlines()[1:]]
     assert {gap["shardId"]: gap["afterSequenceNumber"] for gap in gaps} == {checkpointed: read, unstarted: None}
     assert worker.stderr.read_text().count("processing a shard") == 3
+
+
+def an_unavailable_shard_has_no_gap_within_a_longer_retention(start_node, library, tmp_path):
+    node = start_node("--groups=1", "--stream=orders:1")
+    run = Commands(node.api).output
+    run("stream", "retention", "orders", "48h")
+    run("put", "orders", "--key=k", stdin=b"read\nunread")
+    run("consume", "orders", "--group=app", "--count=1")
+    node.stop()
+    node.environment, jump = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}, tmp_path / "jump"
+    with (
+        _unavailable(node.restart().api, [shard_id(0)]) as api,
+        Endpoint() as endpoint,
+        Triggers(api, "orders", tmp_path) as triggers,
+    ):
+        triggers.commands.environment |= node.environment | {"CLOCK_JUMP_FILE": str(jump)}
+        worker = triggers.start(endpoint.option, "--lease-time=3600")
+
+        def has_checked_twice():
+            checks = worker.stderr.read_text().count("cannot check whether")
+            with jump.open("ab") as file:
+                file.write(bytes(2 * checks))
+            return checks > 1
+
+        worker.wait(has_checked_twice)
+        worker.stop()
+    assert "RecordsMayHaveExpired" not in worker.stdout.read_text()

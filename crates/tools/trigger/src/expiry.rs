@@ -46,6 +46,11 @@ impl Source {
         Source { client: client.clone(), stream: stream.arn, retention, unread_since }
     }
 
+    async fn current_retention(&self) -> Duration {
+        let stream = self.client.describe_stream(&self.stream).await.ok();
+        stream.and_then(|stream| Duration::try_from(stream.retention?).ok()).unwrap_or(self.retention)
+    }
+
     /// Where a gap would begin in a shard without a checkpoint. `None` if nothing can have expired.
     async fn overdue_start(&self, shard: &str, start: Start, now: SystemTime) -> Option<SystemTime> {
         let is_overdue = |time: &SystemTime| *time + self.retention < now;
@@ -113,7 +118,7 @@ impl Watch {
             None => None,
         };
         let from = overdue.unwrap_or(self.read_until).max(self.recorded_until);
-        if let Some(until) = self.gap_end(delivery, shard, from).await {
+        if let Some(until) = self.gap_end(delivery, shard, from, event.is_some() || is_at_tip).await {
             while !delivery.discards.record_gap(shard, self.last.as_ref(), from..until).await {
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
@@ -140,18 +145,29 @@ impl Watch {
     }
 
     /// Asks the shard, because the retention may have been raised after records expired.
-    async fn gap_end(&mut self, delivery: &Delivery, shard: &str, from: SystemTime) -> Option<SystemTime> {
+    async fn gap_end(
+        &mut self,
+        delivery: &Delivery,
+        shard: &str,
+        from: SystemTime,
+        advances: bool,
+    ) -> Option<SystemTime> {
         let now = delivery.now();
         let horizon = now - RETENTION_MIN;
         if from >= horizon || self.probe.is_some_and(|(at, oldest)| now < at + PROBE_LIFE && oldest + GAP_MARGIN < from)
         {
             return None;
         }
-        let oldest = delivery.source.first(shard, At::TrimHorizon(Here {})).await.unwrap_or_else(|error| {
+        let oldest = delivery.source.first(shard, At::TrimHorizon(Here {})).await;
+        if let Err(error) = &oldest {
             tracing::warn!(shard, %error, "cannot check whether unread records have expired");
-            None
-        });
-        let Some((position, arrival)) = oldest else { return Some(horizon + GAP_MARGIN) };
+            // The shard is asked again before the reading advances, so the retention is enough until then.
+            if !advances {
+                let horizon = now - Box::pin(delivery.source.current_retention()).await;
+                return (from < horizon).then(|| horizon + GAP_MARGIN);
+            }
+        }
+        let Ok(Some((position, arrival))) = oldest else { return Some(horizon + GAP_MARGIN) };
         self.probe = Some((now, arrival));
         (arrival > from && Some(position) > self.last).then(|| arrival.min(horizon) + GAP_MARGIN)
     }
