@@ -55,6 +55,24 @@ def a_gap_is_recorded_only_if_the_group_may_have_missed_records(start_node, libr
     assert set(streams) == {"raised", "split"} and streams.count("raised") == 1
 
 
+def a_gap_is_recorded_if_the_previous_worker_never_finished_a_record(start_node, library, tmp_path):
+    node = start_node("--groups=1", "--stream=orders:1")
+    with Endpoint() as endpoint, Triggers(node.api, "orders", tmp_path) as triggers:
+        options = endpoint.option, "--worker=only", "--lease-time=3600"
+        triggers.put("unfinished")
+        worker = triggers.start(*options)
+        worker.logged("the handler is unavailable")
+        worker.process.kill()
+        node.stop()
+        node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}
+        triggers.commands = Commands(node.restart().api)
+        worker.wait(lambda: not triggers.commands.output("tail", "orders", "--from=start", "--exit-at-end"))
+        triggers.put("fresh")
+        worker = triggers.start(*options)
+        assert endpoint.next().respond() == ["fresh"]
+        assert "RecordsMayHaveExpired" in worker.stdout.read_text()
+
+
 @contextmanager
 def _unavailable(api, shards):
     """A gRPC proxy that acts as a node without a quorum for `shards`: their reads fail, and their leases are silent."""

@@ -27,7 +27,7 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// Call it before joining. A new group has missed nothing, and the workers of a running one record their own gaps.
+    /// Call it before joining. Only a new group has missed nothing: another worker may hold expired records unfinished.
     pub async fn new(
         client: &Client,
         stream: proto::DescribeStreamSummaryResponse,
@@ -36,13 +36,13 @@ impl Source {
     ) -> Self {
         let request = proto::ListConsumerGroupsRequest { stream: stream_ref(&stream.arn) };
         let listed = client.call(request, |c, request| async move { c.groups().list_consumer_groups(request).await });
-        let was_stopped = match listed.await {
-            Ok(list) => list.groups.iter().any(|other| other.name == group && other.worker_count == 0),
+        let exists = match listed.await {
+            Ok(list) => list.groups.iter().any(|other| other.name == group),
             Err(_) => true,
         };
         let created = stream.created.and_then(|time| SystemTime::try_from(time).ok()).unwrap_or(UNIX_EPOCH);
         let retention = stream.retention.and_then(|time| Duration::try_from(time).ok()).unwrap_or(RETENTION_MIN);
-        let unread_since = if was_stopped { created } else { now };
+        let unread_since = if exists { created } else { now };
         Source { client: client.clone(), stream: stream.arn, retention, unread_since }
     }
 
