@@ -140,6 +140,12 @@ def a_record_that_gets_too_old_is_discarded(triggers, endpoint, failed):
     assert (document["requestContext"]["condition"], texts(document["payload"])) == ("RecordAgeExceeded", ["a"])
 
 
+def a_record_does_not_get_too_old_in_its_batching_window(triggers, endpoint):
+    triggers.start(endpoint.option, "--maximum-batching-window-in-seconds=30", "--maximum-record-age-in-seconds=30")
+    triggers.put("alone")
+    assert endpoint.next().respond() == ["alone"]
+
+
 def a_batch_waits_while_the_on_failure_stream_is_missing(triggers, endpoint, failed, client):
     worker = triggers.start(endpoint.option, NO_RETRY, "--batch-size=1", f"--on-failure-stream={failed}")
     client.delete_stream(StreamName=failed)

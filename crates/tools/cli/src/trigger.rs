@@ -124,6 +124,9 @@ impl TriggerArgs {
         consumer.start = self.from.at(times::now(&client, &self.stream).await?)?;
         consumer.worker_name = self.worker.unwrap_or(consumer.worker_name);
         consumer.lease_time = self.lease_time.map(Duration::from_secs);
+        let record_age_max = self.maximum_record_age_in_seconds.try_into().ok().map(Duration::from_secs);
+        // Records must not become too old while they wait for their batch to fill.
+        let window_max = record_age_max.map_or(Duration::MAX, |age| age / 2);
         let config = Config {
             target: match self.url {
                 Some(url) => Target::Url(Box::new(url), self.header.into_iter().collect(), authorities),
@@ -133,12 +136,12 @@ impl TriggerArgs {
             concurrency: self.concurrency.into(),
             batching: Batching {
                 records_max: self.batch_size.into(),
-                window: Duration::from_secs(self.maximum_batching_window_in_seconds),
+                window: Duration::from_secs(self.maximum_batching_window_in_seconds).min(window_max),
                 lanes: self.parallelization_factor.into(),
                 retries_max: self.maximum_retry_attempts.try_into().ok(),
                 bisects: self.bisect_batch_on_function_error,
             },
-            record_age_max: self.maximum_record_age_in_seconds.try_into().ok().map(Duration::from_secs),
+            record_age_max,
             reports_item_failures: self.report_batch_item_failures,
             filters: self.filter_criteria,
             on_failure_stream: self.on_failure_stream,
