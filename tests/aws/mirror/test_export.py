@@ -61,6 +61,30 @@ def a_time_range_selects_the_records(source, target, mirror, limited):
     assert target.read() == expected
 
 
+def exports_of_several_ranges_are_imported_only_oldest_first(source, target, mirror, tmp_path):
+    def load(folder, stream):
+        return (
+            "import",
+            tmp_path / folder,
+            f"--target={target.api}",
+            f"--target-stream={stream}",
+            "--state",
+            tmp_path / stream,
+        )
+
+    source.create().write()
+    middle = datetime.now(UTC).isoformat()
+    source.write().split(0)
+    for folder, options in {"old": ["--until", middle], "new": ["--from", middle], "all": []}.items():
+        mirror.output("export", STREAM, tmp_path / folder, "--source", source.api, *options)
+    mirror.output(*load("new", "reversed"))
+    for folder in ("old", "all"):
+        assert "would skip records" in mirror.error(*load(folder, "reversed"))
+    for folder in ("old", "new", "all"):
+        mirror.output(*load(folder, STREAM))
+    assert target.read() == source.written
+
+
 def an_unfinished_or_corrupt_export_is_not_imported(source, target, mirror):
     folder, export, load = _commands(mirror)
     source.create(1).write(rounds=3, keys=500)

@@ -180,6 +180,34 @@ impl Archive {
         Ok(archive)
     }
 
+    /// Fails if continuing from `state` could pass records that were never imported, as with another time range.
+    pub async fn check_continues(&self, state: &State) -> anyhow::Result<()> {
+        for (id, progress) in state.progress.iter().filter(|(id, _)| self.manifest.shards.contains_key(*id)) {
+            let is_passed = |record: &&Record| {
+                progress.done || progress.source.as_ref().is_some_and(|last| order(&record.number, last).is_le())
+            };
+            let mut reader = self.read(id, Position::resume(None, state.header.from_ms));
+            let (mut count, mut last) = (0, None);
+            loop {
+                let mut page = reader.next().await?;
+                let passed = page.records.iter().take_while(is_passed).count();
+                let is_end = page.is_last || page.is_tip || passed < page.records.len();
+                count += passed as u64;
+                last = page.records.drain(..passed).next_back().map(|record| record.number).or(last);
+                if is_end {
+                    break;
+                }
+            }
+            ensure!(
+                count == 0 || (last == progress.source && count <= progress.records),
+                "the target has been filled from another export, and continuing would skip records of {}. Import the \
+                 oldest export first, with a new --target-stream and a new state",
+                file_of(&self.directory, id).display()
+            );
+        }
+        Ok(())
+    }
+
     pub fn summary(&self) -> Summary {
         let retention_hours = self.manifest.retention_hours.into();
         Summary { identity: self.manifest.stream.clone(), retention_hours, ..Summary::default() }

@@ -119,6 +119,10 @@ impl Mirror {
             state.header.target.clone_from(&identity);
         }
         state.check_streams(path, &source.summary().identity, identity.as_ref())?;
+        if let Some(archive) = source.archive().filter(|_| !is_new) {
+            tracing::info!("checking that the export continues the earlier import");
+            archive.check_continues(&state).await?;
+        }
         let journal = RefCell::new(Journal::open(path, state)?);
         if let Sink::Stream(target) = &sink {
             target.claim(options.take_over).await?;

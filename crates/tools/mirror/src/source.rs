@@ -43,6 +43,10 @@ impl Source {
         if let Kind::Stream(stream) = &self.0 { Some(stream) } else { None }
     }
 
+    pub(crate) fn archive(&self) -> Option<&Archive> {
+        if let Kind::Archive(archive) = &self.0 { Some(archive) } else { None }
+    }
+
     pub(crate) fn summary(&self) -> Summary {
         match &self.0 {
             Kind::Stream(stream) => stream.summary.borrow().clone(),
