@@ -1,7 +1,9 @@
 """The mirror stops instead of guessing, and each error's advice works."""
 
+import re
 import shutil
 import threading
+from datetime import UTC, datetime
 
 import pytest
 from cluster import wait_until
@@ -28,6 +30,22 @@ def a_stale_corrupt_or_lost_state_repeats_and_skips_nothing(source, target, mirr
     assert "--take-over" in mirror.failure()
     assert mirror.catch_up("--take-over") == "copied 20 records, 1680 in all\n"
     assert (target.read(), target.ranges()) == (source.written, source.ranges())
+
+
+def a_take_over_needs_the_start_of_the_first_copy(source, target, mirror):
+    source.create(1).write(1).written.clear()
+    log = ending(
+        mirror.start(*mirror.arguments("run", "--exit-when-caught-up", "--from", datetime.now(UTC).isoformat())), 0
+    )
+    source.write(1)
+    mirror.catch_up()
+    source.write(1)
+    for start in ("start", "now"):
+        mirror.state.unlink()
+        assert "the exact --from" in mirror.failure("--take-over", "--from", start)
+    mirror.state.unlink()
+    mirror.catch_up("--take-over", "--from", re.search(r"--from (\S+)", log)[1])
+    assert target.read() == source.written
 
 
 def only_one_mirror_uses_a_state_or_a_target(source, target, mirror, tmp_path):

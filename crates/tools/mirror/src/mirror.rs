@@ -117,6 +117,9 @@ impl Mirror {
         };
         if is_new {
             state.header.target.clone_from(&identity);
+            if let Some(from_ms) = state.header.from_ms {
+                tracing::info!("this copy begins at --from {}", rfc3339(from_ms));
+            }
         }
         state.check_streams(path, &source.summary().identity, identity.as_ref())?;
         if let Some(archive) = source.archive().filter(|_| !is_new) {

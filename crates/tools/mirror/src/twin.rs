@@ -23,6 +23,8 @@ const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// Each side's clock may differ from ours by five minutes.
 const SKEW_MS_MAX: u64 = 600_000;
 const FOREIGN_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+const OTHER_START: &str = "the target begins with another record than this copy. If the first copy had a --from, move \
+    the state file away, and use --take-over with the exact --from that its first run logged";
 
 pub(crate) struct Twin<'a> {
     mirror: &'a Mirror,
@@ -118,6 +120,8 @@ impl<'a> Twin<'a> {
                 // The twin ends with a part of a batch. A node stores only prefixes, so gaps need a search.
                 let records = found.is_copied.iter().rposition(|is_copied| *is_copied).map_or(0, |at| at + 1);
                 if found.common < found.matched {
+                    let is_first = progress.source.is_none() && progress.pending.is_none();
+                    ensure!(!(is_first && self.target.stream.endpoint.is_anabranch.get()), OTHER_START);
                     progress.pending = Some(Pending { records, since_ms: 0 });
                 }
                 return Ok(());
@@ -125,7 +129,12 @@ impl<'a> Twin<'a> {
                 // Read ahead only as far as needed: 500 of the largest records are 5 GiB.
                 count *= 2;
             } else {
-                self.drop_extra(progress, &mut copies, found.matched)?;
+                match self.drop_extra(progress, &mut copies, found.matched) {
+                    Err(error) if self.mirror.options.take_over && progress.source.is_none() => {
+                        return Err(error.context(OTHER_START));
+                    }
+                    result => result?,
+                }
             }
         }
     }
