@@ -3,6 +3,7 @@
 import re
 import shutil
 import threading
+import time
 from datetime import UTC, datetime
 
 import pytest
@@ -227,6 +228,23 @@ def a_target_that_was_rolled_back_is_noticed_and_filled_again(source, mirror, st
     assert Stream(node.api).read() == source.written
 
 
+def a_source_that_was_rolled_back_stops_the_mirror(target, mirror, start_node, tmp_path):
+    node = start_node("--groups=1", f"--stream={target.name}:1", data_dir=tmp_path / "primary")
+    node.stop()
+    snapshot = shutil.copytree(node.data_dir, tmp_path / "snapshot")
+    mirror.source = node.start().api
+    lost, written = Stream(node.api).write(20), time.time()
+    mirror.catch_up()
+    node.stop()
+    node.data_dir = snapshot
+    mirror.source = node.start().api
+    wait_until(lambda: time.time() > written + 1, "a later second of arrival")
+    for rounds in (1, 40):
+        Stream(node.api).write(rounds)
+        assert "was rolled back" in mirror.failure()
+    assert target.read() == lost.written
+
+
 def _expire(source, proxy):
     """Hides the records and the closed shards that the source has now."""
     records = {record["SequenceNumber"] for shard in source.shards() for record in source.records(shard["ShardId"])}
@@ -262,6 +280,19 @@ def expired_records_and_shards_stop_the_mirror_until_the_gap_is_accepted(source,
         assert "expired unread" in mirror.failure()
     mirror.catch_up("--skip-expired")
     assert target.read() == source.written
+
+
+def a_retention_that_was_lower_between_two_runs_is_a_gap(source, mirror, kinesis_proxy):
+    source.create(1).write().update("increase_stream_retention_period", RetentionPeriodHours=168)
+    proxy = kinesis_proxy(source.api)
+    mirror.source = proxy.api
+    mirror.catch_up()
+    proxy.hours_ahead = 30
+    mirror.catch_up()
+    _expire(source.write(), proxy)
+    proxy.hours_ahead = 60
+    assert "expired unread" in mirror.failure()
+    mirror.catch_up("--skip-expired")
 
 
 def an_idle_shard_whose_last_record_has_expired_is_no_gap(source, target, mirror, kinesis_proxy):

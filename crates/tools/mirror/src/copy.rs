@@ -2,24 +2,36 @@
 
 use crate::archive;
 use crate::mirror::{Mirror, Sink};
-use crate::reader::Position;
+use crate::reader::{Position, Reader};
 use crate::record::{Record, millis, rfc3339};
+use crate::retry::has_code;
 use crate::source::Pages;
 use crate::state::{Entry, Progress};
-use crate::stream::HOUR_MS;
+use crate::stream::{HOUR_MS, Stream};
 use crate::twin::Twin;
+use anabranch_types::SequenceNumber;
 use anyhow::ensure;
 
 /// An idle shard's progress is saved this often, so that a restart does not take it for expired.
 const IDLE_SAVE_MS: u64 = 60_000;
 /// A busy shard has caught up once it has copied a record that arrived this long after the start.
 const CAUGHT_UP_MARGIN_MS: u64 = 3000;
+/// No node is restored from a snapshot within a shorter pause between two records.
+const ROLLBACK_MS_MIN: u64 = 10_000;
+const RETENTION_HOURS_MIN: u64 = 24;
 
 impl Mirror {
     /// Returns when the shard has ended, or the run needs no more of it.
     pub(crate) async fn copy(&self, shard: &str) -> anyhow::Result<()> {
         let _running = self.running.acquire().await?;
         let mut progress = self.journal.borrow().state.progress[shard].clone();
+        if let Some((stream, last)) = self.last_of_node(&progress) {
+            Box::pin(check_rollback(stream, shard, last)).await?;
+            // If that record is missing although it is within the retention, the retention was lower for a while.
+            if last.arrival_s * 1000 > stream.horizon_ms() {
+                progress.retention_hours = progress.retention_hours.min(RETENTION_HOURS_MIN);
+            }
+        }
         let id = progress.twin.clone().unwrap_or_default();
         let mut twin = self.target().map(|target| Twin::new(self, target, shard, &id));
         if let Some(twin) = &mut twin {
@@ -35,6 +47,11 @@ impl Mirror {
         loop {
             let mut page = pages.next().await?;
             self.check_expiry(shard, &mut progress).await?;
+            if let Some(((stream, last), next)) = self.last_of_node(&progress).zip(page.records.first())
+                && next.arrival_ms > last.arrival_s * 1000 + ROLLBACK_MS_MIN
+            {
+                Box::pin(check_rollback(stream, shard, last)).await?;
+            }
             let end = until_ms.and_then(|until| page.records.iter().position(|record| record.arrival_ms >= until));
             page.records.truncate(end.unwrap_or(usize::MAX));
             if let Some(twin) = &mut twin {
@@ -65,6 +82,12 @@ impl Mirror {
                 shown.covered_ms = progress.covered_ms;
             }
         }
+    }
+
+    /// The source and the number of its last copied record, if the source is a node.
+    fn last_of_node(&self, progress: &Progress) -> Option<(&Stream, SequenceNumber)> {
+        let stream = self.source.stream().filter(|stream| stream.endpoint.is_anabranch.get())?;
+        Some((stream, SequenceNumber::parse(progress.source.as_ref()?).ok()?))
     }
 
     async fn export(&self, shard: &str, progress: &mut Progress, records: &[Record]) -> anyhow::Result<()> {
@@ -114,4 +137,20 @@ impl Mirror {
         (progress.covered_ms, progress.pending) = (horizon_ms + IDLE_SAVE_MS, None);
         Ok(())
     }
+}
+
+/// A node on a disk snapshot issues its counters again, and a read after `last` passes those new records.
+async fn check_rollback(stream: &Stream, shard: &str, last: SequenceNumber) -> anyhow::Result<()> {
+    let later = match Reader::new(stream, shard, Position::Time((last.arrival_s + 1) * 1000)).first().await {
+        // That time is still in the future.
+        Err(error) if has_code(&error, "InvalidArgumentException") => None,
+        later => later?,
+    };
+    let number = later.and_then(|record| SequenceNumber::parse(&record.number).ok());
+    ensure!(
+        number.is_none_or(|later| later.arrival_s <= last.arrival_s || later.counter > last.counter),
+        "the source was rolled back, as by a disk snapshot, so continuing would skip its newer records. Keep this \
+         copy, which has records that the source lost. Start another with a new state and an empty target"
+    );
+    Ok(())
 }
