@@ -312,6 +312,23 @@ tests:
               runbook: docs/operations/runbook.md#anabranchchannelrecordsexpired
       - {alertname: AnabranchChannelRecordsExpired, eval_time: 85m}
 
+  - name: an expiry during a stop of the cluster is reported, and an earlier one is not repeated
+    interval: 1m
+    input_series:
+      - series: anabranch_channel_expired_until_timestamp_seconds{job="anabranch", stream="orders", channel="archive"}
+        values: 0x19 _x100 5000x80
+      - series: anabranch_channel_expired_until_timestamp_seconds{job="anabranch", stream="orders", channel="earlier"}
+        values: 0x9 300x9 _x100 300x80
+    alert_rule_test:
+      - alertname: AnabranchChannelRecordsExpired
+        eval_time: 121m
+        exp_alerts:
+          - exp_labels: {job: anabranch, stream: orders, channel: archive, severity: critical}
+            exp_annotations:
+              summary: Records of stream orders expired before channel archive delivered them.
+              runbook: docs/operations/runbook.md#anabranchchannelrecordsexpired
+      - {alertname: AnabranchChannelRecordsExpired, eval_time: 190m}
+
   - name: an old backup is reported until the next one, whichever node knows of it
     interval: 1m
     input_series:

@@ -150,11 +150,14 @@ groups:
           summary: Channel {{ $labels.channel }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind.
           runbook: docs/operations/runbook.md#anabranchchannellagging
 
-      # The series moves between nodes with the leader of the coordination group.
+      # The series moves between nodes with the leader of the coordination group. After a long stop, its first sample
+      # already has the expiry, so the second comparison is with the time before the stop.
       - alert: AnabranchChannelRecordsExpired
         expr: >-
           max by (job, namespace, stream, channel) (anabranch_channel_expired_until_timestamp_seconds{job="anabranch"})
           > min by (job, namespace, stream, channel) (min_over_time(anabranch_channel_expired_until_timestamp_seconds{job="anabranch"}[1h]))
+          or max by (job, namespace, stream, channel) (anabranch_channel_expired_until_timestamp_seconds{job="anabranch"})
+          > max by (job, namespace, stream, channel) (max_over_time(anabranch_channel_expired_until_timestamp_seconds{job="anabranch"}[15d:5m] offset 1h))
         labels: {severity: critical}
         annotations:
           summary: Records of stream {{ $labels.stream }} expired before channel {{ $labels.channel }} delivered them.
