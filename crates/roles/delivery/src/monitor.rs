@@ -5,7 +5,7 @@ use crate::limits::MONITOR_INTERVAL;
 use crate::{Delivery, channels, shard_io};
 use anabranch_api::{ApiError, ChannelDelivery};
 use anabranch_catalog::CHANNELS_LEVEL;
-use anabranch_channel::{Command, Progress};
+use anabranch_channel::{Command, Cursor, Progress, Totals};
 use anabranch_gateway::ChannelHandle;
 use anabranch_metric_store::KinesisMetric;
 use parking_lot::Mutex;
@@ -67,6 +67,7 @@ async fn measure(delivery: &Delivery) -> Vec<(ChannelHandle, ChannelDelivery)> {
         let newest = gateway.newest_map().await;
         let Some(channel) = gateway.channel(newest.as_ref().unwrap_or(&map), key) else { continue };
         if newest.is_ok() {
+            add_missing(delivery, &channel, &progress).await;
             remove_expired(delivery, &channel, &progress).await;
         }
         let status = channel.status(&progress).await;
@@ -74,6 +75,20 @@ async fn measure(delivery: &Delivery) -> Vec<(ChannelHandle, ChannelDelivery)> {
         measured.push((channel, status));
     }
     measured
+}
+
+/// Gives a cursor to each closed shard that no gateway has reached. It would otherwise expire without a report.
+async fn add_missing(delivery: &Delivery, channel: &ChannelHandle, progress: &Progress) {
+    for shard in channel.map.shards() {
+        if shard.is_open() || progress.cursors.contains_key(&shard.epoch()) {
+            continue;
+        }
+        let cursor = Some(Cursor { version: delivery.env.random.u64(), ..channel.first_cursor(shard) });
+        let add = Command::Swap { shard: shard.epoch(), expected: None, cursor, added: Totals::default() };
+        if delivery.gateway.change_progress(channel.key(), add).await != Ok(true) {
+            return;
+        }
+    }
 }
 
 async fn remove_expired(delivery: &Delivery, channel: &ChannelHandle, progress: &Progress) {

@@ -6,6 +6,7 @@ use anabranch_catalog::Shard;
 use anabranch_channel::{Cursor, Progress, Stage, utc};
 use anabranch_cluster::ReadRequest;
 use anabranch_types::Timestamp;
+use anabranch_types::limits::RETENTION_DEFAULT;
 use std::time::Duration;
 
 /// Shards that are read at the same time.
@@ -17,6 +18,7 @@ impl ChannelHandle {
     pub async fn status(&self, progress: &Progress) -> ChannelDelivery {
         let cursor = |shard: &Shard| progress.cursors.get(&shard.epoch()).copied().unwrap_or(self.first_cursor(shard));
         let mut shards: Vec<_> = self.map.shards().iter().map(|shard| (shard, cursor(shard))).collect();
+        shards.retain(|(_, cursor)| cursor.stage != Stage::Finished);
         shards.sort_by_key(|(_, cursor)| cursor.since);
         let (now, deadline) = (self.gateway.now(), self.deadline());
         let mut oldest = now;
@@ -29,14 +31,20 @@ impl ChannelHandle {
             }
             oldest = futures::future::join_all(reads).await.into_iter().flatten().fold(oldest, Timestamp::min);
         }
-        // During an outage of the store, no step gets far enough to log an expiry.
-        let (mut totals, horizon) = (progress.totals, now.minus(self.map.stream.retention));
+        // During an outage of the store, no step gets far enough to log an expiry. The retention may have been raised
+        // since, so check every cursor that is older than the shortest one.
+        let (mut totals, horizon) = (progress.totals, now.minus(self.map.stream.retention.min(RETENTION_DEFAULT)));
         for (shard, cursor) in &shards {
-            if oldest.max(cursor.since) >= horizon || self.gateway.env.clock.monotonic() >= deadline {
+            if cursor.since >= horizon || self.gateway.env.clock.monotonic() >= deadline {
                 break;
             }
             // An old cursor alone proves no loss: the cluster may have been stopped.
-            if let Ok(tip) = self.probe(shard, cursor.next).await {
+            let Ok(tip) = self.probe(shard, cursor.next).await else { continue };
+            let may_have_lost = match cursor.stage {
+                Stage::Uploading(range) => range.arrival < tip.visible_from,
+                _ => tip.newest.is_none_or(|newest| newest >= cursor.next),
+            };
+            if may_have_lost {
                 totals.include(cursor.expiry(tip.visible_from));
             }
         }
