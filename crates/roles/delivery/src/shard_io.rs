@@ -1,7 +1,6 @@
 //! Connects a step to the cluster and the store, and reports what it has done.
 
 use crate::Delivery;
-use crate::batch::{Batch, Layout};
 use crate::step::{Io, Stop};
 use anabranch_api::{ApiError, Record};
 use anabranch_catalog::Shard;
@@ -15,6 +14,10 @@ use anabranch_types::{Counter, ShardId, StorageClass};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
+
+/// The name of the empty object that tests the store. Some readers fail on a data file without records, but skip this
+/// one as they skip Hadoop's `_SUCCESS`.
+const WRITE_TEST: &str = "_write-test";
 
 /// The client for each [`Object`] of a channel, from its first use on.
 pub(crate) type Buckets = [OnceCell<Bucket>; 2];
@@ -37,17 +40,28 @@ pub(crate) struct ShardIo<'a> {
 
 impl ShardIo<'_> {
     /// Checks that this node has recovered. A step does not show that if another gateway has done its work.
-    pub async fn repeat_failed(&self, layout: Layout) -> Result<(), Stop> {
+    pub async fn repeat_failed(&self) -> Result<(), Stop> {
         let read = self.failed.lock().read.take();
         if let Some((shard, from)) = read {
             ShardIo { shard: &shard, ..*self }.read(from).await?;
         }
         for object in Object::ALL {
             let Some((shard, from, range)) = self.failed.lock().writes[object as usize] else { continue };
-            // Only a write tests the right to write. This object has no records, and a key of its own.
-            let empty = Batch::new(layout).finish()[object as usize].clone();
-            ShardIo { shard: &shard, ..*self }.put(object, from, Range { token: 0, ..range }, empty).await?;
+            // Only a write tests the right to write.
+            let io = ShardIo { shard: &shard, ..*self };
+            let (bucket, mut key) = io.locate(object, from, range).await?;
+            key.replace_range(key.rfind('/').map_or(0, |slash| slash + 1).., WRITE_TEST);
+            let written = io.write(object, bucket, &key, Bytes::new()).await;
+            written.map_err(|cause| io.store_failed(object, from, range, &cause))?;
         }
+        Ok(())
+    }
+
+    async fn write(&self, object: Object, bucket: &Bucket, key: &str, body: Bytes) -> Result<(), String> {
+        let class =
+            if object == Object::Records { self.channel.settings().storage_class } else { StorageClass::Standard };
+        bucket.put(key, body, class).await?;
+        self.failed.lock().writes[object as usize] = None;
         Ok(())
     }
 
@@ -107,11 +121,7 @@ impl Io for ShardIo<'_> {
 
     async fn put(&self, object: Object, from: Counter, range: Range, body: Bytes) -> Result<(), Stop> {
         let (bucket, key) = self.locate(object, from, range).await?;
-        let class =
-            if object == Object::Records { self.channel.settings().storage_class } else { StorageClass::Standard };
-        bucket.put(&key, body, class).await.map_err(|cause| self.store_failed(object, from, range, &cause))?;
-        self.failed.lock().writes[object as usize] = None;
-        Ok(())
+        self.write(object, bucket, &key, body).await.map_err(|cause| self.store_failed(object, from, range, &cause))
     }
 }
 

@@ -149,7 +149,7 @@ impl Worker {
         }
         if clears && result.is_ok() {
             let _slot = self.slots.all.acquire().await;
-            result = io.repeat_failed(layout).await.and(result);
+            result = io.repeat_failed().await.and(result);
         }
         (shard.epoch(), result)
     }
