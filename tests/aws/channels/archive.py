@@ -18,8 +18,8 @@ from data_commands import SECONDS_MAX
 pb = importlib.import_module("anabranch.v1.channels_pb2")
 rpc = importlib.import_module("anabranch.v1.channels_pb2_grpc")
 OWNER = "000000000000"
-# In the key of the object with which a gateway tests the store.
-EMPTY_TOKEN = "0" * 16
+# The name of the object with which a gateway tests the store.
+WRITE_TEST = "_write-test"
 
 
 def shifted_clock(directory, hours):

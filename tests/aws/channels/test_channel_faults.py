@@ -2,6 +2,7 @@
 
 import gzip
 import hashlib
+import re
 import threading
 from types import SimpleNamespace
 
@@ -9,7 +10,7 @@ import clients
 import corruption
 import pytest
 from archive import (
-    EMPTY_TOKEN,
+    WRITE_TEST,
     Store,
     create_channel,
     create_stream,
@@ -30,6 +31,19 @@ def _put(api, number, stream="orders"):
 
 def _set_freshness(api, arn, seconds):
     clients.kinesis(api).update_channel(ChannelARN=arn, S3DestinationConfiguration={"DataFreshnessInSeconds": seconds})
+
+
+@pytest.fixture
+def restart(tmp_path, monkeypatch):
+    """Restarts a node with its clock `hours` ahead."""
+
+    def restart(node, store, hours, is_down=False):
+        node.stop()
+        node.environment, store.is_down = store.variables | shifted_clock(tmp_path, hours), is_down
+        shift_signatures(monkeypatch, hours)
+        node.restart()
+
+    return restart
 
 
 @pytest.mark.parametrize("is_logged", [False, True])
@@ -92,18 +106,12 @@ def the_failure_of_one_gateway_shows_until_that_gateway_can_write(make_cluster):
 
         broken.is_down = False
         wait_for_delivery(api, arn, lambda own: not own.failure)
-        assert [(key[-16:], body) for key, body in broken.objects.items()] == [(EMPTY_TOKEN, b"")]
+        assert [(key.split("/")[-1], body) for key, body in broken.objects.items()] == [(WRITE_TEST, b"")]
         assert store.numbers("/kinesis-channel/") == list(range(200))
 
 
 @pytest.mark.parametrize("key_returns", [True, False])
-def a_record_waits_for_its_key_until_just_before_it_expires(key_returns, start_node, tmp_path, monkeypatch):
-    def restart(hours):
-        node.stop()
-        node.environment, store.is_down = store.variables | shifted_clock(tmp_path, hours), False
-        shift_signatures(monkeypatch, hours)
-        node.restart()
-
+def a_record_waits_for_its_key_until_just_before_it_expires(key_returns, start_node, tmp_path, restart):
     with Store() as store:
         node, store.is_down = start_node(environment=store.variables), True
         client = clients.kinesis(node.api)
@@ -117,27 +125,76 @@ def a_record_waits_for_its_key_until_just_before_it_expires(key_returns, start_n
             wait_active(client, "orders")
             _put(node.api, number)
         away = (node.data_dir / "master-keys").rename(tmp_path / "away")
-        restart(23)
+        restart(node, store, 23)
         wait_for_delivery(node.api, arn, lambda own: "refers to key" in own.failure)
         assert store.numbers("orders") == [0] and "expired" not in reason(node.api, arn)
 
         if key_returns:
             away.rename(node.data_dir / "master-keys")
-        restart(23.8)
+        restart(node, store, 23.8)
         wait_for_delivery(node.api, arn, lambda own: not own.failure and not own.lag_millis)
         assert store.numbers("orders") == ([0, 1, 2, 3, 4] if key_returns else [0, 2, 4])
         assert reason(node.api, arn) is None if key_returns else "undecryptable" in reason(node.api, arn)
 
 
+def a_loss_during_an_outage_still_shows_after_the_retention_is_raised(start_node, restart):
+    with Store() as store:
+        node, store.is_down = start_node("--no-limits", environment=store.variables), True
+        create_stream(node.api, "orders")
+        arn = create_channel(node.api, "orders")
+        _put(node.api, 0)
+        wait_for_delivery(node.api, arn, lambda own: own.failure)
+        restart(node, store, 25, is_down=True)
+        wait_until(lambda: "expired undelivered" in reason(node.api, arn), "the loss")
+        clients.kinesis(node.api).increase_stream_retention_period(StreamName="orders", RetentionPeriodHours=48)
+        assert "expired undelivered" in reason(node.api, arn)
+
+
+def _add_gateway(fleet, store, tmp_path):
+    data, gateway = fleet.nodes["data"], fleet.configure("gateway", "gateway")
+    with (tmp_path / "gateway.toml").open("a") as file:
+        file.write('[channels]\nbuckets = ["lake"]\naccess_key = "STOREKEY"\nsecret_key = "store-secret"\n')
+        file.write(f'endpoint = "{store.variables["ANABRANCH_S3_ENDPOINT"]}"\n')
+    fleet.start("gateway")
+    fleet.wait_ready()
+    return data, gateway
+
+
+def a_shard_that_expires_before_any_gateway_reaches_it_is_reported(make_fleet, tmp_path, monkeypatch):  # noqa: F811
+    held, released = set(), threading.Event()
+    with Store() as store:
+        store.before_put = lambda key: held.add(key) or released.wait()
+        fleet = make_fleet({"data": "metadata,storage"})
+        data, gateway = _add_gateway(fleet, store, tmp_path)
+        client = clients.kinesis(gateway.api)
+        try:
+            for stream in ("a", "b", "c", "d", "orders"):
+                if stream == "orders":
+                    wait_until(lambda: len(held) == 4, "a hanging upload in every slot")
+                create_stream(gateway.api, stream)
+                arn = create_channel(gateway.api, stream)
+                _put(gateway.api, 0, stream)
+            client.update_account_settings(MinimumThroughputBillingCommitment={"Status": "ENABLED"})
+            client.update_stream_warm_throughput(StreamName="orders", WarmThroughputMiBps=8)
+            wait_until(lambda: len(client.list_shards(StreamName="orders")["Shards"]) == 12, "the splits")
+            fleet.cluster.kill_all()
+        finally:
+            released.set()
+
+        data.place = gateway.place = SimpleNamespace(environment=shifted_clock(tmp_path, 25))
+        shift_signatures(monkeypatch, 25)
+        fleet.start("data")
+        wait_until(lambda: "removed expired shards" in (tmp_path / "data.log").read_text(), "the end of the parents")
+        wait_until(lambda: re.search("may have expired.*orders", (tmp_path / "data.log").read_text()), "a report")
+        fleet.start("gateway")
+        fleet.wait_ready()
+        assert "expired undelivered" in reason(gateway.api, arn)
+
+
 def a_stop_for_longer_than_the_retention_reports_only_a_real_loss(make_fleet, tmp_path, monkeypatch):  # noqa: F811
     with Store() as store:
         fleet, arns = make_fleet({"data": "metadata,storage"}), {}
-        data, gateway = fleet.nodes["data"], fleet.configure("gateway", "gateway")
-        with (tmp_path / "gateway.toml").open("a") as file:
-            file.write('[channels]\nbuckets = ["lake"]\naccess_key = "STOREKEY"\nsecret_key = "store-secret"\n')
-            file.write(f'endpoint = "{store.variables["ANABRANCH_S3_ENDPOINT"]}"\n')
-        fleet.start("gateway")
-        fleet.wait_ready()
+        data, gateway = _add_gateway(fleet, store, tmp_path)
         for stream in ("whole", "lost"):
             create_stream(gateway.api, stream)
             arns[stream] = create_channel(gateway.api, stream)
@@ -152,6 +209,7 @@ def a_stop_for_longer_than_the_retention_reports_only_a_real_loss(make_fleet, tm
         fleet.start("data")
         wait_until(lambda: "expired buckets dropped" in (tmp_path / "data.log").read_text(), "the first expiry")
         wait_until(lambda: not data.metric("anabranch_storage_buckets"), "the expiry in every group")
+        wait_until(lambda: data.metric("anabranch_channel_expired_until_timestamp_seconds"), "the loss in the metrics")
         fleet.start("gateway")
         fleet.wait_ready()
         _set_freshness(gateway.api, arns["lost"], 10)

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import clients
 import duckdb
 import fsspec
-from archive import EMPTY_TOKEN, create_channel, create_stream, reason, wait_for_delivery
+from archive import WRITE_TEST, create_channel, create_stream, reason, wait_for_delivery
 from cluster import wait_until
 from data_commands import Commands, numbered
 from seaweed import BUCKET, Seaweed
@@ -123,5 +123,5 @@ def duckdb_finds_each_record_once_after_kills_a_pause_a_split_and_an_outage(make
             db.register_filesystem(Objects(store))
             rows = db.sql("SELECT n FROM read_json('seaweed://orders/*/*.json.zst') ORDER BY n").fetchall()
         assert [number for (number,) in rows] == list(range(writer.count))
-        objects = [key for key in store.objects() if not key.endswith(f"-{EMPTY_TOKEN}.json.zst")]
+        objects = [key for key in store.objects() if not key.endswith(WRITE_TEST)]
         assert (status.delivered_records, status.delivered_objects) == (writer.count, len(objects))
