@@ -245,6 +245,18 @@ def a_source_that_was_rolled_back_stops_the_mirror(target, mirror, start_node, t
     assert target.read() == lost.written
 
 
+def a_source_that_was_restored_to_before_a_split_stops_the_mirror(source, target, mirror, start_node, tmp_path):
+    source.create(1).write(1)
+    mirror.output("backup", "create", tmp_path / "backup", "--endpoint", source.api)
+    source.split(0)
+    mirror.catch_up()
+    mirror.source = start_node("--groups=1", f"--key-file={tmp_path}/source/master-keys", data_dir=tmp_path / "new").api
+    mirror.output("backup", "restore", tmp_path / "backup", "--endpoint", mirror.source)
+    Stream(mirror.source).write(1).split(0)
+    assert "as after a restore" in mirror.failure()
+    assert target.read() == source.written
+
+
 def _expire(source, proxy):
     """Hides the records and the closed shards that the source has now."""
     records = {record["SequenceNumber"] for shard in source.shards() for record in source.records(shard["ShardId"])}

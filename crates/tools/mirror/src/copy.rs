@@ -11,6 +11,7 @@ use crate::stream::{HOUR_MS, Stream};
 use crate::twin::Twin;
 use anabranch_types::SequenceNumber;
 use anyhow::ensure;
+use futures::{StreamExt, TryStreamExt};
 
 /// An idle shard's progress is saved this often, so that a restart does not take it for expired.
 const IDLE_SAVE_MS: u64 = 60_000;
@@ -19,6 +20,8 @@ const CAUGHT_UP_MARGIN_MS: u64 = 3000;
 /// No node is restored from a snapshot within a shorter pause between two records.
 const ROLLBACK_MS_MIN: u64 = 10_000;
 const RETENTION_HOURS_MIN: u64 = 24;
+const START_ANOTHER: &str =
+    "Keep this copy, which has the records that the source lost. Start another with a new state and an empty target";
 
 impl Mirror {
     /// Returns when the shard has ended, or the run needs no more of it.
@@ -82,6 +85,25 @@ impl Mirror {
                 shown.covered_ms = progress.covered_ms;
             }
         }
+    }
+
+    /// A restore from a backup that precedes a reshard opens shards again that the mirror no longer reads.
+    pub(crate) async fn check_finished_shards(&self) -> anyhow::Result<()> {
+        let Some(stream) = self.source.stream().filter(|stream| stream.endpoint.is_anabranch.get()) else {
+            return Ok(());
+        };
+        let listed = stream.list().await?;
+        let mut finished = self.journal.borrow().state.progress.clone();
+        let from_ms = self.journal.borrow().state.header.from_ms;
+        finished.retain(|id, progress| progress.done && listed.contains_key(id));
+        let checks = futures::stream::iter(finished).map(|(id, progress)| async move {
+            ensure!(
+                Reader::new(stream, &id, Position::resume(progress.source.as_ref(), from_ms)).first().await?.is_none(),
+                "the source's {id} has new records although it had ended, as after a restore. {START_ANOTHER}"
+            );
+            anyhow::Ok(())
+        });
+        checks.buffer_unordered(16).try_collect().await
     }
 
     /// The source and the number of its last copied record, if the source is a node.
@@ -149,8 +171,7 @@ async fn check_rollback(stream: &Stream, shard: &str, last: SequenceNumber) -> a
     let number = later.and_then(|record| SequenceNumber::parse(&record.number).ok());
     ensure!(
         number.is_none_or(|later| later.arrival_s <= last.arrival_s || later.counter > last.counter),
-        "the source was rolled back, as by a disk snapshot, so continuing would skip its newer records. Keep this \
-         copy, which has records that the source lost. Start another with a new state and an empty target"
+        "the source was rolled back, as by a disk snapshot, so continuing would skip its newer records. {START_ANOTHER}"
     );
     Ok(())
 }

@@ -187,6 +187,7 @@ impl Mirror {
     }
 
     async fn schedule(self: &Rc<Self>, tasks: &mut JoinSet<anyhow::Result<()>>) -> anyhow::Result<()> {
+        Box::pin(self.check_finished_shards()).await?;
         let mut started = BTreeSet::new();
         loop {
             // Only a listing after the last task's end is sure to have that shard's children.
