@@ -137,6 +137,28 @@ def a_record_waits_for_its_key_until_just_before_it_expires(key_returns, start_n
         assert reason(node.api, arn) is None if key_returns else "undecryptable" in reason(node.api, arn)
 
 
+def a_gateway_without_the_key_leaves_expiring_records_to_the_others(make_cluster, tmp_path, monkeypatch):
+    with Store() as store:
+        place, store.is_down = SimpleNamespace(environment=store.variables, data=None, proxy=None), True
+        cluster = make_cluster().start_at([place] * 3, "other:1")
+        api, command = cluster.running()[0].api, cluster.running()[2].start_command
+        client = clients.kinesis(api)
+        create_stream(api, "orders")
+        arn = create_channel(api, "orders")
+        cluster.groups += 1  # The coordination group.
+        client.start_stream_encryption(StreamName="orders", EncryptionType="KMS", KeyId="alias/aws/kinesis")
+        wait_active(client, "orders")
+        Commands(api).output("put", "orders", "--key-field", "k", stdin=numbered(range(200)))
+        cluster.kill_all()
+
+        command[command.index("--key-file") + 1] = str(tmp_path / "missing")
+        place.environment, store.is_down = store.variables | shifted_clock(tmp_path, 23.8), False
+        shift_signatures(monkeypatch, 23.8)
+        cluster.start_all()
+        status = wait_for_delivery(api, arn, lambda own: own.delivered_records and not own.lag_millis)
+        assert status.delivered_records == 200 and store.numbers("orders") == list(range(200))
+
+
 def a_loss_during_an_outage_still_shows_after_the_retention_is_raised(start_node, restart):
     with Store() as store:
         node, store.is_down = start_node("--no-limits", environment=store.variables), True

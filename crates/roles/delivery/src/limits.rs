@@ -18,6 +18,8 @@ pub(crate) const UPLOAD_MARGIN: Duration = Duration::from_secs(2);
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(3);
 /// How often a worker looks for shards that another gateway fails to deliver.
 pub(crate) const STANDBY_INTERVAL: Duration = Duration::from_secs(5);
+/// A gateway skips undecryptable records only after it has failed this long, so that one with the key can take over.
+pub(crate) const SKIP_DELAY: Duration = Duration::from_secs(60);
 /// How often the cursor of an idle shard records that no record is waiting.
 pub(crate) const IDLE_INTERVAL: Duration = Duration::from_secs(600);
 pub(crate) const MONITOR_INTERVAL: Duration = Duration::from_secs(5);

@@ -1,6 +1,7 @@
 //! Connects a step to the cluster and the store, and reports what it has done.
 
 use crate::Delivery;
+use crate::limits::SKIP_DELAY;
 use crate::step::{Io, Stop};
 use anabranch_api::{ApiError, Record};
 use anabranch_catalog::Shard;
@@ -13,6 +14,7 @@ use anabranch_s3::{Bucket, Presence};
 use anabranch_types::{Counter, ShardId, StorageClass};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use std::time::Duration;
 use tokio::sync::OnceCell;
 
 /// The name of the empty object that tests the store. Some readers fail on a data file without records, but skip this
@@ -26,6 +28,8 @@ pub(crate) type Buckets = [OnceCell<Bucket>; 2];
 #[derive(Default)]
 pub(crate) struct Failed {
     read: Option<(Shard, Counter)>,
+    /// The first failed read since the store last failed. Until then, no other gateway could take over.
+    first_read: Option<Duration>,
     /// For each [`Object`], unless one was stored since.
     writes: [Option<(Shard, Counter, Range)>; 2],
 }
@@ -80,6 +84,7 @@ impl ShardIo<'_> {
 
     fn store_failed(&self, object: Object, from: Counter, range: Range, cause: &str) -> Stop {
         self.failed.lock().writes[object as usize] = Some((*self.shard, from, range));
+        self.failed.lock().first_read = None;
         self.channel.record(&[(Metric::DeliverySuccess, 0)]);
         Stop::Store(format!("cannot write to bucket {}: {cause}", object.bucket(self.channel.settings()).name))
     }
@@ -95,7 +100,10 @@ impl Io for ShardIo<'_> {
     }
 
     async fn read(&self, from: Counter) -> Result<(Option<Vec<Record>>, Counter), Stop> {
-        self.channel.read(self.shard, from).await.map_err(|error| {
+        let now = self.delivery.env.clock.monotonic();
+        let may_skip = self.failed.lock().first_read.is_some_and(|first| now >= first + SKIP_DELAY);
+        self.channel.read(self.shard, from, may_skip).await.map_err(|error| {
+            self.failed.lock().first_read.get_or_insert(now);
             self.failed.lock().read = Some((*self.shard, from));
             self.read_failed(&error)
         })

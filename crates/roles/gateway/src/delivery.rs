@@ -106,8 +106,13 @@ impl ChannelHandle {
     }
 
     /// Returns the next records in the clear, and where the read after this one starts. `None` stands for records
-    /// that are corrupt on every replica, or that cannot be decrypted and are about to expire.
-    pub async fn read(&self, shard: &Shard, from: Counter) -> Result<(Option<Vec<Record>>, Counter), ApiError> {
+    /// that are corrupt on every replica, or, with `may_skip`, that cannot be decrypted and are about to expire.
+    pub async fn read(
+        &self,
+        shard: &Shard,
+        from: Counter,
+        may_skip: bool,
+    ) -> Result<(Option<Vec<Record>>, Counter), ApiError> {
         let (router, read) = (&self.gateway.router, self.request(shard, from));
         let reply = router.call(shard.group, self.deadline(), |node| router.read(node, read)).await;
         let mut reply = match reply {
@@ -129,6 +134,7 @@ impl ChannelHandle {
                 let unread = if records.len() < stored.len() { stored.into_records().nth(records.len()) } else { None };
                 Ok((Some(records), unread.map_or(reply.next, |record| record.counter)))
             }
+            Err(error) if !may_skip => Err(error),
             Err(error) => Ok((None, self.skip_undecryptable(shard, stored).await.ok_or(error)?)),
         }
     }
