@@ -23,6 +23,8 @@ const CUT_MIN_PER_MILLE: u32 = 50;
 /// A key is hot if it alone uses this share of a shard's capacity, in thousandths. It is below 1,000 because the
 /// shard's other keys use the rest without justifying a split.
 const HOT_KEY_PER_MILLE: u64 = 900;
+/// A smaller share of the sample, in thousandths, can be a single record, which says nothing about its key's load.
+const KEY_SHARE_MIN_PER_MILLE: u32 = 20;
 /// Two neighbours are merged after both were open and quiet for this long. Streams are often busy by day and idle at
 /// night, and AWS keeps capacity for the peak of 30 days.
 pub(crate) const QUIET_FOR: Duration = Duration::from_secs(24 * 3600);
@@ -114,7 +116,7 @@ impl OpenShard {
     /// The key that alone saturates the shard, if any.
     pub fn hot_key(&self) -> Option<HotKey> {
         let load = self.load.filter(|load| load.measured_for >= FULL_FOR)?;
-        let heaviest = load.heaviest?;
+        let heaviest = load.heaviest.filter(|heaviest| heaviest.per_mille >= KEY_SHARE_MIN_PER_MILLE)?;
         let per_mille = load.short.per_mille(&self.limits).saturating_mul(heaviest.per_mille.into()) / 1_000;
         (per_mille >= HOT_KEY_PER_MILLE).then_some(HotKey { shard: self.id, key: heaviest.key, per_mille })
     }

@@ -81,6 +81,12 @@ fn a_hot_key_is_reported_and_causes_no_useless_split() {
 }
 
 #[test]
+fn a_key_that_was_sampled_once_is_not_hot_at_any_load() {
+    let heaviest = Some(HeaviestKey { key: HashKey(9), per_mille: 7 });
+    assert_eq!(stream(&[ShardLoad { heaviest, ..load(500_000, DAY) }], DAY)[0].hot_key(), None);
+}
+
+#[test]
 fn idle_neighbours_are_merged_after_a_day_down_to_the_minimum() {
     let idle = [ShardLoad::idle(DAY); 7];
     let merge = |lower, upper| ShardChange::Merge { lower: ShardId(lower), upper: ShardId(upper) };
