@@ -67,6 +67,7 @@ def a_gap_is_recorded_if_the_previous_worker_never_finished_a_record(start_node,
         node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}
         triggers.commands = Commands(node.restart().api)
         worker.wait(lambda: not triggers.commands.output("tail", "orders", "--from=start", "--exit-at-end"))
+        triggers.commands.output("stream", "retention", "orders", "48h")
         triggers.put("fresh")
         worker = triggers.start(*options)
         assert endpoint.next().respond() == ["fresh"]

@@ -53,7 +53,8 @@ impl Source {
 
     /// Where a gap would begin in a shard without a checkpoint. `None` if nothing can have expired.
     async fn overdue_start(&self, shard: &str, start: Start, now: SystemTime) -> Option<SystemTime> {
-        let is_overdue = |time: &SystemTime| *time + self.retention < now;
+        // The stream's retention proves nothing, because it may have been raised after the expiry.
+        let is_overdue = |time: &SystemTime| *time + RETENTION_MIN < now;
         let start = if let Start::At(time) = start { time } else { UNIX_EPOCH };
         let start = Some(start.max(self.unread_since)).filter(is_overdue)?;
         let shards = self.client.list_shards(&self.stream).await.unwrap_or_default();
