@@ -25,7 +25,7 @@ tls_listen = "127.0.0.1:4568"
 console = true
 
 # What this node does. Gateways serve clients, metadata nodes vote on the catalog, and storage nodes
-# hold records. See docs/operations/roles.md.
+# hold records. See "Separate roles" in docs/operations/cluster.md.
 roles = ["gateway", "metadata", "storage"]
 
 # The 12-digit ID of the account that owns all streams. It is part of every stream's ARN.
