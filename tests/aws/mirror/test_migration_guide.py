@@ -32,9 +32,9 @@ def an_application_moves_from_aws_and_back(moto, target, tmp_path):
         "AWS_CONFIG_FILE": os.devnull,
         "AWS_EC2_METADATA_DISABLED": "true",
     }
-    # The guide's starting point: three orders, of which the application has processed two.
-    moto.create(1)
-    puts = [moto.call("put_record", PartitionKey="k", Data=f"order-{nth}") for nth in (1, 2, 3)]
+    # The guide's starting point: three bookings, of which the application has processed two.
+    source = Stream(moto.api, "bookings").create(1)
+    puts = [source.call("put_record", PartitionKey="k", Data=f"booking-{nth}") for nth in (1, 2, 3)]
     set_lease(moto, shard_id(0), puts[1]["SequenceNumber"], table="billing")
 
     command = ["bash", "-euo", "pipefail", "-c", script]
@@ -49,7 +49,7 @@ def an_application_moves_from_aws_and_back(moto, target, tmp_path):
     for line in shown.splitlines():
         assert any(printed.startswith(line.removesuffix("…")) for printed in lines), line
 
-    for stream, table in [(target, "billing"), (Stream(moto.api, "orders-2"), "billing-2")]:
+    for stream, table in [(Stream(target.api, "bookings"), "billing"), (Stream(moto.api, "bookings-2"), "billing-2")]:
         records = stream.records(shard_id(0))
-        assert [record["Data"] for record in records] == [b"order-%d" % nth for nth in (1, 2, 3, 4)]
+        assert [record["Data"] for record in records] == [b"booking-%d" % nth for nth in (1, 2, 3, 4)]
         assert leases(stream, table) == {shard_id(0): (records[1]["SequenceNumber"], 0)}

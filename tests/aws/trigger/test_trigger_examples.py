@@ -24,7 +24,7 @@ def the_guide_runs_both_examples(triggers):
     worker = triggers.spawn(["bash", "-ec", first], EXEC)
     worker.printed("billed ana 1200")
     worker.logged("discarded a batch")
-    [document] = triggers.discarded("orders-failed")
+    [document] = triggers.discarded("sales-failed")
     assert texts(document["payload"]) == ['{"customer": "ben"}']
     assert document["requestContext"]["approximateInvokeCount"] == 3
     worker = triggers.spawn(["bash", "-ec", second.replace("8080", free_address().split(":")[1])], URL)

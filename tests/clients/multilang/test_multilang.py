@@ -98,10 +98,10 @@ def an_example_reads_through_a_split(example, start_node, monkeypatch):
     example.build()
     node = start_node()
     kinesis = clients.kinesis(node.api, attempts=10)
-    kinesis.create_stream(StreamName="clicks", ShardCount=1)
-    lines = _put(kinesis, "clicks", range(10))
-    _reshard(kinesis, "clicks", 2)
-    lines += _put(kinesis, "clicks", range(10, 20))
+    kinesis.create_stream(StreamName="visits", ShardCount=1)
+    lines = _put(kinesis, "visits", range(10))
+    _reshard(kinesis, "visits", 2)
+    lines += _put(kinesis, "visits", range(10, 20))
     with Application("example", node.api, example.folder()) as application:
         application.log.write_text("")
         flags = ["--properties-file", "app.properties", "--endpoint", node.api, "--log-format", "json"]
