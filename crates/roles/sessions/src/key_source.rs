@@ -1,15 +1,11 @@
 //! Reads an issuer's key set from the configured file or URL. It uses no proxy and follows no redirect.
 
 use crate::issuer::IssuerConfig;
+use anabranch_https::{HttpsClient, HttpsOptions, RootCertStore, add_system_roots, read_body};
 use anabranch_runtime::blocking;
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, USER_AGENT};
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Empty};
-use hyper_rustls::HttpsConnectorBuilder;
-use hyper_util::client::legacy::Client;
-use hyper_util::rt::TokioExecutor;
-use rustls::{ClientConfig, RootCertStore};
 use std::error::Error;
 use std::fs::File;
 use std::io::Read;
@@ -47,46 +43,36 @@ pub(crate) async fn load(config: &IssuerConfig, reader: &Reader) -> Result<Vec<u
         return reader.run(move || read(&path)).await;
     }
     let config = config.clone();
-    let (tls, request) = reader.run(move || prepare(&config)).await?;
-    let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(tls, request)).await;
+    let (client, request) = reader.run(move || prepare(&config)).await?;
+    let fetched = tokio::time::timeout(FETCH_TIMEOUT, fetch(client, request)).await;
     fetched.map_err(|_| format!("no complete response in {FETCH_TIMEOUT:?}"))?
 }
 
 /// Reads the CA and the bearer token for every fetch, because Kubernetes rotates them.
-fn prepare(config: &IssuerConfig) -> Result<(ClientConfig, Request<Empty<Bytes>>), String> {
+fn prepare(config: &IssuerConfig) -> Result<(HttpsClient, Request<Bytes>), String> {
     let roots = if let Some(path) = &config.ca_file {
         anabranch_http::read_authorities(path).map_err(describe)?
     } else {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        add_system_roots(&mut roots);
         roots
     };
-    let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
-    let tls = tls.with_safe_default_protocol_versions().map_err(describe)?;
+    let client = HttpsClient::new(roots, HttpsOptions { requires_tls: true, ..HttpsOptions::default() });
     let mut request = Request::get(config.jwks_url.as_deref().unwrap_or_default())
         .header(ACCEPT, "*/*")
         .header(USER_AGENT, "anabranch");
     if let Some(path) = &config.bearer_token_file {
         request = request.header(AUTHORIZATION, [b"Bearer ".as_slice(), read(path)?.trim_ascii()].concat());
     }
-    Ok((tls.with_root_certificates(roots).with_no_client_auth(), request.body(Empty::new()).map_err(describe)?))
+    Ok((client, request.body(Bytes::new()).map_err(describe)?))
 }
 
-async fn fetch(tls: ClientConfig, request: Request<Empty<Bytes>>) -> Result<Vec<u8>, String> {
-    let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_only().enable_http1().build();
-    let client: Client<_, Empty<Bytes>> = Client::builder(TokioExecutor::new()).build(connector);
-    let response = client.request(request).await.map_err(describe)?;
+async fn fetch(client: HttpsClient, request: Request<Bytes>) -> Result<Vec<u8>, String> {
+    let response = client.send(request).await.map_err(describe)?;
     if response.status() != StatusCode::OK {
         return Err(format!("jwks_url returned HTTP {}", response.status()));
     }
-    let (mut body, mut bytes) = (response.into_body(), Vec::new());
-    while let Some(frame) = body.frame().await {
-        bytes.extend_from_slice(&frame.map_err(describe)?.into_data().unwrap_or_default());
-        if bytes.len() > BYTES_MAX {
-            return Err(format!("the response is larger than {BYTES_MAX} bytes"));
-        }
-    }
-    Ok(bytes)
+    Ok(read_body(response.into_body(), BYTES_MAX, None).await.map_err(describe)?.into())
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {

@@ -117,7 +117,7 @@ impl TriggerArgs {
         let settings = self.connection.config()?;
         let authorities = match (&settings.ca_file, self.url.as_ref().and_then(Uri::scheme_str)) {
             (Some(path), Some("https")) => anabranch_http::read_authorities(path).context("cannot use --ca-file")?,
-            _ => rustls::RootCertStore::empty(),
+            _ => anabranch_https::RootCertStore::empty(),
         };
         let client = connect(settings).await?;
         let mut consumer = ConsumerConfig::new(&self.stream, self.group);

@@ -3,20 +3,15 @@
 use crate::record::millis;
 use crate::retry::{CallError, Kind, Retry};
 use anabranch_client::ClientConfig;
+use anabranch_https::{BodyError, HttpsClient, HttpsOptions, Incoming, RootCertStore, add_system_roots};
 use anabranch_s3::{AwsCredentialProvider, instance_credentials};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Uri};
-use http_body_util::{BodyExt, Full};
-use hyper::body::{Body, Incoming};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::{Client, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::cell::Cell;
-use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 use tokio::time::timeout;
 
@@ -24,6 +19,8 @@ use tokio::time::timeout;
 pub(crate) const RESPONSE_BYTES_MAX: usize = 20 << 20;
 pub(crate) const TOO_LARGE: &str = "response too large";
 const CONNECTION_BUFFER_BYTES: usize = 64 << 10;
+/// Short, because a put on a connection that the server is closing has an unknown outcome.
+const IDLE_TIME: Duration = Duration::from_secs(4);
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 const UPLOAD_BYTES_PER_SECOND_MIN: usize = 64 << 10;
 /// The `Date` header has whole seconds, so a smaller difference between the clocks cannot be measured.
@@ -70,7 +67,7 @@ impl EndpointConfig {
 pub struct Endpoint {
     pub(crate) config: EndpointConfig,
     pub(crate) api: &'static Api,
-    pub(crate) http: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    pub(crate) http: HttpsClient,
     pub(crate) instance: Option<AwsCredentialProvider>,
     pub(crate) sts: Option<Uri>,
     pub(crate) has_responded: Cell<bool>,
@@ -86,12 +83,9 @@ impl Endpoint {
     pub fn new(config: EndpointConfig) -> anyhow::Result<Self> {
         anabranch_client::Client::new(config.client.clone()).with_context(|| format!("invalid {}", config.side))?;
         let urls = config.client.endpoints.iter().map(|url| url.parse()).collect::<Result<Vec<Uri>, _>>()?;
-        let mut client = Client::builder(TokioExecutor::new());
-        // A put on a connection that the server is closing has an unknown outcome.
-        client.pool_idle_timeout(Duration::from_secs(4)).http1_max_buf_size(CONNECTION_BUFFER_BYTES);
         Ok(Endpoint {
             api: &KINESIS,
-            http: client.build(connector(&config.client)?),
+            http: https_client(&config.client)?,
             instance: config
                 .instance_credentials
                 .then(|| instance_credentials(&config.client.region))
@@ -171,7 +165,7 @@ impl Endpoint {
             request.headers_mut().insert("amz-sdk-invocation-id", HeaderValue::try_from(id).expect("it is a hash"));
         }
         let sent = SystemTime::now();
-        let response = timeout(limit, self.http.request(request)).await.map_err(CallError::lost)?;
+        let response = timeout(limit, self.http.send(request)).await.map_err(CallError::lost)?;
         let (head, body) = response.map_err(CallError::lost)?.into_parts();
         self.has_responded.set(true);
         if !head.status.is_success() {
@@ -189,40 +183,35 @@ fn skew_ms(headers: &HeaderMap, sent: SystemTime) -> Option<i64> {
     Some(date as i64 - nearest as i64).filter(|skew| skew.abs() >= SKEW_MS_MIN)
 }
 
-fn connector(config: &ClientConfig) -> anyhow::Result<HttpsConnector<HttpConnector>> {
-    let mut roots = rustls::RootCertStore::empty();
+fn https_client(config: &ClientConfig) -> anyhow::Result<HttpsClient> {
+    let mut roots = RootCertStore::empty();
     if config.endpoints.iter().any(|url| !url.starts_with("http://")) {
         if let Some(path) = &config.ca_file {
             let pem = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
             roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).map_while(Result::ok));
             ensure!(!roots.is_empty(), "{} contains no certificate in PEM format", path.display());
         }
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        add_system_roots(&mut roots);
     }
-    let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
-    let tls = tls.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth();
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_nodelay(true);
-    tcp.set_connect_timeout(Some(config.connect_timeout));
-    Ok(HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1().wrap_connector(tcp))
+    let options = HttpsOptions {
+        requires_tls: false,
+        connect_timeout: Some(config.connect_timeout),
+        idle_time: Some(IDLE_TIME),
+        buffer_bytes_max: Some(CONNECTION_BUFFER_BYTES),
+    };
+    Ok(HttpsClient::new(roots, options))
 }
 
 /// `None` at the end of the body.
 pub(crate) async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, CallError> {
-    let frame = timeout(SILENCE_MAX, body.frame()).await.map_err(CallError::lost)?;
-    Ok(frame.transpose().map_err(CallError::lost)?.map(|frame| frame.into_data().unwrap_or_default()))
+    anabranch_https::next_chunk(body, Some(SILENCE_MAX)).await.map_err(CallError::lost)
 }
 
-pub(crate) async fn read_body(mut body: Incoming) -> Result<Bytes, CallError> {
-    let mut bytes = Vec::with_capacity(RESPONSE_BYTES_MAX.min(body.size_hint().lower() as usize));
-    while let Some(chunk) = next_chunk(&mut body).await? {
-        if bytes.len() + chunk.len() > RESPONSE_BYTES_MAX {
-            return Err(CallError::new(400, TOO_LARGE, "it exceeds 20 MiB"));
-        }
-        bytes.extend_from_slice(&chunk);
-    }
-    Ok(bytes.into())
+pub(crate) async fn read_body(body: Incoming) -> Result<Bytes, CallError> {
+    anabranch_https::read_body(body, RESPONSE_BYTES_MAX, Some(SILENCE_MAX)).await.map_err(|error| match error {
+        BodyError::TooLarge(_) => CallError::new(400, TOO_LARGE, "it exceeds 20 MiB"),
+        error => CallError::lost(error),
+    })
 }
 
 #[cfg(test)]

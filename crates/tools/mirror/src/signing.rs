@@ -6,7 +6,6 @@ use anabranch_client::Credentials;
 use anabranch_sigv4::{Signer, sha256_hex};
 use bytes::Bytes;
 use http::{Request, Response, Uri};
-use http_body_util::Full;
 use std::time::SystemTime;
 
 fn host(url: &Uri) -> &str {
@@ -14,7 +13,7 @@ fn host(url: &Uri) -> &str {
 }
 
 impl Endpoint {
-    pub(crate) async fn signed(&self, operation: &str, body: Bytes) -> Result<Request<Full<Bytes>>, CallError> {
+    pub(crate) async fn signed(&self, operation: &str, body: Bytes) -> Result<Request<Bytes>, CallError> {
         let ((id, secret, token), url, api) = (self.key().await?, self.url(), self.api);
         let signer = Signer::new(&id, secret.as_bytes(), &self.config.client.region, api.name, SystemTime::now());
         let target = format!("{}.{operation}", api.prefix);
@@ -24,7 +23,7 @@ impl Endpoint {
         let authorization = signer.authorization("/", &headers, &sha256_hex(&body));
         let request = Request::post(url.clone()).header("authorization", authorization);
         let request = headers.into_iter().fold(request, |request, (name, value)| request.header(name, value));
-        request.body(Full::new(body)).map_err(|error| CallError::new(400, "invalid credentials", &error.to_string()))
+        request.body(body).map_err(|error| CallError::new(400, "invalid credentials", &error.to_string()))
     }
 
     async fn key(&self) -> Result<(String, String, Option<String>), CallError> {
@@ -36,7 +35,7 @@ impl Endpoint {
         let (config, sts) = (&self.config.client, self.sts.as_ref().unwrap_or(self.url()));
         let send = |mut request: Request<Bytes>| async move {
             *request.uri_mut() = sts.clone();
-            let response = self.http.request(request.map(Full::new)).await.map_err(|error| error.to_string())?;
+            let response = self.http.send(request).await.map_err(|error| error.to_string())?;
             let (head, body) = response.into_parts();
             Ok::<_, String>(Response::from_parts(head, read_body(body).await.map_err(|error| error.to_string())?))
         };

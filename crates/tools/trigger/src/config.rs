@@ -1,8 +1,8 @@
 //! The settings and limits of a trigger.
 
 use crate::Filter;
+use anabranch_https::RootCertStore;
 use http::{HeaderMap, Uri};
-use rustls::RootCertStore;
 use std::time::Duration;
 
 /// Lambda's limit for an event, and for a response.

@@ -21,6 +21,7 @@ const FENCES: &[(&str, &[&str])] = &[
     ("opentelemetry", &["anabranch-telemetry"]),
     ("tracing-opentelemetry", &["anabranch-telemetry"]),
     ("object_store", &["anabranch-backup", "anabranch-s3"]),
+    ("hyper-rustls", &["anabranch-https"]),
     ("consistent_hash", &["anabranch-catalog"]),
 ];
 

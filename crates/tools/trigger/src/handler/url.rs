@@ -2,18 +2,11 @@
 
 use super::{InvokeError, excerpt, read_body};
 use crate::config::PAYLOAD_BYTES_MAX;
+use anabranch_https::{HttpsClient, HttpsOptions, ResponseFuture, RootCertStore};
+use anabranch_https::{add_system_roots, read_until_close, root_cause};
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
 use http::{HeaderMap, HeaderValue, Method, Request, Uri};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::{Client, ResponseFuture, connect::HttpConnector};
-use hyper_util::rt::{TokioExecutor, TokioTimer};
-use rustls::RootCertStore;
-use std::error::Error;
-use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -25,7 +18,7 @@ const FAILURE_STATUSES: [u16; 5] = [400, 409, 413, 422, 500];
 const TRUST_HINT: &str = "; set --ca-file to a PEM file of the authority that signed the URL's certificate";
 
 pub(crate) struct Endpoint {
-    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    client: HttpsClient,
     url: Uri,
     headers: HeaderMap,
     timeout: Duration,
@@ -34,27 +27,20 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     pub fn new(url: &Uri, headers: &HeaderMap, mut roots: RootCertStore, timeout: Duration) -> Result<Self, String> {
         if url.scheme_str() == Some("https") {
-            let found = rustls_native_certs::load_native_certs();
-            for error in &found.errors {
+            for error in add_system_roots(&mut roots) {
                 tracing::warn!(%error, "cannot load certificate authorities for --url");
             }
-            roots.add_parsable_certificates(found.certs);
             if roots.is_empty() {
                 return Err(format!("no certificate authority is trusted{TRUST_HINT}"));
             }
         }
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
-        let tls = tls.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
-        let tls = tls.with_root_certificates(roots).with_no_client_auth();
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        // A host that drops packets must fail as unreachable, before the invocation times out.
-        tcp.set_connect_timeout(Some(PROBE_TIME.min(timeout / 2)));
-        let connector =
-            HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1().wrap_connector(tcp);
-        let mut builder = Client::builder(TokioExecutor::new());
-        let client = builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIME).build(connector);
+        let options = HttpsOptions {
+            // A host that drops packets must fail as unreachable, before the invocation times out.
+            connect_timeout: Some(PROBE_TIME.min(timeout / 2)),
+            idle_time: Some(IDLE_TIME),
+            ..HttpsOptions::default()
+        };
+        let client = HttpsClient::new(roots, options);
         let mut headers = headers.clone();
         headers.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static("application/json"));
         Ok(Endpoint { client, url: url.clone(), headers, timeout })
@@ -91,7 +77,11 @@ impl Endpoint {
             Err(error) => return Err(root_cause(&error)),
         };
         let is_framed = head.headers.contains_key(CONTENT_LENGTH) || head.headers.contains_key(TRANSFER_ENCODING);
-        let body = if is_framed { read_body(body).await? } else { read_until_close(body).await? };
+        let body = if is_framed {
+            read_body(body).await?
+        } else {
+            read_until_close(body, PAYLOAD_BYTES_MAX).await.map_err(|error| root_cause(&error))?
+        };
         // Lambda's Invoke API reports a failure with status 200 and this header.
         Ok(if head.headers.contains_key("x-amz-function-error") {
             Err(InvokeError::Failed(format!("the handler failed: {}", excerpt(&body))))
@@ -105,35 +95,10 @@ impl Endpoint {
     }
 
     fn send(&self, method: Method, body: Bytes) -> ResponseFuture {
-        let mut request = Request::new(Full::new(body));
+        let mut request = Request::new(body);
         *request.method_mut() = method;
         *request.uri_mut() = self.url.clone();
         *request.headers_mut() = self.headers.clone();
-        self.client.request(request)
-    }
-}
-
-/// Servers such as Python's close the connection without TLS's closing alert, which rustls reports as an error.
-async fn read_until_close(mut body: Incoming) -> Result<Bytes, String> {
-    let mut bytes = Vec::new();
-    while let Some(frame) = body.frame().await {
-        match frame {
-            Ok(frame) => bytes.extend_from_slice(&frame.into_data().unwrap_or_default()),
-            Err(error) => match error.source().and_then(|cause| cause.downcast_ref::<io::Error>()) {
-                Some(cause) if cause.kind() == io::ErrorKind::UnexpectedEof => break,
-                _ => return Err(root_cause(&error)),
-            },
-        }
-        if bytes.len() > PAYLOAD_BYTES_MAX {
-            return Err(format!("the response exceeds {PAYLOAD_BYTES_MAX} bytes"));
-        }
-    }
-    Ok(bytes.into())
-}
-
-fn root_cause(error: &dyn Error) -> String {
-    match error.source() {
-        Some(source) => root_cause(source),
-        None => error.to_string(),
+        self.client.send(request)
     }
 }

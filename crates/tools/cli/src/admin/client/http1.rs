@@ -2,34 +2,26 @@
 
 use super::{CallError, Response, no_response, read_body};
 use anabranch_client::ClientConfig;
+use anabranch_https::{HttpsClient, HttpsOptions, RootCertStore, add_system_roots};
 use bytes::Bytes;
 use http::{HeaderValue, Request, Uri};
-use http_body_util::Full;
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::{Client, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
-use std::sync::Arc;
 
 pub(super) struct Http1 {
-    client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    client: HttpsClient,
     config: ClientConfig,
 }
 
 impl Http1 {
     pub fn new(config: &ClientConfig) -> Result<Self, CallError> {
-        let invalid = |error: &dyn std::fmt::Display| CallError::Settings(error.to_string());
-        let mut roots = rustls::RootCertStore::empty();
+        let mut roots = RootCertStore::empty();
         if config.endpoints.iter().any(|url| url.starts_with("https://")) {
             if let Some(path) = &config.ca_file {
-                roots = anabranch_http::read_authorities(path).map_err(|error| invalid(&error))?;
+                roots =
+                    anabranch_http::read_authorities(path).map_err(|error| CallError::Settings(error.to_string()))?;
             }
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            add_system_roots(&mut roots);
         }
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
-        let tls = tls.with_safe_default_protocol_versions().map_err(|error| invalid(&error))?;
-        let tls = tls.with_root_certificates(roots).with_no_client_auth();
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1().build();
-        Ok(Http1 { client: Client::builder(TokioExecutor::new()).build(connector), config: config.clone() })
+        Ok(Http1 { client: HttpsClient::new(roots, HttpsOptions::default()), config: config.clone() })
     }
 
     async fn call_sts(
@@ -40,8 +32,7 @@ impl Http1 {
     ) -> Result<http::Response<Bytes>, String> {
         *request.uri_mut() = format!("{endpoint}/").parse::<Uri>().map_err(|error| error.to_string())?;
         request.headers_mut().insert("host", HeaderValue::try_from(host).map_err(|error| error.to_string())?);
-        let sent = self.client.request(request.map(Full::new));
-        let (head, body) = sent.await.map_err(|error| error.to_string())?.into_parts();
+        let (head, body) = self.client.send(request).await.map_err(|error| error.to_string())?.into_parts();
         let (_, body) = read_body(http::Response::new(body)).await?;
         Ok(http::Response::from_parts(head, body))
     }
@@ -57,7 +48,7 @@ impl Http1 {
             Err(error) => return Err(CallError::Settings(error.to_string())),
         }
         self.config.sign(&host, &mut request);
-        let error = match self.client.request(request.map(Full::new)).await {
+        let error = match self.client.send(request).await {
             Ok(response) => return read_body(response).await.map_err(|cause| no_response(endpoint, cause)),
             Err(error) => anyhow::Error::from(error),
         };

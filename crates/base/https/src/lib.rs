@@ -1,0 +1,85 @@
+//! An HTTP/1.1 client, with or without TLS.
+//!
+//! It sends the caller's URL and headers unchanged, and adds only `Host` and the body's length. It uses no proxy,
+//! follows no redirect, and never repeats a request that it has begun to send. Signatures and credentials rely on that.
+
+mod body;
+#[cfg(test)]
+mod tests;
+
+pub use body::{BodyError, next_chunk, read_body, read_until_close};
+pub use hyper::body::Incoming;
+pub use hyper_util::client::legacy::{Error as SendError, ResponseFuture};
+pub use rustls::RootCertStore;
+
+use bytes::Bytes;
+use http::Request;
+use http_body_util::Full;
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::{Client, connect::HttpConnector};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct HttpsOptions {
+    /// Rejects `http://` URLs.
+    pub requires_tls: bool,
+    /// Covers TCP's handshake, but not that of TLS. Unlimited by default.
+    pub connect_timeout: Option<Duration>,
+    /// How long an unused connection is kept. The default is 90 s.
+    pub idle_time: Option<Duration>,
+    /// The buffer of each connection, at least 8 KiB. The default is about 400 KiB.
+    pub buffer_bytes_max: Option<usize>,
+}
+
+/// Keeps a pool of connections.
+#[derive(Debug)]
+pub struct HttpsClient(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
+
+impl HttpsClient {
+    /// Trusts only `roots`. It does not connect.
+    pub fn new(roots: RootCertStore, options: HttpsOptions) -> Self {
+        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
+            .with_safe_default_protocol_versions()
+            .expect("the default provider supports the default versions")
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(options.connect_timeout);
+        let connector = HttpsConnectorBuilder::new().with_tls_config(tls);
+        let connector = if options.requires_tls { connector.https_only() } else { connector.https_or_http() };
+        let mut client = Client::builder(TokioExecutor::new());
+        client.pool_timer(TokioTimer::new());
+        if let Some(time) = options.idle_time {
+            client.pool_idle_timeout(time);
+        }
+        if let Some(bytes) = options.buffer_bytes_max {
+            client.http1_max_buf_size(bytes);
+        }
+        HttpsClient(client.build(connector.enable_http1().wrap_connector(tcp)))
+    }
+
+    /// Resolves with the head of the response. The caller limits the time.
+    pub fn send(&self, request: Request<Bytes>) -> ResponseFuture {
+        self.0.request(request.map(Full::new))
+    }
+}
+
+/// Adds the system's certificate authorities, and returns the errors of those that it could not load. It reads files.
+pub fn add_system_roots(roots: &mut RootCertStore) -> Vec<rustls_native_certs::Error> {
+    let found = rustls_native_certs::load_native_certs();
+    roots.add_parsable_certificates(found.certs);
+    found.errors
+}
+
+/// The innermost cause. The outer ones name only the step that failed, such as "client error (Connect)".
+pub fn root_cause(error: &dyn Error) -> String {
+    match error.source() {
+        Some(source) => root_cause(source),
+        None => error.to_string(),
+    }
+}
