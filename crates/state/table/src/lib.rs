@@ -13,6 +13,7 @@ mod command;
 mod condition;
 mod definition;
 mod encoded;
+pub mod kcl;
 mod key;
 pub mod limits;
 mod number;

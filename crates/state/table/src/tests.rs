@@ -1,6 +1,7 @@
 //! Tests of the state machine. The semantics of expressions are tested through JSON, in `anabranch-dynamodb-api`.
 
 mod format;
+mod kcl;
 mod limits;
 mod model;
 mod number;

@@ -6,6 +6,7 @@ mod translate;
 
 use crate::state::State;
 use crate::stream::Stream;
+use anabranch_table::kcl::{AT_TIMESTAMP, LATEST, SHARD_END, TRIM_HORIZON};
 use anyhow::Context;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -46,11 +47,11 @@ impl Checkpoint {
     /// As in a lease of KCL.
     fn text(&self) -> &str {
         match self {
-            Checkpoint::Start => "TRIM_HORIZON",
-            Checkpoint::Latest => "LATEST",
-            Checkpoint::Time(_) => "AT_TIMESTAMP",
+            Checkpoint::Start => TRIM_HORIZON,
+            Checkpoint::Latest => LATEST,
+            Checkpoint::Time(_) => AT_TIMESTAMP,
             Checkpoint::Record(number, _) => number,
-            Checkpoint::End => "SHARD_END",
+            Checkpoint::End => SHARD_END,
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::manifest::Streams;
 use anabranch_catalog::StreamMap;
 use anabranch_coordination::{Snapshot, SnapshotRow, encode};
 use anabranch_lease::{Lease, Position};
-use anabranch_table::{Item, Value};
+use anabranch_table::{Item, kcl};
 use anabranch_types::{Counter, SequenceNumber, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +16,7 @@ struct KclLease {
     row: usize,
     shard: ShardId,
     item: Item,
+    parsed: kcl::Lease,
 }
 
 #[derive(Clone, Copy)]
@@ -49,13 +50,13 @@ pub(super) fn reset(snapshot: &mut Snapshot, streams: &StreamMaps, records: &Str
                     Fault::Lost => _ = removed.insert(row),
                 }
             }
-            Some(SnapshotRow::Item(table, item)) if text(&item, "checkpoint").is_some() => {
-                let id = text(&item, "leaseKey").and_then(|key| key.rsplit(':').next());
-                let Some(shard) = id.filter(|id| id.starts_with("shardId-")).map(ShardId::parse) else { continue };
-                let name = text(&item, "streamName").and_then(|name| name.split(':').nth(1)).map(str::to_owned);
-                tables.entry((table, name)).or_default().extend(shard.ok().map(|shard| KclLease { row, shard, item }));
+            Some(SnapshotRow::Item(table, item)) => {
+                let Some(parsed) = kcl::Lease::parse(&item) else { continue };
+                let Some(shard) = parsed.shard() else { continue };
+                let name = parsed.stream().map(|stream| stream.name.to_owned());
+                tables.entry((table, name)).or_default().push(KclLease { row, shard, item, parsed });
             }
-            Some(SnapshotRow::Group(_) | SnapshotRow::Item(..)) | None => {}
+            Some(SnapshotRow::Group(_)) | None => {}
         }
     }
     for ((table, name), leases) in tables {
@@ -75,8 +76,7 @@ pub(super) fn reset(snapshot: &mut Snapshot, streams: &StreamMaps, records: &Str
             // The number of another stream's record would be rejected.
             let last = last(stream, shard.id).filter(|_| fitting.len() == 1);
             let number = last.map(|last| SequenceNumber::of_record(shard.epoch(), last.last, last.arrival).to_string());
-            lease.item.insert("checkpoint".to_owned(), Value::String(number.unwrap_or("TRIM_HORIZON".to_owned())));
-            lease.item.remove("childShardIds");
+            kcl::reopen(&mut lease.item, number.unwrap_or(kcl::TRIM_HORIZON.to_owned()));
             snapshot.rows[lease.row].1 = encode(&lease.item).into();
         }
     }
@@ -94,23 +94,13 @@ fn fault(stream: &StreamMap, shard: ShardId, is_finished: bool) -> Option<Fault>
 
 /// Whether the stream has one of the leases' shards, and contradicts none of them.
 fn fits(leases: &[KclLease], stream: &StreamMap) -> bool {
-    let mut known = leases.iter().filter_map(|lease| Some((&lease.item, stream.shard(lease.shard)?))).peekable();
-    known.peek().is_some()
-        && known.all(|(item, shard)| {
-            let number = text(item, "checkpoint").and_then(|text| SequenceNumber::parse(text).ok());
-            let range = [("startingHashKey", shard.range.start()), ("endingHashKey", shard.range.end())];
-            number.is_none_or(|number| number.epoch == shard.epoch())
-                && range.iter().all(|(name, key)| text(item, name).is_none_or(|text| text == key.0.to_string()))
-        })
-}
-
-fn text<'i>(item: &'i Item, name: &str) -> Option<&'i str> {
-    if let Value::String(text) = item.get(name)? { Some(text) } else { None }
+    let mut known = leases.iter().filter_map(|lease| Some((&lease.parsed, stream.shard(lease.shard)?))).peekable();
+    known.peek().is_some() && known.all(|(lease, shard)| lease.fits(shard.epoch(), shard.range))
 }
 
 impl KclLease {
     fn fault(&self, stream: &StreamMap) -> Option<Fault> {
-        fault(stream, self.shard, text(&self.item, "checkpoint") == Some("SHARD_END"))
+        fault(stream, self.shard, self.parsed.checkpoint == kcl::SHARD_END)
     }
 }
 

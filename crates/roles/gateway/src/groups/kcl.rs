@@ -1,4 +1,4 @@
-//! A read-only view of a KCL application, from the items of its lease table.
+//! KCL applications: reads their lease tables, and describes their progress.
 
 use super::describe::{Unmeasured, with_lag};
 use crate::coordination::{self, unexpected_reply};
@@ -8,8 +8,9 @@ use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupDescription, RequestCo
 use anabranch_catalog::{ShardMap, StreamMap};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
-use anabranch_table::{Item, Query as TableQuery, Read, Response, Value};
-use anabranch_types::{AccountId, Counter, SequenceNumber, ShardId, StreamName, Timestamp};
+use anabranch_table::kcl::{self, Lease};
+use anabranch_table::{Page, Query as TableQuery, Read, Response};
+use anabranch_types::{AccountId, Counter, StreamName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How well a lease's key matches a stream. The leases of a deleted stream of the same name match less. An application
@@ -21,6 +22,15 @@ struct StreamMatch {
     created: u64,
 }
 
+impl StreamMatch {
+    fn of(lease: &Lease, map: &StreamMap) -> Self {
+        let Some(named) = lease.stream() else { return StreamMatch::default() };
+        let created: u64 = named.epoch.parse().unwrap_or(0);
+        let same_account = named.account == map.stream.account.to_string();
+        StreamMatch { same_account, same_creation: created == map.stream.created.as_secs(), created }
+    }
+}
+
 pub(crate) async fn describe_kcl(
     gateway: &Gateway,
     context: &RequestContext,
@@ -29,39 +39,49 @@ pub(crate) async fn describe_kcl(
 ) -> Result<GroupDescription, ApiError> {
     gateway.refresh().await?;
     let map = resolve::served_stream(gateway, context, stream).await?;
-    let Response::Table(described) = query(gateway, context, TableQuery::DescribeTable(table.clone())).await? else {
-        return Err(unexpected_reply());
-    };
-    if described.definition.key.partition != "leaseKey" {
-        let message = format!(
-            "Table {table} is not a KCL lease table: its partition key is {:?}, not \"leaseKey\". \
-             Read it with DynamoDB's Scan.",
-            described.definition.key.partition
-        );
-        return Err(ApiError::new(ErrorCode::InvalidArgument, message));
-    }
-    let mut read = Read { table, ..Read::default() };
-    let mut leases: BTreeMap<StreamMatch, Vec<Unmeasured>> = BTreeMap::new();
-    loop {
-        let Response::Page(page) = query(gateway, context, TableQuery::Scan(read.clone(), None)).await? else {
-            return Err(unexpected_reply());
-        };
-        for item in page.items.iter().flatten() {
-            let item = item.decode();
-            if let Some((stream_match, shard)) = lease_key(&item, &map) {
-                leases.entry(stream_match).or_default().extend(progress(&item, shard, &map));
-            }
-        }
-        read.start_after = page.last_key;
-        if read.start_after.is_none() {
-            break;
+    let mut matches: BTreeMap<StreamMatch, Vec<Unmeasured>> = BTreeMap::new();
+    for lease in read_leases(gateway, context, &table).await? {
+        if lease.shard().is_some() && lease.may_belong_to(map.stream.name.as_str()) {
+            matches.entry(StreamMatch::of(&lease, &map)).or_default().extend(progress(lease, &map));
         }
     }
-    let mut shards = leases.into_values().next_back().unwrap_or_default();
+    let mut shards = matches.into_values().next_back().unwrap_or_default();
     shards.sort_by_key(|(progress, _)| progress.shard);
     let workers: BTreeSet<String> = shards.iter().filter_map(|(progress, _)| progress.owner.clone()).collect();
     let shards = with_lag(gateway, context, &map, shards).await;
     Ok(GroupDescription { workers: workers.into_iter().collect(), shards, ..GroupDescription::default() })
+}
+
+/// The leases of all streams in a table. The caller must have authorized `dynamodb:Scan`.
+async fn read_leases(gateway: &Gateway, context: &RequestContext, table: &str) -> Result<Vec<Lease>, ApiError> {
+    let Response::Table(described) = query(gateway, context, TableQuery::DescribeTable(table.to_owned())).await? else {
+        return Err(unexpected_reply());
+    };
+    if described.definition.key.partition != kcl::KEY {
+        let message = format!(
+            "Table {table} is not a KCL lease table: its partition key is {:?}, not {:?}. \
+             Read it with DynamoDB's Scan.",
+            described.definition.key.partition,
+            kcl::KEY
+        );
+        return Err(ApiError::new(ErrorCode::InvalidArgument, message));
+    }
+    let mut read = Read { table: table.to_owned(), ..Read::default() };
+    let mut leases = Vec::new();
+    loop {
+        let Response::Page(page) = query(gateway, context, TableQuery::Scan(read.clone(), None)).await? else {
+            return Err(unexpected_reply());
+        };
+        leases.extend(leases_in(&page));
+        read.start_after = page.last_key;
+        if read.start_after.is_none() {
+            return Ok(leases);
+        }
+    }
+}
+
+fn leases_in(page: &Page) -> impl Iterator<Item = Lease> {
+    page.items.iter().flatten().filter_map(|item| Lease::parse(&item.decode()))
 }
 
 async fn query(gateway: &Gateway, context: &RequestContext, query: TableQuery) -> Result<Response, ApiError> {
@@ -71,73 +91,44 @@ async fn query(gateway: &Gateway, context: &RequestContext, query: TableQuery) -
     }
 }
 
-/// The streams that the leases among `items` belong to. Empty if there are no leases, and one `None` if the leases
+/// The streams that the leases in `page` belong to. Empty if there are no leases, and one `None` if the leases
 /// identify no stream.
-///
-/// An application with one stream does not store its name. Its checkpoints contain only the shard's creation second,
-/// which several streams can share.
-pub(crate) fn kcl_streams(
-    items: impl Iterator<Item = Item>,
-    map: &ShardMap,
-    account: AccountId,
-) -> BTreeSet<Option<StreamName>> {
-    let (mut streams, mut has_leases) = (BTreeSet::new(), false);
-    for item in items {
-        let (Some(key), Some(checkpoint)) = (text(&item, "leaseKey"), text(&item, "checkpoint")) else { continue };
-        has_leases = true;
-        if let [_, stream, _, _] = key.split(':').collect::<Vec<_>>()[..] {
-            streams.extend(StreamName::new(stream).ok().map(Some));
-        } else if let Ok(SequenceNumber { epoch, .. }) = SequenceNumber::parse(checkpoint) {
-            let mut owners = map.streams().filter(|map| {
-                map.stream.account == account && map.shard(epoch.shard).is_some_and(|shard| shard.epoch() == epoch)
-            });
-            if let (Some(only), None) = (owners.next(), owners.next()) {
-                streams.insert(Some(only.stream.name.clone()));
-            }
-        }
-    }
-    if has_leases && streams.is_empty() {
+pub(crate) fn kcl_streams(page: &Page, map: &ShardMap, account: AccountId) -> BTreeSet<Option<StreamName>> {
+    let leases: Vec<Lease> = leases_in(page).collect();
+    let mut streams: BTreeSet<_> = leases.iter().filter_map(|lease| stream_of(lease, map, account)).map(Some).collect();
+    if !leases.is_empty() && streams.is_empty() {
         streams.insert(None);
     }
     streams
 }
 
-fn text<'a>(item: &'a Item, name: &str) -> Option<&'a str> {
-    if let Value::String(text) = item.get(name)? { Some(text.as_str()) } else { None }
-}
-
-/// `None` for a lease of a stream with another name, and the items that KCL 3 keeps about its workers.
-fn lease_key(item: &Item, map: &StreamMap) -> Option<(StreamMatch, ShardId)> {
-    let (stream_match, shard) = match text(item, "leaseKey")?.split(':').collect::<Vec<_>>()[..] {
-        [shard] => (StreamMatch::default(), shard),
-        // The key of an application with several streams.
-        [account, stream, created, shard] if stream == map.stream.name.as_str() => {
-            let created: u64 = created.parse().unwrap_or(0);
-            let same_account = account == map.stream.account.to_string();
-            (StreamMatch { same_account, same_creation: created == map.stream.created.as_secs(), created }, shard)
-        }
-        _ => return None,
-    };
-    Some((stream_match, ShardId::parse(shard).ok()?))
+/// An application with one stream does not store its name. Its checkpoints contain only the shard's creation second,
+/// which several streams can share.
+fn stream_of(lease: &Lease, map: &ShardMap, account: AccountId) -> Option<StreamName> {
+    if let Some(named) = lease.stream() {
+        return StreamName::new(named.name).ok();
+    }
+    let epoch = lease.sequence_number()?.epoch;
+    let mut owners = map.streams().filter(|map| {
+        map.stream.account == account && map.shard(epoch.shard).is_some_and(|shard| shard.epoch() == epoch)
+    });
+    let first = owners.next()?;
+    owners.next().is_none().then(|| first.stream.name.clone())
 }
 
 /// `None` for a finished or unknown shard.
-fn progress(item: &Item, shard: ShardId, map: &StreamMap) -> Option<Unmeasured> {
-    let text = |name: &str| text(item, name);
-    let number =
-        |name: &str| if let Value::Number(number) = item.get(name)? { number.to_string().parse().ok() } else { None };
-    let shard = map.shard(shard)?;
-    let sub_sequence_number: Option<u64> = number("checkpointSubSequenceNumber");
-    let stored = text("checkpoint")?;
-    let sequence_number = SequenceNumber::parse(stored).ok().filter(|number| number.epoch == shard.epoch());
+fn progress(lease: Lease, map: &StreamMap) -> Option<Unmeasured> {
+    let shard = map.shard(lease.shard()?)?;
+    let sub_sequence_number = lease.sub_sequence_number;
+    let sequence_number = lease.sequence_number().filter(|number| number.epoch == shard.epoch());
     let checkpoint = sequence_number.map(|sequence_number| Checkpoint { sequence_number, sub_sequence_number });
-    let position = match stored {
-        "SHARD_END" => return None,
-        "TRIM_HORIZON" => Some(Position::Counter(Counter::ZERO)),
-        "AT_TIMESTAMP" => sub_sequence_number.map(|millis| Position::Timestamp(Timestamp::from_millis(millis))),
+    let position = match lease.checkpoint.as_str() {
+        kcl::SHARD_END => return None,
+        kcl::TRIM_HORIZON => Some(Position::Counter(Counter::ZERO)),
+        kcl::AT_TIMESTAMP => sub_sequence_number.map(|millis| Position::Timestamp(Timestamp::from_millis(millis))),
         // LATEST has no position.
         _ => checkpoint.map(Position::Checkpoint),
     };
-    let (owner, epoch) = (text("leaseOwner").map(str::to_owned), number("leaseCounter").unwrap_or(0));
-    Some((ShardProgress { shard: shard.id, owner, epoch, checkpoint, lag: None }, position))
+    let epoch = lease.counter.unwrap_or(0);
+    Some((ShardProgress { shard: shard.id, owner: lease.owner, epoch, checkpoint, lag: None }, position))
 }

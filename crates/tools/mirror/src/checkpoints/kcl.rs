@@ -4,6 +4,8 @@ use super::{Checkpoint, Checkpoints};
 use crate::endpoint::Endpoint;
 use crate::retry::found;
 use crate::stream::{Shards, Stream, is_shard_id};
+use anabranch_table::kcl::{AT_TIMESTAMP, KEY, LATEST, Lease, SHARD_END, TRIM_HORIZON};
+use anabranch_table::{Item, Value as Attribute};
 use anyhow::{Context, bail, ensure};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -12,33 +14,29 @@ use std::time::Duration;
 const RENEWAL_WAIT: Duration = Duration::from_secs(10);
 const CREATION_SECONDS_MAX: usize = 300;
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Lease {
-    key: String,
-    checkpoint: String,
-    part: u64,
-    counter: u64,
-    is_owned: bool,
+/// Reads DynamoDB's JSON. It omits the types that a [`Lease`] does not have.
+fn item_in(item: &Value) -> Item {
+    let attribute = |value: &Value| {
+        let (kind, value) = value.as_object()?.iter().next()?;
+        match kind.as_str() {
+            "S" => Some(Attribute::String(value.as_str()?.to_owned())),
+            "N" => value.as_str()?.parse().ok().map(Attribute::Number),
+            "SS" => serde_json::from_value(value.clone()).ok().map(Attribute::StringSet),
+            _ => None,
+        }
+    };
+    let attributes = item.as_object().into_iter().flatten();
+    attributes.filter_map(|(name, value)| Some((name.clone(), attribute(value)?))).collect()
 }
 
-impl Lease {
-    /// `None` for the leases of other streams, and the items that KCL 3 keeps about its workers.
-    fn parse(item: &Value, stream: &str) -> Option<Self> {
-        let number = |name: &str| item[name]["N"].as_str().and_then(|text| text.parse().ok()).unwrap_or(0);
-        let lease = Lease {
-            key: item["leaseKey"]["S"].as_str()?.to_owned(),
-            checkpoint: item["checkpoint"]["S"].as_str()?.to_owned(),
-            part: number("checkpointSubSequenceNumber"),
-            counter: number("leaseCounter"),
-            is_owned: item["leaseOwner"]["S"].is_string(),
-        };
-        (is_shard_id(lease.split().1) && lease.key.split(':').nth(1).is_none_or(|name| name == stream)).then_some(lease)
-    }
-
-    /// The stream's identifier and the shard. Only an application with several streams has `account:name:epoch`.
-    fn split(&self) -> (&str, &str) {
-        self.key.rsplit_once(':').unwrap_or(("", &self.key))
-    }
+fn item_out(lease: &Lease) -> Value {
+    let attribute = |value: Attribute| match value {
+        Attribute::String(text) => json!({"S": text}),
+        Attribute::Number(number) => json!({"N": number.to_string()}),
+        Attribute::StringSet(set) => json!({"SS": set}),
+        other => unreachable!("a lease has no attribute of type {}", other.value_type()),
+    };
+    Value::Object(lease.to_item().into_iter().map(|(name, value)| (name, attribute(value))).collect())
 }
 
 fn epoch(stream: &Stream) -> String {
@@ -47,7 +45,7 @@ fn epoch(stream: &Stream) -> String {
 
 /// An application may use any constant as the epoch. It is replaced only if it is the source's creation time.
 pub(super) fn target_identifier(leases: &[Lease], source: &Stream, target: &Stream) -> Option<String> {
-    let old = leases.first()?.key.split(':').nth(2)?;
+    let old = leases.first()?.stream()?.epoch;
     let new = if old == epoch(source) { epoch(target) } else { old.to_owned() };
     Some(format!("{}:{}:{new}", target.summary.borrow().arn.split(':').nth(4).unwrap_or_default(), target.name))
 }
@@ -72,11 +70,13 @@ impl<'a> Table<'a> {
     }
 
     async fn scan(&self) -> anyhow::Result<Vec<Lease>> {
-        let (mut leases, mut request) = (Vec::new(), json!({"ConsistentRead": true}));
+        let mut leases = Vec::new();
+        let mut request = json!({"ConsistentRead": true});
+        let is_wanted = |lease: &Lease| is_shard_id(lease.shard_id()) && lease.may_belong_to(&self.stream.name);
         loop {
             let page = self.call("Scan", request.clone()).await?;
             let items = page["Items"].as_array().into_iter().flatten();
-            leases.extend(items.filter_map(|item| Lease::parse(item, &self.stream.name)));
+            leases.extend(items.filter_map(|item| Lease::parse(&item_in(item))).filter(is_wanted));
             if page["LastEvaluatedKey"].is_null() {
                 leases.sort();
                 return Ok(leases);
@@ -85,10 +85,9 @@ impl<'a> Table<'a> {
         }
     }
 
-    /// A stopped worker remains the owner of its leases, so only their counters show whether it runs.
     async fn check_stopped(&self, leases: &[Lease]) -> anyhow::Result<()> {
         let (name, side) = (self.name, self.endpoint.config.side);
-        if leases.iter().any(|lease| lease.is_owned) {
+        if leases.iter().any(|lease| lease.owner.is_some()) {
             tracing::info!("watching the {side}'s leases for {RENEWAL_WAIT:?}, to check that no worker renews them");
             tokio::time::sleep(RENEWAL_WAIT).await;
             ensure!(self.scan().await? == leases, "the application {name} is running on the {side}; stop it first");
@@ -99,24 +98,25 @@ impl<'a> Table<'a> {
     pub async fn read(&self) -> anyhow::Result<(Checkpoints, Vec<Lease>)> {
         let (mut leases, name, created) = (self.scan().await?, self.name, epoch(self.stream));
         self.check_stopped(&leases).await?;
-        let is_current = |lease: &Lease| lease.key.split(':').nth(2) == Some(created.as_str());
+        let is_current = |lease: &Lease| lease.stream().is_some_and(|stream| stream.epoch == created);
         if leases.iter().any(is_current) {
             leases.retain(is_current);
         }
         let first = leases.first().with_context(|| format!("the table {name} has no lease of this stream"))?;
         ensure!(
-            leases.iter().all(|lease| lease.split().0 == first.split().0),
+            leases.iter().all(|lease| lease.identifier() == first.identifier()),
             "the table {name} has leases of several streams of this name; delete the obsolete ones"
         );
         let checkpoints = leases.iter().map(|lease| {
+            let part = lease.sub_sequence_number.unwrap_or(0);
             let checkpoint = match lease.checkpoint.as_str() {
-                "TRIM_HORIZON" => Checkpoint::Start,
-                "LATEST" => Checkpoint::Latest,
-                "AT_TIMESTAMP" => Checkpoint::Time(lease.part),
-                "SHARD_END" => Checkpoint::End,
-                number => Checkpoint::Record(number.to_owned(), Some(lease.part)),
+                TRIM_HORIZON => Checkpoint::Start,
+                LATEST => Checkpoint::Latest,
+                AT_TIMESTAMP => Checkpoint::Time(part),
+                SHARD_END => Checkpoint::End,
+                number => Checkpoint::Record(number.to_owned(), Some(part)),
             };
-            (lease.split().1.to_owned(), checkpoint)
+            (lease.shard_id().to_owned(), checkpoint)
         });
         Ok((checkpoints.collect(), leases))
     }
@@ -136,15 +136,15 @@ impl<'a> Table<'a> {
         self.check_stopped(&leases).await?;
         // KCL takes a parent without a lease for finished. So children are deleted first, and written last.
         for lease in leases.iter().rev() {
-            self.call("DeleteItem", json!({"Key": {"leaseKey": {"S": lease.key}}})).await?;
+            self.call("DeleteItem", json!({"Key": {KEY: {"S": lease.key}}})).await?;
         }
         Ok(())
     }
 
     async fn create(&self) -> anyhow::Result<()> {
         let definition = json!({
-            "KeySchema": [{"AttributeName": "leaseKey", "KeyType": "HASH"}],
-            "AttributeDefinitions": [{"AttributeName": "leaseKey", "AttributeType": "S"}],
+            "KeySchema": [{"AttributeName": KEY, "KeyType": "HASH"}],
+            "AttributeDefinitions": [{"AttributeName": KEY, "AttributeType": "S"}],
             "BillingMode": "PAY_PER_REQUEST",
         });
         self.call("CreateTable", definition).await?;
@@ -168,28 +168,18 @@ impl<'a> Table<'a> {
         for (id, checkpoint) in checkpoints {
             let shard = &shards[id];
             let part = if let Checkpoint::Record(_, Some(part)) = checkpoint { *part } else { 0 };
-            let mut item = json!({
-                "leaseKey": {"S": id},
-                "leaseCounter": {"N": "0"},
-                "ownerSwitchesSinceCheckpoint": {"N": "0"},
-                "checkpoint": {"S": checkpoint.text()},
-                "checkpointSubSequenceNumber": {"N": part.to_string()},
-                "startingHashKey": {"S": shard.hash_keys.0.to_string()},
-                "endingHashKey": {"S": shard.hash_keys.1.to_string()},
-            });
-            if !shard.parents.is_empty() {
-                item["parentShardId"] = json!({"SS": shard.parents});
-            }
+            let mut lease = Lease {
+                sub_sequence_number: Some(part),
+                starting_hash_key: Some(shard.hash_keys.0.to_string()),
+                ending_hash_key: Some(shard.hash_keys.1.to_string()),
+                parents: shard.parents.iter().cloned().collect(),
+                ..Lease::new(identifier.as_deref(), id, checkpoint.text().to_owned())
+            };
             if *checkpoint == Checkpoint::End {
-                let children = shards.iter().filter(|(_, child)| child.parents.contains(id)).map(|(child, _)| child);
-                item["childShardIds"] = json!({"SS": children.collect::<Vec<_>>()});
+                let children = shards.iter().filter(|(_, child)| child.parents.contains(id));
+                lease.children = children.map(|(child, _)| child.clone()).collect();
             }
-            if let Some(identifier) = &identifier {
-                item["leaseKey"] = json!({"S": format!("{identifier}:{id}")});
-                item["streamName"] = json!({"S": identifier});
-                item["shardId"] = json!({"S": id});
-            }
-            let written = self.call("PutItem", json!({"Item": item})).await;
+            let written = self.call("PutItem", json!({"Item": item_out(&lease)})).await;
             written.context("the table is incomplete; run the command again with --overwrite")?;
         }
         if let Some(identifier) = identifier {
