@@ -62,6 +62,7 @@ type Operations = {
   ListQueues: Listed<Queue>[];
   DeleteGroup: true; DescribeApplication: Progress; GetCallerIdentity: string; GetLoad: Load[]; GetTraffic: Traffic;
   ListApplications: Application[]; ListShards: Shard[]; ListStreams: Stream[]; ReadRecords: Slice[]; ResetGroup: true;
+  IdentifyKclApplication: string | null; ResetKclApplication: true;
 };
 
 /** An application with its progress. `lag` is the highest of its shards, or null if one is unknown. */
@@ -76,19 +77,6 @@ type Summary = {
   RecordDistributionStrategy?: string;
   OpenShardCount: number; RetentionPeriodHours: number; EncryptionType: string; MaxRecordSizeInKiB: number;
   StreamCreationTimestamp: number; ConsumerCount: number;
-};
-
-// ListShards of the Kinesis API.
-type KinesisShard = {
-  ShardId: string; ParentShardId?: string; AdjacentParentShardId?: string;
-  HashKeyRange: { StartingHashKey: string; EndingHashKey: string };
-  SequenceNumberRange: { StartingSequenceNumber: string };
-};
-
-/** A lease as DynamoDB returns it. */
-type LeaseItem = {
-  leaseKey: { S: string }; checkpoint: { S: string }; leaseCounter?: { N: string }; leaseOwner?: { S: string };
-  startingHashKey?: { S: string }; endingHashKey?: { S: string }; entityType?: { S: string };
 };
 
 // GET /status, which crates/api/admin defines.

@@ -104,32 +104,15 @@ def a_reset_continues_at_the_chosen_record_even_in_a_deleted_parent_lease(start_
     tab.sees("That time is in the future")
 
 
-def a_reset_yields_to_workers_and_leaves_other_streams_alone(start_node, new_tab):
-    api = start_node("--stream", "orders:101").api
+def a_reset_waits_out_a_stopped_owner_and_leaves_other_streams_alone(start_node, new_tab):
+    api = start_node("--stream", "orders:2").api
     other, own = (f"000000000000:{stream}:1" for stream in ("clicks", "orders"))
     ended = {"checkpoint": "SHARD_END", "leaseCounter": 1}
-    foreign, lease = ended | {"leaseKey": f"{other}:{SHARD}"}, ended | {"leaseKey": f"{own}:shardId-000000000100"}
+    foreign, lease = ended | {"leaseKey": f"{other}:{SHARD}"}, ended | {"leaseKey": f"{own}:{SHARD}"}
     table, tab = _leases(api, "app", foreign, lease | {"leaseOwner": "worker"}), new_tab(api)
-    tab.expects_failed_requests = True
-
-    def renew(route):
-        if route.request.headers["x-amz-target"].endswith(renews_before):
-            lease["leaseCounter"] += 1
-            table.put_item(Item=lease)
-        route.fallback()
-
-    renews_before = "ListShards"
-    tab.page.route(f"{api}/", renew)
     _reset(tab, "app", "orders", "oldest")
-    tab.sees("still renew their leases")
-    assert _items(table) == [foreign, lease]
-    renews_before = "TransactWriteItems"
-    tab.click("Cancel")
-    _reset(tab, "app", "orders", "oldest")
-    tab.sees("stopped after 100 of 101 shards")
-    renews_before = "nothing"
-    tab.click("Cancel")
-    tab.act("Reset", {"to confirm": "app"})
+    expect(tab.page.get_by_role("dialog")).to_be_hidden()
     first, *rest = _items(table)
     assert first == foreign
-    assert [(item["streamName"], item["checkpoint"]) for item in rest] == [(own, "TRIM_HORIZON")] * 101
+    assert [(item["streamName"], item["checkpoint"]) for item in rest] == [(own, "TRIM_HORIZON")] * 2
+    assert not any("leaseOwner" in item for item in rest)

@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::json;
 
 const CONTENT_TYPE: &str = "application/json";
-const READS: [&str; 13] = [
+const READS: [&str; 14] = [
     "Console.DescribeApplication",
     "Console.DescribeChannel",
     "Console.DescribeQueue",
@@ -20,6 +20,7 @@ const READS: [&str; 13] = [
     "Console.GetLimits",
     "Console.GetLoad",
     "Console.GetTraffic",
+    "Console.IdentifyKclApplication",
     "Console.ListApplications",
     "Console.ListChannels",
     "Console.ListQueues",
@@ -27,7 +28,7 @@ const READS: [&str; 13] = [
     "Console.ListStreams",
     "Console.ReadRecords",
 ];
-const WRITES: [&str; 2] = ["Console.DeleteGroup", "Console.ResetGroup"];
+const WRITES: [&str; 3] = ["Console.DeleteGroup", "Console.ResetGroup", "Console.ResetKclApplication"];
 
 /// The services that the console calls. Each authorizes its caller.
 pub trait ConsoleBackend: Kinesis + BrowseService + MetricService + IdentityService {}
@@ -55,6 +56,7 @@ impl ConsoleService {
             "Console.GetLimits" => encode(streams::limits(backend, context, parse(body)?).await?),
             "Console.GetLoad" => encode(load::measure(backend, context, parse(body)?).await?),
             "Console.GetTraffic" => encode(traffic::get(backend, call, parse(body)?).await?),
+            "Console.IdentifyKclApplication" => encode(applications::identify(backend, context, parse(body)?).await?),
             "Console.ListApplications" => encode(applications::list(backend, context).await?),
             "Console.ListChannels" => {
                 encode(attachments::list(backend, context, AttachmentKind::Channel, parse(body)?).await?)
@@ -70,6 +72,7 @@ impl ConsoleService {
                 encode(records::read(backend, context, &request).await?)
             }
             "Console.ResetGroup" => encode(applications::reset(backend, context, parse(body)?).await?),
+            "Console.ResetKclApplication" => encode(applications::reset_kcl(backend, context, parse(body)?).await?),
             _ => return Err(ApiError::new(ErrorCode::UnknownOperation, "No such operation. Reload the page.")),
         })
     }

@@ -115,6 +115,7 @@ const METHODS: &[&str] = &[
     "anabranch.v1.ConsumerGroups/ListConsumerGroups",
     "anabranch.v1.ConsumerGroups/DescribeConsumerGroup",
     "anabranch.v1.ConsumerGroups/ResetConsumerGroup",
+    "anabranch.v1.ConsumerGroups/ResetKclApplication",
     "anabranch.v1.ConsumerGroups/DeleteConsumerGroup",
     "anabranch.v1.Queues/CreateQueue",
     "anabranch.v1.Queues/DescribeQueue",

@@ -87,6 +87,9 @@ pub trait BrowseService: Send + Sync + 'static {
     /// The consumer groups and KCL applications that the caller may see.
     fn applications<'a>(&'a self, context: &'a RequestContext) -> Call<'a, Vec<Application>>;
 
+    /// Searches for the stream of a KCL application that is listed without one. It may read a record of many streams.
+    fn kcl_stream<'a>(&'a self, context: &'a RequestContext, table: String) -> Call<'a, Option<StreamName>>;
+
     /// ListChannels without its call rate.
     fn channels<'a>(&'a self, context: &'a RequestContext, request: ListChannels) -> Call<'a, AttachmentPage>;
 

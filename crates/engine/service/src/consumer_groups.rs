@@ -131,4 +131,13 @@ pub trait ConsumerGroups: Send + Sync + 'static {
         stream: StreamSelector,
         table: String,
     ) -> Call<'a, GroupDescription>;
+
+    /// Replaces that application's leases of `stream`, unless a worker renews a lease in the table.
+    fn reset_kcl<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        stream: StreamSelector,
+        table: String,
+        start: GroupStart,
+    ) -> Call<'a, ()>;
 }

@@ -7,7 +7,7 @@ mod reader;
 mod session;
 
 pub(crate) use describe::describe;
-pub(crate) use kcl::{describe_kcl, kcl_streams};
+pub(crate) use kcl::{Caller as KclCaller, describe_kcl, kcl_streams};
 pub(crate) use lag_metrics::{LagMetrics, measure_lag};
 pub(crate) use reader::read_budget;
 

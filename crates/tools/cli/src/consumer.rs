@@ -7,8 +7,9 @@ use crate::args::Listing;
 use crate::output::{self, cell, escape, lag, print, table};
 use crate::times::{self, FROM, StartArg, start};
 use anabranch_client::proto::*;
-use anabranch_client::{Client, Error, ErrorKind, group_ref, stream_ref};
+use anabranch_client::{Client, Error, ErrorKind, Start, group_ref, stream_ref};
 use anabranch_types::SequenceNumber;
+use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 use serde::Serialize;
@@ -42,13 +43,18 @@ enum Command {
         #[command(flatten)]
         listing: Listing,
     },
-    /// Drop a group's checkpoints and restart it at a new position. Its running workers follow.
+    /// Drop the checkpoints of a group or a KCL application, and restart it at a new position.
+    ///
+    /// The running workers of a group follow. Those of a KCL application must be stopped first.
     Reset {
         #[command(flatten)]
         group: GroupName,
         /// Where the group restarts, as for `tail`.
         #[arg(long, alias = "to", value_name = FROM, value_parser = start)]
         from: StartArg,
+        /// Reset the KCL application whose lease table has this name. It takes 12 s if a lease has an owner.
+        #[arg(long)]
+        kcl: bool,
     },
     /// Skip corrupt records that a group has reached. Its running workers continue after them.
     Skip {
@@ -123,14 +129,9 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
             };
             output::list(listing, &described?, to_text)
         }
-        Command::Reset { group, from } => {
+        Command::Reset { group, from, kcl } => {
             let from = from.at(times::now(client, &group.stream).await?)?;
-            let request =
-                ResetConsumerGroupRequest { group: group_ref(&group.stream, group.name()), start: Some(from.into()) };
-            client
-                .call_once(request, |c, request| async move { c.groups().reset_consumer_group(request).await })
-                .await?;
-            print(&format!("reset group {} of {}", group.name(), group.stream))
+            if kcl { reset_kcl(client, &group, from).await } else { reset(client, &group, from).await }
         }
         Command::Skip { group, through, force } => {
             print(&skip::skip(client, (&group.stream, group.name()), through, force).await?)
@@ -142,6 +143,35 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
                 .await?;
             print(&format!("deleted group {} of {}", group.name(), group.stream))
         }
+    }
+}
+
+/// Never falls back to a KCL application. One that is being migrated to a group has the same name.
+async fn reset(client: &Client, group: &GroupName, from: Start) -> anyhow::Result<()> {
+    let name = group.name();
+    let request = ResetConsumerGroupRequest { group: group_ref(&group.stream, name), start: Some(from.into()) };
+    let reset = client.call_once(request, |c, request| async move { c.groups().reset_consumer_group(request).await });
+    match reset.await {
+        Ok(_) => print(&format!("reset group {name} of {}", group.stream)),
+        Err(error)
+            if error.kind() == ErrorKind::NotFound && describe(client, &group.stream, name, true).await.is_ok() =>
+        {
+            bail!("{error} To reset the KCL application {name}, add --kcl")
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn reset_kcl(client: &Client, group: &GroupName, from: Start) -> anyhow::Result<()> {
+    let name = group.name();
+    let request = ResetKclApplicationRequest { group: group_ref(&group.stream, name), start: Some(from.into()) };
+    let reset = client.call_once(request, |c, request| async move { c.groups().reset_kcl_application(request).await });
+    match reset.await {
+        Ok(_) => print(&format!("reset KCL application {name} of {}", group.stream)),
+        Err(error) if error.kind() == ErrorKind::Other && error.code().is_none() => {
+            Err(error).context("the node did not accept the call, which needs Anabranch 0.3.0 or newer")
+        }
+        Err(error) => Err(error.into()),
     }
 }
 

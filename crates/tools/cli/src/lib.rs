@@ -154,6 +154,12 @@ fn hint(error: &Error) -> Option<&'static str> {
         ErrorKind::NotFound if text.starts_with("Consumer group") => {
             "`anabranch consumer ls STREAM` lists the groups, and `anabranch consume` creates one"
         }
+        ErrorKind::NotFound if text.contains("not found: Table") => {
+            "a KCL application's lease table has its name by default. `aws dynamodb list-tables` lists the tables"
+        }
+        ErrorKind::InUse if text.starts_with("KCL application") => {
+            "`anabranch consumer describe STREAM APPLICATION --kcl` shows the owners of its leases"
+        }
         ErrorKind::NotFound if text.starts_with("Stream") => {
             "`anabranch stream ls` lists the streams, and `anabranch stream create NAME` creates one"
         }

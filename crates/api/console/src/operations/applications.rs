@@ -19,6 +19,11 @@ pub(crate) struct Named {
 }
 
 #[derive(Deserialize)]
+pub(crate) struct Table {
+    name: String,
+}
+
+#[derive(Deserialize)]
 pub(crate) struct Reset {
     group: Named,
     start: Start,
@@ -62,6 +67,16 @@ impl Named {
     }
 }
 
+impl From<Start> for GroupStart {
+    fn from(start: Start) -> Self {
+        match start {
+            Start::Oldest => GroupStart::Oldest,
+            Start::Latest => GroupStart::Latest,
+            Start::Time(millis) => GroupStart::Timestamp(Timestamp::from_millis(millis)),
+        }
+    }
+}
+
 fn groups(backend: &dyn ConsoleBackend) -> Result<&dyn ConsumerGroups, ApiError> {
     backend
         .consumer_groups()
@@ -78,6 +93,14 @@ pub(crate) async fn list(
         stream: stream.map(|stream| stream.to_string()),
     };
     Ok(backend.applications(context).await?.into_iter().map(out).collect())
+}
+
+pub(crate) async fn identify(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    table: Table,
+) -> Result<Option<String>, ApiError> {
+    Ok(backend.kcl_stream(context, table.name).await?.map(|stream| stream.to_string()))
 }
 
 pub(crate) async fn describe(
@@ -104,12 +127,20 @@ pub(crate) async fn reset(
     context: &RequestContext,
     request: Reset,
 ) -> Result<bool, ApiError> {
-    let start = match request.start {
-        Start::Oldest => GroupStart::Oldest,
-        Start::Latest => GroupStart::Latest,
-        Start::Time(millis) => GroupStart::Timestamp(Timestamp::from_millis(millis)),
-    };
-    groups(backend)?.update(context, request.group.group()?, GroupUpdate::Reset(start)).await.map(|_| true)
+    groups(backend)?
+        .update(context, request.group.group()?, GroupUpdate::Reset(request.start.into()))
+        .await
+        .map(|_| true)
+}
+
+/// Not a flag of [`reset`], because an older node would ignore that and reset a group of the same name.
+pub(crate) async fn reset_kcl(
+    backend: &dyn ConsoleBackend,
+    context: &RequestContext,
+    request: Reset,
+) -> Result<bool, ApiError> {
+    let stream = StreamSelector::by_name(request.group.stream.0);
+    groups(backend)?.reset_kcl(context, stream, request.group.name, request.start.into()).await.map(|()| true)
 }
 
 pub(crate) async fn delete(

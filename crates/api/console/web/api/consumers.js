@@ -1,10 +1,22 @@
 // Consumer groups and KCL applications, with their lag.
 
-import { identify } from '../kcl/leases.js';
 import { call } from './client.js';
 
 /** Leaves some of the browser's six connections to the rest of the page. */
 const CONCURRENT_CALLS = 3;
+const CACHE_MILLIS = 60_000;
+
+/** @type {Map<string, string | null>} */
+const identified = new Map();
+
+/** The stream of a KCL application that is listed without one. The search can be costly. @param {string} name */
+async function identify(name) {
+  if (!identified.has(name)) {
+    identified.set(name, await call('IdentifyKclApplication', { name }).catch(() => null));
+    setTimeout(() => identified.delete(name), CACHE_MILLIS);
+  }
+  return identified.get(name) ?? null;
+}
 
 /** The largest lag among the shards that report one. @param {Lease[]} shards */
 export const knownLag = shards => shards.reduce((most, lease) => Math.max(most, lease.lagMillis ?? 0), 0);

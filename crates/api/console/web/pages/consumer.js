@@ -3,7 +3,6 @@
 import { call, dynamodb, now } from '../api/client.js';
 import { knownLag, lagOf } from '../api/consumers.js';
 import { count, duration, localTime } from '../format.js';
-import { QUIET_SECONDS, resetApplication } from '../kcl/reset.js';
 import { changed, href } from '../router.js';
 import { Action, ConfirmName, Field, useSubmit } from '../ui/dialog.js';
 import { usePoll } from '../ui/hooks.js';
@@ -34,13 +33,13 @@ function Reset({ group }) {
   /** @param {Record<string, string>} values */
   async function run({ to, time }) {
     const start = to === 'oldest' || to === 'latest' ? to : { time: new Date(time).getTime() };
-    await (group.isKcl ? resetApplication(group.name, group.stream, start) : call('ResetGroup', { group, start }));
+    await call(group.isKcl ? 'ResetKclApplication' : 'ResetGroup', { group, start });
     return `Reset ${group.name}.`;
   }
   return html`<${Action} name="Reset" icon="reset" title="Reset ${group.name}" isDestructive run=${run}>
     <p>This discards its checkpoints in stream <b>${group.stream}</b>. Its workers repeat or skip records.</p>
-    ${group.isKcl && html`<p>Stop the workers first, and keep this tab open. The reset watches the leases
-      for ${QUIET_SECONDS} seconds.</p>`}
+    ${group.isKcl && html`<p>Stop the workers first, and keep this tab open. If a lease has an owner, the reset
+      watches it for 12 seconds.</p>`}
     <${PositionFields} /><${ConfirmName} name=${group.name} />
   <//>`;
 }

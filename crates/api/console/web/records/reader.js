@@ -3,7 +3,7 @@
 import { call } from '../api/client.js';
 
 /** The limit of ReadRecords. The shards of a wider stream take turns. */
-export const SHARDS_PER_CALL = 128;
+const SHARDS_PER_CALL = 128;
 const RECORDS_PER_CALL = 200;
 const PREVIEW_BYTES = 300;
 

@@ -132,6 +132,21 @@ impl ConsumerGroups for Call {
         self.update_group(start.map(|start| (group, GroupUpdate::Reset(start)))).await
     }
 
+    async fn reset_kcl_application(
+        &self,
+        request: Request<ResetKclApplicationRequest>,
+    ) -> Result<Response<ResetKclApplicationResponse>, Status> {
+        let request = request.into_inner();
+        let reset = async {
+            let required = || CallError::field("start", "must be set to oldest, latest or a timestamp");
+            let start = groups::start_in(request.start)?.ok_or_else(required)?;
+            let (stream, table) = groups::kcl_application_in(request.group)?;
+            self.groups()?.reset_kcl(&self.context(), stream, table, start).await?;
+            Ok(ResetKclApplicationResponse {})
+        };
+        into_response(reset.await)
+    }
+
     async fn delete_consumer_group(
         &self,
         request: Request<DeleteConsumerGroupRequest>,

@@ -62,6 +62,13 @@ impl BrowseService for AuthorizedGateway {
         })
     }
 
+    fn kcl_stream<'a>(&'a self, context: &'a RequestContext, table: String) -> Call<'a, Option<StreamName>> {
+        Box::pin(async move {
+            self.authorize(context, Operation::ListStreams, Target::Account).await?;
+            self.kcl_caller(context, &table)?.kcl_stream(&table).await
+        })
+    }
+
     fn channels<'a>(&'a self, context: &'a RequestContext, request: ListChannels) -> Call<'a, AttachmentPage> {
         Box::pin(async move {
             self.authorize(context, Operation::ListChannels, Target::Account).await?;

@@ -57,6 +57,16 @@ impl AuthorizedGateway {
         Ok(())
     }
 
+    pub(super) fn kcl_caller<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        table: &str,
+    ) -> Result<groups::KclCaller<'a>, ApiError> {
+        self.authorize_on_tables(context, &[Access { action: "Scan", table: Some(table), index: None }])?;
+        self.check_not_restoring()?;
+        Ok(groups::KclCaller { gateway: &self.gateway, context, records: self, tables: self })
+    }
+
     fn authorize_on_tables(&self, context: &RequestContext, accesses: &[Access<'_>]) -> Result<(), ApiError> {
         accesses.iter().try_for_each(|access| {
             let index = access.index.map(|index| format!("/index/{index}")).unwrap_or_default();
@@ -148,6 +158,21 @@ impl ConsumerGroups for AuthorizedGateway {
             self.authorize_on_stream(context, &["DescribeConsumerGroup"], &stream).await?;
             self.authorize_on_tables(context, &[Access { action: "Scan", table: Some(&table), index: None }])?;
             groups::describe_kcl(&self.gateway, context, &stream, table).await
+        })
+    }
+
+    fn reset_kcl<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        stream: StreamSelector,
+        table: String,
+        start: GroupStart,
+    ) -> Call<'a, ()> {
+        Box::pin(async move {
+            self.authorize_on_stream(context, &["ListShards"], &stream).await?;
+            // The writes are authorized again, but a caller should not wait for its rejection.
+            self.authorize_on_tables(context, &[Access { action: "PutItem", table: Some(&table), index: None }])?;
+            self.kcl_caller(context, &table)?.reset_kcl(&stream, &table, start).await
         })
     }
 }

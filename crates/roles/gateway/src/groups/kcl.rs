@@ -1,10 +1,15 @@
 //! KCL applications: reads their lease tables, and describes their progress.
 
+mod identify;
+mod position;
+mod reset;
+
 use super::describe::{Unmeasured, with_lag};
 use crate::coordination::{self, unexpected_reply};
 use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupDescription, RequestContext, ShardProgress, StreamSelector};
+use anabranch_api::{BrowseService, TableService};
 use anabranch_catalog::{ShardMap, StreamMap};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
@@ -12,6 +17,15 @@ use anabranch_table::kcl::{self, Lease};
 use anabranch_table::{Page, Query as TableQuery, Read, Response};
 use anabranch_types::{AccountId, Counter, StreamName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A caller that is authorized to scan a lease table. Its reads of records and its writes go through the services that
+/// authorize them, so it can do nothing that it could not do with the public APIs.
+pub(crate) struct Caller<'a> {
+    pub gateway: &'a Gateway,
+    pub context: &'a RequestContext,
+    pub records: &'a dyn BrowseService,
+    pub tables: &'a dyn TableService,
+}
 
 /// How well a lease's key matches a stream. The leases of a deleted stream of the same name match less. An application
 /// can put any account and creation time in its keys, so the best match need not be exact.
