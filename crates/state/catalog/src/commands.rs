@@ -1,6 +1,7 @@
 //! The table of commands. Each command has a file with its fields, its errors and its effect.
 //!
-//! `checks` has the checks that commands share, and `errors` the error variants that those checks produce.
+//! To add a command, write its file with the macros of `declare`. Then add its module, its export and its row here.
+//! `checks` has the checks that commands share.
 
 mod abort_reshard;
 mod activate_stream;
@@ -18,11 +19,11 @@ mod create_coordination_group;
 mod create_group;
 mod create_on_demand_stream;
 mod create_stream;
+mod declare;
 mod delete_attachment;
 mod demote_replica;
 mod deregister_consumer;
 mod describe_node;
-mod errors;
 mod finish_delete_stream;
 mod finish_retention;
 mod finish_scaling;

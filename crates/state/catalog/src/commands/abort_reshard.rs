@@ -1,27 +1,24 @@
 //! Aborts a reshard that cannot be prepared.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::reshard::RoundStage;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
-/// Proposed by the reshard controller when it cannot prepare a round in time, or cannot begin the next one. It is
-/// allowed before sealing starts, and between rounds. The stream becomes active with its current open shards. The
-/// children's ids are not reused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AbortReshard {
-    pub uid: StreamUid,
-    /// The client call that started the reshard.
-    pub request: RequestId,
+command! {
+    /// Proposed by the reshard controller when it cannot prepare a round in time, or cannot begin the next one. It is
+    /// allowed before sealing starts, and between rounds. The stream becomes active with its current open shards. The
+    /// children's ids are not reused.
+    #[derive(Copy)]
+    pub struct AbortReshard -> Result<Recorded, AbortReshardError> {
+        pub uid: StreamUid,
+        /// The client call that started the reshard.
+        pub request: RequestId,
+    }
 }
-
-fields!(AbortReshard { uid, request });
 
 command_errors! {
     AbortReshardError {
@@ -39,12 +36,6 @@ command_errors! {
             round: MapVersion,
         },
     }
-}
-
-impl Command for AbortReshard {
-    const KIND: CommandKind = CommandKind::AbortReshard;
-    type Output = Recorded;
-    type Error = AbortReshardError;
 }
 
 impl Gated for AbortReshard {

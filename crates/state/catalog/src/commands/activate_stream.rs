@@ -1,47 +1,38 @@
 //! Activates a new stream.
 
 use crate::apply::Apply;
-use crate::codec::{fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::Gated;
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use crate::stream::StreamStatus;
 use anabranch_types::{GroupId, MapVersion, StreamUid};
 
-/// Proposed once all groups of the stream have created its shards, until the cluster supports
-/// [`ActivatePlacedStream`]. Idempotent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ActivateStream {
-    pub uid: StreamUid,
+command! {
+    /// Proposed once all groups of the stream have created its shards, until the cluster supports
+    /// [`ActivatePlacedStream`]. Idempotent.
+    #[derive(Copy)]
+    pub struct ActivateStream -> Result<StreamActivated, ActivateStreamError> {
+        pub uid: StreamUid,
+    }
 }
 
-fields!(ActivateStream { uid });
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StreamActivated {
-    /// The first map version with the stream's current state.
-    pub version: MapVersion,
+encoded! {
+    #[derive(Copy)]
+    pub struct StreamActivated {
+        /// The first map version with the stream's current state.
+        pub version: MapVersion,
+    }
 }
 
-fields!(StreamActivated { version });
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ActivateStreamError {
-    #[error("there is no stream {uid}")]
-    NotFound { uid: StreamUid },
-    /// Its deletion began before it was active.
-    #[error("stream {uid} is being deleted")]
-    Deleting { uid: StreamUid },
-}
-
-variants!(ActivateStreamError { 1 => NotFound { uid }, 2 => Deleting { uid } });
-
-impl Command for ActivateStream {
-    const KIND: CommandKind = CommandKind::ActivateStream;
-    type Output = StreamActivated;
-    type Error = ActivateStreamError;
+encoded! {
+    #[derive(thiserror::Error)]
+    pub enum ActivateStreamError {
+        #[error("there is no stream {uid}")]
+        1 => NotFound { uid: StreamUid },
+        /// Its deletion began before it was active.
+        #[error("stream {uid} is being deleted")]
+        2 => Deleting { uid: StreamUid },
+    }
 }
 
 impl Apply for ActivateStream {
@@ -60,15 +51,14 @@ impl Apply for ActivateStream {
     }
 }
 
-/// As [`ActivateStream`], but rejected if [`crate::SetUnavailableGroups`] has moved a shard in the meantime.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ActivatePlacedStream {
-    pub uid: StreamUid,
-    /// The group that has created each shard, by shard id.
-    pub groups: Vec<GroupId>,
+command! {
+    /// As [`ActivateStream`], but rejected if [`crate::SetUnavailableGroups`] has moved a shard in the meantime.
+    pub struct ActivatePlacedStream -> Result<StreamActivated, ActivatePlacedStreamError> {
+        pub uid: StreamUid,
+        /// The group that has created each shard, by shard id.
+        pub groups: Vec<GroupId>,
+    }
 }
-
-fields!(ActivatePlacedStream { uid, groups });
 
 command_errors! {
     ActivatePlacedStreamError {
@@ -85,12 +75,6 @@ command_errors! {
             uid: StreamUid,
         },
     }
-}
-
-impl Command for ActivatePlacedStream {
-    const KIND: CommandKind = CommandKind::ActivatePlacedStream;
-    type Output = StreamActivated;
-    type Error = ActivatePlacedStreamError;
 }
 
 impl Gated for ActivatePlacedStream {

@@ -1,33 +1,30 @@
 //! Starts to add a replica to a group.
 
 use crate::cluster::group::ReplicaState;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_active, check_settled, find_group, find_node};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
-/// Proposed by the placement controller. The new replica is [`ReplicaState::Joining`] until the group's leader reports
-/// `ReplicaJoined`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AddReplica {
-    /// A data group. The metadata group already has a replica on every node, and uses `PromoteReplica`.
-    pub group: GroupId,
-    /// The target node, which must be active.
-    pub node: NodeId,
+command! {
+    /// Proposed by the placement controller. The new replica is [`ReplicaState::Joining`] until the group's leader
+    /// reports `ReplicaJoined`.
+    #[derive(Copy)]
+    pub struct AddReplica -> Result<ReplicaAdded, AddReplicaError> {
+        /// A data group. The metadata group already has a replica on every node, and uses `PromoteReplica`.
+        pub group: GroupId,
+        /// The target node, which must be active.
+        pub node: NodeId,
+    }
 }
 
-fields!(AddReplica { group, node });
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplicaAdded {
-    /// Its id, never used before.
-    pub replica: ReplicaId,
+encoded! {
+    #[derive(Copy)]
+    pub struct ReplicaAdded {
+        /// Its id, never used before.
+        pub replica: ReplicaId,
+    }
 }
-
-fields!(ReplicaAdded { replica });
 
 command_errors! {
     AddReplicaError {
@@ -49,12 +46,6 @@ command_errors! {
         },
         7 => Changing,
     }
-}
-
-impl Command for AddReplica {
-    const KIND: CommandKind = CommandKind::AddReplica;
-    type Output = ReplicaAdded;
-    type Error = AddReplicaError;
 }
 
 impl Gated for AddReplica {

@@ -1,48 +1,38 @@
 //! Starts to delete a stream, which stops its traffic.
 
 use crate::apply::Apply;
-use crate::codec::{fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
+use crate::commands::declare::{command, encoded};
 use crate::edit::Edit;
 use crate::stream::{StreamMap, StreamStatus};
 use anabranch_types::{AccountId, GroupId, MapVersion, StreamName, StreamUid};
 
-/// Proposed for DeleteStream until the cluster supports [`crate::BeginDeleteStreamByUid`]. It applies in any status,
-/// even to a stream that is still being created (source: kinesalite; AWS does not specify this).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BeginDeleteStream {
-    pub account: AccountId,
-    pub name: StreamName,
+command! {
+    /// Proposed for DeleteStream until the cluster supports [`crate::BeginDeleteStreamByUid`]. It applies in any
+    /// status, even to a stream that is still being created (source: kinesalite; AWS does not specify this).
+    pub struct BeginDeleteStream -> Result<StreamDeleting, BeginDeleteStreamError> {
+        pub account: AccountId,
+        pub name: StreamName,
+    }
 }
 
-fields!(BeginDeleteStream { account, name });
-
-/// The stream is `Deleting`. When each group has applied its drop entry (D8), propose
-/// `FinishDeleteStream`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StreamDeleting {
-    pub uid: StreamUid,
-    /// The groups that hold its shards, by id.
-    pub groups: Vec<GroupId>,
-    /// The first map version with the stream's current state.
-    pub version: MapVersion,
+encoded! {
+    /// The stream is `Deleting`. When each group has applied its drop entry (D8), propose
+    /// `FinishDeleteStream`.
+    pub struct StreamDeleting {
+        pub uid: StreamUid,
+        /// The groups that hold its shards, by id.
+        pub groups: Vec<GroupId>,
+        /// The first map version with the stream's current state.
+        pub version: MapVersion,
+    }
 }
 
-fields!(StreamDeleting { uid, groups, version });
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BeginDeleteStreamError {
-    #[error("there is no stream of this name")]
-    NotFound,
-}
-
-variants!(BeginDeleteStreamError { 1 => NotFound {} });
-
-impl Command for BeginDeleteStream {
-    const KIND: CommandKind = CommandKind::BeginDeleteStream;
-    type Output = StreamDeleting;
-    type Error = BeginDeleteStreamError;
+encoded! {
+    #[derive(thiserror::Error)]
+    pub enum BeginDeleteStreamError {
+        #[error("there is no stream of this name")]
+        1 => NotFound,
+    }
 }
 
 impl Apply for BeginDeleteStream {

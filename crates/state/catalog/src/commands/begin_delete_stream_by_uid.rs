@@ -1,23 +1,20 @@
 //! Starts to delete one incarnation of a stream.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::begin_delete_stream::{StreamDeleting, begin_delete};
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::stream::StreamStatus;
 use anabranch_types::{ConsumerName, StreamUid};
 
-/// Proposed for DeleteStream, with the effect of [`crate::BeginDeleteStream`]. Uids are never reused, so a late retry
-/// cannot delete a new stream of the same name (I12).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BeginDeleteStreamByUid {
-    pub uid: StreamUid,
+command! {
+    /// Proposed for DeleteStream, with the effect of [`crate::BeginDeleteStream`]. Uids are never reused, so a late
+    /// retry cannot delete a new stream of the same name (I12).
+    #[derive(Copy)]
+    pub struct BeginDeleteStreamByUid -> Result<StreamDeleting, BeginDeleteStreamByUidError> {
+        pub uid: StreamUid,
+    }
 }
-
-fields!(BeginDeleteStreamByUid { uid });
 
 command_errors! {
     BeginDeleteStreamByUidError {
@@ -29,12 +26,6 @@ command_errors! {
             name: ConsumerName,
         },
     }
-}
-
-impl Command for BeginDeleteStreamByUid {
-    const KIND: CommandKind = CommandKind::BeginDeleteStreamByUid;
-    type Output = StreamDeleting;
-    type Error = BeginDeleteStreamByUidError;
 }
 
 impl Gated for BeginDeleteStreamByUid {

@@ -1,10 +1,7 @@
 //! Starts to split and merge shards of a stream (D7).
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::commands::steps::{self, StepsError};
 use crate::edit::Edit;
 use crate::limits::STREAM_SHARDS_MAX;
@@ -12,23 +9,22 @@ use crate::stream::reshard::{ReshardBegun, ReshardStep, Round, RoundStage};
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{RequestId, ShardId, StreamUid, Timestamp};
 
-/// Proposed for SplitShard and MergeShards, with one step each. It records a round in the `Preparing` stage.
-/// The reshard controller then proposes [`crate::SealParents`] and [`crate::CommitReshard`]. The stream is `Updating`
-/// until the commit.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BeginReshard {
-    pub uid: StreamUid,
-    /// The splits and merges. They must be disjoint, and there must be at least one.
-    pub steps: Vec<ReshardStep>,
-    /// The proposer's time.
-    pub now: Timestamp,
-    /// The account's limit of open shards.
-    pub shard_limit: u32,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for SplitShard and MergeShards, with one step each. It records a round in the `Preparing` stage. The
+    /// reshard controller then proposes [`crate::SealParents`] and [`crate::CommitReshard`]. The stream is `Updating`
+    /// until the commit.
+    pub struct BeginReshard -> Result<ReshardBegun, BeginReshardError> {
+        pub uid: StreamUid,
+        /// The splits and merges. They must be disjoint, and there must be at least one.
+        pub steps: Vec<ReshardStep>,
+        /// The proposer's time.
+        pub now: Timestamp,
+        /// The account's limit of open shards.
+        pub shard_limit: u32,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(BeginReshard { uid, steps, now, shard_limit, request });
 
 command_errors! {
     /// Why the command was rejected. The checks run in AWS's order.
@@ -52,12 +48,6 @@ command_errors! {
             reason: StepsError,
         },
     }
-}
-
-impl Command for BeginReshard {
-    const KIND: CommandKind = CommandKind::BeginReshard;
-    type Output = ReshardBegun;
-    type Error = BeginReshardError;
 }
 
 impl Gated for BeginReshard {

@@ -7,35 +7,33 @@ use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::cluster::node::{Node, NodeAddresses, NodeName, NodeState, Zone};
 use crate::cluster::roles::NodeRoles;
 use crate::cluster::token_key::{TokenKey, TokenKeys, TokenSecret};
-use crate::codec::{DecodeError, Field, Reader, fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
+use crate::codec::{DecodeError, Field, Reader};
+use crate::commands::declare::{command, encoded};
 use crate::edit::Edit;
 use crate::limits::BOOTSTRAP_GROUPS_MAX;
 use anabranch_types::{ClusterId, GroupId, Incarnation, NodeId, Timestamp};
 
-/// Proposed by the node that bootstraps, as the metadata group's first command (D14).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Bootstrap {
-    /// The new cluster's id, from the node's random source.
-    pub cluster: ClusterId,
-    /// The first node's id, at least 1.
-    pub node: NodeId,
-    /// Identifies the node's data directory.
-    pub incarnation: Incarnation,
-    /// Where the first node listens.
-    pub addresses: NodeAddresses,
-    /// The first node's feature level, at least 1. The cluster starts at this level.
-    pub feature_level: u16,
-    /// The number of data groups, 1 to 4,096. Each gets one replica on the first node.
-    pub data_groups: u32,
-    /// The first token key, from the node's random source.
-    pub token_secret: TokenSecret,
-    /// The proposer's time.
-    pub now: Timestamp,
+command! {
+    /// Proposed by the node that bootstraps, as the metadata group's first command (D14).
+    pub struct Bootstrap -> Result<Bootstrapped, BootstrapError> {
+        /// The new cluster's id, from the node's random source.
+        pub cluster: ClusterId,
+        /// The first node's id, at least 1.
+        pub node: NodeId,
+        /// Identifies the node's data directory.
+        pub incarnation: Incarnation,
+        /// Where the first node listens.
+        pub addresses: NodeAddresses,
+        /// The first node's feature level, at least 1. The cluster starts at this level.
+        pub feature_level: u16,
+        /// The number of data groups, 1 to 4,096. Each gets one replica on the first node.
+        pub data_groups: u32,
+        /// The first token key, from the node's random source.
+        pub token_secret: TokenSecret,
+        /// The proposer's time.
+        pub now: Timestamp,
+    }
 }
-
-fields!(Bootstrap { cluster, node, incarnation, addresses, feature_level, data_groups, token_secret, now });
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bootstrapped {
@@ -59,28 +57,18 @@ impl Field for Bootstrapped {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BootstrapError {
-    #[error("this catalog belongs to cluster {cluster} already")]
-    AlreadyBootstrapped { cluster: ClusterId },
-    /// Too few or too many data groups.
-    #[error("{requested} data groups requested, but the number must be 1 to {max}")]
-    GroupCount { requested: u32, max: u32 },
-    /// The node id is not between 1 and 2^63, or the feature level is 0.
-    #[error("node {node} with feature level {feature_level} cannot be the first node")]
-    Node { node: NodeId, feature_level: u16 },
-}
-
-variants!(BootstrapError {
-    1 => AlreadyBootstrapped { cluster },
-    2 => GroupCount { requested, max },
-    3 => Node { node, feature_level },
-});
-
-impl Command for Bootstrap {
-    const KIND: CommandKind = CommandKind::Bootstrap;
-    type Output = Bootstrapped;
-    type Error = BootstrapError;
+encoded! {
+    #[derive(thiserror::Error)]
+    pub enum BootstrapError {
+        #[error("this catalog belongs to cluster {cluster} already")]
+        1 => AlreadyBootstrapped { cluster: ClusterId },
+        /// Too few or too many data groups.
+        #[error("{requested} data groups requested, but the number must be 1 to {max}")]
+        2 => GroupCount { requested: u32, max: u32 },
+        /// The node id is not between 1 and 2^63, or the feature level is 0.
+        #[error("node {node} with feature level {feature_level} cannot be the first node")]
+        3 => Node { node: NodeId, feature_level: u16 },
+    }
 }
 
 impl Bootstrap {

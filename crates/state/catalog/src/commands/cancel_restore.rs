@@ -1,30 +1,22 @@
 //! Undoes a restore that has not finished.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::begin_delete_stream::begin_delete;
 use crate::commands::checks::Gated;
+use crate::commands::declare::command;
 use crate::commands::restore::{RestoreError, invalid};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::restore::{Restore, RestoreStage};
 
-/// Proposed twice: with `Cancelling`, which ends the imports, and with `Cancelled` once the imported tables are removed.
-/// The restored streams are then deleted like any others. Idempotent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CancelRestore {
-    /// Identifies the restore, so that a late retry cannot cancel the next one.
-    pub generation: u8,
-    pub stage: RestoreStage,
-}
-
-fields!(CancelRestore { generation, stage });
-
-impl Command for CancelRestore {
-    const KIND: CommandKind = CommandKind::CancelRestore;
-    type Output = Recorded;
-    type Error = RestoreError;
+command! {
+    /// Proposed twice: with `Cancelling`, which ends the imports, and with `Cancelled` once the imported tables are
+    /// removed. The restored streams are then deleted like any others. Idempotent.
+    #[derive(Copy)]
+    pub struct CancelRestore -> Result<Recorded, RestoreError> {
+        /// Identifies the restore, so that a late retry cannot cancel the next one.
+        pub generation: u8,
+        pub stage: RestoreStage,
+    }
 }
 
 impl Gated for CancelRestore {

@@ -1,7 +1,7 @@
 //! The lookups and checks that commands share.
 //!
-//! Each failure is a small struct, which `?` converts to a variant of the command's own error. `errors` defines and
-//! documents those variants.
+//! Each failure is a small struct, which `?` converts to a variant of the command's own error. `command_errors!`
+//! defines and documents those variants.
 
 use crate::apply::Apply;
 use crate::catalog::Catalog;

@@ -1,10 +1,7 @@
 //! Closes the parents of a round and opens its children, at one map version.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::commands::seal_parents::round_in_progress;
 use crate::edit::Edit;
 use crate::limits::CREATED_SECONDS_MAX;
@@ -15,30 +12,29 @@ use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp};
 use std::collections::BTreeMap;
 
-/// The result of sealing a parent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Ending {
-    /// The shard that was sealed.
-    pub epoch: ShardEpoch,
-    /// The group's time of the seal. No record of the shard arrived later.
-    pub closed: Timestamp,
+encoded! {
+    /// The result of sealing a parent.
+    #[derive(Copy)]
+    pub struct Ending {
+        /// The shard that was sealed.
+        pub epoch: ShardEpoch,
+        /// The group's time of the seal. No record of the shard arrived later.
+        pub closed: Timestamp,
+    }
 }
 
-fields!(Ending { epoch, closed });
-
-/// Proposed by the reshard controller once every parent is sealed. The stream becomes active, unless it is being
-/// scaled. In that case another round or `FinishScaling` follows.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CommitReshard {
-    pub uid: StreamUid,
-    pub round: MapVersion,
-    /// One for each parent, in any order.
-    pub endings: Vec<Ending>,
-    /// The proposer's time.
-    pub now: Timestamp,
+command! {
+    /// Proposed by the reshard controller once every parent is sealed. The stream becomes active, unless it is being
+    /// scaled. In that case another round or `FinishScaling` follows.
+    pub struct CommitReshard -> Result<Recorded, CommitReshardError> {
+        pub uid: StreamUid,
+        pub round: MapVersion,
+        /// One for each parent, in any order.
+        pub endings: Vec<Ending>,
+        /// The proposer's time.
+        pub now: Timestamp,
+    }
 }
-
-fields!(CommitReshard { uid, round, endings, now });
 
 command_errors! {
     CommitReshardError {
@@ -73,12 +69,6 @@ command_errors! {
             at: Timestamp,
         },
     }
-}
-
-impl Command for CommitReshard {
-    const KIND: CommandKind = CommandKind::CommitReshard;
-    type Output = Recorded;
-    type Error = CommitReshardError;
 }
 
 impl CommitReshard {

@@ -1,11 +1,8 @@
 //! Starts a round of an UpdateShardCount or a rebalance, including the first.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::begin_reshard::begin_round;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::commands::steps::{self, StepsError};
 use crate::commands::update_shard_count::scaling_in_progress;
 use crate::edit::Edit;
@@ -13,29 +10,28 @@ use crate::limits::SCALING_SHARDS_MAX;
 use crate::stream::reshard::{ReshardStep, Round, RoundStage};
 use anabranch_types::{MapVersion, RequestId, StreamUid, Timestamp};
 
-/// Proposed by the reshard controller with the steps from [`crate::scaling_steps`] or
-/// [`crate::StreamMap::rebalance_steps`], up to its limit per round. A retry is rejected, because its round is in
-/// progress or its shards are closed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ContinueScaling {
-    pub uid: StreamUid,
-    /// The request id of the UpdateShardCount call.
-    pub request: RequestId,
-    /// The splits and merges. They must be disjoint, and there must be at least one.
-    pub steps: Vec<ReshardStep>,
-    /// The proposer's time.
-    pub now: Timestamp,
+command! {
+    /// Proposed by the reshard controller with the steps from [`crate::scaling_steps`] or
+    /// [`crate::StreamMap::rebalance_steps`], up to its limit per round. A retry is rejected, because its round is in
+    /// progress or its shards are closed.
+    pub struct ContinueScaling -> Result<RoundBegun, ContinueScalingError> {
+        pub uid: StreamUid,
+        /// The request id of the UpdateShardCount call.
+        pub request: RequestId,
+        /// The splits and merges. They must be disjoint, and there must be at least one.
+        pub steps: Vec<ReshardStep>,
+        /// The proposer's time.
+        pub now: Timestamp,
+    }
 }
 
-fields!(ContinueScaling { uid, request, steps, now });
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RoundBegun {
-    /// The round's id, which is the first map version that contains it.
-    pub round: MapVersion,
+encoded! {
+    #[derive(Copy)]
+    pub struct RoundBegun {
+        /// The round's id, which is the first map version that contains it.
+        pub round: MapVersion,
+    }
 }
-
-fields!(RoundBegun { round });
 
 command_errors! {
     ContinueScalingError {
@@ -58,12 +54,6 @@ command_errors! {
             reason: StepsError,
         },
     }
-}
-
-impl Command for ContinueScaling {
-    const KIND: CommandKind = CommandKind::ContinueScaling;
-    type Output = RoundBegun;
-    type Error = ContinueScalingError;
 }
 
 impl Gated for ContinueScaling {

@@ -1,10 +1,7 @@
 //! Creates a queue or a channel.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_serving, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::shard_map::ShardMap;
@@ -18,25 +15,24 @@ use anabranch_types::{
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Proposed for CreateQueue and CreateChannel, after the gateway has validated the settings.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CreateAttachment {
-    pub uid: StreamUid,
-    /// From the proposer's random source.
-    pub id: AttachmentId,
-    pub name: ConsumerName,
-    /// The proposer's time.
-    pub now: Timestamp,
-    pub tags: Tags,
-    pub settings: AttachmentSettings,
-    pub starts: BTreeMap<ShardId, Counter>,
-    /// The stream's limit of channels, or of queues and consumers together.
-    pub limit: u32,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for CreateQueue and CreateChannel, after the gateway has validated the settings.
+    pub struct CreateAttachment -> Result<Recorded, AttachmentError> {
+        pub uid: StreamUid,
+        /// From the proposer's random source.
+        pub id: AttachmentId,
+        pub name: ConsumerName,
+        /// The proposer's time.
+        pub now: Timestamp,
+        pub tags: Tags,
+        pub settings: AttachmentSettings,
+        pub starts: BTreeMap<ShardId, Counter>,
+        /// The stream's limit of channels, or of queues and consumers together.
+        pub limit: u32,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(CreateAttachment { uid, id, name, now, tags, settings, starts, limit, request });
 
 command_errors! {
     /// Why a command about a queue or a channel was rejected.
@@ -69,12 +65,6 @@ command_errors! {
             limit: u32,
         },
     }
-}
-
-impl Command for CreateAttachment {
-    const KIND: CommandKind = CommandKind::CreateAttachment;
-    type Output = Recorded;
-    type Error = AttachmentError;
 }
 
 impl CreateAttachment {

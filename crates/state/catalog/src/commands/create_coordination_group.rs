@@ -1,27 +1,20 @@
 //! Creates the group that holds tables and consumer groups.
 
 use crate::cluster::group::{Group, Replica, ReplicaState};
-use crate::codec::fields;
-use crate::command::Command;
 use crate::commands::checks::{Gated, check_active, find_node};
-use crate::commands::{CommandKind, CreateGroupError, GroupCreated};
+use crate::commands::declare::command;
+use crate::commands::{CreateGroupError, GroupCreated};
 use crate::edit::Edit;
 use anabranch_types::NodeId;
 
-/// Proposed by a gateway on first use. The group starts with one member and gets more like a data group, but never gets
-/// shards. If the group exists, the command returns it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CreateCoordinationGroup {
-    /// An active node for the first member.
-    pub node: NodeId,
-}
-
-fields!(CreateCoordinationGroup { node });
-
-impl Command for CreateCoordinationGroup {
-    const KIND: CommandKind = CommandKind::CreateCoordinationGroup;
-    type Output = GroupCreated;
-    type Error = CreateGroupError;
+command! {
+    /// Proposed by a gateway on first use. The group starts with one member and gets more like a data group, but never
+    /// gets shards. If the group exists, the command returns it.
+    #[derive(Copy)]
+    pub struct CreateCoordinationGroup -> Result<GroupCreated, CreateGroupError> {
+        /// An active node for the first member.
+        pub node: NodeId,
+    }
 }
 
 impl Gated for CreateCoordinationGroup {

@@ -1,33 +1,30 @@
 //! Creates a data group.
 
 use crate::cluster::group::{Group, Replica, ReplicaState};
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_active, find_node};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use anabranch_types::{GroupId, NodeId};
 
-/// Proposed by the placement controller after nodes have joined. The group starts with one member, and gains more
-/// through placement. Streams that are created later get shards in it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CreateGroup {
-    /// The target node, which must be active.
-    pub node: NodeId,
-    /// The number of data groups that the proposer saw. This makes a retry fail instead of creating a second group.
-    pub known: u32,
+command! {
+    /// Proposed by the placement controller after nodes have joined. The group starts with one member, and gains more
+    /// through placement. Streams that are created later get shards in it.
+    #[derive(Copy)]
+    pub struct CreateGroup -> Result<GroupCreated, CreateGroupError> {
+        /// The target node, which must be active.
+        pub node: NodeId,
+        /// The number of data groups that the proposer saw. This makes a retry fail instead of creating a second group.
+        pub known: u32,
+    }
 }
 
-fields!(CreateGroup { node, known });
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct GroupCreated {
-    /// Its id, never used before.
-    pub group: GroupId,
+encoded! {
+    #[derive(Copy)]
+    pub struct GroupCreated {
+        /// Its id, never used before.
+        pub group: GroupId,
+    }
 }
-
-fields!(GroupCreated { group });
 
 command_errors! {
     CreateGroupError {
@@ -45,12 +42,6 @@ command_errors! {
             there: u32,
         },
     }
-}
-
-impl Command for CreateGroup {
-    const KIND: CommandKind = CommandKind::CreateGroup;
-    type Output = GroupCreated;
-    type Error = CreateGroupError;
 }
 
 impl Gated for CreateGroup {

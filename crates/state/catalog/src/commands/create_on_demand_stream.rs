@@ -1,29 +1,25 @@
 //! Creates a stream in on-demand mode.
 
 use crate::apply::Apply;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::Gated;
 use crate::commands::create_stream::{CreateStream, CreateStreamError, StreamCreated};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::stream::capacity::Capacity;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{RecordDistribution, StreamMode};
 
-/// Proposed for CreateStream with `StreamMode` `ON_DEMAND`. The rest proceeds as for [`CreateStream`], which treats a
-/// later command with the same request id as a retry.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CreateOnDemandStream {
-    /// The stream and its initial shard count.
-    pub stream: CreateStream,
-    /// The warm throughput in MiB/s, or 0 for none.
-    pub warm_mibps: u32,
-    pub stream_limit: u32,
+command! {
+    /// Proposed for CreateStream with `StreamMode` `ON_DEMAND`. The rest proceeds as for [`CreateStream`], which treats
+    /// a later command with the same request id as a retry.
+    pub struct CreateOnDemandStream -> Result<StreamCreated, CreateOnDemandStreamError> {
+        /// The stream and its initial shard count.
+        pub stream: CreateStream,
+        /// The warm throughput in MiB/s, or 0 for none.
+        pub warm_mibps: u32,
+        pub stream_limit: u32,
+    }
 }
-
-fields!(CreateOnDemandStream { stream, warm_mibps, stream_limit });
 
 command_errors! {
     CreateOnDemandStreamError {
@@ -49,30 +45,17 @@ command_errors! {
     }
 }
 
-impl Command for CreateOnDemandStream {
-    const KIND: CommandKind = CommandKind::CreateOnDemandStream;
-    type Output = StreamCreated;
-    type Error = CreateOnDemandStreamError;
-}
-
 impl Gated for CreateOnDemandStream {
     fn change(self, edit: &mut Edit<'_>) -> Result<StreamCreated, CreateOnDemandStreamError> {
         self.create(edit, RecordDistribution::UserPartitionKey)
     }
 }
 
-/// [`CreateOnDemandStream`] with `AUTO` record distribution.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CreateAutoStream {
-    pub stream: CreateOnDemandStream,
-}
-
-fields!(CreateAutoStream { stream });
-
-impl Command for CreateAutoStream {
-    const KIND: CommandKind = CommandKind::CreateAutoStream;
-    type Output = StreamCreated;
-    type Error = CreateOnDemandStreamError;
+command! {
+    /// [`CreateOnDemandStream`] with `AUTO` record distribution.
+    pub struct CreateAutoStream -> Result<StreamCreated, CreateOnDemandStreamError> {
+        pub stream: CreateOnDemandStream,
+    }
 }
 
 impl Gated for CreateAutoStream {

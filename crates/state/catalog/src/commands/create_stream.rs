@@ -2,9 +2,7 @@
 
 use crate::apply::Apply;
 use crate::catalog::Catalog;
-use crate::codec::{fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
+use crate::commands::declare::{command, encoded};
 use crate::edit::Edit;
 use crate::feature_level::DELETED_STREAMS_LEVEL;
 use crate::limits::{CREATED_SECONDS_MAX, STREAM_SHARDS_MAX};
@@ -18,81 +16,66 @@ use anabranch_types::{
 };
 use std::num::NonZeroU32;
 
-/// The stream is `Creating` until its groups have created its shards. `ActivateStream` follows.
-///
-/// AWS dates a stream two seconds before its shards (source: kinesalite). Here both get `now`: no client compares them,
-/// and a backdated stream would confuse people. The shards' creation second is later only if a deleted stream of the
-/// same name used that second.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CreateStream {
-    pub account: AccountId,
-    pub name: StreamName,
-    /// How many shards tile the hash key space.
-    pub shard_count: NonZeroU32,
-    /// The proposer's time.
-    pub now: Timestamp,
-    /// The account's limit of open shards.
-    pub shard_limit: u32,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// The stream is `Creating` until its groups have created its shards. `ActivateStream` follows.
+    ///
+    /// AWS dates a stream two seconds before its shards (source: kinesalite). Here both get `now`: no client compares
+    /// them, and a backdated stream would confuse people. The shards' creation second is later only if a deleted stream
+    /// of the same name used that second.
+    pub struct CreateStream -> Result<StreamCreated, CreateStreamError> {
+        pub account: AccountId,
+        pub name: StreamName,
+        /// How many shards tile the hash key space.
+        pub shard_count: NonZeroU32,
+        /// The proposer's time.
+        pub now: Timestamp,
+        /// The account's limit of open shards.
+        pub shard_limit: u32,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
 
-fields!(CreateStream { account, name, shard_count, now, shard_limit, request });
-
-/// The call has created the stream. After a retry, the stream may already be deleted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StreamCreated {
-    pub uid: StreamUid,
-    /// The first map version with the stream's current state.
-    pub version: MapVersion,
+encoded! {
+    /// The call has created the stream. After a retry, the stream may already be deleted.
+    #[derive(Copy)]
+    pub struct StreamCreated {
+        pub uid: StreamUid,
+        /// The first map version with the stream's current state.
+        pub version: MapVersion,
+    }
 }
 
-fields!(StreamCreated { uid, version });
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CreateStreamError {
-    /// There is no cluster yet.
-    #[error("the cluster is not bootstrapped")]
-    NotBootstrapped,
-    /// The name is taken, possibly by a stream that is being deleted.
-    #[error("the stream exists and is {status:?}")]
-    Exists { status: StreamStatus },
-    /// The account would have too many shards.
-    #[error("{requested} shards requested, but the account already has {current} of {limit}")]
-    ShardLimit {
-        /// Open shards of the account.
-        current: u32,
-        limit: u32,
-        requested: u32,
-    },
-    /// One stream would have too many shards.
-    #[error("{requested} shards requested, but a new stream has at most {limit}")]
-    StreamShardLimit { requested: u32, limit: u32 },
-    /// The creation second does not fit a sequence number, so the proposer's clock is centuries off.
-    #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
-    Time { created_s: u64 },
-    /// The name may belong to a stream of the backup.
-    #[error("a backup is being restored; if that has stopped, {}", crate::RESTORE_REMEDY)]
-    Restoring,
-    /// The stream could not become active.
-    #[error("every data group has lost its majority: see `anabranch health`")]
-    NoGroup,
-}
-
-variants!(CreateStreamError {
-    1 => NotBootstrapped {},
-    2 => Exists { status },
-    3 => ShardLimit { current, limit, requested },
-    4 => StreamShardLimit { requested, limit },
-    5 => Time { created_s },
-    6 => Restoring {},
-    7 => NoGroup {},
-});
-
-impl Command for CreateStream {
-    const KIND: CommandKind = CommandKind::CreateStream;
-    type Output = StreamCreated;
-    type Error = CreateStreamError;
+encoded! {
+    #[derive(thiserror::Error)]
+    pub enum CreateStreamError {
+        /// There is no cluster yet.
+        #[error("the cluster is not bootstrapped")]
+        1 => NotBootstrapped,
+        /// The name is taken, possibly by a stream that is being deleted.
+        #[error("the stream exists and is {status:?}")]
+        2 => Exists { status: StreamStatus },
+        /// The account would have too many shards.
+        #[error("{requested} shards requested, but the account already has {current} of {limit}")]
+        3 => ShardLimit {
+            /// Open shards of the account.
+            current: u32,
+            limit: u32,
+            requested: u32,
+        },
+        /// One stream would have too many shards.
+        #[error("{requested} shards requested, but a new stream has at most {limit}")]
+        4 => StreamShardLimit { requested: u32, limit: u32 },
+        /// The creation second does not fit a sequence number, so the proposer's clock is centuries off.
+        #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
+        5 => Time { created_s: u64 },
+        /// The name may belong to a stream of the backup.
+        #[error("a backup is being restored; if that has stopped, {}", crate::RESTORE_REMEDY)]
+        6 => Restoring,
+        /// The stream could not become active.
+        #[error("every data group has lost its majority: see `anabranch health`")]
+        7 => NoGroup,
+    }
 }
 
 impl CreateStream {

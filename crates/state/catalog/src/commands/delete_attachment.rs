@@ -1,26 +1,19 @@
 //! Deletes a queue or a channel, with its policy.
 
-use crate::codec::fields;
-use crate::command::Command;
+use crate::commands::AttachmentError;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::{AttachmentError, CommandKind};
+use crate::commands::declare::command;
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{AttachmentId, StreamUid};
 
-/// Proposed for DeleteQueue and DeleteChannel. Ids are never reused, so it is idempotent (I12).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct DeleteAttachment {
-    pub uid: StreamUid,
-    pub id: AttachmentId,
-}
-
-fields!(DeleteAttachment { uid, id });
-
-impl Command for DeleteAttachment {
-    const KIND: CommandKind = CommandKind::DeleteAttachment;
-    type Output = Recorded;
-    type Error = AttachmentError;
+command! {
+    /// Proposed for DeleteQueue and DeleteChannel. Ids are never reused, so it is idempotent (I12).
+    #[derive(Copy)]
+    pub struct DeleteAttachment -> Result<Recorded, AttachmentError> {
+        pub uid: StreamUid,
+        pub id: AttachmentId,
+    }
 }
 
 impl Gated for DeleteAttachment {

@@ -1,31 +1,24 @@
 //! Makes a voter of the metadata group an observer.
 
 use crate::cluster::group::ReplicaState;
-use crate::codec::fields;
-use crate::command::Command;
+use crate::commands::RemoveReplicaError;
 use crate::commands::checks::{Gated, check_settled, transition_replica};
-use crate::commands::{CommandKind, RemoveReplicaError};
+use crate::commands::declare::command;
 use crate::edit::Edit;
 use crate::feature_level::REPAIR_LEVEL;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
-/// Proposed by the placement controller for a node that is dead or lacks the metadata role, and for a surplus voter. It
-/// also cancels a promotion. Idempotent.
-///
-/// No report follows, because no data is deleted. The group's leader takes the vote away when it sees the state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct DemoteReplica {
-    /// A replica of the metadata group.
-    pub replica: ReplicaId,
-}
-
-fields!(DemoteReplica { replica });
-
-impl Command for DemoteReplica {
-    const KIND: CommandKind = CommandKind::DemoteReplica;
-    type Output = Recorded;
-    type Error = RemoveReplicaError;
+command! {
+    /// Proposed by the placement controller for a node that is dead or lacks the metadata role, and for a surplus
+    /// voter. It also cancels a promotion. Idempotent.
+    ///
+    /// No report follows, because no data is deleted. The group's leader takes the vote away when it sees the state.
+    #[derive(Copy)]
+    pub struct DemoteReplica -> Result<Recorded, RemoveReplicaError> {
+        /// A replica of the metadata group.
+        pub replica: ReplicaId,
+    }
 }
 
 impl Gated for DemoteReplica {

@@ -1,27 +1,23 @@
 //! Deregisters a consumer.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::stream::consumer::ConsumerChanged;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, StreamUid};
 
-/// Proposed for DeregisterStreamConsumer. The consumer is removed at once. Gateways end its subscriptions when they see
-/// that.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DeregisterConsumer {
-    pub uid: StreamUid,
-    pub name: ConsumerName,
-    /// The consumer's id, which distinguishes it from others of the same name.
-    pub id: MapVersion,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for DeregisterStreamConsumer. The consumer is removed at once. Gateways end its subscriptions when they
+    /// see that.
+    pub struct DeregisterConsumer -> Result<ConsumerChanged, DeregisterConsumerError> {
+        pub uid: StreamUid,
+        pub name: ConsumerName,
+        /// The consumer's id, which distinguishes it from others of the same name.
+        pub id: MapVersion,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(DeregisterConsumer { uid, name, id, request });
 
 command_errors! {
     DeregisterConsumerError {
@@ -30,12 +26,6 @@ command_errors! {
         3 => NoStream,
         4 => NoConsumer,
     }
-}
-
-impl Command for DeregisterConsumer {
-    const KIND: CommandKind = CommandKind::DeregisterConsumer;
-    type Output = ConsumerChanged;
-    type Error = DeregisterConsumerError;
 }
 
 impl Gated for DeregisterConsumer {

@@ -1,47 +1,39 @@
 //! Removes a stream whose records have been dropped.
 
 use crate::apply::Apply;
-use crate::codec::{fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
+use crate::commands::declare::{command, encoded};
 use crate::edit::Edit;
 use crate::feature_level::DELETED_STREAMS_LEVEL;
 use crate::rows::CreatedFloor;
 use crate::stream::StreamStatus;
 use anabranch_types::{MapVersion, StreamUid};
 
-/// Proposed once every group has dropped the stream's shards. Idempotent. The shards' highest creation second is kept,
-/// so that a new stream of the same name gets higher sequence numbers (D5).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FinishDeleteStream {
-    pub uid: StreamUid,
+command! {
+    /// Proposed once every group has dropped the stream's shards. Idempotent. The shards' highest creation second is
+    /// kept, so that a new stream of the same name gets higher sequence numbers (D5).
+    #[derive(Copy)]
+    pub struct FinishDeleteStream -> Result<StreamDeleted, FinishDeleteStreamError> {
+        pub uid: StreamUid,
+    }
 }
 
-fields!(FinishDeleteStream { uid });
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StreamDeleted {
-    /// A map version without the stream.
-    pub version: MapVersion,
+encoded! {
+    #[derive(Copy)]
+    pub struct StreamDeleted {
+        /// A map version without the stream.
+        pub version: MapVersion,
+    }
 }
 
-fields!(StreamDeleted { version });
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum FinishDeleteStreamError {
-    #[error("stream {uid} is {status:?}, not being deleted")]
-    NotDeleting { uid: StreamUid, status: StreamStatus },
-    /// No stream ever had this uid.
-    #[error("there never was a stream {uid}")]
-    NeverExisted { uid: StreamUid },
-}
-
-variants!(FinishDeleteStreamError { 1 => NotDeleting { uid, status }, 2 => NeverExisted { uid } });
-
-impl Command for FinishDeleteStream {
-    const KIND: CommandKind = CommandKind::FinishDeleteStream;
-    type Output = StreamDeleted;
-    type Error = FinishDeleteStreamError;
+encoded! {
+    #[derive(thiserror::Error)]
+    pub enum FinishDeleteStreamError {
+        #[error("stream {uid} is {status:?}, not being deleted")]
+        1 => NotDeleting { uid: StreamUid, status: StreamStatus },
+        /// No stream ever had this uid.
+        #[error("there never was a stream {uid}")]
+        2 => NeverExisted { uid: StreamUid },
+    }
 }
 
 impl Apply for FinishDeleteStream {

@@ -1,26 +1,23 @@
 //! Completes a retention change.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::retention::RetentionChanges;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, StreamUid};
 
-/// Proposed by the retention controller once every group of the stream has applied the change. Idempotent. The stream
-/// becomes active, unless it is being deleted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FinishRetention {
-    pub uid: StreamUid,
-    /// The change: `RetentionChanges::last`.
-    pub change: MapVersion,
+command! {
+    /// Proposed by the retention controller once every group of the stream has applied the change. Idempotent. The
+    /// stream becomes active, unless it is being deleted.
+    #[derive(Copy)]
+    pub struct FinishRetention -> Result<Recorded, FinishRetentionError> {
+        pub uid: StreamUid,
+        /// The change: `RetentionChanges::last`.
+        pub change: MapVersion,
+    }
 }
-
-fields!(FinishRetention { uid, change });
 
 command_errors! {
     FinishRetentionError {
@@ -33,12 +30,6 @@ command_errors! {
             change: MapVersion,
         },
     }
-}
-
-impl Command for FinishRetention {
-    const KIND: CommandKind = CommandKind::FinishRetention;
-    type Output = Recorded;
-    type Error = FinishRetentionError;
 }
 
 impl Gated for FinishRetention {

@@ -1,25 +1,22 @@
 //! Completes an UpdateShardCount or a rebalance.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::commands::update_shard_count::scaling_in_progress;
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
-/// Proposed by the reshard controller when no step is left. The stream becomes active.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FinishScaling {
-    pub uid: StreamUid,
-    /// The request id of the UpdateShardCount call.
-    pub request: RequestId,
+command! {
+    /// Proposed by the reshard controller when no step is left. The stream becomes active.
+    #[derive(Copy)]
+    pub struct FinishScaling -> Result<Recorded, FinishScalingError> {
+        pub uid: StreamUid,
+        /// The request id of the UpdateShardCount call.
+        pub request: RequestId,
+    }
 }
-
-fields!(FinishScaling { uid, request });
 
 command_errors! {
     FinishScalingError {
@@ -45,12 +42,6 @@ command_errors! {
             target: u32,
         },
     }
-}
-
-impl Command for FinishScaling {
-    const KIND: CommandKind = CommandKind::FinishScaling;
-    type Output = Recorded;
-    type Error = FinishScalingError;
 }
 
 impl Gated for FinishScaling {

@@ -1,23 +1,20 @@
 //! Removes a replica whose data has been deleted.
 
 use crate::cluster::group::ReplicaState;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_group};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
-/// Reported by the replica's node once it has deleted all of the replica's data. Idempotent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ForgetReplica {
-    pub group: GroupId,
-    pub replica: ReplicaId,
+command! {
+    /// Reported by the replica's node once it has deleted all of the replica's data. Idempotent.
+    #[derive(Copy)]
+    pub struct ForgetReplica -> Result<Recorded, ForgetReplicaError> {
+        pub group: GroupId,
+        pub replica: ReplicaId,
+    }
 }
-
-fields!(ForgetReplica { group, replica });
 
 command_errors! {
     ForgetReplicaError {
@@ -33,12 +30,6 @@ command_errors! {
         /// The replica is not retired, so its data must still exist.
         5 => State,
     }
-}
-
-impl Command for ForgetReplica {
-    const KIND: CommandKind = CommandKind::ForgetReplica;
-    type Output = Recorded;
-    type Error = ForgetReplicaError;
 }
 
 impl Gated for ForgetReplica {

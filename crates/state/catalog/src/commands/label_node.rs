@@ -2,32 +2,24 @@
 
 use crate::cluster::node::{Node, NodeName};
 use crate::cluster::roles::NodeRoles;
-use crate::codec::fields;
-use crate::command::Command;
+use crate::commands::DescribeNodeError;
 use crate::commands::checks::{Gated, check_incarnation, find_node};
-use crate::commands::{CommandKind, DescribeNodeError};
+use crate::commands::declare::command;
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{Incarnation, NodeId};
 
-/// Sent by a member at each start. Idempotent. Placement then moves away what the node has no role for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LabelNode {
-    pub node: NodeId,
-    /// Identifies the node's data directory.
-    pub incarnation: Incarnation,
-    /// The roles from its configuration.
-    pub roles: NodeRoles,
-    /// The name from its configuration.
-    pub name: NodeName,
-}
-
-fields!(LabelNode { node, incarnation, roles, name });
-
-impl Command for LabelNode {
-    const KIND: CommandKind = CommandKind::LabelNode;
-    type Output = Recorded;
-    type Error = DescribeNodeError;
+command! {
+    /// Sent by a member at each start. Idempotent. Placement then moves away what the node has no role for.
+    pub struct LabelNode -> Result<Recorded, DescribeNodeError> {
+        pub node: NodeId,
+        /// Identifies the node's data directory.
+        pub incarnation: Incarnation,
+        /// The roles from its configuration.
+        pub roles: NodeRoles,
+        /// The name from its configuration.
+        pub name: NodeName,
+    }
 }
 
 impl Gated for LabelNode {

@@ -1,29 +1,26 @@
 //! Starts to move a replica of a data group to another node.
 
 use crate::cluster::group::{Group, Replacement, Replica, ReplicaState};
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::ReplicaAdded;
 use crate::commands::checks::{Gated, NoReplica, check_active, check_settled, find_group, find_node};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
-/// Proposed for an operator, or to balance stored bytes. The new replica joins as with `AddReplica`, and the group
-/// records a [`Replacement`]. The placement controller removes the old replica once the new one votes. The move is
-/// abandoned if another replica, such as the new one, leaves first. Idempotent until then.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MoveReplica {
-    /// A data group. The metadata group has a replica on every node, so none can move.
-    pub group: GroupId,
-    /// The replica that is replaced.
-    pub replica: ReplicaId,
-    /// The target node, which must be active.
-    pub node: NodeId,
+command! {
+    /// Proposed for an operator, or to balance stored bytes. The new replica joins as with `AddReplica`, and the group
+    /// records a [`Replacement`]. The placement controller removes the old replica once the new one votes. The move is
+    /// abandoned if another replica, such as the new one, leaves first. Idempotent until then.
+    #[derive(Copy)]
+    pub struct MoveReplica -> Result<ReplicaAdded, MoveReplicaError> {
+        /// A data group. The metadata group has a replica on every node, so none can move.
+        pub group: GroupId,
+        /// The replica that is replaced.
+        pub replica: ReplicaId,
+        /// The target node, which must be active.
+        pub node: NodeId,
+    }
 }
-
-fields!(MoveReplica { group, replica, node });
 
 command_errors! {
     MoveReplicaError {
@@ -51,12 +48,6 @@ command_errors! {
             members: u32,
         },
     }
-}
-
-impl Command for MoveReplica {
-    const KIND: CommandKind = CommandKind::MoveReplica;
-    type Output = ReplicaAdded;
-    type Error = MoveReplicaError;
 }
 
 impl Gated for MoveReplica {

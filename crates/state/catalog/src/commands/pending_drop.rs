@@ -1,32 +1,28 @@
 //! Tracks the groups that have yet to drop a deleted stream, so that its name need not wait for them.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, NoGroup, NoStream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, StreamUid};
 use std::collections::BTreeSet;
 
-/// Proposed before `FinishDeleteStream` for the unavailable groups that may hold the stream. Idempotent.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DeferDrop {
-    pub uid: StreamUid,
-    pub groups: BTreeSet<GroupId>,
+command! {
+    /// Proposed before `FinishDeleteStream` for the unavailable groups that may hold the stream. Idempotent.
+    pub struct DeferDrop -> Result<Recorded, PendingDropError> {
+        pub uid: StreamUid,
+        pub groups: BTreeSet<GroupId>,
+    }
 }
 
-fields!(DeferDrop { uid, groups });
-
-/// Proposed by the outage controller once the group has dropped the stream. Idempotent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FinishDrop {
-    pub uid: StreamUid,
-    pub group: GroupId,
+command! {
+    /// Proposed by the outage controller once the group has dropped the stream. Idempotent.
+    #[derive(Copy)]
+    pub struct FinishDrop -> Result<Recorded, PendingDropError> {
+        pub uid: StreamUid,
+        pub group: GroupId,
+    }
 }
-
-fields!(FinishDrop { uid, group });
 
 command_errors! {
     PendingDropError {
@@ -37,18 +33,6 @@ command_errors! {
         /// It never did.
         4 => NoStream,
     }
-}
-
-impl Command for DeferDrop {
-    const KIND: CommandKind = CommandKind::DeferDrop;
-    type Output = Recorded;
-    type Error = PendingDropError;
-}
-
-impl Command for FinishDrop {
-    const KIND: CommandKind = CommandKind::FinishDrop;
-    type Output = Recorded;
-    type Error = PendingDropError;
 }
 
 impl Gated for DeferDrop {

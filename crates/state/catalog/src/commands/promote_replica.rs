@@ -1,24 +1,21 @@
 //! Starts to make an observer of the metadata group a voter.
 
 use crate::cluster::group::ReplicaState;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_active, check_settled, transition_replica};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
-/// Proposed by the placement controller. The observer is [`ReplicaState::Joining`] until the group's leader reports
-/// `ReplicaJoined`. Idempotent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PromoteReplica {
-    pub group: GroupId,
-    pub replica: ReplicaId,
+command! {
+    /// Proposed by the placement controller. The observer is [`ReplicaState::Joining`] until the group's leader reports
+    /// `ReplicaJoined`. Idempotent.
+    #[derive(Copy)]
+    pub struct PromoteReplica -> Result<Recorded, PromoteReplicaError> {
+        pub group: GroupId,
+        pub replica: ReplicaId,
+    }
 }
-
-fields!(PromoteReplica { group, replica });
 
 command_errors! {
     PromoteReplicaError {
@@ -32,12 +29,6 @@ command_errors! {
         6 => NodeState,
         7 => Changing,
     }
-}
-
-impl Command for PromoteReplica {
-    const KIND: CommandKind = CommandKind::PromoteReplica;
-    type Output = Recorded;
-    type Error = PromoteReplicaError;
 }
 
 impl Gated for PromoteReplica {

@@ -1,11 +1,8 @@
 //! Starts to move the ranges of open shards to other groups.
 
 use crate::catalog::Catalog;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, NoGroup, check_stream_active, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::commands::steps::{self, StepsError};
 use crate::edit::Edit;
 use crate::limits::{SCALING_SHARDS_MAX, STREAM_SHARDS_KEPT_MAX};
@@ -14,19 +11,18 @@ use crate::stream::reshard::{ReshardBegun, Scaling};
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{GroupId, HashKeyRange, RequestId, StreamUid, Timestamp};
 
-/// Proposed for RebalanceStream with the moves from [`crate::rebalance_moves`]. It records them as a scaling to the
-/// current number of shards, which does not count against the daily quota. The reshard controller then runs the rounds
-/// of [`StreamMap::rebalance_steps`] with [`crate::ContinueScaling`], until [`crate::FinishScaling`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RebalanceStream {
-    pub uid: StreamUid,
-    /// At least one, and at most one per shard.
-    pub moves: Vec<ShardMove>,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for RebalanceStream with the moves from [`crate::rebalance_moves`]. It records them as a scaling to the
+    /// current number of shards, which does not count against the daily quota. The reshard controller then runs the
+    /// rounds of [`StreamMap::rebalance_steps`] with [`crate::ContinueScaling`], until [`crate::FinishScaling`].
+    pub struct RebalanceStream -> Result<ReshardBegun, RebalanceStreamError> {
+        pub uid: StreamUid,
+        /// At least one, and at most one per shard.
+        pub moves: Vec<ShardMove>,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(RebalanceStream { uid, moves, request });
 
 command_errors! {
     RebalanceStreamError {
@@ -42,12 +38,6 @@ command_errors! {
             reason: StepsError,
         },
     }
-}
-
-impl Command for RebalanceStream {
-    const KIND: CommandKind = CommandKind::RebalanceStream;
-    type Output = ReshardBegun;
-    type Error = RebalanceStreamError;
 }
 
 impl RebalanceStream {

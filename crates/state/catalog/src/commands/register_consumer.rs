@@ -1,32 +1,28 @@
 //! Registers a consumer of a stream.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_serving, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::stream::StreamMap;
 use crate::stream::consumer::{Consumer, ConsumerChanged};
 use crate::stream::tagging::too_many;
 use anabranch_types::{ConsumerName, RequestId, StreamUid, Tags, Timestamp};
 
-/// Proposed for RegisterStreamConsumer. The consumer is ACTIVE at once.
-///
-/// Registration is allowed during a reshard, because it does not involve the shards and a starting consumer should not
-/// have to wait.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RegisterConsumer {
-    pub uid: StreamUid,
-    pub name: ConsumerName,
-    /// The proposer's time.
-    pub now: Timestamp,
-    pub consumer_limit: u32,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for RegisterStreamConsumer. The consumer is ACTIVE at once.
+    ///
+    /// Registration is allowed during a reshard, because it does not involve the shards and a starting consumer should
+    /// not have to wait.
+    pub struct RegisterConsumer -> Result<ConsumerChanged, RegisterConsumerError> {
+        pub uid: StreamUid,
+        pub name: ConsumerName,
+        /// The proposer's time.
+        pub now: Timestamp,
+        pub consumer_limit: u32,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(RegisterConsumer { uid, name, now, consumer_limit, request });
 
 command_errors! {
     /// Why the command was rejected. Source of the rules: AWS API reference, RegisterStreamConsumer.
@@ -56,12 +52,6 @@ command_errors! {
             limit: u32,
         },
     }
-}
-
-impl Command for RegisterConsumer {
-    const KIND: CommandKind = CommandKind::RegisterConsumer;
-    type Output = ConsumerChanged;
-    type Error = RegisterConsumerError;
 }
 
 impl RegisterConsumer {

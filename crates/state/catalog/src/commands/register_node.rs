@@ -4,41 +4,36 @@ use crate::apply::Apply;
 use crate::cluster::group::{Group, ReplicaState};
 use crate::cluster::node::{Node, NodeAddresses, NodeName, NodeState, Zone};
 use crate::cluster::roles::NodeRoles;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use crate::feature_level::MEMBERSHIP_LEVEL;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, Incarnation, NodeId, Timestamp};
 
-/// Sent by a node whose data directory has no node id yet. A directory that is already a member keeps its id, so the
-/// command is idempotent.
-///
-/// The node gets an observer replica of the metadata group. A member with the same peer address becomes
-/// [`NodeState::Lost`], because another directory now serves that address. The proposer has been called from that
-/// address, so this is more than a claim.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RegisterNode {
-    /// Identifies the node's data directory.
-    pub incarnation: Incarnation,
-    pub addresses: NodeAddresses,
-    /// The highest feature level of the node's build.
-    pub feature_level: u16,
-    /// The proposer's time.
-    pub now: Timestamp,
+command! {
+    /// Sent by a node whose data directory has no node id yet. A directory that is already a member keeps its id, so
+    /// the command is idempotent.
+    ///
+    /// The node gets an observer replica of the metadata group. A member with the same peer address becomes
+    /// [`NodeState::Lost`], because another directory now serves that address. The proposer has been called from that
+    /// address, so this is more than a claim.
+    pub struct RegisterNode -> Result<NodeRegistered, RegisterNodeError> {
+        /// Identifies the node's data directory.
+        pub incarnation: Incarnation,
+        pub addresses: NodeAddresses,
+        /// The highest feature level of the node's build.
+        pub feature_level: u16,
+        /// The proposer's time.
+        pub now: Timestamp,
+    }
 }
 
-fields!(RegisterNode { incarnation, addresses, feature_level, now });
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeRegistered {
-    /// Its new or existing id.
-    pub node: NodeId,
+encoded! {
+    pub struct NodeRegistered {
+        /// Its new or existing id.
+        pub node: NodeId,
+    }
 }
-
-fields!(NodeRegistered { node });
 
 command_errors! {
     RegisterNodeError {
@@ -64,12 +59,6 @@ command_errors! {
             node: NodeId,
         },
     }
-}
-
-impl Command for RegisterNode {
-    const KIND: CommandKind = CommandKind::RegisterNode;
-    type Output = NodeRegistered;
-    type Error = RegisterNodeError;
 }
 
 impl Apply for RegisterNode {

@@ -2,25 +2,18 @@
 
 use crate::apply::Apply;
 use crate::cluster::roles::NodeRoles;
-use crate::codec::fields;
 use crate::command::Command;
-use crate::commands::{CommandKind, NodeRegistered, RegisterNode, RegisterNodeError};
+use crate::commands::declare::command;
+use crate::commands::{NodeRegistered, RegisterNode, RegisterNodeError};
 use crate::edit::Edit;
 
-/// Like [`RegisterNode`], which gives a node every role. The roles are part of the registration, because placement
-/// uses a node at once.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RegisterNodeWithRoles {
-    pub node: RegisterNode,
-    pub roles: NodeRoles,
-}
-
-fields!(RegisterNodeWithRoles { node, roles });
-
-impl Command for RegisterNodeWithRoles {
-    const KIND: CommandKind = CommandKind::RegisterNodeWithRoles;
-    type Output = NodeRegistered;
-    type Error = RegisterNodeError;
+command! {
+    /// Like [`RegisterNode`], which gives a node every role. The roles are part of the registration, because placement
+    /// uses a node at once.
+    pub struct RegisterNodeWithRoles -> Result<NodeRegistered, RegisterNodeError> {
+        pub node: RegisterNode,
+        pub roles: NodeRoles,
+    }
 }
 
 impl Apply for RegisterNodeWithRoles {

@@ -1,23 +1,20 @@
 //! Removes a node that holds no more replicas.
 
 use crate::cluster::group::ReplicaState;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::Gated;
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
-/// Proposed by the placement controller. Idempotent. The node's retired replicas are removed with it, whether or not
-/// their data was deleted. Its id is never reused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RemoveNode {
-    pub node: NodeId,
+command! {
+    /// Proposed by the placement controller. Idempotent. The node's retired replicas are removed with it, whether or
+    /// not their data was deleted. Its id is never reused.
+    #[derive(Copy)]
+    pub struct RemoveNode -> Result<Recorded, RemoveNodeError> {
+        pub node: NodeId,
+    }
 }
-
-fields!(RemoveNode { node });
 
 command_errors! {
     RemoveNodeError {
@@ -39,12 +36,6 @@ command_errors! {
             replica: ReplicaId,
         },
     }
-}
-
-impl Command for RemoveNode {
-    const KIND: CommandKind = CommandKind::RemoveNode;
-    type Output = Recorded;
-    type Error = RemoveNodeError;
 }
 
 impl Gated for RemoveNode {

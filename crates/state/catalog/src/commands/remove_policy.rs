@@ -1,25 +1,21 @@
 //! Deletes the policy of a stream, consumer, queue or channel.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_not_deleting, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
-/// Proposed for DeleteResourcePolicy.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RemovePolicy {
-    pub uid: StreamUid,
-    /// A consumer's id, an attachment's version, or `None` for the stream itself.
-    pub consumer: Option<MapVersion>,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for DeleteResourcePolicy.
+    pub struct RemovePolicy -> Result<Recorded, RemovePolicyError> {
+        pub uid: StreamUid,
+        /// A consumer's id, an attachment's version, or `None` for the stream itself.
+        pub consumer: Option<MapVersion>,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(RemovePolicy { uid, consumer, request });
 
 command_errors! {
     RemovePolicyError {
@@ -35,12 +31,6 @@ command_errors! {
             consumer: Option<MapVersion>,
         },
     }
-}
-
-impl Command for RemovePolicy {
-    const KIND: CommandKind = CommandKind::RemovePolicy;
-    type Output = Recorded;
-    type Error = RemovePolicyError;
 }
 
 impl Gated for RemovePolicy {

@@ -1,27 +1,24 @@
 //! Starts to remove a replica from its group.
 
 use crate::cluster::group::ReplicaState;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_settled, transition_replica};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 
-/// Proposed by the placement controller, also to abandon a replica that cannot join. The replica is
-/// [`ReplicaState::Leaving`] until the group's leader reports `ReplicaLeft`. Idempotent.
-///
-/// The catalog protects only the last member. The proposer knows which nodes are up, and must ensure that a healthy
-/// majority remains.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RemoveReplica {
-    pub group: GroupId,
-    pub replica: ReplicaId,
+command! {
+    /// Proposed by the placement controller, also to abandon a replica that cannot join. The replica is
+    /// [`ReplicaState::Leaving`] until the group's leader reports `ReplicaLeft`. Idempotent.
+    ///
+    /// The catalog protects only the last member. The proposer knows which nodes are up, and must ensure that a healthy
+    /// majority remains.
+    #[derive(Copy)]
+    pub struct RemoveReplica -> Result<Recorded, RemoveReplicaError> {
+        pub group: GroupId,
+        pub replica: ReplicaId,
+    }
 }
-
-fields!(RemoveReplica { group, replica });
 
 command_errors! {
     RemoveReplicaError {
@@ -43,12 +40,6 @@ command_errors! {
         },
         7 => Changing,
     }
-}
-
-impl Command for RemoveReplica {
-    const KIND: CommandKind = CommandKind::RemoveReplica;
-    type Output = Recorded;
-    type Error = RemoveReplicaError;
 }
 
 impl Gated for RemoveReplica {

@@ -1,10 +1,7 @@
 //! Removes closed shards whose records have all expired.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::StreamMap;
@@ -12,17 +9,16 @@ use crate::stream::shard::Shard;
 use anabranch_types::{ShardId, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 
-/// Proposed by the retention controller with [`StreamMap::expired_shards`]. Idempotent: shards that are already gone
-/// are skipped. It drops no records, which groups do themselves (D8).
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RemoveShards {
-    pub uid: StreamUid,
-    pub shards: Vec<ShardId>,
-    /// The time according to a majority of the clocks.
-    pub now: Timestamp,
+command! {
+    /// Proposed by the retention controller with [`StreamMap::expired_shards`]. Idempotent: shards that are already
+    /// gone are skipped. It drops no records, which groups do themselves (D8).
+    pub struct RemoveShards -> Result<Recorded, RemoveShardsError> {
+        pub uid: StreamUid,
+        pub shards: Vec<ShardId>,
+        /// The time according to a majority of the clocks.
+        pub now: Timestamp,
+    }
 }
-
-fields!(RemoveShards { uid, shards, now });
 
 command_errors! {
     RemoveShardsError {
@@ -47,12 +43,6 @@ command_errors! {
             until: Timestamp,
         },
     }
-}
-
-impl Command for RemoveShards {
-    const KIND: CommandKind = CommandKind::RemoveShards;
-    type Output = Recorded;
-    type Error = RemoveShardsError;
 }
 
 impl StreamMap {

@@ -1,23 +1,20 @@
 //! Records that a replica has become a voter.
 
 use crate::cluster::group::ReplicaState;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, transition_replica};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
-/// Reported by the group's leader once the committed membership has the replica as a voter. Idempotent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplicaJoined {
-    pub group: GroupId,
-    pub replica: ReplicaId,
+command! {
+    /// Reported by the group's leader once the committed membership has the replica as a voter. Idempotent.
+    #[derive(Copy)]
+    pub struct ReplicaJoined -> Result<Recorded, ReplicaJoinedError> {
+        pub group: GroupId,
+        pub replica: ReplicaId,
+    }
 }
-
-fields!(ReplicaJoined { group, replica });
 
 command_errors! {
     ReplicaJoinedError {
@@ -28,12 +25,6 @@ command_errors! {
         /// The replica is an observer, or is being removed.
         5 => State,
     }
-}
-
-impl Command for ReplicaJoined {
-    const KIND: CommandKind = CommandKind::ReplicaJoined;
-    type Output = Recorded;
-    type Error = ReplicaJoinedError;
 }
 
 impl Gated for ReplicaJoined {

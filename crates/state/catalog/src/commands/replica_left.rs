@@ -1,24 +1,21 @@
 //! Records that a replica has left its group.
 
 use crate::cluster::group::ReplicaState;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, transition_replica};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
 
-/// Reported by the group's leader once the committed membership has the replica neither as a voter nor as a learner.
-/// Its node may then delete its data (D8). Idempotent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplicaLeft {
-    pub group: GroupId,
-    pub replica: ReplicaId,
+command! {
+    /// Reported by the group's leader once the committed membership has the replica neither as a voter nor as a
+    /// learner. Its node may then delete its data (D8). Idempotent.
+    #[derive(Copy)]
+    pub struct ReplicaLeft -> Result<Recorded, ReplicaLeftError> {
+        pub group: GroupId,
+        pub replica: ReplicaId,
+    }
 }
-
-fields!(ReplicaLeft { group, replica });
 
 command_errors! {
     ReplicaLeftError {
@@ -29,12 +26,6 @@ command_errors! {
         /// The replica is not leaving.
         5 => State,
     }
-}
-
-impl Command for ReplicaLeft {
-    const KIND: CommandKind = CommandKind::ReplicaLeft;
-    type Output = Recorded;
-    type Error = ReplicaLeftError;
 }
 
 impl Gated for ReplicaLeft {

@@ -1,11 +1,8 @@
 //! Restores a backup's streams and account settings. All commands are idempotent.
 
 use crate::catalog::{Catalog, ShardCounts};
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::Gated;
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::feature_level::{DISTRIBUTION_LEVEL, QUEUES_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL};
 use crate::image::Image;
@@ -27,58 +24,53 @@ const ID_MAX: u64 = 1 << 62;
 /// The length at which the reason of a rejection is cut.
 const REASON_CHARS_MAX: usize = 1_000;
 
-/// Begins a restore in a cluster that has no streams.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BeginRestore {
-    pub backup: String,
-    /// Above that of the cluster's previous restore. A repeated command keeps the first one's.
-    pub generation: u8,
-    /// From [`Image::of_accounts`].
-    pub accounts: Image,
+command! {
+    /// Begins a restore in a cluster that has no streams.
+    pub struct BeginRestore -> Result<Recorded, RestoreError> {
+        pub backup: String,
+        /// Above that of the cluster's previous restore. A repeated command keeps the first one's.
+        pub generation: u8,
+        /// From [`Image::of_accounts`].
+        pub accounts: Image,
+    }
 }
 
-fields!(BeginRestore { backup, generation, accounts });
-
-/// Begins a restore of chosen streams, in a cluster that has none of their names.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BeginStreamRestore {
-    pub backup: String,
-    /// As in [`BeginRestore`].
-    pub generation: u8,
-    /// At least one.
-    pub streams: BTreeSet<(AccountId, StreamName)>,
+command! {
+    /// Begins a restore of chosen streams, in a cluster that has none of their names.
+    pub struct BeginStreamRestore -> Result<Recorded, RestoreError> {
+        pub backup: String,
+        /// As in [`BeginRestore`].
+        pub generation: u8,
+        /// At least one.
+        pub streams: BTreeSet<(AccountId, StreamName)>,
+    }
 }
 
-fields!(BeginStreamRestore { backup, generation, streams });
-
-/// Adds a stream, and assigns its shards to this cluster's groups. The stream stays hidden until [`FinishRestore`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RestoreStream {
-    /// From [`Image::of_stream`].
-    pub image: Image,
-    /// A shorter retention period is raised to this one.
-    pub retention_min: Duration,
+command! {
+    /// Adds a stream, and assigns its shards to this cluster's groups. The stream stays hidden until [`FinishRestore`].
+    pub struct RestoreStream -> Result<Recorded, RestoreError> {
+        /// From [`Image::of_stream`].
+        pub image: Image,
+        /// A shorter retention period is raised to this one.
+        pub retention_min: Duration,
+    }
 }
 
-fields!(RestoreStream { image, retention_min });
-
-/// Like [`RestoreStream`], in either kind of restore. The stream gets a new uid if the cluster has used its old one, so
-/// that no late request about a deleted stream reaches it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AdoptStream {
-    pub image: Image,
-    pub retention_min: Duration,
+command! {
+    /// Like [`RestoreStream`], in either kind of restore. The stream gets a new uid if the cluster has used its old
+    /// one, so that no late request about a deleted stream reaches it.
+    pub struct AdoptStream -> Result<Recorded, RestoreError> {
+        pub image: Image,
+        pub retention_min: Duration,
+    }
 }
 
-fields!(AdoptStream { image, retention_min });
-
-/// Publishes the restored streams, once their groups have all records.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FinishRestore {
-    pub backup: String,
+command! {
+    /// Publishes the restored streams, once their groups have all records.
+    pub struct FinishRestore -> Result<Recorded, RestoreError> {
+        pub backup: String,
+    }
 }
-
-fields!(FinishRestore { backup });
 
 command_errors! {
     RestoreError {
@@ -110,36 +102,6 @@ command_errors! {
 
 pub(super) fn invalid(reason: impl ToString) -> RestoreError {
     RestoreError::Invalid { reason: reason.to_string().chars().take(REASON_CHARS_MAX).collect() }
-}
-
-impl Command for BeginRestore {
-    const KIND: CommandKind = CommandKind::BeginRestore;
-    type Output = Recorded;
-    type Error = RestoreError;
-}
-
-impl Command for RestoreStream {
-    const KIND: CommandKind = CommandKind::RestoreStream;
-    type Output = Recorded;
-    type Error = RestoreError;
-}
-
-impl Command for BeginStreamRestore {
-    const KIND: CommandKind = CommandKind::BeginStreamRestore;
-    type Output = Recorded;
-    type Error = RestoreError;
-}
-
-impl Command for AdoptStream {
-    const KIND: CommandKind = CommandKind::AdoptStream;
-    type Output = Recorded;
-    type Error = RestoreError;
-}
-
-impl Command for FinishRestore {
-    const KIND: CommandKind = CommandKind::FinishRestore;
-    type Output = Recorded;
-    type Error = RestoreError;
 }
 
 impl Gated for BeginRestore {

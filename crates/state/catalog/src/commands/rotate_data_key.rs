@@ -1,29 +1,25 @@
 //! Replaces the data key that encrypts a stream's new records.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::limits::DATA_KEYS_MAX;
 use crate::recorded::Recorded;
 use crate::stream::encryption::ActiveKey;
 use anabranch_types::{DataKeyId, StreamUid, Timestamp, WrappedKey};
 
-/// Proposed by a gateway that finds the active data key too old. If several do, the first wins.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RotateDataKey {
-    pub uid: StreamUid,
-    /// The key to retire.
-    pub replaced: DataKeyId,
-    /// The new key, wrapped for this stream by the same master key.
-    pub wrapped: WrappedKey,
-    /// The proposer's time.
-    pub now: Timestamp,
+command! {
+    /// Proposed by a gateway that finds the active data key too old. If several do, the first wins.
+    pub struct RotateDataKey -> Result<Recorded, RotateDataKeyError> {
+        pub uid: StreamUid,
+        /// The key to retire.
+        pub replaced: DataKeyId,
+        /// The new key, wrapped for this stream by the same master key.
+        pub wrapped: WrappedKey,
+        /// The proposer's time.
+        pub now: Timestamp,
+    }
 }
-
-fields!(RotateDataKey { uid, replaced, wrapped, now });
 
 command_errors! {
     RotateDataKeyError {
@@ -43,12 +39,6 @@ command_errors! {
             limit: u32,
         },
     }
-}
-
-impl Command for RotateDataKey {
-    const KIND: CommandKind = CommandKind::RotateDataKey;
-    type Output = Recorded;
-    type Error = RotateDataKeyError;
 }
 
 impl Gated for RotateDataKey {

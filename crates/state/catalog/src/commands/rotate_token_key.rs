@@ -2,50 +2,41 @@
 
 use crate::apply::Apply;
 use crate::cluster::token_key::{TokenKey, TokenKeys, TokenSecret};
-use crate::codec::{fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
+use crate::commands::declare::{command, encoded};
 use crate::edit::Edit;
 use anabranch_types::Timestamp;
 
-/// The current key becomes the previous one, and stays valid for ten minutes. Idempotent for the same secret.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RotateTokenKey {
-    /// The new key, from the proposer's random source.
-    pub secret: TokenSecret,
-    /// The proposer's time.
-    pub now: Timestamp,
+command! {
+    /// The current key becomes the previous one, and stays valid for ten minutes. Idempotent for the same secret.
+    pub struct RotateTokenKey -> Result<TokenKeyRotated, RotateTokenKeyError> {
+        /// The new key, from the proposer's random source.
+        pub secret: TokenSecret,
+        /// The proposer's time.
+        pub now: Timestamp,
+    }
 }
 
-fields!(RotateTokenKey { secret, now });
-
-/// The key is in use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TokenKeyRotated {
-    pub id: u32,
+encoded! {
+    /// The key is in use.
+    #[derive(Copy)]
+    pub struct TokenKeyRotated {
+        pub id: u32,
+    }
 }
 
-fields!(TokenKeyRotated { id });
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum RotateTokenKeyError {
-    /// There is no cluster yet.
-    #[error("the cluster is not bootstrapped")]
-    NotBootstrapped,
-    /// Tokens of the previous key may still be valid, and a rotation would discard it.
-    #[error("the previous token key is valid until {until}")]
-    TooSoon {
-        /// When the previous key expires.
-        until: Timestamp,
-    },
-}
-
-variants!(RotateTokenKeyError { 1 => NotBootstrapped {}, 2 => TooSoon { until } });
-
-impl Command for RotateTokenKey {
-    const KIND: CommandKind = CommandKind::RotateTokenKey;
-    type Output = TokenKeyRotated;
-    type Error = RotateTokenKeyError;
+encoded! {
+    #[derive(thiserror::Error)]
+    pub enum RotateTokenKeyError {
+        /// There is no cluster yet.
+        #[error("the cluster is not bootstrapped")]
+        1 => NotBootstrapped,
+        /// Tokens of the previous key may still be valid, and a rotation would discard it.
+        #[error("the previous token key is valid until {until}")]
+        2 => TooSoon {
+            /// When the previous key expires.
+            until: Timestamp,
+        },
+    }
 }
 
 impl Apply for RotateTokenKey {

@@ -1,10 +1,7 @@
 //! Allows a round's parents to be sealed. The round can then no longer be aborted.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::reshard::{Round, RoundStage};
@@ -12,17 +9,17 @@ use crate::stream::{StreamMap, StreamStatus};
 use anabranch_types::{MapVersion, StreamUid};
 use std::sync::Arc;
 
-/// Proposed by the reshard controller once every child exists in its group. Idempotent.
-///
-/// It only changes the round's stage. The controller then seals each parent in its data group, and proposes
-/// [`crate::CommitReshard`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SealParents {
-    pub uid: StreamUid,
-    pub round: MapVersion,
+command! {
+    /// Proposed by the reshard controller once every child exists in its group. Idempotent.
+    ///
+    /// It only changes the round's stage. The controller then seals each parent in its data group, and proposes
+    /// [`crate::CommitReshard`].
+    #[derive(Copy)]
+    pub struct SealParents -> Result<Recorded, SealParentsError> {
+        pub uid: StreamUid,
+        pub round: MapVersion,
+    }
 }
-
-fields!(SealParents { uid, round });
 
 command_errors! {
     SealParentsError {
@@ -35,12 +32,6 @@ command_errors! {
             round: MapVersion,
         },
     }
-}
-
-impl Command for SealParents {
-    const KIND: CommandKind = CommandKind::SealParents;
-    type Output = Recorded;
-    type Error = SealParentsError;
 }
 
 impl Gated for SealParents {

@@ -1,24 +1,20 @@
 //! Records the groups that new shards should avoid.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, NoGroup};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::GroupId;
 use std::collections::BTreeSet;
 
-/// Proposed by the usage controller when [`crate::busy_groups`] changes. Measurements reach the placement of shards
-/// only through this command, so that applying a log gives the same placement on every replica. Idempotent.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SetBusyGroups {
-    /// All busy groups. They replace the recorded ones.
-    pub groups: BTreeSet<GroupId>,
+command! {
+    /// Proposed by the usage controller when [`crate::busy_groups`] changes. Measurements reach the placement of shards
+    /// only through this command, so that applying a log gives the same placement on every replica. Idempotent.
+    pub struct SetBusyGroups -> Result<Recorded, SetBusyGroupsError> {
+        /// All busy groups. They replace the recorded ones.
+        pub groups: BTreeSet<GroupId>,
+    }
 }
-
-fields!(SetBusyGroups { groups });
 
 command_errors! {
     SetBusyGroupsError {
@@ -27,12 +23,6 @@ command_errors! {
         /// Only data groups can be busy.
         3 => NoGroup,
     }
-}
-
-impl Command for SetBusyGroups {
-    const KIND: CommandKind = CommandKind::SetBusyGroups;
-    type Output = Recorded;
-    type Error = SetBusyGroupsError;
 }
 
 impl Gated for SetBusyGroups {

@@ -1,27 +1,25 @@
 //! Changes how a stream chooses the shard of a record.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_serving, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::capacity::Distribution;
 use anabranch_types::{RecordDistribution, RequestId, StreamMode, StreamUid, Timestamp};
 
-/// Proposed for UpdateStreamRecordDistributionStrategy. It also works during a reshard, which a hot key often causes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SetDistribution {
-    pub uid: StreamUid,
-    pub strategy: RecordDistribution,
-    /// The proposer's time.
-    pub now: Timestamp,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for UpdateStreamRecordDistributionStrategy. It also works during a reshard, which a hot key often
+    /// causes.
+    #[derive(Copy)]
+    pub struct SetDistribution -> Result<Recorded, SetDistributionError> {
+        pub uid: StreamUid,
+        pub strategy: RecordDistribution,
+        /// The proposer's time.
+        pub now: Timestamp,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(SetDistribution { uid, strategy, now, request });
 
 command_errors! {
     SetDistributionError {
@@ -34,12 +32,6 @@ command_errors! {
             uid: StreamUid,
         },
     }
-}
-
-impl Command for SetDistribution {
-    const KIND: CommandKind = CommandKind::SetDistribution;
-    type Output = Recorded;
-    type Error = SetDistributionError;
 }
 
 impl Gated for SetDistribution {

@@ -3,31 +3,28 @@
 use crate::cluster::group::ReplicaState;
 use crate::cluster::node::{Node, NodeState};
 use crate::cluster::roles::NodeRole;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_incarnation, find_node};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::feature_level::PLACEMENT_LEVEL;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, Incarnation, NodeId};
 
-/// Proposed for an operator. Idempotent.
-///
-/// Active, draining and decommissioning can change into each other and into lost. A lost node stays lost until its data
-/// directory returns (`UpdateNode`). A node whose replica of the metadata group is leaving cannot return to service,
-/// because it can no longer read the catalog. The last active metadata or storage node can only become lost, because
-/// its replicas have nowhere to go.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SetNodeState {
-    pub node: NodeId,
-    /// Identifies its data directory, so that the command cannot affect a successor.
-    pub incarnation: Incarnation,
-    pub state: NodeState,
+command! {
+    /// Proposed for an operator. Idempotent.
+    ///
+    /// Active, draining and decommissioning can change into each other and into lost. A lost node stays lost until its
+    /// data directory returns (`UpdateNode`). A node whose replica of the metadata group is leaving cannot return to
+    /// service, because it can no longer read the catalog. The last active metadata or storage node can only become
+    /// lost, because its replicas have nowhere to go.
+    #[derive(Copy)]
+    pub struct SetNodeState -> Result<Recorded, SetNodeStateError> {
+        pub node: NodeId,
+        /// Identifies its data directory, so that the command cannot affect a successor.
+        pub incarnation: Incarnation,
+        pub state: NodeState,
+    }
 }
-
-fields!(SetNodeState { node, incarnation, state });
 
 command_errors! {
     SetNodeStateError {
@@ -51,12 +48,6 @@ command_errors! {
             node: NodeId,
         },
     }
-}
-
-impl Command for SetNodeState {
-    const KIND: CommandKind = CommandKind::SetNodeState;
-    type Output = Recorded;
-    type Error = SetNodeStateError;
 }
 
 impl Gated for SetNodeState {

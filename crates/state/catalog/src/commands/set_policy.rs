@@ -1,29 +1,25 @@
 //! Sets the policy of a stream, consumer, queue or channel.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_not_deleting, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::limits::POLICY_BYTES_MAX;
 use crate::recorded::Recorded;
 use crate::stream::policy::ResourcePolicy;
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
-/// Proposed for PutResourcePolicy, after the gateway has validated the text. Replaces any previous policy.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SetPolicy {
-    pub uid: StreamUid,
-    /// A consumer's id, an attachment's version, or `None` for the stream itself.
-    pub consumer: Option<MapVersion>,
-    /// JSON.
-    pub text: String,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for PutResourcePolicy, after the gateway has validated the text. Replaces any previous policy.
+    pub struct SetPolicy -> Result<Recorded, SetPolicyError> {
+        pub uid: StreamUid,
+        /// A consumer's id, an attachment's version, or `None` for the stream itself.
+        pub consumer: Option<MapVersion>,
+        /// JSON.
+        pub text: String,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(SetPolicy { uid, consumer, text, request });
 
 command_errors! {
     SetPolicyError {
@@ -40,12 +36,6 @@ command_errors! {
             limit: u32,
         },
     }
-}
-
-impl Command for SetPolicy {
-    const KIND: CommandKind = CommandKind::SetPolicy;
-    type Output = Recorded;
-    type Error = SetPolicyError;
 }
 
 impl Gated for SetPolicy {

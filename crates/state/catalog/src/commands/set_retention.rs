@@ -1,10 +1,7 @@
 //! Starts to change a stream's retention period.
 
-use crate::codec::{fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use crate::feature_level::CALLS_LEVEL;
 use crate::recent::with_recent_call;
@@ -15,28 +12,28 @@ use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
 use anabranch_types::{RequestId, StreamUid};
 use std::time::Duration;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RetentionDirection {
-    Increase,
-    Decrease,
+encoded! {
+    #[derive(Copy)]
+    pub enum RetentionDirection {
+        1 => Increase,
+        2 => Decrease,
+    }
 }
 
-variants!(RetentionDirection { 1 => Increase {}, 2 => Decrease {} });
-
-/// Proposed for IncreaseStreamRetentionPeriod and DecreaseStreamRetentionPeriod. The stream is `Updating` until the
-/// retention controller has updated its groups and proposed `FinishRetention`.
-///
-/// Requesting the current period succeeds and changes nothing (source: kinesalite; AWS does not specify this).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SetRetention {
-    pub uid: StreamUid,
-    pub retention: Duration,
-    pub direction: RetentionDirection,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for IncreaseStreamRetentionPeriod and DecreaseStreamRetentionPeriod. The stream is `Updating` until the
+    /// retention controller has updated its groups and proposed `FinishRetention`.
+    ///
+    /// Requesting the current period succeeds and changes nothing (source: kinesalite; AWS does not specify this).
+    #[derive(Copy)]
+    pub struct SetRetention -> Result<Recorded, SetRetentionError> {
+        pub uid: StreamUid,
+        pub retention: Duration,
+        pub direction: RetentionDirection,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(SetRetention { uid, retention, direction, request });
 
 command_errors! {
     /// Why the command was rejected. Source of the rules: AWS API reference, IncreaseStreamRetentionPeriod and
@@ -65,12 +62,6 @@ command_errors! {
             current: Duration,
         },
     }
-}
-
-impl Command for SetRetention {
-    const KIND: CommandKind = CommandKind::SetRetention;
-    type Output = Recorded;
-    type Error = SetRetentionError;
 }
 
 impl SetRetention {

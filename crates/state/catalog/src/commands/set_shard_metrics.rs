@@ -1,46 +1,43 @@
 //! Enables or disables shard-level metrics of a stream.
 
-use crate::codec::{fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use crate::stream::monitoring::MetricsCall;
 use anabranch_types::{MapVersion, RequestId, ShardMetrics, StreamUid};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MetricsChange {
-    Enable,
-    Disable,
+encoded! {
+    #[derive(Copy)]
+    pub enum MetricsChange {
+        1 => Enable,
+        2 => Disable,
+    }
 }
 
-variants!(MetricsChange { 1 => Enable {}, 2 => Disable {} });
-
-/// Proposed for EnableEnhancedMonitoring and DisableEnhancedMonitoring. Each gateway applies it when it sees it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SetShardMetrics {
-    pub uid: StreamUid,
-    /// The metrics to enable or disable.
-    pub metrics: ShardMetrics,
-    /// Whether to enable or disable them.
-    pub direction: MetricsChange,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for EnableEnhancedMonitoring and DisableEnhancedMonitoring. Each gateway applies it when it sees it.
+    #[derive(Copy)]
+    pub struct SetShardMetrics -> Result<ShardMetricsSet, SetShardMetricsError> {
+        pub uid: StreamUid,
+        /// The metrics to enable or disable.
+        pub metrics: ShardMetrics,
+        /// Whether to enable or disable them.
+        pub direction: MetricsChange,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
 
-fields!(SetShardMetrics { uid, metrics, direction, request });
-
-/// The change that the call made. A retry gets the same result.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ShardMetricsSet {
-    /// A map version that has the change.
-    pub version: MapVersion,
-    pub before: ShardMetrics,
-    pub after: ShardMetrics,
+encoded! {
+    /// The change that the call made. A retry gets the same result.
+    #[derive(Copy)]
+    pub struct ShardMetricsSet {
+        /// A map version that has the change.
+        pub version: MapVersion,
+        pub before: ShardMetrics,
+        pub after: ShardMetrics,
+    }
 }
-
-fields!(ShardMetricsSet { version, before, after });
 
 command_errors! {
     /// Why the command was rejected. Source of the rules: AWS API model, the errors of EnableEnhancedMonitoring.
@@ -50,12 +47,6 @@ command_errors! {
         3 => NoStream,
         4 => Status,
     }
-}
-
-impl Command for SetShardMetrics {
-    const KIND: CommandKind = CommandKind::SetShardMetrics;
-    type Output = ShardMetricsSet;
-    type Error = SetShardMetricsError;
 }
 
 impl Gated for SetShardMetrics {

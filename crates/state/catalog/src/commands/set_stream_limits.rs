@@ -1,27 +1,24 @@
 //! Changes the limits of a stream's shards.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_serving, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recent::with_recent_call;
 use crate::recorded::Recorded;
 use crate::stream::Stream;
 use anabranch_types::{RequestId, StreamLimits, StreamUid};
 
-/// Proposed for UpdateStreamLimits. Each leader applies the limits when it sees them. The command also works during a
-/// reshard and on a full disk, when an operator may need to slow a stream down.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SetStreamLimits {
-    pub uid: StreamUid,
-    pub limits: StreamLimits,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for UpdateStreamLimits. Each leader applies the limits when it sees them. The command also works during
+    /// a reshard and on a full disk, when an operator may need to slow a stream down.
+    #[derive(Copy)]
+    pub struct SetStreamLimits -> Result<Recorded, SetStreamLimitsError> {
+        pub uid: StreamUid,
+        pub limits: StreamLimits,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(SetStreamLimits { uid, limits, request });
 
 command_errors! {
     SetStreamLimitsError {
@@ -30,12 +27,6 @@ command_errors! {
         3 => NoStream,
         4 => Status,
     }
-}
-
-impl Command for SetStreamLimits {
-    const KIND: CommandKind = CommandKind::SetStreamLimits;
-    type Output = Recorded;
-    type Error = SetStreamLimitsError;
 }
 
 impl Gated for SetStreamLimits {

@@ -1,10 +1,7 @@
 //! Records the groups that have lost their majority, and moves unused shards out of them.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, NoGroup};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::placement::place_stream;
 use crate::recorded::Recorded;
@@ -14,15 +11,14 @@ use crate::stream::shard::Shard;
 use anabranch_types::GroupId;
 use std::collections::BTreeSet;
 
-/// Proposed by the outage controller. New shards avoid these groups. The shards of a stream that is being created, and
-/// the children of a round that is being prepared, move to other groups. Idempotent.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SetUnavailableGroups {
-    /// All unavailable groups. They replace the recorded ones.
-    pub groups: BTreeSet<GroupId>,
+command! {
+    /// Proposed by the outage controller. New shards avoid these groups. The shards of a stream that is being created,
+    /// and the children of a round that is being prepared, move to other groups. Idempotent.
+    pub struct SetUnavailableGroups -> Result<Recorded, SetUnavailableGroupsError> {
+        /// All unavailable groups. They replace the recorded ones.
+        pub groups: BTreeSet<GroupId>,
+    }
 }
-
-fields!(SetUnavailableGroups { groups });
 
 command_errors! {
     SetUnavailableGroupsError {
@@ -31,12 +27,6 @@ command_errors! {
         /// The metadata group cannot be unavailable.
         3 => NoGroup,
     }
-}
-
-impl Command for SetUnavailableGroups {
-    const KIND: CommandKind = CommandKind::SetUnavailableGroups;
-    type Output = Recorded;
-    type Error = SetUnavailableGroupsError;
 }
 
 impl Gated for SetUnavailableGroups {

@@ -1,10 +1,7 @@
 //! Starts to encrypt a stream's new records with a new data key.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::feature_level::ENCRYPTION_FENCE_LEVEL;
 use crate::limits::DATA_KEYS_MAX;
@@ -13,25 +10,24 @@ use crate::stream::StreamStatus;
 use crate::stream::encryption::ActiveKey;
 use anabranch_types::{KmsKeyId, RequestId, StreamUid, Timestamp, WrappedKey};
 
-/// Proposed for StartStreamEncryption. Each gateway applies it when it sees it. Existing records are unchanged.
-///
-/// If the stream was not encrypted, the command also begins a retention change that keeps the period. That sends this
-/// command's map version to the stream's groups, whose leaders then reject plaintext. The stream is `Updating` until
-/// `FinishRetention`. See docs/internals/adr/0013-encryption.md.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StartStreamEncryption {
-    pub uid: StreamUid,
-    /// The master key, as the client named it.
-    pub master: KmsKeyId,
-    /// A data key that the master key has wrapped for this stream.
-    pub wrapped: WrappedKey,
-    /// The proposer's time.
-    pub now: Timestamp,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for StartStreamEncryption. Each gateway applies it when it sees it. Existing records are unchanged.
+    ///
+    /// If the stream was not encrypted, the command also begins a retention change that keeps the period. That sends
+    /// this command's map version to the stream's groups, whose leaders then reject plaintext. The stream is `Updating`
+    /// until `FinishRetention`. See docs/internals/adr/0013-encryption.md.
+    pub struct StartStreamEncryption -> Result<Recorded, StartStreamEncryptionError> {
+        pub uid: StreamUid,
+        /// The master key, as the client named it.
+        pub master: KmsKeyId,
+        /// A data key that the master key has wrapped for this stream.
+        pub wrapped: WrappedKey,
+        /// The proposer's time.
+        pub now: Timestamp,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(StartStreamEncryption { uid, master, wrapped, now, request });
 
 command_errors! {
     /// Why the command was rejected. Source of the rules, except `KeyLimit`: AWS API reference, StartStreamEncryption.
@@ -53,12 +49,6 @@ command_errors! {
             limit: u32,
         },
     }
-}
-
-impl Command for StartStreamEncryption {
-    const KIND: CommandKind = CommandKind::StartStreamEncryption;
-    type Output = Recorded;
-    type Error = StartStreamEncryptionError;
 }
 
 impl Gated for StartStreamEncryption {

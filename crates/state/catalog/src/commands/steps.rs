@@ -1,7 +1,7 @@
 //! Validates the splits and merges of a round, and computes its child shards.
 
 use crate::catalog::Catalog;
-use crate::codec::variants;
+use crate::commands::declare::encoded;
 use crate::limits::{CREATED_SECONDS_MAX, STREAM_SHARDS_KEPT_MAX};
 use crate::placement::place_children;
 use crate::stream::StreamMap;
@@ -10,65 +10,54 @@ use crate::stream::shard::{Parents, Shard, joined};
 use anabranch_types::{HashKey, HashKeyRange, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum StepsError {
-    /// There is nothing to do.
-    #[error("a round has at least one step")]
-    NoSteps,
-    #[error("there is no shard {shard}")]
-    NoShard { shard: ShardId },
-    /// The shard was already split or merged.
-    #[error("shard {shard} is closed")]
-    Closed { shard: ShardId },
-    #[error("shard {shard} is in two steps")]
-    Repeated { shard: ShardId },
-    /// The split point must exceed the first hash key by more than one, and be below the last. Source: AWS's error
-    /// message.
-    #[error("shard {shard} of {start} to {end} cannot be split at {at}")]
-    HashKey {
-        shard: ShardId,
-        start: HashKey,
-        end: HashKey,
-        /// The requested split point.
-        at: HashKey,
-    },
-    /// Only neighbours can be merged.
-    #[error("shards {parent} and {adjacent} are not adjacent")]
-    NotAdjacent { parent: ShardId, adjacent: ShardId },
-    /// The stream would have too many open shards.
-    #[error("the stream would have {requested} open shards of {limit}")]
-    StreamShardLimit {
-        /// The resulting number of open shards.
-        requested: u32,
-        limit: u32,
-    },
-    /// The stream would have too many shards, closed ones included, until some have expired.
-    #[error("the stream would have {requested} shards of {limit}, closed ones included")]
-    KeptShardLimit {
-        /// The resulting number of shards.
-        requested: u32,
-        limit: u32,
-    },
-    /// The stream's shard ids are used up.
-    #[error("shard ids end at 2^31, the next is {next}")]
-    ShardIds { next: ShardId },
-    /// The creation second does not fit a sequence number, so the proposer's clock is centuries off.
-    #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
-    Time { created_s: u64 },
+encoded! {
+    #[derive(thiserror::Error)]
+    pub enum StepsError {
+        /// There is nothing to do.
+        #[error("a round has at least one step")]
+        1 => NoSteps,
+        #[error("there is no shard {shard}")]
+        2 => NoShard { shard: ShardId },
+        /// The shard was already split or merged.
+        #[error("shard {shard} is closed")]
+        3 => Closed { shard: ShardId },
+        #[error("shard {shard} is in two steps")]
+        4 => Repeated { shard: ShardId },
+        /// The split point must exceed the first hash key by more than one, and be below the last. Source: AWS's error
+        /// message.
+        #[error("shard {shard} of {start} to {end} cannot be split at {at}")]
+        5 => HashKey {
+            shard: ShardId,
+            start: HashKey,
+            end: HashKey,
+            /// The requested split point.
+            at: HashKey,
+        },
+        /// Only neighbours can be merged.
+        #[error("shards {parent} and {adjacent} are not adjacent")]
+        6 => NotAdjacent { parent: ShardId, adjacent: ShardId },
+        /// The stream would have too many open shards.
+        #[error("the stream would have {requested} open shards of {limit}")]
+        7 => StreamShardLimit {
+            /// The resulting number of open shards.
+            requested: u32,
+            limit: u32,
+        },
+        /// The stream would have too many shards, closed ones included, until some have expired.
+        #[error("the stream would have {requested} shards of {limit}, closed ones included")]
+        8 => KeptShardLimit {
+            /// The resulting number of shards.
+            requested: u32,
+            limit: u32,
+        },
+        /// The stream's shard ids are used up.
+        #[error("shard ids end at 2^31, the next is {next}")]
+        9 => ShardIds { next: ShardId },
+        /// The creation second does not fit a sequence number, so the proposer's clock is centuries off.
+        #[error("the creation second {created_s} does not fit a sequence number: check the node's clock")]
+        10 => Time { created_s: u64 },
+    }
 }
-
-variants!(StepsError {
-    1 => NoSteps {},
-    2 => NoShard { shard },
-    3 => Closed { shard },
-    4 => Repeated { shard },
-    5 => HashKey { shard, start, end, at },
-    6 => NotAdjacent { parent, adjacent },
-    7 => StreamShardLimit { requested, limit },
-    8 => KeptShardLimit { requested, limit },
-    9 => ShardIds { next },
-    10 => Time { created_s },
-});
 
 fn parents_of(step: &ReshardStep) -> impl Iterator<Item = ShardId> {
     let (first, second) = match *step {

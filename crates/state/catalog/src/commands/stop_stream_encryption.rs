@@ -1,26 +1,23 @@
 //! Stops encrypting a stream's new records.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{RequestId, StreamUid, Timestamp};
 
-/// Proposed for StopStreamEncryption. The data keys are kept, so encrypted records stay readable. An unencrypted stream
-/// is unchanged.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StopStreamEncryption {
-    pub uid: StreamUid,
-    /// The proposer's time.
-    pub now: Timestamp,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for StopStreamEncryption. The data keys are kept, so encrypted records stay readable. An unencrypted
+    /// stream is unchanged.
+    #[derive(Copy)]
+    pub struct StopStreamEncryption -> Result<Recorded, StopStreamEncryptionError> {
+        pub uid: StreamUid,
+        /// The proposer's time.
+        pub now: Timestamp,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(StopStreamEncryption { uid, now, request });
 
 command_errors! {
     /// Why the command was rejected. Source of the rules: AWS API reference, StopStreamEncryption.
@@ -36,12 +33,6 @@ command_errors! {
             until: Timestamp,
         },
     }
-}
-
-impl Command for StopStreamEncryption {
-    const KIND: CommandKind = CommandKind::StopStreamEncryption;
-    type Output = Recorded;
-    type Error = StopStreamEncryptionError;
 }
 
 impl Gated for StopStreamEncryption {

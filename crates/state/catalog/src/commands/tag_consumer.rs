@@ -1,10 +1,7 @@
 //! Adds or removes tags of a consumer.
 
-use crate::codec::{fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_not_deleting, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::consumer::ConsumerChanged;
@@ -12,15 +9,14 @@ use crate::stream::tagging::too_many;
 use anabranch_types::{ConsumerName, MapVersion, RequestId, StreamUid, TagKey, Tags};
 use std::collections::BTreeSet;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TagChange {
-    /// Adds tags. Existing keys are overwritten.
-    Add { tags: Tags },
-    /// Removes tags. Unknown keys are ignored.
-    Remove { keys: BTreeSet<TagKey> },
+encoded! {
+    pub enum TagChange {
+        /// Adds tags. Existing keys are overwritten.
+        1 => Add { tags: Tags },
+        /// Removes tags. Unknown keys are ignored.
+        2 => Remove { keys: BTreeSet<TagKey> },
+    }
 }
-
-variants!(TagChange { 1 => Add { tags }, 2 => Remove { keys } });
 
 impl TagChange {
     pub(crate) fn apply_to(self, current: &mut Tags) {
@@ -31,19 +27,18 @@ impl TagChange {
     }
 }
 
-/// Proposed for TagResource and UntagResource with a consumer's ARN.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TagConsumer {
-    pub uid: StreamUid,
-    pub name: ConsumerName,
-    /// The consumer's id, which distinguishes it from others of the same name.
-    pub id: MapVersion,
-    pub change: TagChange,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for TagResource and UntagResource with a consumer's ARN.
+    pub struct TagConsumer -> Result<Recorded, TagConsumerError> {
+        pub uid: StreamUid,
+        pub name: ConsumerName,
+        /// The consumer's id, which distinguishes it from others of the same name.
+        pub id: MapVersion,
+        pub change: TagChange,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(TagConsumer { uid, name, id, change, request });
 
 command_errors! {
     TagConsumerError {
@@ -60,12 +55,6 @@ command_errors! {
             limit: u32,
         },
     }
-}
-
-impl Command for TagConsumer {
-    const KIND: CommandKind = CommandKind::TagConsumer;
-    type Output = Recorded;
-    type Error = TagConsumerError;
 }
 
 impl Gated for TagConsumer {

@@ -1,25 +1,21 @@
 //! Adds tags to a stream.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_not_deleting, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::tagging::too_many;
 use anabranch_types::{RequestId, StreamUid, Tags};
 
-/// Proposed for AddTagsToStream, TagResource and the tags of CreateStream. Existing keys are overwritten.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TagStream {
-    pub uid: StreamUid,
-    pub tags: Tags,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for AddTagsToStream, TagResource and the tags of CreateStream. Existing keys are overwritten.
+    pub struct TagStream -> Result<Recorded, TagStreamError> {
+        pub uid: StreamUid,
+        pub tags: Tags,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(TagStream { uid, tags, request });
 
 command_errors! {
     TagStreamError {
@@ -36,12 +32,6 @@ command_errors! {
             limit: u32,
         },
     }
-}
-
-impl Command for TagStream {
-    const KIND: CommandKind = CommandKind::TagStream;
-    type Output = Recorded;
-    type Error = TagStreamError;
 }
 
 impl Gated for TagStream {

@@ -1,25 +1,21 @@
 //! Removes tags from a stream.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_not_deleting, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{RequestId, StreamUid, TagKey};
 use std::collections::BTreeSet;
 
-/// Proposed for RemoveTagsFromStream and UntagResource. Unknown keys are ignored.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UntagStream {
-    pub uid: StreamUid,
-    pub keys: BTreeSet<TagKey>,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for RemoveTagsFromStream and UntagResource. Unknown keys are ignored.
+    pub struct UntagStream -> Result<Recorded, UntagStreamError> {
+        pub uid: StreamUid,
+        pub keys: BTreeSet<TagKey>,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(UntagStream { uid, keys, request });
 
 command_errors! {
     UntagStreamError {
@@ -29,12 +25,6 @@ command_errors! {
         /// Source: AWS API model, ResourceInUseException of RemoveTagsFromStream.
         4 => Deleting,
     }
-}
-
-impl Command for UntagStream {
-    const KIND: CommandKind = CommandKind::UntagStream;
-    type Output = Recorded;
-    type Error = UntagStreamError;
 }
 
 impl Gated for UntagStream {

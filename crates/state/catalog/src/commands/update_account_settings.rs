@@ -1,51 +1,42 @@
 //! Changes an account's settings.
 
 use crate::account::{Account, Commitment};
-use crate::codec::{fields, variants};
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::Gated;
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use crate::recent::with_recent_call;
 use crate::recorded::Recorded;
 use anabranch_types::{AccountId, RequestId, Timestamp};
 
-/// A change of the minimum throughput commitment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CommitmentChange {
-    /// Starts a commitment, or cancels its scheduled end.
-    Begin,
-    /// Ends the commitment at the earliest allowed time.
-    End,
+encoded! {
+    /// A change of the minimum throughput commitment.
+    #[derive(Copy)]
+    pub enum CommitmentChange {
+        /// Starts a commitment, or cancels its scheduled end.
+        1 => Begin,
+        /// Ends the commitment at the earliest allowed time.
+        2 => End,
+    }
 }
 
-variants!(CommitmentChange { 1 => Begin {}, 2 => End {} });
-
-/// Proposed for UpdateAccountSettings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct UpdateAccountSettings {
-    pub account: AccountId,
-    pub commitment: CommitmentChange,
-    /// The proposer's time.
-    pub now: Timestamp,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for UpdateAccountSettings.
+    #[derive(Copy)]
+    pub struct UpdateAccountSettings -> Result<Recorded, UpdateAccountSettingsError> {
+        pub account: AccountId,
+        pub commitment: CommitmentChange,
+        /// The proposer's time.
+        pub now: Timestamp,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(UpdateAccountSettings { account, commitment, now, request });
 
 command_errors! {
     UpdateAccountSettingsError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
     }
-}
-
-impl Command for UpdateAccountSettings {
-    const KIND: CommandKind = CommandKind::UpdateAccountSettings;
-    type Output = Recorded;
-    type Error = UpdateAccountSettingsError;
 }
 
 impl Gated for UpdateAccountSettings {

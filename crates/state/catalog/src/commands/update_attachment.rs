@@ -1,10 +1,9 @@
 //! Changes the settings or the tags of a queue or a channel.
 
-use crate::codec::{fields, variants};
-use crate::command::Command;
+use crate::commands::TagChange;
 use crate::commands::checks::{Gated, find_stream};
 use crate::commands::create_attachment::{AttachmentError, put_attachment};
-use crate::commands::{CommandKind, TagChange};
+use crate::commands::declare::{command, encoded};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::attachment::{Attachment, AttachmentSettings};
@@ -12,36 +11,24 @@ use anabranch_types::{AttachmentId, ChannelLogging, RequestId, StreamUid};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// `None` keeps a setting, so that concurrent changes of different settings do not undo each other.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum AttachmentChange {
-    Tags { change: TagChange },
-    Queue { visibility_timeout: Option<Duration>, max_receive_count: Option<Option<NonZeroU32>> },
-    Channel { freshness: Option<Duration>, logging: Option<ChannelLogging> },
+encoded! {
+    /// `None` keeps a setting, so that concurrent changes of different settings do not undo each other.
+    pub enum AttachmentChange {
+        1 => Tags { change: TagChange },
+        2 => Queue { visibility_timeout: Option<Duration>, max_receive_count: Option<Option<NonZeroU32>> },
+        3 => Channel { freshness: Option<Duration>, logging: Option<ChannelLogging> },
+    }
 }
 
-variants!(AttachmentChange {
-    1 => Tags { change },
-    2 => Queue { visibility_timeout, max_receive_count },
-    3 => Channel { freshness, logging },
-});
-
-/// Proposed for UpdateQueue, UpdateChannel, TagResource and UntagResource.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UpdateAttachment {
-    pub uid: StreamUid,
-    pub id: AttachmentId,
-    pub change: AttachmentChange,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
-}
-
-fields!(UpdateAttachment { uid, id, change, request });
-
-impl Command for UpdateAttachment {
-    const KIND: CommandKind = CommandKind::UpdateAttachment;
-    type Output = Recorded;
-    type Error = AttachmentError;
+command! {
+    /// Proposed for UpdateQueue, UpdateChannel, TagResource and UntagResource.
+    pub struct UpdateAttachment -> Result<Recorded, AttachmentError> {
+        pub uid: StreamUid,
+        pub id: AttachmentId,
+        pub change: AttachmentChange,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
 
 impl AttachmentChange {

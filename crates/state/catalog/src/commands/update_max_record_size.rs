@@ -1,10 +1,7 @@
 //! Changes a stream's maximum record size.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::feature_level::CALLS_LEVEL;
 use crate::recent::with_recent_call;
@@ -13,18 +10,18 @@ use crate::stream::Stream;
 use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX};
 use anabranch_types::{RequestId, StreamUid};
 
-/// Proposed for UpdateMaxRecordSize. Each gateway applies it when it sees it. Groups are not involved, and existing
-/// records are unaffected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct UpdateMaxRecordSize {
-    pub uid: StreamUid,
-    /// The limit on a record's data and partition key.
-    pub max_record_bytes: u64,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for UpdateMaxRecordSize. Each gateway applies it when it sees it. Groups are not involved, and existing
+    /// records are unaffected.
+    #[derive(Copy)]
+    pub struct UpdateMaxRecordSize -> Result<Recorded, UpdateMaxRecordSizeError> {
+        pub uid: StreamUid,
+        /// The limit on a record's data and partition key.
+        pub max_record_bytes: u64,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(UpdateMaxRecordSize { uid, max_record_bytes, request });
 
 command_errors! {
     /// Why the command was rejected. Source of the rules: AWS API reference, UpdateMaxRecordSize.
@@ -42,12 +39,6 @@ command_errors! {
             max: u64,
         },
     }
-}
-
-impl Command for UpdateMaxRecordSize {
-    const KIND: CommandKind = CommandKind::UpdateMaxRecordSize;
-    type Output = Recorded;
-    type Error = UpdateMaxRecordSizeError;
 }
 
 impl Gated for UpdateMaxRecordSize {

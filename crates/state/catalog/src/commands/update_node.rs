@@ -2,39 +2,34 @@
 
 use crate::apply::Apply;
 use crate::cluster::node::{Node, NodeAddresses, NodeState};
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::check_incarnation;
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use crate::shard_map::ShardMap;
 use anabranch_types::{Incarnation, NodeId};
 
-/// Sent by a member at each start. Raises the cluster's feature level once the last older node is upgraded (D15).
-///
-/// Another member's address is accepted, and that member is not declared lost. Only a new data directory proves that
-/// the old one is gone, and two members may swap addresses at a restart.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UpdateNode {
-    pub node: NodeId,
-    /// Identifies the node's data directory.
-    pub incarnation: Incarnation,
-    /// Where it listens now.
-    pub addresses: NodeAddresses,
-    /// The highest feature level of its build.
-    pub feature_level: u16,
+command! {
+    /// Sent by a member at each start. Raises the cluster's feature level once the last older node is upgraded (D15).
+    ///
+    /// Another member's address is accepted, and that member is not declared lost. Only a new data directory proves
+    /// that the old one is gone, and two members may swap addresses at a restart.
+    pub struct UpdateNode -> Result<NodeUpdated, UpdateNodeError> {
+        pub node: NodeId,
+        /// Identifies the node's data directory.
+        pub incarnation: Incarnation,
+        /// Where it listens now.
+        pub addresses: NodeAddresses,
+        /// The highest feature level of its build.
+        pub feature_level: u16,
+    }
 }
 
-fields!(UpdateNode { node, incarnation, addresses, feature_level });
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeUpdated {
-    /// The cluster's feature level after the change.
-    pub feature_level: u16,
+encoded! {
+    pub struct NodeUpdated {
+        /// The cluster's feature level after the change.
+        pub feature_level: u16,
+    }
 }
-
-fields!(NodeUpdated { feature_level });
 
 command_errors! {
     UpdateNodeError {
@@ -53,12 +48,6 @@ command_errors! {
             node: u16,
         },
     }
-}
-
-impl Command for UpdateNode {
-    const KIND: CommandKind = CommandKind::UpdateNode;
-    type Output = NodeUpdated;
-    type Error = UpdateNodeError;
 }
 
 impl Apply for UpdateNode {

@@ -1,11 +1,8 @@
 //! Starts to scale a stream to a number of shards with equal ranges.
 
 use crate::catalog::Catalog;
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::stream::daily_quota::blocked_until;
 use crate::stream::reshard::{ReshardBegun, ReshardHistory, Scaling};
@@ -14,22 +11,21 @@ use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{RequestId, StreamUid, Timestamp};
 use std::num::NonZeroU32;
 
-/// Proposed for UpdateShardCount. It only records the target. The stream is `Updating` while the reshard controller
-/// runs rounds of splits and merges ([`crate::ContinueScaling`]), until [`crate::FinishScaling`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UpdateShardCount {
-    pub uid: StreamUid,
-    /// The target number of open shards.
-    pub target: NonZeroU32,
-    /// The proposer's time.
-    pub now: Timestamp,
-    /// The account's limit of open shards. Intermediate shards may exceed it.
-    pub shard_limit: u32,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for UpdateShardCount. It only records the target. The stream is `Updating` while the reshard controller
+    /// runs rounds of splits and merges ([`crate::ContinueScaling`]), until [`crate::FinishScaling`].
+    pub struct UpdateShardCount -> Result<ReshardBegun, UpdateShardCountError> {
+        pub uid: StreamUid,
+        /// The target number of open shards.
+        pub target: NonZeroU32,
+        /// The proposer's time.
+        pub now: Timestamp,
+        /// The account's limit of open shards. Intermediate shards may exceed it.
+        pub shard_limit: u32,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(UpdateShardCount { uid, target, now, shard_limit, request });
 
 command_errors! {
     /// Why the command was rejected. Source of the rules: AWS API reference, UpdateShardCount.
@@ -84,12 +80,6 @@ command_errors! {
             until: Timestamp,
         },
     }
-}
-
-impl Command for UpdateShardCount {
-    const KIND: CommandKind = CommandKind::UpdateShardCount;
-    type Output = ReshardBegun;
-    type Error = UpdateShardCountError;
 }
 
 impl UpdateShardCount {

@@ -1,35 +1,32 @@
 //! Changes a stream's capacity mode.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::daily_quota::blocked_until;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{ConsumerName, RecordDistribution, RequestId, StreamMode, StreamUid, Timestamp};
 
-/// Proposed for UpdateStreamMode. It changes no shards. The controllers scale the stream afterwards.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct UpdateStreamMode {
-    pub uid: StreamUid,
-    /// The new mode. Requesting the current mode does not count as a change.
-    pub mode: StreamMode,
-    /// The warm throughput in MiB/s, or `None` to keep it. Ignored for a provisioned stream.
-    pub warm_mibps: Option<u32>,
-    /// The proposer's time.
-    pub now: Timestamp,
-    /// The account's limit of on-demand streams.
-    pub stream_limit: u32,
-    /// The daily limit of mode changes, at most [`crate::limits::MODE_CHANGES_PER_DAY`]. 0 means unlimited.
-    pub changes_per_day: u32,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for UpdateStreamMode. It changes no shards. The controllers scale the stream afterwards.
+    #[derive(Copy)]
+    pub struct UpdateStreamMode -> Result<Recorded, UpdateStreamModeError> {
+        pub uid: StreamUid,
+        /// The new mode. Requesting the current mode does not count as a change.
+        pub mode: StreamMode,
+        /// The warm throughput in MiB/s, or `None` to keep it. Ignored for a provisioned stream.
+        pub warm_mibps: Option<u32>,
+        /// The proposer's time.
+        pub now: Timestamp,
+        /// The account's limit of on-demand streams.
+        pub stream_limit: u32,
+        /// The daily limit of mode changes, at most [`crate::limits::MODE_CHANGES_PER_DAY`]. 0 means unlimited.
+        pub changes_per_day: u32,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(UpdateStreamMode { uid, mode, warm_mibps, now, stream_limit, changes_per_day, request });
 
 command_errors! {
     /// Why the command was rejected. Source of the rules: AWS API reference, UpdateStreamMode.
@@ -66,12 +63,6 @@ command_errors! {
             uid: StreamUid,
         },
     }
-}
-
-impl Command for UpdateStreamMode {
-    const KIND: CommandKind = CommandKind::UpdateStreamMode;
-    type Output = Recorded;
-    type Error = UpdateStreamModeError;
 }
 
 impl Gated for UpdateStreamMode {

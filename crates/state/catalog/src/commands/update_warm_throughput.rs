@@ -1,26 +1,23 @@
 //! Changes the warm throughput of an on-demand stream.
 
-use crate::codec::fields;
-use crate::command::Command;
-use crate::commands::CommandKind;
 use crate::commands::checks::{Gated, check_stream_serving, find_stream};
-use crate::commands::errors::command_errors;
+use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
 use anabranch_types::{RequestId, StreamMode, StreamUid};
 
-/// Proposed for UpdateStreamWarmThroughput. The controllers scale the stream afterwards.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct UpdateWarmThroughput {
-    pub uid: StreamUid,
-    /// The warm throughput in MiB/s, or 0 for none.
-    pub warm_mibps: u32,
-    /// The client's request id, for deduplication (I12).
-    pub request: RequestId,
+command! {
+    /// Proposed for UpdateStreamWarmThroughput. The controllers scale the stream afterwards.
+    #[derive(Copy)]
+    pub struct UpdateWarmThroughput -> Result<Recorded, UpdateWarmThroughputError> {
+        pub uid: StreamUid,
+        /// The warm throughput in MiB/s, or 0 for none.
+        pub warm_mibps: u32,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
 }
-
-fields!(UpdateWarmThroughput { uid, warm_mibps, request });
 
 command_errors! {
     /// Why the command was rejected. Source of the rules: AWS API reference, UpdateStreamWarmThroughput.
@@ -40,12 +37,6 @@ command_errors! {
             max: u32,
         },
     }
-}
-
-impl Command for UpdateWarmThroughput {
-    const KIND: CommandKind = CommandKind::UpdateWarmThroughput;
-    type Output = Recorded;
-    type Error = UpdateWarmThroughputError;
 }
 
 impl Gated for UpdateWarmThroughput {

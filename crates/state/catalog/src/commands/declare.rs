@@ -1,4 +1,54 @@
-//! The macro that declares a command's errors.
+//! The macros that declare a command, its output and its errors, each with its encoding.
+//!
+//! Fields are stored in the order of their declaration. Never reorder, add or remove a field of a released type.
+
+/// Declares a command, as `pub struct Name -> Result<Output, Error> { fields }`.
+///
+/// The struct is [`encoded!`]. Its kind is the row of the same name in the table of commands.
+macro_rules! command {
+    ($(#[$about:meta])* pub struct $type:ident -> Result<$output:ty, $error:ty> $fields:tt) => {
+        crate::commands::declare::encoded! { $(#[$about])* pub struct $type $fields }
+
+        impl crate::command::Command for $type {
+            const KIND: crate::commands::CommandKind = crate::commands::CommandKind::$type;
+            type Output = $output;
+            type Error = $error;
+        }
+    };
+}
+pub(crate) use command;
+
+/// Declares a struct or an enum, and derives its encoding, `Debug`, `Clone` and `Eq`.
+///
+/// Each variant of an enum starts with its stored tag, as in `2 => Closed { shard: ShardId }`.
+macro_rules! encoded {
+    ($(#[$about:meta])* pub struct $type:ident {
+        $($(#[$field_doc:meta])* pub $field:ident: $field_type:ty,)+
+    }) => {
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        $(#[$about])*
+        pub struct $type {
+            $($(#[$field_doc])* pub $field: $field_type,)+
+        }
+
+        crate::codec::fields!($type { $($field),+ });
+    };
+
+    ($(#[$about:meta])* pub enum $type:ident {
+        $($(#[$variant_doc:meta])* $tag:literal => $variant:ident $({
+            $($(#[$field_doc:meta])* $field:ident: $field_type:ty),+ $(,)?
+        })?,)+
+    }) => {
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        $(#[$about])*
+        pub enum $type {
+            $($(#[$variant_doc])* $variant $({ $($(#[$field_doc])* $field: $field_type,)+ })?,)+
+        }
+
+        crate::codec::variants!($type { $($tag => $variant { $($($field),+)? }),+ });
+    };
+}
+pub(crate) use encoded;
 
 /// Declares a command's error enum, with its messages and its encoding.
 ///
@@ -158,16 +208,16 @@ macro_rules! command_errors {
             $($(#[$field_doc:meta])* $field:ident: $field_type:ty,)+
         }
     })+]) => {
-        $(#[$doc])*
-        #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-        pub enum $type {
-            /// There is no cluster yet.
-            #[error("the cluster is not bootstrapped")]
-            NotBootstrapped,
-            $($(#[$about])+ $variant { $($(#[$field_doc])* $field: $field_type,)+ },)+
+        crate::commands::declare::encoded! {
+            $(#[$doc])*
+            #[derive(thiserror::Error)]
+            pub enum $type {
+                /// There is no cluster yet.
+                #[error("the cluster is not bootstrapped")]
+                1 => NotBootstrapped,
+                $($(#[$about])+ $tag => $variant { $($(#[$field_doc])* $field: $field_type,)+ },)+
+            }
         }
-
-        crate::codec::variants!($type { 1 => NotBootstrapped {}, $($tag => $variant { $($field),+ }),+ });
 
         impl From<crate::commands::checks::NotBootstrapped> for $type {
             fn from(_: crate::commands::checks::NotBootstrapped) -> Self {
