@@ -82,3 +82,26 @@ fn cause(mut error: &dyn std::error::Error) -> String {
     let text: String = text.chars().take_while(|c| *c != '<' && !c.is_control()).take(CAUSE_CHARS_MAX).collect();
     text.trim_end_matches([':', ' ']).to_owned()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cause_of(text: &str) -> String {
+        cause(&Error::Generic { store: "S3", source: text.into() })
+    }
+
+    #[test]
+    fn an_xml_error_shows_its_code_but_not_the_signed_request() {
+        let response = "403 Forbidden: <?xml version=\"1.0\"?>\n<Error><Code>SignatureDoesNotMatch</Code>\
+                        <CanonicalRequest>x-amz-security-token:secret</CanonicalRequest></Error>";
+        assert_eq!(cause_of(response), "SignatureDoesNotMatch");
+    }
+
+    #[test]
+    fn any_other_error_shows_one_short_line_without_markup() {
+        assert_eq!(cause_of("502 Bad Gateway: <html>the proxy's page</html>"), "502 Bad Gateway");
+        assert_eq!(cause_of("connection refused\nsecond line"), "connection refused");
+        assert_eq!(cause_of(&"é".repeat(1000)), "é".repeat(CAUSE_CHARS_MAX));
+    }
+}

@@ -107,3 +107,55 @@ fn with_credentials(builder: AmazonS3Builder, credentials: &S3Credentials) -> Re
         })),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn options(id: &str, token: &str) -> S3Options {
+        let token = Some(token.to_owned());
+        let credentials = S3Credentials::Keys { id: id.to_owned(), secret: "private-key".to_owned(), token };
+        S3Options { endpoint: None, region: "eu-west-1".to_owned(), credentials }
+    }
+
+    fn error_of(options: &S3Options, bucket: &str) -> String {
+        options.builder(bucket).err().unwrap_or_default()
+    }
+
+    #[test]
+    fn missing_credentials_give_no_builder_that_could_fall_back_to_the_metadata_service() {
+        let missing = S3Options { credentials: S3Credentials::Missing, ..options("id", "token") };
+        assert!(error_of(&missing, "backups").contains("--s3-instance-credentials"));
+    }
+
+    #[test]
+    fn a_name_that_would_change_the_url_is_rejected() {
+        let valid = options("id", "token");
+        assert!(valid.builder("Backups_2.old-ones").is_ok());
+        for name in ["", "a/b", "a@b", "a:1", "a?b", "a#b", "a b"] {
+            assert_eq!(error_of(&valid, name), format!("{name:?} is not a valid bucket name"));
+            let in_region = S3Options { region: name.to_owned(), ..valid.clone() };
+            assert_eq!(error_of(&in_region, "backups"), format!("{name:?} is not a valid S3 region"));
+        }
+    }
+
+    #[test]
+    fn an_endpoint_needs_an_http_scheme_and_a_host() {
+        let at = |endpoint: &str| S3Options { endpoint: Some(endpoint.to_owned()), ..options("id", "token") };
+        for endpoint in ["http://store.test:9000", "https://store.test/prefix"] {
+            assert!(at(endpoint).builder("backups").is_ok(), "{endpoint}");
+        }
+        for endpoint in ["", "store.test:9000", "s3://store.test", "http://", "http://:9000"] {
+            assert!(error_of(&at(endpoint), "backups").contains("http:// or https://"), "{endpoint}");
+        }
+    }
+
+    #[test]
+    fn credentials_that_do_not_fit_a_header_are_rejected_and_never_shown() {
+        for invalid in [options("private id", "private-token"), options("private-id", "private-token\n")] {
+            let error = error_of(&invalid, "backups");
+            assert!(error.contains("invalid character"), "{error}");
+            assert!(!format!("{error} {invalid:?}").contains("private"));
+        }
+    }
+}

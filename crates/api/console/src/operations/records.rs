@@ -215,3 +215,6 @@ pub(super) fn user_records(record: &Record, range: HashKeyRange) -> Vec<UserReco
         .map(|part| UserRecord { part: Some(part.index), key: part.partition_key, data: part.data })
         .collect()
 }
+
+#[cfg(test)]
+mod tests;
