@@ -1,4 +1,4 @@
-"""The manual's first steps work in sequence on one node, and print what the pages show.
+"""The manual's guides work in any order on one node, and print what the pages show.
 
 A `sh` or `python` block is a step, unless it builds or starts Anabranch. A `text` block after a step is its output.
 """
@@ -10,12 +10,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+from channels.archive import Store
 from node import binary
 
 ROOT = Path(__file__).resolve().parents[3]
-# In reading order. The other guides need gRPC stubs or nodes of their own.
-PAGES = [
-    "README.md",
+# The other guides need more tools, or run until they are stopped.
+GUIDES = [
     "docs/getting-started.md",
     "docs/guides/clients.md",
     "docs/guides/scaling.md",
@@ -23,8 +24,19 @@ PAGES = [
     "docs/guides/fan-out.md",
     "docs/guides/queues.md",
     "docs/guides/encryption.md",
+    "docs/guides/channels.md",
 ]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+CREATED_STREAM = re.compile(
+    r"""(?: stream\ create\ | create-stream\ --stream-name\ | create_stream\((?:StreamName=)?" | CreateStreamRequest\(name="
+        | anabranch\ dev\ .*--stream\ | inbound=\( ) ([\w-]+)""",
+    re.VERBOSE,
+)
+USED_STREAM = re.compile(
+    r"""(?: --stream(?:-name)?\ | --on-failure-stream\ | StreamName=" | StreamRef\(name=" | streamName\ =\ | "kinesisStream":\ "
+        | anabranch\ (?:put|tail|consume|trigger|stream\ [a-z]+)\ ) ([a-z][\w-]*)""",
+    re.VERBOSE,
+)
 # Only ends a hung test.
 PAGE_SECONDS_MAX = 300
 
@@ -33,7 +45,7 @@ def _steps(page):
     """The page's steps as one shell script, and the output that the page shows for them."""
     script, shown, after_step = "", "", False
     for language, code in BLOCK.findall((ROOT / page).read_text()):
-        is_step = language in ("sh", "python") and not code.startswith("cargo ")
+        is_step = language in ("sh", "python") and not code.startswith("cargo ") and "anabranch dev " not in code
         if is_step:
             script += code if language == "sh" else f"python -c {shlex.quote(code)}\n"
         elif language == "text" and after_step:
@@ -57,9 +69,31 @@ def _environment(node):
     }
 
 
-def the_first_steps_print_what_the_pages_show(start_node, tmp_path):
-    node = start_node(data_dir=tmp_path / "anabranch-data")
-    for page in PAGES:
+@pytest.fixture
+def store():
+    with Store() as running:
+        yield running
+
+
+def each_guide_creates_the_streams_that_it_uses_under_names_of_its_own():
+    creators = {}
+    for page in [ROOT / "README.md", ROOT / "docs/getting-started.md", *sorted((ROOT / "docs/guides").glob("*.md"))]:
+        code = "".join(code for language, code in BLOCK.findall(page.read_text()) if language != "text")
+        created = set(CREATED_STREAM.findall(code))
+        assert set(USED_STREAM.findall(code)) <= created, f"{page.name} uses a stream that it does not create"
+        for name in created:
+            assert name not in creators, f"{creators[name]} and {page.name} both create {name}"
+            creators[name] = page.name
+    assert creators["orders"] == "getting-started.md"
+
+
+# The two orders put each guide before and after every other one.
+@pytest.mark.parametrize("guides", [GUIDES, GUIDES[::-1]], ids=["forwards", "backwards"])
+def the_guides_print_what_the_pages_show(guides, start_node, store, tmp_path):
+    variables = store.variables | {"ANABRANCH_CHANNEL_BUCKET": "archive"}
+    node = start_node(data_dir=tmp_path / "anabranch-data", environment=variables)
+    # The README lists all streams, so it needs a new node.
+    for page in ["README.md", *guides]:
         script, shown = _steps(page)
         assert shown, f"{page} shows no output"
         script = script.replace("http://127.0.0.1:4567", node.api).replace("https://127.0.0.1:4568", node.tls)
