@@ -2,7 +2,6 @@
 
 use crate::auth::Caller;
 use crate::charged_body::{CallMemory, RequestBody};
-use crate::errors::CallError;
 use crate::options::GrpcOptions;
 use anabranch_api::{Kinesis, Numbering, RequestContext};
 use anabranch_runtime::Env;
@@ -10,7 +9,6 @@ use anabranch_types::RequestId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tonic::{Response, Status};
 
 /// An authenticated call. It implements the service traits, and each call gets its own generated server.
 #[derive(Clone)]
@@ -79,8 +77,4 @@ pub(crate) fn new_request_id(env: &Env) -> RequestId {
     let mut random = [0; 16];
     env.random.fill(&mut random);
     RequestId(uuid::Builder::from_random_bytes(random).into_uuid().as_u128())
-}
-
-pub(crate) fn into_response<T>(result: Result<T, CallError>) -> Result<Response<T>, Status> {
-    result.map(Response::new).map_err(|error| error.to_status())
 }

@@ -11,6 +11,7 @@ use crate::observed_body::{Observation, ObservedBody};
 use crate::options::GrpcOptions;
 use crate::reflection::Reflection;
 use crate::request_messages::RequestMessages;
+use crate::services::METHODS;
 use anabranch_api::{ApiError, Kinesis};
 use anabranch_http::{Backend, ConnectionContext, Http2Protocol, ProtocolFuture};
 use anabranch_proto::health::v1::health_server::HealthServer;
@@ -73,82 +74,8 @@ const HEALTH_BYTES_MAX: usize = 1 << 10;
 /// The size limit of a reflection request, which is the default of gRPC.
 const REFLECTION_BYTES_MAX: usize = 4 << 20;
 
-/// The `method` label of every method: its path without the leading slash.
-const METHODS: &[&str] = &[
-    "anabranch.v1.Streams/CreateStream",
-    "anabranch.v1.Streams/DeleteStream",
-    "anabranch.v1.Streams/DescribeStream",
-    "anabranch.v1.Streams/DescribeStreamSummary",
-    "anabranch.v1.Streams/ListStreams",
-    "anabranch.v1.Streams/ListShards",
-    "anabranch.v1.Streams/MeasureShardLoad",
-    "anabranch.v1.Streams/SplitShard",
-    "anabranch.v1.Streams/MergeShards",
-    "anabranch.v1.Streams/UpdateShardCount",
-    "anabranch.v1.Streams/RebalanceStream",
-    "anabranch.v1.Streams/IncreaseStreamRetentionPeriod",
-    "anabranch.v1.Streams/DecreaseStreamRetentionPeriod",
-    "anabranch.v1.Streams/UpdateMaxRecordSize",
-    "anabranch.v1.Streams/UpdateStreamLimits",
-    "anabranch.v1.Streams/UpdateStreamMode",
-    "anabranch.v1.Streams/UpdateStreamRecordDistributionStrategy",
-    "anabranch.v1.Streams/UpdateStreamWarmThroughput",
-    "anabranch.v1.Streams/StartStreamEncryption",
-    "anabranch.v1.Streams/StopStreamEncryption",
-    "anabranch.v1.Streams/EnableEnhancedMonitoring",
-    "anabranch.v1.Streams/DisableEnhancedMonitoring",
-    PUT_RECORD,
-    PUT_RECORDS,
-    "anabranch.v1.Records/GetShardIterator",
-    "anabranch.v1.Records/GetRecords",
-    PRODUCE,
-    "anabranch.v1.Records/Follow",
-    "anabranch.v1.Consumers/RegisterStreamConsumer",
-    "anabranch.v1.Consumers/DeregisterStreamConsumer",
-    "anabranch.v1.Consumers/DescribeStreamConsumer",
-    "anabranch.v1.Consumers/ListStreamConsumers",
-    "anabranch.v1.Consumers/SubscribeToShard",
-    "anabranch.v1.ConsumerGroups/Consume",
-    "anabranch.v1.ConsumerGroups/Checkpoint",
-    "anabranch.v1.ConsumerGroups/Renew",
-    "anabranch.v1.ConsumerGroups/Leave",
-    "anabranch.v1.ConsumerGroups/ListConsumerGroups",
-    "anabranch.v1.ConsumerGroups/DescribeConsumerGroup",
-    "anabranch.v1.ConsumerGroups/ResetConsumerGroup",
-    "anabranch.v1.ConsumerGroups/ResetKclApplication",
-    "anabranch.v1.ConsumerGroups/DeleteConsumerGroup",
-    "anabranch.v1.Queues/CreateQueue",
-    "anabranch.v1.Queues/DescribeQueue",
-    "anabranch.v1.Queues/UpdateQueue",
-    "anabranch.v1.Queues/DeleteQueue",
-    "anabranch.v1.Queues/ListQueues",
-    "anabranch.v1.QueueRecords/ReceiveQueueRecords",
-    "anabranch.v1.QueueRecords/AcknowledgeQueueRecords",
-    "anabranch.v1.QueueRecords/UpdateQueueRecordsVisibility",
-    "anabranch.v1.QueueRecords/ReceiveDeadLetterQueueRecords",
-    "anabranch.v1.QueueRecords/AcknowledgeDeadLetterQueueRecords",
-    "anabranch.v1.QueueRecords/UpdateDeadLetterQueueRecordsVisibility",
-    "anabranch.v1.QueueRecords/RestoreDeadLetterQueueRecords",
-    "anabranch.v1.QueueRecords/CountQueueRecords",
-    "anabranch.v1.Channels/CreateChannel",
-    "anabranch.v1.Channels/DescribeChannel",
-    "anabranch.v1.Channels/UpdateChannel",
-    "anabranch.v1.Channels/DeleteChannel",
-    "anabranch.v1.Channels/ListChannels",
-    "anabranch.v1.Resources/TagResource",
-    "anabranch.v1.Resources/UntagResource",
-    "anabranch.v1.Resources/ListTagsForResource",
-    "anabranch.v1.Resources/PutResourcePolicy",
-    "anabranch.v1.Resources/GetResourcePolicy",
-    "anabranch.v1.Resources/DeleteResourcePolicy",
-    "anabranch.v1.Account/DescribeLimits",
-    "anabranch.v1.Account/DescribeAccountSettings",
-    "anabranch.v1.Account/UpdateAccountSettings",
-    "grpc.health.v1.Health/Check",
-    WATCH,
-    REFLECT,
-    REFLECT_ALPHA,
-];
+/// The methods outside `anabranch.v1`, in the form of [`METHODS`].
+const STANDARD_METHODS: &[&str] = &["grpc.health.v1.Health/Check", WATCH, REFLECT, REFLECT_ALPHA];
 
 /// The gRPC API. Register it with `HttpServer::with_protocol`.
 pub struct GrpcApi {
@@ -395,7 +322,7 @@ fn service_of(parts: &Parts) -> &'static str {
 /// The `method` label for a path.
 fn method_of(path: &str) -> &'static str {
     let name = path.strip_prefix('/').unwrap_or(path);
-    METHODS.iter().find(|method| **method == name).copied().unwrap_or("unknown")
+    METHODS.iter().chain(STANDARD_METHODS).find(|method| **method == name).copied().unwrap_or("unknown")
 }
 
 fn infallible(result: Result<Response<Body>, Infallible>) -> Response<Body> {
@@ -426,7 +353,7 @@ mod tests {
                 paths.extend(methods.map(|method| format!("{}.{}/{method}", file.package(), service.name())));
             }
         }
-        assert_eq!(paths.len(), METHODS.len() - 2, "all but reflection, which is not ours");
+        assert_eq!(paths.len(), METHODS.len() + STANDARD_METHODS.len() - 2, "all but reflection, which is not ours");
         for path in paths {
             assert_eq!(method_of(&format!("/{path}")), path);
         }

@@ -19,6 +19,9 @@ pub(crate) const BUFFERED_MESSAGES_MAX: usize = 2;
 
 pub(crate) type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
+/// The result of a streaming method's handler.
+pub(crate) type StreamResult<T> = Result<Response<ResponseStream<T>>, Status>;
+
 /// Receives the task's final status.
 type Ended = oneshot::Receiver<Result<(), Status>>;
 

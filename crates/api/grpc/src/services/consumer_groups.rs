@@ -1,16 +1,15 @@
 //! `anabranch.v1.ConsumerGroups`.
 
-use crate::call::{Call, into_response};
+use crate::call::Call;
 use crate::errors::CallError;
-use crate::streaming::{self, BUFFERED_MESSAGES_MAX, while_open};
+use crate::streaming::{self, BUFFERED_MESSAGES_MAX, StreamResult, while_open};
 use crate::wire::{self, groups};
 use anabranch_api::{self as api, ApiError, ErrorCode, GroupEvents, GroupUpdate, WorkerId};
-use anabranch_proto::v1::consumer_groups_server::ConsumerGroups;
 use anabranch_proto::v1::*;
 use futures::StreamExt;
 use prost::Message;
 use tokio::sync::mpsc;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
 impl Call {
     fn groups(&self) -> Result<&dyn api::ConsumerGroups, ApiError> {
@@ -18,25 +17,14 @@ impl Call {
         self.service.consumer_groups().ok_or_else(missing)
     }
 
-    async fn update_group<T: Default>(
-        &self,
-        request: Result<(Option<GroupRef>, GroupUpdate), CallError>,
-    ) -> Result<Response<T>, Status> {
-        let updated = async {
-            let (group, update) = request?;
-            self.groups()?.update(&self.context(), groups::group_in(group)?, update).await?;
-            Ok(T::default())
-        };
-        into_response(updated.await)
+    async fn update_group<T: Default>(&self, group: Option<GroupRef>, update: GroupUpdate) -> Result<T, CallError> {
+        self.groups()?.update(&self.context(), groups::group_in(group)?, update).await?;
+        Ok(T::default())
     }
 }
 
-fn worker_in(
-    worker: Option<Worker>,
-    update: fn(WorkerId) -> GroupUpdate,
-) -> Result<(Option<GroupRef>, GroupUpdate), CallError> {
-    let worker = worker.ok_or_else(|| CallError::field("worker", "must be set to the worker of a heartbeat"))?;
-    Ok((worker.group, update(WorkerId(worker.id))))
+fn worker_in(worker: Option<Worker>) -> Result<Worker, CallError> {
+    worker.ok_or_else(|| CallError::field("worker", "must be set to the worker of a heartbeat"))
 }
 
 /// Sends a worker's events until the client cancels, the node drains or the membership ends.
@@ -59,98 +47,82 @@ async fn send_events(
     Ok(())
 }
 
-#[tonic::async_trait]
-impl ConsumerGroups for Call {
-    type ConsumeStream = streaming::ResponseStream<ConsumeResponse>;
+async fn join(call: &Call, request: ConsumeRequest) -> Result<GroupEvents, CallError> {
+    Ok(call.groups()?.consume(&call.context(), groups::consume_in(request)?).await?)
+}
 
-    async fn consume(&self, request: Request<ConsumeRequest>) -> Result<Response<Self::ConsumeStream>, Status> {
-        // First, because joining replaces a worker of the same name.
-        let permit = streaming::admit(self)?;
-        let group = request.get_ref().group.clone();
-        let reports_start = request.metadata().contains_key("anabranch-report-start");
-        let join =
-            async { Ok(self.groups()?.consume(&self.context(), groups::consume_in(request.into_inner())?).await?) };
-        let events = into_response(join.await)?.into_inner();
-        self.bytes.release_all();
-        let run = |messages| send_events(self.clone(), group, reports_start, events, messages);
-        Ok(streaming::open(self, permit, "grpc_consume", run))
-    }
+pub(super) async fn consume(call: &Call, request: Request<ConsumeRequest>) -> StreamResult<ConsumeResponse> {
+    // First, because joining replaces a worker of the same name.
+    let permit = streaming::admit(call)?;
+    let group = request.get_ref().group.clone();
+    let reports_start = request.metadata().contains_key("anabranch-report-start");
+    let events = join(call, request.into_inner()).await.map_err(|error| error.to_status())?;
+    call.bytes.release_all();
+    let run = |messages| send_events(call.clone(), group, reports_start, events, messages);
+    Ok(streaming::open(call, permit, "grpc_consume", run))
+}
 
-    async fn checkpoint(&self, request: Request<CheckpointRequest>) -> Result<Response<CheckpointResponse>, Status> {
-        let stored = async {
-            let (group, update) = groups::checkpoint_in(request.into_inner())?;
-            Ok(CheckpointResponse {
-                revoked: self.groups()?.update(&self.context(), groups::group_in(group)?, update).await?,
-            })
-        };
-        into_response(stored.await)
-    }
+pub(super) async fn checkpoint(call: &Call, request: CheckpointRequest) -> Result<CheckpointResponse, CallError> {
+    let (group, update) = groups::checkpoint_in(request)?;
+    let revoked = call.groups()?.update(&call.context(), groups::group_in(group)?, update).await?;
+    Ok(CheckpointResponse { revoked })
+}
 
-    async fn renew(&self, request: Request<RenewRequest>) -> Result<Response<RenewResponse>, Status> {
-        self.update_group(worker_in(request.into_inner().worker, GroupUpdate::Renew)).await
-    }
+pub(super) async fn renew(call: &Call, request: RenewRequest) -> Result<RenewResponse, CallError> {
+    let worker = worker_in(request.worker)?;
+    call.update_group(worker.group, GroupUpdate::Renew(WorkerId(worker.id))).await
+}
 
-    async fn leave(&self, request: Request<LeaveRequest>) -> Result<Response<LeaveResponse>, Status> {
-        self.update_group(worker_in(request.into_inner().worker, GroupUpdate::Leave)).await
-    }
+pub(super) async fn leave(call: &Call, request: LeaveRequest) -> Result<LeaveResponse, CallError> {
+    let worker = worker_in(request.worker)?;
+    call.update_group(worker.group, GroupUpdate::Leave(WorkerId(worker.id))).await
+}
 
-    async fn list_consumer_groups(
-        &self,
-        request: Request<ListConsumerGroupsRequest>,
-    ) -> Result<Response<ListConsumerGroupsResponse>, Status> {
-        let listed = async {
-            let listed = self.groups()?.list(&self.context(), wire::stream_in(request.into_inner().stream)?).await?;
-            Ok(ListConsumerGroupsResponse { groups: listed.into_iter().map(groups::summary_out).collect() })
-        };
-        into_response(listed.await)
-    }
+pub(super) async fn list_consumer_groups(
+    call: &Call,
+    request: ListConsumerGroupsRequest,
+) -> Result<ListConsumerGroupsResponse, CallError> {
+    let listed = call.groups()?.list(&call.context(), wire::stream_in(request.stream)?).await?;
+    Ok(ListConsumerGroupsResponse { groups: listed.into_iter().map(groups::summary_out).collect() })
+}
 
-    async fn describe_consumer_group(
-        &self,
-        request: Request<DescribeConsumerGroupRequest>,
-    ) -> Result<Response<DescribeConsumerGroupResponse>, Status> {
-        let (DescribeConsumerGroupRequest { group, kcl }, context) = (request.into_inner(), self.context());
-        let described = async {
-            let description = if kcl {
-                let (stream, table) = groups::kcl_application_in(group)?;
-                self.groups()?.describe_kcl(&context, stream, table)
-            } else {
-                self.groups()?.describe(&context, groups::group_in(group)?)
-            };
-            Ok(groups::description_out(description.await?))
-        };
-        into_response(described.await)
-    }
+pub(super) async fn describe_consumer_group(
+    call: &Call,
+    request: DescribeConsumerGroupRequest,
+) -> Result<DescribeConsumerGroupResponse, CallError> {
+    let context = call.context();
+    let description = if request.kcl {
+        let (stream, table) = groups::kcl_application_in(request.group)?;
+        call.groups()?.describe_kcl(&context, stream, table)
+    } else {
+        call.groups()?.describe(&context, groups::group_in(request.group)?)
+    };
+    Ok(groups::description_out(description.await?))
+}
 
-    async fn reset_consumer_group(
-        &self,
-        request: Request<ResetConsumerGroupRequest>,
-    ) -> Result<Response<ResetConsumerGroupResponse>, Status> {
-        let ResetConsumerGroupRequest { group, start } = request.into_inner();
-        let required = || CallError::field("start", "must be set to oldest, latest or a timestamp");
-        let start = groups::start_in(start).and_then(|start| start.ok_or_else(required));
-        self.update_group(start.map(|start| (group, GroupUpdate::Reset(start)))).await
-    }
+pub(super) async fn reset_consumer_group(
+    call: &Call,
+    request: ResetConsumerGroupRequest,
+) -> Result<ResetConsumerGroupResponse, CallError> {
+    let required = || CallError::field("start", "must be set to oldest, latest or a timestamp");
+    let start = groups::start_in(request.start)?.ok_or_else(required)?;
+    call.update_group(request.group, GroupUpdate::Reset(start)).await
+}
 
-    async fn reset_kcl_application(
-        &self,
-        request: Request<ResetKclApplicationRequest>,
-    ) -> Result<Response<ResetKclApplicationResponse>, Status> {
-        let request = request.into_inner();
-        let reset = async {
-            let required = || CallError::field("start", "must be set to oldest, latest or a timestamp");
-            let start = groups::start_in(request.start)?.ok_or_else(required)?;
-            let (stream, table) = groups::kcl_application_in(request.group)?;
-            self.groups()?.reset_kcl(&self.context(), stream, table, start).await?;
-            Ok(ResetKclApplicationResponse {})
-        };
-        into_response(reset.await)
-    }
+pub(super) async fn reset_kcl_application(
+    call: &Call,
+    request: ResetKclApplicationRequest,
+) -> Result<ResetKclApplicationResponse, CallError> {
+    let required = || CallError::field("start", "must be set to oldest, latest or a timestamp");
+    let start = groups::start_in(request.start)?.ok_or_else(required)?;
+    let (stream, table) = groups::kcl_application_in(request.group)?;
+    call.groups()?.reset_kcl(&call.context(), stream, table, start).await?;
+    Ok(ResetKclApplicationResponse {})
+}
 
-    async fn delete_consumer_group(
-        &self,
-        request: Request<DeleteConsumerGroupRequest>,
-    ) -> Result<Response<DeleteConsumerGroupResponse>, Status> {
-        self.update_group(Ok((request.into_inner().group, GroupUpdate::Delete))).await
-    }
+pub(super) async fn delete_consumer_group(
+    call: &Call,
+    request: DeleteConsumerGroupRequest,
+) -> Result<DeleteConsumerGroupResponse, CallError> {
+    call.update_group(request.group, GroupUpdate::Delete).await
 }

@@ -1,6 +1,6 @@
 //! `anabranch.v1.QueueRecords`.
 
-use crate::call::{Call, into_response};
+use crate::call::Call;
 use crate::errors::{CallError, error_message};
 use crate::wire::queues::arn_in;
 use crate::wire::time_out;
@@ -9,11 +9,9 @@ use anabranch_api::{
     UpdateQueueRecordsVisibility,
 };
 use anabranch_proto::v1 as proto;
-use anabranch_proto::v1::queue_records_server::QueueRecords;
 use anabranch_types::{AttachmentArn, AttachmentKind};
 use std::ops::RangeInclusive;
 use std::time::Duration;
-use tonic::{Request, Response, Status};
 
 // Source: AWS API model.
 const WAITS: RangeInclusive<Duration> = Duration::from_secs(1)..=QUEUE_WAIT_MAX;
@@ -21,27 +19,13 @@ const TIMEOUTS: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(
 
 /// Each method has its own messages, but several have the same fields.
 macro_rules! methods {
-    ($($method:ident: $request:ident, $read:ident($($field:ident),*) -> $response:ident, $list:ident;)*) => {
-        #[tonic::async_trait]
-        impl QueueRecords for Call {
-            $(async fn $method(&self, request: Request<proto::$request>) -> Result<Response<proto::$response>, Status> {
-                let request = request.into_inner();
-                let result = async {
-                    let request = $read(arn_in(AttachmentKind::Queue, &request.queue_arn)?, $(request.$field),*)?;
-                    let output = self.service.$method(&self.context(), request).await?;
-                    Ok::<_, CallError>(proto::$response { $list: $list(output) })
-                };
-                into_response(result.await)
-            })*
-
-            async fn count_queue_records(
-                &self,
-                request: Request<proto::CountQueueRecordsRequest>,
-            ) -> Result<Response<proto::CountQueueRecordsResponse>, Status> {
-                into_response(count(self, &request.into_inner().queue_arn).await)
-            }
+    ($($method:ident: $request:ident, $read:ident($($field:ident),*) -> $response:ident, $list:ident;)*) => {$(
+        pub(super) async fn $method(call: &Call, request: proto::$request) -> Result<proto::$response, CallError> {
+            let request = $read(arn_in(AttachmentKind::Queue, &request.queue_arn)?, $(request.$field),*)?;
+            let output = call.service.$method(&call.context(), request).await?;
+            Ok(proto::$response { $list: $list(output) })
         }
-    };
+    )*};
 }
 
 methods! {
@@ -61,8 +45,12 @@ methods! {
         changes_in(entries) -> UpdateDeadLetterQueueRecordsVisibilityResponse, failed;
 }
 
-async fn count(call: &Call, arn: &str) -> Result<proto::CountQueueRecordsResponse, CallError> {
-    let counts = call.service.count_queue_records(&call.context(), arn_in(AttachmentKind::Queue, arn)?).await?;
+pub(super) async fn count_queue_records(
+    call: &Call,
+    request: proto::CountQueueRecordsRequest,
+) -> Result<proto::CountQueueRecordsResponse, CallError> {
+    let queue = arn_in(AttachmentKind::Queue, &request.queue_arn)?;
+    let counts = call.service.count_queue_records(&call.context(), queue).await?;
     Ok(proto::CountQueueRecordsResponse {
         visible: counts.visible,
         has_more_visible: counts.has_more_visible,
