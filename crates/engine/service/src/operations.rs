@@ -1,13 +1,12 @@
-//! The table of Kinesis operations, and the [`Operation`] enum derived from it.
+//! The table of operations, and the [`Operation`] enum of those that AWS has.
 //!
-//! The service trait, the gateway's delegation, authorization and call rates, and the AWS dispatch are all derived
-//! from the table. To add an operation, append a row, and add a request type, a handler in the gateway and a codec
-//! in each API frontend. The compiler reports a missing request type, handler or AWS codec. The fuzz corpora refer to
-//! operations by their position.
+//! The service trait and its fake, the gateway's delegation, authorization and call rates, and the AWS dispatch are all
+//! derived from the table. docs/internals/architecture.md lists the steps for a new operation. Append its row, because
+//! the fuzz corpora refer to operations by their position.
 
 use std::num::NonZeroU32;
 
-/// Invokes the macro `$derive` with the table of operations.
+/// Invokes the macro `$derive` with the operations that AWS has, followed by the rows `$more`.
 ///
 /// A row has this form:
 ///
@@ -20,11 +19,11 @@ use std::num::NonZeroU32;
 /// - `on` is the resource that policies are evaluated for. It is omitted where only a token identifies the resource.
 /// - `rate` is AWS's default quota per account, or per stream if [`Operation::has_rate_per_stream`]. It is omitted where
 ///   the API reference states none.
-/// - `subject` is the module of the request type in this crate, and of the handler in the gateway.
+/// - `subject` is the module of the request type in this crate, and of the handlers in the gateway and the AWS frontend.
 /// - `request` is omitted if the operation has no parameters.
 #[macro_export]
 macro_rules! kinesis_operations {
-    ($derive:ident) => {
+    ($derive:ident $($more:tt)*) => {
         $derive! {
             /// Adds tags to a stream.
             AddTagsToStream [Write, on Stream(request.stream), rate 5]
@@ -197,6 +196,33 @@ macro_rules! kinesis_operations {
             /// Changes a channel's freshness or logging.
             UpdateChannel [Write, on Attachment(request.channel), rate 5]
                 attachments::update_channel(request) -> Channel;
+            $($more)*
+        }
+    };
+}
+
+/// Invokes the macro `$derive` with the whole table: the rows of [`kinesis_operations`], and the operations that only
+/// the gRPC API and the web console offer.
+///
+/// These have no [`Operation`], IAM action or call rate of their own. Their rows have `As Action` instead of `Read` or
+/// `Write`, which names the AWS operation whose permission the caller needs.
+#[macro_export]
+macro_rules! all_operations {
+    ($derive:ident) => {
+        $crate::kinesis_operations! {
+            $derive
+            /// Returns the write load of a stream's open shards, as far as it is known.
+            MeasureShardLoad [As ListShards, on Stream(request.stream)]
+                streams::measure_shard_load(request) -> Vec<ShardWriteLoad>;
+            /// Starts to spread a stream's open shards over the replication groups.
+            RebalanceStream [As UpdateShardCount, on Stream(request.stream)]
+                streams::rebalance_stream(request) -> Rebalance;
+            /// Sets the limits of each of a stream's shards. Only an operator may call it.
+            UpdateStreamLimits [As UpdateShardCount, on Stream(request.stream)]
+                streams::update_stream_limits(request) -> ();
+            /// Counts a queue's unacknowledged records. It fails unless all of the queue's data groups respond.
+            CountQueueRecords [As DescribeQueue, on Attachment(request.queue)]
+                queue_records::count_queue_records(request) -> QueueCounts;
         }
     };
 }
@@ -214,7 +240,7 @@ macro_rules! operation_enum {
         $name:ident [$access:ident $(, on $target:ident $(($resource:expr))? $(, rate $rate:literal)?)?]
             $subject:ident::$method:ident($($request:ident)?) -> $output:ty;
     )*) => {
-        /// A Kinesis operation.
+        /// An operation of the AWS API.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         pub enum Operation {
             $($(#[$doc])* $name,)*

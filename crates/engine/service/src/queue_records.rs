@@ -61,6 +61,12 @@ pub type UpdateDeadLetterQueueRecordsVisibility = UpdateQueueRecordsVisibility;
 /// `ResourceNotFound` or `InternalFailure`. Only the last leaves the outcome unknown.
 pub type HandleResults = Vec<(String, Result<(), ApiError>)>;
 
+/// Counts the records that a queue has yet to finish.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CountQueueRecords {
+    pub queue: AttachmentArn,
+}
+
 /// The unacknowledged records of a queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct QueueCounts {

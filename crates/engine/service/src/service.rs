@@ -1,7 +1,7 @@
 //! The service trait, derived from the table of operations.
 
 use crate::*;
-use anabranch_types::{AttachmentArn, StreamLimits, Tags};
+use anabranch_types::Tags;
 use futures::future::BoxFuture;
 use std::sync::Arc;
 
@@ -53,35 +53,6 @@ macro_rules! service_trait {
                 request: GetRecords,
             ) -> Call<'a, GetRecordsOutput<ReadRecords>>;
 
-            /// The write load of a stream's open shards, as far as it is known.
-            fn shard_loads<'a>(
-                &'a self,
-                context: &'a RequestContext,
-                stream: StreamSelector,
-            ) -> Call<'a, Vec<ShardWriteLoad>>;
-
-            /// Counts a queue's unacknowledged records. It fails unless all of the queue's data groups respond.
-            fn count_queue_records<'a>(
-                &'a self,
-                context: &'a RequestContext,
-                queue: AttachmentArn,
-            ) -> Call<'a, QueueCounts>;
-
-            /// Starts to spread a stream's open shards over the replication groups.
-            fn rebalance_stream<'a>(
-                &'a self,
-                context: &'a RequestContext,
-                stream: StreamSelector,
-            ) -> Call<'a, Rebalance>;
-
-            /// Sets the limits of each of a stream's shards. Only an operator may call it.
-            fn update_stream_limits<'a>(
-                &'a self,
-                context: &'a RequestContext,
-                stream: StreamSelector,
-                limits: StreamLimits,
-            ) -> Call<'a, ()>;
-
             /// `None` if this implementation has no consumer groups.
             fn consumer_groups(&self) -> Option<&dyn ConsumerGroups> {
                 None
@@ -90,4 +61,4 @@ macro_rules! service_trait {
     };
 }
 
-kinesis_operations!(service_trait);
+all_operations!(service_trait);

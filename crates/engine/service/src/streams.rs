@@ -2,8 +2,8 @@
 
 use crate::stream_selector::StreamSelector;
 use anabranch_types::{
-    HashKeyRange, KmsKeyId, RecordDistribution, SequenceNumber, ShardId, ShardMetrics, StreamArn, StreamLimits,
-    StreamMode, StreamName, Tags, Timestamp,
+    GroupId, HashKey, HashKeyRange, KmsKeyId, RecordDistribution, SequenceNumber, ShardId, ShardMetrics, StreamArn,
+    StreamLimits, StreamMode, StreamName, Tags, Timestamp,
 };
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -332,4 +332,59 @@ pub struct UpdateStreamWarmThroughputOutput {
     pub arn: StreamArn,
     /// The target and the current throughput.
     pub warm_throughput: WarmThroughput,
+}
+
+/// Sets the limits of each of a stream's shards.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UpdateStreamLimits {
+    pub stream: StreamSelector,
+    pub limits: StreamLimits,
+}
+
+/// Measures the write load of a stream's open shards.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MeasureShardLoad {
+    pub stream: StreamSelector,
+}
+
+/// The recent writes to an open shard, including the throttled ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShardWriteLoad {
+    pub shard: ShardId,
+    /// Bytes of data and partition keys.
+    pub bytes_per_second: u64,
+    pub records_per_second: u64,
+    pub throttled_per_second: u64,
+    /// The share of the shard's write limit, in thousandths.
+    pub per_mille: u64,
+    /// The hash key that divides the load most evenly, if there were enough records and keys.
+    pub split_at: Option<HashKey>,
+    /// The hash key with the most load, and its share in thousandths.
+    pub heaviest_key: Option<(HashKey, u32)>,
+}
+
+/// Spreads a stream's open shards over the replication groups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RebalanceStream {
+    pub stream: StreamSelector,
+}
+
+/// The rebalance that has started. The stream is already balanced if both fields are empty.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Rebalance {
+    /// The shards that move, by id.
+    pub moves: Vec<MovingShard>,
+    /// The groups that the cluster has yet to create for new nodes. Nothing starts until there are none.
+    pub pending_groups: u32,
+}
+
+/// A shard whose hash key range continues in another group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MovingShard {
+    /// The shard, which will be closed.
+    pub shard: ShardId,
+    /// Its group.
+    pub from: GroupId,
+    /// The group of the shard that replaces it.
+    pub to: GroupId,
 }

@@ -2,8 +2,8 @@
 
 use crate::*;
 use anabranch_types::{
-    AttachmentArn, AttachmentId, AttachmentKind, ConsumerName, QueuePosition, QueueSettings, S3Bucket, StreamArn,
-    StreamLimits, Tags, Timestamp,
+    AttachmentArn, AttachmentId, AttachmentKind, ConsumerName, QueuePosition, QueueSettings, S3Bucket, StreamArn, Tags,
+    Timestamp,
 };
 use futures::future::{pending, ready};
 use parking_lot::Mutex;
@@ -61,7 +61,7 @@ impl<Request: 'static, Output: Send + 'static> Default for Handler<Request, Outp
 
 /// The request is kept as text, because a clone would hold the memory that the frontend has charged for it.
 struct Received {
-    operation: Operation,
+    operation: &'static str,
     context: RequestContext,
     request: String,
 }
@@ -85,7 +85,7 @@ macro_rules! fake_kinesis {
         impl Kinesis for FakeKinesis {
             $(
                 fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
-                    Box::pin(self.call(Operation::$name, &self.$method, context, ($($request)?)))
+                    Box::pin(self.call(stringify!($name), &self.$method, context, ($($request)?)))
                 }
             )*
 
@@ -100,32 +100,11 @@ macro_rules! fake_kinesis {
             ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
                 Box::pin(async move { Ok(self.get_records(context, request).await?.map_records(pack)) })
             }
-
-            fn shard_loads<'a>(&'a self, _: &'a RequestContext, _: StreamSelector) -> Call<'a, Vec<ShardWriteLoad>> {
-                Box::pin(ready(Ok(Vec::new())))
-            }
-
-            fn count_queue_records<'a>(&'a self, _: &'a RequestContext, _: AttachmentArn) -> Call<'a, QueueCounts> {
-                Box::pin(ready(Ok(QueueCounts::default())))
-            }
-
-            fn rebalance_stream<'a>(&'a self, _: &'a RequestContext, _: StreamSelector) -> Call<'a, Rebalance> {
-                Box::pin(ready(Ok(Rebalance::default())))
-            }
-
-            fn update_stream_limits<'a>(
-                &'a self,
-                _: &'a RequestContext,
-                _: StreamSelector,
-                _: StreamLimits,
-            ) -> Call<'a, ()> {
-                Box::pin(ready(Ok(())))
-            }
         }
     };
 }
 
-kinesis_operations!(fake_kinesis);
+all_operations!(fake_kinesis);
 
 impl FakeKinesis {
     /// The `Debug` output of every request, in order. It is `()` for an operation without parameters.
@@ -140,7 +119,7 @@ impl FakeKinesis {
 
     /// The number of calls of the operation with this name.
     pub fn count(&self, operation: &str) -> usize {
-        self.received.lock().iter().filter(|call| call.operation.name() == operation).count()
+        self.received.lock().iter().filter(|call| call.operation == operation).count()
     }
 
     pub fn forget_calls(&self) {
@@ -182,7 +161,7 @@ impl FakeKinesis {
 
     async fn call<Request: Debug, Output>(
         &self,
-        operation: Operation,
+        operation: &'static str,
         handler: &Handler<Request, Output>,
         context: &RequestContext,
         request: Request,

@@ -24,7 +24,6 @@ mod records;
 mod refresh;
 mod resolve;
 mod service;
-mod shard_load;
 mod streams;
 mod tags;
 mod target;

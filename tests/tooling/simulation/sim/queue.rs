@@ -4,8 +4,8 @@
 use crate::client::{RESPONSE_TIMEOUT, World, context, op_of, stream};
 use crate::history::digest;
 use anabranch_api::{
-    AcknowledgeQueueRecords, CreateQueue, ErrorCode, Kinesis, ListQueues, QUEUE_BATCH_MAX, QueueAttributes,
-    QueueRecord, ReceiveQueueRecords, UpdateQueueRecordsVisibility, UpdateStreamMode,
+    AcknowledgeQueueRecords, CountQueueRecords, CreateQueue, ErrorCode, Kinesis, ListQueues, QUEUE_BATCH_MAX,
+    QueueAttributes, QueueRecord, ReceiveQueueRecords, UpdateQueueRecordsVisibility, UpdateStreamMode,
 };
 use anabranch_checker::{Event, Receive, Settlement};
 use anabranch_types::{AttachmentArn, ConsumerName, QueuePosition, RequestId, StreamMode};
@@ -118,7 +118,7 @@ impl Worker<'_> {
         loop {
             let (request, queue) = (RequestId(self.rng.random()), self.queue.clone());
             let counted = self.world.any_node(&mut self.rng).call(RESPONSE_TIMEOUT, move |serving| async move {
-                serving.gateway.count_queue_records(&context(&serving, request), queue).await
+                serving.gateway.count_queue_records(&context(&serving, request), CountQueueRecords { queue }).await
             });
             let counted = counted.await;
             tracing::debug!(?counted, "counted the queue's records");

@@ -2,7 +2,7 @@
 
 use crate::client::{RESPONSE_TIMEOUT, World, context, stream, stream_name};
 use crate::node::Serving;
-use anabranch_api::{Kinesis, MergeShards, SplitShard};
+use anabranch_api::{Kinesis, MergeShards, RebalanceStream, SplitShard};
 use anabranch_catalog::{BeginReshard, ReshardStep, Shard, StreamMap, StreamStatus};
 use anabranch_checker::{Event, OpenShard};
 use anabranch_cluster::propose;
@@ -44,7 +44,8 @@ impl World {
     async fn rebalance_once(&self, rng: &mut StdRng) {
         let request = RequestId(rng.random());
         let outcome = self.any_node(rng).call(RESPONSE_TIMEOUT, move |serving| async move {
-            serving.gateway.rebalance_stream(&context(&serving, request), stream()).await.map_err(|error| error.code)
+            let input = RebalanceStream { stream: stream() };
+            serving.gateway.rebalance_stream(&context(&serving, request), input).await.map_err(|error| error.code)
         });
         let outcome = outcome.await;
         tracing::debug!(?outcome, "requested a rebalance");

@@ -1,7 +1,9 @@
 //! Lists and describes queues and channels, with the numbers that the Kinesis API lacks.
 
 use crate::service::ConsoleBackend;
-use anabranch_api::{ApiError, Attached, DescribeChannel, DescribeQueue, ListAttachments, RequestContext, messages};
+use anabranch_api::{
+    ApiError, Attached, CountQueueRecords, DescribeChannel, DescribeQueue, ListAttachments, RequestContext, messages,
+};
 use anabranch_types::{AttachmentArn, AttachmentId, AttachmentKind, ChannelCompression, RecordFormat};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -103,7 +105,7 @@ pub(crate) async fn queue(
 ) -> Result<AttachmentOut, ApiError> {
     let arn = request.arn(context, AttachmentKind::Queue)?;
     let queue = backend.describe_queue(context, DescribeQueue { queue: arn.clone() }).await?;
-    let counted = backend.count_queue_records(context, arn).await;
+    let counted = backend.count_queue_records(context, CountQueueRecords { queue: arn }).await;
     let problem = counted.as_ref().err().map(|error| format!("The records cannot be counted. {}", error.message));
     let counts = counted.ok().map(|counts| {
         json!({

@@ -3,7 +3,7 @@
 use super::records::user_records;
 use crate::input::OfStream;
 use crate::service::ConsoleBackend;
-use anabranch_api::{ApiError, Browse, BrowseStart, RequestContext, StreamSelector};
+use anabranch_api::{ApiError, Browse, BrowseStart, MeasureShardLoad, RequestContext, StreamSelector};
 use anabranch_types::{HashKey, PartitionKey, ShardId, StreamName};
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -46,7 +46,8 @@ pub(crate) async fn measure(
     request: OfStream,
 ) -> Result<Vec<LoadOut>, ApiError> {
     let stream = request.stream.0;
-    let mut loads = backend.shard_loads(context, StreamSelector::by_name(stream.clone())).await?;
+    let request = MeasureShardLoad { stream: StreamSelector::by_name(stream.clone()) };
+    let mut loads = backend.measure_shard_load(context, request).await?;
     loads.sort_by_key(|load| Reverse(load.per_mille));
     let (mut output, mut named) = (Vec::with_capacity(loads.len()), 0);
     for load in loads {

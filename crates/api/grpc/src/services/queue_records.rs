@@ -5,8 +5,8 @@ use crate::errors::{CallError, error_message};
 use crate::wire::queues::arn_in;
 use crate::wire::time_out;
 use anabranch_api::{
-    AcknowledgeQueueRecords, HandleResults, QUEUE_BATCH_MAX, QUEUE_WAIT_MAX, QueueRecord, ReceiveQueueRecords,
-    UpdateQueueRecordsVisibility,
+    AcknowledgeQueueRecords, CountQueueRecords, HandleResults, QUEUE_BATCH_MAX, QUEUE_WAIT_MAX, QueueRecord,
+    ReceiveQueueRecords, UpdateQueueRecordsVisibility,
 };
 use anabranch_proto::v1 as proto;
 use anabranch_types::{AttachmentArn, AttachmentKind};
@@ -50,7 +50,7 @@ pub(super) async fn count_queue_records(
     request: proto::CountQueueRecordsRequest,
 ) -> Result<proto::CountQueueRecordsResponse, CallError> {
     let queue = arn_in(AttachmentKind::Queue, &request.queue_arn)?;
-    let counts = call.service.count_queue_records(&call.context(), queue).await?;
+    let counts = call.service.count_queue_records(&call.context(), CountQueueRecords { queue }).await?;
     Ok(proto::CountQueueRecordsResponse {
         visible: counts.visible,
         has_more_visible: counts.has_more_visible,

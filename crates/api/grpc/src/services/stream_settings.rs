@@ -5,7 +5,7 @@ use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{
     DecreaseStreamRetentionPeriod, DisableEnhancedMonitoring, EnableEnhancedMonitoring, IncreaseStreamRetentionPeriod,
-    StartStreamEncryption, StopStreamEncryption, UpdateMaxRecordSize, UpdateStreamMode,
+    StartStreamEncryption, StopStreamEncryption, UpdateMaxRecordSize, UpdateStreamLimits, UpdateStreamMode,
     UpdateStreamRecordDistributionStrategy, UpdateStreamWarmThroughput,
 };
 use anabranch_proto::v1::*;
@@ -46,7 +46,7 @@ pub(super) async fn update_stream_limits(
     request: UpdateStreamLimitsRequest,
 ) -> Result<UpdateStreamLimitsResponse, CallError> {
     let (stream, limits) = (wire::stream_in(request.stream)?, wire::stream_limits_in(request.limits)?);
-    call.service.update_stream_limits(&call.context(), stream, limits).await?;
+    call.service.update_stream_limits(&call.context(), UpdateStreamLimits { stream, limits }).await?;
     Ok(UpdateStreamLimitsResponse {})
 }
 

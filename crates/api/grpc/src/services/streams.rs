@@ -6,8 +6,8 @@ use crate::call::Call;
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::{
-    CreateStream, DeleteStream, DescribeStream, DescribeStreamSummary, ListShards, ListStreams, MergeShards, ShardPage,
-    SplitShard, UpdateShardCount,
+    CreateStream, DeleteStream, DescribeStream, DescribeStreamSummary, ListShards, ListStreams, MeasureShardLoad,
+    MergeShards, RebalanceStream, ShardPage, SplitShard, UpdateShardCount,
 };
 use anabranch_proto::v1::*;
 use anabranch_types::{HashKey, ShardId, StreamMode};
@@ -168,7 +168,7 @@ pub(super) async fn measure_shard_load(
     request: MeasureShardLoadRequest,
 ) -> Result<MeasureShardLoadResponse, CallError> {
     let stream = wire::stream_in(request.stream)?;
-    let loads = call.service.shard_loads(&call.context(), stream).await?;
+    let loads = call.service.measure_shard_load(&call.context(), MeasureShardLoad { stream }).await?;
     let shards = loads.into_iter().map(|load| measure_shard_load_response::ShardLoad {
         shard_id: load.shard.to_string(),
         bytes_per_second: load.bytes_per_second,
@@ -183,7 +183,7 @@ pub(super) async fn rebalance_stream(
     request: RebalanceStreamRequest,
 ) -> Result<RebalanceStreamResponse, CallError> {
     let stream = wire::stream_in(request.stream)?;
-    let rebalance = call.service.rebalance_stream(&call.context(), stream).await?;
+    let rebalance = call.service.rebalance_stream(&call.context(), RebalanceStream { stream }).await?;
     let moves = rebalance.moves.into_iter().map(|moving| rebalance_stream_response::Move {
         shard_id: moving.shard.to_string(),
         from_group: moving.from.0,

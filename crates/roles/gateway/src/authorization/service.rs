@@ -10,7 +10,7 @@ use crate::target::Target;
 use crate::tokens::page::{self, Cursor};
 use anabranch_api::*;
 use anabranch_policy::resource_warnings;
-use anabranch_types::{AttachmentArn, StreamLimits, Tags};
+use anabranch_types::Tags;
 use std::sync::Arc;
 
 /// The most warnings that one PutResourcePolicy call logs.
@@ -28,10 +28,12 @@ macro_rules! authorized_method {
     (ReceiveDeadLetterQueueRecords $($row:tt)*) => {};
     (ReceiveQueueRecords $($row:tt)*) => {};
     (RegisterStreamConsumer $($row:tt)*) => {};
-    ($name:ident $method:ident($($request:ident)?) -> $output:ty, $target:expr) => {
+    (UpdateStreamLimits $($row:tt)*) => {};
+    // The action is the one that the row names, or else the operation's own.
+    ($name:ident [$action:ident $($own:ident)?] $method:ident($($request:ident)?) -> $output:ty, $target:expr) => {
         fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
             Box::pin(async move {
-                self.authorize(context, Operation::$name, $target).await?;
+                self.authorize(context, Operation::$action, $target).await?;
                 self.gateway.$method(context, $($request)?).await
             })
         }
@@ -41,10 +43,12 @@ macro_rules! authorized_method {
 macro_rules! authorized_methods {
     ($(
         $(#[$doc:meta])*
-        $name:ident [$access:ident $(, on $target:ident $(($resource:expr))? $(, rate $rate:literal)?)?]
+        $name:ident [$access:ident $($action:ident)? $(, on $target:ident $(($resource:expr))? $(, rate $rate:literal)?)?]
             $subject:ident::$method:ident($($request:ident)?) -> $output:ty;
     )*) => {
-        $(authorized_method!($name $method($($request)?) -> $output $(, Target::$target$((&$resource))?)?);)*
+        $(authorized_method!(
+            $name [$($action)? $name] $method($($request)?) -> $output $(, Target::$target$((&$resource))?)?
+        );)*
     };
 }
 
@@ -57,7 +61,7 @@ impl AuthorizedGateway {
 }
 
 impl Kinesis for AuthorizedGateway {
-    kinesis_operations!(authorized_methods);
+    all_operations!(authorized_methods);
 
     /// Creating a stream with tags also requires permission to add tags.
     fn create_stream<'a>(&'a self, context: &'a RequestContext, request: CreateStream) -> Call<'a, ()> {
@@ -196,42 +200,16 @@ impl Kinesis for AuthorizedGateway {
         self.gateway.routes(context, stream)
     }
 
-    fn shard_loads<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Vec<ShardWriteLoad>> {
-        Box::pin(async move {
-            self.authorize(context, Operation::ListShards, Target::Stream(&stream)).await?;
-            self.gateway.shard_loads(context, stream).await
-        })
-    }
-
-    fn count_queue_records<'a>(&'a self, context: &'a RequestContext, queue: AttachmentArn) -> Call<'a, QueueCounts> {
-        Box::pin(async move {
-            self.authorize(context, Operation::DescribeQueue, Target::Attachment(&queue)).await?;
-            self.gateway.count_queue_records(context, queue).await
-        })
-    }
-
-    fn rebalance_stream<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Rebalance> {
-        Box::pin(async move {
-            self.authorize(context, Operation::UpdateShardCount, Target::Stream(&stream)).await?;
-            self.gateway.rebalance_stream(context, stream).await
-        })
-    }
-
     /// Limits protect the other streams, so `kinesis:*` on a stream must not be enough to lift them.
-    fn update_stream_limits<'a>(
-        &'a self,
-        context: &'a RequestContext,
-        stream: StreamSelector,
-        limits: StreamLimits,
-    ) -> Call<'a, ()> {
+    fn update_stream_limits<'a>(&'a self, context: &'a RequestContext, request: UpdateStreamLimits) -> Call<'a, ()> {
         Box::pin(async move {
             let identity = self.identify(context)?;
             let is_limited_session = context.principal.session.as_ref().is_some_and(|session| !session.is_operator);
             if identity.policies.is_some() || is_limited_session {
                 return Err(messages::not_an_operator(&identity.user, "UpdateStreamLimits"));
             }
-            self.authorize(context, Operation::UpdateShardCount, Target::Stream(&stream)).await?;
-            self.gateway.update_stream_limits(context, stream, limits).await
+            self.authorize(context, Operation::UpdateShardCount, Target::Stream(&request.stream)).await?;
+            self.gateway.update_stream_limits(context, request).await
         })
     }
 

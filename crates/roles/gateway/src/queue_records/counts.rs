@@ -3,12 +3,12 @@
 use super::Queue;
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{ApiError, QueueCounts, RequestContext};
+use anabranch_api::{ApiError, CountQueueRecords, QueueCounts, RequestContext};
 use anabranch_cluster::NodeError;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::limits::COUNTED_MAX;
 use anabranch_queue::{Call, Counts};
-use anabranch_types::{AttachmentArn, AttachmentKind, GroupId};
+use anabranch_types::{AttachmentKind, GroupId};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,9 +17,9 @@ const MEASURE_EVERY: Duration = Duration::from_secs(15);
 pub(crate) async fn count_queue_records(
     gateway: &Gateway,
     context: &RequestContext,
-    arn: &AttachmentArn,
+    request: CountQueueRecords,
 ) -> Result<QueueCounts, ApiError> {
-    let queue = Queue::find(gateway, context, arn).await?;
+    let queue = Queue::find(gateway, context, &request.queue).await?;
     let counts = count(gateway, &queue, gateway.deadline(context, gateway.options.read_timeout)).await;
     counts.map_err(|error| resolve::read_failed(&error))
 }

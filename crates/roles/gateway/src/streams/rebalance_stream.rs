@@ -3,9 +3,9 @@
 use super::reshard;
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{ApiError, MovingShard, Operation, Rebalance, RequestContext, StreamSelector, messages};
+use anabranch_api::{ApiError, MovingShard, Operation, Rebalance, RebalanceStream, RequestContext, messages};
 use anabranch_catalog::{
-    CommandKind, PlacementOptions, RebalanceStream, RebalanceStreamError, ShardMove, StepsError, StreamMap,
+    CommandKind, PlacementOptions, RebalanceStream as Command, RebalanceStreamError, ShardMove, StepsError, StreamMap,
     StreamStatus, pending_groups, rebalance_moves,
 };
 use anabranch_cluster::{collect_reports, leaders_of};
@@ -21,8 +21,9 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) async fn rebalance_stream(
     gateway: &Gateway,
     context: &RequestContext,
-    selector: &StreamSelector,
+    request: RebalanceStream,
 ) -> Result<Rebalance, ApiError> {
+    let selector = &request.stream;
     gateway.check_call_rate(Operation::UpdateShardCount, context, Some(&resolve::stream_name(context, selector)?))?;
     let stream = resolve::latest_stream(gateway, context, selector).await?;
     gateway.check_level(CommandKind::RebalanceStream)?;
@@ -40,7 +41,7 @@ pub(crate) async fn rebalance_stream(
     let leaders: BTreeMap<GroupId, NodeId> =
         leaders_of(&reports).into_iter().map(|(group, (node, _))| (group, node)).collect();
     let moves = rebalance_moves(&map, &stream, &responsive, &leaders);
-    let command = RebalanceStream { uid: stream.stream.uid, moves, request: context.request_id };
+    let command = Command { uid: stream.stream.uid, moves, request: context.request_id };
     if !command.moves.is_empty() {
         let begun = gateway.propose(&command).await?.map_err(|rejection| to_api_error(context, &stream, &rejection))?;
         reshard::wait_for_version(gateway, begun.version).await;

@@ -7,8 +7,8 @@ use anabranch_api::*;
 use anabranch_catalog::{DeregisterConsumer, RegisterConsumer, RegisterTaggedConsumer, SetPolicy};
 use anabranch_policy::Policy;
 use anabranch_types::{
-    ConsumerArn, ConsumerName, PartitionKey, RequestId, StreamArn, StreamLimits, StreamName, StreamUid, TagKey,
-    TagValue, Tags,
+    AttachmentKind, ConsumerArn, ConsumerName, PartitionKey, RequestId, StreamArn, StreamLimits, StreamName, StreamUid,
+    TagKey, TagValue, Tags,
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -325,8 +325,23 @@ async fn a_rebalance_needs_the_permission_to_update_the_shard_count() {
     let Harness { gateway, .. } = Harness::new();
     let guard = AuthorizedGateway::new(gateway, Arc::new(users));
     guard.create_stream(&by("producer", 1), create_stream("orders")).await.expect("allowed");
-    assert_eq!(rejected(guard.rebalance_stream(&by("producer", 2), named("orders")).await).0, ErrorCode::AccessDenied);
-    guard.rebalance_stream(&by("scaler", 3), named("orders")).await.expect("allowed");
+    let request = RebalanceStream { stream: named("orders") };
+    assert_eq!(rejected(guard.rebalance_stream(&by("producer", 2), request.clone()).await).0, ErrorCode::AccessDenied);
+    guard.rebalance_stream(&by("scaler", 3), request).await.expect("allowed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn measuring_and_counting_need_the_permissions_to_list_shards_and_to_describe_the_queue() {
+    let clerk = r#"{"Statement": {"Effect": "Allow", "Action": "kinesis:ListStreams", "Resource": "*"}}"#;
+    let Harness { gateway, .. } = Harness::new();
+    let guard = AuthorizedGateway::new(gateway, Arc::new(Users(BTreeMap::from([("clerk", Some(clerk))]))));
+    let measured = guard.measure_shard_load(&by("clerk", 1), MeasureShardLoad { stream: named("orders") }).await;
+    let message = rejected(measured).1;
+    assert!(message.contains("allows the kinesis:ListShards action"), "{message}");
+    let arn = "arn:aws:kinesis:eu-west-1:000000000000:queue/0123456789abcdef0123456789abcdef";
+    let queue = attachment_arn(AttachmentKind::Queue, arn).expect("an ARN");
+    let message = rejected(guard.count_queue_records(&by("clerk", 2), CountQueueRecords { queue }).await).1;
+    assert!(message.contains("allows the kinesis:DescribeQueue action"), "{message}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -336,9 +351,10 @@ async fn only_an_operator_changes_the_limits_of_a_stream() {
     let Harness { gateway, .. } = Harness::new();
     let guard = AuthorizedGateway::new(gateway, Arc::new(users));
     guard.create_stream(&by("owner", 1), create_stream("orders")).await.expect("allowed");
-    let denied = guard.update_stream_limits(&by("owner", 2), named("orders"), StreamLimits::Off).await;
+    let request = UpdateStreamLimits { stream: named("orders"), limits: StreamLimits::Off };
+    let denied = guard.update_stream_limits(&by("owner", 2), request.clone()).await;
     assert_eq!(rejected(denied).0, ErrorCode::AccessDenied);
-    guard.update_stream_limits(&by("root", 3), named("orders"), StreamLimits::Off).await.expect("an operator");
+    guard.update_stream_limits(&by("root", 3), request).await.expect("an operator");
     let request = DescribeStreamSummary { stream: named("orders") };
     let summary = guard.describe_stream_summary(&by("owner", 4), request).await.expect("allowed");
     assert_eq!(summary.limits, StreamLimits::Off);

@@ -2,9 +2,13 @@
 
 use super::leader::call;
 use super::world::{START, World, named};
-use anabranch_api::{ErrorCode, Kinesis, MovingShard, Rebalance};
+use anabranch_api::{ErrorCode, Kinesis, MovingShard, Rebalance, RebalanceStream};
 use anabranch_catalog::{CreateGroup, UpdateStreamMode};
 use anabranch_types::{GroupId, NodeId, RequestId, ShardId, StreamMode};
+
+fn orders() -> RebalanceStream {
+    RebalanceStream { stream: named("orders") }
+}
 
 #[tokio::test(start_paused = true)]
 async fn an_on_demand_stream_is_rebalanced_once_there_is_a_new_group() {
@@ -19,14 +23,14 @@ async fn an_on_demand_stream_is_rebalanced_once_there_is_a_new_group() {
         changes_per_day: 0,
         request: RequestId(1),
     });
-    let balanced = world.gateway.rebalance_stream(&call(2), named("orders")).await.expect("an active stream");
+    let balanced = world.gateway.rebalance_stream(&call(2), orders()).await.expect("an active stream");
     assert_eq!(balanced, Rebalance::default());
 
     world.apply(CreateGroup { node: NodeId(1), known: 1 });
-    let started = world.gateway.rebalance_stream(&call(3), named("orders")).await.expect("an active stream");
+    let started = world.gateway.rebalance_stream(&call(3), orders()).await.expect("an active stream");
     let moves = [0, 1, 2, 3].map(|shard| MovingShard { shard: ShardId(shard), from: GroupId(1), to: GroupId(2) });
     assert_eq!(started.moves, moves);
-    let again = world.gateway.rebalance_stream(&call(4), named("orders")).await;
+    let again = world.gateway.rebalance_stream(&call(4), orders()).await;
     assert_eq!(again.map_err(|error| error.code), Err(ErrorCode::ResourceInUse));
 }
 
@@ -34,6 +38,6 @@ async fn an_on_demand_stream_is_rebalanced_once_there_is_a_new_group() {
 async fn a_rebalance_needs_feature_level_11() {
     let mut world = World::of_level(10);
     world.active("orders", 8);
-    let rejected = world.gateway.rebalance_stream(&call(1), named("orders")).await;
+    let rejected = world.gateway.rebalance_stream(&call(1), orders()).await;
     assert_eq!(rejected.map_err(|error| error.code), Err(ErrorCode::ServiceUnavailable));
 }

@@ -74,7 +74,8 @@ fn text<'a>(files: &'a [SourceFile], path: &str) -> &'a str {
     files.iter().find(|file| file.path == Path::new(path)).map_or("", |file| &file.text)
 }
 
-/// The operation names in table order. A row starts with `Name [Read` or `Name [Write`.
+/// The names of the AWS operations in table order. Their rows start with `Name [Read` or `Name [Write`, and those of
+/// the operations that only the gRPC API has start with `Name [As`.
 fn operations(files: &[SourceFile]) -> impl Iterator<Item = &str> {
     let rows = text(files, OPERATIONS).lines().filter_map(|line| line.trim().split_once(" ["));
     let rows = rows.filter(|(_, attributes)| attributes.starts_with("Read") || attributes.starts_with("Write"));
@@ -139,7 +140,8 @@ mod tests {
             file(PAGE, &format!("# Page\n\n{table}\nAfter.\n")),
             file(
                 OPERATIONS,
-                "/// Name [Read]\n    PutRecord [Write]\n        records::put_record(request) -> ();\n    UpdateStreamMode [Write]\n",
+                "/// Name [Read]\n    PutRecord [Write]\n        records::put_record(request) -> ();\n\
+                 UpdateStreamMode [Write]\n    RebalanceStream [As UpdateShardCount]\n",
             ),
             file("proto/anabranch/v1/records.proto", "  rpc PutRecord(PutRecordRequest)"),
             file("tests/aws/test_a.py", "client.put_record(x)\nclient.update_stream_mode(x)"),

@@ -2,7 +2,7 @@
 
 use crate::gateway::Gateway;
 use crate::resolve;
-use anabranch_api::{ApiError, RequestContext, ShardWriteLoad, StreamSelector};
+use anabranch_api::{ApiError, MeasureShardLoad, RequestContext, ShardWriteLoad};
 use anabranch_cluster::collect_loads;
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ const SAMPLE_TIME: Duration = Duration::from_secs(1);
 /// How long a query waits for a leader.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(crate) async fn measure(
+pub(crate) async fn measure_shard_load(
     gateway: &Gateway,
     context: &RequestContext,
-    stream: &StreamSelector,
+    request: MeasureShardLoad,
 ) -> Result<Vec<ShardWriteLoad>, ApiError> {
-    let streams = [resolve::served_stream(gateway, context, stream).await?];
+    let streams = [resolve::served_stream(gateway, context, &request.stream).await?];
     let query = || collect_loads(&gateway.router, &streams, gateway.deadline(context, QUERY_TIMEOUT));
     let mut loads = query().await;
     if loads.values().any(|load| load.measured_for < SAMPLE_TIME) {
