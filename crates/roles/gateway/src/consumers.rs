@@ -1,15 +1,46 @@
 //! Operations on registered consumers, and their subscriptions.
 
-mod deregister_stream_consumer;
-mod describe_stream_consumer;
 mod list_stream_consumers;
 pub(crate) mod lookup;
 mod register_stream_consumer;
 mod subscribe_to_shard;
 mod subscription;
 
-pub(crate) use deregister_stream_consumer::deregister_stream_consumer;
-pub(crate) use describe_stream_consumer::describe_stream_consumer;
 pub(crate) use list_stream_consumers::list_stream_consumers;
 pub(crate) use register_stream_consumer::register_stream_consumer;
 pub(crate) use subscribe_to_shard::subscribe_to_shard;
+
+use crate::convert;
+use crate::gateway::Gateway;
+use anabranch_api::{ApiError, Consumer, DeregisterStreamConsumer, DescribeStreamConsumer, RequestContext, messages};
+use anabranch_catalog::{DeregisterConsumer, DeregisterConsumerError};
+
+pub(crate) async fn describe_stream_consumer(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: DescribeStreamConsumer,
+) -> Result<Consumer, ApiError> {
+    let found = lookup::consumer(gateway, context, &request.consumer).await?;
+    Ok(convert::consumer(context, &found.map, &found.consumer))
+}
+
+pub(crate) async fn deregister_stream_consumer(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: DeregisterStreamConsumer,
+) -> Result<(), ApiError> {
+    let found = lookup::consumer(gateway, context, &request.consumer).await?;
+    let (stream, name) = (&found.map.stream, found.consumer.name);
+    let command = DeregisterConsumer { uid: stream.uid, name, id: found.consumer.id, request: context.request_id };
+    let outcome = gateway.propose(&command).await?;
+    let changed = outcome.map_err(|rejection| match rejection {
+        DeregisterConsumerError::NotBootstrapped | DeregisterConsumerError::FeatureLevel { .. } => {
+            messages::cluster_below_level()
+        }
+        DeregisterConsumerError::NoStream { .. } | DeregisterConsumerError::NoConsumer { .. } => {
+            messages::consumer_not_found(&command.name, &stream.name, context.account)
+        }
+    })?;
+    gateway.wait_for_version(changed.version).await;
+    Ok(())
+}

@@ -1,12 +1,62 @@
 //! The metrics of streams and shards, and the operations of enhanced monitoring.
 
-mod change;
-mod disable_enhanced_monitoring;
-mod enable_enhanced_monitoring;
 mod shard_meters;
 mod traffic;
 
-pub(crate) use disable_enhanced_monitoring::disable_enhanced_monitoring;
-pub(crate) use enable_enhanced_monitoring::enable_enhanced_monitoring;
 pub(crate) use shard_meters::ShardMeters;
 pub(crate) use traffic::{PutMeter, record_event, record_read, record_subscribe};
+
+use crate::gateway::Gateway;
+use crate::{convert, resolve};
+use anabranch_api::{
+    ApiError, DisableEnhancedMonitoring, EnableEnhancedMonitoring, EnhancedMonitoringOutput, RequestContext,
+    StreamSelector, messages,
+};
+use anabranch_catalog::{CommandKind, MetricsChange, SetShardMetrics, SetShardMetricsError};
+use anabranch_types::ShardMetrics;
+
+pub(crate) async fn enable_enhanced_monitoring(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: EnableEnhancedMonitoring,
+) -> Result<EnhancedMonitoringOutput, ApiError> {
+    change(gateway, context, &request.stream, request.metrics, MetricsChange::Enable).await
+}
+
+pub(crate) async fn disable_enhanced_monitoring(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: DisableEnhancedMonitoring,
+) -> Result<EnhancedMonitoringOutput, ApiError> {
+    change(gateway, context, &request.stream, request.metrics, MetricsChange::Disable).await
+}
+
+/// Changes a stream's enabled metrics, and waits until this node uses them. Other nodes follow shortly.
+///
+/// # Errors
+/// Those of [`resolve::stream`]. `ResourceInUse` unless the stream is active. `ServiceUnavailable` until every node
+/// supports the command.
+async fn change(
+    gateway: &Gateway,
+    context: &RequestContext,
+    selector: &StreamSelector,
+    metrics: ShardMetrics,
+    direction: MetricsChange,
+) -> Result<EnhancedMonitoringOutput, ApiError> {
+    let map = resolve::latest_stream(gateway, context, selector).await?;
+    gateway.check_level(CommandKind::SetShardMetrics)?;
+    let command = SetShardMetrics { uid: map.stream.uid, metrics, direction, request: context.request_id };
+    let (stream, account) = (&map.stream.name, context.account);
+    let outcome = gateway.propose(&command).await?;
+    let set = outcome.map_err(|rejection| match rejection {
+        SetShardMetricsError::NotBootstrapped | SetShardMetricsError::FeatureLevel { .. } => {
+            messages::cluster_below_level()
+        }
+        SetShardMetricsError::NoStream { .. } => messages::stream_not_found(stream, account),
+        SetShardMetricsError::Status { status } => {
+            messages::stream_not_active(stream, account, convert::status(status).as_str())
+        }
+    })?;
+    gateway.wait_for_version(set.version).await;
+    Ok(EnhancedMonitoringOutput { arn: convert::arn(context, &map), before: set.before, after: set.after })
+}

@@ -1,18 +1,50 @@
-//! The lookups and error mapping that SplitShard, MergeShards and UpdateShardCount share.
+//! SplitShard and MergeShards, and the lookups and error mapping that they share with UpdateShardCount.
 //!
 //! The gateway only records a reshard in the catalog. `controllers/reshard.rs` in `anabranch-metadata` executes it
 //! (docs/internals/adr/0010-resharding.md).
 
 use crate::gateway::Gateway;
 use crate::resolve::{self};
-use anabranch_api::{ApiError, RequestContext, StreamSelector, messages};
+use anabranch_api::{ApiError, MergeShards, RequestContext, SplitShard, StreamSelector, messages};
 use anabranch_catalog::{BeginReshard, BeginReshardError, ReshardStep, Shard, StepsError, StreamMap, StreamStatus};
-use anabranch_types::{MapVersion, ShardId, StreamMode};
+use anabranch_types::{HashKey, MapVersion, ShardId, StreamMode};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a call waits for its change to appear in this node's view.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) async fn split_shard(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: SplitShard,
+) -> Result<(), ApiError> {
+    let name = resolve::stream_name(context, &request.stream)?;
+    let parent = resolve::shard_id(context, &name, &request.shard)?;
+    let map = current_stream(gateway, context, &request.stream).await?;
+    check_shard(context, &map, parent)?;
+    let out_of_range = |_| {
+        let range = map.shard(parent).expect("found above").range;
+        let ends = (range.start(), range.end());
+        messages::split_hash_key(&request.at, parent, &map.stream.name, context.account, ends)
+    };
+    let at = HashKey::parse(&request.at).map_err(out_of_range)?;
+    begin(gateway, context, &map, ReshardStep::Split { parent, at }).await
+}
+
+pub(crate) async fn merge_shards(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: MergeShards,
+) -> Result<(), ApiError> {
+    let name = resolve::stream_name(context, &request.stream)?;
+    let parent = resolve::shard_id(context, &name, &request.shard)?;
+    let adjacent = resolve::shard_id(context, &name, &request.adjacent)?;
+    let map = current_stream(gateway, context, &request.stream).await?;
+    check_shard(context, &map, parent)?;
+    check_shard(context, &map, adjacent)?;
+    begin(gateway, context, &map, ReshardStep::Merge { parent, adjacent }).await
+}
 
 /// Finds a stream in a fresh view, since another node may just have resharded it.
 ///
@@ -32,7 +64,7 @@ pub(crate) async fn current_stream(
 
 /// # Errors
 /// `ResourceNotFound` if the stream has no such shard, open or closed.
-pub(crate) fn check_shard(context: &RequestContext, map: &StreamMap, shard: ShardId) -> Result<(), ApiError> {
+fn check_shard(context: &RequestContext, map: &StreamMap, shard: ShardId) -> Result<(), ApiError> {
     match map.shard(shard) {
         Some(_) => Ok(()),
         None => Err(messages::shard_not_found(&shard.to_string(), &map.stream.name, context.account)),
@@ -60,7 +92,7 @@ pub(crate) fn check_available<'a>(
 ///
 /// # Errors
 /// The catalog's rejection as an API error, or the error of [`Gateway::propose`].
-pub(crate) async fn begin(
+async fn begin(
     gateway: &Gateway,
     context: &RequestContext,
     map: &StreamMap,

@@ -1,9 +1,11 @@
-//! The part that IncreaseStreamRetentionPeriod and DecreaseStreamRetentionPeriod share.
+//! IncreaseStreamRetentionPeriod and DecreaseStreamRetentionPeriod.
 
 use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
-use anabranch_api::{ApiError, RequestContext, StreamSelector, messages};
+use anabranch_api::{
+    ApiError, DecreaseStreamRetentionPeriod, IncreaseStreamRetentionPeriod, RequestContext, StreamSelector, messages,
+};
 use anabranch_catalog::{RetentionDirection, SetRetention, SetRetentionError};
 use anabranch_cluster::ClusterView;
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
@@ -18,8 +20,24 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 const HOUR_SECONDS: u64 = 3_600;
 
+pub(crate) async fn increase_stream_retention_period(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: IncreaseStreamRetentionPeriod,
+) -> Result<(), ApiError> {
+    change(gateway, context, &request.stream, RetentionDirection::Increase, request.hours).await
+}
+
+pub(crate) async fn decrease_stream_retention_period(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: DecreaseStreamRetentionPeriod,
+) -> Result<(), ApiError> {
+    change(gateway, context, &request.stream, RetentionDirection::Decrease, request.hours).await
+}
+
 /// Commits the change, and waits a limited time for the groups to apply it.
-pub(super) async fn change(
+async fn change(
     gateway: &Gateway,
     context: &RequestContext,
     selector: &StreamSelector,
