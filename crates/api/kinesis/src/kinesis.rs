@@ -1,59 +1,28 @@
-//! The Kinesis operations, one file each. `attachments` has those that manage queues and channels.
+//! The Kinesis operations. Each has a handler of its name in the module of its subject. An operation that reads or
+//! writes a shard has a module of its own instead, whose handler is `serve`.
 //!
-//! An operation parses its request, calls one method of the backend and encodes the result. An operation without
-//! output returns an empty body.
+//! A handler takes the checked members of its request, calls one method of the backend and encodes the result. An
+//! operation without output returns an empty body.
 
-mod account_settings;
-mod add_tags_to_stream;
+mod account;
 mod attachments;
-mod consumer;
-mod create_stream;
-mod decrease_stream_retention_period;
-mod delete_resource_policy;
-mod delete_stream;
-mod deregister_stream_consumer;
-mod describe_account_settings;
-mod describe_limits;
-mod describe_stream;
-mod describe_stream_consumer;
-mod describe_stream_summary;
-mod disable_enhanced_monitoring;
-mod enable_enhanced_monitoring;
+mod consumers;
+mod encryption;
 mod get_records;
-mod get_resource_policy;
 mod get_shard_iterator;
-mod increase_stream_retention_period;
 mod input;
-mod list_shards;
-mod list_stream_consumers;
-mod list_streams;
-mod list_tags_for_resource;
-mod list_tags_for_stream;
-mod merge_shards;
+mod monitoring;
 mod output;
+mod policies;
 mod put_record;
 mod put_records;
-mod put_resource_policy;
 mod queue_records;
 mod record;
-mod register_stream_consumer;
-mod remove_tags_from_stream;
 mod shard;
-mod shard_metrics;
-mod split_shard;
-mod start_stream_encryption;
-mod stop_stream_encryption;
+mod streams;
 mod subscribe_to_shard;
-mod tag_resource;
 mod tags;
 mod unsupported;
-mod untag_resource;
-mod update_account_settings;
-mod update_max_record_size;
-mod update_shard_count;
-mod update_stream_mode;
-mod update_stream_record_distribution_strategy;
-mod update_stream_warm_throughput;
 
 #[cfg(any(test, feature = "bad-inputs"))]
 pub mod bad_inputs;
@@ -63,9 +32,11 @@ mod tests;
 pub use anabranch_api::Operation;
 pub(crate) use subscribe_to_shard::{EventEncoder, encode_exception};
 
-use crate::encoding::Encoded;
+use crate::encoding::{Encoded, Encoding};
 use anabranch_api::{ApiError, Kinesis, RequestContext, Subscription};
 use bytes::Bytes;
+use input::checked;
+use serde::Serialize;
 
 /// The result of an operation, in the encoding of its request.
 #[derive(Debug)]
@@ -74,6 +45,20 @@ pub enum Output {
     Buffered(Bytes),
     /// A subscription, whose events are fetched one at a time.
     Events(Box<dyn Subscription>),
+}
+
+/// The backend, the caller and the encoding of one request.
+#[derive(Clone, Copy)]
+pub(crate) struct Call<'a> {
+    service: &'a dyn Kinesis,
+    context: &'a RequestContext,
+    encoding: Encoding,
+}
+
+impl Call<'_> {
+    fn encode(self, response: &impl Serialize) -> Bytes {
+        output::encode(self.encoding, response)
+    }
 }
 
 /// Serves one request of `operation`. The response has the encoding of `body`.
@@ -89,25 +74,23 @@ pub async fn dispatch(
     operation: Operation,
     body: Encoded,
 ) -> Result<Output, ApiError> {
+    let call = Call { service, context, encoding: body.encoding };
     macro_rules! serve {
-        (SubscribeToShard consumers $codec:ident) => {
-            $codec::serve(service, context, &body).await.map(Output::Events)
+        // Puts have a fast path without the check. They take the body by value, because their records share its memory.
+        (PutRecord records $method:ident) => {
+            $method::serve(service, context, body).await.map(Output::Buffered)
         };
-        // Puts take the body by value, because their records share its memory.
-        (PutRecord records $codec:ident) => {
-            $codec::serve(service, context, body).await.map(Output::Buffered)
+        (PutRecords records $method:ident) => {
+            $method::serve(service, context, body).await.map(Output::Buffered)
         };
-        (PutRecords records $codec:ident) => {
-            $codec::serve(service, context, body).await.map(Output::Buffered)
+        (SubscribeToShard consumers $method:ident) => {
+            $method::serve(call, checked(operation, &body)?).await.map(Output::Events)
         };
-        ($name:ident attachments $method:ident) => {
-            attachments::$method(service, context, &body).await.map(Output::Buffered)
+        ($name:ident records $method:ident) => {
+            $method::serve(call, checked(operation, &body)?).await.map(Output::Buffered)
         };
-        ($name:ident queue_records $method:ident) => {
-            queue_records::$method(service, context, &body).await.map(Output::Buffered)
-        };
-        ($name:ident $subject:ident $codec:ident) => {
-            $codec::serve(service, context, &body).await.map(Output::Buffered)
+        ($name:ident $subject:ident $method:ident) => {
+            $subject::$method(call, checked(operation, &body)?).await.map(Output::Buffered)
         };
     }
     macro_rules! dispatch {

@@ -4,7 +4,7 @@
 //! [`anabranch_api::Kinesis`] and encodes the result. Connections, limits and signatures belong to
 //! `anabranch-http`, and the rules about streams belong to the gateway.
 //!
-//! Start with `service.rs`, then read `checks.rs` and one operation in `kinesis/`.
+//! Start with `service.rs`, then read `checks.rs` and one subject in `kinesis/`.
 
 mod cbor;
 mod checks;

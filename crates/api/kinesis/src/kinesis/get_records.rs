@@ -3,24 +3,24 @@
 pub(super) mod cbor;
 pub(super) mod json;
 
-use super::Operation;
-use super::input::{checked, count, stream_arn};
-use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, GetRecords, Kinesis, RequestContext, ShardIterator};
+use super::Call;
+use super::input::{count, stream_arn};
+use crate::encoding::Encoding;
+use crate::model::Fields;
+use anabranch_api::{ApiError, GetRecords, ShardIterator};
 use bytes::Bytes;
 use std::time::Duration;
 
-pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
-    let slice = service.get_records(context, read(body)?).await?;
-    let response = match body.encoding {
+pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    let slice = call.service.get_records(call.context, read(fields)?).await?;
+    let response = match call.encoding {
         Encoding::Json => json::encode(slice),
         Encoding::Cbor => cbor::encode(slice),
     };
     Ok(Bytes::from(response))
 }
 
-fn read(body: &Encoded) -> Result<GetRecords, ApiError> {
-    let mut fields = checked(Operation::GetRecords, body)?;
+fn read(mut fields: Fields) -> Result<GetRecords, ApiError> {
     let iterator = fields.text("ShardIterator").expect("the model requires it");
     Ok(GetRecords {
         iterator: ShardIterator(unquoted(iterator)),

@@ -1,21 +1,21 @@
 //! GetShardIterator.
 
-use super::Operation;
-use super::input::{checked, name_of, stream};
+use super::Call;
+use super::input::{name_of, stream};
 use super::output;
-use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, GetShardIterator, IteratorStart, Kinesis, RequestContext, ShardIterator, messages};
+use crate::encoding::Encoding;
+use crate::model::Fields;
+use anabranch_api::{ApiError, GetShardIterator, IteratorStart, RequestContext, ShardIterator, messages};
 use anabranch_types::{AccountId, SequenceNumber, ShardId, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
-    let iterator = service.get_shard_iterator(context, read(context, body)?).await?;
-    Ok(encode(iterator, body.encoding))
+pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    let iterator = call.service.get_shard_iterator(call.context, read(call.context, fields)?).await?;
+    Ok(encode(iterator, call.encoding))
 }
 
-fn read(context: &RequestContext, body: &Encoded) -> Result<GetShardIterator, ApiError> {
-    let mut fields = checked(Operation::GetShardIterator, body)?;
+fn read(context: &RequestContext, mut fields: Fields) -> Result<GetShardIterator, ApiError> {
     let stream = stream(&mut fields)?;
     let shard = fields.text("ShardId").expect("the model requires it");
     let start = Start {

@@ -1,12 +1,11 @@
 //! The operations on a queue's records. Those on dead letters have the same members as their ordinary forms.
 
-use super::input::{checked, count};
-use super::{Operation, output};
-use crate::encoding::Encoded;
+use super::input::count;
+use super::{Call, output};
 use crate::model::Fields;
 use anabranch_api::{
-    AcknowledgeQueueRecords, ApiError, ErrorCode, HandleResults, Kinesis, QueueRecord, ReceiveQueueRecords,
-    RequestContext, UpdateQueueRecordsVisibility, attachment_arn,
+    AcknowledgeQueueRecords, ApiError, ErrorCode, HandleResults, QueueRecord, ReceiveQueueRecords,
+    UpdateQueueRecordsVisibility, attachment_arn,
 };
 use anabranch_types::{AttachmentArn, AttachmentKind, Timestamp};
 use bytes::Bytes;
@@ -15,28 +14,23 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 macro_rules! operations {
-    ($($method:ident: $name:ident, $read:ident -> $output:ident;)*) => {$(
-        pub(super) async fn $method(
-            service: &dyn Kinesis,
-            context: &RequestContext,
-            body: &Encoded,
-        ) -> Result<Bytes, ApiError> {
-            let mut fields = checked(Operation::$name, body)?;
+    ($($method:ident: $read:ident -> $output:ident;)*) => {$(
+        pub(super) async fn $method(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
             let arn = fields.text("QueueARN").expect("the model requires it");
             let request = $read(attachment_arn(AttachmentKind::Queue, &arn)?, fields);
-            Ok(output::encode(body.encoding, &$output::from(service.$method(context, request).await?)))
+            Ok(call.encode(&$output::from(call.service.$method(call.context, request).await?)))
         }
     )*};
 }
 
 operations! {
-    receive_queue_records: ReceiveQueueRecords, receive -> Received;
-    receive_dead_letter_queue_records: ReceiveDeadLetterQueueRecords, receive -> Received;
-    acknowledge_queue_records: AcknowledgeQueueRecords, handles -> Results;
-    acknowledge_dead_letter_queue_records: AcknowledgeDeadLetterQueueRecords, handles -> Results;
-    restore_dead_letter_queue_records: RestoreDeadLetterQueueRecords, handles -> Results;
-    update_queue_records_visibility: UpdateQueueRecordsVisibility, timeouts -> Results;
-    update_dead_letter_queue_records_visibility: UpdateDeadLetterQueueRecordsVisibility, timeouts -> Results;
+    receive_queue_records: receive -> Received;
+    receive_dead_letter_queue_records: receive -> Received;
+    acknowledge_queue_records: handles -> Results;
+    acknowledge_dead_letter_queue_records: handles -> Results;
+    restore_dead_letter_queue_records: handles -> Results;
+    update_queue_records_visibility: timeouts -> Results;
+    update_dead_letter_queue_records_visibility: timeouts -> Results;
 }
 
 fn receive(queue: AttachmentArn, mut fields: Fields) -> ReceiveQueueRecords {

@@ -1,25 +1,20 @@
 //! SubscribeToShard: the request, and the encoding of its events.
 
-use super::Operation;
-use super::consumer::consumer_arn;
+use super::Call;
+use super::consumers::consumer_arn;
 use super::get_records::{cbor, json};
 use super::get_shard_iterator::{Start, start_of};
-use super::input::checked;
 use super::output;
-use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, Kinesis, RequestContext, SubscribeToShard, SubscribeToShardEvent, Subscription};
+use crate::encoding::Encoding;
+use crate::model::Fields;
+use anabranch_api::{ApiError, RequestContext, SubscribeToShard, SubscribeToShardEvent, Subscription};
 use serde::Serialize;
 
-pub(super) async fn serve(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Box<dyn Subscription>, ApiError> {
-    service.subscribe_to_shard(context, read(context, body)?).await
+pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Box<dyn Subscription>, ApiError> {
+    call.service.subscribe_to_shard(call.context, read(call.context, fields)?).await
 }
 
-fn read(context: &RequestContext, body: &Encoded) -> Result<SubscribeToShard, ApiError> {
-    let mut fields = checked(Operation::SubscribeToShard, body)?;
+fn read(context: &RequestContext, mut fields: Fields) -> Result<SubscribeToShard, ApiError> {
     let consumer = consumer_arn(&mut fields)?.expect("the model requires it");
     let shard = fields.text("ShardId").expect("the model requires it");
     let mut position = fields.fields("StartingPosition").expect("the model requires it");

@@ -1,7 +1,7 @@
 //! Parses the requests about channels.
 
 use super::{only_stream, structure, text};
-use crate::kinesis::consumer::consumer_name;
+use crate::kinesis::consumers::consumer_name;
 use crate::kinesis::input::{kms_key, stream_arn};
 use crate::kinesis::tags;
 use crate::model::{self, Fields};

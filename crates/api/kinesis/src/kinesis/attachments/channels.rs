@@ -2,53 +2,36 @@
 
 use super::channel_input::{arn, read_create, read_update};
 use super::members::Members;
-use crate::encoding::Encoded;
-use crate::kinesis::input::checked;
-use crate::kinesis::{Operation, output};
-use anabranch_api::{ApiError, Channel, DeleteChannel, DescribeChannel, Kinesis, RequestContext};
+use crate::kinesis::Call;
+use crate::model::Fields;
+use anabranch_api::{ApiError, Channel, DeleteChannel, DescribeChannel};
 use anabranch_types::{ChannelCompression, RecordFormat, S3Bucket};
 use bytes::Bytes;
 use serde_json::json;
 
-pub(crate) async fn create_channel(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let request = read_create(checked(Operation::CreateChannel, body)?)?;
-    Ok(encode(body, description(&service.create_channel(context, request).await?, "CREATING")))
+pub(crate) async fn create_channel(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    let request = read_create(fields)?;
+    Ok(encode(call, description(&call.service.create_channel(call.context, request).await?, "CREATING")))
 }
 
-pub(crate) async fn describe_channel(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let channel = arn(&mut checked(Operation::DescribeChannel, body)?)?;
-    let found = service.describe_channel(context, DescribeChannel { channel }).await?;
-    Ok(encode(body, description(&found.channel, "ACTIVE").value("ChannelStatusReason", found.status_reason)))
+pub(crate) async fn describe_channel(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
+    let channel = arn(&mut fields)?;
+    let found = call.service.describe_channel(call.context, DescribeChannel { channel }).await?;
+    Ok(encode(call, description(&found.channel, "ACTIVE").value("ChannelStatusReason", found.status_reason)))
 }
 
-pub(crate) async fn update_channel(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let request = read_update(checked(Operation::UpdateChannel, body)?)?;
-    Ok(encode(body, description(&service.update_channel(context, request).await?, "UPDATING")))
+pub(crate) async fn update_channel(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    let request = read_update(fields)?;
+    Ok(encode(call, description(&call.service.update_channel(call.context, request).await?, "UPDATING")))
 }
 
-pub(crate) async fn delete_channel(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let channel = arn(&mut checked(Operation::DeleteChannel, body)?)?;
-    service.delete_channel(context, DeleteChannel { channel }).await.map(|()| Bytes::new())
+pub(crate) async fn delete_channel(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
+    let channel = arn(&mut fields)?;
+    call.service.delete_channel(call.context, DeleteChannel { channel }).await.map(|()| Bytes::new())
 }
 
-fn encode(body: &Encoded, description: Members) -> Bytes {
-    output::encode(body.encoding, &Members::default().structure("ChannelDescription", description))
+fn encode(call: Call<'_>, description: Members) -> Bytes {
+    call.encode(&Members::default().structure("ChannelDescription", description))
 }
 
 fn description(channel: &Channel, status: &str) -> Members {

@@ -1,34 +1,25 @@
 //! ListQueues and ListChannels.
 
 use super::members::Members;
-use crate::encoding::Encoded;
-use crate::kinesis::consumer::required_stream;
-use crate::kinesis::input::{checked, count};
-use crate::kinesis::{Operation, output};
-use anabranch_api::{ApiError, AttachmentPage, Kinesis, ListAttachments, RequestContext, StreamFilter};
+use crate::kinesis::Call;
+use crate::kinesis::consumers::required_stream;
+use crate::kinesis::input::count;
+use crate::model::Fields;
+use anabranch_api::{ApiError, AttachmentPage, ListAttachments, StreamFilter};
 use anabranch_types::AttachmentKind;
 use bytes::Bytes;
 
-pub(crate) async fn list_queues(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let page = service.list_queues(context, read(Operation::ListQueues, body)?).await?;
-    Ok(output::encode(body.encoding, &summaries("QueueSummaries", page)))
+pub(crate) async fn list_queues(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    let page = call.service.list_queues(call.context, read(fields)?).await?;
+    Ok(call.encode(&summaries("QueueSummaries", page)))
 }
 
-pub(crate) async fn list_channels(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let page = service.list_channels(context, read(Operation::ListChannels, body)?).await?;
-    Ok(output::encode(body.encoding, &summaries("ChannelSummaries", page)))
+pub(crate) async fn list_channels(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    let page = call.service.list_channels(call.context, read(fields)?).await?;
+    Ok(call.encode(&summaries("ChannelSummaries", page)))
 }
 
-fn read(operation: Operation, body: &Encoded) -> Result<ListAttachments, ApiError> {
-    let mut fields = checked(operation, body)?;
+fn read(mut fields: Fields) -> Result<ListAttachments, ApiError> {
     let mut streams = Vec::new();
     for mut entry in fields.structures("StreamFilter").unwrap_or_default() {
         let stream = required_stream(&mut entry)?;

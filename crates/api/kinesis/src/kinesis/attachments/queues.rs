@@ -2,14 +2,13 @@
 
 use super::members::Members;
 use super::{only_stream, text};
-use crate::encoding::Encoded;
-use crate::kinesis::consumer::consumer_name;
-use crate::kinesis::input::{checked, stream_arn};
-use crate::kinesis::{Operation, output, tags};
+use crate::kinesis::consumers::consumer_name;
+use crate::kinesis::input::stream_arn;
+use crate::kinesis::{Call, tags};
 use crate::model::Fields;
 use anabranch_api::{
-    ApiError, CreateQueue, DeleteQueue, DescribeQueue, ErrorCode, Kinesis, Queue, QueueAttributes, RequestContext,
-    StreamSelector, UpdateQueue, attachment_arn,
+    ApiError, CreateQueue, DeleteQueue, DescribeQueue, ErrorCode, Queue, QueueAttributes, StreamSelector, UpdateQueue,
+    attachment_arn,
 };
 use anabranch_types::{AttachmentArn, AttachmentKind, QueuePosition, QueueSettings};
 use bytes::Bytes;
@@ -17,12 +16,7 @@ use serde_json::json;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-pub(crate) async fn create_queue(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let mut fields = checked(Operation::CreateQueue, body)?;
+pub(crate) async fn create_queue(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
     let mut entry = only_stream(&mut fields)?;
     let mut start = entry.fields("StartingPosition");
     let request = CreateQueue {
@@ -37,35 +31,22 @@ pub(crate) async fn create_queue(
         attributes: attributes(&mut fields)?,
         tags: tags::read(&mut fields),
     };
-    Ok(encode(body, &service.create_queue(context, request).await?, "CREATING"))
+    Ok(encode(call, &call.service.create_queue(call.context, request).await?, "CREATING"))
 }
 
-pub(crate) async fn describe_queue(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let queue = arn(&mut checked(Operation::DescribeQueue, body)?)?;
-    Ok(encode(body, &service.describe_queue(context, DescribeQueue { queue }).await?, "ACTIVE"))
+pub(crate) async fn describe_queue(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
+    let queue = arn(&mut fields)?;
+    Ok(encode(call, &call.service.describe_queue(call.context, DescribeQueue { queue }).await?, "ACTIVE"))
 }
 
-pub(crate) async fn update_queue(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let mut fields = checked(Operation::UpdateQueue, body)?;
+pub(crate) async fn update_queue(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
     let request = UpdateQueue { attributes: attributes(&mut fields)?, queue: arn(&mut fields)? };
-    Ok(encode(body, &service.update_queue(context, request).await?, "UPDATING"))
+    Ok(encode(call, &call.service.update_queue(call.context, request).await?, "UPDATING"))
 }
 
-pub(crate) async fn delete_queue(
-    service: &dyn Kinesis,
-    context: &RequestContext,
-    body: &Encoded,
-) -> Result<Bytes, ApiError> {
-    let queue = arn(&mut checked(Operation::DeleteQueue, body)?)?;
-    service.delete_queue(context, DeleteQueue { queue }).await.map(|()| Bytes::new())
+pub(crate) async fn delete_queue(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
+    let queue = arn(&mut fields)?;
+    call.service.delete_queue(call.context, DeleteQueue { queue }).await.map(|()| Bytes::new())
 }
 
 fn arn(fields: &mut Fields) -> Result<AttachmentArn, ApiError> {
@@ -90,7 +71,7 @@ fn max_receive_count(mut dead_letters: Fields) -> Result<Option<NonZeroU32>, Api
     Ok(count)
 }
 
-fn encode(body: &Encoded, queue: &Queue, status: &str) -> Bytes {
+fn encode(call: Call<'_>, queue: &Queue, status: &str) -> Bytes {
     let QueueSettings { position, start, visibility_timeout, max_receive_count } = queue.settings;
     let position = match position {
         QueuePosition::Latest => "LATEST",
@@ -109,5 +90,5 @@ fn encode(body: &Encoded, queue: &Queue, status: &str) -> Bytes {
     let description = Members::identity(queue, status)
         .list("StreamConfigurationList", vec![stream])
         .value("QueueAttributes", attributes);
-    output::encode(body.encoding, &Members::default().structure("QueueDescription", description))
+    call.encode(&Members::default().structure("QueueDescription", description))
 }

@@ -1,23 +1,23 @@
 //! DescribeStream.
 
-use super::Operation;
-use super::input::{checked, count, shard_of, stream};
-use super::output::{self, StreamModeDetails};
-use super::shard::WireShard;
-use super::shard_metrics::EnhancedMetrics;
-use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, DescribeStream, Kinesis, RequestContext, StreamDescription};
+use crate::encoding::Encoding;
+use crate::kinesis::Call;
+use crate::kinesis::input::{count, shard_of, stream};
+use crate::kinesis::monitoring::EnhancedMetrics;
+use crate::kinesis::output::{self, StreamModeDetails};
+use crate::kinesis::shard::WireShard;
+use crate::model::Fields;
+use anabranch_api::{ApiError, DescribeStream, RequestContext, StreamDescription};
 use anabranch_types::{KmsKeyId, StreamArn, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
-    let description = service.describe_stream(context, read(context, body)?).await?;
-    Ok(encode(description, body.encoding))
+pub(crate) async fn describe_stream(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    let description = call.service.describe_stream(call.context, read(call.context, fields)?).await?;
+    Ok(encode(description, call.encoding))
 }
 
-fn read(context: &RequestContext, body: &Encoded) -> Result<DescribeStream, ApiError> {
-    let mut fields = checked(Operation::DescribeStream, body)?;
+fn read(context: &RequestContext, mut fields: Fields) -> Result<DescribeStream, ApiError> {
     let stream = stream(&mut fields)?;
     let limit = count(&mut fields, "Limit");
     let after = shard_of(&mut fields, "ExclusiveStartShardId", &stream, context.account)?;

@@ -1,24 +1,24 @@
 //! UpdateShardCount. The model has only one scaling type, so that member is not read.
 
-use super::Operation;
-use super::input::{checked, stream};
-use super::output;
-use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, Kinesis, RequestContext, UpdateShardCount, UpdateShardCountOutput};
+use crate::encoding::Encoding;
+use crate::kinesis::Call;
+use crate::kinesis::input::stream;
+use crate::kinesis::output;
+use crate::model::Fields;
+use anabranch_api::{ApiError, UpdateShardCount, UpdateShardCountOutput};
 use anabranch_types::{StreamArn, StreamName};
 use bytes::Bytes;
 use serde::Serialize;
 use std::num::NonZeroU32;
 
-pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
-    let mut fields = checked(Operation::UpdateShardCount, body)?;
+pub(crate) async fn update_shard_count(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
     let target = fields.integer("TargetShardCount").expect("the model requires it");
     let target = u32::try_from(target).ok().and_then(NonZeroU32::new);
     let request = UpdateShardCount {
         stream: stream(&mut fields)?,
         target: target.expect("the model's minimum is 1 and integers have 32 bits"),
     };
-    Ok(encode(service.update_shard_count(context, request).await?, body.encoding))
+    Ok(encode(call.service.update_shard_count(call.context, request).await?, call.encoding))
 }
 
 #[derive(Serialize)]

@@ -1,11 +1,10 @@
 //! CreateStream: no output.
 
-use super::Operation;
-use super::input::{checked, distribution, max_record_kib, stream_mode, stream_name, warm_throughput};
-use super::tags;
-use crate::encoding::Encoded;
-use crate::model;
-use anabranch_api::{ApiError, CreateStream, ErrorCode, Kinesis, RequestContext};
+use crate::kinesis::Call;
+use crate::kinesis::input::{distribution, max_record_kib, stream_mode, stream_name, warm_throughput};
+use crate::kinesis::tags;
+use crate::model::{self, Fields};
+use anabranch_api::{ApiError, CreateStream, ErrorCode};
 use anabranch_types::StreamMode;
 use bytes::Bytes;
 use std::num::NonZeroU32;
@@ -16,13 +15,12 @@ const SHARDS_DEFAULT: NonZeroU32 = NonZeroU32::new(4).expect("4 is not 0");
 /// AWS does not let the client choose the shard count of an on-demand stream. Source: a recorded AWS response.
 const COUNTED_ON_DEMAND: &str = "ShardCount cannot be set while creating stream in On-Demand StreamMode";
 
-pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
-    service.create_stream(context, read(body)?).await?;
+pub(crate) async fn create_stream(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    call.service.create_stream(call.context, read(fields)?).await?;
     Ok(Bytes::new())
 }
 
-fn read(body: &Encoded) -> Result<CreateStream, ApiError> {
-    let mut fields = checked(Operation::CreateStream, body)?;
+fn read(mut fields: Fields) -> Result<CreateStream, ApiError> {
     let name = fields.text("StreamName").expect("the model requires it");
     let mode = stream_mode(&mut fields);
     let shard_count = match fields.integer("ShardCount") {

@@ -1,21 +1,21 @@
 //! ListStreams.
 
-use super::Operation;
-use super::input::{checked, page_size, stream_name};
-use super::output::{self, StreamModeDetails};
-use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, Kinesis, ListStreams, ListStreamsOutput, RequestContext, StreamSummary};
+use crate::encoding::Encoding;
+use crate::kinesis::Call;
+use crate::kinesis::input::{page_size, stream_name};
+use crate::kinesis::output::{self, StreamModeDetails};
+use crate::model::Fields;
+use anabranch_api::{ApiError, ListStreams, ListStreamsOutput, StreamSummary};
 use anabranch_types::{StreamArn, StreamName, Timestamp, limits};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
-    let page = service.list_streams(context, read(body)?).await?;
-    Ok(encode(page, body.encoding))
+pub(crate) async fn list_streams(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    let page = call.service.list_streams(call.context, read(fields)?).await?;
+    Ok(encode(page, call.encoding))
 }
 
-fn read(body: &Encoded) -> Result<ListStreams, ApiError> {
-    let mut fields = checked(Operation::ListStreams, body)?;
+fn read(mut fields: Fields) -> Result<ListStreams, ApiError> {
     Ok(ListStreams {
         limit: page_size(&mut fields, "Limit", limits::LIST_STREAMS_DEFAULT),
         after: fields.text("ExclusiveStartStreamName").map(|name| stream_name(&name)),

@@ -1,14 +1,13 @@
 //! ListShards.
 
-use super::Operation;
-use super::input::{checked, optional_stream, page_size, shard_of, stream_arn, stream_name};
-use super::output;
-use super::shard::WireShard;
-use crate::encoding::{Encoded, Encoding};
+use crate::encoding::Encoding;
+use crate::kinesis::Call;
+use crate::kinesis::input::{optional_stream, page_size, shard_of, stream_arn, stream_name};
+use crate::kinesis::output;
+use crate::kinesis::shard::WireShard;
 use crate::model::Fields;
 use anabranch_api::{
-    ApiError, ErrorCode, Kinesis, ListShards, ListShardsOutput, RequestContext, ShardFilter, ShardPage, StreamSelector,
-    messages,
+    ApiError, ErrorCode, ListShards, ListShardsOutput, RequestContext, ShardFilter, ShardPage, StreamSelector, messages,
 };
 use anabranch_types::{AccountId, limits};
 use bytes::Bytes;
@@ -22,13 +21,12 @@ const DECIDED_BY_TOKEN: [&str; 3] = ["StreamCreationTimestamp", "ExclusiveStartS
 const TIMESTAMP_MISSING: &str =
     "Timestamp must be provided when the ShardFilter Type is AT_TIMESTAMP or FROM_TIMESTAMP.";
 
-pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
-    let page = service.list_shards(context, read(context, body)?).await?;
-    Ok(encode(page, body.encoding))
+pub(crate) async fn list_shards(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    let page = call.service.list_shards(call.context, read(call.context, fields)?).await?;
+    Ok(encode(page, call.encoding))
 }
 
-fn read(context: &RequestContext, body: &Encoded) -> Result<ListShards, ApiError> {
-    let mut fields = checked(Operation::ListShards, body)?;
+fn read(context: &RequestContext, mut fields: Fields) -> Result<ListShards, ApiError> {
     let max_results = page_size(&mut fields, "MaxResults", limits::LIST_SHARDS_DEFAULT);
     let page = match fields.text("NextToken") {
         Some(token) => {

@@ -1,15 +1,28 @@
-//! Parses and encodes shard-level metrics.
+//! The operations of enhanced monitoring, and the wire form of shard-level metrics.
 
-use super::output;
+use super::input::stream;
+use super::{Call, output};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_api::EnhancedMonitoringOutput;
+use anabranch_api::{ApiError, DisableEnhancedMonitoring, EnableEnhancedMonitoring, EnhancedMonitoringOutput};
 use anabranch_types::{ShardMetric, ShardMetrics, StreamArn, StreamName};
 use bytes::Bytes;
 use serde::{Serialize, Serializer};
 
+pub(super) async fn enable_enhanced_monitoring(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
+    let request = EnableEnhancedMonitoring { stream: stream(&mut fields)?, metrics: read(&mut fields) };
+    let changed = call.service.enable_enhanced_monitoring(call.context, request).await?;
+    Ok(encode_change(changed, call.encoding))
+}
+
+pub(super) async fn disable_enhanced_monitoring(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
+    let request = DisableEnhancedMonitoring { stream: stream(&mut fields)?, metrics: read(&mut fields) };
+    let changed = call.service.disable_enhanced_monitoring(call.context, request).await?;
+    Ok(encode_change(changed, call.encoding))
+}
+
 /// Takes `ShardLevelMetrics`, which the model requires. `ALL` stands for every one.
-pub(super) fn read(fields: &mut Fields) -> ShardMetrics {
+fn read(fields: &mut Fields) -> ShardMetrics {
     let names = fields.texts("ShardLevelMetrics").expect("the model requires them");
     let metrics = |name: &String| match name.as_str() {
         "ALL" => ShardMetrics::ALL,
@@ -19,7 +32,7 @@ pub(super) fn read(fields: &mut Fields) -> ShardMetrics {
 }
 
 /// Serializes a list of names, even an empty one.
-pub(super) fn names<S: Serializer>(metrics: &ShardMetrics, serializer: S) -> Result<S::Ok, S::Error> {
+fn names<S: Serializer>(metrics: &ShardMetrics, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(metrics.iter().map(ShardMetric::as_str))
 }
 
@@ -45,7 +58,7 @@ struct Change {
 }
 
 /// The response of EnableEnhancedMonitoring and DisableEnhancedMonitoring.
-pub(super) fn encode_change(changed: EnhancedMonitoringOutput, encoding: Encoding) -> Bytes {
+fn encode_change(changed: EnhancedMonitoringOutput, encoding: Encoding) -> Bytes {
     let change = Change {
         stream_name: changed.arn.name.clone(),
         current_shard_level_metrics: changed.before,

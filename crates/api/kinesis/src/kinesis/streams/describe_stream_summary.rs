@@ -1,21 +1,21 @@
 //! DescribeStreamSummary. It never returns StreamId, because an SDK that has one stops using its configured endpoint
 //! (D13).
 
-use super::Operation;
-use super::input::{checked, stream};
-use super::output::{self, StreamModeDetails, WireWarmThroughput};
-use super::shard_metrics::EnhancedMetrics;
-use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, DescribeStreamSummary, Kinesis, RequestContext, StreamDescriptionSummary};
+use crate::encoding::Encoding;
+use crate::kinesis::Call;
+use crate::kinesis::input::stream;
+use crate::kinesis::monitoring::EnhancedMetrics;
+use crate::kinesis::output::{self, StreamModeDetails, WireWarmThroughput};
+use crate::model::Fields;
+use anabranch_api::{ApiError, DescribeStreamSummary, StreamDescriptionSummary};
 use anabranch_types::{KmsKeyId, StreamArn, StreamMode, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;
 
-pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: &Encoded) -> Result<Bytes, ApiError> {
-    let mut fields = checked(Operation::DescribeStreamSummary, body)?;
+pub(crate) async fn describe_stream_summary(call: Call<'_>, mut fields: Fields) -> Result<Bytes, ApiError> {
     let request = DescribeStreamSummary { stream: stream(&mut fields)? };
-    let summary = service.describe_stream_summary(context, request).await?;
-    Ok(encode(summary, body.encoding))
+    let summary = call.service.describe_stream_summary(call.context, request).await?;
+    Ok(encode(summary, call.encoding))
 }
 
 #[derive(Serialize)]
