@@ -62,7 +62,7 @@ const NO_BASE64: [(&str, &str); 4] = [
     ("YR==", "Invalid last non-pad Base64 character dectected"),
 ];
 
-/// A valid request of `operation`.
+/// A valid request of `operation`. It is written out only if the one that the model gives is not enough.
 pub fn good_input(operation: Operation) -> Value {
     match operation {
         Operation::AddTagsToStream => json!({"StreamName": "orders", "Tags": {"team": "a"}}),
@@ -70,11 +70,6 @@ pub fn good_input(operation: Operation) -> Value {
         Operation::DeleteResourcePolicy | Operation::GetResourcePolicy | Operation::ListTagsForResource => {
             json!({"ResourceARN": RESOURCE})
         }
-        Operation::DeleteStream
-        | Operation::DescribeStream
-        | Operation::DescribeStreamSummary
-        | Operation::ListShards
-        | Operation::ListTagsForStream => json!({"StreamName": "orders"}),
         Operation::DecreaseStreamRetentionPeriod | Operation::IncreaseStreamRetentionPeriod => {
             json!({"StreamName": "orders", "RetentionPeriodHours": 48})
         }
@@ -83,13 +78,11 @@ pub fn good_input(operation: Operation) -> Value {
         Operation::GetShardIterator => {
             json!({"StreamName": "orders", "ShardId": "shardId-000000000000", "ShardIteratorType": "LATEST"})
         }
-        Operation::ListStreamConsumers => json!({"StreamARN": STREAM}),
         Operation::MergeShards => json!({
             "StreamName": "orders",
             "ShardToMerge": "shardId-000000000000",
             "AdjacentShardToMerge": "shardId-000000000001",
         }),
-        Operation::DescribeAccountSettings | Operation::DescribeLimits | Operation::ListStreams => json!({}),
         Operation::DisableEnhancedMonitoring | Operation::EnableEnhancedMonitoring => {
             json!({"StreamName": "orders", "ShardLevelMetrics": ["IncomingBytes"]})
         }
@@ -118,15 +111,19 @@ pub fn good_input(operation: Operation) -> Value {
         Operation::TagResource => json!({"ResourceARN": RESOURCE, "Tags": {"team": "a"}}),
         Operation::UntagResource => json!({"ResourceARN": RESOURCE, "TagKeys": ["team"]}),
         Operation::UpdateAccountSettings => json!({"MinimumThroughputBillingCommitment": {"Status": "ENABLED"}}),
-        Operation::UpdateStreamMode => {
-            json!({"StreamARN": STREAM, "StreamModeDetails": {"StreamMode": "ON_DEMAND"}})
-        }
-        Operation::UpdateStreamRecordDistributionStrategy => {
-            json!({"StreamARN": STREAM, "RecordDistributionStrategy": "AUTO"})
-        }
         Operation::UpdateStreamWarmThroughput => json!({"StreamName": "orders", "WarmThroughputMiBps": 10}),
-        _ => attachments::good_input(operation),
+        _ => attachments::good_input(operation).unwrap_or_else(|| input_of_model(operation)),
     }
+}
+
+/// The members that the model requires, and the stream's name if the operation takes one.
+fn input_of_model(operation: Operation) -> Value {
+    let shape = MODEL.input(operation);
+    let mut input = sample(shape);
+    if matches!(&shape.kind, Kind::Structure(structure) if structure.member("StreamName").is_some()) {
+        input["StreamName"] = json!("orders");
+    }
+    input
 }
 
 /// All invalid requests in every encoding, with the errors that a caller in `account` gets. Four of them hold more
