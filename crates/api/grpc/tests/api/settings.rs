@@ -3,6 +3,7 @@
 use crate::fake::CREATED;
 use crate::harness::{Harness, details, orders};
 use anabranch_proto::v1::*;
+use anabranch_types::{GroupId, ShardId};
 
 const STREAM: &str = "stream: StreamSelector { name: Some(StreamName(\"orders\")), arn: None }";
 
@@ -88,6 +89,46 @@ async fn the_settings_of_a_stream_are_changed() {
             format!("StopStreamEncryption {{ {STREAM}, key: KmsKeyId(\"alias/a\") }}"),
             format!("EnableEnhancedMonitoring {{ {STREAM}, metrics: {{OutgoingBytes}} }}"),
             format!("DisableEnhancedMonitoring {{ {STREAM}, metrics: {all} }}"),
+        ]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_is_measured_rebalanced_and_given_limits() {
+    let harness = Harness::open();
+    harness.fake.measure_shard_load.returns(vec![anabranch_api::ShardWriteLoad {
+        shard: ShardId(3),
+        bytes_per_second: 10,
+        records_per_second: 2,
+        throttled_per_second: 1,
+        per_mille: 0,
+        split_at: None,
+        heaviest_key: None,
+    }]);
+    let moves = vec![anabranch_api::MovingShard { shard: ShardId(3), from: GroupId(1), to: GroupId(2) }];
+    harness.fake.rebalance_stream.returns(anabranch_api::Rebalance { moves, pending_groups: 4 });
+    let mut client = harness.streams().await;
+    let shard_id = "shardId-000000000003".to_owned();
+
+    let measured = client.measure_shard_load(MeasureShardLoadRequest { stream: orders() }).await.expect("measured");
+    let load = measure_shard_load_response::ShardLoad {
+        shard_id: shard_id.clone(),
+        bytes_per_second: 10,
+        records_per_second: 2,
+        throttled_per_second: 1,
+    };
+    assert_eq!(measured.into_inner().shards, [load]);
+    let started = client.rebalance_stream(RebalanceStreamRequest { stream: orders() }).await.expect("started");
+    let moves = vec![rebalance_stream_response::Move { shard_id, from_group: 1, to_group: 2 }];
+    assert_eq!(started.into_inner(), RebalanceStreamResponse { moves, pending_group_count: 4 });
+    let limits = Some(StreamLimits { mode: LimitsMode::Off.into(), ..StreamLimits::default() });
+    client.update_stream_limits(UpdateStreamLimitsRequest { stream: orders(), limits }).await.expect("lifted");
+    assert_eq!(
+        harness.fake.seen(),
+        [
+            format!("MeasureShardLoad {{ {STREAM} }}"),
+            format!("RebalanceStream {{ {STREAM} }}"),
+            format!("UpdateStreamLimits {{ {STREAM}, limits: Off }}"),
         ]
     );
 }
