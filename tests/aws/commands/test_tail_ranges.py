@@ -46,11 +46,26 @@ def a_future_until_ends_an_idle_stream(anabranch, stream):
     assert anabranch.output("tail", stream, "--until", "2999-01-01", "--exit-at-end") == b"a\n"
 
 
-def a_date_is_read_in_utc_and_a_capital_m_is_rejected(anabranch, stream):
+def a_date_is_read_in_utc(anabranch, stream):
     anabranch.output("put", stream, stdin=b"a\n")
     done = anabranch.run("tail", stream, "--from", "2020-01-02", "--exit-at-end")
     assert done.stdout == b"a\n" and done.stderr.count(b"midnight in UTC") == 1
-    assert "minutes or months" in anabranch.error("consumer", "reset", stream, "g", "--from", "1M", code=2)
+
+
+def a_capital_m_means_months_and_zero_means_now_with_a_note(anabranch, stream):
+    anabranch.output("put", stream, stdin=b"a\n")
+    anabranch.output("consume", stream, "--group", "g", "--count", 1)
+    for words, printed, note in [
+        (["tail", stream, "--exit-at-end", "--from", "1M"], b"a\n", b"read as months"),
+        (["tail", stream, "--exit-at-end", "--from", "0"], b"", b"means now"),
+        (["tail", stream, "--until", "0"], b"a\n", b"means now"),
+        (["consume", stream, "--group", "new", "--count", 1, "--from", "1M"], b"a\n", b"read as months"),
+    ]:
+        done = anabranch.run(*words)
+        assert (done.returncode, done.stdout, done.stderr.count(note)) == (0, printed, 1), words
+    reset = anabranch.run("consumer", "reset", stream, "g", "--from", "1M")
+    assert (reset.returncode, reset.stderr.count(b"read as months")) == (0, 1)
+    assert anabranch.output("consume", stream, "--group", "g", "--count", 1) == b"a\n"
 
 
 def shard_selects_shards_without_their_children(anabranch, new_name):

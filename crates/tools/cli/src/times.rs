@@ -35,14 +35,14 @@ impl UntilArg {
 pub(crate) fn start(text: &str) -> Result<StartArg, String> {
     let text = text.trim();
     start_at(text, SystemTime::now())?;
-    note_zone(text);
+    note_reading(text);
     Ok(StartArg(text.to_owned()))
 }
 
 pub(crate) fn until(text: &str) -> Result<UntilArg, String> {
     let until = UntilArg(text.trim().to_owned());
     until.at(SystemTime::now())?;
-    note_zone(&until.0);
+    note_reading(&until.0);
     Ok(until)
 }
 
@@ -55,10 +55,22 @@ pub(crate) async fn now(client: &Client, stream: &str) -> anyhow::Result<SystemT
     }
 }
 
-/// The user may have meant local midnight.
-fn note_zone(text: &str) {
-    if text.len() == DATE_LENGTH && calendar(text).is_some() {
-        note(&format!("note: {text} is read as {text}T00:00Z, which is midnight in UTC"));
+fn note_reading(text: &str) {
+    if let Some(reading) = reading(text) {
+        note(&format!("note: {reading}"));
+    }
+}
+
+/// Explains a valid value that its user may have meant differently.
+fn reading(text: &str) -> Option<String> {
+    if text == "0" {
+        Some("0 is read as an age, so it means now; for the oldest record, use --from start".to_owned())
+    } else if has_capital_m(text) && humantime::parse_duration(text).is_ok() {
+        Some(format!("the M in {text} is read as months; for minutes, write m"))
+    } else if text.len() == DATE_LENGTH && calendar(text).is_some() {
+        Some(format!("{text} is read as {text}T00:00Z, which is midnight in UTC"))
+    } else {
+        None
     }
 }
 
@@ -79,17 +91,25 @@ fn time_at(text: &str, now: SystemTime) -> Option<Result<SystemTime, String>> {
         return Some(Ok(now));
     }
     let before = |age| now.checked_sub(age).unwrap_or(UNIX_EPOCH);
-    // A bare 0 is a valid age, but its user may mean 1970 or the first record.
-    let time = epoch(text).or_else(|| age(text).map(|age| age.map(before))).or_else(|| calendar(text))?;
+    // The ages come first, because a bare 0 is one.
+    let time = age(text).map(|age| age.map(before)).or_else(|| epoch(text)).or_else(|| calendar(text))?;
     Some(time.map(|time| time.max(UNIX_EPOCH)))
 }
 
+/// `M` means months in the strict form. Among other capitals, as in `1H30M`, it could also mean minutes.
 fn age(text: &str) -> Option<Result<Duration, String>> {
+    if let Ok(age) = humantime::parse_duration(text) {
+        return Some(Ok(age));
+    }
     let age = humantime::parse_duration(text.to_ascii_lowercase().trim_end_matches(" ago")).ok()?;
-    Some(match text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {
-        true => Err("M can mean minutes or months; write m for minutes, or month".to_owned()),
+    Some(match has_capital_m(text) {
+        true => Err("M can mean minutes or months here; write m for minutes, or month".to_owned()),
         false => Ok(age),
     })
+}
+
+fn has_capital_m(text: &str) -> bool {
+    text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M")
 }
 
 /// The length of a number decides its unit. Both ranges start in 2001, so 202601021504 is not read as 1976.
@@ -111,6 +131,10 @@ fn epoch(text: &str) -> Option<Result<SystemTime, String>> {
 
 /// Completes the common short forms of ISO 8601 to RFC 3339.
 fn calendar(text: &str) -> Option<Result<SystemTime, String>> {
+    // A complete time can have any character after its date.
+    if let Ok(time) = OffsetDateTime::parse(text, &Rfc3339) {
+        return Some(Ok(time.into()));
+    }
     let upper = text.to_ascii_uppercase();
     let (date, rest) = upper.split_at_checked(DATE_LENGTH).filter(|_| text.is_ascii())?;
     let rest = if rest.is_empty() { "00:00Z" } else { rest.strip_prefix(['T', ' '])? };
@@ -162,13 +186,78 @@ mod tests {
         }
     }
 
+    /// Add the new forms of each release. Never change a row.
+    #[test]
+    fn every_released_value_keeps_its_meaning() {
+        const DAY: u64 = 86_400;
+        const MONTH: u64 = 2_630_016;
+        let now = at(MIDNIGHT + 3_600);
+        for (text, start) in [
+            ("start", Start::Oldest),
+            ("oldest", Start::Oldest),
+            ("TRIM_HORIZON", Start::Oldest),
+            ("now", Start::Latest),
+            ("LATEST", Start::Latest),
+        ] {
+            assert_eq!(parse(text), Ok(start), "{text}");
+        }
+        for (text, age_seconds) in [
+            // 0.1.0
+            ("0", 0),
+            ("0s", 0),
+            ("2000ms", 2),
+            ("2000000µs", 2),
+            ("90 sec", 90),
+            ("1m", 60),
+            ("1.5h", 5_400),
+            ("2h 30min", 9_000),
+            ("3days", 3 * DAY),
+            ("1w", 7 * DAY),
+            ("1M", MONTH),
+            ("2 M", 2 * MONTH),
+            ("1h30M", 3_600 + 30 * MONTH),
+            ("1M1m", MONTH + 60),
+            ("1month", MONTH),
+            ("1y", 365 * DAY + DAY / 4),
+            ("2026-01-02T00:00:00Z", 3_600),
+            ("2026-01-02t00:00:00.000z", 3_600),
+            ("2026-01-02 02:00:00+02:00", 3_600),
+            ("2026-01-02_00:00:00Z", 3_600),
+            // 0.2.0
+            ("1H", 3_600),
+            ("5MIN", 300),
+            ("3 days ago", 3 * DAY),
+            ("2026-01-02", 3_600),
+            ("2026-01-02T00:30Z", 1_800),
+            ("2026-01-02 00:00 GMT", 3_600),
+            ("2026-01-02 01:00:00 +0100", 3_600),
+            ("1767312000", 3_600),
+            ("@1767312000", 3_600),
+            ("1767312000000", 3_600),
+        ] {
+            let time = now - Duration::from_secs(age_seconds);
+            assert_eq!(parse(text), Ok(Start::At(time)), "--from {text}");
+            assert_eq!(UntilArg(text.to_owned()).at(now), Ok(time), "--until {text}");
+        }
+    }
+
+    #[test]
+    fn only_a_value_that_is_easy_to_misread_gets_a_note() {
+        for (text, meaning) in [("0", "means now"), ("1M", "months"), ("1h30M", "months"), ("2026-01-02", "UTC")] {
+            assert!(reading(text).is_some_and(|note| note.contains(meaning)), "{text}: {:?}", reading(text));
+        }
+        for text in ["start", "0s", "@0", "1m", "5MIN", "1month", "2026-01-02T00:00Z", "2026-01-02 00:00 GMT"] {
+            assert_eq!(reading(text), None, "{text}");
+        }
+    }
+
     #[test]
     fn an_error_names_the_ambiguity() {
         for (text, cause) in [
-            ("1M", "minutes or months"),
-            ("1h30M", "minutes or months"),
+            ("1H30M", "minutes or months"),
+            ("5M ago", "minutes or months"),
             ("15", "with its unit"),
-            ("0", "ambiguous"),
+            ("00", "ambiguous"),
             ("20260102", "a date such as"),
             ("202601020010", "a date such as"),
             ("260102001", "a date such as"),
