@@ -19,12 +19,11 @@ pub(crate) use lock::{is_held, lock, lock_against_tmp_cleanup};
 
 use crate::config::KEY_FILE_DEFAULT;
 use anabranch_cluster::EPOCHS_FILE;
-use anabranch_runtime::Random;
+use anabranch_runtime::{Random, durable};
 use anabranch_types::Incarnation;
 use identity::IDENTITY_FILE;
 use lock::LOCK_FILE;
-use std::fs::{self, DirBuilder, File};
-use std::os::unix::fs::DirBuilderExt;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 /// Entries that are allowed in a directory without an identity. The key file is among them because a node may need it
@@ -85,7 +84,7 @@ impl Opened {
     /// # Errors
     /// [`DataDirError`]. Only the lock file has been changed.
     pub fn at(path: &Path) -> Result<Self, DataDirError> {
-        create_durably(path).map_err(|source| DataDirError::io("create", path, source))?;
+        durable::create_dir(path).map_err(|source| DataDirError::io("create", path, source))?;
         let locked = LockedDir { path: path.to_owned(), ephemeral: false, locks: vec![lock(path)?] };
         match identity::read(path)? {
             Some(identity) => {
@@ -199,7 +198,7 @@ impl DataDir {
             let removed =
                 removed.or_else(|error| if error.kind() == std::io::ErrorKind::NotFound { Ok(()) } else { Err(error) });
             removed
-                .and_then(|()| File::open(self.path())?.sync_all())
+                .and_then(|()| durable::sync_dir(self.path()))
                 .map_err(|source| DataDirError::io("delete", &path, source))?;
         }
         Ok(EmptyDir(self.locked))
@@ -208,13 +207,13 @@ impl DataDir {
     /// Moves the entries that [`DataDir::reset`] would delete into a subdirectory.
     pub fn set_aside(self) -> Result<EmptyDir, DataDirError> {
         let aside = self.path().join(format!("{ASIDE_PREFIX}{}", self.identity.node));
-        create_durably(&aside).map_err(|source| DataDirError::io("create", &aside, source))?;
+        durable::create_dir(&aside).map_err(|source| DataDirError::io("create", &aside, source))?;
         for name in OF_IDENTITY {
             let path = self.path().join(name);
             if path.exists() {
                 fs::rename(&path, aside.join(name))
-                    .and_then(|()| File::open(&aside)?.sync_all())
-                    .and_then(|()| File::open(self.path())?.sync_all())
+                    .and_then(|()| durable::sync_dir(&aside))
+                    .and_then(|()| durable::sync_dir(self.path()))
                     .map_err(|source| DataDirError::io("move", &path, source))?;
             }
         }
@@ -228,7 +227,7 @@ impl DataDir {
             return Ok(());
         }
         let made = File::create(&mark).and_then(|file| file.sync_all());
-        let made = made.and_then(|()| File::open(self.path())?.sync_all());
+        let made = made.and_then(|()| durable::sync_dir(self.path()));
         made.map_err(|source| DataDirError::io("create", &mark, source))
     }
 }
@@ -261,21 +260,6 @@ pub(crate) fn inspect(path: &Path) -> Result<Option<Identity>, DataDirError> {
 pub(crate) fn is_writable(path: &Path) -> bool {
     let existing = path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
     rustix::fs::access(existing, rustix::fs::Access::WRITE_OK).is_ok()
-}
-
-/// Creates the directory and its missing parents, and syncs each new entry. Only the owner gets access, because the
-/// directory will hold keys and records.
-pub(crate) fn create_durably(path: &Path) -> std::io::Result<()> {
-    if path.is_dir() {
-        return Ok(());
-    }
-    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    create_durably(parent)?;
-    match DirBuilder::new().mode(0o700).create(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::AlreadyExists => return Err(error),
-        Ok(()) | Err(_) => {}
-    }
-    File::open(parent)?.sync_all()
 }
 
 /// Rejects a directory that has data but no identity (D8). With a new identity, the cluster that owns the data would

@@ -154,7 +154,7 @@ impl Fs for StdFs {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        std::fs::File::open(dir)?.sync_all()
+        crate::durable::sync_dir(dir)
     }
 
     fn available_bytes(&self, dir: &Path) -> io::Result<u64> {

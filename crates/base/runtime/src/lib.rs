@@ -12,6 +12,7 @@ mod blocking;
 mod clock;
 mod clock_jump;
 mod disk_space;
+pub mod durable;
 mod env;
 pub mod fs;
 mod memory;

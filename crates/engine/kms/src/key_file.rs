@@ -6,7 +6,7 @@
 use crate::data_key::DataKey;
 use crate::kms::{Kms, KmsError};
 use crate::master_key::MasterKeys;
-use anabranch_runtime::{Random, blocking};
+use anabranch_runtime::{Random, blocking, durable};
 use anabranch_types::{KmsKeyId, StreamUid, WrappedKey};
 use futures::future::BoxFuture;
 use std::fs::{self, File, OpenOptions};
@@ -101,13 +101,8 @@ impl KeyFile {
             file.set_len(text.len() as u64).map_err(failed)?;
             return Err(failed(error));
         }
-        file.sync_all().and_then(|()| self.sync_directory()).map_err(failed)?;
+        file.sync_all().and_then(|()| durable::sync_parent(&self.path)).map_err(failed)?;
         Ok(id)
-    }
-
-    fn sync_directory(&self) -> io::Result<()> {
-        let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        File::open(directory)?.sync_all()
     }
 
     /// Creates the file with one new key and mode 0600, unless it exists. If several callers race, exactly one creates
@@ -125,7 +120,7 @@ impl KeyFile {
             }
         });
         let removed = fs::remove_file(&temporary);
-        let created = created.and(removed).and_then(|()| self.sync_directory());
+        let created = created.and(removed).and_then(|()| durable::sync_parent(&self.path));
         created.map_err(|cause| KeyFileError::Unreadable { path: self.path.clone(), cause })
     }
 

@@ -12,7 +12,6 @@
 
 mod batch;
 mod config;
-mod directory;
 mod error;
 mod memory;
 mod provider;

@@ -11,11 +11,10 @@
 //! so a crash leaves either the old or the new state. Other directories are deleted only if the current one exists
 //! (D8).
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use anabranch_runtime::durable;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
-
-use crate::directory;
 
 /// The first line of the pointer file: its format and version.
 const HEADING: &str = "anabranch state 1";
@@ -65,7 +64,7 @@ impl StateDirs {
     /// # Errors
     /// [`StateDirsError`].
     pub fn open(&self) -> Result<PathBuf, StateDirsError> {
-        self.open_with(directory::sync_parent)
+        self.open_with(durable::sync_parent)
     }
 
     /// Like [`StateDirs::open`], with an injected `sync_parent`.
@@ -92,7 +91,7 @@ impl StateDirs {
     pub fn import(&self, copy: &Path) -> Result<PathBuf, StateDirsError> {
         let dir = self.unused()?;
         fs::rename(copy, &dir).map_err(|source| failed("rename", copy, source))?;
-        directory::sync_parent(&dir).map_err(|source| failed("sync the parent of", &dir, source))?;
+        durable::sync_parent(&dir).map_err(|source| failed("sync the parent of", &dir, source))?;
         Ok(dir)
     }
 
@@ -108,16 +107,8 @@ impl StateDirs {
     /// [`StateDirsError`]. Which directory is current is then unknown until the next start.
     pub fn commit(&self, dir: &Path) -> Result<(), StateDirsError> {
         let name = dir.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        let content = content(name);
-        let (new, pointer) = (self.pointer().with_extension("state.new"), self.pointer());
-        let write = || {
-            let mut file = File::create(&new)?;
-            file.write_all(content.as_bytes())?;
-            file.sync_all()
-        };
-        write().map_err(|source| failed("write", &new, source))?;
-        fs::rename(&new, &pointer).map_err(|source| failed("rename", &new, source))?;
-        directory::sync_parent(&pointer).map_err(|source| failed("sync the parent of", &pointer, source))
+        let pointer = self.pointer();
+        durable::replace(&pointer, content(name).as_bytes()).map_err(|source| failed("write", &pointer, source))
     }
 
     /// Permanently deletes all directories and the pointer file. Idempotent.
@@ -133,7 +124,7 @@ impl StateDirs {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed("remove", &pointer, error)),
             Ok(()) | Err(_) => {}
         }
-        directory::sync_parent(&pointer).map_err(|source| failed("sync the parent of", &pointer, source))
+        durable::sync_parent(&pointer).map_err(|source| failed("sync the parent of", &pointer, source))
     }
 
     fn pointer(&self) -> PathBuf {

@@ -14,11 +14,11 @@
 
 use super::{ClusterMismatch, DataDirError};
 use anabranch_catalog::Catalog;
-use anabranch_runtime::Random;
+use anabranch_runtime::{Random, durable};
 use anabranch_types::{ClusterId, Incarnation, NodeId, ReplicaId};
 use serde::Deserialize;
-use std::fs::{self, File};
-use std::io::{ErrorKind, Write};
+use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 
 /// The newest format that this build reads.
@@ -145,13 +145,13 @@ pub(super) fn joining(directory: &Path, random: &dyn Random) -> Result<Incarnati
     }
     let incarnation = Incarnation(random.u128());
     let text = format!("format = {FORMAT_VERSION}\nincarnation = \"{incarnation}\"\n");
-    write_file(directory, JOINING_UNFINISHED_FILE, JOINING_FILE, &text)?;
+    write_file(directory, JOINING_FILE, &text)?;
     Ok(incarnation)
 }
 
 /// Writes `identity` atomically and durably.
 pub(super) fn write(directory: &Path, identity: &Identity) -> Result<(), DataDirError> {
-    write_file(directory, UNFINISHED_FILE, IDENTITY_FILE, &identity.to_text())?;
+    write_file(directory, IDENTITY_FILE, &identity.to_text())?;
     remove_joining_file(directory)
 }
 
@@ -183,14 +183,7 @@ fn read_file<T>(path: &Path, of_text: impl FnOnce(&str) -> Result<T, String>) ->
     of_text(&text).map(Some).map_err(corrupt)
 }
 
-fn write_file(directory: &Path, unfinished: &str, name: &str, text: &str) -> Result<(), DataDirError> {
-    let unfinished = directory.join(unfinished);
-    let steps = || {
-        let mut file = File::create(&unfinished)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&unfinished, directory.join(name))?;
-        File::open(directory)?.sync_all()
-    };
-    steps().map_err(|source| DataDirError::io("write", &unfinished, source))
+fn write_file(directory: &Path, name: &str, text: &str) -> Result<(), DataDirError> {
+    let path = directory.join(name);
+    durable::replace(&path, text.as_bytes()).map_err(|source| DataDirError::io("write", &path, source))
 }

@@ -2,11 +2,11 @@
 
 use crate::content::Stamp;
 use crate::tracker::FileCheckpoint;
-use anabranch_runtime::{OsRandom, Random};
+use anabranch_runtime::{OsRandom, Random, durable};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 /// Version 1 lacks some fields, and opens with their defaults.
@@ -122,11 +122,8 @@ impl Checkpoints {
 
     fn replace(&self) -> io::Result<()> {
         let temporary = self.path.with_added_extension("tmp");
-        let mut file = File::create(&temporary)?;
-        file.write_all(&serde_json::to_vec(&self.document)?)?;
-        file.sync_all()?;
-        fs::rename(&temporary, &self.path)?;
-        File::open(directory(&self.path))?.sync_all()
+        let json = serde_json::to_vec(&self.document)?;
+        durable::replace_with(&self.path, &temporary, durable::MODE_DEFAULT, |out| out.write_all(&json)).map(drop)
     }
 }
 

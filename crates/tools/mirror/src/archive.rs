@@ -2,8 +2,9 @@
 
 use crate::reader::{Lane, PAGE_BYTES, Page, Position};
 use crate::record::{Record, millis, order, rfc3339};
-use crate::state::{State, replace, sync_parent, unwritable};
+use crate::state::{State, replace, unwritable};
 use crate::stream::{Identity, Shard, Shards, Summary, is_shard_id};
+use anabranch_runtime::durable;
 use anyhow::{Context, ensure};
 use flate2::{Compression, read::MultiGzDecoder, write::GzEncoder};
 use serde::{Deserialize, Serialize};
@@ -96,7 +97,7 @@ pub(crate) async fn append(directory: &Path, shard: &str, length: u64, records: 
         write_member(&file, &shard, records).inspect_err(|_| drop(file.set_len(length)))?;
         file.sync_data()?;
         if length == 0 {
-            sync_parent(&path)?;
+            durable::sync_parent(&path)?;
         }
         anyhow::Ok(file.metadata()?.len())
     };

@@ -3,11 +3,12 @@
 //! Any prefix of it is a valid state, because a start compares the target with the source. So appends need no sync.
 
 use crate::stream::{HOUR_MS, Identity, Shard, Shards};
+use anabranch_runtime::durable;
 use anyhow::{Context, bail, ensure};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{self, File, TryLockError};
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::fs::{File, TryLockError};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -175,23 +176,10 @@ pub(crate) fn unwritable(path: &Path) -> String {
     format!("cannot write {}; the command continues from here when you run it again", path.display())
 }
 
-pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(path.with_file_name("."))?.sync_all()
-}
-
 /// Replaces a file atomically and durably.
 pub(crate) fn replace(path: &Path, fill: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>) -> anyhow::Result<File> {
     let temporary = path.with_added_extension("new");
-    let write = || {
-        let mut out = BufWriter::new(File::create(&temporary)?);
-        fill(&mut out)?;
-        let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)?;
-        sync_parent(path)?;
-        anyhow::Ok(file)
-    };
-    write().inspect_err(|_| drop(fs::remove_file(&temporary))).with_context(|| unwritable(path))
+    durable::replace_with(path, &temporary, durable::MODE_DEFAULT, fill).with_context(|| unwritable(path))
 }
 
 pub(crate) struct Journal {
@@ -261,6 +249,7 @@ mod tests {
     use super::*;
     use crate::stream::Range;
     use anabranch_runtime::{Random, SeededRandom};
+    use std::fs;
 
     fn progress(step: u64) -> Progress {
         Progress { records: step, bytes: step << 20, retention_hours: 24, ..Progress::default() }

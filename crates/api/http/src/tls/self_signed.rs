@@ -1,10 +1,10 @@
 //! Generates a self-signed certificate on first start and keeps it while it has all required names.
 
 use super::{TlsError, TlsIdentity, TlsName, read_certificates};
+use anabranch_runtime::durable;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 const KEY: &str = "self-signed.key";
@@ -30,7 +30,6 @@ pub(super) fn ensure(directory: &Path, names: &[String], required: &[TlsName]) -
         write(directory, |path| fs::create_dir_all(path))?;
         write(&key, |path| replace(path, KEY_MODE, &key_pem))?;
         write(&certificate, |path| replace(path, CERTIFICATE_MODE, &certificate_pem))?;
-        write(directory, |path| File::open(path)?.sync_all())?;
         tracing::info!(certificate = %certificate.display(), "generated a self-signed certificate");
     }
     Ok((certificate, key))
@@ -53,16 +52,6 @@ fn write(path: &Path, action: impl FnOnce(&Path) -> io::Result<()>) -> Result<()
     action(path).map_err(|cause| TlsError::Unwritable { path: path.to_owned(), cause })
 }
 
-/// Writes a temporary file and renames it, so that a crash leaves no partial file. The mode is set at creation, so
-/// other users can never read a key.
 fn replace(path: &Path, mode: u32, text: &str) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    match fs::remove_file(&temporary) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&temporary, path)
+    durable::replace_with(path, &path.with_extension("new"), mode, |out| out.write_all(text.as_bytes())).map(drop)
 }

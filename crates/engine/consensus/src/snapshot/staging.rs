@@ -8,14 +8,14 @@
 //! Existing data is used only as far as its checksums match, so a pull can resume after a crash. All functions block.
 
 use super::manifest::{Manifest, ManifestFile, PIECE_BYTES, SnapshotId};
+use anabranch_runtime::durable::{self, sync_dir};
 use bytes::Bytes;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 const MANIFEST: &str = "manifest";
-const MANIFEST_TEMPORARY: &str = "manifest.new";
 const FILES: &str = "files";
 const FILES_DISCARDED: &str = "files.discarded";
 
@@ -48,12 +48,7 @@ impl Staging {
             self.remove()?;
         }
         fs::create_dir_all(self.files())?;
-        let new = self.dir.join(MANIFEST_TEMPORARY);
-        let mut file = File::create(&new)?;
-        file.write_all(manifest)?;
-        file.sync_all()?;
-        fs::rename(&new, self.dir.join(MANIFEST))?;
-        sync_dir(&self.dir)
+        durable::replace(&self.dir.join(MANIFEST), manifest)
     }
 
     /// Removes the files but keeps the manifest. Fetching it again on each offer would look like progress, and the
@@ -136,10 +131,6 @@ pub(crate) fn remove_if_exists(dir: &Path) -> io::Result<()> {
     }
 }
 
-fn sync_dir(dir: &Path) -> io::Result<()> {
-    File::open(dir)?.sync_all()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -220,7 +211,7 @@ mod tests {
         let temporary = tempfile::tempdir().expect("temporary directory");
         let staging = Staging::in_dir(temporary.path().to_owned());
         fs::create_dir(staging.files()).expect("new");
-        fs::write(temporary.path().join(MANIFEST_TEMPORARY), manifest().encode()).expect("written");
+        fs::write(temporary.path().join("manifest.new"), manifest().encode()).expect("written");
         assert!(staging.found().is_none());
         fs::write(temporary.path().join(MANIFEST), &manifest().encode()[..20]).expect("written");
         assert!(staging.found().is_none());

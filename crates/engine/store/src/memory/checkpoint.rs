@@ -13,10 +13,11 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use anabranch_runtime::durable;
 use bytes::{Buf, BufMut, Bytes};
 
 use super::state::{Entries, State};
-use crate::{FORMAT_VERSION, Family, OpenError, StoreError, directory};
+use crate::{FORMAT_VERSION, Family, OpenError, StoreError};
 
 const MAGIC: &[u8; 8] = b"ABmemory";
 const FILE_NAME: &str = "memory-store";
@@ -45,8 +46,8 @@ fn save(dir: &Path, content: &[u8]) -> io::Result<()> {
     let path = dir.join(FILE_NAME);
     fs::write(&path, content)?;
     fs::File::open(&path)?.sync_all()?;
-    fs::File::open(dir)?.sync_all()?;
-    directory::sync_parent(dir)
+    durable::sync_dir(dir)?;
+    durable::sync_parent(dir)
 }
 
 fn put_entries(file: &mut Vec<u8>, tag: u8, entries: &Entries) {

@@ -1,9 +1,8 @@
 //! A store's directory: deletion on close, and the corruption marker.
 
+use anabranch_runtime::fs::{Fs, StdFs};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-
-use crate::directory;
 
 /// Written when a store stops on corruption. It holds RocksDB's error, for operators, and one line for each SST file of
 /// the buckets. The corruption is gone once none of those files exists. A scrub lists only the corrupt file.
@@ -51,7 +50,7 @@ impl Files {
 
     /// Whether compaction is safe: no file is known to be corrupt, and the disk has `space_bytes` free.
     pub(super) fn can_compact(&self, space_bytes: u64) -> bool {
-        !self.corrupt && !self.has_found_corruption() && directory::available_bytes(&self.dir) >= space_bytes
+        !self.corrupt && !self.has_found_corruption() && StdFs.available_bytes(&self.dir).unwrap_or(0) >= space_bytes
     }
 
     /// Marks the store as corrupt for later opens, as long as any of `tables` exists.

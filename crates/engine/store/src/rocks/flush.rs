@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
+use anabranch_runtime::durable;
 use bytes::Bytes;
 use parking_lot::MutexGuard;
 use rocksdb::checkpoint::Checkpoint;
@@ -13,7 +14,7 @@ use super::ingest::{Ingestion, PageCache};
 use super::ledger::FamilyNumber;
 use super::options::{BUCKET_FILES_MAX, write_options};
 use super::{Handle, RocksStore, open, translate};
-use crate::{StoreError, directory};
+use crate::StoreError;
 
 /// For how many flushes a scan of a bucket keeps new records in the page cache. A busy store flushes several times
 /// between two polls of a reader.
@@ -63,7 +64,7 @@ impl RocksStore {
             .and_then(|checkpoint| checkpoint.create_checkpoint(dir))
             .map_err(|error| translate("checkpoint", error))?;
         // RocksDB syncs the contents of `dir`, but not its directory entry.
-        directory::sync_parent(dir).map_err(checkpoint_error)?;
+        durable::sync_parent(dir).map_err(checkpoint_error)?;
         Ok(row.map(Bytes::from))
     }
 

@@ -8,6 +8,7 @@ use std::os::unix::fs::DirEntryExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use anabranch_runtime::durable;
 use librocksdb_sys as ffi;
 use rocksdb::{AsColumnFamilyRef, AsRawPtr};
 
@@ -15,7 +16,6 @@ use super::filtered::{checked, ingested_host_id};
 use super::held::{Changes, Column, Held};
 use super::rewrite::FILE_PREFIX;
 use super::{Db, Handle};
-use crate::directory;
 
 type RawFamily = *mut ffi::rocksdb_column_family_handle_t;
 
@@ -111,7 +111,7 @@ pub(super) fn restore_spares(dir: &Path) -> io::Result<()> {
         let name = spare.file_name().and_then(|name| name.to_str()?.strip_prefix(FILE_PREFIX));
         if let Some(name) = name.filter(|name| spare.extension() == Some("sst".as_ref()) && !dir.join(name).exists()) {
             fs::rename(&spare, dir.join(name))?;
-            directory::sync_parent(&spare)?;
+            durable::sync_parent(&spare)?;
         }
     }
     Ok(())

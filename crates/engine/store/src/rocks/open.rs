@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU8, AtomicU64};
 
+use anabranch_runtime::durable;
 use parking_lot::Mutex;
 use rocksdb::{ColumnFamilyDescriptor, FlushOptions, Options, WriteBatch};
 
@@ -13,7 +14,7 @@ use super::files::Files;
 use super::ledger::{self, FORMAT_KEY, FamilyNumber, LEDGER_FAMILY, LedgerError, META_FAMILY, Record};
 use super::options::{SharedResources, write_options};
 use super::{Buckets, Db, RocksStore, State, ingest, rewrite};
-use crate::{FORMAT_VERSION, OpenError, StoreOptions, directory};
+use crate::{FORMAT_VERSION, OpenError, StoreOptions};
 
 pub(super) fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources) -> Result<RocksStore, OpenError> {
     let database = shared.database(options);
@@ -58,7 +59,7 @@ fn existing_families(dir: &Path, database: &Options) -> Result<BTreeSet<FamilyNu
         if holds_tables(dir)? {
             return Err(OpenError::MissingManifest { dir: dir.to_path_buf() });
         }
-        directory::create(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
+        durable::create_dir(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
         return Ok(BTreeSet::new());
     }
     ingest::restore_spares(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;

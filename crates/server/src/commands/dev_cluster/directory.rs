@@ -9,8 +9,8 @@
 
 use super::error::ClusterError;
 use super::start_command::absolute;
-use crate::data_dir::{DataDir, DataDirError, create_durably, is_held, lock, lock_against_tmp_cleanup};
-use anabranch_runtime::Random;
+use crate::data_dir::{DataDir, DataDirError, is_held, lock, lock_against_tmp_cleanup};
+use anabranch_runtime::{Random, durable};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -36,7 +36,7 @@ impl ClusterDir {
         if DataDir::has_identity(&path) {
             return Err(ClusterError::SingleNode { path });
         }
-        create_durably(&path).map_err(|source| ClusterError::Directory { path: path.clone(), source })?;
+        durable::create_dir(&path).map_err(|source| ClusterError::Directory { path: path.clone(), source })?;
         let locks = vec![lock(&path)?];
         let directory = ClusterDir { path, ephemeral: false, locks };
         match (nodes + 1..=NODES_MAX).rfind(|number| directory.has_node(*number)) {

@@ -7,17 +7,17 @@
 //! `node` is the number of the node's directory, as in `node-1`. The file is replaced atomically.
 
 use super::ports::Ports;
+use anabranch_runtime::durable;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 /// The format version that this build writes, and the newest that it reads.
 const FORMAT_VERSION: u64 = 1;
 
 pub(super) const FILE: &str = "nodes.json";
-const UNFINISHED_FILE: &str = "nodes.json.new";
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PortsFileError {
@@ -84,15 +84,9 @@ pub(super) fn write(directory: &Path, ports: &BTreeMap<u8, Ports>) -> Result<(),
     let nodes = ports.iter().map(|(node, ports)| Entry { node: *node, ports: *ports }).collect();
     let text =
         serde_json::to_string_pretty(&NodesFile { format: FORMAT_VERSION, nodes }).expect("ports always serialize");
-    let unfinished = directory.join(UNFINISHED_FILE);
-    let steps = || {
-        let mut file = File::create(&unfinished)?;
-        writeln!(file, "{text}")?;
-        file.sync_all()?;
-        fs::rename(&unfinished, directory.join(FILE))?;
-        File::open(directory)?.sync_all()
-    };
-    steps().map_err(|source| PortsFileError::Io { action: "write", path: unfinished.clone(), source })
+    let path = directory.join(FILE);
+    let written = durable::replace(&path, format!("{text}\n").as_bytes());
+    written.map_err(|source| PortsFileError::Io { action: "write", path, source })
 }
 
 #[cfg(test)]
