@@ -6,6 +6,7 @@
 mod aggregate;
 mod arn;
 mod attachment;
+mod bom;
 mod channel_settings;
 mod chunks;
 mod hash_key;
@@ -30,6 +31,7 @@ mod wrapped_key;
 pub use aggregate::{AGGREGATE_MAGIC, aggregate_message};
 pub use arn::{AccountId, ConsumerArn, InvalidArn, InvalidConsumerArn, InvalidRegion, Region, StreamArn};
 pub use attachment::{AttachmentArn, AttachmentId, AttachmentKind};
+pub use bom::{BOM, bytes_without_bom, without_bom};
 pub use channel_settings::{ChannelCompression, ChannelLogging, ChannelSettings, RecordFormat, S3Bucket, StorageClass};
 pub use chunks::{CHUNK_LIST_BYTES_MAX, CheckedChunk, Chunk, ChunkList, Chunks, ChunksBuilder};
 pub use chunks::{InvalidChunk, RecordMark, RecordOut, RecordRef};

@@ -14,7 +14,7 @@ use crate::data_key::DataKey;
 use crate::key_file::KeyFileError;
 use crate::kms::KmsError;
 use anabranch_runtime::Random;
-use anabranch_types::{KmsKeyId, StreamUid, WrappedKey};
+use anabranch_types::{KmsKeyId, StreamUid, WrappedKey, without_bom};
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -59,7 +59,7 @@ impl MasterKeys {
         let mut keys = Vec::new();
         let mut names = BTreeSet::new();
         let mut has_head = false;
-        for (index, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        for (index, line) in without_bom(text).lines().enumerate() {
             let broken = |rule| KeyFileError::Line { line: index + 1, rule };
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {

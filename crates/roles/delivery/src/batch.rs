@@ -3,7 +3,7 @@
 use crate::limits::{OBJECT_BYTES, RANGE_BYTES};
 use anabranch_api::Record;
 use anabranch_channel::Object;
-use anabranch_types::{ChannelCompression, HashKeyRange, RecordFormat, Timestamp};
+use anabranch_types::{ChannelCompression, HashKeyRange, RecordFormat, Timestamp, without_bom};
 use bytes::Bytes;
 use flate2::write::GzEncoder;
 use serde::de::IgnoredAny;
@@ -93,7 +93,7 @@ fn formatted(format: RecordFormat, data: &[u8]) -> Result<Vec<u8>, String> {
         RecordFormat::ByteArray => return Ok(data.to_vec()),
         RecordFormat::String => text().map(|text| text.strip_suffix('\n').unwrap_or(text).to_owned())?,
         RecordFormat::Json => {
-            let text = text()?.trim_start_matches('\u{feff}');
+            let text = without_bom(text()?);
             serde_json::from_str::<IgnoredAny>(text).map_err(|error| format!("not JSON: {error}"))?;
             // Valid JSON has line breaks only between its tokens.
             text.trim_ascii().replace(['\n', '\r'], " ")

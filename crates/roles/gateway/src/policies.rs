@@ -8,10 +8,8 @@ use anabranch_api::{
     messages,
 };
 use anabranch_catalog::{CommandKind, RemovePolicy, RemovePolicyError, SetPolicy, SetPolicyError};
-use anabranch_policy::{
-    CHANNEL_ACTIONS, CONSUMER_ACTIONS, InvalidPolicy, Policy, QUEUE_ACTIONS, STREAM_ACTIONS, without_bom,
-};
-use anabranch_types::AttachmentKind;
+use anabranch_policy::{CHANNEL_ACTIONS, CONSUMER_ACTIONS, InvalidPolicy, Policy, QUEUE_ACTIONS, STREAM_ACTIONS};
+use anabranch_types::{AttachmentKind, without_bom};
 
 /// AWS's response for a resource without a policy. Source: recorded responses.
 const NO_POLICY: &str = "{}";

@@ -2,8 +2,8 @@
 
 use crate::issuer::Issuer;
 use anabranch_api::AssumeError::{self, InvalidToken};
-use anabranch_policy::{WebIdentity, without_bom};
-use anabranch_types::Timestamp;
+use anabranch_policy::WebIdentity;
+use anabranch_types::{Timestamp, without_bom};
 use base64_simd::URL_SAFE_NO_PAD;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};

@@ -1,6 +1,6 @@
 //! An issuer's public keys, as a JSON Web Key Set. Source: RFC 7517 and RFC 7518.
 
-use anabranch_policy::without_bom;
+use anabranch_types::without_bom;
 use aws_lc_rs::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
 use base64_simd::URL_SAFE_NO_PAD;
 use serde_json::Value;

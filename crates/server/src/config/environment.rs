@@ -1,6 +1,7 @@
 //! What the configuration depends on in addition to the file and the flags.
 
 use super::{ConfigError, cgroup};
+use anabranch_types::without_bom;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
@@ -34,7 +35,7 @@ impl Environment {
         let Some(value) = self.variables.get(variable) else { return Ok(None) };
         let text = value.to_str().ok_or_else(|| ConfigError::in_variable(variable, "the value is not UTF-8"))?;
         // A Kubernetes Secret that was created from a file keeps the file's byte order mark and last newline.
-        Ok(Some(text.trim_start_matches('\u{feff}').trim()).filter(|text| !text.is_empty()))
+        Ok(Some(without_bom(text).trim()).filter(|text| !text.is_empty()))
     }
 }
 

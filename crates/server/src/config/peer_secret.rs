@@ -1,6 +1,7 @@
 //! The shared cluster secret. It is read from a file or a variable and never printed.
 
 use anabranch_cluster::SharedSecret;
+use anabranch_types::{BOM, bytes_without_bom};
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
@@ -15,8 +16,6 @@ const SECRET_BYTES_MAX: usize = 4_096;
 const FILE_BYTES_MAX: u64 = 16_384;
 /// The line that separates secrets. A newline alone cannot: random bytes and wrapped base64 contain newlines.
 const SEPARATOR: &[u8] = b"---";
-/// The byte order mark that some editors put at the start of a UTF-8 file.
-const BOM: &[u8] = b"\xEF\xBB\xBF";
 
 /// The shared cluster secret (D14), 16 to 4,096 bytes. During a rotation there are several: the node authenticates with
 /// the first and accepts any of them from its peers.
@@ -73,7 +72,9 @@ impl PeerSecret {
     /// A node must sign with the secret as written, because nodes below feature level 10 count the mark as part of it.
     /// Accepting both forms makes the mark irrelevant among newer nodes.
     fn accepted(&self) -> impl Iterator<Item = Vec<u8>> {
-        let toggled = |secret: &[u8]| secret.strip_prefix(BOM).map_or_else(|| [BOM, secret].concat(), <[u8]>::to_vec);
+        let bom = BOM.as_bytes();
+        let toggled =
+            move |secret: &[u8]| secret.strip_prefix(bom).map_or_else(|| [bom, secret].concat(), <[u8]>::to_vec);
         self.0.iter().flat_map(move |secret| [secret.clone(), toggled(secret)])
     }
 
@@ -83,7 +84,7 @@ impl PeerSecret {
             if secret.starts_with(b"\xFF\xFE") && secret.get(3) == Some(&0) {
                 return Some("the cluster secret is saved as UTF-16, so it differs from the same text in UTF-8");
             }
-            let text = str::from_utf8(secret.strip_prefix(BOM).unwrap_or(secret)).ok()?;
+            let text = str::from_utf8(bytes_without_bom(secret)).ok()?;
             if text.lines().any(|line| line.trim().as_bytes() == SEPARATOR) {
                 return Some("the cluster secret has white space on its --- line, so that line separates nothing");
             }
@@ -142,7 +143,7 @@ mod tests {
 
     #[test]
     fn a_node_signs_with_the_secret_as_written_and_accepts_it_with_and_without_a_bom() {
-        let marked = [BOM, SIXTEEN].concat();
+        let marked = [BOM.as_bytes(), SIXTEEN].concat();
         let accepted = |bytes: &[u8]| PeerSecret::new(bytes).expect("a secret").accepted().collect::<Vec<_>>();
         assert_eq!(accepted(&marked), [&marked[..], SIXTEEN]);
         assert_eq!(accepted(SIXTEEN), [SIXTEEN, &marked[..]]);

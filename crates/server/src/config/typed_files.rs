@@ -1,5 +1,6 @@
 //! Reads files and paths that people type.
 
+use anabranch_types::without_bom;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -16,7 +17,7 @@ pub(super) fn read_text(path: &Path) -> io::Result<String> {
     }
     // UTF-16 without a byte order mark is valid UTF-8 with many NUL characters.
     match String::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => Ok(text.trim_start_matches('\u{feff}').to_owned()),
+        Ok(text) if !text.contains('\0') => Ok(without_bom(&text).to_owned()),
         Ok(_) | Err(_) => {
             Err(io::Error::new(ErrorKind::InvalidData, "the file has another encoding: save it as UTF-8"))
         }

@@ -6,6 +6,7 @@
 use crate::condition::Condition;
 use crate::error::InvalidPolicy;
 use crate::json::{Node, Position};
+use anabranch_types::without_bom;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -64,11 +65,6 @@ impl Kind {
             Kind::Resource => matches!(field, "NotPrincipal" | "NotAction" | "NotResource"),
         }
     }
-}
-
-/// Removes the byte order mark with which some editors start a file.
-pub fn without_bom(text: &str) -> &str {
-    text.trim_start_matches('\u{feff}')
 }
 
 pub(crate) fn parse(text: &str, kind: Kind) -> Result<Vec<RawStatement>, InvalidPolicy> {

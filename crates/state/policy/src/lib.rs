@@ -31,7 +31,6 @@ mod warnings;
 mod tests;
 
 pub use decision::{Denial, decide, decide_trust};
-pub use document::without_bom;
 pub use error::{BrokenRule, InvalidPolicy};
 pub use json::Position;
 pub use policy::Policy;

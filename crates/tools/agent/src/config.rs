@@ -5,8 +5,8 @@ mod section;
 
 pub(crate) use flow::{FlowConfig, PartitionKeys};
 
-use crate::splitter::BOM;
 use anabranch_client::{Client, ClientConfig, Credentials, Role, node_url};
+use anabranch_types::bytes_without_bom;
 use regex::bytes::{Captures, Regex};
 use section::Section;
 use serde_json::Value;
@@ -225,7 +225,7 @@ fn parse_json(bytes: &[u8]) -> Result<Value, String> {
     let blank = |token: &Captures<'_>| -> Vec<u8> {
         token[0].iter().map(|byte| if token.get(1).is_none() || *byte == b'\n' { *byte } else { b' ' }).collect()
     };
-    let json = TOKEN.replace_all(bytes.strip_prefix(BOM).unwrap_or(bytes), blank);
+    let json = TOKEN.replace_all(bytes_without_bom(bytes), blank);
     serde_json::from_slice(&json).map_err(|error| format!("invalid JSON: {error}"))
 }
 

@@ -5,10 +5,9 @@
 
 use crate::convert::{Quotes, quotes, without_line_end};
 use crate::java_regex::JavaRegex;
+use anabranch_types::BOM;
 use serde::{Deserialize, Serialize};
 
-/// The UTF-8 byte order mark.
-pub(crate) const BOM: &[u8] = b"\xef\xbb\xbf";
 /// A CSV row with more lines than this is treated as a line with a stray quote.
 const CSV_ROW_LINES_MAX: usize = 1_000;
 
@@ -134,7 +133,9 @@ impl Splitter {
                 line if self.ends_record(&input[..line.len]) => Step::Skip(0, State::Record),
                 line => Step::Skip(line.len, if line.cut { State::SkipLine } else { State::SkipRecord }),
             },
-            State::Record if cursor.offset == 0 && input.starts_with(BOM) => Step::Skip(BOM.len(), State::Record),
+            State::Record if cursor.offset == 0 && input.starts_with(BOM.as_bytes()) => {
+                Step::Skip(BOM.len(), State::Record)
+            }
             // After a truncation, a writer without O_APPEND leaves a hole at the start of the file.
             State::Record if cursor.lines == 0 && first == 0 => {
                 Step::Skip(input.iter().take_while(|byte| **byte == 0).count(), State::Record)

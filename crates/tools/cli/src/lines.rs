@@ -1,9 +1,9 @@
 //! Splits a file into lines in bounded memory, so that the same text gives the same lines however it was saved.
 
+use anabranch_types::BOM;
 use std::collections::VecDeque;
 use std::io::{self, BufRead, Read};
 
-const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 /// A line's byte order mark and line ending.
 const FRAMING_BYTES: usize = 5;
 
@@ -61,8 +61,8 @@ impl<R: BufRead> Lines<R> {
         let (is_cut, has_line_feed) = (line.len() >= limit, line.pop_if(|last| *last == b'\n').is_some());
         line.pop_if(|last| *last == b'\r');
         // Concatenated files have a mark at the start of a later line.
-        if line.starts_with(UTF8_BOM) {
-            line.drain(..UTF8_BOM.len());
+        if line.starts_with(BOM.as_bytes()) {
+            line.drain(..BOM.len());
         }
         if is_cut || line.len() > self.bytes_max {
             let limit = self.record_bytes_max;

@@ -5,6 +5,7 @@ use crate::record::{Record, millis, order, rfc3339};
 use crate::state::{State, replace, unwritable};
 use crate::stream::{Identity, Shard, Shards, Summary, is_shard_id};
 use anabranch_runtime::durable;
+use anabranch_types::{bytes_without_bom, without_bom};
 use anyhow::{Context, ensure};
 use flate2::{Compression, read::MultiGzDecoder, write::GzEncoder};
 use serde::{Deserialize, Serialize};
@@ -139,7 +140,7 @@ pub(crate) fn write_manifest(directory: &Path, state: &State, source: Summary, c
 fn read_manifest(path: &Path) -> anyhow::Result<Manifest> {
     let file = File::open(path).context("the directory is not that of a finished `anabranch export`")?;
     let text = std::io::read_to_string(file.take(MANIFEST_BYTES_MAX))?;
-    let text = text.trim_start_matches('\u{feff}');
+    let text = without_bom(&text);
     let Version { version } = serde_json::from_str(text)?;
     ensure!(version == VERSION, "it has version {version}, which needs a newer Anabranch");
     let manifest: Manifest = serde_json::from_str(text)?;
@@ -286,7 +287,7 @@ impl Lines {
         let (mut records, mut bytes, mut text) = (Vec::new(), 0, Vec::new());
         while bytes < PAGE_BYTES && (&mut self.file).take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut text)? > 0 {
             ensure!(text.len() < LINE_BYTES_MAX, "it is longer than 14 MiB");
-            let json = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text[..]).trim_ascii_end();
+            let json = bytes_without_bom(&text).trim_ascii_end();
             if json.is_empty() {
                 text.clear();
                 continue;

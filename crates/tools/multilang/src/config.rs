@@ -1,6 +1,7 @@
 //! Reads the properties file of MultiLangDaemon.
 
 use anabranch_client::{ClientConfig, ConsumerConfig, Credentials, Start, node_url};
+use anabranch_types::{BOM, without_bom};
 use java_properties::{Line, LineContent, PropertiesIter};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
-const BOM: &str = "\u{feff}";
 
 /// An unreadable or invalid properties file.
 #[derive(Debug, thiserror::Error)]
@@ -153,9 +153,9 @@ struct Properties {
 impl Properties {
     fn parse(bytes: &[u8]) -> Result<Self, String> {
         // The parser follows a byte order mark, and assumes Latin-1 without one.
-        let marked = str::from_utf8(bytes).ok().map(|text| format!("{BOM}{}\n", text.trim_start_matches(BOM)));
+        let marked = str::from_utf8(bytes).ok().map(|text| format!("{BOM}{}\n", without_bom(text)));
         let text = String::from_utf8_lossy(bytes);
-        let is_comment = |line: &str| line.trim_start_matches(BOM).trim_start().starts_with(['#', '!']);
+        let is_comment = |line: &str| without_bom(line).trim_start().starts_with(['#', '!']);
         let comments: Vec<bool> = text.lines().map(is_comment).collect();
         let mut values = BTreeMap::new();
         for line in PropertiesIter::new(marked.as_ref().map_or(bytes, |marked| marked.as_bytes())) {

@@ -1,6 +1,7 @@
 //! The messages of the MultiLang protocol. Each is one line of JSON.
 
 use anabranch_client::Record;
+use anabranch_types::without_bom;
 use serde::Serialize;
 use serde_json::Value;
 use std::time::UNIX_EPOCH;
@@ -106,7 +107,7 @@ pub(crate) enum Message {
 impl Message {
     /// Returns `None` for a line that is ordinary output.
     pub fn parse(line: &str) -> Option<Self> {
-        let object: Value = serde_json::from_str(line.trim_start_matches('\u{feff}')).ok()?;
+        let object: Value = serde_json::from_str(without_bom(line)).ok()?;
         let message = match object["action"].as_str()? {
             "status" => object["responseFor"].as_str().map(|action| Message::Status(action.to_owned())),
             "checkpoint" => checkpoint(&object).map(Message::Checkpoint),

@@ -6,6 +6,7 @@ mod tests;
 
 use crate::event::{SCHEMA_VERSION, epoch_seconds};
 use anabranch_client::Record;
+use anabranch_types::{bytes_without_bom, without_bom};
 use rule::Rule;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -56,7 +57,7 @@ impl Filter {
 }
 
 fn parse_json(text: &str) -> Result<Value, String> {
-    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| format!("invalid JSON: {error}"))
+    serde_json::from_str(without_bom(text)).map_err(|error| format!("invalid JSON: {error}"))
 }
 
 /// Whether a filter matches. `key` and `data` are those of the record, or of a part of it.
@@ -67,7 +68,7 @@ pub(crate) fn passes(filters: &[Filter], record: &Record, key: &str, data: &[u8]
         "approximateArrivalTimestamp": epoch_seconds(record.arrival),
         "kinesisSchemaVersion": SCHEMA_VERSION,
     });
-    if let Ok(data) = serde_json::from_slice::<Value>(data.strip_prefix("\u{feff}".as_bytes()).unwrap_or(data)) {
+    if let Ok(data) = serde_json::from_slice::<Value>(bytes_without_bom(data)) {
         fields["data"] = data;
     }
     filters.iter().any(|filter| filter.0.matches(Some(&fields)))

@@ -1,6 +1,7 @@
 //! Reads certificates and keys from PEM files.
 
 use super::TlsError;
+use anabranch_types::BOM;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::{Error, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -10,7 +11,7 @@ use std::path::Path;
 /// A chain that was concatenated from several files can have a mark before each section.
 fn read_pem(path: &Path) -> Result<Vec<u8>, Error> {
     let bytes = std::fs::read(path).map_err(Error::Io)?;
-    let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "").replace("----------", "-----\n-----");
+    let text = String::from_utf8_lossy(&bytes).replace(BOM, "").replace("----------", "-----\n-----");
     Ok(text.split(['\n', '\r']).flat_map(|line| line.trim().bytes().chain([b'\n'])).collect())
 }
 
