@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 /// A backup. It exists once this is stored, and names every object that a restore needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -178,7 +178,7 @@ impl Manifest {
     pub fn summary(&self) -> Summary {
         Summary {
             id: self.id.clone(),
-            created: rfc3339(self.created),
+            created: self.created.to_rfc3339(),
             cluster: ClusterId(self.cluster).to_string(),
             account: self.account.clone(),
             streams: self.streams.len() as u64,
@@ -232,16 +232,9 @@ pub(crate) fn stream_of(uid: StreamUid, image: &[u8]) -> Result<Arc<StreamMap>, 
     map.stream(uid).cloned().ok_or_else(|| unreadable("an image lacks its stream"))
 }
 
-/// The last millisecond that RFC 3339 can express.
-const TIME_MAX_MS: u64 = 253_402_300_799_999;
-
-pub(crate) fn rfc3339(time: Timestamp) -> String {
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.as_millis().min(TIME_MAX_MS))).to_string()
-}
-
 /// The id of a backup that began at `time`, such as `20261226T073632.123Z`.
 pub(crate) fn id_at(time: Timestamp) -> String {
-    rfc3339(time).replace(['-', ':'], "")
+    time.to_rfc3339().replace(['-', ':'], "")
 }
 
 /// Whether `text` has the form of an id. Other files in the location are never read or deleted.

@@ -18,7 +18,7 @@ use crate::create::Start;
 use crate::error::{BackupError, failed, survivable, unreadable};
 use crate::job::Job;
 use crate::lock::Lock;
-use crate::manifest::{Manifest, State, rfc3339};
+use crate::manifest::{Manifest, State};
 use crate::upload::Upload;
 use anabranch_catalog::Image;
 use anabranch_types::{AccountId, ClusterId, MapVersion, ShardId, StreamUid, Timestamp};
@@ -179,7 +179,7 @@ impl Upload<'_> {
         let manifest = Manifest { problems, ..manifest };
         self.job.repository.check_objects(&manifest).await?;
         self.job.commit(lock, &manifest, true).await?;
-        let tables_time = tables_from.as_ref().map(|_| rfc3339(origin.coordination));
+        let tables_time = tables_from.as_ref().map(|_| origin.coordination.to_rfc3339());
         Ok(Salvaged { created: self.created(&manifest), shards, tables_from, tables_time, reset_checkpoints })
     }
 }

@@ -3,7 +3,6 @@
 
 use crate::permitted::{PermittedBucket, is_plain};
 use anabranch_types::{AttachmentId, ChannelCompression, ChannelSettings, Counter, S3Bucket, ShardId, Timestamp};
-use std::time::{Duration, UNIX_EPOCH};
 
 /// Source: Amazon S3 user guide, object key names.
 const KEY_BYTES_MAX: usize = 1024;
@@ -12,7 +11,6 @@ const DEAD_LETTER_TEMPLATE: &str = "!{channel-name}/!{channel-id}/!{yyyy}/!{MM}/
 const BACKUP_FOLDERS: [&str; 3] = ["manifests", "objects", "generations"];
 /// They also list the objects whose names start like this.
 const BACKUP_NAMES: [&str; 3] = ["lock-", "pin-", "skipped-"];
-const LAST_SECOND_OF_9999: u64 = 253_402_300_799;
 
 /// The two objects of a range. One without records is not written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -164,6 +162,6 @@ fn split_extension(template: &str) -> (&str, &str) {
 
 /// Such as `2026-12-27T06:05:04Z`.
 pub fn utc(time: Timestamp) -> String {
-    let time = UNIX_EPOCH + Duration::from_secs(time.as_secs().min(LAST_SECOND_OF_9999));
-    humantime::format_rfc3339_seconds(time).to_string()
+    let text = time.to_rfc3339();
+    format!("{}Z", &text[..text.len() - ".000Z".len()])
 }

@@ -150,7 +150,7 @@ impl Converter {
                     JsonSource::Csv(csv) => csv.parse(&text, notes)?,
                     JsonSource::Log(parser) => parser.parse(&text)?,
                     JsonSource::Metadata { metadata, timestamp } => {
-                        let stamp = timestamp.then(|| ("ts", Value::from(rfc3339(now))));
+                        let stamp = timestamp.then(|| ("ts", Value::from(now.to_rfc3339())));
                         stamp.into_iter().chain([("metadata", metadata.clone()), ("data", text.into())]).collect()
                     }
                 };
@@ -182,11 +182,6 @@ fn json_line(fields: Fields<'_>, pretty: bool) -> Vec<u8> {
     let (open, colon, comma, close) = if pretty { ("{\n  ", " : ", ",\n  ", "\n}") } else { ("{", ":", ",", "}") };
     let members: Vec<_> = fields.iter().map(|(name, value)| format!("{}{colon}{value}", Value::from(*name))).collect();
     format!("{open}{}{close}\n", members.join(comma)).into_bytes()
-}
-
-fn rfc3339(time: Timestamp) -> String {
-    humantime::format_rfc3339_millis(std::time::UNIX_EPOCH + std::time::Duration::from_millis(time.as_millis()))
-        .to_string()
 }
 
 #[cfg(test)]

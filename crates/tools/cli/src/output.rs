@@ -1,10 +1,11 @@
 //! Text for people and JSON for programs.
 
 use crate::args::{Listing, ListingFormat};
+use anabranch_types::Timestamp;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 use std::io::{self, Write};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 /// Whether a terminal would act on `c` instead of showing it: a control character, or one that reorders text.
 fn is_unsafe(c: char) -> bool {
@@ -88,8 +89,7 @@ pub(crate) fn facts<const N: usize>(rows: [(&str, String); N]) -> String {
 
 /// RFC 3339 in UTC, with milliseconds.
 pub(crate) fn timestamp(time: SystemTime) -> String {
-    let year_9999 = UNIX_EPOCH + Duration::from_secs(253_402_300_799);
-    humantime::format_rfc3339_millis(time.clamp(UNIX_EPOCH, year_9999)).to_string()
+    Timestamp::from(time).to_rfc3339()
 }
 
 /// A count with its noun, such as `1 shard` or `2 shards`.

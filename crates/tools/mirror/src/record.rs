@@ -1,9 +1,10 @@
 //! A record whose data stays in base64 from the source to the target.
 
+use anabranch_types::Timestamp;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 /// The start of KPL's magic bytes, in base64.
 const AGGREGATE_PREFIX: &[u8] = b"84maw";
@@ -47,10 +48,9 @@ pub(crate) fn order(a: &str, b: &str) -> Ordering {
 }
 
 pub(crate) fn millis(time: SystemTime) -> u64 {
-    time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+    Timestamp::from(time).as_millis()
 }
 
 pub(crate) fn rfc3339(ms: u64) -> String {
-    const YEAR_9999_MS: u64 = 253_370_764_800_000;
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms.min(YEAR_9999_MS))).to_string()
+    Timestamp::from_millis(ms).to_rfc3339()
 }

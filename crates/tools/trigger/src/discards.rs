@@ -5,6 +5,7 @@ use crate::event::{Item, Names, encode, fitting};
 use crate::handler::request_id;
 use crate::metrics;
 use anabranch_client::{Client, Error, ErrorKind, Position, Producer, ProducerConfig, Retry, UserRecord};
+use anabranch_types::Timestamp;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::io::{self, Write};
@@ -125,7 +126,7 @@ impl Discards {
 }
 
 fn text(time: SystemTime) -> String {
-    humantime::format_rfc3339_millis(time).to_string()
+    Timestamp::from(time).to_rfc3339()
 }
 
 async fn store(producer: &Producer, key: &str, document: &Value, items: &[Arc<Item>]) -> Result<(), Error> {

@@ -4,7 +4,7 @@ use super::target::Target;
 use super::{RestoreOptions, use_another};
 use crate::error::{BackupError, failed, survivable};
 use crate::job::Job;
-use crate::manifest::{Manifest, State, rfc3339, stream_of};
+use crate::manifest::{Manifest, State, stream_of};
 use anabranch_catalog::{RESTORE_REMEDY, Stream};
 use anabranch_types::{Counter, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,7 +77,7 @@ impl Job<'_> {
         let location = &self.repository.location;
         if let Some((name, streams)) = found.iter().find(|(_, streams)| streams.len() > 1) {
             let lines = streams.iter().map(|(created, (id, records))| {
-                format!("\n  --id {id} has {records} records of the one created at {}", rfc3339(*created))
+                format!("\n  --id {id} has {records} records of the one created at {}", created.to_rfc3339())
             });
             let (count, lines) = (streams.len(), lines.collect::<String>());
             return failed(format!("the backups at {location} have {count} streams named {name}: choose one{lines}"));

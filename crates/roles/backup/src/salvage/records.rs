@@ -6,7 +6,7 @@ use super::survivors::{Replica, blocking};
 use super::{Origin, Survivors};
 use crate::call::{Call, best_page};
 use crate::error::{BackupError, failed, unreadable};
-use crate::manifest::{Position, rfc3339};
+use crate::manifest::Position;
 use crate::node::Node;
 use crate::refill::split;
 use crate::upload::Upload;
@@ -140,7 +140,7 @@ impl Upload<'_> {
                 stream: stream.stream.name.to_string(),
                 shard_id: shard.id.to_string(),
                 last_sequence_number: last.map(|last| number(last).to_string()),
-                last_arrival: last.map(|last| rfc3339(last.arrival)),
+                last_arrival: last.map(|last| last.arrival.to_rfc3339()),
                 source: if undecryptable.contains(&(uid, shard.id)) { Source::UnknownKey } else { sources[&shard.id] },
             }
         });
