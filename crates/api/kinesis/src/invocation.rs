@@ -20,7 +20,7 @@ pub(crate) fn numbering(call: &Call<'_>) -> Numbering {
         Some(hash) => writer_id(caller, &[id, hash]),
         // Signatures are not verified, so there is no attacker to resist. Two CRCs are ten times as fast as SHA-256.
         None => {
-            let checksums = [crc32fast::hash(&call.body), crc32c::crc32c(&call.body)];
+            let checksums = [crc32fast::hash(&call.body), crc_fast::crc32_iscsi(&call.body)];
             writer_id(caller, &[id, checksums.map(u32::to_be_bytes).as_flattened()])
         }
     })

@@ -187,7 +187,7 @@ impl StateDirs {
 /// The pointer file for `name`: heading, name, and the crc32c of both lines as 8 hex digits.
 fn content(name: &str) -> String {
     let lines = format!("{HEADING}\n{name}\n");
-    format!("{lines}{:08x}\n", crc32c::crc32c(lines.as_bytes()))
+    format!("{lines}{:08x}\n", crc_fast::crc32_iscsi(lines.as_bytes()))
 }
 
 fn failed(action: &'static str, path: &Path, source: io::Error) -> StateDirsError {

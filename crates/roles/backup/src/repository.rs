@@ -219,7 +219,7 @@ impl Repository {
     }
 
     async fn write_as(&self, version: u8, name: String, body: Bytes) -> Result<ObjectRef, BackupError> {
-        let (bytes, checksum) = ((HEADER_BYTES + body.len()) as u64, crc32c::crc32c(&body));
+        let (bytes, checksum) = ((HEADER_BYTES + body.len()) as u64, crc_fast::crc32_iscsi(&body));
         let header = [&MAGIC[..], &[version][..], &checksum.to_be_bytes()[..]].concat();
         let payload = PutPayload::from_iter([Bytes::from(header), body]);
         self.store.puts.put(&Path::from(name.as_str()), payload).await.map_err(|error| self.failed(&error))?;
@@ -259,7 +259,7 @@ impl Repository {
             return Err(self.fault(name, Fault::Version(version)));
         }
         let body = object.slice(HEADER_BYTES..);
-        let checksum = crc32c::crc32c(&body);
+        let checksum = crc_fast::crc32_iscsi(&body);
         if object[..HEADER_BYTES].ends_with(&checksum.to_be_bytes()) {
             Ok((version, checksum, body))
         } else {

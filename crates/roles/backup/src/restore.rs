@@ -75,7 +75,11 @@ fn use_another(error: BackupError) -> BackupError {
 /// have pinned that backup for another reason.
 fn pin_of(id: &str, target: &Target, options: &RestoreOptions) -> String {
     let pin = pin_name(id, target.cluster.id);
-    if options.streams.is_empty() { pin } else { format!("{pin}-{:08x}", crc32c::crc32c(&encode(&options.streams))) }
+    if options.streams.is_empty() {
+        pin
+    } else {
+        format!("{pin}-{:08x}", crc_fast::crc32_iscsi(&encode(&options.streams)))
+    }
 }
 
 impl Job<'_> {

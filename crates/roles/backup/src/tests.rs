@@ -97,7 +97,7 @@ impl Cluster {
         for _ in 0..count {
             state.written += 1;
             let (head, record) = ([1, 0, 0, 1], [&[1, b'k', 0xc0, 1][..], &[state.written as u8; 192]].concat());
-            let checksum = crc32c::crc32c_append(crc32c::crc32c(&head), &record);
+            let checksum = crc_fast::crc32_iscsi(&[&head[..], &record].concat());
             let value = Bytes::from([&head[..], &checksum.to_be_bytes(), &record].concat());
             let arrival = Timestamp::from_millis(START.as_millis() + state.written);
             let chunk = StoredChunk::new(Counter::new(0, state.written, 0), arrival, value).expect("a header");

@@ -217,7 +217,12 @@ impl State {
     /// A checksum of all rows, to compare replicas (I9). It is 0 for the empty state.
     pub fn hash(&self) -> u64 {
         let rows = self.leases.rows().chain(self.requests.rows()).chain(self.tables.rows()).chain(self.channels.rows());
-        u64::from(rows.fold(0, |sum, (key, value)| crc32c::crc32c_append(crc32c::crc32c_append(sum, &key), &value)))
+        let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+        for (key, value) in rows {
+            digest.update(&key);
+            digest.update(&value);
+        }
+        digest.finalize()
     }
 
     /// The log index of the newest entry that was applied here.

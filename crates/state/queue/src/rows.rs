@@ -89,6 +89,8 @@ impl Queues {
         let rows = self.queues.iter().flat_map(|(key, queue)| {
             queue.parts().into_iter().flat_map(move |part| [part.key(*key), queue.row(part).unwrap_or_default()])
         });
-        u64::from(rows.fold(0, |sum, bytes| crc32c::crc32c_append(sum, &bytes)))
+        let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+        rows.for_each(|bytes| digest.update(&bytes));
+        digest.finalize()
     }
 }

@@ -61,7 +61,7 @@ impl Fingerprint {
     /// The fingerprint of the last [`FINGERPRINT_BYTES`] of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
         let bytes = &bytes[bytes.len().saturating_sub(FINGERPRINT_BYTES)..];
-        Fingerprint { len: bytes.len(), crc32c: crc32c::crc32c(bytes) }
+        Fingerprint { len: bytes.len(), crc32c: crc_fast::crc32_iscsi(bytes) }
     }
 
     /// Whether `bytes` starts with the range that this fingerprint was taken from.

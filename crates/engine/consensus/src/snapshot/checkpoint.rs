@@ -138,7 +138,7 @@ fn checksummed(path: &Path, name: String, is_wanted: &dyn Fn() -> bool) -> io::R
             return Ok(ManifestFile { name, bytes, piece_crcs });
         }
         bytes += read as u64;
-        piece_crcs.push(crc32c::crc32c(&piece));
+        piece_crcs.push(crc_fast::crc32_iscsi(&piece));
     }
 }
 
@@ -169,7 +169,7 @@ mod tests {
         .expect("created");
         assert_eq!(Manifest::decode(&copy.manifest_bytes).expect("own"), (copy.manifest.clone(), copy.id));
         assert_eq!(copy.manifest.files.iter().map(|file| file.bytes).collect::<Vec<_>>(), [0, PIECE_BYTES + 10]);
-        assert_eq!(copy.manifest.files[1].crc(), crc32c::crc32c(&long));
+        assert_eq!(copy.manifest.files[1].crc(), crc_fast::crc32_iscsi(&long));
         assert_eq!(copy.read(Part::File(1), PIECE_BYTES, 10).expect("there"), [5; 10].as_slice());
         assert_eq!(copy.read(Part::Manifest, 0, 1).expect("there"), [1].as_slice());
         for (part, offset) in [(Part::File(1), PIECE_BYTES + 10), (Part::File(2), 0), (Part::Manifest, u64::MAX)] {

@@ -73,9 +73,10 @@ impl ManifestFile {
 
     /// crc32c of the whole file.
     pub(crate) fn crc(&self) -> u32 {
-        self.piece_crcs.iter().enumerate().fold(0, |whole, (number, piece_crc)| {
+        self.piece_crcs.iter().enumerate().fold(0_u32, |whole, (number, piece_crc)| {
             let (_, bytes) = self.piece(number);
-            crc32c::crc32c_combine(whole, *piece_crc, usize::try_from(bytes).expect("a piece fits memory"))
+            crc_fast::checksum_combine(crc_fast::CrcAlgorithm::Crc32Iscsi, whole.into(), (*piece_crc).into(), bytes)
+                as u32
         })
     }
 }
@@ -118,7 +119,7 @@ impl Manifest {
         if let Some(summary) = &self.summary {
             out.put_slice(summary);
         }
-        let crc = crc32c::crc32c(&out);
+        let crc = crc_fast::crc32_iscsi(&out);
         out.put_u32_le(crc);
         out.freeze()
     }
@@ -135,7 +136,7 @@ impl Manifest {
         let body_bytes = bytes.len().checked_sub(4).ok_or(TRUNCATED)?;
         let (mut body, mut end) = (bytes.slice(1..body_bytes.max(1)), bytes.slice(body_bytes..));
         let manifest_crc = end.get_u32_le();
-        if crc32c::crc32c(&bytes[..body_bytes]) != manifest_crc {
+        if crc_fast::crc32_iscsi(&bytes[..body_bytes]) != manifest_crc {
             return Err(ManifestError::Malformed("the checksum does not match"));
         }
         let group = GroupId(body.try_get_u32_le().map_err(|_| TRUNCATED)?);

@@ -38,7 +38,7 @@ pub(crate) fn decode_page_fetch(mut bytes: Bytes) -> Result<(Envelope, PageFetch
 
 pub(crate) fn page_response(page: &[u8]) -> Bytes {
     let mut out = response_head(KIND_PAGE_FETCH);
-    out.put_u32_le(crc32c::crc32c(page));
+    out.put_u32_le(crc_fast::crc32_iscsi(page));
     out.put_slice(page);
     out.freeze()
 }
@@ -47,7 +47,7 @@ pub(crate) fn page_response(page: &[u8]) -> Bytes {
 pub(crate) fn decode_page_response(mut bytes: Bytes) -> Result<Option<Bytes>, MessageError> {
     take_version_and_kind(&mut bytes, KIND_PAGE_FETCH)?;
     let crc = bytes.try_get_u32_le().map_err(|_| TRUNCATED)?;
-    Ok((crc == crc32c::crc32c(&bytes)).then_some(bytes))
+    Ok((crc == crc_fast::crc32_iscsi(&bytes)).then_some(bytes))
 }
 
 #[cfg(test)]

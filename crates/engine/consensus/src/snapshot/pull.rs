@@ -198,7 +198,8 @@ impl Puller {
         let request = fetch(self.envelope(), &Fetch { id: self.offer.id, part, offset, bytes: wanted });
         let verify = move |response: Bytes| -> Result<Option<Bytes>, MessageError> {
             let content = decode_fetch_response(response)?;
-            let is_intact = content.len() as u64 == bytes && crc.is_none_or(|crc| crc == crc32c::crc32c(&content));
+            let is_intact =
+                content.len() as u64 == bytes && crc.is_none_or(|crc| crc == crc_fast::crc32_iscsi(&content));
             Ok(is_intact.then_some(content))
         };
         self.fetch_verified(request, verify).await

@@ -97,7 +97,7 @@ impl Staging {
             let (offset, bytes) = file.piece(number);
             let piece = &mut buffer[..bytes as usize];
             match there.read_exact_at(piece, offset) {
-                Ok(()) if crc32c::crc32c(piece) == *crc => there.write_all_at(piece, offset)?,
+                Ok(()) if crc_fast::crc32_iscsi(piece) == *crc => there.write_all_at(piece, offset)?,
                 Ok(()) => return Ok(number),
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(number),
                 Err(error) => return Err(error),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     fn manifest() -> Manifest {
-        let piece_crcs = content().chunks(PIECE_BYTES as usize).map(crc32c::crc32c).collect();
+        let piece_crcs = content().chunks(PIECE_BYTES as usize).map(crc_fast::crc32_iscsi).collect();
         let file = ManifestFile { name: "a.sst".to_owned(), bytes: content().len() as u64, piece_crcs };
         let applied = AppliedState { last: Some(LogId { term: 1, index: 5 }), membership: None };
         Manifest { group: GroupId(1), origin: ReplicaId(1), applied, files: vec![file], summary: None }

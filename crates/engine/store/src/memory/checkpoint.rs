@@ -36,7 +36,7 @@ pub(super) fn write(state: &State, dir: &Path) -> Result<(), StoreError> {
         file.put_u32(bucket);
         put_entries(&mut file, TAG_BUCKET_ENTRY, state.family(Family::Bucket(bucket))?);
     }
-    let checksum = crc32c::crc32c(&file);
+    let checksum = crc_fast::crc32_iscsi(&file);
     file.put_u32(checksum);
     save(dir, &file).map_err(|error| StoreError::Engine { operation: "checkpoint", reason: error.to_string() })
 }
@@ -74,7 +74,7 @@ pub(super) fn read(dir: &Path) -> Result<State, OpenError> {
     if found > FORMAT_VERSION {
         return Err(OpenError::NewerFormat { dir: dir.to_path_buf(), found, supported: FORMAT_VERSION });
     }
-    if crc32c::crc32c(&body) != content.slice(content.len() - 4..).get_u32() {
+    if crc_fast::crc32_iscsi(&body) != content.slice(content.len() - 4..).get_u32() {
         return Err(corrupt("memory checkpoint fails its checksum"));
     }
     parse(rest).ok_or_else(|| corrupt("memory checkpoint cannot be decoded"))

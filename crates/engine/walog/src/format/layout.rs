@@ -37,13 +37,14 @@ pub(crate) struct Checksummer {
 
 impl Checksummer {
     pub(crate) fn new(salt: u64, segment: u64) -> Self {
-        Self { base: crc32c::crc32c_append(crc32c::crc32c(&salt.to_le_bytes()), &segment.to_le_bytes()) }
+        Self { base: crc_fast::crc32_iscsi([salt, segment].map(u64::to_le_bytes).as_flattened()) }
     }
 
     pub(crate) fn crc(self, position: u64, bytes: &[u8]) -> u32 {
         // The state of a CRC-32C is its inverted value.
-        let state = !crc32c::crc32c_append(self.base, &position.to_le_bytes());
+        let state = !self.base;
         let mut digest = crc_fast::Digest::new_with_init_state(crc_fast::CrcAlgorithm::Crc32Iscsi, state.into());
+        digest.update(&position.to_le_bytes());
         digest.update(bytes);
         digest.finalize() as u32
     }
@@ -66,4 +67,16 @@ pub(crate) fn u32_at(bytes: &[u8], at: usize) -> u32 {
 
 pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from(u32_at(bytes, at)) | u64::from(u32_at(bytes, at + 4)) << 32
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checksum_is_the_crc32c_of_salt_segment_position_and_bytes() {
+        let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(5_000).collect();
+        let checksums = [0, 9, 5_000].map(|length| Checksummer::new(7, 3).crc(4_096, &bytes[..length]));
+        assert_eq!(checksums, [0x2283_a002, 0xb6c7_21d6, 0x9df5_26db]);
+    }
 }

@@ -43,7 +43,7 @@ impl SegmentHeader {
         copy[24..32].copy_from_slice(&self.salt.to_le_bytes());
         copy[32..40].copy_from_slice(&self.segment_bytes.to_le_bytes());
         copy[40..48].copy_from_slice(&self.first_batch.to_le_bytes());
-        let crc = crc32c::crc32c(&copy[12..]);
+        let crc = crc_fast::crc32_iscsi(&copy[12..]);
         copy[8..12].copy_from_slice(&crc.to_le_bytes());
         let mut block = vec![0u8; BLOCK_BYTES as usize];
         block[..HEADER_BYTES].copy_from_slice(&copy);
@@ -61,7 +61,7 @@ impl SegmentHeader {
 
     fn decode_copy(block: &[u8], at: usize, number: u64) -> Result<Self, HeaderFault> {
         let copy = block.get(at..at + HEADER_BYTES).ok_or(HeaderFault::Unreadable)?;
-        if &copy[..8] != MAGIC || crc32c::crc32c(&copy[12..]) != u32_at(copy, 8) {
+        if &copy[..8] != MAGIC || crc_fast::crc32_iscsi(&copy[12..]) != u32_at(copy, 8) {
             return Err(HeaderFault::Unreadable);
         }
         let format = u16_at(copy, 12);
@@ -167,7 +167,7 @@ mod tests {
     fn a_newer_format_is_reported_with_its_version() {
         let mut block = HEADER.encode();
         block[12] = 9;
-        let crc = crc32c::crc32c(&block[12..HEADER_BYTES]);
+        let crc = crc_fast::crc32_iscsi(&block[12..HEADER_BYTES]);
         block[8..12].copy_from_slice(&crc.to_le_bytes());
         assert_eq!(SegmentHeader::decode(&block, 7), Err(HeaderFault::NewerFormat(9)));
     }

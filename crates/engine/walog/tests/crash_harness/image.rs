@@ -65,7 +65,6 @@ impl Hit {
 struct Segment {
     path: PathBuf,
     bytes: Vec<u8>,
-    crc_base: u32,
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
@@ -89,15 +88,14 @@ impl Segment {
     /// The segment and the ordinal of its first batch.
     fn read(path: &Path) -> Option<(Self, u64)> {
         let bytes = disk::read(path).ok()?;
-        let sound = bytes.get(..8)? == b"ANABRLOG" && crc32c::crc32c(&bytes[12..48]) == u32_at(&bytes, 8);
-        let crc_base = crc32c::crc32c_append(crc32c::crc32c(&bytes[24..32]), &bytes[16..24]);
+        let sound = bytes.get(..8)? == b"ANABRLOG" && crc_fast::crc32_iscsi(&bytes[12..48]) == u32_at(&bytes, 8);
         let first_batch = u64_at(&bytes, 40);
-        sound.then(|| (Self { path: path.to_owned(), bytes, crc_base }, first_batch))
+        sound.then(|| (Self { path: path.to_owned(), bytes }, first_batch))
     }
 
     /// The checksum of `covered`, which belongs to the structure at `at`.
     fn crc(&self, at: usize, covered: &[u8]) -> u32 {
-        crc32c::crc32c_append(crc32c::crc32c_append(self.crc_base, &(at as u64).to_le_bytes()), covered)
+        crc_fast::crc32_iscsi(&[&self.bytes[24..32], &self.bytes[16..24], &(at as u64).to_le_bytes(), covered].concat())
     }
 
     /// Ordinal and length of the batch whose header is at `at`.

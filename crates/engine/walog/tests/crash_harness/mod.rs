@@ -321,7 +321,8 @@ impl World {
             let log = walog.group(*id);
             let found = Held::of(&log)?;
             for entry in found.entries.values() {
-                self.report.digest = crc32c::crc32c_append(self.report.digest, &entry.body);
+                self.report.digest =
+                    crc_fast::crc32_iscsi(&[&self.report.digest.to_le_bytes()[..], &entry.body[..]].concat());
             }
             let committed = log.state().committed;
             if committed > model.committed {

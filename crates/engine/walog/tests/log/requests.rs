@@ -252,7 +252,7 @@ fn a_newer_format_is_rejected_with_both_versions() {
     let path = dir.path().join("segment-0000000000000001.log");
     let mut bytes = std::fs::read(&path).expect("read");
     bytes[12] = 7;
-    let crc = crc32c::crc32c(&bytes[12..48]);
+    let crc = crc_fast::crc32_iscsi(&bytes[12..48]);
     bytes[8..12].copy_from_slice(&crc.to_le_bytes());
     std::fs::write(&path, bytes).expect("write");
     let error = Walog::open(Arc::new(StdFs), dir.path(), options()).expect_err("newer");

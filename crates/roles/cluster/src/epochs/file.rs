@@ -59,7 +59,7 @@ impl Table {
             copy.put_u64(pair.remembered);
         }
         copy.resize(COPY_BYTES, 0);
-        let checksum = crc32c::crc32c(&copy[CHECKSUM_BYTES..]);
+        let checksum = crc_fast::crc32_iscsi(&copy[CHECKSUM_BYTES..]);
         copy[..CHECKSUM_BYTES].copy_from_slice(&checksum.to_be_bytes());
         copy
     }
@@ -71,7 +71,7 @@ impl Table {
     fn decode(copy: &[u8; COPY_BYTES], incarnation: Incarnation) -> Result<Option<Table>, u8> {
         let mut rest = copy.as_slice();
         let checksum = rest.get_u32();
-        if checksum != crc32c::crc32c(rest) {
+        if checksum != crc_fast::crc32_iscsi(rest) {
             return Ok(None);
         }
         let version = rest.get_u8();

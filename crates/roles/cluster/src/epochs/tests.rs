@@ -162,7 +162,7 @@ fn the_file_holds_a_bounded_number_of_peers_and_a_single_node_has_none() {
 fn a_newer_format_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let rest = vec![VERSION + 1; COPY_BYTES - 4];
-    let checksum = crc32c::crc32c(&rest).to_be_bytes();
+    let checksum = crc_fast::crc32_iscsi(&rest).to_be_bytes();
     std::fs::write(dir.path().join(EPOCHS_FILE), [checksum.as_slice(), rest.as_slice()].concat()).unwrap();
     assert!(matches!(open(dir.path(), 1), Err(EpochError::NewerFormat { found: 2, .. })));
 }

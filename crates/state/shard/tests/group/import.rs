@@ -82,7 +82,7 @@ fn a_truncated_import_is_rejected() {
 fn a_chunk_with_a_valid_checksum_and_too_few_records_fails_verification() {
     let verify = |count: u8| {
         let (head, record) = ([1, 0, 0, count], [1, b'k', 1, b'v']);
-        let checksum = crc32c::crc32c(&[head, record].concat()).to_be_bytes();
+        let checksum = crc_fast::crc32_iscsi(&[head, record].concat()).to_be_bytes();
         let value = Bytes::from([head, checksum, record].concat());
         StoredChunk::new(Counter::new(0, 9, 1), Timestamp::EPOCH, value).expect("a header").verify()
     };

@@ -36,7 +36,7 @@ impl Section {
 
     /// A checksum of the options that are not taken yet.
     pub fn checksum(&self) -> u32 {
-        crc32c::crc32c(Value::Object(self.options.clone()).to_string().as_bytes())
+        crc_fast::crc32_iscsi(Value::Object(self.options.clone()).to_string().as_bytes())
     }
 
     pub fn raw(&mut self, key: &str) -> Option<Value> {

@@ -38,7 +38,7 @@ pub fn applied(bytes: &[u8]) {
 /// A snapshot manifest with a valid checksum, from the disk or a peer.
 pub fn manifest(bytes: &[u8]) {
     let mut manifest = bytes.to_vec();
-    manifest.extend(crc32c::crc32c(bytes).to_le_bytes());
+    manifest.extend(crc_fast::crc32_iscsi(bytes).to_le_bytes());
     let manifest = Bytes::from(manifest);
     assert!(fuzzing::manifest(&manifest).is_none_or(|again| again == manifest));
 }

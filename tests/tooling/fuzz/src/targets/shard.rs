@@ -60,7 +60,7 @@ pub fn chunk(bytes: &[u8]) {
 /// Writes the checksum as docs/internals/formats/shard.md specifies it.
 fn seal(value: &mut [u8]) {
     if value.len() >= 8 {
-        let checksum = crc32c::crc32c_append(crc32c::crc32c(&value[..4]), &value[8..]);
+        let checksum = crc_fast::crc32_iscsi(&[&value[..4], &value[8..]].concat());
         value[4..8].copy_from_slice(&checksum.to_be_bytes());
     }
 }

@@ -26,7 +26,7 @@ prop_compose! {
 
 /// Appends the matching checksum to `bytes`.
 fn with_crc(mut bytes: Vec<u8>) -> Bytes {
-    let crc = crc32c::crc32c(&bytes);
+    let crc = crc_fast::crc32_iscsi(&bytes);
     bytes.extend_from_slice(&crc.to_le_bytes());
     bytes.into()
 }
@@ -61,9 +61,9 @@ proptest! {
         let mut whole = vec![7; PIECE_BYTES as usize - first.len()];
         whole.splice(0..0, first);
         whole.extend_from_slice(&second);
-        let piece_crcs = whole.chunks(PIECE_BYTES as usize).map(crc32c::crc32c).collect();
+        let piece_crcs = whole.chunks(PIECE_BYTES as usize).map(crc_fast::crc32_iscsi).collect();
         let file = ManifestFile { name: "whole".to_owned(), bytes: whole.len() as u64, piece_crcs };
-        prop_assert_eq!(file.crc(), crc32c::crc32c(&whole));
+        prop_assert_eq!(file.crc(), crc_fast::crc32_iscsi(&whole));
     }
 }
 

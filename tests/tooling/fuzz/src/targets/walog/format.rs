@@ -24,7 +24,7 @@ impl Header {
         for field in [self.number, self.salt, self.segment_bytes, self.first_batch] {
             copy.extend(field.to_le_bytes());
         }
-        let crc = crc32c::crc32c(&copy[12..]);
+        let crc = crc_fast::crc32_iscsi(&copy[12..]);
         copy[8..12].copy_from_slice(&crc.to_le_bytes());
         let mut block = vec![0; BLOCK_BYTES];
         for (wanted, at) in copies.into_iter().zip([0, SECOND_HEADER]) {
@@ -94,10 +94,8 @@ pub struct SegmentWriter {
 
 impl SegmentWriter {
     fn crc(&self, position: usize, bytes: &[u8]) -> [u8; 4] {
-        let mut crc = crc32c::crc32c(&self.salt.to_le_bytes());
-        for part in [&self.number.to_le_bytes()[..], &(position as u64).to_le_bytes(), bytes] {
-            crc = crc32c::crc32c_append(crc, part);
-        }
+        let prefix = [self.salt, self.number, position as u64].map(u64::to_le_bytes);
+        let crc = crc_fast::crc32_iscsi(&[prefix.as_flattened(), bytes].concat());
         crc.to_le_bytes()
     }
 
