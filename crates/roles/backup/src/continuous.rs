@@ -4,19 +4,21 @@
 //! the next one lacks. Each backup adds a small segment per active stream. Those are merged by exporting their records
 //! again, which needs no reads from the location.
 
+mod succession;
+
 use crate::create::{CreateOptions, Created};
 use crate::error::BackupError;
 use crate::job::Job;
 use crate::lock::Lock;
-use crate::manifest::{Manifest, Records, Streams, uploader_of};
+use crate::manifest::{Records, Streams, uploader_of};
 use crate::node::Node;
 use crate::prune::{Garbage, is_pinned};
 use crate::repository::MANIFESTS;
 use crate::upload::Upload;
 use anabranch_types::StreamUid;
-use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
+use succession::{Backup, New, Old};
 
 /// The time between the backups that are kept. Their segments are all merged, so they hold on to no small ones.
 const KEPT_INTERVAL: Duration = Duration::from_secs(3_600);
@@ -50,7 +52,8 @@ impl Merges {
         let settled = self.settled.get(&uid)?;
         let newest = settled.segments.iter().filter_map(|segment| uploader_of(&segment.object.name)).max();
         let new = records.segments.iter().rev().take_while(|segment| uploader_of(&segment.object.name) > newest);
-        let (count, bytes) = new.fold((0, 0), |(count, bytes), segment| (count + 1, bytes + segment.object.bytes));
+        let count = new.clone().count() as u64;
+        let bytes: u64 = new.map(|segment| segment.object.bytes).sum();
         if bytes < segment_bytes && !self.is_forced {
             return None;
         }
@@ -64,10 +67,9 @@ impl Merges {
 
 /// The newest backup of the series, as the next one needs it.
 struct Previous {
-    manifest: Manifest,
-    retentions: BTreeMap<StreamUid, Duration>,
+    backup: Backup,
     merges: Merges,
-    /// The newest backup that is not replaced. No other backup uses an object that a later one uploaded.
+    /// See [`Old::kept`].
     kept: String,
     garbage: Garbage,
 }
@@ -90,22 +92,29 @@ impl Job<'_> {
     pub async fn create_every(
         &self,
         node: &dyn Node,
-        (interval, mut options): (Duration, CreateOptions),
+        interval: Duration,
+        mut options: CreateOptions,
         done: &dyn Fn(&Created),
     ) -> Result<Infallible, BackupError> {
-        let (mut previous, mut has_succeeded, mut series) = (None, false, Series::default());
+        let mut previous = None;
+        let mut has_succeeded = false;
+        let mut series = Series::default();
         loop {
             let started = self.env.clock.monotonic();
             self.postpone_progress();
             let round = async |lock: &Lock<'_>| {
-                let (created, mut newest) = self.round(node, lock, (previous.take(), &mut series), options).await?;
+                let (created, mut newest) = self.round(node, lock, previous.take(), &mut series, options).await?;
                 done(&created);
                 // The rest can wait, so that a merge does not delay the next backup.
                 self.delete_objects(lock, &mut newest.garbage, started + interval / 2).await?;
                 Ok(newest)
             };
             match self.locked(round).await {
-                Ok(newest) => (previous, has_succeeded, options.take_over) = (Some(newest), true, false),
+                Ok(newest) => {
+                    previous = Some(newest);
+                    has_succeeded = true;
+                    options.take_over = false;
+                }
                 Err(error @ BackupError::NotOwner(_)) => return Err(error),
                 Err(error) if !has_succeeded => return Err(error),
                 Err(error) => (self.report)(&format!("ERROR: backup failed, and will be tried again: {error}")),
@@ -120,11 +129,14 @@ impl Job<'_> {
         &self,
         node: &dyn Node,
         lock: &Lock<'_>,
-        (previous, series): (Option<Previous>, &mut Series),
+        previous: Option<Previous>,
+        series: &mut Series,
         options: CreateOptions,
     ) -> Result<(Created, Previous), BackupError> {
-        let (now, start) = (self.env.clock.monotonic(), self.start(node, lock).await?);
-        let is_interleaved = previous.as_ref().is_some_and(|previous| start.ids.last() > Some(&previous.manifest.id));
+        let now = self.env.clock.monotonic();
+        let start = self.start(node, lock).await?;
+        let is_interleaved =
+            previous.as_ref().is_some_and(|previous| start.ids.last() > Some(&previous.backup.manifest.id));
         series.interleaved = if is_interleaved { series.interleaved + 1 } else { 0 };
         if series.interleaved == INTERLEAVED_MAX {
             let location = &self.repository.location;
@@ -132,11 +144,12 @@ impl Job<'_> {
         }
         // Another command may have added or deleted backups, and the endpoint may lead to another cluster.
         let mut previous = previous.filter(|previous| {
-            start.ids.last() == Some(&previous.manifest.id) && previous.manifest.cluster == start.cluster.id
+            let manifest = &previous.backup.manifest;
+            start.ids.last() == Some(&manifest.id) && manifest.cluster == start.cluster.id
         });
         let is_kept = previous.is_none() || now >= series.prune_at;
         let base = match &previous {
-            Some(previous) => previous.manifest.streams.clone(),
+            Some(previous) => previous.backup.manifest.streams.clone(),
             None => self.base(&start, options.take_over).await?,
         };
         let settled = previous.as_mut().map(|previous| std::mem::take(&mut previous.merges.settled));
@@ -151,47 +164,32 @@ impl Job<'_> {
         self.record_backup(node, &manifest).await;
 
         let mut created = upload.created(&manifest);
-        let Upload { objects: mut replaced, retentions, has_diverged, .. } = upload;
+        let Upload { objects, retentions, has_diverged, .. } = upload;
         if has_diverged {
             self.pin_lost_records(&start).await?;
         }
-        let (mut kept, mut garbage) = (String::new(), Garbage::new());
-        if let Some(previous) = previous {
-            let (old, has_more) = (&previous.manifest, has_diverged || previous.has_more_than(&manifest, &retentions));
-            if has_more || old.id == previous.kept || is_pinned(lock, &old.id) {
-                kept.clone_from(&old.id);
-            } else {
-                self.repository.delete(&format!("{MANIFESTS}/{}", old.id)).await?;
-                replaced.extend(old.objects().cloned());
-                kept = previous.kept;
-            }
-            garbage = previous.garbage;
+        let backup = Backup { manifest, retentions };
+        let old = previous.as_ref().map(|previous| previous.as_old(lock));
+        let new = New { backup: &backup, uploaded: &objects, has_diverged, is_kept };
+        let succession = succession::decide(old.as_ref(), &new);
+        if let Some(id) = succession.replaced {
+            self.repository.delete(&format!("{MANIFESTS}/{id}")).await?;
         }
-        replaced.retain(|object| uploader_of(&object.name) > Some(kept.as_str()));
-        let used: BTreeSet<&str> = manifest.objects().map(|object| object.name.as_str()).collect();
-        let unused = replaced.into_iter().filter(|object| !used.contains(object.name.as_str()));
-        garbage.extend(unused.map(|object| (object.name, object.bytes)));
-        if is_kept {
-            kept.clone_from(&manifest.id);
-        }
+        let mut garbage = previous.map(|previous| previous.garbage).unwrap_or_default();
+        garbage.extend(succession.garbage);
         if now >= series.prune_at && !has_diverged {
-            let (deleted, unused) = self.prune_own(lock, manifest.cluster, options.keep).await?;
+            let (deleted, unused) = self.prune_own(lock, backup.manifest.cluster, options.keep).await?;
             garbage.extend(unused);
-            (created.deleted, series.prune_at) = (deleted, now + KEPT_INTERVAL);
+            created.deleted = deleted;
+            series.prune_at = now + KEPT_INTERVAL;
         }
-        merges.settled.retain(|uid, _| manifest.streams.contains_key(uid));
-        Ok((created, Previous { manifest, retentions, merges, kept, garbage }))
+        merges.settled.retain(|uid, _| backup.manifest.streams.contains_key(uid));
+        Ok((created, Previous { backup, merges, kept: succession.kept, garbage }))
     }
 }
 
 impl Previous {
-    /// Whether a stream, table or consumer group was deleted, or a retention period shortened. That may be a mistake,
-    /// and this backup is then the way back. The last backup without gaps stays too.
-    fn has_more_than(&self, next: &Manifest, retentions: &BTreeMap<StreamUid, Duration>) -> bool {
-        let is_reduced = |uid| !next.streams.contains_key(uid) || retentions.get(uid) < self.retentions.get(uid);
-        self.manifest.streams.keys().any(is_reduced)
-            || next.has_gaps() && !self.manifest.has_gaps()
-            || next.tables < self.manifest.tables
-            || next.consumer_groups < self.manifest.consumer_groups
+    fn as_old(&self, lock: &Lock<'_>) -> Old<'_> {
+        Old { backup: &self.backup, kept: &self.kept, is_pinned: is_pinned(lock, &self.backup.manifest.id) }
     }
 }

@@ -33,7 +33,7 @@ async fn run(
             between(round, created).await;
         }
     };
-    let backups = job.create_every(source, (INTERVAL, CreateOptions::default()), &done);
+    let backups = job.create_every(source, INTERVAL, CreateOptions::default(), &done);
     if let Either::Left((Err(error), _)) = select(pin!(backups), pin!(watch)).await {
         panic!("{error}");
     }
@@ -112,7 +112,7 @@ async fn the_older_of_two_series_ends_and_neither_pushes_out_the_history() {
     let first = place.create(&source, 0).await.expect("a backup").backup.id;
     let series = async |delay| {
         place.env.sleep(delay).await;
-        place.job().create_every(&source, (INTERVAL, CreateOptions { keep, take_over: false }), &|_| ()).await
+        place.job().create_every(&source, INTERVAL, CreateOptions { keep, take_over: false }, &|_| ()).await
     };
     let (older, newer) = (pin!(series(Duration::ZERO)), pin!(series(INTERVAL / 2)));
     let Either::Left((ended, newer)) = select(older, newer).await else { panic!("the newer series has ended") };

@@ -210,7 +210,7 @@ async fn execute(
                     note(&format!("ERROR: {}", text::GAPS_REMEDY));
                 }
             };
-            match job.create_every(&node, (interval, options), &done).await? {}
+            match job.create_every(&node, interval, options, &done).await? {}
         }
         BackupCommand::Salvage { data_dir, take_over, .. } => salvage::run(job, &data_dir, take_over, client).await,
         BackupCommand::Verify { id, .. } => {
