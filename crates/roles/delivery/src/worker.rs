@@ -19,9 +19,21 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// For each shard, when its last step began and the pause after that. `None` stands for the channel's freshness.
-type Schedule = BTreeMap<ShardId, (Duration, Option<Duration>)>;
-type Outcome = (ShardEpoch, Result<bool, Stop>);
+type Schedule = BTreeMap<ShardId, LastStep>;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LastStep {
+    /// When it began, or when it failed.
+    at: Duration,
+    /// The time until the next step. `None` stands for the channel's freshness.
+    pause: Option<Duration>,
+}
+
+struct Outcome {
+    shard: ShardEpoch,
+    /// Whether more records are waiting.
+    result: Result<bool, Stop>,
+}
 
 /// The permits for the steps of all channels on this node.
 pub(crate) struct Slots {
@@ -40,7 +52,8 @@ struct Worker {
 
 pub(crate) async fn run(delivery: Arc<Delivery>, slots: Arc<Slots>, key: ChannelKey) {
     let worker = Worker { delivery, slots, key, buckets: Buckets::default(), failed: Mutex::default() };
-    let (env, mut schedule) = (&worker.delivery.env, Schedule::new());
+    let env = &worker.delivery.env;
+    let mut schedule = Schedule::new();
     let work = async {
         let mut standby = Standby::default();
         loop {
@@ -65,7 +78,8 @@ impl Worker {
     /// This node's shards that need a step, starting with the one that has waited longest. Adopted ones come last.
     fn due(&self, schedule: &mut Schedule, adopted: &mut BTreeSet<ShardId>) -> Vec<ShardId> {
         let Delivery { node, gateway, env, .. } = &*self.delivery;
-        let (map, now) = (Arc::clone(&gateway.view().load().map), env.clock.monotonic());
+        let map = Arc::clone(&gateway.view().load().map);
+        let now = env.clock.monotonic();
         let Some(channel) = gateway.channel(&map, self.key) else { return Vec::new() };
         let nodes = self.gateways(&map);
         let Some(place) = nodes.iter().position(|other| other == node) else { return Vec::new() };
@@ -76,7 +90,7 @@ impl Worker {
         schedule.retain(|shard, _| is_served(shard) && channel.map.shard(*shard).is_some());
         let usual = channel.settings().freshness.saturating_sub(UPLOAD_MARGIN);
         let is_due =
-            |shard: &ShardId| schedule.get(shard).is_none_or(|(last, pause)| now >= *last + pause.unwrap_or(usual));
+            |shard: &ShardId| schedule.get(shard).is_none_or(|last| now >= last.at + last.pause.unwrap_or(usual));
         let mut due: Vec<_> =
             channel.map.shards().iter().map(|shard| shard.id).filter(is_served).filter(is_due).collect();
         due.sort_by_key(|shard| (adopted.contains(shard), schedule.get(shard).copied()));
@@ -97,29 +111,33 @@ impl Worker {
         adopted: &mut BTreeSet<ShardId>,
     ) -> Result<(), ApiError> {
         let Delivery { gateway, env, .. } = &*self.delivery;
-        let (began, mut progress) = (env.clock.monotonic(), gateway.channel_progress(self.key).await?);
+        let began = env.clock.monotonic();
+        let mut progress = gateway.channel_progress(self.key).await?;
         // An older catalog could list a shard whose cursor is already deleted.
         let map = gateway.newest_map().await?;
         let Some(channel) = gateway.channel(&map, self.key) else { return Ok(()) };
-        let (mut due, mut steps, mut store_fails) = (due.into_iter(), FuturesUnordered::new(), false);
+        let mut due = due.into_iter();
+        let mut steps = FuturesUnordered::new();
+        let mut store_fails = false;
         loop {
             while !store_fails && steps.len() < STEPS_AT_ONCE {
                 let Some(id) = due.next() else { break };
                 let Some(shard) = channel.map.shard(id) else { continue };
                 let is_shown = progress.failure.as_ref().is_some_and(|(shown, _)| *shown == shard.epoch());
                 let stored = progress.cursors.get(&shard.epoch()).copied();
-                steps.push(self.step(&channel, shard, stored, is_shown && !adopted.contains(&id)));
+                let clears = is_shown && !adopted.contains(&id);
+                steps.push(self.step(&channel, shard, stored, clears));
             }
-            let Some((shard, result)) = steps.next().await else { break };
+            let Some(Outcome { shard, result }) = steps.next().await else { break };
             store_fails |= matches!(result, Err(Stop::Store(_)));
-            let next = match result {
-                Ok(has_more) => (began, has_more.then_some(Duration::ZERO)),
-                Err(_) => (env.clock.monotonic(), Some(RETRY_PAUSE)),
+            let last = match result {
+                Ok(has_more) => LastStep { at: began, pause: has_more.then_some(Duration::ZERO) },
+                Err(_) => LastStep { at: env.clock.monotonic(), pause: Some(RETRY_PAUSE) },
             };
-            schedule.insert(shard.shard, next);
+            schedule.insert(shard.shard, last);
             // Only a shard's own gateway reports, so that the status names the node to repair.
             if !adopted.contains(&shard.shard) {
-                self.report(&channel, (shard, result), &mut progress.failure).await?;
+                self.report(&channel, shard, result, &mut progress.failure).await?;
             } else if !matches!(result, Ok(true) | Err(Stop::Stale)) {
                 adopted.remove(&shard.shard);
                 schedule.remove(&shard.shard);
@@ -143,7 +161,8 @@ impl Worker {
         let mut result = step.take(stored.is_some()).await;
         drop(slot);
         if result == Err(Stop::Costly) {
-            let _slots = (self.slots.costly.acquire().await, self.slots.all.acquire().await);
+            let _costly_slot = self.slots.costly.acquire().await;
+            let _slot = self.slots.all.acquire().await;
             step.invalid_parts_max = u64::MAX;
             result = step.take(true).await;
         }
@@ -151,14 +170,15 @@ impl Worker {
             let _slot = self.slots.all.acquire().await;
             result = io.repeat_failed().await.and(result);
         }
-        (shard.epoch(), result)
+        Outcome { shard: shard.epoch(), result }
     }
 
     /// The status shows the first shard that failed until that one recovers, so an outage causes few writes.
     async fn report(
         &self,
         channel: &ChannelHandle,
-        (shard, result): Outcome,
+        shard: ShardEpoch,
+        result: Result<bool, Stop>,
         shown: &mut Option<(ShardEpoch, String)>,
     ) -> Result<(), ApiError> {
         let failure = match result {

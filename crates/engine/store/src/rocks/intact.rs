@@ -32,8 +32,8 @@ impl RocksStore {
         visit: &mut FoundVisitor<'_>,
     ) -> Result<(), StoreError> {
         let mut next = from.to_vec();
-        let (family, order) = (Family::Bucket(bucket), Direction::Ascending);
-        if self.scan_range(family, from, &series.end, order, &mut advancing(&mut next, visit)).is_ok() {
+        let family = Family::Bucket(bucket);
+        if self.scan_range(family, from, &series.end, Direction::Ascending, &mut advancing(&mut next, visit)).is_ok() {
             return Ok(());
         }
         // Every iterator includes the memtables, through which held writes may pass. Reads of files must end before those.
@@ -92,23 +92,31 @@ fn version(db: &Db, family: &Handle<'_>) -> Option<u64> {
 
 impl<'a> Runs<'a> {
     fn of(store: &'a RocksStore, bucket: u32, series_start: &'a [u8]) -> Result<Self, StoreError> {
-        let list = |family: Handle<'a>, name: &str| (version(&store.db, &family), files_of(&store.db, name), family);
         let column = || store.state.lock().column(Family::Bucket(bucket));
         // A removed column family has no files in the list, so the bucket must still have it afterwards.
-        let (version, tables, family) = loop {
+        loop {
             let before = column()?;
-            let listed = store.db.cf_handle(&before.name()).map(|family| list(family, &before.name()));
+            let runs = Runs::list(&store.db, &before.name(), series_start);
             if column()? == before {
-                break listed.ok_or(StoreError::UnknownBucket { bucket })?;
+                return runs.ok_or(StoreError::UnknownBucket { bucket });
             }
-        };
-        let (mut files, mut count, mut previous) = (BTreeMap::from([(REWRITTEN_FILE, 0)]), 0, 0);
-        for (level, origins) in tables {
-            count += usize::from(level == 0 || level != previous);
-            previous = level;
+        }
+    }
+
+    /// `None` if the column family does not exist.
+    fn list(db: &'a Db, name: &str, series_start: &'a [u8]) -> Option<Self> {
+        let family = db.cf_handle(name)?;
+        // The version is read first, so that it shows any change during the listing.
+        let version = version(db, &family);
+        let mut files = BTreeMap::from([(REWRITTEN_FILE, 0)]);
+        let mut count = 0;
+        let mut previous_level = 0;
+        for (level, origins) in files_of(db, name) {
+            count += usize::from(level == 0 || level != previous_level);
+            previous_level = level;
             files.extend(origins.map(|origin| (origin, count - 1)));
         }
-        Ok(Runs { db: &store.db, family, version, files, count, series_start })
+        Some(Runs { db, family, version, files, count, series_start })
     }
 
     /// Reads `runs` together, and halves them until a corrupt block is in a run of its own.
@@ -119,7 +127,10 @@ impl<'a> Runs<'a> {
         to: &[u8],
         visit: &mut FoundVisitor<'_>,
     ) -> Result<(), Stop> {
-        let (mut from, mut blocks, mut first_end) = (next.clone(), 0, 0);
+        let mut from = next.clone();
+        // The consecutive corrupt blocks so far, and the key at which the first of them ends.
+        let mut blocks = 0;
+        let mut first_end = 0;
         while !runs.is_empty() {
             let Some(reason) = self.read(runs.clone(), &from[..]..to, &mut advancing(next, visit))? else { break };
             if runs.len() > 1 {
@@ -128,7 +139,8 @@ impl<'a> Runs<'a> {
                 return self.walk(middle..runs.end, next, to, visit);
             }
             if *next > from {
-                (from, blocks) = (next.clone(), 0);
+                from.clone_from(next);
+                blocks = 0;
             } else if blocks == 0 && self.has_entry_below(runs.end..self.count, next)? {
                 // This run's part of the series ends before that newer entry.
                 break;
@@ -159,13 +171,16 @@ impl<'a> Runs<'a> {
     /// block, so the search stops at intact blocks between two corrupt ones.
     fn end_of_block(&self, run: &Range<usize>, keys: Range<&[u8]>, reason: &str) -> Result<Option<u128>, Stop> {
         let number = |key: &[u8]| u128::from_be_bytes(std::array::from_fn(|at| key.get(at).copied().unwrap_or(0)));
-        let (mut low, mut high, mut end) = (number(keys.start), number(keys.end), None);
+        let mut low = number(keys.start);
+        let mut high = number(keys.end);
+        let mut end = None;
         while high.saturating_sub(low) > 1 {
             let middle = low.midpoint(high);
             if self.seek(run, middle, keys.end)?.as_deref() == Some(reason) {
                 low = middle;
             } else {
-                (high, end) = (middle, Some(middle));
+                high = middle;
+                end = Some(middle);
             }
         }
         Ok(end)
