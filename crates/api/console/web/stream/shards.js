@@ -52,7 +52,7 @@ function ShardLimits({ stream }) {
   if (typeof data === 'string') return data === 'off' ? 'Off for this stream' : "The nodes' default";
   return html`<p>Write ${byteRate(data.writeBytes)}, ${plural(data.writeRecords, 'record')}/s</p>
     <p>Read ${byteRate(data.readBytes)}, ${plural(data.readCalls, 'call')}/s</p>
-    <p>Fan-out ${byteRate(data.consumerReadBytes)} per consumer</p>`;
+    <p>Read ${byteRate(data.consumerReadBytes)} per fan-out consumer or consumer group</p>`;
 }
 
 /** @param {{ summary: Summary }} props */

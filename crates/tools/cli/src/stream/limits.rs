@@ -36,13 +36,13 @@ struct RateArgs {
     /// Records that a shard accepts per second.
     #[arg(long, value_name = "N")]
     write_records: Option<NonZeroU64>,
-    /// Bytes that a shard serves per second, shared by all readers without enhanced fan-out.
+    /// Bytes that a shard serves per second, shared by GetRecords and gRPC Follow.
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     read_bytes: Option<NonZeroU64>,
     /// GetRecords calls that a shard serves per second.
     #[arg(long, value_name = "N")]
     read_calls: Option<NonZeroU64>,
-    /// Bytes that a shard serves per second to each enhanced fan-out consumer.
+    /// Bytes that a shard serves per second to each enhanced fan-out consumer, and to each consumer group.
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     consumer_read_bytes: Option<NonZeroU64>,
 }
