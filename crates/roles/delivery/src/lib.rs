@@ -13,6 +13,8 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
+pub use limits::MEMORY_BYTES;
+
 use anabranch_catalog::ShardMap;
 use anabranch_channel::ChannelKey;
 use anabranch_gateway::Gateway;

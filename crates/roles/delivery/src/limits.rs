@@ -1,5 +1,6 @@
 //! The bounds and intervals of delivery.
 
+use anabranch_types::limits::RECORD_BYTES_MAX;
 use std::time::Duration;
 
 /// The steps that a node takes at a time, across all channels. Only a step holds records, so this bounds the memory.
@@ -11,6 +12,9 @@ pub(crate) const INVALID_PARTS_MAX: u64 = 10_000;
 pub(crate) const OBJECT_BYTES: usize = 8 << 20;
 /// The same for the size of its records before compression.
 pub(crate) const RANGE_BYTES: usize = 64 << 20;
+/// The memory of a gateway's steps. Each holds its objects, the record that ends them, and one read, which is at most
+/// one record of the largest size.
+pub const MEMORY_BYTES: u64 = STEPS_AT_ONCE as u64 * (OBJECT_BYTES as u64 + 2 * RECORD_BYTES_MAX);
 /// How often a worker looks for shards that are due.
 pub(crate) const TICK: Duration = Duration::from_millis(500);
 /// A shard is due this long before its freshness ends, which leaves time for the upload.

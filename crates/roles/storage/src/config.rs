@@ -13,6 +13,27 @@ use tokio::sync::Semaphore;
 
 /// More concurrent scans do not help: a scan either uses a CPU or waits for the single disk.
 const SCANS_MAX: usize = 8;
+/// A node holds as many receipts as this number of full groups.
+pub(crate) const FULL_RECEIPT_GROUPS_MAX: u64 = 2;
+
+/// The most memory that the storage role holds in addition to the node's budget.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StorageAllowances {
+    pub table_bytes: u64,
+    pub receipt_bytes: u64,
+    pub queue_bytes: u64,
+}
+
+impl StorageAllowances {
+    /// The bounds that [`StorageOptions::set_memory_budget`] sets, and the fixed one of the tables.
+    pub fn of_budget(budget_bytes: u64) -> Self {
+        StorageAllowances {
+            table_bytes: anabranch_coordination::memory::TOTAL_BYTES,
+            receipt_bytes: ReceiptLimits::of_budget(budget_bytes).bytes_max * FULL_RECEIPT_GROUPS_MAX,
+            queue_bytes: QueueMemory::of_budget(budget_bytes).bytes_max(),
+        }
+    }
+}
 
 #[derive(Debug, Clone)]
 pub struct StorageOptions {

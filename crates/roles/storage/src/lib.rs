@@ -33,7 +33,7 @@ mod storage;
 mod usage;
 
 pub use backup::contents::Contents;
-pub use config::StorageOptions;
+pub use config::{StorageAllowances, StorageOptions};
 pub use error::{HostError, OpenError};
 pub use hosted_group::{HostParts, HostedGroup};
 pub use hosting::{FilesError, Hosting, HostingError, ReplicaFiles, ReplicaLost, initial_members};

@@ -62,9 +62,10 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
          listen          {}\n\
          peer address    {peer}\n\
          credentials     {credentials}\n\
-         memory budget   {} MiB\n",
+         memory budget   {} MiB\n\n{}",
         config.listen,
         config.memory.budget_bytes >> 20,
+        config.memory.table(config.roles, Environment::of_process().memory_limit_bytes),
     ))
 }
 

@@ -173,6 +173,7 @@ pub fn server_variables() -> Vec<String> {
 impl FileConfig {
     fn into_node_config(self, overrides: ConfigOverrides) -> Result<NodeConfig, Violation> {
         let defaults = TelemetryConfig::default();
+        let roles = overrides.roles.unwrap_or(self.roles);
         Ok(NodeConfig {
             data_dir: DataDirChoice::Kept(self.data_dir),
             listen: self.listen,
@@ -193,7 +194,7 @@ impl FileConfig {
             peer_tls: self.cluster.tls.clone(),
             key_file: self.encryption.key_file.map_or(KeyFileChoice::None, KeyFileChoice::Given),
             zone: self.cluster.zone,
-            roles: overrides.roles.unwrap_or(self.roles),
+            roles,
             name: self.cluster.name.unwrap_or_else(super::default_name),
             rejoin_when_removed: self.cluster.rejoin_when_removed,
             account: self.account,
@@ -216,7 +217,7 @@ impl FileConfig {
             streams: Vec::new(),
             log: self.log,
             storage: self.storage,
-            memory: self.memory.resolve(overrides.environment.memory_limit_bytes)?,
+            memory: self.memory.resolve(roles, overrides.environment.memory_limit_bytes)?,
             telemetry: TelemetryConfig {
                 log_filter: self.telemetry.log_filter.unwrap_or(defaults.log_filter),
                 log_format: self.telemetry.log_format.unwrap_or(defaults.log_format),

@@ -1,17 +1,19 @@
-//! The `[memory]` table. A budget that is not set follows the memory limit of the process.
+//! The `[memory]` table. A budget that is not set is the largest with which all allowances fit the memory limit.
 
 use super::{MIB, MemoryConfig, Violation};
+use anabranch_catalog::{NodeRole, NodeRoles};
+use anabranch_storage::StorageAllowances;
 use serde::Deserialize;
 
 /// The smallest budget that fits the largest request (docs/internals/adr/0008-memory.md).
 pub(super) const BUDGET_BYTES_MIN: u64 = 176 * MIB;
 /// The largest budget that is derived from a limit. The rest serves better as page cache.
 const DERIVED_BUDGET_BYTES_MAX: u64 = 4_096 * MIB;
-/// Memory outside the budget and the block cache: 64 MiB each for the program and CloudWatch metrics, and 144 MiB for
-/// full tables with their costliest requests (crates/state/coordination/tests/memory.rs).
-const OVERHEAD_BYTES: u64 = 272 * MIB;
-/// A limit that is short by no more than this only causes a warning. It suffices while the tables are small.
-const SHORTAGE_BYTES_MAX: u64 = 80 * MIB;
+/// The binary, its threads and the catalog. It is an estimate, which nothing enforces.
+const PROGRAM_BYTES: u64 = 64 * MIB;
+/// A limit fails the start only if it lacks this much in addition to the budget and the block cache. A larger one can
+/// suffice, because few nodes fill every allowance. Raising this would stop deployed nodes.
+const START_BYTES_MIN: u64 = 192 * MIB;
 
 /// The table as it is deserialized.
 #[derive(Deserialize, Default)]
@@ -22,15 +24,22 @@ pub(super) struct MemoryFile {
     block_cache_bytes: Option<u64>,
 }
 
+/// The most memory that one part of a node holds.
+struct Allowance {
+    name: &'static str,
+    bytes: u64,
+}
+
 impl MemoryFile {
     /// Fills in the omitted keys for a process that may use `limit` bytes.
     ///
     /// # Errors
-    /// The budget is omitted, and the smallest one does not fit in `limit`.
-    pub(super) fn resolve(&self, limit: Option<u64>) -> Result<MemoryConfig, Violation> {
-        let memory = self.fitted(limit);
-        let is_far_too_small = memory.excess(limit.map(|limit| limit.saturating_add(SHORTAGE_BYTES_MAX))).is_some();
-        match memory.excess(limit) {
+    /// The budget is omitted, and `limit` is far too small for the smallest one.
+    pub(super) fn resolve(&self, roles: NodeRoles, limit: Option<u64>) -> Result<MemoryConfig, Violation> {
+        let memory = self.fitted(roles, limit);
+        let start_bytes = memory.budget_bytes.saturating_add(memory.block_cache_bytes).saturating_add(START_BYTES_MIN);
+        let is_far_too_small = limit.is_some_and(|limit| limit < start_bytes);
+        match memory.excess(roles, limit) {
             Some(excess) if self.budget_bytes.is_none() && is_far_too_small => {
                 Err(Violation { key: "memory", element: 0, rule: format!("{excess}. Raise the limit").into() })
             }
@@ -38,18 +47,27 @@ impl MemoryFile {
         }
     }
 
-    fn fitted(&self, limit: Option<u64>) -> MemoryConfig {
+    fn fitted(&self, roles: NodeRoles, limit: Option<u64>) -> MemoryConfig {
+        let budget_bytes = self.budget_bytes.or_else(|| Some(self.derived_budget(roles, limit?)));
+        self.with_budget(budget_bytes.unwrap_or(MemoryConfig::default().budget_bytes))
+    }
+
+    /// The largest budget with which the allowances fit `limit`, or else the smallest valid one.
+    fn derived_budget(&self, roles: NodeRoles, limit: u64) -> u64 {
+        let least = BUDGET_BYTES_MIN.max(self.memtable_bytes.unwrap_or(0).saturating_mul(4));
+        // The page cache counts towards the limit too, so the budget and the block cache take at most half of it.
+        let most = (limit / 2).saturating_sub(self.with_budget(least).block_cache_bytes).min(DERIVED_BUDGET_BYTES_MAX);
+        let mut candidates = (least..=most).rev().step_by(MIB as usize);
+        candidates.find(|budget| self.with_budget(*budget).total_bytes(roles) <= limit).unwrap_or(least)
+    }
+
+    fn with_budget(&self, budget_bytes: u64) -> MemoryConfig {
         let defaults = MemoryConfig::default();
-        let block_cache_bytes = self.block_cache_bytes.unwrap_or(defaults.block_cache_bytes);
-        // Half of the limit remains for the overhead and for the page cache, which counts towards the limit.
-        let derived = |limit: u64| {
-            let least = BUDGET_BYTES_MIN.max(self.memtable_bytes.unwrap_or(0).saturating_mul(4));
-            let half = (limit / 2).min(limit.saturating_sub(OVERHEAD_BYTES));
-            half.saturating_sub(block_cache_bytes).min(DERIVED_BUDGET_BYTES_MAX).max(least)
-        };
-        let budget_bytes = self.budget_bytes.or(limit.map(derived)).unwrap_or(defaults.budget_bytes);
-        let memtable_bytes = self.memtable_bytes.unwrap_or(defaults.memtable_bytes.min(budget_bytes / 4));
-        MemoryConfig { budget_bytes, memtable_bytes, block_cache_bytes }
+        MemoryConfig {
+            budget_bytes,
+            memtable_bytes: self.memtable_bytes.unwrap_or(defaults.memtable_bytes.min(budget_bytes / 4)),
+            block_cache_bytes: self.block_cache_bytes.unwrap_or(defaults.block_cache_bytes),
+        }
     }
 }
 
@@ -57,54 +75,61 @@ impl MemoryConfig {
     /// Returns the defaults, lowered as far as possible if they do not suit `limit`. For development nodes, which
     /// often share one limit.
     pub fn default_within(limit: Option<u64>) -> Self {
-        let (fitted, defaults) = (MemoryFile::default().fitted(limit), MemoryConfig::default());
+        let fitted = MemoryFile::default().fitted(NodeRoles::ALL, limit);
+        let defaults = MemoryConfig::default();
         if fitted.budget_bytes < defaults.budget_bytes { fitted } else { defaults }
     }
 
-    /// Describes the shortage if these settings do not fit in `limit`.
-    pub(super) fn excess(&self, limit: Option<u64>) -> Option<String> {
-        let needed = self.budget_bytes.saturating_add(self.block_cache_bytes).saturating_add(OVERHEAD_BYTES);
-        let limit = limit.filter(|limit| *limit < needed)? / MIB;
-        let [needed, budget, cache, overhead] =
-            [needed, self.budget_bytes, self.block_cache_bytes, OVERHEAD_BYTES].map(|bytes| bytes.div_ceil(MIB));
+    /// Everything for which a node sets memory aside. A new allowance outside the budget needs a row here.
+    fn allowances(&self, roles: NodeRoles) -> Vec<Allowance> {
+        let mut allowances = vec![
+            Allowance { name: "budget", bytes: self.budget_bytes },
+            Allowance { name: "block cache", bytes: self.block_cache_bytes },
+            Allowance { name: "program", bytes: PROGRAM_BYTES },
+            Allowance { name: "CloudWatch metrics", bytes: anabranch_metric_store::limits::MEMORY_BYTES as u64 },
+        ];
+        if roles.has(NodeRole::Storage) {
+            let storage = StorageAllowances::of_budget(self.budget_bytes);
+            allowances.push(Allowance { name: "tables", bytes: storage.table_bytes });
+            allowances.push(Allowance { name: "receipts", bytes: storage.receipt_bytes });
+            allowances.push(Allowance { name: "queues", bytes: storage.queue_bytes });
+        }
+        if roles.has(NodeRole::Gateway) {
+            allowances.push(Allowance { name: "channels", bytes: anabranch_delivery::MEMORY_BYTES });
+        }
+        allowances
+    }
+
+    fn total_bytes(&self, roles: NodeRoles) -> u64 {
+        self.allowances(roles).iter().fold(0, |total, allowance| total.saturating_add(allowance.bytes))
+    }
+
+    /// Lists the allowances, their total and `limit`, for `anabranch config check`.
+    pub fn table(&self, roles: NodeRoles, limit: Option<u64>) -> String {
+        let row = |name: &str, mib: &str| format!("{name:<18}  {mib:>6}\n");
+        let mut table = row("allowance", "MiB");
+        for allowance in self.allowances(roles) {
+            table += &row(allowance.name, &allowance.bytes.div_ceil(MIB).to_string());
+        }
+        table += &row("total", &self.total_bytes(roles).div_ceil(MIB).to_string());
+        table += &row("memory limit", &limit.map_or("none".to_owned(), |limit| (limit / MIB).to_string()));
+        table
+    }
+
+    /// Describes the shortage if the allowances do not fit in `limit`.
+    pub(super) fn excess(&self, roles: NodeRoles, limit: Option<u64>) -> Option<String> {
+        let needed = self.total_bytes(roles);
+        let limit = limit.filter(|limit| *limit < needed)?;
+        let part = |allowance: &Allowance| format!("{} {}", allowance.name, allowance.bytes.div_ceil(MIB));
+        let parts: Vec<_> = self.allowances(roles).iter().map(part).collect();
         Some(format!(
-            "the memory limit of this container or cgroup is {limit} MiB, but the node needs {needed} MiB: {budget} \
-             MiB of budget, {cache} MiB of block cache, and {overhead} MiB for the program, tables and metrics"
+            "the memory limit of this container or cgroup is {} MiB, but the node needs {} MiB ({})",
+            limit / MIB,
+            needed.div_ceil(MIB),
+            parts.join(", ")
         ))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Returns the budget and the memtable size in MiB.
-    fn resolved(file: &MemoryFile, limit_mib: u64) -> Result<(u64, u64), String> {
-        let memory = file.resolve(Some(limit_mib * MIB)).map_err(|violation| violation.rule.into_owned())?;
-        Ok((memory.budget_bytes / MIB, memory.memtable_bytes / MIB))
-    }
-
-    #[test]
-    fn an_omitted_budget_follows_the_limit() {
-        let file = MemoryFile::default();
-        assert_eq!(file.resolve(None).ok(), Some(MemoryConfig::default()));
-        let budgets = [432, 512, 1_024, 65_536].map(|limit| resolved(&file, limit));
-        assert_eq!(budgets, [Ok((176, 44)), Ok((176, 44)), Ok((448, 96)), Ok((4_096, 96))]);
-        let memtable = MemoryFile { memtable_bytes: Some(96 * MIB), ..file };
-        assert_eq!(resolved(&memtable, 700), Ok((384, 96)));
-    }
-
-    #[test]
-    fn a_small_limit_is_an_error_unless_the_budget_is_set() {
-        let error = resolved(&MemoryFile::default(), 256).expect_err("too small");
-        assert!(error.contains("is 256 MiB, but the node needs 512 MiB"), "{error}");
-        let set = MemoryFile { budget_bytes: Some(256 * MIB), ..MemoryFile::default() };
-        assert_eq!(resolved(&set, 256), Ok((256, 64)));
-    }
-
-    #[test]
-    fn a_development_node_only_lowers_its_budget() {
-        let budget = |limit_mib: u64| MemoryConfig::default_within(Some(limit_mib * MIB)).budget_bytes / MIB;
-        assert_eq!([256, 512, 8_192].map(budget), [176, 176, 384]);
-    }
-}
+mod tests;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 impl NodeConfig {
     /// Returns one line for each doubtful setting. None of them stops a start.
     pub fn warnings(&self, environment: &Environment) -> Vec<String> {
-        let excess = self.memory.excess(environment.memory_limit_bytes);
+        let excess = self.memory.excess(self.roles, environment.memory_limit_bytes);
         let others = [
             excess.map(|excess| format!("{excess}. The kernel may kill the node under load")),
             self.secret.as_ref().and_then(|secret| secret.warning()).map(str::to_owned),

@@ -43,7 +43,8 @@ pub(super) struct MemoryShares {
 impl MemoryShares {
     /// Divides the budget of `config`.
     pub fn of(config: &NodeConfig) -> Self {
-        let (budget, memtable_bytes) = (config.memory.budget_bytes, config.memory.memtable_bytes);
+        let budget = config.memory.budget_bytes;
+        let memtable_bytes = config.memory.memtable_bytes;
         let log_cache_bytes = budget / CACHE_DIVISOR;
         let fits_log = InFlight::bytes_for_segments(config.log.segment_bytes);
         let in_flight_bytes = fits_log.min(u32::try_from(budget / IN_FLIGHT_DIVISOR).unwrap_or(u32::MAX));

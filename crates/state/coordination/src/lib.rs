@@ -7,6 +7,7 @@
 //!
 //! Start reading at [`Command`], then [`State`].
 
+pub mod memory;
 mod message;
 mod requests;
 mod snapshot_row;

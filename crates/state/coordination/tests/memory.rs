@@ -1,8 +1,6 @@
 //! Measures the state and its costliest requests with a counting allocator.
-//!
-//! A node sets 144 MiB aside for them: 80 for full tables, 8 for client tokens, 20 for the replies that deduplicate
-//! retries, and 36 for one entry or two queries.
 
+use anabranch_coordination::memory::{REPLIES_BYTES, TABLES_BYTES, TOKENS_BYTES, WORK_BYTES};
 use anabranch_coordination::{Entry, EntryVersion, Executed, Reply, Request, State, decode, encode};
 use anabranch_table::limits::*;
 use anabranch_table::*;
@@ -10,8 +8,7 @@ use anabranch_types::Timestamp;
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-const MIB: isize = 1 << 20;
-const WORK_BYTES_MAX: isize = 36 * MIB;
+const WORK_BYTES_MAX: isize = WORK_BYTES as isize;
 
 thread_local! {
     /// The bytes that this thread holds, and their peak.
@@ -143,7 +140,7 @@ fn the_quota_bounds_the_memory_of_many_tables_with_many_indexes() {
         // The size that the allocator rounds up the most.
         (1..).find(|number| run(&mut tables, put("0", *number, Value::String("x".repeat(262_150)))).is_err())
     });
-    assert!(held <= 80 * MIB, "{held}");
+    assert!(held <= TABLES_BYTES as isize, "{held}");
 }
 
 #[test]
@@ -155,7 +152,7 @@ fn tokens_and_replies_stay_within_their_shares() {
             run(&mut tables, Command::TransactWrite { writes: Vec::new(), token }).unwrap();
         }
     });
-    assert!(held <= 8 * MIB && tables.rows().count() == MAX_TOKENS, "{held}");
+    assert!(held <= TOKENS_BYTES as isize && tables.rows().count() == MAX_TOKENS, "{held}");
 
     let mut state = State::default();
     let ((), held, _) = measured(|| {
@@ -163,7 +160,7 @@ fn tokens_and_replies_stay_within_their_shares() {
             apply(&mut state, vec![Command::BatchWrite(Vec::new()); 64]);
         }
     });
-    assert!(held <= 20 * MIB, "{held}");
+    assert!(held <= REPLIES_BYTES as isize, "{held}");
 }
 
 #[test]

@@ -13,6 +13,8 @@ pub const SERIES_MAX: usize = 5_000;
 pub const CLIENT_TABLE_BYTES: usize = 32 << 20;
 /// The memory of the table of streams, and of that of shards.
 pub const KINESIS_TABLE_BYTES: usize = 16 << 20;
+/// The memory of all three tables.
+pub const MEMORY_BYTES: usize = CLIENT_TABLE_BYTES + 2 * KINESIS_TABLE_BYTES;
 /// Dimensions of a metric. Source: AWS API model.
 pub const DIMENSIONS_MAX: usize = 30;
 /// Characters of a namespace, metric name or dimension name. Source: AWS API model.

@@ -1,6 +1,6 @@
 //! Divides the node's memory for receipts (I13) among its groups, and exports each group's window.
 
-use crate::config::StorageOptions;
+use crate::config::{FULL_RECEIPT_GROUPS_MAX, StorageOptions};
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use anabranch_catalog::IDEMPOTENCE_LEVEL;
@@ -12,8 +12,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// A node holds as many receipts as this number of full groups.
-const FULL_GROUPS_MAX: u64 = 2;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Sets the limit that each group's next puts carry. Runs until the node stops.
@@ -52,7 +50,7 @@ fn export(host: &HostedGroup, window_max: Duration) -> Option<u64> {
 /// stream does not shorten the window of a quiet group.
 fn fair_limit(mut sizes: Vec<u64>, group_max: u64) -> u64 {
     sizes.sort_unstable();
-    let mut left = group_max.saturating_mul(FULL_GROUPS_MAX);
+    let mut left = group_max.saturating_mul(FULL_RECEIPT_GROUPS_MAX);
     for (size, groups_left) in sizes.iter().zip((1..=sizes.len() as u64).rev()) {
         let share = left / groups_left;
         if *size >= share || groups_left == 1 {

@@ -26,6 +26,11 @@ impl QueueMemory {
         QueueMemory { group_max, counts: Mutex::default() }
     }
 
+    /// The memory of all groups together.
+    pub(crate) fn bytes_max(&self) -> u64 {
+        self.group_max as u64 * RECORD_BYTES * FULL_GROUPS_MAX as u64
+    }
+
     /// Call it periodically for every replica, and with 0 when one ends.
     pub(crate) fn report(&self, group: GroupId, count: usize) {
         match count {
