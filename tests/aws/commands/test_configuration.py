@@ -92,6 +92,19 @@ def the_example_creates_a_cluster_only_on_request(run, member, tmp_path):
     assert (checked.returncode, checked.stderr) == (0, "") and "(node 1 of cluster " in checked.stdout
 
 
+def config_check_lists_the_memory_allowances_of_the_roles(run):
+    def allowances(*options):
+        checked = run("config", "check", *options, **MINIMAL, ANABRANCH_SERVER_MEMORY_BUDGET_BYTES=str(256 << 20))
+        summary, table = checked.stdout.split("\n\n")
+        assert summary.endswith("\nmemory budget   256 MiB")
+        return {name: int(mib) for name, mib in (row.rsplit(maxsplit=1) for row in table.splitlines()[1:-1])}
+
+    full = allowances()
+    assert (full["budget"], full["receipts"], full["queues"]) == (256, 64, 64)
+    assert full.pop("total") == sum(full.values())
+    assert full.keys() - allowances("--roles", "metadata").keys() == {"tables", "receipts", "queues", "channels"}
+
+
 @pytest.mark.parametrize(
     ("variables", "message"),
     [
