@@ -80,12 +80,14 @@ fn an_immediate_restart_from_an_older_state_leaves_no_gap() {
     for_seeds(4, async |seed| {
         let mut scenario = Scenario::new(seed, Vendor::Anabranch).await;
         scenario.has_equal_records = false;
+        // The state can name a partly throttled batch whose rest was then sent under another invocation id.
+        // Resending that batch repeats records, and a later start can take the duplicates for foreign records.
+        scenario.allow_foreign_records = true;
         for _ in 0..KILLS {
             scenario.follow_until_killed().await;
             scenario.age_state();
         }
         scenario.catch_up().await.unwrap();
-        // The state can name a partly throttled batch whose rest was then sent under another invocation id.
         let mut seen = HashSet::new();
         let duplicates = scenario.target.kinesis().stream().remove_records(|record| !seen.insert(record.clone()));
         println!("{duplicates} duplicates");
