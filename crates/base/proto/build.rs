@@ -32,5 +32,19 @@ fn main() -> Result<(), Box<dyn Error>> {
     let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("cargo sets OUT_DIR")?);
     std::fs::write(out.join("public.bin"), compiler.encode_file_descriptor_set())?;
     generator().compile_fds(compiler.file_descriptor_set())?;
+    let path = out.join("anabranch.v1.rs");
+    let code = std::fs::read_to_string(&path)?;
+    std::fs::write(&path, with_default_body(code, "reset_kcl_application")?)?;
     Ok(())
+}
+
+/// Gives a method of a server trait a default body. The client exports these traits, so a new required method would
+/// break released programs. tonic's own default stubs would remove the associated types of streaming methods.
+fn with_default_body(mut code: String, method: &str) -> Result<String, String> {
+    let missing = || format!("no server trait declares {method}");
+    // Unlike the client's method of this name, the trait's has no `pub`.
+    let start = code.find(&format!("  async fn {method}(")).ok_or_else(missing)?;
+    let end = start + code[start..].find(';').ok_or_else(missing)?;
+    code.replace_range(end..=end, r#" { Err(tonic::Status::unimplemented("this server lacks the method")) }"#);
+    Ok(code)
 }
