@@ -1,12 +1,21 @@
 """Fixtures of the tests in chaos."""
 
+import contextlib
 import warnings
 
 import chaos
 import places
 import pytest
+import slow_network
 
 NODES = 3
+
+
+@pytest.fixture(autouse=True)
+def network_namespace():
+    """Starts before the other fixtures, so that the nodes and the proxy of a slow network run inside it."""
+    with slow_network.namespace() if slow_network.IS_ENABLED else contextlib.nullcontext():
+        yield
 
 
 @pytest.fixture

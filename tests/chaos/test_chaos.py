@@ -22,6 +22,7 @@ import history as histories
 import leftovers
 import operators
 import owner as owners
+import slow_network
 import subscriber
 from chaos import SECONDS, SEED
 from probe import Probe
@@ -174,7 +175,9 @@ def clients_see_what_they_were_promised_in_chaos(start_at_places, tmp_path):
     groups = {int(shard.split("-")[1]): group for shard, group in groups.items()}
     history = histories.History(tmp_path / "history.jsonl")
     writers = [histories.Writer(history, cluster, STREAM, nth, SEED) for nth in range(WRITERS)]
-    harm = chaos.Chaos(cluster, sorted(set(groups.values())), lacking)
+    network = slow_network.SlowNetwork(cluster, SEED) if slow_network.IS_ENABLED else None
+    kinds = [kind for kind in chaos.KINDS if not (network and kind.name in slow_network.REPLACED_FAULTS)]
+    harm = chaos.Chaos(cluster, sorted(set(groups.values())), lacking, kinds)
     resharder = histories.Resharder(history, cluster, STREAM, SHARDS - 2, SHARDS + 2, SEED)
     owner, consumer = owners.Owner(cluster, STREAM, SEED, SECONDS), _consumer(cluster)
     racers = Racers(history, cluster, SEED)
@@ -188,6 +191,7 @@ def clients_see_what_they_were_promised_in_chaos(start_at_places, tmp_path):
     readers = [functools.partial(reads, number=nth) for nth in range(FOLLOWERS)]
     paced = [(RESHARD_EVERY_SECONDS, resharder.step), (CHANGE_EVERY_SECONDS, owner.step), (RACE_EVERY_SECONDS, racers.step)]
     paced += _probing(history, cluster, harm)
+    paced += [(slow_network.STEP_SECONDS, network.step)] if network else []
     began, ended, followers = _write_and_read_in_chaos([*readers, listens], writers, paced, harm)
     cluster.wait_settled()
     calm_since = time.monotonic()
@@ -197,6 +201,8 @@ def clients_see_what_they_were_promised_in_chaos(start_at_places, tmp_path):
     clusters.wait_until(lambda: _summary(cluster)["StreamStatus"] == "ACTIVE", f"{STREAM} to be ACTIVE", SERVES_SECONDS_MAX)
     owner.change_once_more(lambda: _summary(cluster), calm_since)
     racers.delete_all()
+    # The cluster has recovered on the slow network. Reading everything three times there would take too long.
+    network_rows = network.end() if network else []
     groups = {int(shard.split("-")[1]): group for shard, group in cluster.shard_groups(STREAM).items()}
     with ThreadPoolExecutor(FINAL_READERS) as pool:
         for follower in followers:
@@ -207,7 +213,7 @@ def clients_see_what_they_were_promised_in_chaos(start_at_places, tmp_path):
             list(pool.map(lambda reader: reader.to_tip(), readers))
     history.close()
     judged = history.judged()
-    rows = harm.rows()
+    rows = harm.rows() + network_rows
     rows += [("reshards", resharder.begun), ("shards in the end", len(groups)), ("settings changed", owner.made)]
     served = availability.Availability(history.stored_calls, harm.spans, began, ended)
     rows += served.rows()
