@@ -51,14 +51,28 @@ class Proxy:
         """Undoes all that was done."""
         self.tell("heal", ALL, ALL)
 
-    def carried(self):
-        """How many bytes it has carried: each way between two doors at the least, all in all, and of those by or to
-        somebody who could not be told."""
+    def shape(self, sender=ALL, receiver=ALL, round_trip_ms=0, mbit_per_second=None):
+        """Gives each matching link half of the round trip, and a bandwidth that its connections share."""
+        rate = [f"rate={int(mbit_per_second * 1e6 / 8)}"] if mbit_per_second else []
+        self.tell("set", sender, receiver, f"delay={round_trip_ms // 2}", *rate)
+
+    def bytes_by_link(self):
+        """The bytes delivered so far, by sender and receiver."""
         told = self.tell("show")
         carried = {}
         for way in told.split(", ") if told else []:
             ends, _, count = way.split(" ")
             carried[tuple(ends.split(">"))] = int(count.removeprefix("bytes="))
+        return carried
+
+    def received(self, receiver=ALL):
+        """The bytes delivered so far to one node, or to all."""
+        return sum(count for (_, end), count in self.bytes_by_link().items() if receiver in (ALL, end))
+
+    def carried(self):
+        """How many bytes it has carried: each way between two doors at the least, all in all, and of those by or to
+        somebody who could not be told."""
+        carried = self.bytes_by_link()
         ways = [(one, other) for one in self.doors for other in self.doors if one != other]
         strange = sum(count for ends, count in carried.items() if UNKNOWN in ends)
         return min(carried.get(way, 0) for way in ways), sum(carried.values()), strange

@@ -10,7 +10,8 @@
 //! show                                              print the traffic of each link
 //! ```
 //!
-//! FROM and TO are node names, or `*` for all. A link is one direction, so cutting both takes two commands.
+//! FROM and TO are node names, or `*` for all. A link is one direction, so cutting both takes two commands. Its
+//! connections take turns for its rate, which is in bytes per second.
 
 use crate::link::Pace;
 use std::net::SocketAddr;

@@ -2,8 +2,19 @@
 
 use crate::link::Link;
 use crate::pump::{self, Broken};
+use std::io;
 use std::net::SocketAddr;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
+
+/// Loopback would buffer megabytes, and hide a slow link from the sender.
+const RECEIVE_BUFFER_BYTES: u32 = 64 << 10;
+
+/// A socket for the address family of `address`.
+pub fn socket(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
+    Ok(socket)
+}
 
 /// Both ends of the connection must be reset.
 struct Reset;
@@ -38,7 +49,7 @@ impl Connection<'_> {
     async fn carry(&self, ends: &mut Ends, address: SocketAddr, seed: u64) -> Result<(), Reset> {
         // The SYN needs the outbound link, and the SYN-ACK needs the return link.
         self.out.open().await;
-        let connected = TcpStream::connect(address).await;
+        let connected = socket(address).map_err(|_| Reset)?.connect(address).await;
         self.back.open().await;
         let listener = ends.listener.insert(connected.map_err(|_| Reset)?);
         let _ = listener.set_nodelay(true);

@@ -2,8 +2,10 @@
 
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// How fast bytes pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -12,7 +14,7 @@ pub struct Pace {
     pub delay: Duration,
     /// The maximum random extra latency. Bytes are never reordered.
     pub jitter: Duration,
-    /// The bandwidth per connection. `None` is unlimited.
+    /// The bandwidth that the link's connections share. `None` is unlimited.
     pub bytes_per_second: Option<NonZeroU64>,
 }
 
@@ -37,6 +39,8 @@ struct State {
 #[derive(Debug, Default)]
 pub struct Link {
     state: watch::Sender<State>,
+    /// When the bandwidth is free for the next chunk.
+    free_at: Mutex<Option<Instant>>,
     connections: AtomicU64,
     bytes: AtomicU64,
 }
@@ -72,6 +76,14 @@ impl Link {
 
     pub(crate) fn pace(&self) -> Pace {
         self.state.borrow().pace
+    }
+
+    /// Reserves the bandwidth for a chunk, and returns when its last byte leaves.
+    pub(crate) fn departure(&self, now: Instant, bytes: usize) -> Instant {
+        let Some(rate) = self.pace().bytes_per_second else { return now };
+        let mut free_at = self.free_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let start = free_at.map_or(now, |at| at.max(now));
+        *free_at.insert(start + Duration::from_nanos(bytes as u64 * 1_000_000_000 / rate))
     }
 
     /// Waits until the link is not blocked. Cancel-safe.

@@ -1,7 +1,6 @@
 //! Computes when a chunk arrives, from its send time and the link's pace.
 
 use crate::link::Pace;
-use std::time::Duration;
 use tokio::time::Instant;
 
 /// One direction of one connection.
@@ -18,13 +17,10 @@ impl Pacing {
         Pacing { last: now, random: seed }
     }
 
-    /// Returns when the last of `bytes` bytes sent at `now` arrives.
-    pub fn arrival(&mut self, now: Instant, bytes: usize, pace: Pace) -> Instant {
+    /// Returns when a chunk that leaves at `now` arrives.
+    pub fn arrival(&mut self, now: Instant, pace: Pace) -> Instant {
         let jitter = pace.jitter.mul_f64(self.draw());
-        let takes = pace
-            .bytes_per_second
-            .map_or(Duration::ZERO, |rate| Duration::from_nanos((bytes as u64).saturating_mul(1_000_000_000) / rate));
-        self.last = self.last.max(now + pace.delay + jitter) + takes;
+        self.last = self.last.max(now + pace.delay + jitter);
         self.last
     }
 
@@ -42,20 +38,17 @@ impl Pacing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::num::NonZeroU64;
+    use std::time::Duration;
 
     const MS: Duration = Duration::from_millis(1);
 
     #[tokio::test(start_paused = true)]
-    async fn a_delay_is_the_same_for_all_and_a_rate_adds_up() {
+    async fn a_delay_is_the_same_for_all_chunks() {
         let now = Instant::now();
         let mut pacing = Pacing::new(now, 1);
         let delayed = Pace { delay: 10 * MS, ..Pace::default() };
-        assert_eq!(pacing.arrival(now, 1000, delayed), now + 10 * MS);
-        assert_eq!(pacing.arrival(now + MS, 1000, delayed), now + 11 * MS);
-        let narrow = Pace { bytes_per_second: NonZeroU64::new(100_000), ..delayed };
-        assert_eq!(pacing.arrival(now + 2 * MS, 1000, narrow), now + 22 * MS);
-        assert_eq!(pacing.arrival(now + 2 * MS, 1000, narrow), now + 32 * MS);
+        assert_eq!(pacing.arrival(now, delayed), now + 10 * MS);
+        assert_eq!(pacing.arrival(now + MS, delayed), now + 11 * MS);
     }
 
     #[tokio::test(start_paused = true)]
@@ -65,7 +58,7 @@ mod tests {
         let pace = Pace { delay: 5 * MS, jitter: 20 * MS, ..Pace::default() };
         let (mut last, mut latest) = (now, now);
         for _ in 0..1000 {
-            let arrival = pacing.arrival(now, 1, pace);
+            let arrival = pacing.arrival(now, pace);
             assert!(arrival >= last && arrival >= now + 5 * MS && arrival <= now + 25 * MS);
             (last, latest) = (arrival, latest.max(arrival));
         }
@@ -76,7 +69,7 @@ mod tests {
     async fn removing_a_delay_does_not_reorder_chunks() {
         let now = Instant::now();
         let mut pacing = Pacing::new(now, 1);
-        pacing.arrival(now, 1, Pace { delay: 50 * MS, ..Pace::default() });
-        assert_eq!(pacing.arrival(now, 1, Pace::default()), now + 50 * MS);
+        pacing.arrival(now, Pace { delay: 50 * MS, ..Pace::default() });
+        assert_eq!(pacing.arrival(now, Pace::default()), now + 50 * MS);
     }
 }

@@ -71,8 +71,7 @@ impl Proxy {
         if self.nodes().contains_key(&node) {
             return Err(format!("node {node:?} already has a proxy port"));
         }
-        let port =
-            TcpListener::bind("127.0.0.1:0").await.map_err(|error| format!("cannot open a proxy port: {error}"))?;
+        let port = open_port().map_err(|error| format!("cannot open a proxy port: {error}"))?;
         let bound = port.local_addr().map_err(|error| format!("cannot open a proxy port: {error}"))?;
         self.inner.nodes.lock().unwrap_or_else(PoisonError::into_inner).insert(node.clone(), address);
         let nodes: Vec<String> = self.nodes().into_keys().collect();
@@ -113,4 +112,11 @@ impl Proxy {
     fn nodes(&self) -> BTreeMap<String, SocketAddr> {
         self.inner.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
+}
+
+fn open_port() -> io::Result<TcpListener> {
+    let address = SocketAddr::from(([127, 0, 0, 1], 0));
+    let socket = connection::socket(address)?;
+    socket.bind(address)?;
+    socket.listen(CONNECTIONS_MAX as u32)
 }

@@ -3,13 +3,19 @@
 use crate::link::Link;
 use crate::pacing::Pacing;
 use std::io;
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep_until};
 
 const CHUNK_BYTES: usize = 16 << 10;
-/// The maximum chunks in flight. Beyond that the sender blocks.
-const CHUNKS_MAX: usize = 256;
+/// On a limited link, a chunk takes at most a second divided by this, so that it delays other connections little.
+const TURNS_PER_SECOND: u64 = 200;
+/// How much of a limited link a connection may reserve in advance. It keeps the link full when a timer is late.
+const READ_AHEAD: Duration = Duration::from_millis(20);
+/// The maximum chunks and bytes in flight. Beyond either the sender blocks.
+const CHUNKS_MAX: usize = 16 << 10;
+const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 
 /// The end that reset its connection.
 #[derive(Debug)]
@@ -27,40 +33,52 @@ where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
 {
+    let window = Semaphore::new(IN_FLIGHT_BYTES_MAX);
     let (chunks, in_flight) = mpsc::channel(CHUNKS_MAX);
-    let receive = async { listen(source, chunks, link, seed).await.map_err(|_| Broken::Source) };
+    let receive = async { listen(source, chunks, &window, link, seed).await.map_err(|_| Broken::Source) };
     let send = async { deliver(sink, in_flight, link).await.map_err(|_| Broken::Sink) };
     tokio::try_join!(receive, send).map(|_| ())
 }
 
-/// A chunk and its arrival time.
-type Chunk = (Instant, Vec<u8>);
+/// A chunk with its arrival time and its part of the window.
+type Chunk<'a> = (Instant, Vec<u8>, SemaphorePermit<'a>);
 
-async fn listen<R: AsyncRead + Unpin>(
+async fn listen<'a, R: AsyncRead + Unpin>(
     mut source: R,
-    chunks: mpsc::Sender<Chunk>,
+    chunks: mpsc::Sender<Chunk<'a>>,
+    window: &'a Semaphore,
     link: &Link,
     seed: u64,
 ) -> io::Result<()> {
     let mut pacing = Pacing::new(Instant::now(), seed);
+    let mut buffer = vec![0; CHUNK_BYTES];
     loop {
-        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-        if source.read_buf(&mut chunk).await? == 0 {
+        let bytes = source.read(&mut buffer).await?;
+        if bytes == 0 {
             return Ok(());
         }
-        let arrival = pacing.arrival(Instant::now(), chunk.len(), link.pace());
-        if chunks.send((arrival, chunk)).await.is_err() {
-            return Ok(());
+        let turn = link.pace().bytes_per_second.map_or(bytes, |rate| rate.get().div_ceil(TURNS_PER_SECOND) as usize);
+        for chunk in buffer[..bytes].chunks(turn) {
+            let space = window.acquire_many(chunk.len() as u32).await.map_err(io::Error::other)?;
+            let now = Instant::now();
+            let departure = link.departure(now, chunk.len());
+            if chunks.send((pacing.arrival(departure, link.pace()), chunk.to_vec(), space)).await.is_err() {
+                return Ok(());
+            }
+            // The backlog stays with the sender, as on a real link.
+            if departure > now + READ_AHEAD {
+                sleep_until(departure - READ_AHEAD).await;
+            }
         }
     }
 }
 
 async fn deliver<W: AsyncWrite + Unpin>(
     mut sink: W,
-    mut in_flight: mpsc::Receiver<Chunk>,
+    mut in_flight: mpsc::Receiver<Chunk<'_>>,
     link: &Link,
 ) -> io::Result<()> {
-    while let Some((arrival, chunk)) = in_flight.recv().await {
+    while let Some((arrival, chunk, _space)) = in_flight.recv().await {
         sleep_until(arrival).await;
         link.open().await;
         sink.write_all(&chunk).await?;
@@ -76,7 +94,6 @@ mod tests {
     use super::*;
     use crate::link::Pace;
     use std::sync::Arc;
-    use std::time::Duration;
     use tokio::io::{DuplexStream, duplex};
     use tokio::task::JoinHandle;
 
@@ -84,9 +101,12 @@ mod tests {
 
     /// Returns the sender, the receiver, their link and the forwarding task.
     fn line() -> (DuplexStream, DuplexStream, Arc<Link>, Carrying) {
+        line_over(Arc::default())
+    }
+
+    fn line_over(link: Arc<Link>) -> (DuplexStream, DuplexStream, Arc<Link>, Carrying) {
         let (near, source) = duplex(1 << 20);
         let (sink, far) = duplex(1 << 20);
-        let link = Arc::new(Link::default());
         let carried = link.clone();
         let carrying = tokio::spawn(async move { carry(source, sink, &carried, 1).await });
         (near, far, link, carrying)
@@ -135,6 +155,21 @@ mod tests {
         near.write_all(&[1; 60_000]).await.expect("written");
         received(&mut far, 60_000).await;
         assert_eq!(began.elapsed(), Duration::from_secs(60));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connections_share_the_rate_in_turns_and_the_delay_counts_once() {
+        let (mut bulk, mut bulk_end, link, _carrying) = line();
+        let (mut small, mut small_end, link, _carrying) = line_over(link);
+        let bytes_per_second = std::num::NonZeroU64::new(100_000);
+        link.set(Pace { delay: Duration::from_secs(5), bytes_per_second, ..Pace::default() });
+        let began = Instant::now();
+        bulk.write_all(&vec![1; 900_000]).await.expect("written");
+        small.write_all(&vec![2; 100_000]).await.expect("written");
+        received(&mut small_end, 100_000).await;
+        assert_eq!(began.elapsed().as_secs(), 5 + 2);
+        received(&mut bulk_end, 900_000).await;
+        assert_eq!(began.elapsed(), Duration::from_secs(5 + 10));
     }
 
     #[tokio::test(start_paused = true)]
