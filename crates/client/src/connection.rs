@@ -1,5 +1,7 @@
 //! One HTTP/2 connection to one endpoint. It signs every call.
 
+mod socket;
+
 use crate::error::root_cause;
 use crate::proto::account_client::AccountClient;
 use crate::proto::channels_client::ChannelsClient;
@@ -14,10 +16,11 @@ use crate::{ClientConfig, Credentials, Error, ErrorKind, sts};
 use bytes::Bytes;
 use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Full};
+use socket::{Connector, PING_INTERVAL};
 use std::convert::Infallible;
 use std::io::Read;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tonic::Status;
@@ -28,8 +31,8 @@ use tower_service::Service;
 
 /// A response holds up to 10 MiB of records.
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
-/// The idle time before a ping, and the time for its response. A frozen node is noticed after twice this time.
-const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// A ping can queue behind megabytes of records, so [`socket`] detects a frozen node instead.
+const PING_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Larger than the windows of all calls together, so that a call that is not read never stalls another.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 /// A server writes each frame with its own system call, and the default is 16 KiB.
@@ -53,15 +56,21 @@ pub(crate) struct Identity {
     index: usize,
     host: String,
     config: Arc<ClientConfig>,
+    /// The socket sends its probes through this. It must not own the channel, or it would never close.
+    _probes: Arc<OnceLock<Channel>>,
 }
 
 impl Connection {
     pub(crate) async fn open(endpoint: &Endpoint, index: usize, config: &Arc<ClientConfig>) -> Result<Self, String> {
-        let connected = tokio::time::timeout(config.connect_timeout, endpoint.connect()).await;
+        let probes = Arc::new(OnceLock::new());
+        let connecting = endpoint.connect_with_connector(Connector { probes: Arc::downgrade(&probes) });
+        let connected = tokio::time::timeout(config.connect_timeout, connecting).await;
         let connected = connected.map_err(|_| format!("no response in {:?}", config.connect_timeout))?;
         let channel = connected.map_err(|error| root_cause(&error))?;
         let host = endpoint.uri().authority().map(ToString::to_string).unwrap_or_default();
-        Ok(Connection { channel, identity: Arc::new(Identity { index, host, config: Arc::clone(config) }) })
+        probes.get_or_init(|| channel.clone());
+        let identity = Identity { index, host, config: Arc::clone(config), _probes: probes };
+        Ok(Connection { channel, identity: Arc::new(identity) })
     }
 
     /// Assumes the configured role through this connection, if that is due.
@@ -193,7 +202,8 @@ pub(crate) fn endpoint(url: &str, config: &ClientConfig) -> Result<Endpoint, Err
     })?;
     let endpoint = Endpoint::from(uri)
         .http2_keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_INTERVAL)
+        .keep_alive_timeout(PING_TIMEOUT)
+        .keep_alive_while_idle(true)
         .max_frame_size(FRAME_BYTES_MAX)
         .initial_stream_window_size(config.window_bytes.clamp(1 << 16, CONNECTION_WINDOW_BYTES))
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES);

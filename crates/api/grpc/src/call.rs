@@ -16,8 +16,6 @@ pub(crate) struct Call {
     pub service: Arc<dyn Kinesis>,
     pub caller: Caller,
     pub request_id: RequestId,
-    /// The deadline of a unary call, on the monotonic clock.
-    pub deadline: Duration,
     /// The client's own deadline on the monotonic clock, if it set one.
     pub ends_at: Option<Duration>,
     /// Lets a stream discard input that it no longer processes.
@@ -43,7 +41,8 @@ impl Call {
 
     /// The context for the backend request of a unary call.
     pub fn context(&self) -> RequestContext {
-        self.context_until(self.request_id, self.deadline)
+        let deadline = self.env.clock.monotonic() + self.request_timeout();
+        self.context_until(self.request_id, deadline.min(self.ends_at.unwrap_or(deadline)))
     }
 
     /// The context for one of a stream's backend requests.

@@ -71,7 +71,8 @@ impl Default for GrpcLimits {
 
 #[derive(Debug, Clone)]
 pub struct GrpcTimeouts {
-    /// The longest time for a unary call, including the upload of its request. A client may set a shorter deadline.
+    /// The time for a unary call once its request has arrived, and the longest pause in that request. A client may set
+    /// a shorter deadline.
     pub request: Duration,
     /// How long Produce retries a record by default.
     pub produce_record: Duration,

@@ -10,12 +10,14 @@ use crate::framing::{Framed, Framing, PREFIX_BYTES, framed};
 use crate::produce::{PENDING_RECORD_BYTES, count_packed};
 use anabranch_http::{GzipError, gunzip};
 use anabranch_proto::Inbox;
+use anabranch_runtime::Progress;
 use bytes::Bytes;
 use http::request::Parts;
 use hyper::body::{Body, Frame};
 use std::error::Error;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tonic::{Code, Status};
 
 type BoxError = Box<dyn Error + Send + Sync>;
@@ -37,6 +39,8 @@ pub(crate) struct RequestMessages {
     pub backpressure: Option<Backpressure>,
     /// `None` for reflection, whose server has tonic's codec.
     inbox: Option<Inbox>,
+    /// The call's timeout and its grace, until the first message has arrived.
+    timeout: Option<(Progress, Duration)>,
 }
 
 impl RequestMessages {
@@ -54,12 +58,20 @@ impl RequestMessages {
             unprepared: None,
             backpressure: None,
             inbox: None,
+            timeout: None,
         }
     }
 
     /// Delivers the messages to the returned inbox. The server must run in its [`Inbox::scope`].
     pub fn open_inbox(&mut self) -> Inbox {
         self.inbox.insert(Inbox::default()).clone()
+    }
+
+    /// Returns a timeout that follows the upload of the first message. It then allows `span` and `grace` for the call.
+    pub fn start_timeout(&mut self, span: Duration, grace: Duration) -> Progress {
+        let progress = Progress::new(span);
+        self.timeout = Some((progress.clone(), grace));
+        progress
     }
 
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, BoxError>> {
@@ -120,6 +132,9 @@ impl RequestMessages {
             };
             // Trailers are ignored.
             (self.chunk, self.is_chunk_charged) = (frame.into_data().unwrap_or_default(), false);
+            if let Some((progress, _)) = &self.timeout {
+                progress.received(self.chunk.len());
+            }
         }
     }
 
@@ -163,6 +178,9 @@ impl Body for RequestMessages {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
         let Some(message) = ready!(self.poll_message(cx))? else { return Poll::Ready(None) };
+        if let Some((progress, grace)) = self.timeout.take() {
+            progress.restart_after(grace);
+        }
         let data = match &self.inbox {
             Some(inbox) => inbox.deliver(message),
             None => framed(&message),

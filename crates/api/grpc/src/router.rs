@@ -13,7 +13,7 @@ use crate::reflection::Reflection;
 use crate::request_messages::RequestMessages;
 use crate::services::METHODS;
 use anabranch_api::{ApiError, Kinesis};
-use anabranch_http::{Backend, ConnectionContext, Http2Protocol, ProtocolFuture};
+use anabranch_http::{Backend, ConnectionContext, Http2Protocol, ProtocolFuture, transfer_grace};
 use anabranch_proto::health::v1::health_server::HealthServer;
 use anabranch_proto::timeout;
 use anabranch_proto::v1::account_server::AccountServer;
@@ -25,7 +25,7 @@ use anabranch_proto::v1::queues_server::QueuesServer;
 use anabranch_proto::v1::records_server::RecordsServer;
 use anabranch_proto::v1::resources_server::ResourcesServer;
 use anabranch_proto::v1::streams_server::StreamsServer;
-use anabranch_runtime::Env;
+use anabranch_runtime::{Env, Stalled};
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced};
 use anabranch_types::RequestId;
@@ -36,6 +36,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use std::convert::Infallible;
 use std::future::Future;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -174,21 +175,25 @@ impl GrpcApi {
         let caller = self.authenticator.identify(&parts, client, connection.origin, now).map_err(to_status)?;
         connection.set_authenticated();
         let granted = parts.headers.get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
-        let (now, timeout_after) =
-            (self.env.clock.monotonic(), granted.map_or(longest, |granted| granted.min(longest)));
         let call = Call {
             service: backend,
             caller,
             request_id: id,
-            deadline: now + timeout_after,
-            ends_at: granted.map(|granted| now + granted),
+            ends_at: granted.map(|granted| self.env.clock.monotonic() + granted),
             body: shared_body,
             bytes,
             shared: Arc::clone(&self.shared),
             env: Env { tasks: connection.tasks, ..self.env.clone() },
         };
         let inbox = body.open_inbox();
-        within(timeout_after, inbox.scope(serve(service, call, Request::from_parts(parts, body)))).await
+        let operation = parts.uri.path().rsplit('/').next().unwrap_or_default();
+        let progress = body.start_timeout(longest, transfer_grace(operation));
+        let served = pin!(inbox.scope(serve(service, call, Request::from_parts(parts, body))));
+        let served = async { progress.limit(served).await.map_err(stalled)? };
+        match granted {
+            Some(span) => within(span, served).await,
+            None => served.await,
+        }
     }
 }
 
@@ -247,6 +252,10 @@ impl Http2Protocol for GrpcApi {
             })
         })
     }
+}
+
+fn stalled(_: Stalled) -> Status {
+    Status::deadline_exceeded("The request timed out because it made no progress; its outcome is unknown.")
 }
 
 /// Applies a timeout to a call.

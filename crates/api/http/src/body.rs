@@ -18,6 +18,8 @@ use tokio_util::sync::CancellationToken;
 const CHARGE_STEP_BYTES: usize = 64 << 10;
 /// How much of an oversized body is read and dropped, as a multiple of the body limit.
 const DISCARD_FACTOR: usize = 4;
+/// The longest pause in a body, however much time its earlier bytes have earned.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// The memory cost of a body: the body, its records decoded from base64, and the command that carries them to the log.
 /// The last two are each three quarters of the body.
@@ -41,7 +43,7 @@ pub(crate) enum BodyError {
     TooLarge,
     /// The budget is exhausted, or faster requests reclaimed this one's share.
     NoMemory,
-    /// It arrived below the minimum rate.
+    /// It stalled, or arrived below the minimum rate.
     TooSlow,
     /// The client disconnected or violated the protocol.
     Broken,
@@ -127,8 +129,9 @@ impl BodyReader {
         received: usize,
     ) -> Result<Option<Bytes>, BodyError> {
         let earned = Duration::from_secs(received as u64 / u64::from(self.bytes_per_second_min));
+        let deadline = (started + self.grace + earned).min(Instant::now() + SILENCE_MAX);
         loop {
-            match timeout_at(started + self.grace + earned, body.frame()).await {
+            match timeout_at(deadline, body.frame()).await {
                 Err(_) => return Err(BodyError::TooSlow),
                 Ok(None) => return Ok(None),
                 Ok(Some(Err(_))) => return Err(BodyError::Broken),
@@ -256,6 +259,39 @@ mod tests {
         let (slow, quick) = futures::join!(collecting, quick);
         assert!(taken > 400_000 - cost(100_000), "the budget does not fit both");
         assert_eq!((slow.err(), quick.is_ok()), (Some(BodyError::NoMemory), true));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_body_that_stalls_after_a_fast_start_is_rejected_after_30_seconds() {
+        let reader =
+            BodyReader::new(&HttpLimits::default(), &HttpTimeouts::default(), MemoryBudget::unbounded(), false);
+        let start = futures::stream::iter([Ok::<_, Infallible>(Frame::data(Bytes::from(vec![7; 10 << 20])))]);
+        let begun = Instant::now();
+        let collected = reader.collect(&mut StreamBody::new(start.chain(futures::stream::pending()))).await;
+        assert_eq!((collected.err(), begun.elapsed().as_secs()), (Some(BodyError::TooSlow), 30));
+    }
+
+    /// Sends 100,000 bytes in 5 s, and starts again after each rejection.
+    #[allow(clippy::disallowed_methods, reason = "the time of its test is paused")]
+    async fn upload_forever(reader: &BodyReader, delay: Duration, completed: &std::cell::Cell<u32>) {
+        tokio::time::sleep(delay).await;
+        loop {
+            let chunks = futures::stream::iter(0..50).then(|_| async {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                Ok::<_, Infallible>(Frame::data(Bytes::from(vec![7; 2000])))
+            });
+            let collected = reader.collect(&mut StreamBody::new(Box::pin(chunks))).await;
+            completed.set(completed.get() + u32::from(collected.is_ok()));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_uploads_that_exceed_the_budget_together_keep_completing() {
+        let reader = BodyReader { memory: MemoryBudget::new(12 * cost(100_000)), ..reader() };
+        let completed = std::cell::Cell::new(0);
+        let clients = (0..30).map(|nth| upload_forever(&reader, Duration::from_millis(nth * 167), &completed));
+        let _ = tokio::time::timeout(Duration::from_secs(100), futures::future::join_all(clients)).await;
+        assert!(completed.get() >= 50, "{completed:?}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -50,7 +50,7 @@ pub use pages::Pages;
 pub use protocol::{ConnectionContext, Http2Protocol, ProtocolBody, ProtocolFuture};
 pub use response::{ResponseBody, StreamingBody};
 pub use server::HttpServer;
-pub use service::{Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
+pub use service::{Call, OperationInfo, Rejection, Reply, ReplyFuture, Service, transfer_grace};
 pub use sigv4::{Credentials, SecretKey, Signer, Verification, Verifier};
 pub use text::shortened;
 pub use tls::{InvalidTlsName, TlsError, TlsIdentity, TlsName, read_authorities, read_certificates, read_key};

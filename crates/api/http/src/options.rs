@@ -4,7 +4,7 @@ use crate::admin::AdminRoutes;
 use crate::endpoints::EndpointRoutes;
 use crate::pages::Pages;
 use crate::sigv4::Verification;
-use anabranch_runtime::MemoryBudget;
+use anabranch_runtime::{BUFFER_DRAIN_MAX, MemoryBudget, TRANSFER_BYTES_PER_SECOND_MIN};
 use anabranch_types::{AccountId, Region};
 use std::time::Duration;
 
@@ -101,7 +101,7 @@ pub struct HttpTimeouts {
     pub request: Duration,
     /// The interval of pings on an HTTP/2 connection.
     pub ping_interval: Duration,
-    /// A connection is closed if a ping gets no reply within this time.
+    /// A connection is closed if a ping gets no reply within this time. The ping may queue behind a response.
     pub ping_timeout: Duration,
     /// The time that open requests get once the node is stopping.
     pub drain: Duration,
@@ -114,10 +114,10 @@ impl Default for HttpTimeouts {
             header_read: Duration::from_secs(10),
             idle: Duration::from_secs(90),
             body_grace: Duration::from_secs(10),
-            body_bytes_per_second_min: 64 << 10,
+            body_bytes_per_second_min: TRANSFER_BYTES_PER_SECOND_MIN,
             request: Duration::from_secs(30),
             ping_interval: Duration::from_secs(30),
-            ping_timeout: Duration::from_secs(20),
+            ping_timeout: Duration::from_secs(20) + BUFFER_DRAIN_MAX,
             drain: Duration::from_secs(20),
         }
     }

@@ -8,7 +8,7 @@ use crate::gzip::{GzipError, gunzip, is_gzip};
 use crate::metrics::{self, GaugeGuard};
 use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, full_body};
 use crate::server::HttpServer;
-use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service};
+use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service, transfer_grace};
 use crate::sigv4::{BodyHash, Signer};
 use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates};
@@ -266,7 +266,7 @@ impl HttpServer {
         let (env, memory) = (&self.api_env, &self.options.memory);
         let body_hash = self.verifier.needs_body_hash().then_some(hash);
         let call = service.call(Call { head, body, body_hash, context, env, memory, connection: &connection.close });
-        match tokio::time::timeout(timeout + DEADLINE_GRACE, call).await {
+        match tokio::time::timeout(timeout + transfer_grace(operation.name) + DEADLINE_GRACE, call).await {
             Ok(reply) => charge_reply(exchange, reply, charge),
             Err(_) => exchange.reject(Rejection::Other(timed_out(operation))),
         }

@@ -65,6 +65,20 @@ pub trait Service: Send + Sync + 'static {
     fn reject(&self, head: &Parts, request_id: RequestId, rejection: Rejection) -> Reply;
 }
 
+/// How long `operation` may run past its deadline while its records move between nodes. The cluster ends a transfer that
+/// stalls, so this only has to cover the longest call between nodes.
+pub fn transfer_grace(operation: &str) -> Duration {
+    match operation {
+        "PutRecord"
+        | "PutRecords"
+        | "GetRecords"
+        | "ReceiveQueueRecords"
+        | "ReceiveDeadLetterQueueRecords"
+        | "Console.ReadRecords" => Duration::from_secs(120),
+        _ => Duration::ZERO,
+    }
+}
+
 /// What the server needs to know about an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OperationInfo {

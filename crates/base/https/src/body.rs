@@ -18,8 +18,22 @@ pub enum BodyError {
     Broken(#[from] hyper::Error),
 }
 
+/// Reports the size of each chunk of `body` as it is read.
+pub fn counted<B: Body<Data = Bytes> + Unpin>(
+    body: B,
+    report: impl Fn(usize),
+) -> impl Body<Data = Bytes, Error = B::Error> + Unpin {
+    body.map_frame(move |frame| {
+        report(frame.data_ref().map_or(0, Bytes::len));
+        frame
+    })
+}
+
 /// `None` at the end of the body.
-pub async fn next_chunk(body: &mut Incoming, silence_max: Option<Duration>) -> Result<Option<Bytes>, BodyError> {
+pub async fn next_chunk(
+    body: &mut (impl Body<Data = Bytes, Error = hyper::Error> + Unpin),
+    silence_max: Option<Duration>,
+) -> Result<Option<Bytes>, BodyError> {
     let frame = match silence_max {
         Some(limit) => timeout(limit, body.frame()).await?,
         None => body.frame().await,
@@ -36,7 +50,10 @@ pub async fn read_body(body: Incoming, bytes_max: usize, silence_max: Option<Dur
 
 /// Reads a body that has no length and no chunks. Servers such as Python's end it without TLS's closing alert, which
 /// [`read_body`] reports as an error.
-pub async fn read_until_close(body: Incoming, bytes_max: usize) -> Result<Bytes, BodyError> {
+pub async fn read_until_close(
+    body: impl Body<Data = Bytes, Error = hyper::Error> + Unpin,
+    bytes_max: usize,
+) -> Result<Bytes, BodyError> {
     let mut bytes = Vec::new();
     match fill(&mut bytes, body, bytes_max, None).await {
         Err(BodyError::Broken(error)) if is_unexpected_end(&error) => {}
@@ -47,7 +64,7 @@ pub async fn read_until_close(body: Incoming, bytes_max: usize) -> Result<Bytes,
 
 async fn fill(
     bytes: &mut Vec<u8>,
-    mut body: Incoming,
+    mut body: impl Body<Data = Bytes, Error = hyper::Error> + Unpin,
     bytes_max: usize,
     silence_max: Option<Duration>,
 ) -> Result<(), BodyError> {

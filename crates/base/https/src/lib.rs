@@ -4,17 +4,17 @@
 //! follows no redirect, and never repeats a request that it has begun to send. Signatures and credentials rely on that.
 
 mod body;
+mod pieces;
 #[cfg(test)]
 mod tests;
 
-pub use body::{BodyError, next_chunk, read_body, read_until_close};
+pub use body::{BodyError, counted, next_chunk, read_body, read_until_close};
 pub use hyper::body::Incoming;
 pub use hyper_util::client::legacy::{Error as SendError, ResponseFuture};
+pub use pieces::Pieces;
 pub use rustls::RootCertStore;
 
-use bytes::Bytes;
 use http::Request;
-use http_body_util::Full;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -36,7 +36,7 @@ pub struct HttpsOptions {
 
 /// Keeps a pool of connections.
 #[derive(Debug)]
-pub struct HttpsClient(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
+pub struct HttpsClient(Client<HttpsConnector<HttpConnector>, Pieces>);
 
 impl HttpsClient {
     /// Trusts only `roots`. It does not connect.
@@ -64,8 +64,8 @@ impl HttpsClient {
     }
 
     /// Resolves with the head of the response. The caller limits the time.
-    pub fn send(&self, request: Request<Bytes>) -> ResponseFuture {
-        self.0.request(request.map(Full::new))
+    pub fn send(&self, request: Request<impl Into<Pieces>>) -> ResponseFuture {
+        self.0.request(request.map(Into::into))
     }
 }
 

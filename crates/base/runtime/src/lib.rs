@@ -18,6 +18,7 @@ pub mod fs;
 mod memory;
 #[cfg(feature = "planted-bugs")]
 pub mod planted;
+mod progress;
 mod random;
 mod tasks;
 mod trusted_wall;
@@ -32,6 +33,7 @@ pub use memory::{
     BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, ReceiveBuffer, SLOW_AFTER,
     charge_ahead, response_cost,
 };
+pub use progress::{BUFFER_DRAIN_MAX, Progress, Stalled, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};
 pub use random::{OsRandom, Random, SeededRandom};
 pub use tasks::{FailureCause, OnFailure, Stragglers, TASK_SPAN_TARGET, TaskFailure, TaskGroup, TaskOutcome};
 pub use trusted_wall::TrustedWall;

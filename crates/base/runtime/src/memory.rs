@@ -23,6 +23,11 @@ use tokio_util::sync::CancellationToken;
 pub const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// How long a charge waits for reclaimed memory to be released.
 const RECLAIM_TIMEOUT: Duration = Duration::from_secs(1);
+/// A request that has grown within this time is still arriving.
+const GROWING_WITHIN: Duration = Duration::from_secs(5);
+/// The oldest requests that are still arriving are reclaimed last, up to the budget divided by this. Otherwise each of
+/// many slow uploads would be cancelled shortly before its end, by the retries of the others.
+const SPARED_DIVISOR: usize = 4;
 
 /// The cost of one response byte, as a fraction. The API frontend encodes records as base64 before it drops them.
 const RESPONSE_COST: (usize, usize) = (3, 2);
@@ -69,8 +74,14 @@ struct Shared {
 #[derive(Debug)]
 struct Waiting {
     since: Instant,
-    bytes: Arc<AtomicUsize>,
+    size: Arc<Mutex<WaitingSize>>,
     cancel: CancellationToken,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct WaitingSize {
+    bytes: usize,
+    grown_at: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -158,11 +169,11 @@ impl MemoryBudget {
     /// Registers `bytes` of a charge as waiting on a client. While the guard lives, `cancel` is cancelled if the memory
     /// is needed elsewhere. The holder must then release it.
     pub fn wait_for_client(&self, bytes: usize, cancel: CancellationToken) -> ClientWait {
-        let (position, bytes) =
-            (self.shared.next_position.fetch_add(1, Ordering::Relaxed), Arc::new(AtomicUsize::new(bytes)));
-        let waiting = Waiting { since: Instant::now(), bytes: Arc::clone(&bytes), cancel };
+        let position = self.shared.next_position.fetch_add(1, Ordering::Relaxed);
+        let size = Arc::new(Mutex::new(WaitingSize { bytes, grown_at: None }));
+        let waiting = Waiting { since: Instant::now(), size: Arc::clone(&size), cancel };
         self.shared.waiting.lock().insert(position, waiting);
-        ClientWait { shared: Arc::clone(&self.shared), position, bytes }
+        ClientWait { shared: Arc::clone(&self.shared), position, size }
     }
 
     pub fn usage(&self) -> MemoryUse {
@@ -187,13 +198,26 @@ impl Shared {
         let mut waiting = self.waiting.lock();
         let (now, missing) = (Instant::now(), wanted.saturating_sub(self.free.available_permits()));
         let mut claimed = 0;
-        while claimed < missing
-            && let Some(oldest) = waiting.first_entry().filter(|oldest| oldest.get().since + SLOW_AFTER <= now)
-        {
-            let client = oldest.remove();
-            claimed += client.bytes.load(Ordering::Relaxed);
-            client.cancel.cancel();
-            self.reclaimed.fetch_add(1, Ordering::Relaxed);
+        for mut spared_bytes in [self.bytes_max / SPARED_DIVISOR, 0] {
+            let mut next = 0;
+            while claimed < missing
+                && let Some((&position, client)) = waiting.range(next..).next()
+                && client.since + SLOW_AFTER <= now
+            {
+                next = position + 1;
+                let WaitingSize { bytes, grown_at } = *client.size.lock();
+                // Growth in the first moments shows nothing, because a stalled request has that too.
+                let is_growing =
+                    grown_at.is_some_and(|at| client.since + SLOW_AFTER <= at && now < at + GROWING_WITHIN);
+                if is_growing && bytes <= spared_bytes {
+                    spared_bytes -= bytes;
+                    continue;
+                }
+                claimed += bytes;
+                client.cancel.cancel();
+                waiting.remove(&position);
+                self.reclaimed.fetch_add(1, Ordering::Relaxed);
+            }
         }
         claimed >= missing
     }
@@ -329,13 +353,17 @@ impl AsRef<[u8]> for Held {
 pub struct ClientWait {
     shared: Arc<Shared>,
     position: u64,
-    bytes: Arc<AtomicUsize>,
+    size: Arc<Mutex<WaitingSize>>,
 }
 
 impl ClientWait {
     /// Updates the number of waiting bytes.
     pub fn set_bytes(&self, bytes: usize) {
-        self.bytes.store(bytes, Ordering::Relaxed);
+        let mut size = self.size.lock();
+        if bytes > size.bytes {
+            size.grown_at = Some(Instant::now());
+        }
+        size.bytes = bytes;
     }
 }
 

@@ -447,7 +447,8 @@ impl<T> Batcher<T> {
         let since = match (&lane.round, lane.first()) {
             (Some(round), _) => round.completed_at?,
             (None, first) => {
-                let first = first?;
+                // A record that has not failed may be waiting for the credits of a slow round.
+                let first = first.filter(|first| first.failing_since.is_some() || self.rounds.is_empty())?;
                 let due_at = first.put_at.saturating_add(self.config.max_buffer_time);
                 first.failing_since.unwrap_or(due_at.max(self.stored_at))
             }

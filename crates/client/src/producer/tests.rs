@@ -277,6 +277,25 @@ fn a_record_whose_number_is_settled_is_sent_again_under_a_new_identity() {
 }
 
 #[test]
+fn a_record_does_not_expire_while_it_waits_for_the_credits_of_a_slow_round() {
+    let mut server = Server::default();
+    server.reshard(2);
+    let mut batcher = Batcher::new(ProducerConfig { aggregate: true, ..ProducerConfig::new("s") });
+    batcher.set_shards(server.listing());
+    batcher.advance(Duration::ZERO);
+    batcher.receive(grant());
+    batcher.push(user_record(0, 5, 5_000), None, 0, Duration::ZERO);
+    batcher.push(user_record(1, 60, 5_000), None, 1, Duration::ZERO);
+    for now in [1, 101].map(Duration::from_secs) {
+        server.accept(batcher.take(now).expect("a batch"));
+        batcher.advance(now + Duration::from_secs(99));
+        batcher.receive(server.step(0, None).expect("a response"));
+        batcher.advance(now + Duration::from_secs(100));
+    }
+    assert_eq!(batcher.metrics.records_stored, 2);
+}
+
+#[test]
 fn records_time_out_with_the_last_error() {
     let ((mut batcher, _), sent_at) = (two_records(), Duration::from_secs(1));
     batcher.take(sent_at).expect("a batch");

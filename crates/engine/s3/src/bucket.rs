@@ -9,7 +9,7 @@ use object_store::path::Path;
 use object_store::{Attribute, ClientOptions, Error, ObjectStoreExt, PutOptions, RetryConfig};
 use std::time::Duration;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// Enough for a stale connection. The caller reports a longer failure, and tries again.
 const RETRIES_MAX: usize = 2;
 const CAUSE_CHARS_MAX: usize = 200;
@@ -33,7 +33,7 @@ impl Bucket {
     /// # Errors
     /// If a setting is invalid.
     pub fn open(s3: &S3Options, bucket: &S3Bucket, kms_key: Option<&KmsKeyId>) -> Result<Self, String> {
-        let retry = RetryConfig { max_retries: RETRIES_MAX, retry_timeout: REQUEST_TIMEOUT, ..RetryConfig::default() };
+        let retry = RetryConfig { max_retries: RETRIES_MAX, retry_timeout: SILENCE_MAX, ..RetryConfig::default() };
         let mut builder = s3.builder(&bucket.name)?.with_retry(retry);
         if let Some(key) = kms_key {
             builder = builder.with_sse_kms_encryption(key.as_str());
@@ -44,8 +44,8 @@ impl Bucket {
             let owner = HeaderValue::try_from(bucket.owner.to_string()).expect("digits are a valid header");
             headers.insert("x-amz-expected-bucket-owner", owner);
         }
-        let client = ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_default_headers(headers);
-        Clients::open(builder, client, s3).map(Bucket)
+        let client = ClientOptions::new().with_default_headers(headers);
+        Clients::open(builder, client, s3, SILENCE_MAX).map(Bucket)
     }
 
     /// # Errors

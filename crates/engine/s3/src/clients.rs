@@ -1,10 +1,12 @@
 //! The HTTP clients of one bucket.
 
 use crate::options::S3Options;
+use crate::silence::SilenceLimit;
 use http::HeaderValue;
 use object_store::aws::{AmazonS3Builder, Checksum};
 use object_store::{ClientOptions, ObjectStore};
 use std::sync::Arc;
+use std::time::Duration;
 
 pub struct Clients {
     /// Adds headers that S3 defines only for puts.
@@ -17,12 +19,19 @@ impl Clients {
         Clients { puts: Arc::clone(&store), others: store }
     }
 
-    /// Completes a builder of `s3`. This reads the system's certificates.
+    /// Completes a builder of `s3`. A request fails after `silence_max` without progress.
+    /// This reads the system's certificates.
     ///
     /// # Errors
     /// A message with the cause.
-    pub fn open(builder: AmazonS3Builder, client: ClientOptions, s3: &S3Options) -> Result<Self, String> {
-        let client = client.with_allow_http(s3.has_scheme("http"));
+    pub fn open(
+        builder: AmazonS3Builder,
+        client: ClientOptions,
+        s3: &S3Options,
+        silence_max: Duration,
+    ) -> Result<Self, String> {
+        let builder = builder.with_http_connector(SilenceLimit(silence_max));
+        let client = client.with_timeout_disabled().with_allow_http(s3.has_scheme("http"));
         let build = |builder: AmazonS3Builder| match builder.build() {
             Ok(store) => Ok(Arc::new(store)),
             Err(error) => Err(format!("cannot create the S3 client: {error}")),

@@ -3,6 +3,7 @@
 mod bucket;
 mod clients;
 mod options;
+mod silence;
 
 pub use bucket::{Bucket, Presence};
 pub use clients::Clients;

@@ -10,10 +10,8 @@ use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long one request may take. An object has tens of megabytes.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
-/// How long a response may stall.
-const READ_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a request may stall.
+const SILENCE_MAX: Duration = Duration::from_secs(120);
 
 /// Sends no request. `may_create` allows it to create a missing directory.
 pub(crate) fn open(location: &str, s3: &S3Options, may_create: bool) -> Result<Clients, BackupError> {
@@ -39,8 +37,7 @@ pub(crate) fn open(location: &str, s3: &S3Options, may_create: bool) -> Result<C
 fn open_bucket(bucket_and_prefix: &str, s3: &S3Options) -> Result<Clients, String> {
     let (bucket, prefix) = bucket_and_prefix.split_once('/').unwrap_or((bucket_and_prefix, ""));
     let prefix = Path::parse(prefix).map_err(|error| format!("{prefix:?} is not a valid prefix: {error}"))?;
-    let client = ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_read_timeout(READ_TIMEOUT);
-    let Clients { puts, others } = Clients::open(s3.builder(bucket)?, client, s3)?;
+    let Clients { puts, others } = Clients::open(s3.builder(bucket)?, ClientOptions::new(), s3, SILENCE_MAX)?;
     let prefixed = |store| Arc::new(PrefixStore::new(store, prefix.clone()));
     Ok(Clients { puts: prefixed(puts), others: prefixed(others) })
 }

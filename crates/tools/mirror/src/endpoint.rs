@@ -4,6 +4,7 @@ use crate::record::millis;
 use crate::retry::{CallError, Kind, Retry};
 use anabranch_client::ClientConfig;
 use anabranch_https::{BodyError, HttpsClient, HttpsOptions, Incoming, RootCertStore, add_system_roots};
+use anabranch_runtime::Progress;
 use anabranch_s3::{AwsCredentialProvider, instance_credentials};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
@@ -13,7 +14,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime};
-use tokio::time::timeout;
 
 /// 10 MiB of data in base64, and the other members of 10,000 records.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 20 << 20;
@@ -22,7 +22,6 @@ const CONNECTION_BUFFER_BYTES: usize = 64 << 10;
 /// Short, because a put on a connection that the server is closing has an unknown outcome.
 const IDLE_TIME: Duration = Duration::from_secs(4);
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-const UPLOAD_BYTES_PER_SECOND_MIN: usize = 64 << 10;
 /// The `Date` header has whole seconds, so a smaller difference between the clocks cannot be measured.
 const SKEW_MS_MIN: i64 = 2000;
 /// A node returns this header if the request has it.
@@ -158,14 +157,15 @@ impl Endpoint {
     }
 
     async fn exchange(&self, operation: &str, body: Bytes, invocation: Option<&str>) -> Result<Incoming, CallError> {
-        let limit = SILENCE_MAX + Duration::from_secs((body.len() / UPLOAD_BYTES_PER_SECOND_MIN) as u64);
         let mut request = self.signed(operation, body).await?;
         request.headers_mut().insert(IDENTIFY, HeaderValue::from_static("1"));
         if let Some(id) = invocation {
             request.headers_mut().insert("amz-sdk-invocation-id", HeaderValue::try_from(id).expect("it is a hash"));
         }
         let sent = SystemTime::now();
-        let response = timeout(limit, self.http.send(request)).await.map_err(CallError::lost)?;
+        let progress = Progress::new(SILENCE_MAX);
+        let request = request.map(|body| progress.upload(&[body]));
+        let response = progress.limit(self.http.send(request)).await.map_err(CallError::lost)?;
         let (head, body) = response.map_err(CallError::lost)?.into_parts();
         self.has_responded.set(true);
         if !head.status.is_success() {

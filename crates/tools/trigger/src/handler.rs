@@ -10,7 +10,7 @@ use crate::event::Names;
 use crate::{Config, Target};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
-use hyper::body::Incoming;
+use hyper::body::Body;
 use tokio_util::sync::CancellationToken;
 
 /// How much of a handler's response an error quotes.
@@ -59,7 +59,7 @@ pub(crate) fn excerpt(body: &[u8]) -> String {
     String::from_utf8_lossy(&body[..body.len().min(EXCERPT_BYTES_MAX)]).trim().to_owned()
 }
 
-async fn read_body(body: Incoming) -> Result<Bytes, String> {
+async fn read_body(body: impl Body<Data = Bytes, Error = hyper::Error>) -> Result<Bytes, String> {
     match Limited::new(body, PAYLOAD_BYTES_MAX).collect().await {
         Ok(collected) => Ok(collected.to_bytes()),
         Err(error) => Err(format!("cannot read a response of up to {PAYLOAD_BYTES_MAX} bytes: {error}")),

@@ -15,6 +15,7 @@ use crate::wire;
 use anabranch_api::{
     ApiError, DescribeStreamSummary, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages,
 };
+use anabranch_http::transfer_grace;
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
@@ -351,7 +352,8 @@ impl Session {
             self.in_flight.push(
                 async move {
                     let call = service.put_records(&context, request);
-                    let outcome = match tokio::time::timeout(timeout + DEADLINE_GRACE, call).await {
+                    let limit = timeout + transfer_grace("PutRecords") + DEADLINE_GRACE;
+                    let outcome = match tokio::time::timeout(limit, call).await {
                         Ok(outcome) => outcome.map(|outcomes| outcomes.results),
                         Err(_) => Err(ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)),
                     };

@@ -14,4 +14,5 @@ mod net;
 mod produce;
 mod resources;
 mod settings;
+mod slow_links;
 mod unary;

@@ -205,11 +205,14 @@ async fn a_starting_node_serves_endpoints_and_rejects_calls() {
 #[tokio::test(start_paused = true)]
 async fn a_backend_that_never_returns_times_out() {
     let body = r#"{"StreamName":"s","PartitionKey":"k","Data":"YQ=="}"#;
+    let begun = tokio::time::Instant::now();
     let (status, text, _) = send(signed("PutRecord", body)).await;
+    assert_eq!(begun.elapsed().as_secs(), 155, "a record may need long between nodes");
     assert_eq!(status, 500);
     assert!(text.contains("InternalFailure"), "{text}");
     let (status, text, _) = send(signed("DescribeStream", r#"{"StreamName":"s"}"#)).await;
     assert_eq!((status, text.contains("ServiceUnavailable")), (503, true), "a read may be retried: {text}");
+    assert_eq!(begun.elapsed().as_secs(), 155 + 35);
 }
 
 #[tokio::test]

@@ -153,3 +153,20 @@ async fn the_wait_for_reclaimed_bytes_times_out() {
     assert_eq!(charge.grow_to_reclaiming(1).await, Err(BudgetExhausted));
     assert_eq!(began.elapsed(), RECLAIM_TIMEOUT);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_oldest_growing_requests_are_reclaimed_last() {
+    for (pause, expected) in [(Duration::ZERO, [1, 2, 0]), (GROWING_WITHIN, [0, 1, 2])] {
+        let budget = MemoryBudget::new(100);
+        let _all = budget.charge(100).expect("it fits");
+        let clients = [(); 3].map(|()| CancellationToken::new());
+        let waits = clients.clone().map(|cancel| budget.wait_for_client(10, cancel));
+        tokio::time::advance(SLOW_AFTER).await;
+        waits.iter().for_each(|wait| wait.set_bytes(20));
+        tokio::time::advance(pause).await;
+        for nth in expected {
+            assert!(!clients[nth].is_cancelled());
+            assert!(budget.charge(1).is_err() && clients[nth].is_cancelled(), "{pause:?} {nth}");
+        }
+    }
+}

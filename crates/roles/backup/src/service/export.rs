@@ -1,6 +1,6 @@
 //! Serves the calls that read the cluster for a backup.
 
-use super::{BackupService, CallFailed, PAGE_TIME, rejected};
+use super::{BackupService, CallFailed, rejected};
 use crate::call::best_page;
 use anabranch_catalog::{Image, RESTORE_REMEDY, RoundStage, ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, pack, unpack};
@@ -15,6 +15,8 @@ use std::time::Duration;
 
 /// How long an export waits for a reshard that is sealing its parents. That normally takes milliseconds.
 const SEALING_TIMEOUT: Duration = Duration::from_secs(10);
+/// Long, because a replica behind a slow link may have the only intact copy. A call to a silent node fails sooner.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl BackupService {
     pub(super) async fn export_coordination(&self, snapshot: u128, offset: u64) -> Result<Bytes, CallFailed> {
@@ -101,7 +103,7 @@ impl BackupService {
     /// Returns `None` if the node is down, busy or of an older build.
     async fn read_replica(&self, node: NodeId, group: GroupId, call: BackupCall) -> Option<(ReadablePage, Bytes)> {
         let node = self.router.node(node)?;
-        match select(node.backup(group, pack(&call, &[])), pin!(self.env.sleep(PAGE_TIME))).await {
+        match select(node.backup(group, pack(&call, &[])), pin!(self.env.sleep(REPLICA_TIMEOUT))).await {
             Either::Left((reply, _)) => unpack(&reply.ok()?).ok(),
             Either::Right(_) => None,
         }

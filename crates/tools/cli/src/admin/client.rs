@@ -6,11 +6,13 @@ use crate::output::note;
 use anabranch_admin_api::{COMPARE_MAX, ErrorBody, GROUP_VERIFY, NodeStatus, ProbeResult};
 use anabranch_client::{Client, ClientConfig, Connection, ErrorKind};
 use anabranch_http::BACKUP_PATH;
+use anabranch_https::{Pieces, counted};
+use anabranch_runtime::Progress;
 use anabranch_sigv4::sha256_hex;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Limited};
 use http1::Http1;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -19,9 +21,10 @@ use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// The timeout for a request that a node completes immediately.
+/// The longest silence in a request that a node completes immediately.
 const TIMEOUT: Duration = Duration::from_secs(10);
-const BACKUP_TIMEOUT: Duration = Duration::from_secs(90);
+/// A page may need two minutes between nodes.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(150);
 /// The status of 20,000 shards takes about 3 MiB.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The responses of a backup hold megabytes, and the default window would limit them on a long link.
@@ -192,22 +195,26 @@ impl AdminClient {
         nth: usize,
         request: Request<Bytes>,
     ) -> Result<(String, Option<Connection>, Result<Response, CallError>), CallError> {
-        let limit = timeout(request.uri().path());
-        let timed_out = || format!("timed out after {limit:?}");
+        let silence_max = timeout(request.uri().path());
         if let Some(http1) = self.http1.get() {
             let (endpoints, expected) = (&self.config.endpoints, self.expected.lock().clone());
             let first = endpoints.iter().position(|endpoint| *endpoint == expected).unwrap_or(0);
             let endpoint = &endpoints[(first + nth) % endpoints.len()];
-            let response = tokio::time::timeout(limit, http1.fetch(endpoint, request)).await;
-            return Ok((endpoint.clone(), None, response.unwrap_or_else(|_| Err(no_response(endpoint, timed_out())))));
+            let progress = Progress::new(silence_max);
+            let response = progress.limit(http1.fetch(endpoint, request, &progress)).await;
+            let response = response.unwrap_or_else(|stalled| Err(no_response(endpoint, stalled.to_string())));
+            return Ok((endpoint.clone(), None, response));
         }
         let connection = self.client.connect().await?;
         let endpoint = connection.endpoint().to_owned();
+        let progress = Progress::new(silence_max);
+        let request = request.map(|body| Pieces::from(progress.upload(&[body])));
         let fetch = async {
-            read_body(connection.send(request.map(Full::new)).await.map_err(|error| error.to_string())?).await
+            let response = connection.send(request).await.map_err(|error| error.to_string())?;
+            read_body(response.map(|body| counted(body, |bytes| progress.received(bytes)))).await
         };
-        let response = match tokio::time::timeout(limit, fetch).await {
-            Err(_) => Err(no_response(&endpoint, timed_out())),
+        let response = match progress.limit(fetch).await {
+            Err(stalled) => Err(no_response(&endpoint, stalled.to_string())),
             Ok(Ok(response)) => Ok(response),
             // Proxies without HTTP/2 fail in many ways. If a node has crashed instead, HTTP/1.1 does no harm.
             Ok(Err(cause)) => return Err(CallError::NoHttp2(cause)),

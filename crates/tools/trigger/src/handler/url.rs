@@ -3,7 +3,8 @@
 use super::{InvokeError, excerpt, read_body};
 use crate::config::PAYLOAD_BYTES_MAX;
 use anabranch_https::{HttpsClient, HttpsOptions, ResponseFuture, RootCertStore};
-use anabranch_https::{add_system_roots, read_until_close, root_cause};
+use anabranch_https::{add_system_roots, counted, read_until_close, root_cause};
+use anabranch_runtime::Progress;
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
 use http::{HeaderMap, HeaderValue, Method, Request, Uri};
@@ -47,21 +48,23 @@ impl Endpoint {
     }
 
     pub async fn invoke(&self, event: Bytes) -> Result<Bytes, InvokeError> {
-        let failure = match timeout(self.timeout, self.post(event)).await {
+        // A timeout counts against the records, so the time on a slow link must not cause one.
+        let progress = Progress::new(self.timeout);
+        let failure = match progress.limit(self.post(event, &progress)).await {
             Ok(Ok(result)) => return result,
             Ok(Err(broken)) => InvokeError::Failed(broken),
             Err(_) => InvokeError::TimedOut,
         };
         // A frozen server, or a proxy without a backend, treats every request like this.
-        match timeout(PROBE_TIME, self.send(Method::OPTIONS, Bytes::new())).await {
+        match timeout(PROBE_TIME, self.send(Method::OPTIONS, Vec::new())).await {
             Ok(Ok(response)) if !matches!(response.status().as_u16(), 502..=504) => Err(failure),
             _ => Err(InvokeError::Unavailable("the URL responds neither to the event nor to OPTIONS".to_owned())),
         }
     }
 
     /// The outer error means that the event was sent, but no complete response arrived.
-    async fn post(&self, event: Bytes) -> Result<Result<Bytes, InvokeError>, String> {
-        let (head, body) = match self.send(Method::POST, event).await {
+    async fn post(&self, event: Bytes, progress: &Progress) -> Result<Result<Bytes, InvokeError>, String> {
+        let (head, body) = match self.send(Method::POST, progress.upload(&[event])).await {
             Ok(response) => response.into_parts(),
             Err(error) if error.is_connect() => {
                 let cause = root_cause(&error);
@@ -76,6 +79,7 @@ impl Endpoint {
             }
             Err(error) => return Err(root_cause(&error)),
         };
+        let body = counted(body, |bytes| progress.received(bytes));
         let is_framed = head.headers.contains_key(CONTENT_LENGTH) || head.headers.contains_key(TRANSFER_ENCODING);
         let body = if is_framed {
             read_body(body).await?
@@ -94,7 +98,7 @@ impl Endpoint {
         })
     }
 
-    fn send(&self, method: Method, body: Bytes) -> ResponseFuture {
+    fn send(&self, method: Method, body: Vec<Bytes>) -> ResponseFuture {
         let mut request = Request::new(body);
         *request.method_mut() = method;
         *request.uri_mut() = self.url.clone();

@@ -2,7 +2,8 @@
 
 use super::{CallError, Response, no_response, read_body};
 use anabranch_client::ClientConfig;
-use anabranch_https::{HttpsClient, HttpsOptions, RootCertStore, add_system_roots};
+use anabranch_https::{HttpsClient, HttpsOptions, RootCertStore, add_system_roots, counted};
+use anabranch_runtime::Progress;
 use bytes::Bytes;
 use http::{HeaderValue, Request, Uri};
 
@@ -37,7 +38,12 @@ impl Http1 {
         Ok(http::Response::from_parts(head, body))
     }
 
-    pub async fn fetch(&self, endpoint: &str, mut request: Request<Bytes>) -> Result<Response, CallError> {
+    pub async fn fetch(
+        &self,
+        endpoint: &str,
+        mut request: Request<Bytes>,
+        progress: &Progress,
+    ) -> Result<Response, CallError> {
         let invalid = || CallError::Settings(format!("the endpoint {endpoint:?} is invalid"));
         *request.uri_mut() = format!("{endpoint}{}", request.uri()).parse().map_err(|_| invalid())?;
         let host = request.uri().authority().map(ToString::to_string).unwrap_or_default();
@@ -48,8 +54,11 @@ impl Http1 {
             Err(error) => return Err(CallError::Settings(error.to_string())),
         }
         self.config.sign(&host, &mut request);
-        let error = match self.client.send(request).await {
-            Ok(response) => return read_body(response).await.map_err(|cause| no_response(endpoint, cause)),
+        let error = match self.client.send(request.map(|body| progress.upload(&[body]))).await {
+            Ok(response) => {
+                let response = response.map(|body| counted(body, |bytes| progress.received(bytes)));
+                return read_body(response).await.map_err(|cause| no_response(endpoint, cause));
+            }
             Err(error) => anyhow::Error::from(error),
         };
         // `--wait` must not wait for a port of another protocol.

@@ -1,6 +1,7 @@
 use super::*;
 use anabranch_admin_api::{Empty, GROUP_LIST, NODE_LIST, NODE_STATE, NodeList};
 use anabranch_client::Credentials;
+use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;

@@ -1,0 +1,193 @@
+//! A socket that fails when its node is frozen or unreachable, but not when the link is slow.
+//!
+//! A node shows life by sending bytes, or by accepting bytes that had to wait. Pings cause traffic on a quiet connection.
+
+use anabranch_proto::health::v1::HealthCheckRequest;
+use anabranch_proto::health::v1::health_client::HealthClient;
+use anabranch_runtime::BUFFER_DRAIN_MAX;
+use futures::future::BoxFuture;
+use http::Uri;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioIo;
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::{OnceLock, Weak};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, Sleep, sleep, timeout};
+use tonic::transport::Channel;
+use tower_service::Service;
+
+pub(super) const PING_INTERVAL: Duration = Duration::from_secs(5);
+/// The silence before a health check is sent. hyper omits its ping while the application reads buffered messages.
+const PROBE_AFTER: Duration = Duration::from_secs(6);
+/// The further silence after which the connection fails.
+const PROBE_TIME: Duration = Duration::from_secs(4);
+/// A write that succeeds after waiting this long shows a slow link, whose buffers then get the time to drain.
+const SLOW_WRITE: Duration = Duration::from_millis(500);
+
+pub(super) struct Connector {
+    pub probes: Weak<OnceLock<Channel>>,
+}
+
+impl Service<Uri> for Connector {
+    type Response = TokioIo<Socket<TcpStream>>;
+    type Error = Box<dyn std::error::Error + Send + Sync>;
+    type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        let probes = Weak::clone(&self.probes);
+        Box::pin(async move {
+            let stream = tcp.call(uri).await?.into_inner();
+            // Otherwise the kernel accepts megabytes at once, and hides their progress. Some sandboxes lack the option.
+            #[cfg(target_os = "linux")]
+            let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(32 << 10);
+            Ok(TokioIo::new(Socket::new(stream, probes)))
+        })
+    }
+}
+
+pub(super) struct Socket<S> {
+    stream: S,
+    probes: Weak<OnceLock<Channel>>,
+    /// In the future while the buffers of a slow link may be draining.
+    silent_from: Instant,
+    is_probing: bool,
+    blocked_since: Option<Instant>,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl<S> Socket<S> {
+    fn new(stream: S, probes: Weak<OnceLock<Channel>>) -> Self {
+        let timer = Box::pin(sleep(PROBE_AFTER));
+        Socket { stream, probes, silent_from: Instant::now(), is_probing: false, blocked_since: None, timer }
+    }
+
+    fn record_life(&mut self, drain: Duration) {
+        self.silent_from = self.silent_from.max(Instant::now() + drain);
+        self.is_probing = false;
+    }
+
+    fn record_write(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if written.is_pending() {
+            self.blocked_since.get_or_insert_with(Instant::now);
+            return self.poll_silence(cx);
+        }
+        if let Some(since) = self.blocked_since.take() {
+            self.record_life(if since.elapsed() >= SLOW_WRITE { BUFFER_DRAIN_MAX } else { Duration::ZERO });
+        }
+        written
+    }
+
+    fn poll_silence<T>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
+        while self.timer.as_mut().poll(cx).is_ready() {
+            if self.is_probing {
+                let reason = format!("timed out after {:?} without a response", PROBE_AFTER + PROBE_TIME);
+                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, reason)));
+            }
+            let mut next = self.silent_from + PROBE_AFTER;
+            if next <= Instant::now() {
+                self.probe();
+                // Counted from now, because this process may have been paused.
+                next = Instant::now() + PROBE_TIME;
+            }
+            self.timer.as_mut().reset(next);
+        }
+        Poll::Pending
+    }
+
+    fn probe(&mut self) {
+        self.is_probing = true;
+        if let Some(channel) = self.probes.upgrade().and_then(|probes| probes.get().cloned()) {
+            let check = async move { HealthClient::new(channel).check(HealthCheckRequest::default()).await };
+            tokio::spawn(timeout(PROBE_TIME, check));
+        }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        if read.is_pending() {
+            return self.poll_silence(cx);
+        }
+        self.record_life(Duration::ZERO);
+        read
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Socket<S> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.record_write(cx, written)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        pieces: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, pieces);
+        self.record_write(cx, written)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+
+    #[tokio::test(start_paused = true)]
+    async fn an_upload_fails_only_after_the_node_has_stopped_reading() {
+        for (pause_ms, expected) in [(0, 10), (100, 10 + 10), (8_000, 800 + 64 + 10)] {
+            let (near, mut far) = duplex(1);
+            let mut socket = Socket::new(near, Weak::new());
+            let begun = Instant::now();
+            let node = async {
+                for _ in 0..100 {
+                    sleep(Duration::from_millis(pause_ms)).await;
+                    far.read_u8().await.unwrap();
+                }
+            };
+            let (written, ()) = tokio::join!(socket.write_all(&[0; 200]), node);
+            assert_eq!((written.unwrap_err().kind(), begun.elapsed().as_secs()), (io::ErrorKind::TimedOut, expected));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_byte_from_the_node_is_a_sign_of_life_but_a_buffered_write_is_not() {
+        let (near, mut far) = duplex(100);
+        let mut socket = Socket::new(near, Weak::new());
+        for _ in 0..10 {
+            assert!(timeout(Duration::from_secs(9), socket.read_u8()).await.is_err());
+            far.write_u8(0).await.unwrap();
+            socket.read_u8().await.unwrap();
+        }
+        let heard = Instant::now();
+        sleep(PING_INTERVAL).await;
+        socket.write_u8(0).await.unwrap();
+        assert!(socket.read_u8().await.is_err());
+        assert_eq!(heard.elapsed().as_secs(), 10);
+    }
+}
