@@ -54,10 +54,14 @@ pub enum Bug {
     QueueByWallClock,
     /// A queue stops reading a shard when it closes.
     QueueSkipsClosedShards,
+    /// An append times out while its bytes are still moving.
+    AppendTimesOutBySize,
+    /// A heartbeat response that takes longer than the heartbeat interval is discarded.
+    DropsLateHeartbeats,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 23] = [
+    pub const ALL: [Bug; 25] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -81,6 +85,8 @@ impl Bug {
         Bug::SkipsAncestors,
         Bug::QueueByWallClock,
         Bug::QueueSkipsClosedShards,
+        Bug::AppendTimesOutBySize,
+        Bug::DropsLateHeartbeats,
     ];
 }
 

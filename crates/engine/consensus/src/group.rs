@@ -124,6 +124,7 @@ impl Group {
             guard,
             vote_syncs: Arc::clone(&vote_syncs),
             append_timeout: options.append_timeout,
+            heartbeat_timeout: options.heartbeat_timeout(),
             pending_purge: pending_purge.clone(),
             outgoing: outgoing.clone(),
         };
@@ -148,7 +149,7 @@ impl Group {
             retention: Retention::of(options),
             vote_syncs,
             heartbeats: EarlyHeartbeats::default(),
-            lease: options.election_max,
+            lease: options.heartbeat_timeout(),
             stopping: Arc::new(stopping),
             outgoing,
             incoming,

@@ -36,5 +36,6 @@ pub use message::MessageError;
 pub use replica::{Replica, ReplicaError, ReplicaResponses};
 pub use snapshot::{ReservedSpace, SnapshotOptions, Snapshots};
 pub use transport::{
-    AppendMessage, AppendResponses, FETCH_RESPONSE_BYTES_MAX, MessageKind, NoPeers, Peer, Transport, TransportError,
+    AppendMessage, AppendResponses, FETCH_RESPONSE_BYTES_MAX, InTransit, MessageKind, NoPeers, Peer, Transport,
+    TransportError,
 };

@@ -5,15 +5,18 @@
 
 mod append_stream;
 mod commit_delay;
+mod heartbeats;
+mod probe;
 
 use crate::group::confirmations::Confirmations;
 use crate::group::start_guard::StartGuard;
 use crate::log::pending_purge::PendingPurge;
 use crate::machine::adapter::SnapshotData;
-use crate::message::response::{decode_append_response, decode_transfer_response, decode_vote_response};
-use crate::message::{Envelope, KIND_APPEND, append_request, transfer_request, vote_request};
+use crate::message::response::{decode_transfer_response, decode_vote_response};
+use crate::message::{Envelope, transfer_request, vote_request};
 use crate::network::append_stream::{StreamState, read_responses};
 use crate::network::commit_delay::delay_commits;
+use crate::network::heartbeats::LateResponse;
 use crate::raft_types::{Member, RaftTypes, RaftVote};
 use crate::replica::ReplicaError;
 use crate::slow_disk::VoteSyncs;
@@ -26,14 +29,15 @@ use openraft::alias::SnapshotOf;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{
-    Backoff, NetAppend, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
-    RaftNetworkFactory, stream_append_sequential,
+    Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption, RaftNetworkFactory,
+    stream_append_sequential,
 };
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes};
+use parking_lot::Mutex;
 use std::error::Error;
 use std::future::Future;
 use std::sync::Arc;
@@ -55,6 +59,8 @@ pub(crate) struct Network {
     pub confirmations: Confirmations,
     /// How long to wait for the response to an append.
     pub append_timeout: Duration,
+    /// The same for a heartbeat, and for the opening of an append stream.
+    pub heartbeat_timeout: Duration,
     pub pending_purge: PendingPurge,
     /// `None` if the node does not transfer snapshots.
     pub outgoing: Option<Arc<Outgoing>>,
@@ -70,6 +76,9 @@ impl Network {
             vote_syncs: Arc::clone(&self.vote_syncs),
             confirmations: self.confirmations.clone(),
             append_timeout: self.append_timeout,
+            append_timeouts: 0,
+            heartbeat_timeout: self.heartbeat_timeout,
+            late_response: Arc::default(),
             pending_purge: self.pending_purge.clone(),
             outgoing: self.outgoing.clone(),
             heartbeats,
@@ -89,6 +98,7 @@ impl RaftNetworkFactory<RaftTypes> for Network {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Client {
     peer: Peer,
     replica: ReplicaId,
@@ -97,6 +107,10 @@ pub(crate) struct Client {
     vote_syncs: Arc<VoteSyncs>,
     confirmations: Confirmations,
     append_timeout: Duration,
+    /// How many append streams have timed out since the follower last accepted entries.
+    append_timeouts: u32,
+    heartbeat_timeout: Duration,
+    late_response: Arc<Mutex<Option<LateResponse>>>,
     pending_purge: PendingPurge,
     outgoing: Option<Arc<Outgoing>>,
     /// Sends appends as single heartbeat requests, so that they never queue behind entries.
@@ -116,9 +130,9 @@ impl Client {
         Envelope { group: self.peer.group, from: self.replica, to: self.peer.replica }
     }
 
-    /// Sends one request, with the soft TTL of `option` as its timeout.
+    /// Sends one request, with the hard TTL of `option` as its timeout.
     async fn call(&self, kind: MessageKind, body: Bytes, option: &RPCOption) -> Result<Bytes, TransportError> {
-        self.call_within(kind, body, option.soft_ttl()).await
+        self.call_within(kind, body, option.hard_ttl()).await
     }
 
     pub(crate) async fn call_within(
@@ -207,26 +221,6 @@ impl NetTransferLeader<RaftTypes> for Client {
     }
 }
 
-/// Heartbeats.
-impl NetAppend<RaftTypes> for Client {
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<RaftTypes>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<RaftTypes>, RpcError> {
-        let kind = MessageKind::Heartbeat;
-        let sent = self.confirmations.send(request.vote.leader_id.term);
-        let body = append_request(self.envelope(), kind.code(), request).into_bytes();
-        let response = self.call(kind, body, &option).await;
-        let response = response.map_err(|transport_error| self.rpc_error(RPCTypes::AppendEntries, transport_error))?;
-        let response = decode_append_response(response, kind.code()).map_err(unreachable)?;
-        if !matches!(response, Err(StreamAppendError::HigherVote(_))) {
-            self.confirmations.followed(self.peer.replica.0, sent);
-        }
-        Ok(AppendEntriesResponse::from(response))
-    }
-}
-
 impl NetStreamAppend<RaftTypes> for Client {
     fn stream_append<'s, S>(
         &'s mut self,
@@ -239,11 +233,10 @@ impl NetStreamAppend<RaftTypes> for Client {
         if self.heartbeats {
             return stream_append_sequential(self, input, option);
         }
-        let (within, envelope) = (option.soft_ttl(), self.envelope());
+        let within = self.heartbeat_timeout;
         let state = StreamState::new(self.confirmations.clone(), self.pending_purge.clone());
-        let messages = state
-            .track(delay_commits(input).boxed())
-            .map(move |request| append_request(envelope, KIND_APPEND, request));
+        let requests = self.clone().trim_first(delay_commits(input).boxed());
+        let messages = state.encode(self.envelope(), requests.boxed());
         let opening = self.transport.append(self.peer, messages.boxed(), within);
         async move {
             let timeout = TransportError::Timeout { peer: self.peer, within };
@@ -253,8 +246,7 @@ impl NetStreamAppend<RaftTypes> for Client {
             }
             let responses =
                 opened.map_err(|transport_error| self.rpc_error(RPCTypes::AppendEntries, transport_error))?;
-            let responses: BoxStream<'s, _> =
-                read_responses(responses, state, self.replica, self.peer, self.append_timeout).boxed();
+            let responses: BoxStream<'s, _> = read_responses(responses, state, self).boxed();
             Ok(responses)
         }
         .boxed()

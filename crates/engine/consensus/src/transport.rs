@@ -9,6 +9,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use std::fmt;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// The destination of a message.
@@ -77,16 +78,38 @@ impl MessageKind {
 
 /// One message of an append stream, as a sequence of parts. The bodies are shared with the log, so a transport with
 /// vectored writes copies nothing.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct AppendMessage {
     head: Bytes,
     bodies: Vec<Bytes>,
+    transit: Weak<()>,
+}
+
+/// Postpones the timeout of an [`AppendMessage`] until it is dropped.
+#[derive(Debug, Default)]
+pub struct InTransit(Arc<()>);
+
+impl InTransit {
+    /// Whether the transport holds one for the same message.
+    pub(crate) fn is_held(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
 }
 
 impl AppendMessage {
     /// Creates a message from its parts. Tests of a transport may pass any bytes.
     pub fn new(head: Bytes, bodies: Vec<Bytes>) -> Self {
-        AppendMessage { head, bodies }
+        AppendMessage { head, bodies, transit: Weak::new() }
+    }
+
+    pub(crate) fn tracked_by(self, transit: &InTransit) -> Self {
+        AppendMessage { transit: Arc::downgrade(&transit.0), ..self }
+    }
+
+    /// A transport that detects a stopped transfer holds this until the message has reached the other node.
+    #[must_use]
+    pub fn in_transit(&self) -> InTransit {
+        InTransit(self.transit.upgrade().unwrap_or_default())
     }
 
     /// The parts in order.
@@ -155,8 +178,8 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
         within: Duration,
     ) -> BoxFuture<'static, Result<AppendResponses, TransportError>>;
 
-    /// Fetches a snapshot piece or page of up to [`FETCH_RESPONSE_BYTES_MAX`] bytes, timing out after `within`. A transport
-    /// must keep this bulk traffic from delaying other messages.
+    /// Fetches a snapshot piece or page of up to [`FETCH_RESPONSE_BYTES_MAX`] bytes. It must time out after `within`,
+    /// unless bytes are still arriving. A transport must keep this bulk traffic from delaying other messages.
     fn fetch(&self, from: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>>;
 
     /// The time until a group's next heartbeat, above zero and at most `interval`. A transport that combines the

@@ -31,8 +31,8 @@ pub struct GroupOptions {
     /// Whether the log also keeps the entries that a voter lacks, as far as [`anabranch_walog::GroupLog::can_keep`]
     /// allows. Only [`crate::Group::reclaim_log_space`] purges such a log.
     pub keeps_log_for_voters: bool,
-    /// How long to wait for a follower's response before reopening its append stream. Must exceed the time of a sync on
-    /// a busy disk. Also bounds the delay that a stalled connection causes.
+    /// How long to wait for a follower's response to a delivered message before reopening its append stream. Must
+    /// exceed the time of a sync on a busy disk.
     pub append_timeout: Duration,
     /// How long a log under pressure delays a purge for lagging followers. After that they get a snapshot.
     pub purge_wait_max: Duration,
@@ -78,6 +78,11 @@ impl GroupOptions {
     /// snapshot. Each entry costs about 100 bytes of memory. Full entries would take 10 GiB of disk, but
     /// [`crate::Group::reclaim_log_space`] purges them before that.
     pub const KEPT_ENTRIES: u64 = 10_000;
+
+    /// How long the response to a heartbeat counts. A follower that is silent for longer has started an election.
+    pub(crate) fn heartbeat_timeout(&self) -> Duration {
+        2 * self.election_max
+    }
 
     /// How many entries openraft keeps when it purges by itself after a flush.
     pub(crate) fn entries_kept_by_raft(&self) -> u64 {

@@ -398,6 +398,7 @@ mod tests {
             vote_syncs: VoteSyncs::new(GroupId(1), ReplicaId(1), &options, StartGuard::none(), stopping),
             confirmations: Confirmations::new(),
             append_timeout: Duration::ZERO,
+            heartbeat_timeout: Duration::ZERO,
             pending_purge: PendingPurge::new(Duration::ZERO, 0),
             outgoing: None,
         };

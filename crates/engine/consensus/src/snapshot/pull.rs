@@ -216,8 +216,7 @@ impl Puller {
         loop {
             attempts += 1;
             let fetching = self.transport.fetch(peer, request.clone(), within);
-            let fetched = self.unless_cancelled(tokio::time::timeout(within, fetching)).await?;
-            let failure = match fetched.unwrap_or(Err(TransportError::Timeout { peer, within })) {
+            let failure = match self.unless_cancelled(fetching).await? {
                 Ok(response) => {
                     if let Some(content) = verify(response)? {
                         return Ok(content);

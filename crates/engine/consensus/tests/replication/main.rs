@@ -7,4 +7,5 @@ mod groups;
 mod memory;
 mod replicas;
 mod slow_disks;
+mod slow_links;
 mod snapshots;

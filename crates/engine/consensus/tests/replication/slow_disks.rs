@@ -12,13 +12,13 @@ use tokio::time::{Instant, sleep};
 const ALL: [usize; 3] = [0, 1, 2];
 const SECOND: Duration = Duration::from_secs(1);
 
-fn others(at: usize) -> [usize; 2] {
+pub fn others(at: usize) -> [usize; 2] {
     [(at + 1) % 3, (at + 2) % 3]
 }
 
 /// Proposes to each of `among` in turn, and returns the one that acknowledges. Sleeps between attempts, because paused
 /// time advances only while all tasks are idle.
-async fn acknowledged_by(cluster: &Cluster, among: &[usize]) -> usize {
+pub async fn acknowledged_by(cluster: &Cluster, among: &[usize]) -> usize {
     let acknowledged = async {
         loop {
             for at in among {
@@ -33,7 +33,7 @@ async fn acknowledged_by(cluster: &Cluster, among: &[usize]) -> usize {
 }
 
 /// Starts a cluster with fast disks, and returns it with its leader once it is idle.
-async fn settled() -> (Cluster, usize) {
+pub async fn settled() -> (Cluster, usize) {
     let cluster = Cluster::start_driven().await;
     let leader = acknowledged_by(&cluster, &ALL).await;
     sleep(SECOND).await;

@@ -26,6 +26,11 @@ pub struct Wires {
     pre_votes: Mutex<HashMap<ReplicaId, u64>>,
     /// Holds back the response to a pre-vote until there is a second one. Each waiting response holds a clone.
     pre_vote_pair: Mutex<Option<Arc<tokio::sync::Notify>>>,
+    /// The one-way delay of every message.
+    pub delay: Mutex<Duration>,
+    /// The time that each byte of an append message is in transit.
+    pub byte_time: Mutex<Duration>,
+    pub appended_bytes: Mutex<usize>,
     pieces: Mutex<Pieces>,
     /// The newest offer to each replica.
     offers: Mutex<HashMap<ReplicaId, (Peer, Bytes)>>,
@@ -219,6 +224,8 @@ impl Wires {
 
     /// Returns when a message is delivered. Hangs if the link is cut or its cut count differs from `cuts`.
     async fn pass(&self, from: ReplicaId, to: ReplicaId, cuts: u64) {
+        let delay = *self.delay.lock();
+        wait(delay).await;
         for _ in 0..self.link(from, to).yields {
             tokio::task::yield_now().await;
         }
@@ -226,6 +233,12 @@ impl Wires {
         if link.is_cut || link.cuts != cuts {
             pending::<()>().await;
         }
+    }
+}
+
+async fn wait(time: Duration) {
+    if !time.is_zero() {
+        tokio::time::sleep_until(tokio::time::Instant::now() + time).await;
     }
 }
 
@@ -286,6 +299,11 @@ impl Transport for Wire {
                 let wires = Arc::clone(&outward);
                 wires.links.lock().entry((from, to.replica)).or_default().appended += 1;
                 async move {
+                    let in_transit = message.in_transit();
+                    *wires.appended_bytes.lock() += message.bytes();
+                    let transfer = *wires.byte_time.lock() * message.bytes() as u32;
+                    wait(transfer).await;
+                    drop(in_transit);
                     while !wires.admit_message(from, to.replica) {
                         tokio::task::yield_now().await;
                     }
@@ -308,9 +326,9 @@ impl Transport for Wire {
         .boxed()
     }
 
-    fn fetch(&self, peer: Peer, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
+    fn fetch(&self, peer: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let Wire { from, wires } = self.clone();
-        async move {
+        let fetching = async move {
             let (there, back) = (wires.link(from, peer.replica).cuts, wires.link(peer.replica, from).cuts);
             wires.pass(from, peer.replica, there).await;
             if !wires.admit_piece() {
@@ -319,7 +337,8 @@ impl Transport for Wire {
             let response = wires.replica(peer)?.fetch(request).await.map_err(|error| wires.rejected(peer, &error));
             wires.pass(peer.replica, from, back).await;
             response.map(|piece| wires.corrupted(piece))
-        }
-        .boxed()
+        };
+        let late = TransportError::Timeout { peer, within };
+        tokio::time::timeout(within, fetching).map(|fetched| fetched.unwrap_or(Err(late))).boxed()
     }
 }

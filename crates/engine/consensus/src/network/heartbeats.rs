@@ -1,0 +1,92 @@
+//! Sends heartbeats, and counts a response that arrives after the next heartbeat is due.
+//!
+//! openraft waits one interval for each response, so a longer round trip would cost the leader its lease. A slow
+//! heartbeat therefore continues in its own task, and openraft gets its response in reply to a later one.
+//!
+//! openraft's lease then means only that a majority has responded recently. Reads do not rely on it: they use
+//! `group/confirmations.rs`, which credits each response to its own request.
+
+use crate::message::append_request;
+use crate::message::response::decode_append_response;
+use crate::network::{Client, RpcError, rpc_error, unreachable};
+use crate::raft_types::{RaftLogId, RaftTypes};
+use crate::transport::{MessageKind, TransportError};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use openraft::RPCTypes;
+use openraft::network::{NetAppend, RPCOption};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
+use openraft::type_config::TypeConfigExt;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+/// A response that openraft has not seen yet.
+pub(super) struct LateResponse {
+    /// The previous log id of its request.
+    previous: Option<RaftLogId>,
+    response: StreamAppendResult<RaftTypes>,
+}
+
+impl LateResponse {
+    /// The response to a later heartbeat. A conflict holds only for the log id that the follower checked.
+    fn in_reply_to(self, previous: Option<RaftLogId>) -> StreamAppendResult<RaftTypes> {
+        match self.response {
+            Err(StreamAppendError::Conflict(_)) if self.previous != previous => Ok(None),
+            response => response,
+        }
+    }
+}
+
+impl Client {
+    /// Sends a `request` without entries outside the append stream.
+    pub(super) fn heartbeat(
+        &self,
+        request: AppendEntriesRequest<RaftTypes>,
+    ) -> BoxFuture<'static, Result<StreamAppendResult<RaftTypes>, RpcError>> {
+        let Client { peer, replica, heartbeat_timeout: within, .. } = *self;
+        let kind = MessageKind::Heartbeat;
+        let confirmations = self.confirmations.clone();
+        let sent = confirmations.send(request.vote.leader_id.term);
+        let body = append_request(self.envelope(), kind.code(), request).into_bytes();
+        let call = self.transport.request(peer, kind, body, within);
+        async move {
+            let response = timeout(within, call).await.unwrap_or(Err(TransportError::Timeout { peer, within }));
+            let response = response.map_err(|error| rpc_error(replica, RPCTypes::AppendEntries, error))?;
+            let response = decode_append_response(response, kind.code()).map_err(unreachable)?;
+            if !matches!(response, Err(StreamAppendError::HigherVote(_))) {
+                confirmations.followed(peer.replica.0, sent);
+            }
+            Ok(response)
+        }
+        .boxed()
+    }
+}
+
+impl NetAppend<RaftTypes> for Client {
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<RaftTypes>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<RaftTypes>, RpcError> {
+        let previous = request.prev_log_id;
+        let within = option.soft_ttl();
+        let mut heartbeat = self.heartbeat(request);
+        let in_time = timeout(within, &mut heartbeat).await;
+        let earlier = self.late_response.lock().take();
+        if let Ok(response) = in_time {
+            return response.map(AppendEntriesResponse::from);
+        }
+        let timed_out = self.rpc_error(RPCTypes::AppendEntries, TransportError::Timeout { peer: self.peer, within });
+        #[cfg(feature = "planted-bugs")]
+        if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::DropsLateHeartbeats) {
+            return Err(timed_out);
+        }
+        let late_response = Arc::clone(&self.late_response);
+        drop(RaftTypes::spawn(async move {
+            if let Ok(response) = heartbeat.await {
+                *late_response.lock() = Some(LateResponse { previous, response });
+            }
+        }));
+        earlier.map(|earlier| AppendEntriesResponse::from(earlier.in_reply_to(previous))).ok_or(timed_out)
+    }
+}
