@@ -37,6 +37,61 @@ tests:
               summary: "Replication groups without a leader in anabranch: 7."
               runbook: docs/operations/runbook.md#anabranchgroupwithoutleader
 
+  - name: replication groups that commit nothing are reported once they last
+    interval: 1m
+    input_series:
+      - series: anabranch_cluster_groups_stalled{job="anabranch", instance="a"}
+        values: 0x4 2x9
+    alert_rule_test:
+      - {alertname: AnabranchGroupStalled, eval_time: 5m}
+      - alertname: AnabranchGroupStalled
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: critical}
+            exp_annotations:
+              summary: "Replication groups that commit nothing in anabranch: 2."
+              runbook: docs/operations/runbook.md#anabranchgroupstalled
+
+  - name: broken paths between nodes are reported once they last
+    interval: 1m
+    input_series:
+      - series: anabranch_cluster_paths_broken{job="anabranch", instance="a"}
+        values: 0x4 2x9
+    alert_rule_test:
+      - {alertname: AnabranchPathBroken, eval_time: 6m}
+      - alertname: AnabranchPathBroken
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: "Broken paths between nodes in anabranch: 2."
+              runbook: docs/operations/runbook.md#anabranchpathbroken
+
+  - name: a slow path and a slow disk are reported after ten minutes
+    interval: 1m
+    input_series:
+      - series: anabranch_peer_round_trip_seconds{job="anabranch", instance="a", peer="2"}
+        values: 0.15x4 0.3x15
+      - series: anabranch_disk_slow{job="anabranch", instance="a"}
+        values: 0x4 1x15
+    alert_rule_test:
+      - {alertname: AnabranchPathSlow, eval_time: 14m}
+      - alertname: AnabranchPathSlow
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, peer: "2", severity: warning}
+            exp_annotations:
+              summary: A round trip from a to node 2 takes over 200 ms.
+              runbook: docs/operations/runbook.md#anabranchpathslow
+      - {alertname: AnabranchDiskSlowerThanPeers, eval_time: 14m}
+      - alertname: AnabranchDiskSlowerThanPeers
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: warning}
+            exp_annotations:
+              summary: a leads no replication group because its disk is slow.
+              runbook: docs/operations/runbook.md#anabranchdiskslowerthanpeers
+
   - name: a restart is not reported, and an outage is reported once
     interval: 1m
     input_series:

@@ -82,12 +82,12 @@ type Summary = {
 // GET /status, which crates/api/admin defines.
 type ClusterNode = {
   id: number; name: string; roles: string[]; down: boolean; addresses: string[]; state: string; zone: string;
-  replicas: number | null; stored_bytes: number | null; free_bytes: number | null;
+  replicas: number | null; stored_bytes: number | null; free_bytes: number | null; round_trip_micros?: number | null;
 };
 type Replica = { node: number; state: string; lag_entries: number | null; down: boolean };
 type Group = { id: number; replicas: Replica[]; leader: number | null; failure: string | null };
 type Status = {
   version: string; node: number; ready: boolean; reasons: string[]; uptime_seconds: number; nodes: ClusterNode[];
-  groups: Group[]; repairs: string[]; shards: { group: number }[];
+  groups: Group[]; repairs: string[]; faults?: string[]; slow?: string[]; shards: { group: number }[];
   streams: { name: string; open_shards: number; stored_bytes: number | null }[];
 };

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 /// Registers the help texts of all metrics of a node. Call it once at startup.
 pub(crate) fn describe() {
+    anabranch_cluster::metrics::describe();
     anabranch_consensus::metrics::describe();
     anabranch_storage::describe();
     anabranch_metadata::describe();
@@ -19,13 +20,16 @@ pub(crate) fn describe() {
     describe_counter!("anabranch_aws_tls_handshakes_failed_total", "TLS handshakes that failed or timed out");
     describe_gauge!("anabranch_backup_last_success_timestamp_seconds", "when the last backup without gaps began");
     describe_gauge!("anabranch_cluster_feature_level", "feature level that the cluster uses");
+    describe_gauge!("anabranch_cluster_groups_stalled", "groups that have entries and commit none");
     describe_gauge!("anabranch_cluster_groups_under_replicated", "groups with too few healthy replicas");
     describe_gauge!("anabranch_cluster_groups_without_leader", "groups that cannot commit");
     describe_gauge!("anabranch_cluster_nodes", "nodes of the cluster");
     describe_gauge!("anabranch_cluster_nodes_down", "nodes that do not respond to this one");
+    describe_gauge!("anabranch_cluster_paths_broken", "broken paths between running nodes, one per direction");
     describe_gauge!("anabranch_cluster_replica_lag_entries", "most log entries that a voter of a data group lacks");
     describe_gauge!("anabranch_disk_available_bytes", "available space on the data directory's file system");
     describe_gauge!("anabranch_disk_puts_refused", "1 while puts are rejected because the disk is full");
+    describe_gauge!("anabranch_disk_slow", "1 while the node should not lead because its disk is slow");
     describe_histogram!("anabranch_grpc_call_seconds", "duration of gRPC calls");
     describe_gauge!("anabranch_grpc_calls_open", "gRPC calls in flight");
     describe_counter!("anabranch_grpc_calls_total", "completed gRPC calls, by method and code");
@@ -58,6 +62,12 @@ pub(crate) fn cluster(health: &ClusterHealth, groups_without_leader: usize) {
     gauge!("anabranch_cluster_groups_without_leader").set(groups_without_leader as f64);
     gauge!("anabranch_cluster_groups_under_replicated").set(health.groups_under_replicated as f64);
     gauge!("anabranch_cluster_replica_lag_entries").set(health.replica_lag_entries as f64);
+}
+
+pub(crate) fn vitals(is_disk_slow: bool, stalled_groups: usize, broken_paths: usize) {
+    gauge!("anabranch_disk_slow").set(u8::from(is_disk_slow));
+    gauge!("anabranch_cluster_groups_stalled").set(stalled_groups as f64);
+    gauge!("anabranch_cluster_paths_broken").set(broken_paths as f64);
 }
 
 pub(crate) fn last_backup(began: anabranch_types::Timestamp) {

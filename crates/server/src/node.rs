@@ -21,6 +21,7 @@ mod rejoin;
 mod roles;
 mod second_cluster;
 mod streams;
+mod vitals;
 
 pub use error::StartError;
 pub use frontends::Listeners;
@@ -53,6 +54,7 @@ use peers::PeerNet;
 use roles::Roles;
 use std::sync::Arc;
 use std::time::Duration;
+use vitals::VitalsWatch;
 
 /// How long a stopping node waits for leadership transfers.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -157,7 +159,7 @@ impl Node {
         let metadata = Metadata::new(group, view.clone(), self.writable.clone(), work.clone());
         let metadata =
             metadata.with_shards_max(config.quotas.shards).with_replace_down_after(config.replace_down_after);
-        let metadata = &*self.metadata.insert(metadata);
+        let metadata = &*self.metadata.insert(metadata.with_vitals(Arc::clone(&net.options.vitals)));
         disk_watch::start(&work, directory.path(), log, &self.writable);
         bootstrap_founder(config, &identity, metadata, bound).await?;
         join::advertise_addresses(config, &identity, bound, &view, &net.options, &work)?;
@@ -189,6 +191,7 @@ impl Node {
         let (storage, router, health, env) = (Arc::clone(storage), roles.router.clone(), health.clone(), work.clone());
         let reporter =
             Reporter { identity, bound, metadata: metadata.clone(), storage, router, health, down, repairs, env };
+        VitalsWatch::start(&reporter, log, &memory.requests);
         frontends.set_operations(roles.operations(metadata, &work));
         let kms = keys::open(config, directory, &view.load(), &work);
         let gateway = gateway(config, view, &roles, (memory, Arc::clone(&kms), metrics), &work);

@@ -18,6 +18,38 @@ groups:
           summary: "Replication groups without a leader in {{ $labels.job }}: {{ $value }}."
           runbook: docs/operations/runbook.md#anabranchgroupwithoutleader
 
+      - alert: AnabranchGroupStalled
+        expr: max by (job, namespace) (anabranch_cluster_groups_stalled{job="anabranch"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Replication groups that commit nothing in {{ $labels.job }}: {{ $value }}."
+          runbook: docs/operations/runbook.md#anabranchgroupstalled
+
+      - alert: AnabranchPathBroken
+        expr: max by (job, namespace) (anabranch_cluster_paths_broken{job="anabranch"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Broken paths between nodes in {{ $labels.job }}: {{ $value }}."
+          runbook: docs/operations/runbook.md#anabranchpathbroken
+
+      - alert: AnabranchPathSlow
+        expr: anabranch_peer_round_trip_seconds{job="anabranch"} > 0.2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A round trip from {{ $labels.instance }} to node {{ $labels.peer }} takes over 200 ms.
+          runbook: docs/operations/runbook.md#anabranchpathslow
+
+      - alert: AnabranchDiskSlowerThanPeers
+        expr: anabranch_disk_slow{job="anabranch"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} leads no replication group because its disk is slow."
+          runbook: docs/operations/runbook.md#anabranchdiskslowerthanpeers
+
       - alert: AnabranchNodeDown
         expr: max by (job, namespace) (anabranch_cluster_nodes_down{job="anabranch"}) > 0
         for: 2m

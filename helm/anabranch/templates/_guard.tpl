@@ -2,7 +2,8 @@
 `kubectl apply` would lower `replicas` while the scale-in Job is only starting, so the API server rejects the change until
 the Job has done its work. Helm and Argo CD wait for a hook instead.
 
-Neither policy is enough alone. A Job may date from before a scale-out, and a hung pod is as unready as a decommissioned one.
+Neither policy is enough alone. A Job may date from before a scale-out, and a hung or cut-off pod is as unready as a
+decommissioned one.
 
 Both read pods. Once the last policy that reads Jobs is deleted, Kubernetes 1.34 never updates its cache of Jobs again.
 */}}

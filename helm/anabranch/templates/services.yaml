@@ -48,7 +48,7 @@ metadata:
     app.kubernetes.io/component: discovery
 spec:
   clusterIP: None
-  {{- /* A node becomes ready only after its peers have reached it. */}}
+  {{- /* A node becomes ready only after its peers have reached it. Hooks and Prometheus need one that is cut off. */}}
   publishNotReadyAddresses: true
   selector: {{- include "anabranch.selector" . | nindent 4 }}
   ports:

@@ -62,6 +62,8 @@ def an_operator_works_through_a_split_and_the_death_of_a_node(make_cluster, new_
     tab.open()
     tab.link("Node 3 is down").click()
     tab.sees("Node 3 · down")
+    round_trips = tab.page.locator("table", has_text="Round trip").locator("tbody td:nth-child(7)")
+    expect(round_trips).to_contain_text(["\N{EN DASH}", " ms", "\N{EN DASH}"])
     tab.audit()
 
     viewer = new_tab(cluster.nodes[2].api)

@@ -395,6 +395,15 @@ def nodes_get_extra_volumes_containers_and_objects():
     assert objects["ConfigMap/own"]["data"] == {"a": "{{ .kept }}"} and "ConfigMap/in-ns" in objects
 
 
+def peers_and_the_hooks_before_a_change_reach_unready_nodes():
+    objects = _render(EVERYTHING | OWN_SECRETS)
+    assert objects["Service/anabranch-nodes"]["spec"]["publishNotReadyAddresses"]
+    assert "publishNotReadyAddresses" not in objects["Service/anabranch"]["spec"]
+    for key in ("Job/anabranch-scale-in", "Job/anabranch-scale-check"):
+        [container] = _pods(objects)[key]["spec"]["containers"]
+        assert container["env"][0]["value"].count(".anabranch-nodes.ns.svc.cluster.local:4567") == 3
+
+
 def commands_reach_a_gateway_when_the_service_has_no_plaintext_port():
     service = {"type": "LoadBalancer", "loadBalancerSourceRanges": ["10.1.0.0/16"], "externalTrafficPolicy": "Local"}
     objects = _render(EVERYTHING | OWN_SECRETS | {"service": service | {"plaintext": False}})

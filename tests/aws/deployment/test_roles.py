@@ -136,7 +136,7 @@ def test_scaling_in_and_a_change_of_roles_move_replicas_and_votes(make_fleet):
     assert operators.told(api, "health", "--wait")["healthy"] and _read(founder.api) == put
 
 
-def test_a_lost_quorum_shows_in_health_and_keeps_only_a_restarted_node_unready(make_fleet):
+def test_a_lost_quorum_shows_in_health_and_turns_the_last_node_unready(make_fleet):
     fleet = make_fleet({f"pod-{n}": "gateway,metadata,storage" for n in range(3)})
     fleet.wait_ready()
     survivor = fleet.nodes["pod-0"]
@@ -155,7 +155,7 @@ def test_a_lost_quorum_shows_in_health_and_keeps_only_a_restarted_node_unready(m
     wait_until(lambda: {entry["name"]: entry["down"] for entry in survivor.status()["nodes"]} == down, "the status")
     warnings = [line for line in Path(survivor.log.name).read_text().splitlines() if "WARN" in line]
     assert any("node is down" in line for line in warnings) and any("has no leader" in line for line in warnings)
-    assert clusters.page(survivor.api, "/health/ready")
+    wait_until(lambda: clusters.page(survivor.api, "/health/ready") is None, "the node to turn unready")
 
     survivor.kill()
     fleet.start("pod-0")

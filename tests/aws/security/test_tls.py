@@ -13,6 +13,7 @@ import clients
 import cluster as clusters
 import node as nodes
 import operators
+import proxies
 import pytest
 import reading
 import servers
@@ -108,6 +109,26 @@ def a_first_start_forms_a_cluster_without_a_warning_about_peers(cluster, authori
     for member in members:
         assert _logged(member, "(WARN|ERROR).*(cluster::wire|peer_tls|node::join)") == []
         assert _is_served(member) != is_encrypted
+
+
+@pytest.mark.skipif(proxies.lacking() is not None, reason="needs the fault proxy")
+def a_relay_carries_tls_between_two_nodes_without_a_path(cluster, authority):
+    members = _members(cluster, 3)
+    with proxies.Proxy() as proxy:
+        for name, member in enumerate(members):
+            _configure(member, authority, [authority])
+            listed = proxy.door(name, member.peer)
+            for file in (Path(each.start_command[-1]) for each in members):
+                file.write_text(file.read_text().replace(f'peer = "{member.peer}"', f'peer = "{listed}"'))
+        servers.start(cluster, members)
+        cluster.wait_settled()
+        proxy.tell("cut", 0, 1)
+        proxy.tell("cut", 1, 0)
+        clusters.wait_until(lambda: str(cluster.status(members[2].id)["faults"]).count("relays it") == 2, "the relay")
+        clients.kinesis(members[1].api).create_stream(StreamName=STREAM, ShardCount=12)
+        records = [{"PartitionKey": str(key), "Data": b"x" * 10_000} for key in range(200)]
+        for member in members:
+            assert clients.kinesis(member.api).put_records(StreamName=STREAM, Records=records)["FailedRecordCount"] == 0
 
 
 def only_a_trusted_certificate_is_served_and_each_cause_is_logged_once(cluster, authority, tmp_path):

@@ -136,4 +136,7 @@ pub struct ClusterHealth {
     /// The names of the streams that have a shard in a group without a majority.
     #[serde(default)]
     pub unavailable_streams: Vec<String>,
+    /// One sentence per slow path or disk. The cluster is healthy despite them.
+    #[serde(default)]
+    pub slow: Vec<String>,
 }

@@ -27,6 +27,12 @@ pub struct NodeStatus {
     /// What the cluster is repairing, or needs to, in one sentence per group.
     #[serde(default)]
     pub repairs: Vec<String>,
+    /// Broken paths, groups that commit nothing and exhausted memory, in one sentence each.
+    #[serde(default)]
+    pub faults: Vec<String>,
+    /// One sentence per slow path or disk.
+    #[serde(default)]
+    pub slow: Vec<String>,
     /// Which group holds which shard.
     pub shards: Vec<ShardEntry>,
     /// All streams, largest first.
@@ -65,6 +71,8 @@ pub struct NodeEntry {
     pub stored_bytes: Option<u64>,
     /// The bytes that it can still store before it rejects puts, if known.
     pub free_bytes: Option<u64>,
+    /// The round trip from the reporting node, if it responds. Only `/status` sets this.
+    pub round_trip_micros: Option<u64>,
 }
 
 /// The administrative state of a node.

@@ -23,7 +23,7 @@ export function groupState({ replicas, leader, failure }) {
 }
 
 /** @param {Status} status @returns {Finding[]} */
-export function clusterFindings({ node, ready, reasons, nodes, groups, repairs }) {
+export function clusterFindings({ node, ready, reasons, nodes, groups, repairs, faults = [], slow = [] }) {
   /** @type {Finding[]} */
   const findings = [];
   /** @type {(tone: Tone, title: string, detail: string) => void} */
@@ -42,6 +42,8 @@ export function clusterFindings({ node, ready, reasons, nodes, groups, repairs }
       add(tone, `${groupName(group)}: ${state.toLowerCase()}`, group.failure ?? 'It cannot serve reads or writes.');
     }
   }
+  if (faults.length) add('bad', `The cluster has ${plural(faults.length, 'fault')}`, faults[0]);
+  if (slow.length) add('warn', 'A path or a disk is slow', slow[0]);
   if (repairs.length) add('warn', `${plural(repairs.length, 'repair')} needed or in progress`, repairs[0]);
   return findings;
 }

@@ -16,7 +16,8 @@ const ID_BYTES_MIN: usize = 16;
 pub(crate) fn numbering(call: &Call<'_>) -> Numbering {
     let Some(id) = invocation_id(&call.head.headers) else { return Numbering::None };
     let caller = &call.context.principal;
-    Numbering::ByPosition(match call.body_hash {
+    let numbering = if is_retry(&call.head.headers) { Numbering::ByPositionAgain } else { Numbering::ByPosition };
+    numbering(match call.body_hash {
         Some(hash) => writer_id(caller, &[id, hash]),
         // Signatures are not verified, so there is no attacker to resist. Two CRCs are ten times as fast as SHA-256.
         None => {
@@ -24,6 +25,12 @@ pub(crate) fn numbering(call: &Call<'_>) -> Numbering {
             writer_id(caller, &[id, checksums.map(u32::to_be_bytes).as_flattened()])
         }
     })
+}
+
+/// SDKs count their attempts in a header such as `attempt=2; max=3`.
+fn is_retry(headers: &HeaderMap) -> bool {
+    let fields = headers.get("amz-sdk-request").and_then(|value| value.to_str().ok()).unwrap_or_default();
+    fields.split(';').filter_map(|field| field.trim().strip_prefix("attempt=")).any(|attempt| attempt != "1")
 }
 
 fn invocation_id(headers: &HeaderMap) -> Option<&[u8]> {
@@ -35,6 +42,15 @@ fn invocation_id(headers: &HeaderMap) -> Option<&[u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_later_attempt_is_a_retry() {
+        for (value, expected) in [("attempt=1; max=3", false), ("ttl=20260101T000000Z; attempt=10", true), ("", false)]
+        {
+            let headers = HeaderMap::from_iter([("amz-sdk-request".parse().unwrap(), value.parse().unwrap())]);
+            assert_eq!(is_retry(&headers), expected, "{value}");
+        }
+    }
 
     #[test]
     fn only_an_id_that_can_be_unique_is_used() {

@@ -56,6 +56,8 @@ pub enum Numbering {
     None,
     /// The call is their writer, and their positions are their numbers.
     ByPosition(WriterId),
+    /// The same, in a call that its SDK marks as a retry. An earlier attempt may have stored the records.
+    ByPositionAgain(WriterId),
     /// One per record.
     Given(Arc<[RecordId]>),
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_runtime::fs::File;
 use bytes::BytesMut;
@@ -135,8 +136,8 @@ impl Shared {
     }
 
     /// Marks the batch as durable and returns its completions in order.
-    pub(crate) fn finish(&self, batch: Batch, file: Arc<dyn File>) -> Vec<Completion> {
-        let completions = self.state.lock().finish(batch, file);
+    pub(crate) fn finish(&self, batch: Batch, file: Arc<dyn File>, took: Duration) -> Vec<Completion> {
+        let completions = self.state.lock().finish(batch, file, took);
         self.queue_space.notify_all();
         completions
     }
@@ -240,10 +241,11 @@ impl State {
         self.spares_ready > self.options.reserved_segments as usize
     }
 
-    fn finish(&mut self, batch: Batch, file: Arc<dyn File>) -> Vec<Completion> {
+    fn finish(&mut self, batch: Batch, file: Arc<dyn File>, took: Duration) -> Vec<Completion> {
         let Batch { ordinal, place, buffer, frames, completions } = batch;
         self.synced = ordinal;
         self.counters.syncs += 1;
+        self.counters.sync_time += took;
         self.counters.frames += u64::from(frames);
         self.counters.bytes_written += buffer.len() as u64;
         self.durable = Location { position: place.position + buffer.len() as u64, ..place };

@@ -1,6 +1,7 @@
 //! Statistics of the log.
 
 use anabranch_types::GroupId;
+use std::time::Duration;
 
 /// Whether entries are accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub enum Space {
 pub struct Counters {
     /// Batches that were synced; one fdatasync each.
     pub syncs: u64,
+    /// The time that their writes and syncs took. Measured only if [`crate::Options::on_sync`] is set.
+    pub sync_time: Duration,
     /// Frames in them.
     pub frames: u64,
     /// Entries appended.

@@ -101,12 +101,14 @@ impl Driver {
             }
         }
         disk.sync(batch, &*file)?;
-        if let Some((on_sync, began)) = timer {
-            (on_sync.hook)(on_sync.clock.monotonic().saturating_sub(began));
-        }
+        let took = timer.map_or(Duration::ZERO, |(on_sync, began)| {
+            let took = on_sync.clock.monotonic().saturating_sub(began);
+            (on_sync.hook)(took);
+            took
+        });
         drop(span);
         if let Some(batch) = in_progress.batches.pop_front() {
-            in_progress.completions = self.shared.finish(batch, file).into();
+            in_progress.completions = self.shared.finish(batch, file, took).into();
         }
         while let Some(completion) = in_progress.completions.pop_front() {
             if let Some(done) = completion.done {

@@ -110,7 +110,7 @@ impl BackupService {
 
     async fn call_group(&self, group: GroupId, call: BackupCall, payload: &[u8]) -> Result<Bytes, NodeError> {
         let message = pack(&call, payload);
-        let called = self.router.call_long_poll(group, self.deadline(), PAGE_TIME, move |node, _| {
+        let called = self.router.call_write(group, self.deadline(), message.len(), move |node, _| {
             let message = message.clone();
             async move { node.backup(group, message).await }
         });

@@ -57,8 +57,19 @@ pub enum NodeError {
 const PLAINTEXT_REJECTED: &str = "the nodes do not agree yet on whether the stream is encrypted";
 /// The same for [`NodeError::stale_routing`].
 const STALE_ROUTING: &str = "this node has not yet seen the stream's latest settings";
+/// The same for [`NodeError::overloaded`].
+const OVERLOADED: &str = "the shard's replication group is getting more writes than it can replicate";
 
 impl NodeError {
+    /// A put is rejected because the earlier puts of its group wait too long for the network or the disks.
+    pub fn overloaded() -> Self {
+        NodeError::Unavailable { reason: OVERLOADED.to_owned() }
+    }
+
+    pub fn is_overloaded(&self) -> bool {
+        matches!(self, NodeError::Unavailable { reason } if reason == OVERLOADED)
+    }
+
     /// A leader rejects plaintext because the stream is encrypted, or may be. The error is a kind of
     /// [`NodeError::Unavailable`], so that a gateway of any version reports it as retryable.
     pub fn plaintext_rejected() -> Self {

@@ -12,15 +12,19 @@ mod epochs;
 mod error;
 mod lineage;
 mod membership;
+pub mod metrics;
 mod node_identity;
+mod rate_window;
 mod roles;
 mod router;
 mod view;
+mod vitals;
 mod wire;
 mod writable;
 
 pub use anabranch_shard::PutChunks;
 pub use anabranch_types::RecordOut;
+pub use call_deadline::call_within;
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
 pub use collect::metrics::collect_metrics;
 pub use collect::reports::{collect_reports, confirmed_leader, leaders_of};
@@ -30,6 +34,7 @@ pub use error::NodeError;
 pub use lineage::lineage;
 pub use membership::reconcile_members;
 pub use node_identity::NodeIdentity;
+pub use rate_window::RateWindow;
 pub use roles::backup::{BackupCall, ChunkPage, ReadablePage, pack, unpack};
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
@@ -41,6 +46,7 @@ pub use roles::storage::{
 pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};
 pub use view::{ClusterView, ViewWatch};
+pub use vitals::{NodeCondition, NodeVitals, PeerPath, Vitals};
 pub use wire::{
     JoinFailed, KnownPeers, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions, PeerServer, PeerServices,
     PeerStream, Peers, RejectedField, Rejection, RemoteMetadata, RemoteStorage, Replicas, Role, SecretTooShort,

@@ -36,7 +36,7 @@ impl Router {
     pub fn for_cluster(this: NodeId, local: Arc<dyn StorageNode>, links: PeerLinks, view: ViewWatch, env: Env) -> Self {
         let remote = move |node| Arc::new(links.storage(node)) as Arc<dyn StorageNode>;
         let leader = |local: &dyn StorageNode, group| local.leader(group);
-        LeaderCalls::new(ClusterNodes { this, local, leader, remote, view }, env)
+        LeaderCalls::new(ClusterNodes { this, local, leader, leader_at: Some(reported_leader), remote, view }, env)
     }
 
     /// One attempt of a client's read on `leader`. This node's follower serves the records if it has many of them.
@@ -51,6 +51,19 @@ impl Router {
     }
 }
 
+/// A query for the term and the leader of a group.
+type LeaderQuery = BoxFuture<'static, Option<(u64, NodeId)>>;
+
+fn reported_leader(node: Arc<dyn StorageNode>, group: GroupId) -> LeaderQuery {
+    Box::pin(async move {
+        let report = node.report().await.ok()?.into_iter().find(|report| report.group == group)?;
+        let leader = report.members.iter().find(|member| Some(member.replica) == report.leader)?;
+        // A leader that cannot write is stalled, not slow.
+        let is_stalled = report.refuses_writes && leader.replica == report.replica;
+        (!is_stalled).then_some((report.term, leader.node))
+    })
+}
+
 /// The cluster's nodes as this node sees them. A local replica is tried first: that is free and usually names the
 /// leader.
 struct ClusterNodes<N: ?Sized, L, F> {
@@ -58,6 +71,8 @@ struct ClusterNodes<N: ?Sized, L, F> {
     local: Arc<N>,
     /// Returns the leader known to `local`.
     leader: L,
+    /// `None` for a role without large writes.
+    leader_at: Option<fn(Arc<N>, GroupId) -> LeaderQuery>,
     remote: F,
     view: ViewWatch,
 }
@@ -95,6 +110,13 @@ where
     fn leader(&self, group: GroupId) -> Option<NodeId> {
         (self.leader)(&self.local, group)
     }
+
+    fn leader_at(&self, node: NodeId, group: GroupId) -> LeaderQuery {
+        match self.leader_at.zip(self.node(node)) {
+            Some((query, node)) => query(node, group),
+            None => Box::pin(std::future::ready(None)),
+        }
+    }
 }
 
 /// Calls the metadata leader. When a stream call returns, its effect is visible in this node's view.
@@ -116,7 +138,7 @@ impl MetadataRouter {
     ) -> Self {
         let remote = move |node| Arc::new(links.metadata(node)) as Arc<dyn MetadataNode>;
         let leader = |local: &dyn MetadataNode, _| local.leader();
-        let nodes = ClusterNodes { this, local, leader, remote, view: view.clone() };
+        let nodes = ClusterNodes { this, local, leader, leader_at: None, remote, view: view.clone() };
         MetadataRouter { leaders: LeaderCalls::new(nodes, env.clone()), view, env }
     }
 

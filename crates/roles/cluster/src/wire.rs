@@ -4,6 +4,7 @@
 //! here retries a call. See docs/internals/adr/0004-peer-transport.md.
 
 mod charged;
+mod checksummed;
 mod client;
 mod coalesce;
 mod codec;
@@ -17,6 +18,7 @@ mod rejection;
 mod secret;
 mod server;
 mod sources;
+mod watched;
 
 pub use client::{JoinFailed, PeerLinks, RemoteMetadata, RemoteStorage, join};
 pub use config::PeerOptions;

@@ -37,7 +37,7 @@ pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command
     loop {
         let after = sequence.load(Ordering::Relaxed);
         let (encoded, was_repeated) = (Request::encode(id, after, &command), AtomicBool::new(false));
-        let call = gateway.router.call_with_attempt(group, deadline, |node, attempt| {
+        let call = gateway.router.call_write(group, deadline, encoded.len(), |node, attempt| {
             was_repeated.fetch_or(attempt == Attempt::Retry, Ordering::Relaxed);
             let encoded = encoded.clone();
             async move { node.execute(group, encoded).await }

@@ -8,6 +8,7 @@ use crate::monitoring::ShardMeters;
 use crate::queue_records::QueueWatches;
 use crate::records::backlog::Backlogs;
 use crate::records::failure_log::FailureLog;
+use crate::records::pacing::Pacing;
 use crate::refresh::Refresh;
 use crate::resolve::{node_failed, read_failed};
 use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
@@ -122,6 +123,7 @@ pub struct GatewayState {
     pub(crate) metadata: Arc<dyn MetadataNode>,
     refresh: Refresh,
     pub(crate) backlogs: Backlogs,
+    pub(crate) pacing: Pacing,
     pub(crate) failures: FailureLog,
     pub(crate) meters: ShardMeters,
     rates: CallRates,
@@ -153,6 +155,7 @@ impl Gateway {
             metadata,
             refresh,
             backlogs,
+            pacing: Pacing::default(),
             failures,
             meters,
             rates,

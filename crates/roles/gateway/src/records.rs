@@ -7,6 +7,7 @@ pub(crate) mod failure_log;
 pub(crate) mod get_records;
 pub(crate) mod get_shard_iterator;
 mod identities;
+pub(crate) mod pacing;
 pub(crate) mod parking;
 mod plaintext;
 mod put_record;

@@ -9,13 +9,14 @@ use crate::machine::CatalogStore;
 use crate::propose::{check_gate, check_leader, not_leader, propose_encoded};
 use crate::{create_stream, delete_stream, set_retention};
 use anabranch_catalog::{CommandKind, CreateAutoStream, CreateOnDemandStream, Usage};
-use anabranch_cluster::{CreateStreamReply, GroupReport, MetadataNode, NodeError, Router, ViewWatch, Writable};
+use anabranch_cluster::{CreateStreamReply, GroupReport, MetadataNode, NodeError, Router, ViewWatch, Vitals, Writable};
 use anabranch_consensus::{BarrierError, Group};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{AccountId, MapVersion, NodeId, RequestId, StreamName, limits};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::num::NonZeroU32;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -33,6 +34,7 @@ pub struct Metadata {
     pub(crate) observations: watch::Sender<Observations>,
     /// How long a node may be down before its replicas are replaced. `None` never replaces them.
     pub(crate) replace_down_after: Option<Duration>,
+    pub(crate) vitals: Arc<Vitals>,
     pub(crate) env: Env,
 }
 
@@ -41,7 +43,8 @@ impl Metadata {
     pub fn new(group: Group, view: ViewWatch, writable: Writable, env: Env) -> Self {
         let usage = watch::Sender::new(Usage::default());
         let (shards_max, observations) = (limits::SHARDS_PER_ACCOUNT_MAX, watch::Sender::new(Observations::default()));
-        Metadata { group, view, writable, shards_max, usage, observations, replace_down_after: None, env }
+        let vitals = Arc::default();
+        Metadata { group, view, writable, shards_max, usage, observations, replace_down_after: None, vitals, env }
     }
 
     /// Sets the limit of open shards per account.
@@ -54,12 +57,22 @@ impl Metadata {
         Metadata { replace_down_after, ..self }
     }
 
+    /// Sets where the leader controller learns of slow disks.
+    pub fn with_vitals(self, vitals: Arc<Vitals>) -> Self {
+        Metadata { vitals, ..self }
+    }
+
     /// Starts to verify the files of `store`, which must be that of this replica's machine, at intervals of `every`.
     pub fn start_scrub(&self, store: CatalogStore, every: Duration) {
         let (metadata, stopping) = (self.clone(), self.env.tasks.stopping());
         self.env.tasks.spawn("catalog-scrub", OnFailure::Log, async move {
             stopping.run_until_cancelled(scrub::run(&metadata, store, every)).await;
         });
+    }
+
+    /// The condition of all nodes, as this one knows it.
+    pub fn vitals(&self) -> &Vitals {
+        &self.vitals
     }
 
     /// The view that gateways route by.

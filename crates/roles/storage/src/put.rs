@@ -7,6 +7,7 @@ pub(crate) mod admission;
 pub(crate) mod batches;
 mod idempotent;
 pub(crate) mod plaintext;
+mod replication_lag;
 pub(crate) mod routing;
 
 use crate::hosted_group::HostedGroup;
@@ -48,7 +49,7 @@ async fn write(
     if let Some(outcome) = recorded {
         return Ok(results_from_recorded(&request, &outcome));
     }
-    prepare(host, &request).await?;
+    prepare(host, &request, attempt).await?;
     let shards = admission::shards_of(&host.current.load().state.read(), &request);
     let undecided = request.items.iter().map(|item| vec![None; item.records.len()]).collect();
     // Dropping this refunds the budget if nothing is written.
@@ -80,10 +81,10 @@ async fn write(
 }
 
 /// Checks that the group can accept `request` now, and loads the budgets of its shards.
-async fn prepare(host: &HostedGroup, request: &PutRequest) -> Result<(), NodeError> {
+async fn prepare(host: &HostedGroup, request: &PutRequest, attempt: Attempt) -> Result<(), NodeError> {
     host.check_writable()?;
     host.traffic.add_put(request);
-    batches::check_not_stalled(host)?;
+    batches::check_backlog(host, attempt)?;
     let shards: Vec<_> = request.items.iter().map(|item| item.shard).collect();
     host.ensure_budgets(&shards).await?;
     plaintext::check(host, request).await?;

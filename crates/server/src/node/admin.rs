@@ -6,7 +6,7 @@ mod usage;
 
 pub(super) use report::Reporter;
 
-use super::monitor::{Survey, Surveyor};
+use super::monitor::{Diagnosis, Survey, Surveyor};
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
     AppliedState, COMPARE_MAX, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList, NodeState,
@@ -52,7 +52,11 @@ pub(super) struct NodeOperations {
 
 impl Operations for NodeOperations {
     fn health(&self) -> OperationFuture<'_, ClusterHealth> {
-        Box::pin(async move { Ok(self.survey().await.health()) })
+        Box::pin(async move {
+            let survey = self.survey().await;
+            let now = self.env.clock.monotonic();
+            Ok(Diagnosis::new(self.this, &survey.map, self.own_metadata.vitals(), now).health(&survey))
+        })
     }
 
     fn nodes(&self) -> OperationFuture<'_, NodeList> {

@@ -2,11 +2,13 @@
 //!
 //! Every node asks every other, so all of this works without a quorum.
 
+mod diagnosis;
 mod outage;
 mod readiness;
 mod repairs;
 mod survey;
 
+pub(super) use diagnosis::Diagnosis;
 pub(super) use survey::{Survey, Surveyor};
 
 use crate::health::Health;

@@ -107,6 +107,10 @@ impl PeerNetwork for PeerTls {
         TcpNetwork.connect(to)
     }
 
+    fn needs_checksums(&self) -> bool {
+        matches!(self.mode, PeerTlsMode::Accept)
+    }
+
     fn secure(&self, stream: Box<dyn PeerStream>, address: &str, to: SocketAddr) -> BoxFuture<'static, Secured> {
         match self.mode {
             PeerTlsMode::Accept => TcpNetwork.secure(stream, address, to),

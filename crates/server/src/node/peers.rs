@@ -47,7 +47,7 @@ impl PeerTransport {
 
     /// The options for one identity of this node. The removal of an earlier identity does not apply to it.
     pub(super) fn options(&self) -> PeerOptions {
-        PeerOptions { removed: Arc::default(), ..self.options.clone() }
+        PeerOptions { removed: Arc::default(), vitals: Arc::default(), ..self.options.clone() }
     }
 
     /// Sets the epochs of the data directory, once it has its final identity.

@@ -32,6 +32,11 @@ function diskUse({ stored_bytes: stored, free_bytes: free }) {
   return html`${meter(share, share > 0.85 ? 'load-5' : 'load-2', bytes(stored))}<small>${bytes(free)} free</small>`;
 }
 
+/** @param {ClusterNode} node */
+function roundTrip({ round_trip_micros: micros }) {
+  return micros ? `${(micros / 1000).toFixed(micros < 10_000 ? 1 : 0)} ms` : '–';
+}
+
 /** @type {Column<ClusterNode>[]} */
 const NODE_COLUMNS = [
   { title: 'Node', cell: node => html`<b class="whole">Node ${node.id}</b><small>${node.name}</small>` },
@@ -40,6 +45,7 @@ const NODE_COLUMNS = [
   { title: 'Address', style: 'wide muted', cell: node => html`<code>${node.addresses[0]}</code>` },
   { title: 'Roles', style: 'wide muted', cell: node => node.roles.map(label).join(', ') },
   { title: 'Replicas', style: 'number wide', cell: node => count(node.replicas) },
+  { title: 'Round trip', style: 'number wide', cell: roundTrip },
   { title: 'Disk', style: 'gauge disk', cell: diskUse },
 ];
 
@@ -90,7 +96,8 @@ export function Cluster({ params }) {
         ['Repairs', data.repairs.length ? count(data.repairs.length) : 'None', 'in progress'],
         ['Version', data.version, `node ${data.node}, up for ${duration(data.uptime_seconds * 1000)}`],
       ]} />
-      ${[...data.reasons, ...failures].map(text => html`<${Notice} tone="bad">${text}<//>`)}
+      ${[...data.reasons, ...failures, ...(data.faults ?? [])].map(text => html`<${Notice} tone="bad">${text}<//>`)}
+      ${data.slow?.map(text => html`<${Notice} tone="warn">${text}<//>`)}
       <${Card} title="Nodes" note="As node ${data.node} sees them">${table(NODE_COLUMNS, nodes, node => node.id)}<//>
       ${data.repairs.length > 0 && html`<${Card} title="Repairs">
         <ul class="repairs">${data.repairs.map(text => html`<li>${text}</li>`)}</ul>

@@ -1,10 +1,13 @@
 //! Finds a group's leader and retries calls within the caller's deadline.
 
-use crate::call_deadline;
+use crate::call_deadline::Deadline;
 use crate::error::NodeError;
 use crate::roles::storage::Attempt;
 use anabranch_runtime::Env;
 use anabranch_types::{GroupId, NodeId};
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared, ready};
+use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::future::Future;
@@ -23,6 +26,12 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The same for a long poll. Thousands may be pending, and a deposed leader that is reachable ends them itself.
 const LONG_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The lowest rate at which a write must reach its leader and be committed.
+const WRITE_BYTES_PER_SECOND_MIN: u64 = 128 << 10;
+/// The most time that its size adds to a write.
+const TRANSFER_MAX: Duration = Duration::from_secs(90);
+/// How long the other voters have to name their leader, and how long slow writes share their response.
+const INQUIRY_TIME: Duration = Duration::from_secs(1);
 
 /// The nodes that may lead groups, as one role sees them.
 pub trait Nodes<N: ?Sized>: Send + Sync + 'static {
@@ -44,6 +53,26 @@ pub trait Nodes<N: ?Sized>: Send + Sync + 'static {
     fn leader(&self, _group: GroupId) -> Option<NodeId> {
         None
     }
+
+    /// Queries the term and the leader of `group` as `node` knows them.
+    fn leader_at(&self, _node: NodeId, _group: GroupId) -> BoxFuture<'static, Option<(u64, NodeId)>> {
+        ready(None).boxed()
+    }
+}
+
+/// How long one attempt may take.
+#[derive(Clone, Copy)]
+enum AttemptLimit {
+    /// [`ATTEMPT_TIMEOUT`] in addition to this wait at the leader.
+    Hold(Duration),
+    /// While the other voters follow its node, up to this transfer time past the call's deadline.
+    Transfer(Duration),
+}
+
+/// A query to the other voters about a leader that is slow to respond.
+struct Inquiry {
+    begun: Duration,
+    leader: Shared<BoxFuture<'static, Option<NodeId>>>,
 }
 
 /// The same nodes for every group.
@@ -66,18 +95,24 @@ pub struct LeaderCalls<N: ?Sized> {
     nodes: Arc<dyn Nodes<N>>,
     /// The node that served each group's last call.
     leaders: Arc<Mutex<HashMap<GroupId, NodeId>>>,
+    inquiries: Arc<Mutex<BTreeMap<(GroupId, NodeId), Inquiry>>>,
     env: Env,
 }
 
 impl<N: ?Sized> Clone for LeaderCalls<N> {
     fn clone(&self) -> Self {
-        LeaderCalls { nodes: Arc::clone(&self.nodes), leaders: Arc::clone(&self.leaders), env: self.env.clone() }
+        LeaderCalls {
+            nodes: Arc::clone(&self.nodes),
+            leaders: Arc::clone(&self.leaders),
+            inquiries: Arc::clone(&self.inquiries),
+            env: self.env.clone(),
+        }
     }
 }
 
 impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     pub fn new(nodes: impl Nodes<N>, env: Env) -> Self {
-        LeaderCalls { nodes: Arc::new(nodes), leaders: Arc::default(), env }
+        LeaderCalls { nodes: Arc::new(nodes), leaders: Arc::default(), inquiries: Arc::default(), env }
     }
 
     /// The role on `node`, leader or not. `None` if the cluster has no such node.
@@ -127,7 +162,29 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         F: Fn(Arc<N>, Attempt) -> Fut,
         Fut: Future<Output = Result<T, NodeError>>,
     {
-        self.search(group, deadline, ATTEMPT_TIMEOUT.saturating_add(hold), operation).await
+        self.search(group, deadline, AttemptLimit::Hold(hold), operation).await
+    }
+
+    /// As [`LeaderCalls::call_with_attempt`], for a write that has to wait for the transfer of `bytes`.
+    ///
+    /// A copy of a slow write would slow it further. An attempt therefore continues while the other voters follow its
+    /// node, even past `deadline` by the time that the transfer may take.
+    ///
+    /// # Errors
+    /// As [`LeaderCalls::call_with_attempt`].
+    pub async fn call_write<T, F, Fut>(
+        &self,
+        group: GroupId,
+        deadline: Duration,
+        bytes: usize,
+        operation: F,
+    ) -> Result<T, NodeError>
+    where
+        F: Fn(Arc<N>, Attempt) -> Fut,
+        Fut: Future<Output = Result<T, NodeError>>,
+    {
+        let transfer = Duration::from_secs(bytes as u64 / WRITE_BYTES_PER_SECOND_MIN).min(TRANSFER_MAX);
+        self.search(group, deadline, AttemptLimit::Transfer(transfer), operation).await
     }
 
     /// Calls `operation` on the leader of `group`, until `deadline` in monotonic time since node start.
@@ -148,14 +205,14 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         F: Fn(Arc<N>, Attempt) -> Fut,
         Fut: Future<Output = Result<T, NodeError>>,
     {
-        self.search(group, deadline, ATTEMPT_TIMEOUT, operation).await
+        self.search(group, deadline, AttemptLimit::Hold(Duration::ZERO), operation).await
     }
 
     async fn search<T, F, Fut>(
         &self,
         group: GroupId,
         deadline: Duration,
-        attempt_timeout: Duration,
+        limit: AttemptLimit,
         operation: F,
     ) -> Result<T, NodeError>
     where
@@ -169,8 +226,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
             let target = search.target(&candidates);
             let error = match target.and_then(|node| Some((node, self.nodes.node(node)?))) {
                 Some((id, node)) => {
-                    let within = deadline.saturating_sub(self.env.clock.monotonic()).min(attempt_timeout);
-                    match self.attempt_once(group, id, within, operation(node, attempt), &mut search).await {
+                    match self.attempt_once(group, id, deadline, limit, operation(node, attempt), &mut search).await {
                         Ok(reply) => {
                             self.cache_leader(group, target);
                             return Ok(reply);
@@ -207,35 +263,78 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         }
     }
 
-    /// One attempt on `node`. Gives up after `within`, or when another node is known to lead.
+    /// One attempt on `node`. Gives up at its `limit`, or when another node is known to lead.
     async fn attempt_once<T>(
         &self,
         group: GroupId,
         node: NodeId,
-        within: Duration,
+        deadline: Duration,
+        limit: AttemptLimit,
         operation: impl Future<Output = Result<T, NodeError>>,
         search: &mut Search,
     ) -> Result<T, NodeError> {
-        let until = self.env.clock.monotonic() + within;
-        let mut operation = pin!(call_deadline::until(until, operation));
-        let mut left = within;
-        // Only a long poll gets more than `ATTEMPT_TIMEOUT`.
-        let interval = within.saturating_sub(ATTEMPT_TIMEOUT).clamp(POLL_INTERVAL, LONG_POLL_INTERVAL);
+        let begun = self.env.clock.monotonic();
+        let (until, interval, mut inquire_after) = match limit {
+            AttemptLimit::Hold(hold) => {
+                let until = deadline.min((begun + ATTEMPT_TIMEOUT).saturating_add(hold));
+                (until, hold.clamp(POLL_INTERVAL, LONG_POLL_INTERVAL), Duration::MAX)
+            }
+            AttemptLimit::Transfer(transfer) => (deadline.saturating_add(transfer), POLL_INTERVAL, ATTEMPT_TIMEOUT),
+        };
+        let until = Deadline::new(until);
+        let mut operation = pin!(until.scope(operation));
+        // Counted in steps, so that a pause of this process does not use up the attempt.
+        let mut waited = Duration::ZERO;
         loop {
-            let step = left.min(interval);
+            let step = until.at().saturating_sub(begun + waited).min(interval);
             if let Ok(reply) = tokio::time::timeout(step, operation.as_mut()).await {
                 return reply;
             }
-            left -= step;
-            if left.is_zero() {
-                return Err(NodeError::Unknown { reason: format!("no response within {within:?}") });
+            waited += step;
+            if begun + waited >= until.at() {
+                break;
             }
             let elsewhere = self.nodes.leader(group).filter(|leader| *leader != node && search.follow_once(*leader));
             if let Some(leader) = elsewhere {
                 self.cache_leader(group, Some(leader));
                 return Err(NodeError::Unknown { reason: format!("no response, and node {leader} is now the leader") });
             }
+            if waited >= inquire_after {
+                let leader = tokio::select! {
+                    biased;
+                    reply = operation.as_mut() => return reply,
+                    leader = self.inquire(group, node) => leader,
+                };
+                if leader != Some(node) {
+                    search.hint = leader;
+                    break;
+                }
+                waited = waited.max(self.env.clock.monotonic() - begun);
+                inquire_after = waited + INQUIRY_TIME;
+            }
         }
+        Err(NodeError::Unknown { reason: format!("no response within {waited:?}") })
+    }
+
+    /// The leader that the voters other than `slow` follow in their highest term. Concurrent calls share one query.
+    fn inquire(&self, group: GroupId, slow: NodeId) -> Shared<BoxFuture<'static, Option<NodeId>>> {
+        let now = self.env.clock.monotonic();
+        let mut inquiries = self.inquiries.lock();
+        inquiries.retain(|_, inquiry| now < inquiry.begun + INQUIRY_TIME);
+        let inquiry = inquiries.entry((group, slow)).or_insert_with(|| {
+            let mut voters = self.nodes.candidates(group);
+            // A sole voter speaks for itself.
+            if voters.len() > 1 {
+                voters.retain(|voter| *voter != slow);
+            }
+            let queries: FuturesUnordered<_> = voters.iter().map(|voter| self.nodes.leader_at(*voter, group)).collect();
+            let leader = async move {
+                let responses: Vec<_> = queries.take_until(tokio::time::sleep(INQUIRY_TIME)).collect().await;
+                responses.into_iter().flatten().max().map(|(_, leader)| leader)
+            };
+            Inquiry { begun: now, leader: leader.boxed().shared() }
+        });
+        inquiry.leader.clone()
     }
 
     fn cache_leader(&self, group: GroupId, leader: Option<NodeId>) {

@@ -1,10 +1,11 @@
 //! The client side of the peer protocol.
 //!
 //! Each kind of traffic to a node has its own lazily opened connection, so that none waits behind another. Appends and
-//! small Raft messages each have a framed link. gRPC carries role calls, long-poll reads and snapshots, and also the Raft
-//! traffic while there is no link.
+//! small Raft messages each have a framed link. gRPC carries small calls, bulk puts, reads, long polls and snapshots,
+//! and also the Raft traffic while there is no link.
 
 mod append_codec;
+mod bulk;
 mod call;
 mod connection;
 mod dial;
@@ -15,9 +16,11 @@ mod join;
 mod lane;
 mod link;
 mod link_lane;
+mod probes;
 mod put_stream;
 mod remote_metadata;
 mod remote_storage;
+mod route;
 mod status_details;
 mod transport;
 
@@ -28,12 +31,15 @@ pub use remote_storage::RemoteStorage;
 use crate::node_identity::NodeIdentity;
 use crate::wire::config::PeerOptions;
 use crate::wire::identity::Identification;
+use crate::wire::link::delivery::RoundTrip;
 use crate::wire::peers::Peers;
 use anabranch_runtime::Env;
 use anabranch_types::NodeId;
+use bulk::{PutsInFlight, ReadSize};
 use lane::Lane;
 use link_lane::LinkLane;
 use parking_lot::Mutex;
+use route::Detour;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
@@ -53,6 +59,8 @@ struct Common {
     env: Env,
     /// Whether each node rejected this node's secret at the last greeting.
     secret_rejected: Mutex<HashMap<NodeId, bool>>,
+    /// The nodes to which new connections go through a relay.
+    detours: Mutex<HashMap<NodeId, Detour>>,
 }
 
 /// The connections to one node.
@@ -62,6 +70,10 @@ struct PeerLink {
     appends: Arc<Lane>,
     messages: Arc<Lane>,
     calls: Arc<Lane>,
+    bulk_puts: Arc<Lane>,
+    puts_in_flight: PutsInFlight,
+    reads: Arc<Lane>,
+    read_size: ReadSize,
     held_reads: Arc<Lane>,
     snapshots: Arc<Lane>,
 }
@@ -71,7 +83,14 @@ impl PeerLinks {
     pub fn new(this: NodeIdentity, peers: Arc<dyn Peers>, options: PeerOptions, env: Env) -> Self {
         let (secret, listens_at) = (options.secret.clone(), options.listens_at.clone());
         let identification = Identification { this, secret, listens_at, epochs: options.epochs.clone() };
-        let common = Arc::new(Common { identification, peers, options, env, secret_rejected: Mutex::default() });
+        let common = Arc::new(Common {
+            identification,
+            peers,
+            options,
+            env,
+            secret_rejected: Mutex::default(),
+            detours: Mutex::default(),
+        });
         PeerLinks { common, links: Arc::default() }
     }
 
@@ -99,12 +118,17 @@ impl PeerLinks {
         links.retain(|known, _| self.common.peers.dial_address(*known).is_some());
         let lane = |name| Arc::new(Lane::new(name, node, Arc::clone(&self.common)));
         let messages = lane("messages");
+        let round_trip = RoundTrip::default();
         let link = PeerLink {
-            append_link: LinkLane::new("append link", &messages),
-            message_link: LinkLane::new("message link", &messages),
+            append_link: LinkLane::new("append link", &messages, Arc::clone(&round_trip)),
+            message_link: LinkLane::new("message link", &messages, round_trip),
             appends: lane("appends"),
             messages,
             calls: lane("calls"),
+            bulk_puts: lane("bulk puts"),
+            puts_in_flight: PutsInFlight::default(),
+            reads: lane("reads"),
+            read_size: ReadSize::default(),
             held_reads: lane("held reads"),
             snapshots: lane("snapshots"),
         };

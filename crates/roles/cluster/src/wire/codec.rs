@@ -10,6 +10,7 @@ mod read;
 mod seal;
 mod streams;
 mod usage;
+mod vitals;
 
 pub(super) use error::replied;
 use error::{error_in, error_out};

@@ -1,6 +1,7 @@
 //! Options of the network between nodes.
 
 use crate::epochs::Epochs;
+use crate::vitals::Vitals;
 use crate::wire::network::{PeerNetwork, TcpNetwork};
 use crate::wire::rejection::Rejection;
 use crate::wire::secret::SharedSecret;
@@ -33,6 +34,8 @@ pub struct PeerOptions {
     /// The IP addresses from which other nodes have connected. The server fills it and the links read it. Clones share
     /// it.
     pub sources: Arc<SourceAddresses>,
+    /// The results of the probes. The links fill it and the server reads it. Clones share it.
+    pub vitals: Arc<Vitals>,
     /// The budget that incoming calls and replies are charged to (D16). Replication has its own limits, because it must
     /// continue when clients have exhausted this budget.
     pub memory: MemoryBudget,
@@ -44,12 +47,14 @@ pub struct PeerOptions {
     pub reconnect: BackoffLimits,
     /// The interval of keep-alive pings, also on idle connections.
     pub ping_every: Duration,
-    /// A connection is closed if a ping gets no response for this long.
+    /// A connection is closed if it stays silent for this long after a ping is due.
     pub ping_timeout: Duration,
     /// A new connection is closed if it has no authenticated call within this time.
     pub first_call_max: Duration,
-    /// Upper bound of every call's timeout.
+    /// The timeout of a call without a deadline.
     pub call_max: Duration,
+    /// Upper bound of every call's time, including a slow transfer.
+    pub transfer_max: Duration,
     /// How long open calls may continue after the node starts to stop.
     pub drain_max: Duration,
     /// Maximum size of an append message. It must exceed one page of the log, whose entries can be half a segment.
@@ -63,7 +68,7 @@ pub struct PeerOptions {
     /// Maximum concurrent calls per connection; further calls wait. It exceeds the long polls that clients can hold:
     /// 4,096 gRPC streams, and one subscription on each of 10,000 connections.
     pub streams_max: u32,
-    /// Maximum authenticated connections; each node opens six. The same number may be unauthenticated, and beyond that
+    /// Maximum authenticated connections; each node opens up to eight. The same number may be unauthenticated, and beyond that
     /// a new connection evicts the oldest.
     pub connections_max: usize,
     /// The HTTP/2 flow-control window of a stream.
@@ -71,6 +76,13 @@ pub struct PeerOptions {
     /// The HTTP/2 flow-control window of a connection. Many times `stream_window_bytes`, so that one stalled group does
     /// not block the others.
     pub connection_window_bytes: u32,
+}
+
+impl PeerOptions {
+    /// A connection that shows no sign of life for this long is dead.
+    pub(super) fn silence_max(&self) -> Duration {
+        self.ping_every + self.ping_timeout
+    }
 }
 
 impl Default for PeerOptions {
@@ -83,6 +95,7 @@ impl Default for PeerOptions {
             epoch_every: Duration::from_secs(2),
             epoch_check_max: Duration::from_secs(1),
             sources: Arc::default(),
+            vitals: Arc::default(),
             memory: MemoryBudget::unbounded(),
             network: Arc::new(TcpNetwork),
             connect_max: Duration::from_secs(2),
@@ -95,6 +108,7 @@ impl Default for PeerOptions {
             ping_timeout: Duration::from_secs(3),
             first_call_max: Duration::from_secs(10),
             call_max: Duration::from_secs(30),
+            transfer_max: Duration::from_secs(120),
             drain_max: Duration::from_secs(2),
             append_bytes_max: 64 << 20,
             message_bytes_max: 64 << 10,

@@ -16,6 +16,10 @@ use tonic::metadata::{BinaryMetadataValue, MetadataMap};
 
 const CALLER: &str = "anabranch-caller-bin";
 const RESPONDER: &str = "anabranch-answerer-bin";
+/// In the handshake of a link, the node to which the listener is to relay the connection instead.
+pub(super) const TUNNEL: &str = "anabranch-tunnel";
+/// Marks a call that has passed a relay, so that its source is not the caller's IP address.
+pub(super) const RELAYED: &str = "anabranch-relayed";
 
 /// Creates and checks the identity headers of one node.
 #[derive(Debug, Clone)]

@@ -4,6 +4,7 @@
 //! One task at each end owns the socket and polls all calls itself, so a message passes through no other task.
 //! `client/link.rs` and `server/link.rs` are the two ends.
 
+pub(super) mod delivery;
 pub(super) mod frame;
 pub(super) mod handshake;
 pub(super) mod reader;
@@ -33,7 +34,7 @@ const GATHER_MAX: Duration = Duration::from_millis(1);
 
 /// One end of a link.
 pub(super) trait Endpoint {
-    /// Whether this end opened the link. It pings when it is idle, and the other end only responds. A cut in either
+    /// Whether this end opened the link. It pings at intervals, and the other end only responds. A cut in either
     /// direction therefore silences both.
     const IS_CALLER: bool;
 
@@ -43,6 +44,14 @@ pub(super) trait Endpoint {
 
     /// Gives each call one turn to add a frame. Returns false if none did, and then wakes `cx` when one may.
     fn send(&mut self, cx: &mut Context<'_>, writer: &mut Writer) -> bool;
+
+    /// Adds the caller's periodic ping.
+    fn ping(&mut self, writer: &mut Writer) {
+        writer.push(Kind::Ping, 0, &[]);
+    }
+
+    /// Notifies the caller that the listener has received the ping of this number.
+    fn acknowledge(&mut self, _number: u64) {}
 
     /// Whether the link is no longer needed.
     fn is_done(&self) -> bool;
@@ -67,6 +76,7 @@ pub(super) async fn run<E: Endpoint>(
         sent_at: now,
         timer: Box::pin(sleep_until(now + options.ping_every)),
         gathering: None,
+        unacknowledged: 0,
     };
     poll_fn(|cx| driver.poll(cx, endpoint)).await
 }
@@ -81,6 +91,8 @@ struct Driver<'a> {
     timer: Pin<Box<Sleep>>,
     /// The yield that a write waits for, and when it began.
     gathering: Option<(Woken<()>, Instant)>,
+    /// The number of the newest ping that the listener has yet to return, or 0.
+    unacknowledged: u64,
 }
 
 impl Driver<'_> {
@@ -90,8 +102,10 @@ impl Driver<'_> {
             while reads < READS_MAX && self.reader.poll_read(cx, &mut self.stream)?.is_ready() {
                 (self.read_at, reads) = (now, reads + 1);
                 while let Some(frame) = self.reader.next_frame()? {
-                    if frame.kind != Kind::Ping {
-                        endpoint.receive(frame)?;
+                    match frame.kind {
+                        Kind::Ping if E::IS_CALLER => endpoint.acknowledge(frame.call),
+                        Kind::Ping => self.unacknowledged = frame.call,
+                        _ => endpoint.receive(frame)?,
                     }
                 }
             }
@@ -102,9 +116,11 @@ impl Driver<'_> {
                 return Poll::Ready(Ok(()));
             }
             let has_ticked = self.poll_timer(cx, now)?;
-            let may_ping = if E::IS_CALLER { has_ticked } else { reads > 0 };
-            if may_ping && now - self.sent_at >= self.options.ping_every / 2 && !self.writer.is_full() {
-                self.writer.push(Kind::Ping, 0, &[]);
+            let owes_ping = self.unacknowledged > 0 || (reads > 0 && now - self.sent_at >= self.options.ping_every / 2);
+            if E::IS_CALLER && has_ticked && !self.writer.is_full() {
+                endpoint.ping(&mut self.writer);
+            } else if !E::IS_CALLER && owes_ping && !self.writer.is_full() {
+                self.writer.push(Kind::Ping, std::mem::take(&mut self.unacknowledged), &[]);
                 self.sent_at = now;
             }
             let was_full = self.writer.is_full();
@@ -117,7 +133,7 @@ impl Driver<'_> {
 
     /// Whether a ping interval has passed. Fails if the other end has been silent for too long.
     fn poll_timer(&mut self, cx: &mut Context<'_>, now: Instant) -> io::Result<bool> {
-        let silence_max = self.options.ping_every + self.options.ping_timeout;
+        let silence_max = self.options.silence_max();
         let mut has_ticked = false;
         while self.timer.as_mut().poll(cx).is_ready() {
             let (dead_at, fired_at) = (self.read_at + silence_max, now.max(self.timer.deadline()));

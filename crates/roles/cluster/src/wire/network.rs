@@ -2,12 +2,16 @@
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
+use socket2::SockRef;
 use std::fmt;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, lookup_host};
+
+/// The bytes that may wait in a socket. The kernel's default is megabytes, behind which small messages would queue.
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
 /// Both directions of a connection.
 pub trait PeerStream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
@@ -31,6 +35,11 @@ pub trait PeerNetwork: fmt::Debug + Send + Sync + 'static {
         _to: SocketAddr,
     ) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
         ready(Ok(stream)).boxed()
+    }
+
+    /// Whether a secured stream may still deliver corrupt bytes.
+    fn needs_checksums(&self) -> bool {
+        false
     }
 }
 
@@ -64,11 +73,23 @@ impl PeerNetwork for TcpNetwork {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
         async move {
             let stream = TcpStream::connect(to).await?;
-            stream.set_nodelay(true)?;
+            configure(&stream)?;
             Ok(Box::new(stream) as Box<dyn PeerStream>)
         }
         .boxed()
     }
+
+    fn needs_checksums(&self) -> bool {
+        true
+    }
+}
+
+fn configure(stream: &TcpStream) -> io::Result<()> {
+    // Some sandboxes lack this option, and only latency depends on it.
+    if let Err(error) = SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
+        tracing::debug!(%error, "cannot limit the unsent bytes of a socket");
+    }
+    stream.set_nodelay(true)
 }
 
 impl PeerListener for TcpListener {
@@ -76,7 +97,7 @@ impl PeerListener for TcpListener {
 
     async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
         let (stream, origin) = TcpListener::accept(self).await?;
-        stream.set_nodelay(true)?;
+        configure(&stream)?;
         Ok((stream, origin))
     }
 }

@@ -17,6 +17,7 @@ mod replicas;
 mod role;
 mod slots;
 mod storage_calls;
+mod tunnel;
 
 pub use replicas::Replicas;
 pub use role::Role;
@@ -47,6 +48,7 @@ use put_streams::PutStreams;
 use slots::Slots;
 use std::sync::Arc;
 use storage_calls::LocalStorage;
+use tokio::sync::Semaphore;
 use tonic::Status;
 
 /// Serves other nodes. Its tasks end with its [`Env`].
@@ -56,6 +58,7 @@ pub struct PeerServer {
     options: PeerOptions,
     env: Env,
     slots: Slots,
+    tunnels: Semaphore,
     replicas: Replicas,
     messages: ReplicaMessagesServer<Messages>,
     appends: ReplicaAppendsServer<Appends>,
@@ -108,6 +111,7 @@ impl PeerServer {
             identification,
             peers,
             slots: Slots::new(options.connections_max),
+            tunnels: Semaphore::new(options.connections_max / tunnel::SLOTS_DIVISOR),
             replicas: served.replicas,
             messages: ReplicaMessagesServer::new(messages).max_decoding_message_size(message_max),
             appends: ReplicaAppendsServer::new(appends).max_decoding_message_size(append_max),

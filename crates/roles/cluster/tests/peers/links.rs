@@ -41,7 +41,8 @@ impl Proxy {
         let (mut restarts, mut first) = (self.restarts.subscribe(), [0]);
         caller.peek(&mut first).await?;
         let is_link = first != *b"P";
-        if is_link && self.is_old.load(SeqCst) {
+        // Checksums would hide which protocol a connection carries.
+        if first == *b"C" || (is_link && self.is_old.load(SeqCst)) {
             return Ok(());
         }
         self.links.fetch_add(usize::from(is_link), SeqCst);

@@ -15,6 +15,7 @@ mod net;
 mod proxies;
 mod put_streams;
 mod rejections;
+mod relays;
 mod remote;
 mod replication;
 mod resets;

@@ -331,6 +331,8 @@ async fn a_sent_call_without_a_response_has_an_unknown_outcome() {
     let breaks = TcpListener::bind("127.0.0.1:0").await.unwrap();
     book.write(3, breaks.local_addr().unwrap().to_string(), identity(3).incarnation);
     let reads_and_hangs_up = async {
+        // The request for checksums.
+        drop(breaks.accept().await.unwrap());
         let (mut stream, _) = breaks.accept().await.unwrap();
         // The preface, settings and the window come before the call.
         let mut read = vec![0; 64 << 10];

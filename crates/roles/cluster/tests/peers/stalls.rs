@@ -83,8 +83,8 @@ async fn a_silent_node_does_not_block_calls_to_others() {
     assert_eq!(soon("the replies", replies.count()).await, 50);
     let within = Duration::from_millis(50);
     let late = caller.links.request(to_silent, MessageKind::Vote, Bytes::new(), within).await;
-    assert_eq!(late, Err(TransportError::Timeout { peer: to_silent, within }));
-    tracing::info!("pings find out that the connection is dead");
+    assert!(matches!(late, Err(TransportError::NotConnected { .. })), "{late:?}");
+    tracing::info!("the handshake times out");
     for ask in asks {
         let result = soon("an error", ask).await.unwrap();
         assert!(matches!(result, Err(TransportError::NotConnected { .. })), "{result:?}");

@@ -36,6 +36,12 @@ impl PutMeter {
         self.repeated += u64::from(matches!(result, RecordResult::Repeated { .. }));
     }
 
+    /// No shard counts them, because more shards would not help.
+    pub fn count_overloaded(&mut self, records: u64) {
+        self.throttled += records;
+        anabranch_cluster::metrics::overload_throttled(records);
+    }
+
     /// Counts one group's share of the call.
     pub fn count(&mut self, gateway: &Gateway, map: &StreamMap, request: &PutRequest, reply: &PutReply) {
         for (item, results) in request.items.iter().zip(&reply.results) {

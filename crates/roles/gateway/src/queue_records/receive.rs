@@ -69,8 +69,9 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
         let timeout_ms = millis(request.visibility_timeout.unwrap_or(settings.visibility_timeout));
         let call = Call::Receive(Receive { kind, records_max, bytes_max: expected.bytes() as u64, timeout_ms });
         // The group's next wait finds its new leader, or reports its failure.
-        let delivered = match tokio::time::timeout(CLAIM_TIMEOUT, leader.queue(group, call.encode(key), false)).await {
-            Ok(Ok(reply)) => Delivered::decode_list(&reply).map_err(messages::not_yet)?,
+        let claim = leader.queue(group, call.encode(key), false);
+        let delivered = match anabranch_cluster::call_within(&gateway.env, CLAIM_TIMEOUT, claim).await {
+            Some(Ok(reply)) => Delivered::decode_list(&reply).map_err(messages::not_yet)?,
             _ => Vec::new(),
         };
         if delivered.len() < records_max {

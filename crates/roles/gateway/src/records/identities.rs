@@ -31,7 +31,7 @@ pub(super) fn of_call(gateway: &Gateway, context: &RequestContext, map: &StreamM
     let in_stream = |writer: WriterId| WriterId(writer.0 ^ u128::from(map.stream.uid.0));
     match &context.numbering {
         Numbering::None => Vec::new(),
-        Numbering::ByPosition(writer) => {
+        Numbering::ByPosition(writer) | Numbering::ByPositionAgain(writer) => {
             (0..count as u64).map(|number| RecordId { writer: in_stream(*writer), number, settled_below: 0 }).collect()
         }
         Numbering::Given(ids) => {

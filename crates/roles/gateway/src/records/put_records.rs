@@ -10,14 +10,17 @@ use crate::gateway::Gateway;
 use crate::monitoring::PutMeter;
 use crate::resolve;
 use anabranch_api::{
-    ApiError, ErrorCode, Operation, PutEntry, PutRecordOutput, PutRecords, PutRecordsOutput, PutResult, RequestContext,
-    StreamSelector, messages,
+    ApiError, ErrorCode, Numbering, Operation, PutEntry, PutRecordOutput, PutRecords, PutRecordsOutput, PutResult,
+    RequestContext, StreamSelector, messages,
 };
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
-use anabranch_types::{AccountId, GroupId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits};
+use anabranch_types::{AccountId, GroupId, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// When a client should resend the records that an overloaded group did not get.
+const OVERLOAD_RETRY_AFTER: Duration = Duration::from_millis(250);
 
 pub(crate) async fn put_records(
     gateway: &Gateway,
@@ -85,15 +88,14 @@ pub(crate) async fn put(
         }
         let mut parts = route::split(&map, &records, &ids, request_id, gateway.now());
         let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, deadline))).await;
+        count(gateway, &map, &parts, &sent, meter);
+        check_overloaded_retry(context, &ids, &sent)?;
         let failure = whole_call_error(&sent).filter(|_| can_fail);
         let failure = failure.map(|error| failed(gateway, parts[0].request.group, error));
         can_fail = failure.is_some();
         let (mut left, mut parked) = (parking::Unrouted::default(), Vec::new());
         for (part, sent) in parts.iter().zip(sent) {
             let reply = sent.reply.as_ref();
-            if let Ok(reply) = reply {
-                meter.count(gateway, &map, &part.request, reply);
-            }
             left.add(part, reply);
             let outcome = reply.map_err(|error| failed(gateway, part.request.group, error));
             collect(context.account, &map, part, outcome, &mut results);
@@ -115,6 +117,27 @@ pub(crate) async fn put(
     Ok(results.into_iter().map(|result| result.expect("every record was routed to one part")).collect())
 }
 
+fn count(gateway: &Gateway, map: &StreamMap, parts: &[Part], sent: &[PartResult<'_>], meter: &mut PutMeter) {
+    for (part, sent) in parts.iter().zip(sent) {
+        match &sent.reply {
+            Ok(reply) => meter.count(gateway, map, &part.request, reply),
+            Err(error) if error.is_overloaded() => meter.count_overloaded(part.count() as u64),
+            Err(_) => {}
+        }
+    }
+}
+
+/// Fails an SDK's retry as a whole if a part of it was not sent. An earlier attempt may have stored those records.
+/// The application would resend throttled ones as a new call, whereas the SDK's next attempt is deduplicated (I13).
+fn check_overloaded_retry(context: &RequestContext, ids: &[RecordId], sent: &[PartResult<'_>]) -> Result<(), ApiError> {
+    let is_retry = matches!(context.numbering, Numbering::ByPositionAgain(_)) && !ids.is_empty();
+    if is_retry && sent.iter().any(|part| part.reply.as_ref().is_err_and(NodeError::is_overloaded)) {
+        let message = "The cluster is overloaded, and may have stored records of this call. Retry the same call.";
+        return Err(ApiError::new(ErrorCode::InternalFailure, message));
+    }
+    Ok(())
+}
+
 /// The result of sending one group's share of a put.
 ///
 /// Holds its backlog permit only while records wait for a new map. Otherwise a slow sibling group would make this one
@@ -134,6 +157,7 @@ async fn send<'a>(gateway: &'a Gateway, part: &mut Part, deadline: Duration) -> 
     }
     if let Err(error) = &sent.reply
         && !error.is_stale_routing()
+        && !error.is_overloaded()
     {
         let (group, view) = (part.request.group, gateway.view.load());
         let cause = if view.map.is_available(group) { error.to_string() } else { lost_majority(group) };
@@ -148,7 +172,7 @@ async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> 
         Ok(permit) => permit,
         Err(error) => return PartResult { reply: Err(error), parked: None },
     };
-    let reply = write(gateway, &part.request, deadline).await;
+    let reply = paced_write(gateway, part, deadline).await;
     let is_parked = match &reply {
         Ok(reply) => reply.results.iter().flatten().any(|result| *result == RecordResult::Closed),
         Err(error) => error.is_stale_routing(),
@@ -156,10 +180,24 @@ async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> 
     PartResult { reply, parked: is_parked.then_some(permit) }
 }
 
+async fn paced_write(gateway: &Gateway, part: &Part, deadline: Duration) -> Result<PutReply, NodeError> {
+    let left = deadline.saturating_sub(gateway.env.clock.monotonic());
+    let slot = gateway.pacing.admit(part.request.group, part.bytes(), left / 2).await?;
+    let reply = write(gateway, &part.request, deadline, slot.queued_bytes).await;
+    let is_stored = |result: &RecordResult| matches!(result, RecordResult::Stored { .. });
+    slot.finish(reply.as_ref().map(|reply| reply.results.iter().flatten().any(is_stored)));
+    reply
+}
+
 /// Sends `request` to the group's leader. If this gateway's clock is wrong, the leader rejects the first attempt as too
 /// old, so it was certainly not written. It is then sent once more, as a new request with the leader's time.
-async fn write(gateway: &Gateway, request: &Arc<PutRequest>, deadline: Duration) -> Result<PutReply, NodeError> {
-    let (reply, attempt) = put_by_leader(gateway, request, deadline).await?;
+async fn write(
+    gateway: &Gateway,
+    request: &Arc<PutRequest>,
+    deadline: Duration,
+    queued_bytes: usize,
+) -> Result<PutReply, NodeError> {
+    let (reply, attempt) = put_by_leader(gateway, request, deadline, queued_bytes).await?;
     let is_too_old = reply.results.iter().flatten().any(|result| *result == RecordResult::TooOld);
     if attempt == Attempt::Retry || !is_too_old {
         return Ok(reply);
@@ -175,7 +213,7 @@ async fn write(gateway: &Gateway, request: &Arc<PutRequest>, deadline: Duration)
     );
     let request_id = RequestId(gateway.env.random.u128());
     let reissued = PutRequest { request_id, issued: times.stamped, ..PutRequest::clone(request) };
-    put_by_leader(gateway, &Arc::new(reissued), deadline).await.map(|(reply, _)| reply)
+    put_by_leader(gateway, &Arc::new(reissued), deadline, queued_bytes).await.map(|(reply, _)| reply)
 }
 
 /// Returns the leader's reply and the attempt that produced it.
@@ -183,8 +221,9 @@ async fn put_by_leader(
     gateway: &Gateway,
     request: &Arc<PutRequest>,
     deadline: Duration,
+    queued_bytes: usize,
 ) -> Result<(PutReply, Attempt), NodeError> {
-    let call = gateway.router.call_with_attempt(request.group, deadline, |node, attempt| {
+    let call = gateway.router.call_write(request.group, deadline, queued_bytes, |node, attempt| {
         let request = Arc::clone(request);
         async move { node.put(request, attempt).await.map(|reply| (reply, attempt)) }
     });
@@ -201,11 +240,14 @@ fn check_counts(request: &PutRequest, reply: &PutReply) -> Result<(), NodeError>
     Err(NodeError::Unknown { reason: "the leader's reply does not have one result per record".to_owned() })
 }
 
-/// Returns an error for the whole call if every part failed and was certainly not written.
+/// Returns an error for the whole call if every part failed and was certainly not written. Throttling is
+/// reported per record, as on AWS.
 fn whole_call_error<'a>(parts: &'a [PartResult<'_>]) -> Option<&'a NodeError> {
     let mut failures = parts.iter().map(|part| part.reply.as_ref().err());
     let first = failures.next()??;
-    let not_written = |error: &NodeError| matches!(error, NodeError::Unavailable { .. } | NodeError::NotLeader { .. });
+    let not_written = |error: &NodeError| {
+        matches!(error, NodeError::Unavailable { .. } | NodeError::NotLeader { .. }) && !error.is_overloaded()
+    };
     (not_written(first) && failures.all(|rejection| rejection.is_some_and(not_written))).then_some(first)
 }
 
@@ -275,6 +317,10 @@ fn not_acknowledged(error: &NodeError) -> ApiError {
         return ApiError::new(ErrorCode::ServiceUnavailable, "planted");
     }
     match error {
+        NodeError::Unavailable { reason } if error.is_overloaded() => {
+            let message = format!("Rate exceeded: {reason}. Retry with backoff.");
+            ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message).with_retry_after(OVERLOAD_RETRY_AFTER)
+        }
         NodeError::Unavailable { .. } => resolve::node_failed(error),
         NodeError::NotLeader { group, .. } => {
             let message = format!("Service temporarily unavailable: group {group} has no leader. Retry.");

@@ -147,3 +147,22 @@ async fn only_the_records_that_a_fence_rejects_are_routed_by_the_new_distributio
     assert_eq!(shards, Ok(vec![unfenced.id.0, map.route(WriterId(1 << 64).spread(1)).id.0]));
     assert_eq!(world.storage.receipts.lock().len(), 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn overload_throttles_a_first_attempt_and_leaves_the_outcome_of_a_retry_unknown() {
+    let mut world = World::new();
+    let group = world.active("orders", 1).shards()[0].group;
+    put(&world, "orders", 1, &[1]).await.expect("stored");
+    let _full = world.gateway.pacing.admit(group, 1 << 40, Duration::ZERO).await.expect("the group is idle");
+    let attempt = async |numbering| {
+        let partition_key = PartitionKey::new("key".to_owned()).expect("valid");
+        let entries = vec![PutEntry { data: Bytes::new(), partition_key, explicit_hash_key: Some(HashKey(1)) }];
+        let call = RequestContext { numbering, ..context() };
+        world.gateway.put_records(&call, PutRecords { stream: named("orders"), entries }).await
+    };
+    let first = attempt(Numbering::ByPosition(WriterId(2 << 64))).await.expect("throttling is reported per record");
+    assert_eq!(first.results[0].as_ref().unwrap_err().code, ErrorCode::ProvisionedThroughputExceeded);
+    let retry = attempt(Numbering::ByPositionAgain(WriterId(1 << 64))).await;
+    assert_eq!(retry.unwrap_err().code, ErrorCode::InternalFailure);
+    assert_eq!(world.storage.puts.lock().len(), 1);
+}

@@ -1,5 +1,6 @@
 //! The leader controller. Balances leadership and traffic across the nodes, and moves leadership off nodes that are
-//! stopping, have a skewed clock or reject writes. Its only state is the recent history of clocks, disks and traffic.
+//! stopping, have a skewed clock or a slow disk, or reject writes. Its only state is the recent history of clocks, disks
+//! and traffic.
 
 mod clocks;
 mod disks;
@@ -51,6 +52,10 @@ async fn poll(service: &MetadataService, clocks: &mut SkewedClocks, disks: &mut 
     let nodes = map.nodes().filter(|node| node.state != NodeState::Lost).count();
     let skewed = clocks.evaluate(&times, nodes);
     disks.observe(&reports, service.metadata.env.clock.monotonic());
+    let status = group.status();
+    if let Some(this) = status.node_of(status.replica) {
+        disks.observe_speeds(&service.metadata.vitals.all(this, service.metadata.env.clock.monotonic()));
+    }
     service.metadata.observations.send_modify(|observations| observations.update(&map, &reports));
     // Followers evaluate too, because they may lead next. By then too few nodes may be left to identify a skewed clock,
     // and a full disk may briefly have space.
@@ -60,7 +65,7 @@ async fn poll(service: &MetadataService, clocks: &mut SkewedClocks, disks: &mut 
     }
     let leaders: BTreeMap<GroupId, NodeId> =
         leaders_of(&reports).into_iter().map(|(group, (node, _))| (group, node)).collect();
-    let mut down = down_nodes(&group.status(), false);
+    let mut down = down_nodes(&status, false);
     // A restarting node is not gone long enough to count as down. A transfer to it would leave the group leaderless
     // until the next election.
     down.extend(map.nodes().map(|node| node.id).filter(|node| !reports.contains_key(node)));

@@ -11,8 +11,9 @@
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use crate::put::admission::{self, AdmittedPut};
+use crate::put::replication_lag::ReplicationLag;
 use crate::put::{plaintext, routing};
-use anabranch_cluster::NodeError;
+use anabranch_cluster::{Attempt, NodeError};
 use anabranch_consensus::Admission;
 use anabranch_runtime::OnFailure;
 use anabranch_shard::{PUT_RECORDS_MAX, RequestOutcome, decode_put_outcome};
@@ -33,6 +34,8 @@ const FULL_ENTRIES_MAX: usize = 32;
 /// A group with [`FULL_ENTRIES_MAX`] entries in flight is stalled if none completes for this long. This is far longer
 /// than an entry takes, and longer than an election.
 const STALLED_AFTER: Duration = Duration::from_secs(1);
+/// New puts are throttled while an entry has waited this long for the followers. Gateways aim at half of it.
+const LAG_MAX: Duration = Duration::from_secs(3);
 /// Maximum data and key bytes of a batch. Larger entries are no cheaper per byte and delay later ones.
 const BATCH_BYTES_MAX: u64 = 1 << 20;
 /// Fewer callers are usually Produce lanes, which batch by themselves. A pause would only delay their records.
@@ -60,6 +63,7 @@ struct State {
     in_flight: usize,
     /// Monotonic time at which an entry last completed, or the group stopped being idle.
     last_progress: Duration,
+    lag: ReplicationLag,
 }
 
 struct QueuedPut {
@@ -82,11 +86,16 @@ struct InFlightSlot {
 /// replaced without knowing it, because a stalled disk cannot persist a vote.
 ///
 /// # Errors
-/// `NotLeader` if the group is stalled.
-pub(crate) fn check_not_stalled(host: &HostedGroup) -> Result<(), NodeError> {
-    let state = host.batches.state.lock();
-    let stalled_for = host.env.clock.monotonic().saturating_sub(state.last_progress);
-    if state.in_flight >= FULL_ENTRIES_MAX && stalled_for >= STALLED_AFTER {
+/// `NotLeader` if the group is stalled, and [`NodeError::overloaded`] if it only waits for its followers.
+pub(crate) fn check_backlog(host: &HostedGroup, attempt: Attempt) -> Result<(), NodeError> {
+    let now = host.env.clock.monotonic();
+    let mut state = host.batches.state.lock();
+    let lag = state.lag.at(now, || host.group.status());
+    let is_stalled = state.in_flight >= FULL_ENTRIES_MAX && now.saturating_sub(state.last_progress) >= STALLED_AFTER;
+    if (lag >= LAG_MAX && attempt == Attempt::First) || (is_stalled && !lag.is_zero()) {
+        return Err(NodeError::overloaded());
+    }
+    if is_stalled {
         return Err(NodeError::NotLeader { group: host.id(), leader: None });
     }
     Ok(())

@@ -24,7 +24,7 @@ pub(super) async fn write(
 ) -> Result<Vec<Vec<RecordResult>>, NodeError> {
     host.check_leader()?;
     // Its error must wait: a written record must not be reported as rejected.
-    let prepared = prepare(host, &request).await;
+    let prepared = prepare(host, &request, attempt).await;
     for _ in 0..PASSES_MAX {
         // Read all under one lock, so that a shard that is seen sealed has all its receipts.
         let (known, shards, recorded, requests_from) = {

@@ -1,11 +1,11 @@
 //! Builds the node's `/status` report.
 
 use super::REPORT_TIMEOUT;
-use super::usage::{render_metrics, stored_bytes, stream_entries};
+use super::usage::{gauge, render_metrics, stored_bytes, stream_entries};
 use crate::data_dir::Identity;
 use crate::health::Health;
 use crate::listeners::Bound;
-use crate::node::monitor::{DownNodes, Repairs};
+use crate::node::monitor::{Diagnosis, DownNodes, Repairs};
 use anabranch_admin_api::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState, ShardEntry};
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{GroupReport, MemberReport, NodeUsage, Router, collect_usage};
@@ -16,6 +16,8 @@ use anabranch_types::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+
+const ROUND_TRIP: &str = "anabranch_peer_round_trip_seconds";
 
 pub(in crate::node) struct Reporter {
     pub identity: Identity,
@@ -39,9 +41,12 @@ impl Reporter {
         tokio::runtime::Handle::current().block_on(stopping.run_until_cancelled(query)).unwrap_or_default()
     }
 
-    /// Renders this node's stored bytes and traffic as Prometheus text. Call it on a blocking thread.
+    /// Renders this node's stored bytes, traffic and round trips as Prometheus text. Call it on a blocking thread.
     pub fn usage_metrics(&self) -> String {
-        render_metrics(&self.metadata.view().load().map, &self.storage.measure(true))
+        let paths = self.metadata.vitals().own(self.env.clock.monotonic()).paths;
+        let times = paths.iter().filter_map(|(node, path)| Some((node.to_string(), path.round_trip?.as_secs_f64())));
+        let round_trips = gauge(ROUND_TRIP, "Median round trip of the recent probes of the peer.", "peer", times);
+        render_metrics(&self.metadata.view().load().map, &self.storage.measure(true)) + &round_trips
     }
 
     /// Returns the node's current status. It waits for other nodes, so call it on the runtime's blocking pool.
@@ -49,10 +54,13 @@ impl Reporter {
         let usage = self.usage();
         let view = self.metadata.view().load();
         let readiness = self.health.is_ready();
+        let now = self.env.clock.monotonic();
+        let diagnosis = Diagnosis::new(self.identity.node, &view.map, self.metadata.vitals(), now);
         let entry = |node: &anabranch_catalog::Node| {
             let entry = node_entry(node, &view.map, self.down.lock().contains(&node.id), usage.get(&node.id));
             if node.id != self.identity.node {
-                return entry;
+                let micros = diagnosis.round_trip(node.id).and_then(|time| time.as_micros().try_into().ok());
+                return NodeEntry { round_trip_micros: micros, ..entry };
             }
             let plain = std::iter::once(url("http", &self.bound.plain.to_string(), node));
             let addresses = plain.chain(self.bound.tls.map(|tls| url("https", &tls.to_string(), node))).collect();
@@ -84,6 +92,8 @@ impl Reporter {
             nodes: view.map.nodes().map(entry).collect(),
             groups,
             repairs: self.repairs.lock().clone(),
+            faults: diagnosis.faults(),
+            slow: diagnosis.slow(),
             shards: shards.collect(),
             streams: stream_entries(&view.map, &usage),
         }
@@ -144,6 +154,7 @@ pub(super) fn node_entry(
         leads: None,
         stored_bytes: usage.map(stored_bytes),
         free_bytes: usage.and_then(|usage| usage.free_bytes),
+        round_trip_micros: None,
     }
 }
 

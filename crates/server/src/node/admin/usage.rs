@@ -6,6 +6,7 @@ use anabranch_cluster::NodeUsage;
 use anabranch_types::{GroupId, NodeId, StreamUid};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 const DISK_BYTES: &str = "anabranch_storage_replica_bytes";
 const TRAFFIC: &str = "anabranch_storage_traffic_bytes_per_second";
@@ -66,7 +67,12 @@ pub(super) fn render_metrics(map: &ShardMap, usage: &NodeUsage) -> String {
 }
 
 /// Empty without series. Neither a stream name nor a group id contains a character that a label would have to escape.
-fn gauge(name: &str, help: &str, label: &str, series: impl Iterator<Item = (String, u64)>) -> String {
+pub(super) fn gauge<V: Display>(
+    name: &str,
+    help: &str,
+    label: &str,
+    series: impl Iterator<Item = (String, V)>,
+) -> String {
     let lines: Vec<String> = series.map(|(key, value)| format!("{name}{{{label}=\"{key}\"}} {value}\n")).collect();
     if lines.is_empty() {
         return String::new();

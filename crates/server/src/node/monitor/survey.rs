@@ -128,6 +128,7 @@ impl Survey {
             replica_lag_entries: lags.max().unwrap_or(0),
             problems: [down, leaderless, short, crowded.collect(), Vec::from_iter(restore), outage.problems].concat(),
             unavailable_streams: outage.streams,
+            slow: Vec::new(),
         }
     }
 }

@@ -1,3 +1,5 @@
+mod diagnosis;
+
 use super::*;
 use anabranch_catalog::{
     AddReplica, Bootstrap, Catalog, Command, CreateCoordinationGroup, CreateStream, DescribeNode, FEATURE_LEVEL,

@@ -27,6 +27,8 @@ pub struct LeaderMove {
 /// Why a replica should not lead, in increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReplicaFault {
+    /// Its node's disk is much slower than those of the other replicas.
+    SlowDisk,
     /// Its node recently rejected writes, but accepts them now.
     RecentlyRejectedWrites,
     RejectsWrites,

@@ -49,6 +49,7 @@ pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
             text += ", and a record was put and read";
         }
     }
+    text.extend(health.slow.iter().map(|slow| format!("\nwarning: {slow}")));
     args.client.print(&Outcome { healthy: is_healthy, cluster: &health }, &text)?;
     ensure!(is_healthy, "the cluster is not healthy: see docs/operations/runbook.md");
     Ok(())

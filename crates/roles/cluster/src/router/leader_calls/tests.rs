@@ -97,6 +97,57 @@ impl Nodes<Numbered> for Hosting {
     }
 }
 
+/// Three voters, as seen by a caller without a replica. They follow node 1, and `later` from five seconds on.
+struct Remote {
+    env: Env,
+    later: Option<u64>,
+}
+
+impl Nodes<Numbered> for Remote {
+    fn candidates(&self, _: GroupId) -> Vec<NodeId> {
+        [1, 2, 3].map(NodeId).to_vec()
+    }
+
+    fn node(&self, node: NodeId) -> Option<Arc<Numbered>> {
+        Some(Arc::new(node))
+    }
+
+    fn present(&self) -> BTreeSet<NodeId> {
+        self.candidates(GROUP).into_iter().collect()
+    }
+
+    fn leader_at(&self, _: NodeId, _: GroupId) -> BoxFuture<'static, Option<(u64, NodeId)>> {
+        let leader = if self.env.clock.monotonic().as_secs() < 5 { Some(1) } else { self.later };
+        Box::pin(ready(leader.map(|leader| (1, NodeId(leader)))))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_write_is_sent_again_only_when_the_voters_stop_following_its_node() {
+    let cases = [(Some(1), 1, Attempt::First, 30), (Some(3), 3, Attempt::Retry, 5), (None, 2, Attempt::Retry, 5)];
+    for (later, served_by, attempt, seconds) in cases {
+        let env = Env::simulated(Timestamp::EPOCH, 1);
+        let calls = LeaderCalls::new(Remote { env: env.clone(), later }, env.clone());
+        let call = calls.call_write(GROUP, Duration::from_secs(10), 10 << 20, |node, attempt| async move {
+            if node.0 == 1 {
+                tokio::time::sleep(Duration::from_secs(30)).await;
+            }
+            Ok((node.0, attempt))
+        });
+        assert_eq!(call.await.unwrap(), (served_by, attempt));
+        assert_eq!(env.clock.monotonic().as_secs(), seconds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_below_the_minimum_rate_has_an_unknown_outcome() {
+    let env = Env::simulated(Timestamp::EPOCH, 1);
+    let calls = LeaderCalls::new(Remote { env: env.clone(), later: Some(1) }, env.clone());
+    let call = calls.call_write(GROUP, Duration::from_secs(5), 1 << 20, |_, _| pending::<Result<(), _>>());
+    assert!(matches!(call.await, Err(NodeError::Unknown { .. })));
+    assert_eq!(env.clock.monotonic().as_secs(), 5 + 8);
+}
+
 fn hosting(nodes: &[u64], knows: &[(u64, u64)]) -> (LeaderCalls<Numbered>, Env) {
     let env = Env::simulated(Timestamp::EPOCH, 1);
     let nodes = nodes.iter().map(|node| (NodeId(*node), Arc::new(NodeId(*node)))).collect();

@@ -1,19 +1,28 @@
-//! Makes one call within a timeout that covers both connecting and the response.
+//! Makes one call within a timeout that covers connecting and the other node's work, but not a response in transit.
 
 use super::connection::Connection;
 use super::failure::CallFailure;
 use super::lane::Lane;
+use crate::call_deadline;
 use crate::error::NodeError;
 use crate::wire::codec::{self, CodecError};
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{is_in_trace, propagate_trace, record_failure};
 use anabranch_types::GroupId;
 use std::future::Future;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Code, Request, Response, Status};
 use tracing::{Instrument, Span, info_span};
+
+/// A call checks this long before its deadline whether bytes are arriving.
+const CHECK_TIME: Duration = Duration::from_secs(1);
+/// How long it then waits for the next bytes.
+const GRACE_TIME: Duration = Duration::from_secs(2);
+/// Fewer bytes between two checks are not a transfer.
+const TRANSFER_BYTES_MIN: u64 = 16 << 10;
 
 impl Lane {
     /// Makes a [`Lane::call`] to a role and decodes its reply with `read`. Within a trace, the call has its own span,
@@ -55,7 +64,7 @@ impl Lane {
     where
         Fut: Future<Output = Result<Response<Reply>, Status>>,
     {
-        let within = within.min(self.common.options.call_max);
+        let within = within.min(self.common.options.transfer_max);
         let clock = &self.common.env.clock;
         let begun = clock.monotonic();
         let connected = timeout(within, self.connection()).await;
@@ -64,10 +73,38 @@ impl Lane {
         let left = within.saturating_sub(clock.monotonic() - begun);
         let mut request = Request::new(message);
         request.set_timeout(left);
-        match timeout(left, call(connection, request)).await {
-            Ok(Err(status)) if status.code() == Code::DeadlineExceeded => Err(CallFailure::Late(within)),
-            Ok(response) => response.map(Response::into_inner).map_err(CallFailure::of_status),
-            Err(_) => Err(CallFailure::Late(within)),
+        match self.await_response(&connection, left, call(connection.clone(), request)).await {
+            Some(Err(status)) if status.code() == Code::DeadlineExceeded => Err(CallFailure::Late(within)),
+            Some(response) => response.map(Response::into_inner).map_err(CallFailure::of_status),
+            None => Err(CallFailure::Late(within)),
         }
+    }
+
+    /// Waits for `within`, and then while data arrives on `connection`. The other node ends its work at the deadline,
+    /// so a later response is only queued behind that data, or part of it.
+    async fn await_response<T>(
+        &self,
+        connection: &Connection,
+        within: Duration,
+        response: impl Future<Output = T>,
+    ) -> Option<T> {
+        let clock = &self.common.env.clock;
+        let latest = clock.monotonic() + self.common.options.transfer_max;
+        let mut response = pin!(response);
+        let mut left = within;
+        while !left.is_zero() {
+            let received = connection.received_bytes();
+            let step = left.saturating_sub(CHECK_TIME).max(CHECK_TIME / 2).min(left);
+            if let Ok(response) = timeout(step, &mut response).await {
+                return Some(response);
+            }
+            left -= step;
+            let is_arriving = connection.received_bytes() - received >= TRANSFER_BYTES_MIN;
+            if is_arriving && step <= CHECK_TIME && clock.monotonic() < latest {
+                left = GRACE_TIME;
+                call_deadline::postpone(clock.monotonic() + GRACE_TIME);
+            }
+        }
+        None
     }
 }

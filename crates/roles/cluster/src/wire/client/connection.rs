@@ -3,12 +3,16 @@
 use super::Common;
 use super::lane::Lane;
 use super::put_stream::PutStream;
+use super::route::Route;
 use super::status_details::{Checked, drop_broken_details};
 use crate::wire::charged::{Charged, MessageCharge};
+use crate::wire::checksummed;
 use crate::wire::link::handshake::{self, read_headers, write_headers};
 use crate::wire::network::PeerStream;
+use crate::wire::peers::PeerAddress;
 use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
+use crate::wire::watched::Watched;
 use anabranch_runtime::response_cost;
 use anabranch_types::{Incarnation, NodeId};
 use futures::FutureExt;
@@ -20,9 +24,8 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tonic::Status;
@@ -49,11 +52,12 @@ struct Session {
     node: NodeId,
     address: String,
     /// Where `address` led.
-    socket: SocketAddr,
+    route: Route,
     origin: Uri,
     caller: (HeaderName, HeaderValue),
     /// Set when the greeting is no longer valid, because an HTTP/2 proxy has switched to another upstream connection.
     is_outdated: AtomicBool,
+    received: Arc<AtomicU64>,
     puts: PutStream,
     link_failed_at: Mutex<Option<Duration>>,
 }
@@ -91,14 +95,19 @@ fn failed(error: &dyn std::fmt::Display) -> OpenError {
     OpenError::Unreached(error.to_string())
 }
 
-/// Connects to `to` and authenticates the listener as the lane's node, which advertises `address`.
-pub(super) async fn open(lane: &Lane, address: &str, to: SocketAddr) -> Result<(Connection, Driver), OpenError> {
-    let common = &lane.common;
+fn origin_of(address: &str) -> Result<Uri, OpenError> {
     let authority: Authority = address.parse().map_err(|error| failed(&error))?;
-    let origin = Uri::builder().scheme("http").authority(authority).path_and_query("/").build();
-    let origin = origin.map_err(|error| failed(&error))?;
-    let stream = connect(common, address, to).await?;
+    Uri::builder().scheme("http").authority(authority).path_and_query("/").build().map_err(|error| failed(&error))
+}
+
+/// Connects to `to` and authenticates the listener as the lane's node, which advertises `address`.
+pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Connection, Driver), OpenError> {
+    let common = &lane.common;
+    let origin = origin_of(address)?;
+    let stream = connect(common, address, &to).await?;
     let options = &common.options;
+    let stream = Watched::new(stream, options.silence_max());
+    let received = stream.received();
     let (mut sender, driver) = Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .initial_stream_window_size(options.stream_window_bytes)
@@ -109,10 +118,10 @@ pub(super) async fn open(lane: &Lane, address: &str, to: SocketAddr) -> Result<(
         // Every open call may time out during a pause of the other node. Remember their streams for as long as the
         // connection can survive a pause, so that the late responses are not counted as protocol errors.
         .max_concurrent_reset_streams(options.streams_max as usize)
-        .reset_stream_duration(options.ping_every + options.ping_timeout)
+        .reset_stream_duration(options.silence_max())
         .max_local_error_reset_streams(options.streams_max as usize)
         .keep_alive_interval(options.ping_every)
-        .keep_alive_timeout(options.ping_timeout)
+        .keep_alive_timeout(options.transfer_max)
         .keep_alive_while_idle(true)
         .handshake(TokioIo::new(stream))
         .await
@@ -127,20 +136,62 @@ pub(super) async fn open(lane: &Lane, address: &str, to: SocketAddr) -> Result<(
         common: Arc::clone(common),
         node: lane.node,
         address: address.to_owned(),
-        socket: to,
+        route: to,
         origin,
         caller: common.identification.caller_header(lane.node, nonce),
         is_outdated: AtomicBool::new(false),
+        received,
         puts: PutStream::default(),
         link_failed_at: Mutex::default(),
     };
     Ok((Connection { sender, incarnation: Incarnation(0), greeted: Arc::new(greeted) }, driver))
 }
 
-async fn connect(common: &Common, address: &str, to: SocketAddr) -> Result<Box<dyn PeerStream>, OpenError> {
-    common.identification.check_origin(to.ip()).map_err(|rejection| failed(&rejection))?;
-    let stream = common.options.network.connect(to).await.map_err(|error| failed(&error))?;
-    common.options.network.secure(stream, address, to).await.map_err(|error| failed(&error))
+/// Opens a stream with TLS or checksums, unless the listener knows neither.
+async fn connect(common: &Common, address: &str, to: &Route) -> Result<Box<dyn PeerStream>, OpenError> {
+    let stream = open_stream(common, address, to).await?;
+    if !common.options.network.needs_checksums() {
+        return Ok(stream);
+    }
+    match checksummed::request(stream, to.socket).await {
+        Ok(stream) => Ok(stream),
+        Err(error) => {
+            tracing::debug!(to = %to.socket, %error, "connecting without checksums, as to an older node");
+            open_stream(common, address, to).await
+        }
+    }
+}
+
+async fn open_stream(common: &Common, address: &str, to: &Route) -> Result<Box<dyn PeerStream>, OpenError> {
+    common.identification.check_origin(to.socket.ip()).map_err(|rejection| failed(&rejection))?;
+    let stream = match &to.detour {
+        None => common.options.network.connect(to.socket).await.map_err(|error| failed(&error))?,
+        Some(detour) => detour.tunnel(common, to.socket).await?,
+    };
+    common.options.network.secure(stream, address, to.socket).await.map_err(|error| failed(&error))
+}
+
+/// Connects to `node` and completes the handshake of a link, with `headers` added to the caller's. Also returns the
+/// headers of the response.
+pub(super) async fn open_framed(
+    common: &Common,
+    node: NodeId,
+    peer: &PeerAddress,
+    route: &Route,
+    mut headers: HeaderMap,
+) -> Result<(Box<dyn PeerStream>, HeaderMap), OpenError> {
+    let identification = &common.identification;
+    let client_nonce = Nonce(common.env.random.u128());
+    let mut stream = connect(common, &peer.address, route).await?;
+    handshake::start(&mut stream).await.map_err(|error| failed(&error))?;
+    let greeting = identification.greet(&origin_of(&peer.address)?, client_nonce).into_parts().0.headers;
+    let greeted = exchange(common, &mut stream, greeting).await?;
+    let nonce = identification.check_greeting(&greeted, node, client_nonce).map_err(OpenError::Rejected)?;
+    headers.extend([identification.caller_header(node, nonce)]);
+    route.mark(&mut headers);
+    let response = exchange(common, &mut stream, headers).await?;
+    identification.check_responder(&response, node, peer.incarnation).map_err(OpenError::Rejected)?;
+    Ok((stream, response))
 }
 
 /// Sends `headers` in the handshake of a link, and returns those of the response.
@@ -183,12 +234,18 @@ fn rejection_in(headers: &mut HeaderMap) -> Option<Rejection> {
 impl Connection {
     /// Whether calls on it still reach `address`.
     pub fn leads_to(&self, address: &str) -> bool {
-        self.greeted.address == address && !self.sender.is_closed() && !self.greeted.is_outdated.load(Ordering::Relaxed)
+        let is_outdated = self.greeted.is_outdated.load(Ordering::Relaxed) || self.route().has_ended();
+        self.greeted.address == address && !self.sender.is_closed() && !is_outdated
     }
 
     /// Accepts responses only from a node with this incarnation.
     pub fn to(self, incarnation: Incarnation) -> Self {
         Connection { incarnation, ..self }
+    }
+
+    /// The running total, over all calls.
+    pub fn received_bytes(&self) -> u64 {
+        self.greeted.received.load(Ordering::Relaxed)
     }
 
     /// The stream for small puts.
@@ -198,17 +255,13 @@ impl Connection {
 
     /// Opens another connection to the same listener, and completes the handshake of a link on it.
     pub async fn open_link(&self) -> Result<Box<dyn PeerStream>, OpenError> {
-        let Session { common, node, address, socket, origin, .. } = &*self.greeted;
-        let (identification, client_nonce) = (&common.identification, Nonce(common.env.random.u128()));
-        let mut stream = connect(common, address, *socket).await?;
-        handshake::start(&mut stream).await.map_err(|error| failed(&error))?;
-        let greeting = identification.greet(origin, client_nonce).into_parts().0.headers;
-        let greeted = exchange(common, &mut stream, greeting).await?;
-        let nonce = identification.check_greeting(&greeted, *node, client_nonce).map_err(OpenError::Rejected)?;
-        let caller = HeaderMap::from_iter([identification.caller_header(*node, nonce)]);
-        let responder = exchange(common, &mut stream, caller).await?;
-        identification.check_responder(&responder, *node, self.incarnation).map_err(OpenError::Rejected)?;
-        Ok(stream)
+        let Session { common, node, address, route, .. } = &*self.greeted;
+        let peer = PeerAddress { address: address.clone(), incarnation: self.incarnation };
+        Ok(open_framed(common, *node, &peer, route, HeaderMap::new()).await?.0)
+    }
+
+    pub fn route(&self) -> &Route {
+        &self.greeted.route
     }
 
     /// The monotonic time at which a link to this connection's listener last failed to open.
@@ -235,6 +288,7 @@ impl Service<Request<Body>> for Connection {
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let (name, value) = self.greeted.caller.clone();
         request.headers_mut().insert(name, value);
+        self.route().mark(request.headers_mut());
         let charge = request.extensions().get::<MessageCharge>().cloned();
         let sent = self.sender.try_send_request(request);
         let (greeted, incarnation) = (Arc::clone(&self.greeted), self.incarnation);

@@ -5,6 +5,7 @@
 
 use super::connection::{Connection, Driver, OpenError, open};
 use super::lane::{Lane, NoLink};
+use super::route::Detour;
 use crate::wire::rejection::RejectedField;
 use futures::future::{BoxFuture, FusedFuture};
 use futures::stream::FuturesUnordered;
@@ -30,7 +31,10 @@ struct Race<'a> {
 }
 
 /// Connects to the lane's node, which advertises `address`, within the connect timeout.
-pub(super) async fn dial(lane: &Lane, address: &str) -> Result<Opened, NoLink> {
+pub(super) async fn dial(lane: &Lane, address: &str, detour: Option<Detour>) -> Result<Opened, NoLink> {
+    if let Some(detour) = detour {
+        return detour.dial(lane, address).await;
+    }
     let (attempts, in_flight, failures) = Default::default();
     let mut race = Race { lane, address, resolved: None, attempts, in_flight, failures };
     match tokio::time::timeout(lane.common.options.connect_max, race.run()).await {
@@ -85,7 +89,7 @@ impl Race<'_> {
 
     fn start(&mut self, to: SocketAddr) {
         if self.in_flight.insert(to) {
-            self.attempts.push(open(self.lane, self.address, to).map(move |result| (to, result)).boxed());
+            self.attempts.push(open(self.lane, self.address, to.into()).map(move |result| (to, result)).boxed());
         }
     }
 

@@ -10,10 +10,11 @@ use anabranch_proto::peer::v1::Empty;
 use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
 use anabranch_runtime::{Backoff, OnFailure};
 use anabranch_types::NodeId;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 
 impl PeerLinks {
-    /// Introduces this node to all members in `view`, now and whenever one is added, until the node stops.
+    /// Introduces this node to all members in `view`, now and whenever one is added, and probes them until the node
+    /// stops.
     pub fn introduce_to_members(self, view: ViewWatch) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let (tasks, this) = (&self.common.env.tasks, self.common.identification.this.node);
@@ -29,7 +30,7 @@ impl PeerLinks {
                     if node != this {
                         let (links, stopping) = (self.clone(), stopping.clone());
                         tasks.spawn("introduction", OnFailure::Log, async move {
-                            stopping.run_until_cancelled(links.introduce_to(node)).await;
+                            stopping.run_until_cancelled(join(links.introduce_to(node), links.probe(node))).await;
                         });
                     }
                 }

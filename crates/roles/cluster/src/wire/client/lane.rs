@@ -155,18 +155,21 @@ impl Lane {
     async fn run(&self, attempt: u64, address: String) {
         let stopping = self.common.env.tasks.stopping();
         let source = self.common.options.sources.get(&address);
+        let detour = self.common.detours.lock().get(&self.node).cloned();
         let opened = tokio::select! {
             () = stopping.cancelled() => return,
-            opened = dial(self, &address) => opened,
+            opened = dial(self, &address, detour) => opened,
         };
         let reason = match opened {
             Ok((connection, driver)) => {
                 let since = self.common.env.clock.monotonic();
+                let route = connection.route().clone();
                 self.become_if_current(attempt, || State::Ready { attempt, connection });
                 tracing::info!(node = %self.node, lane = self.name, "connected");
                 let ended = tokio::select! {
                     () = stopping.cancelled() => return,
                     ended = driver => ended,
+                    () = route.replaced(&self.common) => Ok(()),
                 };
                 if self.common.env.clock.monotonic() - since > self.common.options.reconnect.longest {
                     self.backoff.lock().reset();

@@ -2,6 +2,7 @@
 
 use crate::wire::config::PeerOptions;
 use crate::wire::link::Endpoint;
+use crate::wire::link::delivery::{Delivery, RoundTrip};
 use crate::wire::link::frame::{Frame, Kind, target};
 use crate::wire::link::window::{MESSAGES_MAX, Window};
 use crate::wire::link::woken::Woken;
@@ -30,6 +31,7 @@ pub(super) struct Calls {
     next_number: u64,
     open_max: usize,
     message_bytes_max: usize,
+    delivery: Delivery,
 }
 
 struct Call {
@@ -52,10 +54,20 @@ enum Content {
 }
 
 impl Link {
-    pub fn new(options: &PeerOptions) -> (Link, Calls) {
+    pub fn new(options: &PeerOptions, round_trip: RoundTrip) -> (Link, Calls) {
         let (link, queue) = mpsc::channel(QUEUE_MAX);
         let (open_max, message_bytes_max) = (options.streams_max as usize, options.append_bytes_max);
-        (Link(link), Calls { queue: Some(queue), open: BTreeMap::new(), next_number: 1, open_max, message_bytes_max })
+        (
+            Link(link),
+            Calls {
+                queue: Some(queue),
+                open: BTreeMap::new(),
+                next_number: 1,
+                open_max,
+                message_bytes_max,
+                delivery: Delivery::new(round_trip),
+            },
+        )
     }
 
     pub fn is_closed(&self) -> bool {
@@ -149,7 +161,10 @@ impl Endpoint for Calls {
 
     fn send(&mut self, cx: &mut Context<'_>, writer: &mut Writer) -> bool {
         // Decided once, so that every call gets its turn.
-        let (has_space, mut has_sent) = (!writer.is_full(), false);
+        let has_space = !writer.is_full();
+        let has_window = self.delivery.has_space();
+        let mut has_sent = false;
+        self.delivery.ping_if_due(writer);
         while !writer.is_full() && self.open.len() < self.open_max && self.start_next(cx, writer) {
             has_sent = true;
         }
@@ -160,10 +175,21 @@ impl Endpoint for Calls {
                 has_sent = true;
                 return false;
             }
-            has_sent |= has_space && call.send_fragment(cx, *number, writer, self.message_bytes_max);
+            // A quiet group does not wait for the window that busy ones have filled.
+            if has_space && (has_window || call.is_quiet()) {
+                has_sent |= call.send_fragment(cx, *number, writer, &mut self.delivery, self.message_bytes_max);
+            }
             true
         });
         has_sent
+    }
+
+    fn ping(&mut self, writer: &mut Writer) {
+        self.delivery.ping(writer);
+    }
+
+    fn acknowledge(&mut self, number: u64) {
+        self.delivery.acknowledge(number);
     }
 
     fn is_done(&self) -> bool {
@@ -178,11 +204,22 @@ impl Call {
         }
     }
 
+    fn is_quiet(&self) -> bool {
+        matches!(&self.content, Content::Append { window, .. } if window.is_empty())
+    }
+
     /// Gives an append stream its turn. Returns false if it has to wait.
-    fn send_fragment(&mut self, cx: &mut Context<'_>, number: u64, writer: &mut Writer, bytes_max: usize) -> bool {
+    fn send_fragment(
+        &mut self,
+        cx: &mut Context<'_>,
+        number: u64,
+        writer: &mut Writer,
+        delivery: &mut Delivery,
+        bytes_max: usize,
+    ) -> bool {
         let Content::Append { messages, unsent, window } = &mut self.content else { return false };
         if let Some(rest) = unsent.take() {
-            *unsent = writer.push_fragment(number, rest);
+            *unsent = delivery.send(writer, number, rest);
             return true;
         }
         match messages.as_mut().filter(|_| window.is_open()).map(|messages| messages.poll_next(cx)) {
@@ -202,7 +239,7 @@ impl Call {
             }
             Some(Poll::Ready(Some(message))) => {
                 window.add_message(message.bytes());
-                *unsent = writer.push_fragment(number, Unsent::new(&message));
+                *unsent = delivery.send(writer, number, Unsent::new(&message));
             }
         }
         true

@@ -7,6 +7,7 @@ use super::connection::{Connection, OpenError};
 use super::lane::{Lane, NoLink};
 use super::link::Link;
 use crate::wire::link;
+use crate::wire::link::delivery::RoundTrip;
 use crate::wire::peers::PeerAddress;
 use crate::wire::rejection::RejectedField;
 use anabranch_runtime::OnFailure;
@@ -21,6 +22,7 @@ pub(super) struct LinkLane {
     /// For logs.
     name: &'static str,
     messages: Arc<Lane>,
+    round_trip: RoundTrip,
     state: watch::Sender<State>,
 }
 
@@ -31,8 +33,13 @@ enum State {
 }
 
 impl LinkLane {
-    pub fn new(name: &'static str, messages: &Arc<Lane>) -> Arc<Self> {
-        Arc::new(LinkLane { name, messages: Arc::clone(messages), state: watch::Sender::new(State::Closed) })
+    pub fn new(name: &'static str, messages: &Arc<Lane>, round_trip: RoundTrip) -> Arc<Self> {
+        Arc::new(LinkLane {
+            name,
+            messages: Arc::clone(messages),
+            round_trip,
+            state: watch::Sender::new(State::Closed),
+        })
     }
 
     /// The link, if it is open and leads to the node's current address and incarnation.
@@ -97,12 +104,14 @@ impl LinkLane {
     /// Opens the link and drives it until it ends.
     async fn run(self: Arc<Self>, connection: Connection, peer: PeerAddress) {
         let (common, node, lane) = (Arc::clone(&self.messages.common), self.messages.node, self.name);
+        let route = connection.route().clone();
+        let connect_max = route.connect_max(&common.options);
         let opened = tokio::select! {
             biased;
             opened = connection.open_link() => opened,
             // The node may be at another address now, and append streams wait for this attempt.
             () = self.messages.changed() => Err(OpenError::Unreached("the HTTP/2 connection has ended".to_owned())),
-            () = common.env.sleep(common.options.connect_max) => Err(OpenError::Unreached("it timed out".to_owned())),
+            () = common.env.sleep(connect_max) => Err(OpenError::Unreached("it timed out".to_owned())),
         };
         let stream = match opened {
             Ok(stream) => stream,
@@ -116,12 +125,17 @@ impl LinkLane {
                 return;
             }
         };
-        let (link, mut calls) = Link::new(&common.options);
+        let (link, mut calls) = Link::new(&common.options, Arc::clone(&self.round_trip));
         self.state.send_replace(State::Open(link, peer));
         // This task must keep neither the connection nor its own link in use.
         drop((self, connection));
         tracing::info!(%node, lane, "connected");
-        if let Err(error) = link::run(stream, &mut calls, &common.options).await {
+        let ended = tokio::select! {
+            biased;
+            ended = link::run(stream, &mut calls, &common.options) => ended,
+            () = route.replaced(&common) => Err(std::io::Error::other("its relay is no longer used")),
+        };
+        if let Err(error) = ended {
             tracing::info!(%node, lane, reason = %error, "connection lost");
             calls.fail(&error.to_string());
         }

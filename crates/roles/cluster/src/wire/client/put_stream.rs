@@ -94,7 +94,7 @@ pub(super) async fn put(
         return None;
     }
     let (now, call_max) = (lane.common.env.clock.monotonic(), lane.common.options.call_max);
-    let within = call_deadline::left(now).map_or(call_max, |left| left.min(call_max));
+    let within = call_deadline::left(now).map_or(call_max, |left| left.min(lane.common.options.transfer_max));
     let (reply, replied) = oneshot::channel();
     enqueue(lane, Queued { request: Arc::downgrade(request), attempt, is_packed, deadline: now + within, reply }, now)?;
     Some(match timeout(within, replied).await {
@@ -104,7 +104,7 @@ pub(super) async fn put(
     })
 }
 
-fn encoded_bytes_max(request: &PutRequest) -> usize {
+pub(super) fn encoded_bytes_max(request: &PutRequest) -> usize {
     // The framing of a record covers its identity, but a lookup has no records.
     let framing = request.items.iter().map(|item| item.records.len().max(item.ids.len()) * FRAMING_BYTES);
     FRAMING_BYTES + framing.chain(request.items.iter().map(|item| item.records.bytes().len())).sum::<usize>()

@@ -61,6 +61,21 @@ impl RemoteStorage {
         self.call_on(&self.links.link(self.node).calls, group, message, call, read).await
     }
 
+    /// The same for a call that carries records.
+    async fn call_bulk<Q, P, T, Fut>(
+        &self,
+        group: GroupId,
+        message: Q,
+        call: impl FnOnce(Client, Request<Q>) -> Fut,
+        read: impl FnOnce(P) -> Result<Result<T, NodeError>, CodecError>,
+    ) -> Result<T, NodeError>
+    where
+        Q: Message,
+        Fut: Future<Output = Result<Response<P>, Status>>,
+    {
+        self.call_on(&self.links.link(self.node).reads, group, message, call, read).await
+    }
+
     async fn call_on<Q, P, T, Fut>(
         &self,
         lane: &Arc<Lane>,
@@ -104,13 +119,16 @@ impl StorageNode for RemoteStorage {
     fn put(&self, request: Arc<PutRequest>, attempt: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>> {
         async move {
             let link = self.links.link(self.node);
-            let is_packed = put_stream::packs(&link.calls, &request);
-            if let Some(reply) = put_stream::put(&link.calls, &request, attempt, is_packed).await {
+            let in_flight = link.puts_in_flight.add(request.group, put_stream::encoded_bytes_max(&request));
+            let lane = if in_flight.is_bulk { &link.bulk_puts } else { &link.calls };
+            let is_packed = put_stream::packs(lane, &request);
+            if let Some(reply) = put_stream::put(lane, &request, attempt, is_packed).await {
                 return reply;
             }
             let (group, message) = (request.group, codec::put_out(&request, attempt, is_packed));
             let call = |mut client: Client, request: Request<PutMessage>| async move { client.put(request).await };
-            self.call(group, message, call, |reply| put_stream::read_reply(&link.calls, group, is_packed, reply)).await
+            self.call_on(lane, group, message, call, |reply| put_stream::read_reply(lane, group, is_packed, reply))
+                .await
         }
         .boxed()
     }
@@ -118,12 +136,13 @@ impl StorageNode for RemoteStorage {
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
         async move {
             let memory = &self.links.common.options.memory;
+            let link = self.links.link(self.node);
             let waits = !request.wait_max.is_zero();
             // Expect the reply's size until it arrives. Long polls are exempt, because they may wait a long time.
             let expected = if waits {
                 None
             } else {
-                let wanted = usize::try_from(request.bytes_max).unwrap_or(usize::MAX);
+                let wanted = usize::try_from(request.bytes_max).unwrap_or(usize::MAX).min(link.read_size.bytes_max());
                 let spent = |spent: BudgetExhausted| NodeError::Unavailable { reason: spent.to_string() };
                 Some(memory.expect_response(wanted, READ_BYTES_LEAST).map_err(spent)?)
             };
@@ -134,9 +153,16 @@ impl StorageNode for RemoteStorage {
                 request.extensions_mut().insert(charge.clone());
                 async move { client.read(request).await }
             };
-            let link = self.links.link(self.node);
-            let lane = if waits { &link.held_reads } else { &link.calls };
-            self.call_on(lane, request.group, codec::read_out(request), call, |reply| charged(reply, &charge)).await
+            let lane = if waits { &link.held_reads } else { &link.reads };
+            let clock = &self.links.common.env.clock;
+            let begun = clock.monotonic();
+            let read = |reply: ReadReplyMessage| {
+                if !waits {
+                    link.read_size.observe(reply.encoded_len(), clock.monotonic() - begun);
+                }
+                charged(reply, &charge)
+            };
+            self.call_on(lane, request.group, codec::read_out(request), call, read).await
         }
         .boxed()
     }
@@ -148,7 +174,7 @@ impl StorageNode for RemoteStorage {
                 request.extensions_mut().insert(charge.clone());
                 async move { client.read_replica(request).await }
             };
-            self.call(request.group, codec::read_out(request), call, |reply| charged(reply, &charge)).await
+            self.call_bulk(request.group, codec::read_out(request), call, |reply| charged(reply, &charge)).await
         }
         .boxed()
     }
@@ -243,7 +269,7 @@ impl StorageNode for RemoteStorage {
 
     fn backup(&self, group: GroupId, message: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
         let call = |mut client: Client, request| async move { client.backup(request).await };
-        self.call(group, BackupRequest { group: group.0, message }, call, codec::propose_reply_in).boxed()
+        self.call_bulk(group, BackupRequest { group: group.0, message }, call, codec::propose_reply_in).boxed()
     }
 
     fn queue(&self, group: GroupId, message: Bytes, waits: bool) -> BoxFuture<'_, Result<Bytes, NodeError>> {
@@ -254,7 +280,7 @@ impl StorageNode for RemoteStorage {
                 async move { client.queue(request).await }
             };
             let (link, request) = (self.links.link(self.node), QueueRequest { group: group.0, message, waits });
-            let lane = if waits { &link.held_reads } else { &link.calls };
+            let lane = if waits { &link.held_reads } else { &link.reads };
             self.call_on(lane, group, request, call, codec::propose_reply_in).await.map(|reply| charge.hold(reply))
         }
         .boxed()

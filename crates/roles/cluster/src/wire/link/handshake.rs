@@ -17,11 +17,16 @@ pub(in crate::wire) const MARK: u8 = b'L';
 /// The type of HTTP/2's SETTINGS frame.
 const SETTINGS: u8 = 4;
 
-/// Starts a link on a new connection. The listener has to speak first, because a caller with TLS waits for that. It
-/// sends its HTTP/2 settings before it knows the protocol, and this function skips them.
+/// Starts a link on a new connection.
 pub(in crate::wire) async fn start(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
     stream.write_all(&[MARK]).await?;
     stream.flush().await?;
+    skip_settings(stream).await
+}
+
+/// The listener has to speak first, because a caller with TLS waits for that. It sends its HTTP/2 settings before it
+/// knows the protocol.
+pub(in crate::wire) async fn skip_settings(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<()> {
     let mut head = [0; 9];
     stream.read_exact(&mut head).await?;
     let [0, 0, bytes, SETTINGS, ..] = head else { return Err(invalid("the listener is not a node")) };

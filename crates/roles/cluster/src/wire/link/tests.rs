@@ -73,7 +73,7 @@ proptest! {
         let mut unsent: Vec<_> = (0..).zip(&messages).map(|(call, message)| (call, Unsent::new(message))).collect();
         let mut writer = Writer::default();
         while !unsent.is_empty() {
-            let turn = |(call, rest)| Some((call, writer.push_fragment(call, rest)?));
+            let turn = |(call, rest)| Some((call, writer.push_fragment(call, rest, writer::FRAGMENT_BYTES)?));
             unsent = unsent.into_iter().filter_map(turn).collect();
             writer.push(Kind::Ping, 0, &[]);
         }

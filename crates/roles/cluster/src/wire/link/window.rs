@@ -24,6 +24,10 @@ impl Window {
         self.total < WINDOW_BYTES
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.costs.is_empty()
+    }
+
     pub fn add_message(&mut self, bytes: usize) {
         self.costs.push_back(bytes + OVERHEAD_BYTES);
         self.total += bytes + OVERHEAD_BYTES;

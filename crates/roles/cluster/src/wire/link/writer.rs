@@ -1,7 +1,7 @@
 //! Writes the frames of a link. Entry bodies go to the socket from the log's own buffers.
 
 use super::frame::Kind;
-use anabranch_consensus::AppendMessage;
+use anabranch_consensus::{AppendMessage, InTransit};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::AsyncWrite;
 
 /// The largest fragment. The groups take turns, so a large message delays the others by this much at a time.
-const FRAGMENT_BYTES: usize = 256 << 10;
+pub(super) const FRAGMENT_BYTES: usize = 256 << 10;
 /// Parts up to this size are copied, which is cheaper than a slice of their own.
 const COPIED_BYTES_MAX: usize = 2 << 10;
 /// The slices of one system call.
@@ -30,11 +30,20 @@ pub(in crate::wire) struct Writer {
 pub(in crate::wire) struct Unsent {
     parts: VecDeque<Bytes>,
     bytes: usize,
+    pub transit: Option<InTransit>,
 }
 
 impl Unsent {
     pub fn new(message: &AppendMessage) -> Self {
-        Unsent { parts: message.parts().cloned().collect(), bytes: message.bytes() }
+        Unsent {
+            parts: message.parts().cloned().collect(),
+            bytes: message.bytes(),
+            transit: Some(message.in_transit()),
+        }
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 }
 
@@ -51,8 +60,8 @@ impl Writer {
     }
 
     /// Adds the next fragment of `message`, and returns the rest.
-    pub fn push_fragment(&mut self, call: u64, mut message: Unsent) -> Option<Unsent> {
-        let mut left = message.bytes.min(FRAGMENT_BYTES);
+    pub fn push_fragment(&mut self, call: u64, mut message: Unsent, bytes_max: usize) -> Option<Unsent> {
+        let mut left = message.bytes.min(bytes_max);
         message.bytes -= left;
         self.put_head(Kind::Message, call, left, message.bytes);
         while left > 0 {

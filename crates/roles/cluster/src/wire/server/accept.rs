@@ -3,8 +3,10 @@
 use super::PeerServer;
 use super::protocol::Http2Stream;
 use super::slots::Slot;
+use crate::wire::checksummed;
 use crate::wire::network::{PeerListener, PeerStream};
 use crate::wire::secret::Nonce;
+use crate::wire::watched::Watched;
 use anabranch_runtime::OnFailure;
 use futures::future::BoxFuture;
 use hyper::server::conn::http2::Builder;
@@ -55,8 +57,7 @@ impl PeerServer {
         slot: Arc<Slot>,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let stopping = self.env.tasks.stopping();
-            let mut unknown = pin!(async {
+            let unknown = async {
                 tokio::select! {
                     () = self.env.sleep(self.options.first_call_max) => {}
                     () = slot.evicted.cancelled() => {}
@@ -64,52 +65,59 @@ impl PeerServer {
                 if slot.is_authenticated() {
                     std::future::pending::<()>().await;
                 }
-            });
-            let stream = tokio::select! {
+            };
+            let serving = async {
+                let stopping = self.env.tasks.stopping();
+                let Some(stream) = stopping.run_until_cancelled(handshake).await else { return Ok(()) };
+                let Some(stream) = self.serve_stream(stream?, origin, &slot).await? else { return Ok(()) };
+                let handshake = checksummed::accept(stream, origin);
+                let Some(stream) = stopping.run_until_cancelled(handshake).await else { return Ok(()) };
+                self.serve_stream(stream?, origin, &slot).await.map(drop)
+            };
+            tokio::select! {
                 biased;
-                secured = handshake => match secured {
-                    Ok(stream) => stream,
-                    Err(error) => return tracing::debug!(%origin, %error, "handshake failed"),
-                },
-                () = &mut unknown => return tracing::debug!(%origin, "closed a connection during its handshake"),
-                () = stopping.cancelled() => return,
-            };
-            let nonce = Nonce(self.env.random.u128());
-            let service = service_fn(|request| {
-                let (server, slot) = (Arc::clone(&self), Arc::clone(&slot));
-                async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
-            });
-            let (stream, mut link) = Http2Stream::new(stream);
-            let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
-            let ended = tokio::select! {
-                ended = connection.as_mut() => ended,
-                () = &mut unknown => {
-                    tracing::debug!(%origin, "closed an unauthenticated connection");
-                    Ok(())
-                }
-                () = stopping.cancelled() => {
-                    connection.as_mut().graceful_shutdown();
-                    tokio::time::timeout(self.options.drain_max, connection).await.unwrap_or(Ok(()))
-                }
-            };
-            if let Ok(stream) = link.try_recv() {
-                return tokio::select! {
-                    biased;
-                    () = stopping.cancelled() => {}
-                    ended = self.serve_link(stream, origin.ip(), &slot, nonce) => {
-                        tracing::debug!(%origin, ?ended, "a link ended");
-                    }
-                    () = unknown => tracing::debug!(%origin, "closed an unauthenticated link"),
-                };
-            }
-            // A joining node accepts any responder. A member hangs up when a node without an ID responds to its greeting.
-            if slot.has_only_greeted() && self.identification.this.is_joining() {
-                self.peers.record_foreign_call(origin.ip());
-            }
-            if let Err(error) = ended {
-                tracing::debug!(%origin, %error, "connection broke");
+                ended = serving => tracing::debug!(%origin, ?ended, "a connection ended"),
+                () = unknown => tracing::debug!(%origin, "closed an unauthenticated connection"),
             }
         })
+    }
+
+    /// Serves HTTP/2 or a link. Returns the stream instead if the caller requests checksums.
+    async fn serve_stream(
+        self: &Arc<Self>,
+        stream: Box<dyn PeerStream>,
+        origin: SocketAddr,
+        slot: &Arc<Slot>,
+    ) -> io::Result<Option<Box<dyn PeerStream>>> {
+        let stopping = self.env.tasks.stopping();
+        let nonce = Nonce(self.env.random.u128());
+        let service = service_fn(|request| {
+            let (server, slot) = (Arc::clone(self), Arc::clone(slot));
+            async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
+        });
+        let (stream, mut other_protocol) = Http2Stream::new(stream);
+        let stream = Watched::new(stream, self.options.silence_max());
+        let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
+        let ended = tokio::select! {
+            ended = connection.as_mut() => ended,
+            () = stopping.cancelled() => {
+                connection.as_mut().graceful_shutdown();
+                tokio::time::timeout(self.options.drain_max, connection).await.unwrap_or(Ok(()))
+            }
+        };
+        match other_protocol.try_recv() {
+            Ok((checksummed::MARK, stream)) => return Ok(Some(stream)),
+            Ok((_, stream)) => {
+                let link = self.serve_link(stream, origin.ip(), slot, nonce);
+                return stopping.run_until_cancelled(link).await.transpose().map(|_| None);
+            }
+            Err(_) => {}
+        }
+        // A joining node accepts any responder. A member hangs up when a node without an ID responds to its greeting.
+        if slot.has_only_greeted() && self.identification.this.is_joining() {
+            self.peers.record_foreign_call(origin.ip());
+        }
+        ended.map(|()| None).map_err(io::Error::other)
     }
 
     fn builder(&self) -> Builder<TokioExecutor> {
@@ -128,7 +136,7 @@ impl PeerServer {
             .max_frame_size(FRAME_BYTES)
             .max_send_buf_size(SEND_BUFFER_BYTES)
             .keep_alive_interval(options.ping_every)
-            .keep_alive_timeout(options.ping_timeout)
+            .keep_alive_timeout(options.transfer_max)
             .auto_date_header(false);
         builder
     }

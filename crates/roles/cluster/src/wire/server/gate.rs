@@ -5,7 +5,7 @@ use super::slots::Slot;
 use crate::node_identity::NodeIdentity;
 use crate::wire::charged::{Charged, MessageCharge, OnExhaustion};
 use crate::wire::greeting::SERVICE as GREETING;
-use crate::wire::identity::advertised_address;
+use crate::wire::identity::{RELAYED, advertised_address};
 use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
 use anabranch_proto::peer::v1::joining_server::SERVICE_NAME as JOINING;
@@ -56,7 +56,7 @@ impl PeerServer {
         };
         request.extensions_mut().insert(caller);
         let granted = request.headers().get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
-        let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.call_max));
+        let within = granted.map_or(self.options.call_max, |granted| granted.min(self.options.transfer_max));
         let span = span_of(&request);
         let mut response = match tokio::time::timeout(within, self.dispatch(request).instrument(span.clone())).await {
             Ok(response) => response,
@@ -110,7 +110,10 @@ impl PeerServer {
                 return Err(Box::new(rejection.into_status().into_http()));
             }
         };
-        if is_first_call && let Some(address) = advertised_address(headers) {
+        if is_first_call
+            && !headers.contains_key(RELAYED)
+            && let Some(address) = advertised_address(headers)
+        {
             self.options.sources.record(address, origin, self.env.clock.monotonic());
         }
         Ok(caller)

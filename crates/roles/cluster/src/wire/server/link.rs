@@ -3,6 +3,7 @@
 use super::PeerServer;
 use super::slots::Slot;
 use crate::wire::greeting::SERVICE as GREETING;
+use crate::wire::identity::TUNNEL;
 use crate::wire::link::frame::{Frame, Kind};
 use crate::wire::link::handshake::{read_headers, write_headers};
 use crate::wire::link::window::{MESSAGES_MAX, Window};
@@ -53,6 +54,7 @@ impl PeerServer {
         for service in [GREETING, APPENDS] {
             let headers = read_headers(&mut stream, self.options.header_bytes_max).await?;
             match self.authenticate(service, &headers, origin, slot, nonce) {
+                Ok(_) if headers.contains_key(TUNNEL) => return self.serve_tunnel(stream, &headers[TUNNEL]).await,
                 Ok(_) => {
                     let responder = HeaderMap::from_iter([self.identification.responder_header()]);
                     write_headers(&mut stream, &responder).await?;

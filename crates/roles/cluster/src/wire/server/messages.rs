@@ -3,13 +3,14 @@
 use super::{Replicas, malformed};
 use crate::epochs::Epochs;
 use crate::node_identity::NodeIdentity;
+use crate::vitals::Vitals;
 use crate::wire::codec::CodecError;
 use crate::wire::config::PeerOptions;
 use crate::wire::sources::SourceAddresses;
 use anabranch_consensus::MessageKind;
 use anabranch_proto::peer::v1::ask_reply::Outcome;
 use anabranch_proto::peer::v1::replica_messages_server::ReplicaMessages;
-use anabranch_proto::peer::v1::{AskReply, AskRequest, Empty, EpochReply, EpochRequest, IntroduceReply};
+use anabranch_proto::peer::v1::{AskReply, AskRequest, Empty, EpochReply, EpochRequest, IntroduceReply, ProbeReply};
 use anabranch_runtime::Clock;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -18,12 +19,14 @@ pub(super) struct Messages {
     replicas: Replicas,
     sources: Arc<SourceAddresses>,
     epochs: Option<Arc<Epochs>>,
+    vitals: Arc<Vitals>,
     clock: Arc<dyn Clock>,
 }
 
 impl Messages {
     pub fn new(replicas: Replicas, options: &PeerOptions, clock: Arc<dyn Clock>) -> Self {
-        Messages { replicas, sources: Arc::clone(&options.sources), epochs: options.epochs.clone(), clock }
+        let vitals = Arc::clone(&options.vitals);
+        Messages { replicas, sources: Arc::clone(&options.sources), epochs: options.epochs.clone(), vitals, clock }
     }
 
     async fn handle(&self, request: AskRequest, kind: MessageKind) -> Outcome {
@@ -52,6 +55,10 @@ impl ReplicaMessages for Messages {
 
     async fn introduce(&self, _: Request<Empty>) -> Result<Response<IntroduceReply>, Status> {
         Ok(Response::new(IntroduceReply { sources: self.sources.export(self.clock.monotonic()) }))
+    }
+
+    async fn probe(&self, _: Request<Empty>) -> Result<Response<ProbeReply>, Status> {
+        Ok(Response::new(self.vitals.own(self.clock.monotonic()).into()))
     }
 
     async fn exchange_epoch(&self, request: Request<EpochRequest>) -> Result<Response<EpochReply>, Status> {

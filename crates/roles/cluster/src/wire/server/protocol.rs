@@ -1,9 +1,10 @@
-//! Distinguishes a link from HTTP/2 by its first byte.
+//! Distinguishes a link, or a request for checksums, from HTTP/2 by its first byte.
 //!
 //! The server cannot wait for that byte, because a caller with TLS waits for the server's first bytes. HTTP/2 therefore
-//! starts on every connection, and loses it at its first read if the caller wants a link.
+//! starts on every connection, and loses it at its first read if the caller wants something else.
 
-use crate::wire::link::handshake::MARK;
+use crate::wire::checksummed;
+use crate::wire::link::handshake;
 use crate::wire::network::PeerStream;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -15,15 +16,15 @@ type Stream = Box<dyn PeerStream>;
 
 /// A connection as HTTP/2 sees it.
 pub(super) struct Http2Stream {
-    /// `None` once it has become a link.
+    /// `None` once it has been passed on.
     stream: Option<Stream>,
     /// `None` after the first byte.
-    link: Option<oneshot::Sender<Stream>>,
+    link: Option<oneshot::Sender<(u8, Stream)>>,
 }
 
 impl Http2Stream {
-    /// If the connection is a link, the receiver gets it without its first byte, and HTTP/2 gets errors.
-    pub fn new(stream: Stream) -> (Self, oneshot::Receiver<Stream>) {
+    /// If the connection is not HTTP/2, the receiver gets its first byte and the rest, and HTTP/2 gets errors.
+    pub fn new(stream: Stream) -> (Self, oneshot::Receiver<(u8, Stream)>) {
         let (link, linked) = oneshot::channel();
         (Http2Stream { stream: Some(stream), link: Some(link) }, linked)
     }
@@ -41,8 +42,8 @@ impl AsyncRead for Http2Stream {
         let mut byte = [0];
         let mut first = ReadBuf::new(&mut byte);
         ready!(self.stream()?.poll_read(cx, &mut first))?;
-        if let (Some(link), [MARK]) = (self.link.take(), first.filled()) {
-            drop(self.stream.take().map(|stream| link.send(stream)));
+        if let (Some(link), [mark @ (handshake::MARK | checksummed::MARK)]) = (self.link.take(), first.filled()) {
+            drop(self.stream.take().map(|stream| link.send((*mark, stream))));
         }
         buf.put_slice(first.filled());
         Poll::Ready(self.stream().map(drop))

@@ -97,7 +97,7 @@ impl OpenStream {
 
     async fn put(&self, put: ForwardedPut, is_accepted: bool) -> Result<PutReply, NodeError> {
         let options = &self.node.options;
-        let within = Duration::from_millis(put.timeout_ms.into()).min(options.call_max);
+        let within = Duration::from_millis(put.timeout_ms.into()).min(options.transfer_max);
         // The records, and the command that copies them into the log (D16).
         let charge = options.memory.charge(2 * put.encoded_len() + PUT_OVERHEAD_BYTES);
         let _charge = charge.map_err(|spent| NodeError::Unavailable { reason: spent.to_string() })?;

@@ -1,9 +1,10 @@
-//! Detects replicas that should not lead because their node rejects writes (D3).
+//! Detects replicas that should not lead because their node rejects writes (D3) or has a slow disk.
 //!
-//! All puts go to the leader. A full or stalled disk there blocks puts that the other replicas could accept.
+//! All puts go to the leader. A full or stalled disk there blocks puts that the other replicas could accept. A slow
+//! one delays them, because a leader bounds its unsynced bytes.
 
 use anabranch_catalog::{Group, ReplicaFault};
-use anabranch_cluster::GroupReport;
+use anabranch_cluster::{GroupReport, NodeVitals};
 use anabranch_types::{NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,6 +20,8 @@ pub(crate) struct StuckDisks {
     writable: BTreeSet<NodeId>,
     /// When each node last rejected writes. The entry is removed after [`COOLDOWN`].
     stuck: BTreeMap<NodeId, Duration>,
+    /// The nodes whose last vitals showed a slow disk.
+    slow: BTreeSet<NodeId>,
 }
 
 impl StuckDisks {
@@ -41,10 +44,16 @@ impl StuckDisks {
         });
     }
 
+    /// Records which disks are slow. A node without `vitals` keeps its state, so that a lost probe moves no leader.
+    pub fn observe_speeds(&mut self, vitals: &BTreeMap<NodeId, NodeVitals>) {
+        self.slow.retain(|node| !vitals.contains_key(node));
+        self.slow.extend(vitals.iter().filter(|(_, vitals)| vitals.condition.is_disk_slow).map(|(node, _)| *node));
+    }
+
     /// The disk faults of the members of `group`, whose leader is on node `leader`.
     ///
-    /// The leader has no fault if it accepts writes again, or if no majority does, because no other leader could commit
-    /// more then.
+    /// The leader counts as writable if it accepts writes again, or if no majority does, because no other leader could
+    /// commit more then.
     pub fn faults(&self, group: &Group, leader: NodeId) -> impl Iterator<Item = (ReplicaId, ReplicaFault)> {
         let writable = group.members().filter(|member| self.writable.contains(&member.node)).count();
         let lacks_majority = 2 * writable <= group.members().count();
@@ -57,7 +66,8 @@ impl StuckDisks {
             } else {
                 self.stuck.contains_key(&member.node).then_some(ReplicaFault::RecentlyRejectedWrites)
             };
-            fault.map(|fault| (member.id, fault))
+            let slowness = self.slow.contains(&member.node).then_some(ReplicaFault::SlowDisk);
+            fault.or(slowness).map(|fault| (member.id, fault))
         })
     }
 }

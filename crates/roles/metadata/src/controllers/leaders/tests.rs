@@ -123,6 +123,25 @@ fn a_node_with_a_full_disk_hands_over_and_gets_nothing_back_during_the_cooldown(
 }
 
 #[test]
+fn a_slow_disk_leads_only_instead_of_one_that_rejects_writes() {
+    let vitals = |is_disk_slow| {
+        let mut vitals = anabranch_cluster::NodeVitals::default();
+        vitals.condition.is_disk_slow = is_disk_slow;
+        BTreeMap::from([(NodeId(1), vitals)])
+    };
+    let mut disks = StuckDisks::default();
+    observe(&mut disks, [Disk::Healthy; 3], 100);
+    disks.observe_speeds(&vitals(true));
+    disks.observe_speeds(&BTreeMap::new());
+    assert_eq!(successor_for(&disks, Active), Some(ReplicaId(2)), "a lost probe changes nothing");
+    observe(&mut disks, [Disk::Healthy, Disk::Full, Disk::Full], 102);
+    assert_eq!(successor_for(&disks, Active), None);
+    observe(&mut disks, [Disk::Healthy; 3], 200);
+    disks.observe_speeds(&vitals(false));
+    assert_eq!(unfit(&disks, 2), BTreeSet::new());
+}
+
+#[test]
 fn a_recovered_node_keeps_its_leaderships_and_gets_no_more_during_the_cooldown() {
     let mut disks = StuckDisks::default();
     observe(&mut disks, [Disk::Full, Disk::Healthy, Disk::Healthy], 100);

@@ -50,6 +50,8 @@ fn status() -> NodeStatus {
         nodes: vec![node(1, NodeState::Active, Some(2), None)],
         groups: vec![group(0, None), group(12, Some("log poisoned"))],
         repairs: Vec::new(),
+        faults: Vec::new(),
+        slow: Vec::new(),
         shards: vec![shard(0), shard(1)],
         streams: vec![stream("orders", Some(3 << 29))],
     }

@@ -1,0 +1,27 @@
+//! Metrics of the traffic between nodes, listed in docs/reference/metrics.md.
+
+use metrics::{Unit, counter, describe_counter};
+
+const CHECKSUM_FAILURES: &str = "anabranch_peer_checksum_failures_total";
+const OVERLOAD_THROTTLED: &str = "anabranch_overload_throttled_records_total";
+
+/// Registers units and help texts. Call it once at startup.
+pub fn describe() {
+    describe_counter!(CHECKSUM_FAILURES, Unit::Count, "Peer connections closed because corrupt bytes arrived");
+    counter!(CHECKSUM_FAILURES).increment(0);
+    describe_counter!(
+        OVERLOAD_THROTTLED,
+        Unit::Count,
+        "Records rejected because their replication group is overloaded"
+    );
+    counter!(OVERLOAD_THROTTLED).increment(0);
+}
+
+pub(crate) fn checksum_failed() {
+    counter!(CHECKSUM_FAILURES).increment(1);
+}
+
+/// Counts the `records` of a put that failed with [`crate::NodeError::overloaded`].
+pub fn overload_throttled(records: u64) {
+    counter!(OVERLOAD_THROTTLED).increment(records);
+}

@@ -1,0 +1,190 @@
+//! What this node knows about the condition of every node, and about the paths between them.
+//!
+//! Each node evaluates only itself, and the probes of `wire/client/probes.rs` spread the results. All nodes that reach
+//! each other therefore report the same faults.
+
+use anabranch_types::{GroupId, NodeId};
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// A round trip is the median of this many probes.
+const ROUND_TRIPS_KEPT: usize = 5;
+
+/// A node's evaluation of itself.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeCondition {
+    /// The median latency of its log's recent syncs, if there were enough.
+    pub sync_latency: Option<Duration>,
+    /// Whether its disk is much slower than those of the other replicas, so that it should not lead.
+    pub is_disk_slow: bool,
+    pub is_memory_exhausted: bool,
+    /// The groups that it leads, and whose entries are not being committed.
+    pub stalled_groups: BTreeSet<GroupId>,
+}
+
+/// How one node reaches another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PeerPath {
+    /// `None` if the last probe failed.
+    pub round_trip: Option<Duration>,
+    /// How long the probes have been succeeding, or failing.
+    pub lasted: Duration,
+    /// The node that relays the connections, if the direct path is broken.
+    pub relay: Option<NodeId>,
+}
+
+impl PeerPath {
+    pub fn is_silent_for(&self, time: Duration) -> bool {
+        self.round_trip.is_none() && self.lasted >= time
+    }
+
+    fn is_direct(&self) -> bool {
+        self.round_trip.is_some() && self.relay.is_none()
+    }
+}
+
+/// A node's response to a probe.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeVitals {
+    pub condition: NodeCondition,
+    pub paths: BTreeMap<NodeId, PeerPath>,
+}
+
+/// The latest vitals of this node and its peers. All times are monotonic.
+#[derive(Debug, Default)]
+pub struct Vitals {
+    own: Mutex<NodeCondition>,
+    peers: Mutex<BTreeMap<NodeId, Probed>>,
+}
+
+/// A successful probe.
+#[derive(Debug)]
+pub(crate) struct Probe {
+    pub round_trip: Duration,
+    /// The address that this node connected to. It is the relay's, if there is one.
+    pub socket: SocketAddr,
+    pub relay: Option<NodeId>,
+    /// Empty for an older version.
+    pub vitals: NodeVitals,
+}
+
+#[derive(Debug)]
+struct Probed {
+    /// `None` if it failed.
+    last: Option<Probe>,
+    /// When the first probe with the same outcome began.
+    since: Duration,
+    round_trips: VecDeque<Duration>,
+}
+
+impl Probed {
+    fn direct(&self) -> Option<&Probe> {
+        self.last.as_ref().filter(|probe| probe.relay.is_none())
+    }
+
+    fn path(&self, now: Duration) -> PeerPath {
+        let mut sorted = Vec::from(self.round_trips.clone());
+        sorted.sort_unstable();
+        PeerPath {
+            round_trip: sorted.get(sorted.len().saturating_sub(1) / 2).copied(),
+            lasted: now.saturating_sub(self.since),
+            relay: self.last.as_ref().and_then(|probe| probe.relay),
+        }
+    }
+}
+
+impl Vitals {
+    /// Sets this node's condition.
+    pub fn publish(&self, condition: NodeCondition) {
+        *self.own.lock() = condition;
+    }
+
+    pub fn own(&self, now: Duration) -> NodeVitals {
+        let paths = self.peers.lock().iter().map(|(node, probed)| (*node, probed.path(now))).collect();
+        NodeVitals { condition: self.own.lock().clone(), paths }
+    }
+
+    /// The vitals of `this` node, and of the peers that responded to their last probe.
+    pub fn all(&self, this: NodeId, now: Duration) -> BTreeMap<NodeId, NodeVitals> {
+        let own = self.own(now);
+        let peers = self.peers.lock();
+        let others = peers.iter().filter_map(|(node, probed)| Some((*node, probed.last.as_ref()?.vitals.clone())));
+        others.chain([(this, own)]).collect()
+    }
+
+    /// Records the outcome of the probe of `node` that started at `began`.
+    pub(crate) fn record(&self, node: NodeId, began: Duration, probe: Option<Probe>) {
+        let mut peers = self.peers.lock();
+        let continued = peers.remove(&node).filter(|probed| probed.last.is_some() == probe.is_some());
+        let since = continued.as_ref().map_or(began, |probed| probed.since);
+        let mut round_trips = continued.map(|probed| probed.round_trips).unwrap_or_default();
+        if let Some(probe) = &probe {
+            round_trips.push_front(probe.round_trip);
+            round_trips.truncate(ROUND_TRIPS_KEPT);
+        }
+        peers.insert(node, Probed { last: probe, since, round_trips });
+    }
+
+    pub(crate) fn forget(&self, node: NodeId) {
+        self.peers.lock().remove(&node);
+    }
+
+    /// Where `node` responded to its last probe, unless that needed a relay.
+    pub(crate) fn direct_socket(&self, node: NodeId) -> Option<SocketAddr> {
+        Some(self.peers.lock().get(&node)?.direct()?.socket)
+    }
+
+    /// The peers with a direct path from this node, and one to `target`.
+    pub(crate) fn relays_to(&self, target: NodeId) -> Vec<NodeId> {
+        let reaches = |probe: &Probe| probe.vitals.paths.get(&target).is_some_and(PeerPath::is_direct);
+        let peers = self.peers.lock();
+        peers.iter().filter(|(_, probed)| probed.direct().is_some_and(reaches)).map(|(node, _)| *node).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TARGET: NodeId = NodeId(9);
+
+    fn probe(millis: u64, relay: Option<NodeId>, onward: Option<PeerPath>) -> Probe {
+        let paths = onward.map(|path| (TARGET, path)).into_iter().collect();
+        let vitals = NodeVitals { paths, ..NodeVitals::default() };
+        Probe { round_trip: Duration::from_millis(millis), socket: ([127, 0, 0, 1], 1).into(), relay, vitals }
+    }
+
+    #[test]
+    fn one_late_probe_does_not_move_the_round_trip_and_a_failed_one_clears_it() {
+        let vitals = Vitals::default();
+        let at = Duration::from_secs;
+        for (second, millis) in (0..).zip([10, 12, 900]) {
+            vitals.record(TARGET, at(second), Some(probe(millis, None, None)));
+        }
+        assert_eq!(vitals.own(at(3)).paths[&TARGET].round_trip, Some(Duration::from_millis(12)));
+        vitals.record(TARGET, at(3), None);
+        vitals.record(TARGET, at(5), None);
+        assert_eq!(vitals.own(at(7)).paths[&TARGET], PeerPath { round_trip: None, lasted: at(4), relay: None });
+        assert!(!vitals.all(NodeId(1), at(7)).contains_key(&TARGET));
+    }
+
+    #[test]
+    fn a_relay_needs_two_direct_paths() {
+        let vitals = Vitals::default();
+        let direct = PeerPath { round_trip: Some(Duration::ZERO), lasted: Duration::ZERO, relay: None };
+        let probes = [
+            probe(1, None, Some(direct)),
+            probe(1, Some(NodeId(2)), Some(direct)),
+            probe(1, None, Some(PeerPath { relay: Some(NodeId(2)), ..direct })),
+            probe(1, None, Some(PeerPath { round_trip: None, ..direct })),
+            probe(1, None, None),
+        ];
+        for (node, probe) in (2..).zip(probes) {
+            vitals.record(NodeId(node), Duration::ZERO, Some(probe));
+        }
+        assert_eq!(vitals.relays_to(TARGET), [NodeId(2)]);
+        assert_eq!(vitals.direct_socket(NodeId(3)), None);
+    }
+}

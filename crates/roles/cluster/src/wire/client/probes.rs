@@ -1,0 +1,123 @@
+//! Probes another node at intervals, and routes the connections to it through a relay while only that works.
+
+use super::connection::Connection;
+use super::dial::dial;
+use super::lane::Lane;
+use super::route::Detour;
+use super::{Common, PeerLinks};
+use crate::vitals::{NodeVitals, Probe};
+use anabranch_proto::peer::v1::Empty;
+use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
+use anabranch_types::NodeId;
+use futures::future::{BoxFuture, join};
+use std::sync::Arc;
+use tokio::time::timeout;
+use tonic::Code;
+
+/// A working detour ends after this many direct probes in a row, so that a flapping path stays unused.
+const DIRECT_PROBES_MIN: u32 = 3;
+
+impl PeerLinks {
+    /// Probes `node` until it or this node is removed. The results are in [`crate::PeerOptions::vitals`].
+    pub fn probe(&self, node: NodeId) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Common { options, env, peers, identification, .. } = &*self.common;
+            let lane = Arc::clone(&self.link(node).messages);
+            let turn = identification.this.node.0.wrapping_add(node.0) as usize;
+            let mut chooser = RouteChooser { lane: &lane, direct_probes: 0, turn };
+            while peers.peer(node).is_some() && options.removed.get().is_none() {
+                let began = env.clock.monotonic();
+                let probe = match lane.connection().await {
+                    Ok(connection) => send_probe(&self.common, connection).await,
+                    Err(_) => None,
+                };
+                let has_responded = probe.is_some();
+                options.vitals.record(node, began, probe);
+                join(chooser.review(has_responded), env.tick(options.ping_every)).await;
+            }
+            chooser.set_relay(None);
+            options.vitals.forget(node);
+        })
+    }
+}
+
+async fn send_probe(common: &Common, connection: Connection) -> Option<Probe> {
+    let socket = connection.route().socket;
+    let relay = connection.route().detour.as_ref().map(|detour| detour.relay);
+    let origin = connection.origin();
+    let client = ReplicaMessagesClient::with_origin(connection, origin);
+    let mut client = client.max_decoding_message_size(common.options.message_bytes_max);
+    let began = common.env.clock.monotonic();
+    let vitals = match timeout(common.options.connect_max, client.probe(Empty {})).await.ok()? {
+        Ok(reply) => reply.into_inner().into(),
+        // An older version.
+        Err(status) if status.code() == Code::Unimplemented => NodeVitals::default(),
+        Err(_) => return None,
+    };
+    Some(Probe { round_trip: common.env.clock.monotonic() - began, socket, relay, vitals })
+}
+
+/// Chooses the route to the node of `lane`.
+struct RouteChooser<'a> {
+    lane: &'a Lane,
+    /// The direct probes in a row that have succeeded during a detour.
+    direct_probes: u32,
+    /// Selects the next relay to try. It differs between pairs of nodes, which spreads them over the relays.
+    turn: usize,
+}
+
+impl RouteChooser<'_> {
+    /// Tries the other routes, unless the node has responded on the direct one.
+    async fn review(&mut self, has_responded: bool) {
+        let Lane { common, node, .. } = self.lane;
+        if has_responded {
+            let is_relayed = common.detours.lock().contains_key(node);
+            self.direct_probes = if is_relayed && self.try_route(None).await { self.direct_probes + 1 } else { 0 };
+            if self.direct_probes >= DIRECT_PROBES_MIN {
+                self.set_relay(None);
+            }
+            return;
+        }
+        self.direct_probes = 0;
+        let relays = common.options.vitals.relays_to(*node);
+        if relays.is_empty() {
+            return self.set_relay(None);
+        }
+        let relay = relays[self.turn % relays.len()];
+        // Both at once: a node that has just restarted or resumed responds on both, and needs no relay.
+        match join(self.try_route(None), self.try_route(Some(relay))).await {
+            (true, _) => self.set_relay(None),
+            (false, true) => self.set_relay(Some(relay)),
+            (false, false) => self.turn = self.turn.wrapping_add(1),
+        }
+    }
+
+    /// Whether the node responds on a new connection through `relay`, or on a direct one.
+    async fn try_route(&self, relay: Option<NodeId>) -> bool {
+        let Lane { common, node, .. } = self.lane;
+        let Some(peer) = common.peers.dial_address(*node) else { return false };
+        let detour = relay.map(|relay| Detour::new(relay, *node));
+        let Ok((connection, driver)) = dial(self.lane, &peer.address, detour).await else { return false };
+        tokio::select! {
+            biased;
+            probe = send_probe(common, connection.to(peer.incarnation)) => probe.is_some(),
+            _ = driver => false,
+        }
+    }
+
+    fn set_relay(&self, relay: Option<NodeId>) {
+        let node = self.lane.node;
+        let mut detours = self.lane.common.detours.lock();
+        if detours.get(&node).map(|detour| detour.relay) == relay {
+            return;
+        }
+        if let Some(previous) = detours.remove(&node) {
+            previous.ended.cancel();
+            tracing::info!(%node, relay = %previous.relay, "no longer connecting through a relay");
+        }
+        if let Some(relay) = relay {
+            detours.insert(node, Detour::new(relay, node));
+            tracing::warn!(%node, %relay, "the direct path to the node is broken; connecting through a relay");
+        }
+    }
+}

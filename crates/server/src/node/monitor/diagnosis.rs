@@ -1,0 +1,141 @@
+//! The faults that the vitals of all nodes show, although those nodes are up.
+
+use super::survey::{Survey, describe_group};
+use anabranch_admin_api::ClusterHealth;
+use anabranch_catalog::{Group, ShardMap};
+use anabranch_cluster::{NodeVitals, PeerPath, Vitals};
+use anabranch_types::{GroupId, NodeId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// With one probe, one evaluation and two readiness checks of the chart, a node leaves its Service within 15 s.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(8);
+/// How long a path must be silent, and both its nodes up. Nodes notice a restart at different times.
+const BROKEN_AFTER: Duration = Duration::from_secs(6);
+const SLOW_ROUND_TRIP: Duration = Duration::from_millis(200);
+/// Slower syncs are reported even if all disks are alike.
+const SLOW_SYNC: Duration = Duration::from_millis(250);
+/// The paths that get a line of their own. A cut between two zones breaks hundreds.
+const PATHS_LISTED_MAX: usize = 20;
+
+pub(in crate::node) struct Diagnosis<'a> {
+    pub(super) this: NodeId,
+    pub(super) map: &'a ShardMap,
+    /// The nodes that respond, including this one.
+    pub(super) nodes: BTreeMap<NodeId, NodeVitals>,
+}
+
+impl<'a> Diagnosis<'a> {
+    pub fn new(this: NodeId, map: &'a ShardMap, vitals: &Vitals, now: Duration) -> Self {
+        Diagnosis { this, map, nodes: vitals.all(this, now) }
+    }
+
+    pub fn sync_latency(&self, node: NodeId) -> Option<Duration> {
+        self.nodes.get(&node)?.condition.sync_latency
+    }
+
+    pub fn round_trip(&self, node: NodeId) -> Option<Duration> {
+        self.path_to(node)?.round_trip
+    }
+
+    fn path_to(&self, node: NodeId) -> Option<&PeerPath> {
+        self.nodes.get(&self.this)?.paths.get(&node)
+    }
+
+    /// Every known path, with its start and its end.
+    fn paths(&self) -> impl Iterator<Item = (NodeId, NodeId, PeerPath)> {
+        self.nodes.iter().flat_map(|(from, vitals)| vitals.paths.iter().map(|(to, path)| (*from, *to, *path)))
+    }
+
+    /// Whether this node can serve no group at all.
+    pub fn is_cut_off(&self) -> bool {
+        let is_reached = |node| !self.path_to(node).is_some_and(|path| path.is_silent_for(CUT_OFF_AFTER));
+        !self.map.groups().any(|group| is_majority(group, is_reached))
+    }
+
+    /// The paths that need a relay, or are silent between two nodes that this one reaches.
+    pub fn broken_paths(&self) -> impl Iterator<Item = (NodeId, NodeId, PeerPath)> {
+        let is_steady = |path: &PeerPath| path.round_trip.is_some() && path.lasted >= BROKEN_AFTER;
+        let is_up = move |node| node == self.this || self.path_to(node).is_some_and(is_steady);
+        self.paths().filter(move |(from, to, path)| {
+            path.relay.is_some() || (path.is_silent_for(BROKEN_AFTER) && is_up(*from) && is_up(*to))
+        })
+    }
+
+    /// The groups that commit nothing although a majority responds, each with its leader.
+    pub fn stalled_groups(&self) -> impl Iterator<Item = (GroupId, NodeId)> {
+        let running = self.map.groups().filter(|group| is_majority(group, |node| self.nodes.contains_key(&node)));
+        running.filter_map(|group| {
+            let leader = self.nodes.iter().find(|(_, vitals)| vitals.condition.stalled_groups.contains(&group.id));
+            leader.map(|(node, _)| (group.id, *node))
+        })
+    }
+
+    /// One sentence per fault.
+    pub fn faults(&self) -> Vec<String> {
+        let broken = self.broken_paths().map(|(from, to, path)| {
+            let relay = path.relay.map(|relay| format!(", so node {relay} relays it")).unwrap_or_default();
+            format!("the path from node {from} to node {to} is broken{relay}: check the network between them")
+        });
+        let mut faults = listed(broken, "broken");
+        faults.extend(self.stalled_groups().map(|(group, leader)| {
+            let remedy = format!("check the disks and the network of its leader, node {leader}, and of its replicas");
+            format!("{} has entries but commits nothing: {remedy}", describe_group(group))
+        }));
+        let exhausted = self.nodes.iter().filter(|(_, vitals)| vitals.condition.is_memory_exhausted);
+        faults.extend(exhausted.map(|(node, _)| {
+            format!("the request memory of node {node} stays exhausted: raise memory.budget_bytes, or add gateways")
+        }));
+        faults
+    }
+
+    /// One sentence per slow path or disk.
+    pub fn slow(&self) -> Vec<String> {
+        let paths = self.paths().filter_map(|(from, to, path)| {
+            let millis = path.round_trip.filter(|time| *time > SLOW_ROUND_TRIP)?.as_millis();
+            Some(format!("the path from node {from} to node {to} is slow: a round trip takes {millis} ms"))
+        });
+        let mut slow = listed(paths, "slow");
+        for (node, NodeVitals { condition, .. }) in &self.nodes {
+            let latency = condition.sync_latency.map(|time| format!(": a sync takes {} ms", time.as_millis()));
+            let latency = latency.unwrap_or_default();
+            if condition.is_disk_slow {
+                slow.push(format!("the disk of node {node} has been slow, so other nodes lead its groups{latency}"));
+            } else if condition.sync_latency > Some(SLOW_SYNC) {
+                slow.push(format!("the disk of node {node} is slow{latency}"));
+            }
+        }
+        slow
+    }
+
+    /// The health according to `survey`, with these faults added.
+    pub fn health(&self, survey: &Survey) -> ClusterHealth {
+        let mut health = ClusterHealth { slow: self.slow(), ..survey.health() };
+        let responds = |node| node == self.this || survey.reports.contains_key(&node);
+        if self.map.group(GroupId::METADATA).is_some_and(|catalog| !is_majority(catalog, responds)) {
+            let caveat = "the rest is only its own view, so query the other nodes too";
+            health.problems.insert(0, format!("node {} is cut off from the catalog's majority: {caveat}", self.this));
+        }
+        for group in self.map.groups() {
+            if is_majority(group, |node| survey.report(node, group.id).is_some_and(|report| report.refuses_writes)) {
+                let cause = "most of its disks are full or stalled: see docs/operations/disks.md";
+                health.problems.push(format!("{} accepts no writes, because {cause}", describe_group(group.id)));
+            }
+        }
+        health.problems.extend(self.faults());
+        health
+    }
+}
+
+/// Whether `holds` is true for the nodes of most members of `group`.
+fn is_majority(group: &Group, holds: impl Fn(NodeId) -> bool) -> bool {
+    group.members().filter(|member| holds(member.node)).count() * 2 > group.members().count()
+}
+
+/// The first of `paths`, and the number of the others, which are in `state` too.
+fn listed(mut paths: impl Iterator<Item = String>, state: &str) -> Vec<String> {
+    let mut lines: Vec<String> = paths.by_ref().take(PATHS_LISTED_MAX).collect();
+    let more = paths.count();
+    lines.extend((more > 0).then(|| format!("{more} more paths are {state}")));
+    lines
+}

@@ -1,0 +1,70 @@
+use super::{GROUP, catalog, survey};
+use crate::node::monitor::Diagnosis;
+use anabranch_catalog::{Command, CreateCoordinationGroup, ShardMap};
+use anabranch_cluster::{NodeVitals, PeerPath};
+use anabranch_types::NodeId;
+use std::time::Duration;
+
+fn path(millis: Option<u64>, seconds: u64) -> PeerPath {
+    PeerPath { round_trip: millis.map(Duration::from_millis), lasted: Duration::from_secs(seconds), relay: None }
+}
+
+/// The view of node `this`. All paths between three nodes are good, except the `unusual` ones.
+fn at<'a>(this: u64, map: &'a ShardMap, unusual: &[(u64, u64, PeerPath)]) -> Diagnosis<'a> {
+    let between = |from, to| {
+        let found = unusual.iter().find(|(start, end, _)| *start == from && *end == to);
+        found.map_or(path(Some(1), 60), |(.., path)| *path)
+    };
+    let nodes = (1..=3).filter(|node| between(this, *node).round_trip.is_some()).map(|from| {
+        let paths = (1..=3).filter(|to| *to != from).map(|to| (NodeId(to), between(from, to))).collect();
+        (NodeId(from), NodeVitals { paths, ..NodeVitals::default() })
+    });
+    Diagnosis { this: NodeId(this), map, nodes: nodes.collect() }
+}
+
+#[test]
+fn a_node_is_cut_off_only_after_a_while_and_only_if_it_can_serve_no_group() {
+    let mut catalog = catalog(3);
+    let alone = |seconds| [(3, 1, path(None, 60)), (3, 2, path(None, seconds))];
+    assert!(!at(3, &catalog.shard_map(), &alone(7)).is_cut_off());
+    assert!(at(3, &catalog.shard_map(), &alone(8)).is_cut_off());
+    let own_group = CreateCoordinationGroup { node: NodeId(3) };
+    catalog.apply(100, &own_group.encode(), &mut Vec::new()).expect("a command of this build");
+    assert!(!at(3, &catalog.shard_map(), &alone(8)).is_cut_off());
+}
+
+#[test]
+fn a_silent_path_is_broken_unless_one_of_its_nodes_is_down_or_has_just_returned() {
+    let map = catalog(3).shard_map();
+    let faults = |own| at(1, &map, &[(2, 3, path(None, 60)), (1, 3, own)]).faults();
+    assert_eq!(faults(path(Some(1), 60)), ["the path from node 2 to node 3 is broken: check the network between them"]);
+    assert!(faults(path(None, 60)).is_empty());
+    assert!(faults(path(Some(1), 2)).is_empty());
+}
+
+#[test]
+fn every_node_names_a_stalled_group_and_exhausted_memory_and_only_reports_slowness() {
+    let survey = survey(&catalog(3), [Some(9); 3]);
+    for this in 1..=3 {
+        let mut diagnosis = at(this, &survey.map, &[(2, 3, path(Some(300), 60))]);
+        let health = diagnosis.health(&survey);
+        assert!(health.problems.is_empty());
+        assert_eq!(health.slow, ["the path from node 2 to node 3 is slow: a round trip takes 300 ms"]);
+        let condition = &mut diagnosis.nodes.get_mut(&NodeId(1)).expect("it responds").condition;
+        condition.stalled_groups.insert(GROUP);
+        condition.is_memory_exhausted = true;
+        let problems = diagnosis.health(&survey).problems;
+        let causes: Vec<_> = problems.iter().filter_map(|problem| problem.split(':').next()).collect();
+        assert_eq!(causes, ["group 1 has entries but commits nothing", "the request memory of node 1 stays exhausted"]);
+    }
+}
+
+#[test]
+fn full_disks_are_a_problem_once_they_are_a_majority() {
+    let mut survey = survey(&catalog(3), [Some(9); 3]);
+    let counts = [2, 3].map(|node| {
+        survey.reports.get_mut(&NodeId(node)).expect("it responded")[0].refuses_writes = true;
+        at(1, &survey.map, &[]).health(&survey).problems.len()
+    });
+    assert_eq!(counts, [0, 1]);
+}

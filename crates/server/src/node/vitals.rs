@@ -1,0 +1,95 @@
+//! Evaluates this node's disk, memory and groups for the probes of its peers, and turns it unready while it is cut off.
+
+mod disk_speed;
+mod exhaustion;
+mod stalls;
+
+use super::admin::Reporter;
+use super::monitor::Diagnosis;
+use crate::health::Health;
+use anabranch_catalog::ShardMap;
+use anabranch_cluster::NodeCondition;
+use anabranch_metadata::Metadata;
+use anabranch_runtime::{Env, MemoryBudget, OnFailure};
+use anabranch_storage::Storage;
+use anabranch_types::{GroupId, NodeId};
+use anabranch_walog::Walog;
+use disk_speed::DiskSpeed;
+use exhaustion::Exhaustion;
+use stalls::Stalls;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// This module's part of the node's readiness.
+const PART: &str = "network";
+const CUT_OFF: &str = "this node is cut off: it reaches a majority of no group. Check the other nodes and the network";
+
+pub(super) struct VitalsWatch {
+    this: NodeId,
+    log: Walog,
+    memory: MemoryBudget,
+    metadata: Metadata,
+    storage: Arc<Storage>,
+    health: Health,
+}
+
+impl VitalsWatch {
+    /// Watches `node` until it stops.
+    pub fn start(node: &Reporter, log: &Walog, memory: &MemoryBudget) {
+        let watch = VitalsWatch {
+            this: node.identity.node,
+            log: log.clone(),
+            memory: memory.clone(),
+            metadata: node.metadata.clone(),
+            storage: Arc::clone(&node.storage),
+            health: node.health.clone(),
+        };
+        let env = node.env.clone();
+        node.env.tasks.spawn("vitals", OnFailure::ShutDown, async move {
+            env.tasks.stopping().run_until_cancelled(watch.run(&env)).await;
+        });
+    }
+
+    async fn run(&self, env: &Env) {
+        let mut disk = DiskSpeed::default();
+        let mut memory = Exhaustion::default();
+        let mut stalls = Stalls::default();
+        loop {
+            let now = env.clock.monotonic();
+            let map = Arc::clone(&self.metadata.view().load().map);
+            let diagnosis = Diagnosis::new(self.this, &map, self.metadata.vitals(), now);
+            let others = self.fellow_replicas(&map).into_iter().filter_map(|node| diagnosis.sync_latency(node));
+            disk.observe(self.log.stats().counters, others.collect(), now);
+            let hosted = map.groups().filter_map(|group| Some(self.storage.hosted(group.id)?.group().status()));
+            let positions = hosted.chain([self.metadata.group().status()]).map(Into::into);
+            let condition = NodeCondition {
+                sync_latency: disk.latency(),
+                is_disk_slow: disk.is_slow(),
+                is_memory_exhausted: memory.observe(self.memory.usage(), now),
+                stalled_groups: stalls.observe(positions, now),
+            };
+            let broken_paths = diagnosis.broken_paths().count();
+            crate::metrics::vitals(condition.is_disk_slow, diagnosis.stalled_groups().count(), broken_paths);
+            self.metadata.vitals().publish(condition);
+            if diagnosis.is_cut_off() {
+                self.health.unready(PART, CUT_OFF);
+            } else {
+                self.health.ready(PART);
+            }
+            env.tick(INTERVAL).await;
+        }
+    }
+
+    /// The nodes that sync the same entries as this one. An idle node's disk would be no fair comparison.
+    fn fellow_replicas(&self, map: &ShardMap) -> BTreeSet<NodeId> {
+        let mut groups: Vec<_> =
+            map.groups().filter(|group| group.members().any(|member| member.node == self.this)).collect();
+        if groups.len() > 1 {
+            groups.retain(|group| group.id != GroupId::METADATA);
+        }
+        let members = groups.into_iter().flat_map(|group| group.members());
+        members.map(|member| member.node).filter(|node| *node != self.this).collect()
+    }
+}
