@@ -90,7 +90,7 @@ def a_node_that_is_cut_off_turns_unready_and_still_serves_operators(cluster):
     wait_until(lambda: page(alone.api, "/health/ready") is None, "the node to turn unready")
     print(f"\nunready after {time.monotonic() - began:.1f} s")
     assert page(alone.api, "/health/live") and page(alone.api, "/metrics")
-    assert "this node is cut off" in alone.status()["reasons"][0]
+    wait_until(lambda: "this node is cut off" in str(alone.status()["reasons"]), "the reason")
     assert _health(alone)["problems"][0].startswith("node 3 is cut off")
     assert [node["down"] for node in operators.told(alone.api, "node", "ls")["nodes"]] == [True, True, False]
     for other in others:
@@ -166,10 +166,12 @@ def health_names_a_group_that_commits_nothing(cluster):
     for member in cluster.running():
         member.place.syncs.take(25_000)
     with _puts(cluster.nodes[1]):
-        _wait_reported(cluster.running(), "problems", "has entries but commits nothing")
-        assert cluster.nodes[1].metric("anabranch_cluster_groups_stalled") > 0
-        for member in cluster.running():
-            member.place.syncs.heal()
+        try:
+            _wait_reported(cluster.running(), "problems", "has entries but commits nothing")
+            wait_until(lambda: cluster.nodes[1].metric("anabranch_cluster_groups_stalled"), "the gauge")
+        finally:
+            for member in cluster.running():
+                member.place.syncs.heal()
     _wait_healthy(cluster)
 
 

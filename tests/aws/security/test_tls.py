@@ -117,6 +117,8 @@ def a_relay_carries_tls_between_two_nodes_without_a_path(cluster, authority):
     with proxies.Proxy() as proxy:
         for name, member in enumerate(members):
             _configure(member, authority, [authority])
+            # The proxy recognises a node by the address in its command line.
+            member.start_command[:0] = ["bash", "-c", 'exec -a "$0" "$@"', member.peer]
             listed = proxy.door(name, member.peer)
             for file in (Path(each.start_command[-1]) for each in members):
                 file.write_text(file.read_text().replace(f'peer = "{member.peer}"', f'peer = "{listed}"'))

@@ -9,18 +9,19 @@ const EXHAUSTED_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct Exhaustion {
-    /// The time and the count of rejections at the last observation without a shortage.
+    /// The time and the count of failed requests at the last observation without a shortage.
     free_at: Duration,
-    rejected: u64,
+    failed: u64,
 }
 
 impl Exhaustion {
     /// Records the `usage` at the monotonic time `now`. Returns whether a shortage has lasted and has cost a request.
     pub fn observe(&mut self, usage: MemoryUse, now: Duration) -> bool {
+        let failed = usage.rejected + usage.reclaimed;
         if usage.bytes_max - usage.taken_bytes >= usage.bytes_max / FREE_DIVISOR {
-            *self = Exhaustion { free_at: now, rejected: usage.rejected };
+            *self = Exhaustion { free_at: now, failed };
         }
-        now >= self.free_at + EXHAUSTED_AFTER && usage.rejected > self.rejected
+        now >= self.free_at + EXHAUSTED_AFTER && failed > self.failed
     }
 }
 
