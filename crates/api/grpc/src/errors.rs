@@ -1,10 +1,11 @@
 //! Maps errors to gRPC statuses with typed details.
 
 use anabranch_api::{ApiError, ErrorCode};
-use anabranch_proto::v1 as proto;
+use anabranch_proto::latest as proto;
 use bytes::Bytes;
 use prost::Message;
 use std::borrow::Cow;
+use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
 /// A longer error message loses its middle. A status travels in headers, which are limited to 16 KiB. It contains the
@@ -14,6 +15,8 @@ const TEXT_BYTES_MAX: usize = 1_024;
 const TEXT_END_BYTES: usize = 384;
 /// Replaces the omitted middle.
 const CUT: &str = " … ";
+/// Repeats the error code, because several codes share a status and many clients need another library to read details.
+const CODE_METADATA: &str = "anabranch-error-code";
 
 /// An error, and the request field that caused it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,7 +62,9 @@ impl CallError {
                 value: self.to_message().encode_to_vec(),
             }],
         };
-        Status::with_details(code, message, Bytes::from(details.encode_to_vec()))
+        let mut status = Status::with_details(code, message, Bytes::from(details.encode_to_vec()));
+        status.metadata_mut().insert(CODE_METADATA, MetadataValue::from_static(self.error.code.name()));
+        status
     }
 }
 
