@@ -43,7 +43,9 @@ pub(super) fn ensure(directory: &Path, names: &[String], required: &[TlsName]) -
 fn generate(names: &[String]) -> Result<(String, String), TlsError> {
     let key = KeyPair::generate()?;
     let mut parameters = CertificateParams::new(names)?;
-    parameters.distinguished_name.push(DnType::CommonName, "Anabranch self-signed");
+    // BoringSSL, which Python's gRPC uses, tries only one trusted certificate per subject. Each node needs its own.
+    let id = parameters.key_identifier(&key).into_iter().take(8).fold(0, |id, byte| id << 8 | u64::from(byte));
+    parameters.distinguished_name.push(DnType::CommonName, format!("Anabranch self-signed {id:016x}"));
     parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     Ok((parameters.self_signed(&key)?.pem(), key.serialize_pem()))
 }
