@@ -4,6 +4,7 @@ A client's folder of `examples/` and its folder here are laid over each other be
 with the client's own tools: so both have the same dependencies, of the versions that the example's lock file pins.
 """
 
+import fcntl
 import hashlib
 import os
 import shutil
@@ -47,6 +48,14 @@ class Project:
         for tool in self.tools:
             if not shutil.which(tool):
                 pytest.skip(f"{self.name}: this machine has no {tool}")
+        self.folder().parent.mkdir(parents=True, exist_ok=True)
+        # Tests run in several processes, and all Maven builds write to one local repository.
+        shared = "maven" if "mvn" in self.tools else self.name
+        with self.folder().with_name(f"{shared}.lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            self._build_if_changed()
+
+    def _build_if_changed(self):
         folder = self.folder()
         stamp = Path(f"{folder}.built-from")
         sources = [source for source in (EXAMPLES / self.name, HERE / self.name) if source.is_dir()]
@@ -129,7 +138,7 @@ ALL = [
     Project(
         name="go",
         tools=("go",),
-        builds=("go build ./...",),
+        builds=("go build ./...", "go vet ./..."),
         program="main.go",
         example="go run .",
         life="go run ./life {stream}",

@@ -1,10 +1,10 @@
-//! Linters for Python and shell. `ruff.toml` and `mypy.ini` exclude the Python files of commit 3b9b263e.
+//! Linters for Python, shell and Go. `ruff.toml` and `mypy.ini` exclude the Python files of commit 3b9b263e.
 
 use crate::python;
 use crate::workspace::{self, Workspace};
 use std::path::{Path, PathBuf};
 
-/// Runs ruff, mypy and shellcheck.
+/// Runs ruff, mypy, shellcheck and gofmt. `go vet` needs the dependencies, so it runs with the builds of tests/clients.
 ///
 /// # Errors
 /// When one of them reports a finding.
@@ -12,7 +12,18 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     workspace::run(python::module(workspace, "ruff")?.args(["check", "--no-cache"]))?;
     workspace::run(&mut python::module(workspace, "mypy")?)?;
     let scripts: Vec<PathBuf> = workspace.files()?.into_iter().filter(|path| is_shell(workspace, path)).collect();
-    workspace::run(workspace.command("shellcheck").args(scripts))
+    workspace::run(workspace.command("shellcheck").args(scripts))?;
+    gofmt(workspace)
+}
+
+fn gofmt(workspace: &Workspace) -> anyhow::Result<()> {
+    if !workspace::works(workspace.command("go").arg("version")) {
+        eprintln!("   skipping gofmt: Go is not installed");
+        return Ok(());
+    }
+    let unformatted = workspace::stdout_of(workspace.command("gofmt").args(["-l", "examples", "tests/clients"]))?;
+    anyhow::ensure!(unformatted.is_empty(), "run `gofmt -w` on these files:\n{unformatted}");
+    Ok(())
 }
 
 fn is_shell(workspace: &Workspace, path: &Path) -> bool {
