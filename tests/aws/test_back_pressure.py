@@ -15,6 +15,7 @@ from collections import Counter
 import clients
 import ledger
 import node
+import pytest
 import reading
 from load import Load
 
@@ -100,6 +101,7 @@ def _greedy(apis, iterator):
     )
 
 
+@pytest.mark.alone
 def a_thousand_greedy_clients_take_neither_memory_nor_throughput_from_the_others(start_cluster):
     cluster = start_cluster("--no-limits", "--stream", f"{STEADY}:4", "--stream", f"{COVETED}:1")
     client = clients.kinesis(cluster.apis()[0], attempts=5)

@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import clients
 import cluster as clusters
+import pytest
 import reading
 
 SECONDS = int(os.environ.get("ANABRANCH_LIMIT_SECONDS", "10"))
@@ -73,6 +74,7 @@ class Pusher:
             self.refused.set()
 
 
+@pytest.mark.alone
 def a_shard_gets_its_limit_once_through_three_nodes_and_several_leaders(start_cluster):
     cluster = start_cluster("--stream", f"{STREAM}:1")
     group = cluster.shard_groups(STREAM)[SHARD]

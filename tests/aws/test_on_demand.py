@@ -105,10 +105,12 @@ def _grows_until_nobody_is_refused(api, stream, trouble=lambda: None):
     assert ledger.check(reading.stream_to_tip(client, stream), [writer.written]) <= writer.written.unknown
 
 
+@pytest.mark.alone
 def a_stream_whose_writers_are_refused_grows_until_they_are_not(own_node, new_name):
     _grows_until_nobody_is_refused(own_node.api, new_name())
 
 
+@pytest.mark.alone
 def a_stream_grows_although_the_node_that_decides_is_killed(start_cluster, new_name):
     cluster = start_cluster()
     deciding = cluster.leader(0)
@@ -118,6 +120,7 @@ def a_stream_grows_although_the_node_that_decides_is_killed(start_cluster, new_n
     cluster.wait_settled()
 
 
+@pytest.mark.alone
 def a_single_hot_key_is_told_and_not_split_for_ever(own_node, client, new_name):
     stream = new_name()
     client.create_stream(StreamName=stream, StreamModeDetails=ON_DEMAND)

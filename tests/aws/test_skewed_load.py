@@ -23,6 +23,7 @@ import clients
 import cluster as clusters
 import ledger
 import load
+import pytest
 import reading
 
 PAIRS = int(os.environ.get("ANABRANCH_SKEWED_PAIRS", "0"))
@@ -211,6 +212,7 @@ def _chart(growths):
     ])  # fmt: skip
 
 
+@pytest.mark.alone
 def throttling_ends_although_a_few_keys_have_most_of_the_load(start_cluster):
     cluster = start_cluster()
     growths = {mode: [] for mode in (PLACES if PAIRS else [ON_DEMAND])}

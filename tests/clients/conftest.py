@@ -13,6 +13,18 @@ import pytest
 from node import Node, binary
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Keeps tests in one process if they write to one project's folder, or share a file's node."""
+    for item in items:
+        if "terraform" in item.fixturenames:
+            item.add_marker(pytest.mark.xdist_group("terraform"))
+        elif "shared_node" in item.fixturenames:
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
+        elif hasattr(item, "callspec") and "project" in item.callspec.params:
+            item.add_marker(pytest.mark.xdist_group(item.callspec.params["project"].name))
+
+
 @pytest.fixture(params=projects.ALL, ids=lambda project: project.name)
 def project(request):
     """Every client's project, built."""

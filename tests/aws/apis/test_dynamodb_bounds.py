@@ -60,6 +60,7 @@ def a_request_past_the_work_limit_is_rejected_and_changes_nothing(own_node):
 
 
 @pytest.mark.parametrize("kind", ["writes", "reads"])
+@pytest.mark.alone
 def a_burst_of_expensive_requests_does_not_stop_the_leases_of_another_table(kind, own_node):
     db = _with_items(own_node, {"S": "é" + "x" * 400_000})
     heavy = db.describe_table(TableName=TABLE)["Table"]

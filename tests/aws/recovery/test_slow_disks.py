@@ -89,6 +89,7 @@ def _sync_buckets(member):
     return {float(bound): int(count) for bound, count in lines}
 
 
+@pytest.mark.alone
 def slow_syncs_neither_prevent_elections_nor_depose_leaders_nor_delay_reads(tmp_path, make_cluster):
     with places.places(tmp_path / "places", 3, {places.SYNCS}) as (all_places, lacking):
         if lacking:

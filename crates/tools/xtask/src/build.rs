@@ -45,6 +45,14 @@ impl<'a> Builder<'a> {
         self.cargo_with(&self.target, &[])
     }
 
+    /// Cargo in another checkout. It reuses the compiled dependencies, and writes its programs below `source/target`.
+    pub fn cargo_in(&self, source: &Path) -> Command {
+        let mut cargo = self.cargo_with(&source.join("target"), &[]);
+        let shared = env::var_os("CARGO_BUILD_BUILD_DIR").unwrap_or_else(|| self.target.clone().into());
+        cargo.current_dir(source).env("CARGO_BUILD_BUILD_DIR", shared);
+        cargo
+    }
+
     pub fn tooling_cargo(&self) -> Command {
         let mut cargo = self.cargo_with(&self.target.join("tooling"), &["--cfg", "tokio_unstable"]);
         cargo.current_dir(self.workspace.root().join(TOOLING));

@@ -1,7 +1,7 @@
 //! The command line of xtask.
 
 use crate::workspace::Workspace;
-use crate::{bench, build, chaos, dist, fix, fuzz, layers, python, run, show, sim, test, tidy, verify};
+use crate::{bench, build, chaos, dist, fix, fuzz, last_release, layers, python, run, show, sim, test, tidy, verify};
 
 /// What `cargo xtask` and a misused command print.
 pub const USAGE: &str = "\
@@ -10,6 +10,7 @@ usage: cargo xtask <command>
   run [-- ARGS]         build an optimised server and run `anabranch dev ARGS`
   test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws, sim, chaos or clients
   build [--release]     build the server; its path is the last line of stdout
+  build --last-release  the same for the last release, which the upgrade tests start from
   dist [--server PATH]  package a release build, or that binary, and the chart into target/dist
   bench quick           measure throughput, latency and CPU on one and three nodes (6 minutes)
   bench compare         the same against ferrokinesis, JetStream and Kafka (15 minutes; alias: full)
@@ -41,6 +42,7 @@ pub enum Command {
     Run { args: Vec<String> },
     Test { part: Option<test::Part>, full: bool },
     Build { release: bool },
+    BuildLastRelease,
     Dist { server: Option<String> },
     Bench { what: bench::Suite, options: bench::Options },
     BenchConsumers,
@@ -82,6 +84,7 @@ impl Command {
             }
             ["build"] => Ok(Command::Build { release: false }),
             ["build", "--release"] => Ok(Command::Build { release: true }),
+            ["build", "--last-release"] => Ok(Command::BuildLastRelease),
             ["dist"] => Ok(Command::Dist { server: None }),
             ["dist", "--server", path] => Ok(Command::Dist { server: Some((*path).to_owned()) }),
             ["bench", "agent"] => Ok(Command::BenchAgent),
@@ -111,6 +114,7 @@ impl Command {
             Command::Run { args } => run::run(workspace, &args),
             Command::Test { part, full } => test::test(workspace, part, full),
             Command::Build { release } => build::build(workspace, release),
+            Command::BuildLastRelease => last_release::server(workspace).map(|path| println!("{}", path.display())),
             Command::Dist { server } => dist::dist(workspace, server.as_deref()),
             Command::Bench { what, options } => bench::bench(workspace, what, options),
             Command::BenchAgent => {

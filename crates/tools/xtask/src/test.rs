@@ -3,13 +3,12 @@
 use crate::build::{Builder, Profile};
 use crate::prerequisites::{self, Purpose};
 use crate::steps::Steps;
+use crate::suites::Suites;
 use crate::workspace::{self, Workspace};
-use crate::{conda, javascript, python, sim};
-use anyhow::Context;
+use crate::{conda, python, sim};
 
 const NEXTEST_VERSION: &str = "0.9.132";
-/// Lists the tests of `tests/aws` that only the full tier runs.
-const SLOW: &str = "tests/aws/slow.txt";
+const REPEAT_FULL_AWS: &str = "repeat this part: cargo xtask test --full aws";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
@@ -45,7 +44,7 @@ impl Part {
 pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Result<()> {
     prerequisites::ensure(workspace, Purpose::Test)?;
     let selected = |part| only.is_none_or(|only| only == part);
-    let optimised = |args: &[&str]| python::pytest(workspace, Profile::Optimised, args, &[]);
+    let mut suites = Suites::new(workspace, full);
     let dev = Builder::new(workspace, Profile::Dev);
     let mut steps = Steps::of("test");
     if selected(Part::Rust) || selected(Part::Aws) {
@@ -57,8 +56,11 @@ pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Re
     if selected(Part::Rust) {
         steps.run("rust", "repeat this part: cargo xtask test rust", || rust(workspace, &dev));
     }
+    if full && selected(Part::Aws) {
+        steps.run("last release", "repeat this step: cargo xtask build --last-release", || suites.add_last_release());
+    }
     if selected(Part::Aws) {
-        steps.run("aws", "repeat this part: cargo xtask test aws", || fast_aws(workspace));
+        steps.run("aws", "repeat this part: cargo xtask test aws", || suites.fast_aws());
     }
     if selected(Part::Sim) {
         steps.run("sim", "replay the seed as printed above", || sim::test(workspace, full));
@@ -75,21 +77,14 @@ pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Re
         });
     }
     if full && selected(Part::Aws) {
-        steps.run("slow aws", "repeat this part: cargo xtask test --full aws", || {
-            let tests: Vec<String> = slow_tests(workspace)?.iter().map(|test| format!("tests/aws/{test}")).collect();
-            optimised(&tests.iter().map(String::as_str).collect::<Vec<_>>())
-        });
+        steps.run("slow aws", REPEAT_FULL_AWS, || suites.slow_aws_in_parallel());
+        steps.run("slow aws, alone", REPEAT_FULL_AWS, || suites.slow_aws_alone());
     }
     if only.map_or(full, |part| part == Part::Chaos) {
-        steps.run("chaos", "replay it: ANABRANCH_SEED=<the seed above> cargo xtask test chaos", || {
-            optimised(&["tests/chaos"])
-        });
+        steps.run("chaos", "replay it: ANABRANCH_SEED=<the seed above> cargo xtask test chaos", || suites.chaos());
     }
     if only.map_or(full, |part| part == Part::Clients) {
-        steps.run("clients", "repeat this part: cargo xtask test clients", || {
-            prerequisites::ensure(workspace, Purpose::Browse)?;
-            optimised(&["tests/clients"])
-        });
+        steps.run("clients", "repeat this part: cargo xtask test clients", || suites.clients());
     }
     steps.finish()
 }
@@ -118,18 +113,4 @@ fn rustdoc(dev: &Builder) -> anyhow::Result<()> {
     [dev.cargo(), dev.tooling_cargo()].into_iter().try_for_each(|mut cargo| {
         workspace::run(cargo.env("RUSTDOCFLAGS", "-D warnings").args(["doc", "--workspace", "--no-deps", "--locked"]))
     })
-}
-
-fn fast_aws(workspace: &Workspace) -> anyhow::Result<()> {
-    prerequisites::ensure(workspace, Purpose::Browse)?;
-    javascript::environment(workspace)?;
-    let slow = slow_tests(workspace)?;
-    let mut args = vec!["tests/aws", "--numprocesses", "auto", "--maxprocesses", "4", "--dist", "worksteal"];
-    args.extend(slow.iter().flat_map(|test| ["--deselect", test]));
-    python::pytest(workspace, Profile::Dev, &args, &[])
-}
-
-fn slow_tests(workspace: &Workspace) -> anyhow::Result<Vec<String>> {
-    let list = std::fs::read_to_string(workspace.root().join(SLOW)).with_context(|| format!("read {SLOW}"))?;
-    Ok(list.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')).map(Into::into).collect())
 }

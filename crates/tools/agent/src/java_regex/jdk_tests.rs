@@ -123,7 +123,7 @@ fn generated_patterns_mean_the_same_as_in_the_jdk() {
         let characters = RARE_TEXT.split('·').map(String::from).chain(('\0'..='\x7f').map(String::from));
         cases.push((format!(r"{flags}\p{{{name}}}"), characters.collect()));
     }
-    let Some(results) = run_java(&cases) else { return println!("skipped: JDK 17 is not on the PATH") };
+    let results = run_java(&cases).expect("this test needs JDK 17 on the PATH");
     assert_eq!(results.len(), cases.len());
     let (mut compared, mut matches, mut differences) = (0, 0, Vec::new());
     for ((pattern, texts), results) in cases.iter().zip(&results) {

@@ -1,0 +1,60 @@
+//! The server of the last release, which the upgrade tests start from. It is built once, from the git history.
+
+use crate::build::{Builder, Profile};
+use crate::prerequisites::{self, Purpose};
+use crate::workspace::{self, Workspace, works};
+use anyhow::{Context, ensure};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+/// Names the binary for the tests. If it is already set, the full tier builds none.
+pub const VARIABLE: &str = "ANABRANCH_TEST_RELEASE_BIN";
+/// Version 0.2.0.
+const COMMIT: &str = "7e1020c835de671a2b7fa6a09308ad1ebfa12ff1";
+
+/// Returns the path of the cached binary, after building it if necessary.
+///
+/// # Errors
+/// When the commit cannot be fetched, or the build fails.
+pub fn server(workspace: &Workspace) -> anyhow::Result<PathBuf> {
+    let folder = workspace.target().join("releases").join(COMMIT);
+    fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
+    // Several checkouts can share the target directory.
+    let lock = File::create(folder.join("lock"))?;
+    lock.lock()?;
+    let binary = folder.join("anabranch");
+    if works(workspace.command(&binary).arg("--version")) {
+        return Ok(binary);
+    }
+    eprintln!("   building the last release ({COMMIT:.8}), once");
+    prerequisites::ensure(workspace, Purpose::Build)?;
+    let source = folder.join("source");
+    check_out(workspace, &source)?;
+    let mut cargo = Builder::new(workspace, Profile::Dev).cargo_in(&source);
+    // Cargo names an artifact by version, relative path and profile. With a profile of their own, the release's crates
+    // cannot be taken for those of a checkout with the same version. The dependencies have a fixed value.
+    cargo.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "4").env("CARGO_INCREMENTAL", "0");
+    // The examples select the dev-dependencies, so the dependencies get the features that the tests compiled them with.
+    workspace::run(cargo.args(["build", "--locked", "--workspace", "--bin", "anabranch", "--examples"]))?;
+    fs::rename(source.join("target/debug/anabranch"), &binary).context("keep the release's binary")?;
+    fs::remove_dir_all(&source).with_context(|| format!("remove {}", source.display()))?;
+    Ok(binary)
+}
+
+/// Fetches the commit from this repository or, because a shallow clone lacks it, from its origin.
+fn check_out(workspace: &Workspace, source: &Path) -> anyhow::Result<()> {
+    workspace::run(workspace.command("git").args(["init", "--quiet"]).arg(source))?;
+    let git = || {
+        let mut git = workspace.command("git");
+        git.current_dir(source);
+        git
+    };
+    let fetch = |repository: &Path| works(git().args(["fetch", "--depth", "1"]).arg(repository).arg(COMMIT));
+    let origin = workspace::stdout_of(workspace.command("git").args(["config", "remote.origin.url"]));
+    ensure!(
+        fetch(workspace.root()) || origin.is_ok_and(|origin| fetch(Path::new(origin.trim()))),
+        "cannot fetch the last release ({COMMIT:.8}) from this repository or its origin: run `git fetch --unshallow` \
+         in your checkout, or set {VARIABLE} to that release's binary"
+    );
+    workspace::run(git().args(["checkout", "--quiet", "--force", COMMIT]))
+}

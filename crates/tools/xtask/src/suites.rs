@@ -1,0 +1,90 @@
+//! The pytest suites of the test tiers: which tests run, against which build, and in how many processes.
+
+use crate::build::Profile;
+use crate::prerequisites::{self, Purpose};
+use crate::workspace::Workspace;
+use crate::{javascript, last_release, python};
+use anyhow::Context;
+use std::{env, fs, thread};
+
+/// Lists the tests of `tests/aws` that only the full tier runs.
+const SLOW: &str = "tests/aws/slow.txt";
+/// Most slow tests wait for timeouts and other processes, so more of them than cores can run at once.
+const PROCESSES_PER_CORE: usize = 2;
+/// A test's cluster needs about a gigabyte.
+const PROCESSES_MAX: usize = 8;
+
+pub struct Suites<'a> {
+    workspace: &'a Workspace,
+    full: bool,
+    last_release: Option<String>,
+}
+
+impl<'a> Suites<'a> {
+    pub fn new(workspace: &'a Workspace, full: bool) -> Suites<'a> {
+        Suites { workspace, full, last_release: None }
+    }
+
+    /// Gives later suites the last release's binary, unless the environment names one.
+    pub fn add_last_release(&mut self) -> anyhow::Result<()> {
+        if env::var_os(last_release::VARIABLE).is_none_or(|path| path.is_empty()) {
+            self.last_release = Some(last_release::server(self.workspace)?.display().to_string());
+        }
+        Ok(())
+    }
+
+    pub fn fast_aws(&self) -> anyhow::Result<()> {
+        prerequisites::ensure(self.workspace, Purpose::Browse)?;
+        javascript::environment(self.workspace)?;
+        let slow = self.slow_tests()?;
+        let mut args = vec!["tests/aws", "--numprocesses", "auto", "--maxprocesses", "4", "--dist", "worksteal"];
+        args.extend(slow.iter().flat_map(|test| ["--deselect", test]));
+        self.pytest(Profile::Dev, &args)
+    }
+
+    pub fn slow_aws_in_parallel(&self) -> anyhow::Result<()> {
+        self.slow_aws(&["-m", "not alone", "--numprocesses", &processes(), "--dist", "worksteal"])
+    }
+
+    pub fn slow_aws_alone(&self) -> anyhow::Result<()> {
+        self.slow_aws(&["-m", "alone"])
+    }
+
+    /// Runs in one process, because the checker limits how long clients wait.
+    pub fn chaos(&self) -> anyhow::Result<()> {
+        self.pytest(Profile::Optimised, &["tests/chaos"])
+    }
+
+    pub fn clients(&self) -> anyhow::Result<()> {
+        prerequisites::ensure(self.workspace, Purpose::Browse)?;
+        self.pytest(Profile::Optimised, &["tests/clients", "--numprocesses", &processes(), "--dist", "loadgroup"])
+    }
+
+    fn slow_aws(&self, options: &[&str]) -> anyhow::Result<()> {
+        let tests: Vec<String> = self.slow_tests()?.iter().map(|test| format!("tests/aws/{test}")).collect();
+        let mut args: Vec<&str> = tests.iter().map(String::as_str).collect();
+        args.extend(options);
+        self.pytest(Profile::Optimised, &args)
+    }
+
+    fn slow_tests(&self) -> anyhow::Result<Vec<String>> {
+        let list = fs::read_to_string(self.workspace.root().join(SLOW)).with_context(|| format!("read {SLOW}"))?;
+        let lines = list.lines().map(str::trim);
+        Ok(lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(Into::into).collect())
+    }
+
+    fn pytest(&self, profile: Profile, args: &[&str]) -> anyhow::Result<()> {
+        let mut args = args.to_vec();
+        args.extend(["--durations=40", "--durations-min=5"]);
+        args.extend(self.full.then_some("--permitted-skips=tests/skips.txt"));
+        let release = self.last_release.as_deref().map(|path| (last_release::VARIABLE, path));
+        python::pytest(self.workspace, profile, &args, release.as_slice())
+    }
+}
+
+/// How many slow tests run at once. pytest-xdist's own variable overrides it.
+fn processes() -> String {
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let default = (cores * PROCESSES_PER_CORE).min(PROCESSES_MAX);
+    env::var("PYTEST_XDIST_AUTO_NUM_WORKERS").unwrap_or_else(|_| default.to_string())
+}

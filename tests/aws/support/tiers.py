@@ -1,0 +1,64 @@
+"""A pytest plugin for the test tiers: it rejects unlisted skips, and prints each failure as it happens."""
+
+from collections.abc import Generator
+from pathlib import Path
+
+import pytest
+
+CAUSE_CHARACTERS_MAX = 2000
+Report = pytest.TestReport | pytest.CollectReport
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--permitted-skips", type=Path, metavar="FILE", help="fail on a skip that FILE does not list")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "alone: a slow test that the full tier runs while no other test runs")
+    if listing := config.getoption("permitted_skips"):
+        config.pluginmanager.register(SkipCheck(listing.resolve()))
+        # A test that omits only some of its faults reports that with this warning.
+        config.addinivalue_line("filterwarnings", "error:SKIPPED")
+    if not hasattr(config, "workerinput"):
+        config.pluginmanager.register(FailurePrinter(config))
+
+
+class SkipCheck:
+    """Turns a skip into a failure, unless the list has the line `FILE: REASON`. FILE is relative to the list."""
+
+    def __init__(self, listing: Path) -> None:
+        self.listing = listing
+        self.permitted = set(listing.read_text().splitlines())
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Report, Report]:
+        return self._check(item.path, (yield))
+
+    @pytest.hookimpl(wrapper=True, tryfirst=True)
+    def pytest_make_collect_report(self, collector: pytest.Collector) -> Generator[None, Report, Report]:
+        return self._check(collector.path, (yield))
+
+    def _check(self, path: Path, report: Report) -> Report:
+        # An expected failure also counts as skipped, but has no such tuple.
+        if report.skipped and isinstance(report.longrepr, tuple):
+            reason = report.longrepr[2].removeprefix("Skipped: ")
+            line = f"{path.resolve().relative_to(self.listing.parent)}: {reason}"
+            if line not in self.permitted:
+                report.outcome = "failed"
+                report.longrepr = f"unlisted skip: {line}\nProvide what the test needs, or list it in {self.listing}."
+        return report
+
+
+class FailurePrinter:
+    """Pytest itself prints a failure's cause only after the last test."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self.config = config
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.failed:
+            cause = getattr(report.longrepr, "reprcrash", None) or report.longrepr
+            terminal = self.config.get_terminal_writer()
+            terminal.line(f"\nFAILED in {report.when}: {report.nodeid}\n{str(cause)[:CAUSE_CHARACTERS_MAX]}")
+            terminal.flush()
