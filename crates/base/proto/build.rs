@@ -1,10 +1,13 @@
 //! Compiles the repository's `proto/` directory with protox, so that building does not need `protoc`.
 
 use std::error::Error;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use tonic_prost_build::Builder;
 
 /// A symbolic link, which `cargo package` replaces with the files.
 const ROOT: &str = "proto";
+/// The public API of release 0.2.0, which the Rust client exports. Only its comments may change.
+const FROZEN: &str = "frozen";
 const CODEC: &str = "crate::codec::ReservingCodec";
 const PEER: &[&str] = &["anabranch/peer/v1/peer.proto"];
 /// The public API. Its descriptors are embedded in the binary for gRPC reflection.
@@ -24,27 +27,34 @@ const PUBLIC: &[&str] = &[
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed={ROOT}");
-    // Callers bring their own transport. `bytes` fields become zero-copy slices of the input.
-    let generator = || tonic_prost_build::configure().build_transport(false).bytes(".").codec_path(CODEC);
-    generator().compile_fds(protox::compile(PEER, [ROOT])?)?;
+    println!("cargo::rerun-if-changed={FROZEN}");
+    let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("cargo sets OUT_DIR")?);
+    generator(&out)?.compile_fds(protox::compile(PEER, [ROOT])?)?;
     let mut compiler = protox::Compiler::new([ROOT])?;
     compiler.include_imports(true).include_source_info(true).open_files(PUBLIC)?;
-    let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("cargo sets OUT_DIR")?);
     std::fs::write(out.join("public.bin"), compiler.encode_file_descriptor_set())?;
-    generator().compile_fds(compiler.file_descriptor_set())?;
-    let path = out.join("anabranch.v1.rs");
-    let code = std::fs::read_to_string(&path)?;
-    std::fs::write(&path, with_default_body(code, "reset_kcl_application")?)?;
-    Ok(())
+    generator(&out)?.compile_fds(compiler.file_descriptor_set())?;
+    generate_frozen(&out)
 }
 
-/// Gives a method of a server trait a default body. The client exports these traits, so a new required method would
-/// break released programs. tonic's own default stubs would remove the associated types of streaming methods.
-fn with_default_body(mut code: String, method: &str) -> Result<String, String> {
-    let missing = || format!("no server trait declares {method}");
-    // Unlike the client's method of this name, the trait's has no `pub`.
-    let start = code.find(&format!("  async fn {method}(")).ok_or_else(missing)?;
-    let end = start + code[start..].find(';').ok_or_else(missing)?;
-    code.replace_range(end..=end, r#" { Err(tonic::Status::unimplemented("this server lacks the method")) }"#);
-    Ok(code)
+/// Callers bring their own transport. `bytes` fields become zero-copy slices of the input.
+fn generator(out: &Path) -> std::io::Result<Builder> {
+    std::fs::create_dir_all(out)?;
+    Ok(tonic_prost_build::configure().build_transport(false).bytes(".").codec_path(CODEC).out_dir(out))
+}
+
+/// `Streams` gets default methods, because implementations for 0.1.0 lack two of them. It needs a pass of its own:
+/// that option would remove the associated types of the services that have streaming methods.
+fn generate_frozen(out: &Path) -> Result<(), Box<dyn Error>> {
+    let files = PUBLIC.iter().filter(|file| Path::new(FROZEN).join(file).exists());
+    let mut descriptors = protox::compile(files, [FROZEN])?;
+    for file in &mut descriptors.file {
+        file.service.retain(|service| service.name() != "Streams");
+    }
+    generator(&out.join("frozen"))?.compile_fds(descriptors)?;
+    generator(&out.join("frozen_streams"))?
+        .extern_path(".anabranch.v1", "crate::v1")
+        .generate_default_stubs(true)
+        .compile_fds(protox::compile(["anabranch/v1/streams.proto"], [FROZEN])?)?;
+    Ok(())
 }

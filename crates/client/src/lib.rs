@@ -30,6 +30,7 @@ mod consumer;
 mod credentials;
 mod error;
 mod follower;
+mod kcl;
 mod poller;
 mod producer;
 mod reader;
@@ -42,8 +43,8 @@ mod verify;
 /// For the web console and channels. It is not part of the stable API.
 #[doc(hidden)]
 pub use aggregation::{decode as unpack_aggregate, visit as visit_aggregate};
-/// The generated messages and stubs, for [`Client::call`]. Messages gain fields and events as the API grows, so build
-/// them with `..Default::default()`, and ignore events that you do not know.
+/// The generated messages and stubs, for [`Client::call`]. They keep the shape that they had in 0.2.0. For newer fields
+/// and methods, use the methods of [`Client`], or the stubs of [`anabranch_proto::latest`] over a [`Connection`].
 pub use anabranch_proto::v1 as proto;
 pub use client::Client;
 pub use config::{ClientConfig, node_url};

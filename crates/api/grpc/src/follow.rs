@@ -20,7 +20,7 @@ use anabranch_api::{
     ApiError, ErrorCode, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, ReadRecords, ShardIterator,
     StreamSelector,
 };
-use anabranch_proto::v1::FollowRequest;
+use anabranch_proto::latest::FollowRequest;
 use anabranch_types::SequenceNumber;
 use std::time::Duration;
 use tokio::sync::mpsc;

@@ -17,7 +17,7 @@ mod streams;
 
 use crate::call::Call;
 use crate::streaming::{ResponseStream, StreamResult};
-use anabranch_proto::v1;
+use anabranch_proto::latest;
 use tonic::{Request, Response, Status};
 
 include!(concat!(env!("OUT_DIR"), "/services.rs"));

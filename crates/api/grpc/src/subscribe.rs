@@ -8,7 +8,7 @@ use crate::errors::CallError;
 use crate::streaming::{BUFFERED_MESSAGES_MAX, while_open};
 use crate::wire;
 use anabranch_api::{SubscribeToShard, SubscribeToShardEvent, Subscription};
-use anabranch_proto::v1::{SubscribeToShardRequest, SubscribeToShardResponse};
+use anabranch_proto::latest::{SubscribeToShardRequest, SubscribeToShardResponse};
 use prost::Message;
 use tokio::sync::mpsc;
 use tonic::Status;

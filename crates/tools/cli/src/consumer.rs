@@ -164,10 +164,8 @@ async fn reset(client: &Client, group: &GroupName, from: Start) -> anyhow::Resul
 
 async fn reset_kcl(client: &Client, group: &GroupName, from: Start) -> anyhow::Result<()> {
     let name = group.name();
-    let request = ResetKclApplicationRequest { group: group_ref(&group.stream, name), start: Some(from.into()) };
-    let reset = client.call_once(request, |c, request| async move { c.groups().reset_kcl_application(request).await });
-    match reset.await {
-        Ok(_) => print(&format!("reset KCL application {name} of {}", group.stream)),
+    match client.reset_kcl_application(&group.stream, name, from).await {
+        Ok(()) => print(&format!("reset KCL application {name} of {}", group.stream)),
         Err(error) if error.kind() == ErrorKind::Other && error.code().is_none() => {
             Err(error).context("the node did not accept the call, which needs Anabranch 0.3.0 or newer")
         }

@@ -3,7 +3,7 @@
 use crate::charged_body::{CallMemory, no_memory};
 use crate::framing::PREFIX_BYTES;
 use crate::streaming::ResponseStream;
-use anabranch_proto::v1::FollowResponse;
+use anabranch_proto::latest::FollowResponse;
 use anabranch_runtime::{BudgetExhausted, ClientWait};
 use bytes::{BufMut, Bytes};
 use futures::{StreamExt, stream};

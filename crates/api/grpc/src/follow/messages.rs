@@ -3,7 +3,7 @@
 use super::body::Message;
 use crate::wire;
 use anabranch_api::{GetRecordsOutput, ReadRecords, Record};
-use anabranch_proto::v1::FollowResponse;
+use anabranch_proto::latest::FollowResponse;
 use anabranch_types::{ChunkList, SequenceNumber, Timestamp};
 
 /// At least one message. Each holds up to `bytes_max`, or one larger record or list.

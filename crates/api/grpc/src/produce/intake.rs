@@ -4,8 +4,8 @@ use super::session::BATCH_RECORDS_MAX;
 use crate::errors::CallError;
 use crate::wire;
 use anabranch_api::PutEntry;
+use anabranch_proto::latest::ProduceRecord;
 use anabranch_proto::packed_batch::{PackedRecord, unpack};
-use anabranch_proto::v1::ProduceRecord;
 use anabranch_types::{HashKey, PartitionKey};
 use bytes::Bytes;
 use prost::Message;
@@ -76,6 +76,7 @@ mod tests {
     use proptest::option;
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
+    use prost::Message;
 
     fn batch() -> impl Strategy<Value = ProduceBatch> {
         let entry = ("[a-zä€]{0,70}", option::of(any::<u128>()), prop::collection::vec(any::<u8>(), 0..200));
@@ -85,7 +86,7 @@ mod tests {
             for (number, ((partition_key, hash_key, data), writer_number, writer_index)) in (first..).zip(records) {
                 let explicit_hash_key = hash_key.map(|key| key.to_string());
                 let entry = Some(proto::PutEntry { partition_key, explicit_hash_key, data: data.into() });
-                batch.records.push(ProduceRecord { number, entry, writer_number, writer_index });
+                batch.records.push(proto::ProduceRecord { number, entry, writer_number, writer_index });
             }
             batch
         })
@@ -108,7 +109,8 @@ mod tests {
 
         #[test]
         fn both_forms_of_a_batch_have_the_same_records(mut batch in batch()) {
-            let expected: Vec<_> = batch.records.iter().map(|record| describe(record.clone().into())).collect();
+            let received = batch.records.iter().map(|record| ProduceRecord::decode(&*record.encode_to_vec()).unwrap());
+            let expected: Vec<_> = received.map(|record| describe(record.into())).collect();
             pack(&mut batch);
             prop_assert!(batch.records.is_empty());
             let read: Result<Vec<_>, _> = packed(&batch.packed_records, batch.first_number).map(|it| it.map(describe)).collect();

@@ -15,8 +15,8 @@ use crate::wire;
 use anabranch_api::{
     ApiError, DescribeStreamSummary, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages,
 };
-use anabranch_proto::v1::produce_request::Step;
-use anabranch_proto::v1::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
+use anabranch_proto::latest::produce_request::Step;
+use anabranch_proto::latest::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{GroupId, RecordDistribution};

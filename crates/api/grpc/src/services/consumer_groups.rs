@@ -5,7 +5,7 @@ use crate::errors::CallError;
 use crate::streaming::{self, BUFFERED_MESSAGES_MAX, StreamResult, while_open};
 use crate::wire::{self, groups};
 use anabranch_api::{self as api, ApiError, ErrorCode, GroupEvents, GroupUpdate, WorkerId};
-use anabranch_proto::v1::*;
+use anabranch_proto::latest::*;
 use futures::StreamExt;
 use prost::Message;
 use tokio::sync::mpsc;

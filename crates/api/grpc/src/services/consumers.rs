@@ -8,7 +8,7 @@ use crate::wire;
 use anabranch_api::{
     ConsumerPage, DeregisterStreamConsumer, DescribeStreamConsumer, ListStreamConsumers, RegisterStreamConsumer,
 };
-use anabranch_proto::v1::*;
+use anabranch_proto::latest::*;
 use tonic::Request;
 
 pub(super) async fn register_stream_consumer(
