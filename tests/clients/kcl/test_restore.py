@@ -1,4 +1,4 @@
-"""A KCL 3 application continues from checkpoints that a restore or the web console has written."""
+"""A KCL 3 application continues from checkpoints that a restore, the web console or `consumer reset` has written."""
 
 import shutil
 
@@ -75,7 +75,7 @@ def _reset(node, position):
         expect(dialog).to_be_hidden()
 
 
-def kcl_3_continues_where_the_console_has_reset_it(start_node, tmp_path):
+def kcl_3_continues_where_the_console_or_the_command_has_reset_it(start_node, tmp_path):
     KCL.build()
     node = start_node("off")
     anabranch = Commands(node.api, **CREDENTIALS)
@@ -90,3 +90,7 @@ def kcl_3_continues_where_the_console_has_reset_it(start_node, tmp_path):
     _process(node, "second", tmp_path, later, last)
     _reset(node, "oldest")
     _process(node, "third", tmp_path, first + skipped + later, last)
+
+    start = min(record["arrival"] for record in anabranch.records(NAME, 90) if record["data"].startswith("later"))
+    anabranch.output("consumer", "reset", NAME, NAME, "--kcl", "--from", start)
+    _process(node, "fourth", tmp_path, later, last)
