@@ -46,6 +46,8 @@ gateway:
 config: {}
 # Check the configuration in a Job before an upgrade replaces a pod.
 configCheck: true
+# How long an upgrade to a higher feature level can be rolled back, in seconds of uptime. null is 24 hours.
+upgradeWaitSeconds: null
 extraEnv: []
 
 # Streams to create if missing, such as [{name: orders, shards: 4}, {name: clicks, onDemand: true}].

@@ -12,11 +12,13 @@ def _compared(api):
 def verify(cluster):
     """Waits until all replicas of every group for data were seen at the same entry; they have to agree there.
 
-    All nodes have to run, three at the least.
+    All nodes have to run: three at the least, or a single one, which has nothing to compare.
     """
     down = [member.id for member in cluster.nodes.values() if not member.is_running()]
     assert not down, f"nodes {down} do not run, so that nobody can compare their replicas"
     cluster.wait_settled()
+    if len(cluster.nodes) == 1:
+        return
     (asked, *_) = cluster.apis()
 
     def unknown():

@@ -86,8 +86,11 @@ type ClusterNode = {
 };
 type Replica = { node: number; state: string; lag_entries: number | null; down: boolean };
 type Group = { id: number; replicas: Replica[]; leader: number | null; failure: string | null };
+type Upgrade = {
+  feature_level: number; remaining_seconds: number; older_nodes: number[]; down_nodes: number[]; warnings: string[];
+};
 type Status = {
   version: string; node: number; ready: boolean; reasons: string[]; uptime_seconds: number; nodes: ClusterNode[];
-  groups: Group[]; repairs: string[]; shards: { group: number }[];
+  groups: Group[]; repairs: string[]; shards: { group: number }[]; upgrade?: Upgrade | null;
   streams: { name: string; open_shards: number; stored_bytes: number | null }[];
 };

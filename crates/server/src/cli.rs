@@ -233,6 +233,8 @@ impl DevArgs {
             console: !self.no_console,
             users_file: None,
             feature_level: self.feature_level.unwrap_or(FEATURE_LEVEL),
+            upgrade_wait: std::time::Duration::ZERO,
+            file: None,
             groups: self.groups,
             streams: self.streams,
             log: LogConfig::default(),

@@ -16,6 +16,7 @@ mod file;
 mod host_port;
 mod key_file;
 mod memory;
+mod older_builds;
 mod peer_secret;
 mod peer_tls;
 mod quotas;
@@ -35,6 +36,7 @@ pub use example::EXAMPLE;
 pub use file::{ConfigOverrides, server_variables};
 pub use host_port::{HostPort, InvalidHostPort};
 pub use key_file::{KEY_FILE_DEFAULT, KeyFileChoice};
+pub(crate) use older_builds::SettingFiles;
 pub use peer_secret::{InvalidPeerSecret, PeerSecret, SECRET_VARIABLE};
 pub use peer_tls::{PeerTlsConfig, PeerTlsMode};
 pub use quotas::QuotaConfig;
@@ -70,6 +72,8 @@ pub const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 pub const SNAPSHOT_BYTES_PER_SECOND_DEFAULT: u64 = 64 * MIB;
 /// The default for [`NodeConfig::replace_down_after`]. Long enough to reboot a machine or to move a volume.
 pub const REPLACE_DOWN_AFTER_DEFAULT: Duration = Duration::from_secs(900);
+/// The default for [`NodeConfig::upgrade_wait`]. The new build sees one whole day of traffic.
+pub const UPGRADE_WAIT_DEFAULT: Duration = Duration::from_hours(24);
 pub const LOG_FILTER_DEFAULT: &str = "info,openraft=error";
 
 const MIB: u64 = 1024 * 1024;
@@ -79,6 +83,8 @@ const NO_CREDENTIALS: &str = "must list at least one, unless credentials_file, u
 /// A node's complete configuration. [`NodeConfig::from_file`] and `DevArgs::config` build and validate it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeConfig {
+    /// The configuration file, if there is one.
+    pub file: Option<PathBuf>,
     /// Where the node stores its data.
     pub data_dir: DataDirChoice,
     /// The address for clients without TLS.
@@ -140,6 +146,8 @@ pub struct NodeConfig {
     /// The feature level that the node reports. Tests set it below the build's level to simulate a mixed-version
     /// cluster (D15).
     pub feature_level: u16,
+    /// How long all nodes must run a newer build before the cluster raises its feature level.
+    pub upgrade_wait: Duration,
     /// The number of data groups at bootstrap, from 1 to [`GROUPS_MAX`]. Ignored afterwards.
     pub groups: u32,
     /// Streams that are created at start where they do not exist.

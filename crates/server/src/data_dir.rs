@@ -12,10 +12,12 @@
 mod error;
 mod identity;
 mod lock;
+mod wait_file;
 
 pub use error::{ClusterMismatch, DataDirError};
 pub use identity::{FORMAT_VERSION, Identity};
 pub(crate) use lock::{is_held, lock, lock_against_tmp_cleanup};
+pub(crate) use wait_file::WaitFile;
 
 use crate::config::KEY_FILE_DEFAULT;
 use anabranch_cluster::EPOCHS_FILE;
@@ -76,6 +78,8 @@ struct LockedDir {
     ephemeral: bool,
     /// Closing them unlocks the directory.
     locks: Vec<File>,
+    /// Identifies the start before this one.
+    previous_start: Option<String>,
 }
 
 impl Opened {
@@ -85,7 +89,8 @@ impl Opened {
     /// [`DataDirError`]. Only the lock file has been changed.
     pub fn at(path: &Path) -> Result<Self, DataDirError> {
         durable::create_dir(path).map_err(|source| DataDirError::io("create", path, source))?;
-        let locked = LockedDir { path: path.to_owned(), ephemeral: false, locks: vec![lock(path)?] };
+        let previous_start = wait_file::last_start(path);
+        let locked = LockedDir { path: path.to_owned(), ephemeral: false, locks: vec![lock(path)?], previous_start };
         match identity::read(path)? {
             Some(identity) => {
                 // A crash may have left the file behind.

@@ -21,6 +21,7 @@ mod rejoin;
 mod roles;
 mod second_cluster;
 mod streams;
+mod upgrade;
 
 pub use error::StartError;
 pub use frontends::Listeners;
@@ -53,6 +54,7 @@ use peers::PeerNet;
 use roles::Roles;
 use std::sync::Arc;
 use std::time::Duration;
+use upgrade::{Upgrade, Wait};
 
 /// How long a stopping node waits for leadership transfers.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -134,6 +136,7 @@ impl Node {
         if let Some(listener) = listeners.tls.take() {
             frontends.open_tls(config, directory, listener)?;
         }
+        let wait = Wait::open(config, directory).await;
         let log = &*self.log.insert(log::open(config, directory, memory, &env).await?);
         let stores = Stores::new(config, directory, memory)?;
         groups::check_not_lost(log, directory)?;
@@ -179,7 +182,8 @@ impl Node {
         let roles = Roles::start(identity, net, metadata, storage, &view, &work);
         let (this, catalog) = ((identity.node, config), (&roles.metadata, view.clone()));
         membership_watch::watch(net, this, catalog, (health, frontends.calls()), &work);
-        roles.announce(config, bound, metadata, &work).await?;
+        let upgrade = Upgrade::new(config, (directory, bound), wait, (&roles.metadata, &view), net, &work)?;
+        roles.announce(config, &upgrade, net, metadata, &work).await?;
         let files = NodeFiles { stores, log: log.clone(), writable: self.writable.clone() };
         roles.host(storage, net, files, &work).await?;
         metadata.start_controllers(&roles.service).await;
@@ -187,9 +191,9 @@ impl Node {
         streams::create_configured(config, &roles.metadata, &env).await?;
         let (down, repairs) = roles.monitor(config, net, health, &work).await;
         let (storage, router, health, env) = (Arc::clone(storage), roles.router.clone(), health.clone(), work.clone());
-        let reporter =
-            Reporter { identity, bound, metadata: metadata.clone(), storage, router, health, down, repairs, env };
-        frontends.set_operations(roles.operations(metadata, &work));
+        frontends.set_operations(roles.operations(metadata, &upgrade, &work));
+        let metadata = metadata.clone();
+        let reporter = Reporter { identity, bound, metadata, storage, router, health, down, repairs, upgrade, env };
         let kms = keys::open(config, directory, &view.load(), &work);
         let gateway = gateway(config, view, &roles, (memory, Arc::clone(&kms), metrics), &work);
         frontends.serve_calls((gateway, kms), (config, &roles), reporter, &work);

@@ -3,7 +3,7 @@
 //! `node/admin.rs` implements them, `endpoints/admin.rs` serves them, and `anabranch-cli` calls them. An operation only
 //! starts a change. Clients poll to follow its progress.
 
-use anabranch_admin_api::{ClusterHealth, Comparison, GroupStatus, HotShards, NodeList, NodeState};
+use anabranch_admin_api::{ClusterHealth, Comparison, GroupStatus, HotShards, NodeList, NodeState, UpgradeFinished};
 use anabranch_types::{GroupId, NodeId};
 use std::future::Future;
 use std::pin::Pin;
@@ -54,6 +54,9 @@ pub trait Operations: Send + Sync {
 
     /// Lists the overloaded shards of on-demand streams, as their leaders see them now.
     fn hot_shards(&self) -> OperationFuture<'_, HotShards>;
+
+    /// Raises the cluster's feature level to that of its nodes. All must respond, and run builds of one level.
+    fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished>;
 
     /// Starts a replica move. Returns once this node's catalog shows it.
     ///

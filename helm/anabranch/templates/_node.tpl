@@ -77,6 +77,11 @@ spec:
         {{- /* Empty unless Kubernetes copies the zone label from its node to the pod. */}}
         - name: ANABRANCH_SERVER_CLUSTER_ZONE
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        {{- /* A variable, because an image before 0.3.0 ignores it but would reject the key. */}}
+        {{- if not (kindIs "invalid" $root.Values.upgradeWaitSeconds) }}
+        - name: ANABRANCH_SERVER_CLUSTER_UPGRADE_WAIT_SECONDS
+          value: {{ $root.Values.upgradeWaitSeconds | int64 | quote }}
+        {{- end }}
         {{- with $root.Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -542,3 +542,12 @@ def the_readme_lists_every_value():
                 )
 
     assert not list(undocumented(yaml.safe_load((programs.CHART / "values.yaml").read_text())))
+
+
+@pytest.mark.parametrize("seconds", [None, 0, 2_592_000])
+def the_upgrade_wait_is_a_variable_which_an_older_image_ignores(seconds):
+    objects = _render(OWN_SECRETS | ({} if seconds is None else {"upgradeWaitSeconds": seconds}))
+    [container] = _pods(objects)["StatefulSet/anabranch"]["spec"]["containers"]
+    variables = {each["name"]: each.get("value") for each in container["env"]}
+    assert variables.get("ANABRANCH_SERVER_CLUSTER_UPGRADE_WAIT_SECONDS") == (None if seconds is None else str(seconds))
+    assert "upgrade_wait" not in json.dumps(objects)

@@ -8,6 +8,8 @@ import boto3
 import clients
 import grpc_stubs
 import reading
+import servers
+import upgrading
 from channels.archive import Store, wait_for_delivery
 from cluster import wait_until
 from data_commands import Commands
@@ -126,6 +128,16 @@ def a_directory_of_feature_level_16_keeps_its_distribution_its_queue_and_its_cha
     assert [queue["counts"][state] for state in ("visible", "in_flight", "dead_letters")] == [1, 1, 1]
     [record] = client.receive_queue_records(QueueARN=queue["arn"])["QueueRecords"]
     assert record["Data"] == b'{"n":4}' and "PartitionKey" not in record
+
+
+def a_directory_of_feature_level_17_keeps_the_finish_of_its_upgrade(make_cluster, tmp_path):
+    """The stream `flushed` is from level 16. The finish and the stream `logged` are only in the log."""
+    cluster = make_cluster(groups=1)
+    [member] = upgrading.configure(cluster, 1)
+    _unpack(17, tmp_path).rename(member.data)
+    servers.start(cluster, [member])
+    assert upgrading.cluster_level(member) == 17
+    assert clients.kinesis(member.api).list_streams()["StreamNames"] == ["flushed", "logged"]
 
 
 def _put_part(node, stream, part):

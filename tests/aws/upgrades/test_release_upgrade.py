@@ -1,50 +1,139 @@
-"""A cluster of the last release upgrades node by node under load, as docs/operations/upgrades.md describes."""
+"""A cluster of the last release upgrades and rolls back, as docs/operations/upgrades.md describes.
+
+The levels come from the two binaries. When a release adds a stored format, use it in `_write` and `_check`.
+"""
 
 import re
+from pathlib import Path
 
+import boto3
 import clients
-import cluster as clusters
 import node as nodes
 import programs
+import pytest
 import servers
 import traffic
 from balancer import Balancer
+from cluster import free_address, wait_until
 from data_commands import Commands
+from upgrading import cluster_level, configure, level_of, operator, wait_for_upgrade
 
 KEYS = (clients.ACCESS_KEY, clients.SECRET_KEY)
 STREAM = "orders"
+DAY = 86_400
 
 
-def a_release_upgrades_under_load_and_rolls_back_until_its_last_node_is_upgraded(make_cluster):
-    release = programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
-    cluster = make_cluster()
-    addresses = {number: (clusters.free_address(), clusters.free_address(), []) for number in (1, 2, 3)}
-    first, second, last = members = list(servers.of_one_list(cluster, addresses).values())
+@pytest.fixture
+def release():
+    return programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+
+
+def _start(cluster, release, count):
+    assert level_of(release) < level_of(nodes.binary()), "give this version its own feature level"
+    programs.run(release, "key", "new", "--file", cluster.key_file)
+    members = configure(cluster, count, f'[encryption]\nkey_file = "{cluster.key_file}"')
     for member in members:
         member.start_command[0] = release
     servers.start(cluster, members)
     cluster.wait_settled()
+    return members
+
+
+def _restart(cluster, member, binary):
+    member.stop()
+    member.start_command[0] = binary
+    member.start()
+    cluster.wait_settled()
+
+
+def _tables(member):
+    return boto3.Session(*KEYS, region_name=clients.REGION).client("dynamodb", endpoint_url=member.api)
+
+
+def _write(member, name):
+    """Stores each kind of released state under `name`. Returns a shard iterator and a page token."""
+    anabranch = operator(member)
+    client = traffic.default_client(member.api, KEYS)
+
+    def wait_until_active():
+        client.get_waiter("stream_exists").wait(StreamName=name, WaiterConfig={"Delay": 0.2, "MaxAttempts": 600})
+
+    client.create_stream(StreamName=name, ShardCount=1, Tags={"team": name})
+    client.start_stream_encryption(StreamName=name, EncryptionType="KMS", KeyId="alias/aws/kinesis")
+    wait_until_active()
+    anabranch.output("stream", "create", f"{name}-jobs", "--on-demand")
+    anabranch.output("queue", "create", name, "--stream", f"{name}-jobs", "--from", "start")
+    anabranch.output("put", f"{name}-jobs", stdin=b"a\nb\n")
+    for data in ("first", "second"):
+        shard = client.put_record(StreamName=name, PartitionKey="k", Data=data)["ShardId"]
+    anabranch.output("consume", name, "--group", "billing", "--count", 1)
+    client.split_shard(StreamName=name, ShardToSplit=shard, NewStartingHashKey=str(2**127))
+    wait_until_active()
+    tables = _tables(member)
+    tables.create_table(
+        TableName=name,
+        KeySchema=[{"AttributeName": "k", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "k", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    tables.put_item(TableName=name, Item={"k": {"S": name}})
+    iterator = client.get_shard_iterator(StreamName=name, ShardId=shard, ShardIteratorType="TRIM_HORIZON")
+    return iterator["ShardIterator"], client.list_shards(StreamName=name, MaxResults=1)["NextToken"]
+
+
+def _check(member, name, tokens):
+    anabranch = operator(member)
+    client = traffic.default_client(member.api, KEYS)
+    iterator, page = tokens
+    records = client.get_records(ShardIterator=iterator)["Records"]
+    assert [(record["Data"], record["EncryptionType"]) for record in records] == [(b"first", "KMS"), (b"second", "KMS")]
+    assert len(client.list_shards(NextToken=page)["Shards"]) == 2
+    assert client.list_tags_for_stream(StreamName=name)["Tags"] == [{"Key": "team", "Value": name}]
+    assert anabranch.json("queue", "describe", name)["counts"]["visible"] == 2
+    assert b"second" in anabranch.output("consume", name, "--group", "billing", "--count", 1)
+    assert _tables(member).scan(TableName=name)["Items"] == [{"k": {"S": name}}]
+
+
+def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(make_cluster, release, tmp_path):
+    cluster = make_cluster()
+    first, second, last = members = _start(cluster, release, 3)
+    new = nodes.binary()
     client = traffic.default_client(first.api, KEYS)
     client.create_stream(StreamName=STREAM, ShardCount=6)
 
     with Balancer(cluster.apis()) as balancer, traffic.Writers(balancer.endpoint, KEYS, STREAM) as writers:
 
-        def restart(member, binary):
-            member.stop()
-            member.start_command[0] = binary
-            member.start()
-            cluster.wait_settled()
-            assert not writers.take_errors(), f"after node {member.id} started {binary}"
+        def roll(binary, *order):
+            for member in order:
+                _restart(cluster, member, binary)
+                assert not writers.take_errors(), f"after node {member.id} started {binary}"
+                assert cluster_level(member) == level_of(release)
 
-        assert not writers.take_errors()
-        for member in (first, second):
-            restart(member, nodes.binary())
-        # One node still runs the release, so the others can return to it.
-        for member in (second, first):
-            restart(member, release)
+        roll(new, first, second)
+        wait_for_upgrade(first, older_nodes=[last.id], remaining_seconds=DAY)
+        for member in (first, last):
+            assert f"node {last.id} runs an older build" in operator(member).error("upgrade", "finish")
+        roll(new, last)
+        wait_for_upgrade(first, feature_level=level_of(new), older_nodes=[], down_nodes=[], warnings=[])
+        tokens = _write(first, "waiting")
+        # The table has created the coordination group.
+        cluster.groups += 1
+        operator(first).output("backup", "create", tmp_path / "backups")
+        wait_until(lambda: wait_for_upgrade(first)["remaining_seconds"] < DAY, "the count")
+
+        roll(release, last)
+        wait_for_upgrade(first, older_nodes=[last.id], remaining_seconds=DAY)
+        roll(release, second, first)
+        _check(first, "waiting", tokens)
+        programs.run(release, "backup", "verify", tmp_path / "backups")
         writers.assert_stored(client)
-        for member in (first, second, last):
-            restart(member, nodes.binary())
+        tokens = _write(first, "returned")
+
+        roll(new, *members)
+        wait_for_upgrade(second, older_nodes=[], down_nodes=[])
+        assert operator(second).json("upgrade", "finish") == {"cluster_feature_level": level_of(new)}
+        assert {cluster_level(member) for member in members} == {level_of(new)}
+        _check(last, "returned", tokens)
 
         first.stop()
         rollback = programs.run(release, *first.start_command[1:], check=False, env=nodes.clean_environment())
@@ -58,8 +147,55 @@ def a_release_upgrades_under_load_and_rolls_back_until_its_last_node_is_upgraded
     writers.assert_stored(client)
 
 
-def creating_an_auto_stream_on_a_release_succeeds_only_if_it_is_auto(start_node, monkeypatch):
-    release = programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+def a_single_node_returns_to_the_release_after_a_crash_and_then_waits_again(make_cluster, release):
+    cluster = make_cluster()
+    [member] = _start(cluster, release, 1)
+    _restart(cluster, member, nodes.binary())
+    wait_until(lambda: wait_for_upgrade(member)["remaining_seconds"] <= DAY - 10, "ten seconds of uptime")
+    _restart(cluster, member, nodes.binary())
+    tokens = _write(member, "waiting")
+    member.kill()
+    member.start_command[0] = release
+    member.start()
+    _check(member, "waiting", tokens)
+    _restart(cluster, member, nodes.binary())
+    status = cluster.status(member.id)
+    assert DAY - status["upgrade"]["remaining_seconds"] <= status["uptime_seconds"] + 1
+
+
+def changes_of_membership_do_not_end_the_wait_but_uptime_does(make_cluster, release):
+    cluster = make_cluster()
+    first, second, third, old = _start(cluster, release, 4)
+    for member in (first, second, third):
+        _restart(cluster, member, nodes.binary())
+    operator(first).output("node", "decommission", old.id, "--wait")
+    cluster.nodes.pop(old.id).kill()
+    wait_for_upgrade(first, older_nodes=[], down_nodes=[])
+
+    third.kill()
+    wait_for_upgrade(first, down_nodes=[third.id])
+    assert f"node {third.id} does not respond" in operator(first).error("upgrade", "finish")
+    remaining = wait_for_upgrade(first)["remaining_seconds"]
+    cluster.replace(third.id)
+    cluster.wait_settled()
+    assert wait_for_upgrade(third, down_nodes=[])["remaining_seconds"] <= remaining
+
+    def restart_all(edit):
+        cluster.kill_all()
+        for member in cluster.nodes.values():
+            file = Path(member.start_command[-1])
+            file.write_text(edit(file.read_text()))
+        cluster.start_all()
+        cluster.wait_settled()
+
+    restart_all(lambda text: re.sub(r"(?m)^listen = .*", f'listen = "{free_address()}"', text))
+    assert cluster_level(first) == level_of(release)
+    restart_all(lambda text: text.replace("[cluster]", "[cluster]\nupgrade_wait_seconds = 3"))
+    newest = level_of(nodes.binary())
+    wait_until(lambda: cluster.status(first.id)["cluster_feature_level"] == newest, "the end of the wait")
+
+
+def creating_an_auto_stream_on_a_release_succeeds_only_if_it_is_auto(start_node, monkeypatch, release):
     with monkeypatch.context() as patch:
         patch.setattr(nodes, "binary", lambda: release)
         api = start_node().api

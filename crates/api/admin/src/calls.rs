@@ -11,6 +11,7 @@ pub const GROUP_LIST: &str = "/admin/v1/group/list";
 pub const GROUP_VERIFY: &str = "/admin/v1/group/verify";
 pub const GROUP_MOVE: &str = "/admin/v1/group/move";
 pub const SHARD_HOT: &str = "/admin/v1/shard/hot";
+pub const UPGRADE_FINISH: &str = "/admin/v1/upgrade/finish";
 
 /// How long a node may take for [`GROUP_VERIFY`].
 pub const COMPARE_MAX: Duration = Duration::from_secs(22);
@@ -46,6 +47,11 @@ pub struct NodeList {
 pub struct GroupList {
     /// Ordered by ID.
     pub groups: Vec<GroupStatus>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UpgradeFinished {
+    pub cluster_feature_level: u16,
 }
 
 /// All data groups, compared.

@@ -13,6 +13,8 @@ pub struct NodeStatus {
     pub cluster: String,
     /// The feature level that the cluster uses. Nodes before version 0.2.0 do not report it.
     pub cluster_feature_level: Option<u16>,
+    /// Set while the cluster's feature level is below that of the reporting node's build.
+    pub upgrade: Option<UpgradeStatus>,
     /// The ID of the reporting node.
     pub node: u64,
     /// Whether the node is ready for clients.
@@ -32,6 +34,21 @@ pub struct NodeStatus {
     /// All streams, largest first.
     #[serde(default)]
     pub streams: Vec<StreamEntry>,
+}
+
+/// An upgrade that can still be rolled back.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct UpgradeStatus {
+    /// The level that the cluster will have.
+    pub feature_level: u16,
+    /// The uptime until the upgrade finishes by itself. It passes only while both lists of nodes are empty.
+    pub remaining_seconds: u64,
+    /// The nodes that run a build below that level.
+    pub older_nodes: Vec<u64>,
+    /// The nodes that do not respond.
+    pub down_nodes: Vec<u64>,
+    /// The reporting node's settings and policies that the older build would reject, in one sentence each.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

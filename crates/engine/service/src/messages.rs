@@ -472,10 +472,10 @@ pub fn consumer_arn_differs(arn: &ConsumerArn, member: &str) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, message)
 }
 
-/// A node of the cluster does not support the call yet.
+/// The call needs a higher feature level than the cluster's.
 pub fn cluster_below_level() -> ApiError {
-    let message =
-        "A node of the cluster runs an older version that does not support this call. Retry after the upgrade.";
+    let message = "The cluster is at the feature level of an older version that does not support this call. \
+                   Upgrade all nodes, then run `anabranch upgrade finish`.";
     ApiError::new(ErrorCode::ServiceUnavailable, message)
 }
 

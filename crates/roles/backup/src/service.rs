@@ -5,7 +5,7 @@ mod last_backup;
 mod restore;
 
 use crate::call::{Call, ClusterInfo};
-use anabranch_catalog::{BACKUP_LEVEL, Image, RestoreStage, ShardMap};
+use anabranch_catalog::{BACKUP_LEVEL, Image, RestoreStage, ShardMap, UPGRADE_ADVICE};
 use anabranch_cluster::{BackupCall, MetadataNode, MetadataRouter, NodeError, Router, ViewWatch, pack, unpack};
 use anabranch_gateway::AuthorizedGateway;
 use anabranch_kms::Kms;
@@ -72,7 +72,7 @@ impl BackupService {
         let level = self.view.load().feature_level;
         if level < BACKUP_LEVEL {
             let reason = format!("the cluster is at feature level {level}, and backups need {BACKUP_LEVEL}");
-            return Err(rejected(format!("{reason}: upgrade all nodes")));
+            return Err(rejected(format!("{reason}: {UPGRADE_ADVICE}")));
         }
         let (call, payload) = unpack::<Call>(message)?;
         match call {

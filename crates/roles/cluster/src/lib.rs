@@ -38,6 +38,7 @@ pub use roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest,
     ReadStart, RecordResult, RoutedBy, ShardKey, StateHash, StorageNode, SubscriptionRead,
 };
+pub use roles::upgrade::{UpgradeCall, UpgradeNode, UpgradeReport};
 pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};
 pub use view::{ClusterView, ViewWatch};

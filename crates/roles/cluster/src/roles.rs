@@ -5,3 +5,4 @@ pub(crate) mod joining;
 pub(crate) mod metadata;
 pub(crate) mod reports;
 pub(crate) mod storage;
+pub(crate) mod upgrade;

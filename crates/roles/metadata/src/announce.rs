@@ -14,6 +14,14 @@ const RETRY_EVERY: Duration = Duration::from_secs(1);
 #[error("the cluster rejected this node: {}. {}", .0, advice(.0))]
 pub struct NotAMember(UpdateNodeError);
 
+impl NotAMember {
+    /// The cluster's feature level, if the node was rejected for announcing a lower one.
+    pub fn cluster_level(&self) -> Option<u16> {
+        let UpdateNodeError::FeatureLevel { cluster, .. } = self.0 else { return None };
+        Some(cluster)
+    }
+}
+
 /// The remedy for the operator. It never suggests discarding a directory that the cluster still knows.
 fn advice(rejection: &UpdateNodeError) -> &'static str {
     match rejection {

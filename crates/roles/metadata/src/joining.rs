@@ -1,6 +1,8 @@
 //! Registers joining nodes (D14) and records address changes.
 
-use anabranch_catalog::{CommandKind, NodeRoles, RegisterNode, RegisterNodeWithRoles, ShardMap, UpdateNode};
+use anabranch_catalog::{
+    CommandKind, NodeRoles, RegisterNode, RegisterNodeWithRoles, ShardMap, UPGRADE_ADVICE, UpdateNode,
+};
 use anabranch_cluster::{JoinNode, JoinReply, JoinRequest, MetadataNode, NodeError, ViewWatch, Welcome, propose};
 use anabranch_runtime::Env;
 use anabranch_types::{ClusterId, GroupId, NodeId};
@@ -37,7 +39,7 @@ impl JoinNode for Joining {
                 } else if level >= needed {
                     propose(&*self.metadata, &RegisterNodeWithRoles { node: command.clone(), roles }).await?
                 } else {
-                    let reason = format!("separate roles need feature level {needed}, not {level}: upgrade all nodes");
+                    let reason = format!("separate roles need feature level {needed}, not {level}: {UPGRADE_ADVICE}");
                     return Ok(JoinReply::Rejected { reason });
                 };
                 node = match registered {
@@ -47,7 +49,9 @@ impl JoinNode for Joining {
                 tracing::info!(%node, address = command.addresses.peer(), "node joined the cluster");
             }
             let view = self.view.wait(|view| view.map.node(node).is_some()).await;
-            if view.map.node(node).is_some_and(|known| known.addresses != addresses) {
+            if let Some(known) = view.map.node(node).filter(|known| known.addresses != addresses) {
+                // A new address must not finish an upgrade.
+                let feature_level = feature_level.min(known.feature_level);
                 // The node is unreachable at its old address, and may be unable to reach the leader itself.
                 let update = UpdateNode { node, incarnation, addresses, feature_level };
                 if let Err(rejection) = propose(&*self.metadata, &update).await? {

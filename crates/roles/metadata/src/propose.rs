@@ -1,6 +1,6 @@
 //! Proposes typed catalog commands.
 
-use anabranch_catalog::{Command, CommandKind, kind_of};
+use anabranch_catalog::{Command, CommandKind, UPGRADE_ADVICE, kind_of};
 use anabranch_cluster::{NodeError, Writable};
 use anabranch_consensus::{Group, ProposeError};
 use anabranch_types::{GroupId, ReplicaId};
@@ -43,7 +43,7 @@ fn not_applied(group: &Group, error: ProposeError) -> NodeError {
 /// version supports level 1. Client commands that need space are also rejected while this node is not writable.
 ///
 /// # Errors
-/// [`NodeError::Unavailable`] until all nodes are upgraded, or until the node is writable again.
+/// [`NodeError::Unavailable`] until the upgrade is finished, or until the node is writable again.
 pub(crate) fn check_gate(command: &Bytes, cluster_level: u16, writable: &Writable) -> Result<CommandKind, NodeError> {
     let kind = kind_of(command).map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
     if kind.waits_for_disk_space() {
@@ -53,7 +53,8 @@ pub(crate) fn check_gate(command: &Bytes, cluster_level: u16, writable: &Writabl
     if needed <= cluster_level.max(1) {
         return Ok(kind);
     }
-    let reason = format!("the cluster is at feature level {cluster_level}, the command needs level {needed}");
+    let reason =
+        format!("the cluster is at feature level {cluster_level}, the command needs level {needed}: {UPGRADE_ADVICE}");
     Err(NodeError::Unavailable { reason })
 }
 
@@ -85,7 +86,10 @@ mod tests {
         let check_gate = |command: &Bytes, level| check_gate(command, level, &Writable::new());
         let create = CreateGroup { node: NodeId(1), known: 4 }.encode();
         let rejection = check_gate(&create, 2).expect_err("of level 3").to_string();
-        assert!(rejection.ends_with("the cluster is at feature level 2, the command needs level 3"), "{rejection}");
+        assert!(
+            rejection.ends_with(&format!("feature level 2, the command needs level 3: {UPGRADE_ADVICE}")),
+            "{rejection}"
+        );
         assert!(check_gate(&create, 3).is_ok());
         let name = StreamName::new("orders").expect("valid");
         let delete = BeginDeleteStream { account: AccountId::DEFAULT, name }.encode();

@@ -28,6 +28,7 @@ pub(super) struct ClusterFile {
     election_timeout_ms: Option<u64>,
     pub(super) snapshot_bytes_per_second: Option<u64>,
     replace_down_after_seconds: Option<u32>,
+    upgrade_wait_seconds: Option<u32>,
     bootstrap: bool,
     join: Vec<HostPort>,
     node_id: Option<u64>,
@@ -140,6 +141,11 @@ impl ClusterFile {
     pub(super) fn replace_down_after(&self) -> Option<Duration> {
         let seconds = self.replace_down_after_seconds.map(u64::from);
         Some(seconds.map_or(super::REPLACE_DOWN_AFTER_DEFAULT, Duration::from_secs)).filter(|after| !after.is_zero())
+    }
+
+    /// `upgrade_wait_seconds`, or its default.
+    pub(super) fn upgrade_wait(&self) -> Duration {
+        self.upgrade_wait_seconds.map_or(super::UPGRADE_WAIT_DEFAULT, |seconds| Duration::from_secs(seconds.into()))
     }
 
     /// Reads `secret_file` if it is set.

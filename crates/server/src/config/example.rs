@@ -88,6 +88,9 @@ secret_key = "replace-this-secret"
 # Replace the replicas of a node that has been down for this long, where another node is free. 0 never
 # does. Use the same value on every node.
 replace_down_after_seconds = 900
+# After the last node is upgraded, keep the old feature level for this much uptime, so that you can
+# roll back. `anabranch upgrade finish` ends the wait. Versions before 0.3.0 reject this key.
+# upgrade_wait_seconds = 86400
 # The Raft election timeout, from 200 to 5000. A failover takes about twice as long. Use the same
 # value on every node.
 election_timeout_ms = 400

@@ -113,7 +113,8 @@ impl NodeConfig {
     /// [`ConfigError`], with the line and key if they are known.
     pub fn from_file(path: &Path, overrides: ConfigOverrides) -> Result<Self, ConfigError> {
         let text = read_text(path).map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        NodeConfig::from_sources(Some((path, &text)), overrides)
+        let config = NodeConfig::from_sources(Some((path, &text)), overrides)?;
+        Ok(NodeConfig { file: Some(path.to_owned()), ..config })
     }
 
     /// Reads all keys from variables.
@@ -175,6 +176,7 @@ impl FileConfig {
         let defaults = TelemetryConfig::default();
         let roles = overrides.roles.unwrap_or(self.roles);
         Ok(NodeConfig {
+            file: None,
             data_dir: DataDirChoice::Kept(self.data_dir),
             listen: self.listen,
             tls_listen: self.tls_listen,
@@ -185,6 +187,7 @@ impl FileConfig {
             listed_peers: if overrides.start.is_some() { Vec::new() } else { self.cluster.listed_peers() },
             cluster: overrides.start.map_or_else(|| self.cluster.start(&overrides.environment.host_name), Ok)?,
             replace_down_after: self.cluster.replace_down_after(),
+            upgrade_wait: self.cluster.upgrade_wait(),
             secret: self.cluster.secret()?.or(overrides.secret),
             election_timeout: self.cluster.election_timeout(),
             snapshot_bytes_per_second: self

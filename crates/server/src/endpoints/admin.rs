@@ -4,7 +4,7 @@ use super::Endpoints;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
     CLUSTER_HEALTH, Comparisons, Empty, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, MoveReplica, NODE_LIST,
-    NODE_STATE, SHARD_HOT, SetNodeState,
+    NODE_STATE, SHARD_HOT, SetNodeState, UPGRADE_FINISH,
 };
 use anabranch_backup::CallFailed;
 use anabranch_http::{AdminHandler, BACKUP_PATH, EndpointFuture, EndpointResponse, admin_error};
@@ -39,6 +39,9 @@ pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
             done(operations.move_replica(replica)).await
         })),
         SHARD_HOT => Some(call(endpoints, |_: Empty, operations| async move { operations.hot_shards().await })),
+        UPGRADE_FINISH => {
+            Some(call(endpoints, |_: Empty, operations| async move { operations.finish_upgrade().await }))
+        }
         BACKUP_PATH => {
             let endpoints = endpoints.clone();
             Some(Box::new(move |body: Bytes| -> EndpointFuture { Box::pin(backup(endpoints, body)) }))

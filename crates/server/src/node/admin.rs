@@ -7,10 +7,11 @@ mod usage;
 pub(super) use report::Reporter;
 
 use super::monitor::{Survey, Surveyor};
+use super::upgrade::Upgrade;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
     AppliedState, COMPARE_MAX, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList, NodeState,
-    ReplicaEntry, ReplicaState,
+    ReplicaEntry, ReplicaState, UpgradeFinished,
 };
 use anabranch_catalog::{Command, Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
 use anabranch_cluster::{
@@ -24,6 +25,7 @@ use hot_shards::hot_shards;
 use report::{group_status, node_entry};
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a node may take to report on its replicas.
@@ -47,6 +49,7 @@ pub(super) struct NodeOperations {
     pub router: Router,
     pub metadata: MetadataRouter,
     pub own_metadata: Metadata,
+    pub upgrade: Arc<Upgrade>,
     pub env: Env,
 }
 
@@ -69,7 +72,8 @@ impl Operations for NodeOperations {
                 let known = all_known || reports.contains_key(&node.id);
                 let leads = known.then(|| u32::try_from(leads(node.id)).ok()).flatten();
                 let pid = (node.id == self.this).then(std::process::id);
-                NodeEntry { pid, leads, ..node_entry(node, map, !reports.contains_key(&node.id), usage.get(&node.id)) }
+                let entry = node_entry(node, map, !reports.contains_key(&node.id), usage.get(&node.id));
+                NodeEntry { pid, leads, feature_level: Some(self.upgrade.build_level(node)), ..entry }
             };
             Ok(NodeList { nodes: map.nodes().map(entry).collect(), cluster_feature_level: Some(view.feature_level) })
         })
@@ -123,6 +127,10 @@ impl Operations for NodeOperations {
             let map = &self.view.load().map;
             Ok(hot_shards(map, &self.router, &self.env, REPORT_TIMEOUT).await)
         })
+    }
+
+    fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished> {
+        Box::pin(async move { Ok(UpgradeFinished { cluster_feature_level: self.upgrade.finish().await? }) })
     }
 
     fn move_replica(&self, replica: ReplicaMove) -> OperationFuture<'_, ()> {

@@ -3,19 +3,18 @@
 use super::admin::NodeOperations;
 use super::error::StartError;
 use super::groups::NodeFiles;
-use super::join;
 use super::monitor::{DownNodes, Monitor, Readiness, Repairs, Surveyor};
 use super::peers::PeerNet;
+use super::upgrade::Upgrade;
 use crate::config::{NodeConfig, ShardLimits};
 use crate::data_dir::Identity;
 use crate::health::Health;
-use crate::listeners::Bound;
 use anabranch_backup::BackupService;
-use anabranch_catalog::{LabelNode, NodeLimits, SetNodeLimits, UpdateNode, Zone};
+use anabranch_catalog::{LabelNode, NodeLimits, SetNodeLimits, Zone};
 use anabranch_cluster::{JoinNode, MetadataNode, MetadataRouter, Router, StorageNode, ViewWatch, reconcile_members};
 use anabranch_gateway::AuthorizedGateway;
 use anabranch_kms::Kms;
-use anabranch_metadata::{Joining, Metadata, MetadataService, announce, announce_label, announce_limits};
+use anabranch_metadata::{Joining, Metadata, MetadataService, announce_label, announce_limits};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::{Hosting, Storage};
 use std::sync::Arc;
@@ -69,21 +68,19 @@ impl Roles {
     pub async fn announce(
         &self,
         config: &NodeConfig,
-        bound: Bound,
+        upgrade: &Arc<Upgrade>,
+        net: &PeerNet,
         metadata: &Metadata,
         env: &Env,
     ) -> Result<(), StartError> {
         let Identity { node, incarnation, .. } = self.identity;
-        let addresses = join::addresses(config, bound)?;
-        let update = UpdateNode { node, incarnation, addresses, feature_level: config.feature_level };
         let zone = Zone::new(&config.zone)?;
         let label = LabelNode { node, incarnation, roles: config.roles, name: config.name.clone() };
         let (leader, view, task_env) = (self.metadata.clone(), self.view.clone(), env.clone());
         env.tasks.spawn("announce-label", OnFailure::ShutDown, async move {
             task_env.tasks.stopping().run_until_cancelled(announce_label(&leader, &label, &view, &task_env)).await;
         });
-        let (leader, task_env) = (self.metadata.clone(), env.clone());
-        let announcing = async move { announce(&leader, update, zone, &task_env).await };
+        let announcing = Arc::clone(upgrade).announce(zone, net.served.upgrade.clone());
         let is_alone = metadata.group().is_alone().await;
         if is_alone {
             announcing.await?;
@@ -100,13 +97,14 @@ impl Roles {
     }
 
     /// Returns the implementation of the admin operations.
-    pub fn operations(&self, metadata: &Metadata, env: &Env) -> NodeOperations {
+    pub fn operations(&self, metadata: &Metadata, upgrade: &Arc<Upgrade>, env: &Env) -> NodeOperations {
         NodeOperations {
             this: self.identity.node,
             view: self.view.clone(),
             router: self.router.clone(),
             metadata: self.metadata.clone(),
             own_metadata: metadata.clone(),
+            upgrade: Arc::clone(upgrade),
             env: env.clone(),
         }
     }

@@ -2,7 +2,10 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 16;
+pub const FEATURE_LEVEL: u16 = 17;
+
+/// The remedy in every error about a feature above the cluster's level.
+pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
 
 /// Nodes can join and leave, and replicas have states.
 pub(crate) const MEMBERSHIP_LEVEL: u16 = 2;
@@ -81,3 +84,6 @@ pub const DISTRIBUTION_LEVEL: u16 = 16;
 pub const QUEUES_LEVEL: u16 = 16;
 /// Streams can have channels.
 pub const CHANNELS_LEVEL: u16 = 16;
+
+/// An upgraded node keeps announcing the cluster's level until the upgrade is finished.
+pub const UPGRADE_WAIT_LEVEL: u16 = 17;

@@ -47,6 +47,7 @@ pub use commands::*;
 pub use feature_level::{
     BACKUP_LEVEL, CHANNELS_LEVEL, CONTINUATION_LEVEL, DISTRIBUTION_LEVEL, EXTENTS_LEVEL, FEATURE_LEVEL,
     IDEMPOTENCE_LEVEL, QUEUES_LEVEL, REPAIR_LEVEL, STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL,
+    UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL,
 };
 pub use image::Image;
 pub use placement::{Diagnosis, ReplicaCondition, avoidable_zone_majorities};

@@ -8,6 +8,7 @@ mod node;
 mod pods;
 mod scale_in;
 mod text;
+mod upgrade;
 mod waiting;
 
 pub(crate) use backup::InvalidStore;
@@ -43,6 +44,9 @@ pub enum AdminCommand {
     /// Back up a cluster to a directory or an S3-compatible store, or restore a backup.
     #[command(subcommand)]
     Backup(backup::BackupCommand),
+    /// Finish an upgrade of the cluster.
+    #[command(subcommand)]
+    Upgrade(upgrade::UpgradeCommand),
 }
 
 #[derive(Debug, Clone, Subcommand)]
@@ -66,6 +70,7 @@ pub(crate) async fn run(command: AdminCommand) -> anyhow::Result<()> {
             args.print(&report, &text::hot_shards_to_text(&report))
         }
         AdminCommand::Backup(command) => backup::run(&command).await,
+        AdminCommand::Upgrade(command) => upgrade::run(command).await,
     }
 }
 

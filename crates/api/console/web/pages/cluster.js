@@ -75,6 +75,22 @@ function Groups({ status, params }) {
   <//>`;
 }
 
+/** @param {Upgrade} upgrade */
+function upgradeState({ remaining_seconds: seconds, older_nodes: older, down_nodes: down }) {
+  const remaining = duration(seconds * 1000);
+  if (older.length) return `waits for nodes with an older build (${older.join(', ')})`;
+  if (down.length) return `waits for nodes that do not respond (${down.join(', ')}), and then for ${remaining}`;
+  return html`starts in ${remaining}, or with <code>anabranch upgrade finish</code>`;
+}
+
+/** @param {Upgrade} upgrade */
+const upgradeCard = upgrade => html`<${Card} title="Upgrade" note="You can still roll back">
+  <ul class="repairs">
+    <li>Feature level ${upgrade.feature_level} ${upgradeState(upgrade)}.</li>
+    ${upgrade.warnings.map(text => html`<li>Warning: ${text}.</li>`)}
+  </ul>
+<//>`;
+
 /** @param {{ params: Params }} props */
 export function Cluster({ params }) {
   const status = usePoll(getStatus, [], 3000);
@@ -91,6 +107,7 @@ export function Cluster({ params }) {
         ['Version', data.version, `node ${data.node}, up for ${duration(data.uptime_seconds * 1000)}`],
       ]} />
       ${[...data.reasons, ...failures].map(text => html`<${Notice} tone="bad">${text}<//>`)}
+      ${data.upgrade && upgradeCard(data.upgrade)}
       <${Card} title="Nodes" note="As node ${data.node} sees them">${table(NODE_COLUMNS, nodes, node => node.id)}<//>
       ${data.repairs.length > 0 && html`<${Card} title="Repairs">
         <ul class="repairs">${data.repairs.map(text => html`<li>${text}</li>`)}</ul>

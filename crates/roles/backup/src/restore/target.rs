@@ -3,7 +3,7 @@
 use crate::call::{Call, ClusterInfo, LatestRestore, RestoreInfo, UNKNOWN_CALL};
 use crate::error::{BackupError, failed};
 use crate::node::Node;
-use anabranch_catalog::STREAM_RESTORE_LEVEL;
+use anabranch_catalog::{STREAM_RESTORE_LEVEL, UPGRADE_ADVICE};
 use anabranch_cluster::pack;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
@@ -45,7 +45,7 @@ impl Target {
         if self.restores_streams {
             return Ok(());
         }
-        failed(format!("{what} needs feature level {STREAM_RESTORE_LEVEL}: upgrade all nodes"))
+        failed(format!("{what} needs feature level {STREAM_RESTORE_LEVEL}: {UPGRADE_ADVICE}"))
     }
 }
 

@@ -43,7 +43,7 @@ pub(super) enum CodecError {
 }
 
 impl CodecError {
-    fn invalid(field: &'static str, reason: impl ToString) -> Self {
+    pub(super) fn invalid(field: &'static str, reason: impl ToString) -> Self {
         CodecError::Invalid { field, reason: reason.to_string() }
     }
 }

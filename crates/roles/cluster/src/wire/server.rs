@@ -25,6 +25,7 @@ use crate::node_identity::NodeIdentity;
 use crate::roles::joining::JoinNode;
 use crate::roles::metadata::MetadataNode;
 use crate::roles::storage::StorageNode;
+use crate::roles::upgrade::UpgradeNode;
 use crate::wire::codec::CodecError;
 use crate::wire::config::{PeerOptions, STREAMED_PUT_BYTES_MAX};
 use crate::wire::identity::Identification;
@@ -75,6 +76,7 @@ pub struct PeerServices {
     pub metadata: Role<dyn MetadataNode>,
     /// The handler of join requests.
     pub joining: Role<dyn JoinNode>,
+    pub upgrade: Role<dyn UpgradeNode>,
 }
 
 impl PeerServer {
@@ -99,7 +101,7 @@ impl PeerServer {
         let storage = StorageCallsServer::new(LocalStorage(served.storage))
             .max_decoding_message_size(call_max)
             .max_encoding_message_size(call_max);
-        let metadata = MetadataCallsServer::new(LocalMetadata(served.metadata))
+        let metadata = MetadataCallsServer::new(LocalMetadata { role: served.metadata, upgrade: served.upgrade })
             .max_decoding_message_size(call_max)
             .max_encoding_message_size(call_max);
         let (secret, listens_at) = (options.secret.clone(), options.listens_at.clone());

@@ -1,6 +1,8 @@
 use super::*;
 use crate::health::{Health, Phase};
-use anabranch_admin_api::{ClusterHealth, Comparison, ErrorBody, GroupStatus, HotShards, NodeList, NodeState};
+use anabranch_admin_api::{
+    ClusterHealth, Comparison, ErrorBody, GroupStatus, HotShards, NodeList, NodeState, UpgradeFinished,
+};
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
 use parking_lot::Mutex;
@@ -34,6 +36,10 @@ impl Operations for RecordingCluster {
 
     fn hot_shards(&self) -> OperationFuture<'_, HotShards> {
         Box::pin(ready(Ok(HotShards { shards: Vec::new(), unknown: 2 })))
+    }
+
+    fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished> {
+        Box::pin(ready(Ok(UpgradeFinished { cluster_feature_level: 8 })))
     }
 
     fn move_replica(&self, replica: ReplicaMove) -> OperationFuture<'_, ()> {

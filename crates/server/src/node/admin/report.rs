@@ -6,6 +6,7 @@ use crate::data_dir::Identity;
 use crate::health::Health;
 use crate::listeners::Bound;
 use crate::node::monitor::{DownNodes, Repairs};
+use crate::node::upgrade::Upgrade;
 use anabranch_admin_api::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState, ShardEntry};
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{GroupReport, MemberReport, NodeUsage, Router, collect_usage};
@@ -26,6 +27,7 @@ pub(in crate::node) struct Reporter {
     pub health: Health,
     pub down: DownNodes,
     pub repairs: Repairs,
+    pub upgrade: Arc<Upgrade>,
     pub env: Env,
 }
 
@@ -51,6 +53,7 @@ impl Reporter {
         let readiness = self.health.is_ready();
         let entry = |node: &anabranch_catalog::Node| {
             let entry = node_entry(node, &view.map, self.down.lock().contains(&node.id), usage.get(&node.id));
+            let entry = NodeEntry { feature_level: Some(self.upgrade.build_level(node)), ..entry };
             if node.id != self.identity.node {
                 return entry;
             }
@@ -77,6 +80,7 @@ impl Reporter {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: self.identity.cluster.to_string(),
             cluster_feature_level: Some(view.feature_level),
+            upgrade: self.upgrade.status(),
             node: self.identity.node.0,
             ready: readiness.ok,
             reasons: readiness.reasons,

@@ -64,7 +64,7 @@ macro_rules! command_errors {
         command_errors! { @next $head [$($done)* { BelowLevel
             /// A node does not support the command (D15).
             $(#[$more])*
-            #[error("the cluster is at feature level {cluster}, the command needs level {needed}")]
+            #[error("the cluster is at feature level {cluster}, the command needs level {needed}: {}", $crate::UPGRADE_ADVICE)]
             $tag => FeatureLevel {
                 cluster: u16,
                 /// The lowest level that has the command.

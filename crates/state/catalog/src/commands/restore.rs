@@ -4,7 +4,9 @@ use crate::catalog::{Catalog, ShardCounts};
 use crate::commands::checks::Gated;
 use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
-use crate::feature_level::{DISTRIBUTION_LEVEL, QUEUES_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL};
+use crate::feature_level::{
+    DISTRIBUTION_LEVEL, QUEUES_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, UPGRADE_ADVICE,
+};
 use crate::image::Image;
 use crate::placement::place_stream;
 use crate::recorded::Recorded;
@@ -216,16 +218,16 @@ fn stream_to_add(catalog: &Catalog, image: &Image) -> Result<Arc<StreamMap>, Res
     }
     // Older builds cannot read the row of such a key, and reject the image too.
     if catalog.feature_level() < STREAM_RESTORE_LEVEL && stream.data_keys().any(|key| key.origin.is_some()) {
-        return Err(invalid(format!("stream {name} needs feature level {STREAM_RESTORE_LEVEL}: upgrade all nodes")));
+        return Err(invalid(format!("stream {name} needs feature level {STREAM_RESTORE_LEVEL}: {UPGRADE_ADVICE}")));
     }
     if catalog.feature_level() < DISTRIBUTION_LEVEL && stream.distribution() != Distribution::default() {
-        return Err(invalid(format!("stream {name} needs feature level {DISTRIBUTION_LEVEL}: upgrade all nodes")));
+        return Err(invalid(format!("stream {name} needs feature level {DISTRIBUTION_LEVEL}: {UPGRADE_ADVICE}")));
     }
     if catalog.feature_level() < STREAM_LIMITS_LEVEL && stream.stream.limits != StreamLimits::Default {
-        return Err(invalid(format!("stream {name} needs feature level {STREAM_LIMITS_LEVEL}: upgrade all nodes")));
+        return Err(invalid(format!("stream {name} needs feature level {STREAM_LIMITS_LEVEL}: {UPGRADE_ADVICE}")));
     }
     if catalog.feature_level() < QUEUES_LEVEL && stream.all_attachments().next().is_some() {
-        return Err(invalid(format!("stream {name} needs feature level {QUEUES_LEVEL}: upgrade all nodes")));
+        return Err(invalid(format!("stream {name} needs feature level {QUEUES_LEVEL}: {UPGRADE_ADVICE}")));
     }
     Ok(Arc::clone(stream))
 }

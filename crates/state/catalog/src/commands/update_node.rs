@@ -9,7 +9,8 @@ use crate::shard_map::ShardMap;
 use anabranch_types::{Incarnation, NodeId};
 
 command! {
-    /// Sent by a member at each start. Raises the cluster's feature level once the last older node is upgraded (D15).
+    /// Sent by a member at each start, and to finish an upgrade. Raises the cluster's feature level to the lowest one
+    /// that its nodes have announced (D15).
     ///
     /// Another member's address is accepted, and that member is not declared lost. Only a new data directory proves
     /// that the old one is gone, and two members may swap addresses at a restart.
@@ -19,7 +20,7 @@ command! {
         pub incarnation: Incarnation,
         /// Where it listens now.
         pub addresses: NodeAddresses,
-        /// The highest feature level of its build.
+        /// The level of its build, or the cluster's while an upgrade waits.
         pub feature_level: u16,
     }
 }

@@ -103,6 +103,6 @@ fn a_backup_has_no_secret_and_its_queue_appears_when_the_restore_finishes() {
     old.apply(Bootstrap { feature_level: 15, ..bootstrap(2) }).expect("the first bootstrap");
     assert_eq!(old.apply(queue(uid, "q", 1)), Err(AttachmentError::FeatureLevel { cluster: 15, needed: 16 }));
     old.apply(begin).expect("empty");
-    let reason = "stream s needs feature level 16: upgrade all nodes".to_owned();
+    let reason = "stream s needs feature level 16: upgrade all nodes, then run `anabranch upgrade finish`".to_owned();
     assert_eq!(old.apply(adopt), Err(RestoreError::Invalid { reason }));
 }

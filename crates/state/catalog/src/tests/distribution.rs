@@ -56,6 +56,6 @@ fn an_older_cluster_restores_no_stream_that_may_have_records_without_keys() {
     assert_eq!(world.apply(set(uid, Auto, 1)), Err(SetDistributionError::FeatureLevel { cluster: 15, needed: 16 }));
     world.apply(BeginRestore { backup: "b".to_owned(), generation: 1, accounts: Image::default() }).expect("empty");
     let restore = RestoreStream { image: Image::of_stream(&source.stream(uid)), retention_min: Duration::ZERO };
-    let reason = "stream s needs feature level 16: upgrade all nodes".to_owned();
+    let reason = "stream s needs feature level 16: upgrade all nodes, then run `anabranch upgrade finish`".to_owned();
     assert_eq!(world.apply(restore), Err(RestoreError::Invalid { reason }));
 }

@@ -49,6 +49,6 @@ fn an_older_cluster_gets_no_limits_from_a_command_or_a_backup() {
     assert_eq!(world.apply(command), Err(SetStreamLimitsError::FeatureLevel { cluster: 14, needed: 15 }));
     world.apply(BeginRestore { backup: "b".to_owned(), generation: 1, accounts: Image::default() }).expect("empty");
     let restore = RestoreStream { image: Image::of_stream(&source.stream(uid)), retention_min: Duration::ZERO };
-    let reason = "stream s needs feature level 15: upgrade all nodes".to_owned();
+    let reason = "stream s needs feature level 15: upgrade all nodes, then run `anabranch upgrade finish`".to_owned();
     assert_eq!(world.apply(restore), Err(RestoreError::Invalid { reason }));
 }

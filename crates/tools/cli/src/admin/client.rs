@@ -3,7 +3,7 @@
 mod http1;
 
 use crate::output::note;
-use anabranch_admin_api::{COMPARE_MAX, ErrorBody, GROUP_VERIFY, NodeStatus, ProbeResult};
+use anabranch_admin_api::{COMPARE_MAX, ErrorBody, GROUP_VERIFY, NodeStatus, ProbeResult, UPGRADE_FINISH};
 use anabranch_client::{Client, ClientConfig, Connection, ErrorKind};
 use anabranch_http::BACKUP_PATH;
 use anabranch_sigv4::sha256_hex;
@@ -232,6 +232,7 @@ fn timeout(path: &str) -> Duration {
     match path {
         GROUP_VERIFY => COMPARE_MAX + TIMEOUT,
         BACKUP_PATH => BACKUP_TIMEOUT,
+        UPGRADE_FINISH => 2 * TIMEOUT,
         _ => TIMEOUT,
     }
 }

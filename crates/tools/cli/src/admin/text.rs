@@ -3,7 +3,7 @@
 use crate::output::{self, cell};
 use anabranch_admin_api::{
     Comparison, GroupStatus, HotShard, HotShards, NodeEntry, NodeList, NodeState, NodeStatus, ReplicaEntry,
-    ReplicaState, StreamEntry,
+    ReplicaState, StreamEntry, UpgradeStatus,
 };
 use anabranch_catalog::NodeRoles;
 
@@ -23,11 +23,26 @@ pub(super) fn status_to_text(status: &NodeStatus) -> String {
     let (groups, streams) = (table(head, status.groups.iter().map(row)), streams_to_text(&status.streams));
     let repairs = status.repairs.iter().fold(String::new(), |text, repair| text + "repair: " + repair + "\n");
     let level = status.cluster_feature_level.map(|level| format!(", feature level {level}")).unwrap_or_default();
+    let upgrade = status.upgrade.as_ref().map(upgrade_to_text).unwrap_or_default();
     let (up, nodes) = (uptime(status.uptime_seconds), nodes_to_text(&status.nodes));
     format!(
         "cluster {cluster}{level}\nnode {node} is {state}, up {up}, version {version}\n\
-         {repairs}\n{nodes}\n{groups}{streams}"
+         {upgrade}{repairs}\n{nodes}\n{groups}{streams}"
     )
+}
+
+fn upgrade_to_text(upgrade: &UpgradeStatus) -> String {
+    let list = |nodes: &[u64]| nodes.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    let remaining = uptime(upgrade.remaining_seconds);
+    let state = if !upgrade.older_nodes.is_empty() {
+        format!("waits for nodes with an older build ({})", list(&upgrade.older_nodes))
+    } else if !upgrade.down_nodes.is_empty() {
+        format!("waits for nodes that do not respond ({}), and then for {remaining}", list(&upgrade.down_nodes))
+    } else {
+        format!("starts in {remaining}, or with `anabranch upgrade finish`")
+    };
+    let head = format!("upgrade: feature level {} {state}; until then you can roll back\n", upgrade.feature_level);
+    upgrade.warnings.iter().fold(head, |text, warning| text + "upgrade: " + warning + "\n")
 }
 
 /// A row for each of the first streams, and a sum of the others. Empty without streams.

@@ -5,16 +5,20 @@ use super::connection::Connection;
 use crate::call_deadline;
 use crate::error::NodeError;
 use crate::roles::metadata::{CreateStreamReply, MetadataNode};
+use crate::roles::upgrade::{UpgradeCall, UpgradeReport};
 use crate::wire::codec::{self, CodecError};
 use anabranch_proto::peer::v1::metadata_calls_client::MetadataCallsClient;
-use anabranch_proto::peer::v1::{CreateStreamRequest, DeleteStreamRequest, Empty, ProposeRequest};
+use anabranch_proto::peer::v1::{
+    CreateStreamRequest, DeleteStreamRequest, Empty, ProposeRequest, UpgradeReply, UpgradeRequest,
+};
 use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, RequestId, StreamName};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use std::future::Future;
 use std::num::NonZeroU32;
-use tonic::{Request, Response, Status};
+use std::time::Duration;
+use tonic::{Code, Request, Response, Status};
 
 /// Calls the metadata role of one node. A call without a reply fails with [`NodeError::NotLeader`] if it was certainly
 /// not sent, and with [`NodeError::Unknown`] otherwise.
@@ -29,6 +33,25 @@ type Client = MetadataCallsClient<Connection>;
 impl RemoteMetadata {
     pub(super) fn new(links: PeerLinks, node: NodeId) -> Self {
         RemoteMetadata { links, node }
+    }
+
+    /// Returns the node's part in an upgrade, or `None` if its build is too old to have this call.
+    pub fn upgrade(&self, call: UpgradeCall) -> BoxFuture<'_, Result<Option<UpgradeReport>, NodeError>> {
+        let message = UpgradeRequest { finish: call == UpgradeCall::Finish };
+        let send = |mut client: Client, request: Request<UpgradeRequest>| async move {
+            match client.upgrade(request).await {
+                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(UpgradeReply::default())),
+                reply => reply,
+            }
+        };
+        let read = |reply: UpgradeReply| {
+            let feature_level =
+                u16::try_from(reply.feature_level).map_err(|error| CodecError::invalid("feature level", error))?;
+            let wait = Duration::from_secs(reply.wait_seconds);
+            let waited = reply.waited_seconds.map(Duration::from_secs);
+            Ok(Ok((feature_level > 0).then_some(UpgradeReport { feature_level, wait, waited })))
+        };
+        self.call(message, send, read).boxed()
     }
 
     /// Makes one call and decodes its reply with `read`.

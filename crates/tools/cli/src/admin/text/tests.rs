@@ -43,6 +43,7 @@ fn status() -> NodeStatus {
         version: "0.2.0".to_owned(),
         cluster: "00ff".repeat(8),
         cluster_feature_level: Some(8),
+        upgrade: None,
         node: 1,
         ready: false,
         reasons: vec!["disk: nearly full".to_owned()],

@@ -1,0 +1,151 @@
+//! Finds the settings and policies that an older build would reject, and that therefore prevent a rollback.
+//!
+//! The tables list the keys that each release added. A key that they lack is new in this build, so add a row with each
+//! release. Variables need no check, because a build ignores those that it does not know.
+
+use super::NodeConfig;
+use super::typed_files::read_text;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use toml::{Table, Value};
+
+/// A feature level, a table, and the keys that it gained at that level. `*` is any key.
+type Keys = [(u16, &'static str, &'static str)];
+
+const CONFIGURATION_KEYS: &Keys = &[
+    (8, "", "data_dir listen tls_listen tls account limits call_limits calls_per_second quotas groups"),
+    (8, "", "drain_timeout_seconds credentials users_file log memory telemetry cluster encryption"),
+    (8, "tls", "certificate key client_authority"),
+    (8, "calls_per_second", "*"),
+    (8, "quotas", "shards consumers_per_stream on_demand_streams stream_mode_changes_per_day"),
+    (8, "quotas", "shard_count_updates_per_day shard_count_update_growth shard_count_update_shrinking"),
+    (8, "quotas", "shard_count_update_target"),
+    (8, "credentials", "access_key secret_key"),
+    (8, "log", "segment_bytes"),
+    (8, "memory", "budget_bytes memtable_bytes block_cache_bytes"),
+    (8, "telemetry", "log_filter log_format otlp_endpoint"),
+    (8, "cluster", "peer_listen advertise_peer zone secret_file bootstrap join node_id nodes"),
+    (8, "cluster.nodes", "id peer"),
+    (8, "encryption", "key_file"),
+    (11, "", "roles tls_names region credentials_file storage"),
+    (11, "log", "quota_bytes"),
+    (11, "storage", "bucket_bytes scrub_bytes_per_second"),
+    (11, "cluster", "name rejoin_when_removed tls election_timeout_ms snapshot_bytes_per_second"),
+    (11, "cluster", "replace_down_after_seconds"),
+    (11, "cluster.tls", "certificate key authority mode"),
+    (16, "", "console channels"),
+    (16, "calls_per_second", "CreateChannel DeleteChannel DescribeChannel ListChannels UpdateChannel"),
+    (16, "channels", "buckets endpoint region access_key secret_key instance_credentials"),
+    (17, "cluster", "upgrade_wait_seconds"),
+];
+
+const USERS_KEYS: &Keys = &[
+    (8, "", "users policies"),
+    (8, "users", "name policies keys"),
+    (8, "users.keys", "access_key secret_key"),
+    (8, "policies", "*"),
+    (16, "", "roles issuers session_keys"),
+    (16, "roles", "name policies trust_policy operator max_session_seconds"),
+    (16, "issuers", "issuer audiences jwks_file jwks_url ca_file bearer_token_file refresh_seconds"),
+];
+
+/// From this level, `cluster.nodes` accepts plain addresses, and a policy may start with a byte order mark.
+const LENIENT_VALUES_LEVEL: u16 = 11;
+
+/// The files that an older build would read after a rollback.
+#[derive(Clone)]
+pub(crate) struct SettingFiles {
+    configuration: Option<PathBuf>,
+    users: Option<PathBuf>,
+}
+
+impl SettingFiles {
+    pub fn of(config: &NodeConfig) -> Self {
+        SettingFiles { configuration: config.file.clone(), users: config.users_file.clone() }
+    }
+
+    /// Reads the files, and describes what a build of `level` rejects. The sentences contain no value, because
+    /// `/status` shows them without authentication.
+    pub fn rollback_warnings(&self, level: u16) -> Vec<String> {
+        let files = [("configuration", &self.configuration, CONFIGURATION_KEYS), ("users", &self.users, USERS_KEYS)];
+        let mut warnings = Vec::new();
+        for (name, path, keys) in files {
+            let Some(file) = path.as_deref().and_then(read) else { continue };
+            warnings.extend(rejected(&file, keys, level).iter().map(|setting| {
+                format!("the older build rejects {setting} in the {name} file: remove it before a rollback")
+            }));
+        }
+        warnings
+    }
+}
+
+/// A pipe, as from `--config <(command)`, could block forever.
+fn read(path: &Path) -> Option<Table> {
+    path.is_file().then(|| toml::from_str(&read_text(path).ok()?).ok())?
+}
+
+fn rejected(file: &Table, keys: &Keys, level: u16) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    let mut tables = vec![(String::new(), file)];
+    while let Some((parent, table)) = tables.pop() {
+        for (name, value) in table {
+            let path = if parent.is_empty() { name.clone() } else { format!("{parent}.{name}") };
+            let added = level_of(keys, &parent, name).or_else(|| level_of(keys, &parent, "*"));
+            if added.is_none_or(|added| added > level) {
+                found.insert(format!("the key {}", path.escape_debug()));
+                continue;
+            }
+            for item in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+                tables.extend(item.as_table().map(|inner| (path.clone(), inner)));
+                found.extend(rejected_value(&path, item, level).map(str::to_owned));
+            }
+        }
+    }
+    found
+}
+
+fn level_of(keys: &Keys, table: &str, name: &str) -> Option<u16> {
+    let row = keys.iter().find(|(_, parent, names)| *parent == table && names.split(' ').any(|known| known == name));
+    row.map(|(level, ..)| *level)
+}
+
+/// Describes a value that a build of `level` rejects, although it knows the key.
+fn rejected_value(path: &str, value: &Value, level: u16) -> Option<&'static str> {
+    let text = value.as_str().filter(|_| level < LENIENT_VALUES_LEVEL)?;
+    if path == "cluster.nodes" {
+        return Some("an entry of cluster.nodes without an id");
+    }
+    (path.starts_with("policies.") && text.starts_with('\u{feff}')).then_some("a policy's byte order mark")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(text: &str, keys: &Keys, level: u16) -> Vec<String> {
+        rejected(&toml::from_str(text).expect("TOML"), keys, level).into_iter().collect()
+    }
+
+    #[test]
+    fn each_release_rejects_the_settings_that_came_after_it() {
+        let text = "console = true\n[cluster]\nzone = 'a'\nnodes = ['a:1']\nupgrade_wait_seconds = 1";
+        let all =
+            ["an entry of cluster.nodes without an id", "the key cluster.upgrade_wait_seconds", "the key console"];
+        assert_eq!(check(text, CONFIGURATION_KEYS, 8), all);
+        assert_eq!(check(text, CONFIGURATION_KEYS, 11), all[1..]);
+        assert_eq!(check(text, CONFIGURATION_KEYS, 16), all[1..2]);
+        assert!(check(text, CONFIGURATION_KEYS, 17).is_empty());
+    }
+
+    #[test]
+    fn a_key_that_no_release_lists_is_new() {
+        assert_eq!(check("[[users]]\nname = 'a'\nteam = 'b'", USERS_KEYS, 16), ["the key users.team"]);
+    }
+
+    #[test]
+    fn policies_and_roles_are_reported_without_their_names() {
+        let text = "policies.private = '\u{feff}{}'\n[[roles]]\nname = 'private'\ntrust_policy = '{}'";
+        assert_eq!(check(text, USERS_KEYS, 8), ["a policy's byte order mark", "the key roles"]);
+        assert!(check(text, USERS_KEYS, 16).is_empty());
+    }
+}

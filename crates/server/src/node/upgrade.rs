@@ -1,0 +1,177 @@
+//! Keeps the cluster at its feature level after an upgrade, so that the older build can return (ADR 0027).
+//!
+//! The catalog raises its level to the lowest that the nodes announce. An upgraded node therefore announces the
+//! cluster's level, until the wait ends or an operator finishes the upgrade. Each node announces only for itself.
+
+mod builds;
+mod wait;
+
+use super::error::StartError;
+use super::join;
+use super::peers::PeerNet;
+use crate::config::{NodeConfig, SettingFiles};
+use crate::data_dir::{DataDir, Identity};
+use crate::listeners::Bound;
+use crate::operations::OperationError;
+use anabranch_admin_api::UpgradeStatus;
+use anabranch_catalog::{Node, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL, UpdateNode, Zone};
+use anabranch_cluster::{
+    MetadataNode, MetadataRouter, NodeError, PeerLinks, Role, UpgradeCall, UpgradeNode, UpgradeReport, ViewWatch,
+    propose,
+};
+use anabranch_metadata::{NotAMember, announce};
+use anabranch_runtime::Env;
+use builds::Builds;
+use futures::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::Duration;
+pub(super) use wait::Wait;
+
+/// How long a node may take to respond, including its announcement.
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// This node's part in an upgrade.
+pub(super) struct Upgrade {
+    /// Announces the level of this build.
+    update: UpdateNode,
+    wait: Wait,
+    files: SettingFiles,
+    view: ViewWatch,
+    metadata: MetadataRouter,
+    links: PeerLinks,
+    env: Env,
+    /// The newest reports.
+    builds: Mutex<Builds>,
+    warnings: Mutex<Vec<String>>,
+}
+
+impl Upgrade {
+    pub fn new(
+        config: &NodeConfig,
+        (directory, bound): (&DataDir, Bound),
+        wait: Wait,
+        (metadata, view): (&MetadataRouter, &ViewWatch),
+        net: &PeerNet,
+        env: &Env,
+    ) -> Result<Arc<Self>, StartError> {
+        let Identity { node, incarnation, .. } = *directory.identity();
+        let addresses = join::addresses(config, bound)?;
+        let own = wait.report(config.feature_level);
+        let reports = view.load().map.nodes().map(|known| (known.id, (known.id == node).then_some(own))).collect();
+        Ok(Arc::new(Upgrade {
+            update: UpdateNode { node, incarnation, addresses, feature_level: config.feature_level },
+            wait,
+            files: SettingFiles::of(config),
+            view: view.clone(),
+            metadata: metadata.clone(),
+            links: net.links.clone(),
+            env: env.clone(),
+            builds: Mutex::new(Builds(reports)),
+            warnings: Mutex::default(),
+        }))
+    }
+
+    /// Records this node in the catalog, and then starts the wait.
+    ///
+    /// # Errors
+    /// [`NotAMember`] if the catalog rejects the node.
+    pub async fn announce(self: Arc<Self>, zone: Zone, served: Role<dyn UpgradeNode>) -> Result<(), NotAMember> {
+        let build = self.update.feature_level;
+        let mut update = self.update.clone();
+        if !self.wait.length.is_zero() {
+            update.feature_level = build.min(self.view.load().feature_level);
+        }
+        while let Err(rejection) = announce(&self.metadata, update.clone(), zone.clone(), &self.env).await {
+            // The view was stale. Each attempt has a higher level, up to the build's.
+            let cluster = rejection.cluster_level().filter(|_| update.feature_level < build).ok_or(rejection)?;
+            update.feature_level = build.min(cluster);
+        }
+        // The announcement above would undo an earlier request to finish.
+        served.started(Arc::clone(&self) as _);
+        self.start_waiting();
+        Ok(())
+    }
+
+    fn is_pending(&self) -> bool {
+        self.view.load().feature_level < self.update.feature_level
+    }
+
+    pub fn status(&self) -> Option<UpgradeStatus> {
+        let builds = self.builds.lock();
+        self.is_pending().then(|| UpgradeStatus {
+            feature_level: builds.target(),
+            remaining_seconds: builds.remaining().as_secs(),
+            older_nodes: builds.older(),
+            down_nodes: builds.down(),
+            warnings: self.warnings.lock().clone(),
+        })
+    }
+
+    /// The level of the build of `node`. The catalog has a lower one during the wait.
+    pub fn build_level(&self, node: &Node) -> u16 {
+        let report = self.builds.lock().0.get(&node.id).copied().flatten().filter(|_| self.is_pending());
+        report.map_or(node.feature_level, |report| report.feature_level)
+    }
+
+    /// Lets every node announce its build, and returns the cluster's level. The level rises with the last
+    /// announcement, so an attempt that ends before it leaves a rollback possible.
+    pub async fn finish(&self) -> Result<u16, OperationError> {
+        let builds = self.call_all(UpgradeCall::Report).await;
+        let target = builds.target();
+        if self.view.load().feature_level >= target {
+            return Ok(self.view.load().feature_level);
+        }
+        if let Some(node) = builds.older().first() {
+            return Err(OperationError::Rejected(format!("node {node} runs an older build: {UPGRADE_ADVICE}")));
+        }
+        if let Some(node) = builds.down().first() {
+            return Err(OperationError::Rejected(format!(
+                "node {node} does not respond, so its build is unknown: start it, or decommission it and wait until \
+                 `anabranch node ls` no longer lists it"
+            )));
+        }
+        self.call_all(UpgradeCall::Finish).await;
+        if self.view.wait_within(CALL_TIMEOUT, |view| view.feature_level >= target).await.is_none() {
+            let reason = "not every node has confirmed the upgrade: see `anabranch health`, and run the command again";
+            return Err(OperationError::Unavailable(reason.to_owned()));
+        }
+        // Repeating the call updates each node's view, so that all accept new features when the command returns.
+        self.call_all(UpgradeCall::Finish).await;
+        Ok(target)
+    }
+
+    async fn call_all(&self, call: UpgradeCall) -> Builds {
+        let view = self.view.load();
+        let calls: Vec<_> = view.map.nodes().map(|node| self.call(node, call)).collect();
+        let reports = join_all(calls).await;
+        Builds(view.map.nodes().map(|node| node.id).zip(reports).collect())
+    }
+
+    async fn call(&self, node: &Node, call: UpgradeCall) -> Option<UpgradeReport> {
+        let response = async {
+            if node.id == self.update.node {
+                return self.upgrade(call).await;
+            }
+            // A build without the call announces its own level at each start.
+            let feature_level = node.feature_level.min(UPGRADE_WAIT_LEVEL - 1);
+            let older = UpgradeReport { feature_level, wait: Duration::ZERO, waited: Some(Duration::ZERO) };
+            Ok(self.links.metadata(node.id).upgrade(call).await?.unwrap_or(older))
+        };
+        let report = tokio::time::timeout(CALL_TIMEOUT, response).await.ok()?;
+        report.inspect_err(|error| tracing::debug!(node = %node.id, ?call, %error, "an upgrade call failed")).ok()
+    }
+}
+
+impl UpgradeNode for Upgrade {
+    fn upgrade(&self, call: UpgradeCall) -> BoxFuture<'_, Result<UpgradeReport, NodeError>> {
+        Box::pin(async move {
+            if call == UpgradeCall::Finish && self.is_pending() {
+                let outcome = propose(&self.metadata, &self.update).await?;
+                outcome.map_err(|rejection| NodeError::Unavailable { reason: rejection.to_string() })?;
+                self.metadata.version().await?;
+            }
+            Ok(self.wait.report(self.update.feature_level))
+        })
+    }
+}
