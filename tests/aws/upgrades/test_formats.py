@@ -7,6 +7,7 @@ from pathlib import Path
 import boto3
 import clients
 import grpc_stubs
+import pytest
 import reading
 import servers
 import upgrading
@@ -138,6 +139,21 @@ def a_directory_of_feature_level_17_keeps_the_finish_of_its_upgrade(make_cluster
     servers.start(cluster, [member])
     assert upgrading.cluster_level(member) == 17
     assert clients.kinesis(member.api).list_streams()["StreamNames"] == ["flushed", "logged"]
+
+
+@pytest.mark.parametrize("level", [8, 11])
+def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
+    cluster = make_cluster(groups=1)
+    [member] = upgrading.configure(cluster, 1)
+    _unpack(level, tmp_path).rename(member.data)
+    servers.start(cluster, [member])
+    for stream in ("orders", "other"):
+        _put_part(member, stream, "waiting")
+    _check_records(member, ["flushed", "logged", "waiting"])
+    assert upgrading.cluster_level(member) == level
+    upgrading.operator(member).output("upgrade", "finish")
+    assert upgrading.cluster_level(member) > level
+    _check_records(member, ["flushed", "logged", "waiting"])
 
 
 def _put_part(node, stream, part):
