@@ -22,7 +22,7 @@ from projects import EXAMPLES, RUN_SECONDS_MAX, Project
 GO = Project("grpc-go", tools=("go",), builds=(), program="", example="")
 STREAM = "app-orders"
 # The `commands` fixture writes to the folder of the Go project.
-pytestmark = pytest.mark.xdist_group("grpc")
+pytestmark = [pytest.mark.xdist_group("grpc")]
 
 
 @pytest.fixture(scope="module", params=["python", "go"])
