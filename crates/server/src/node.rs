@@ -22,6 +22,7 @@ mod roles;
 mod second_cluster;
 mod streams;
 mod upgrade;
+mod vitals;
 
 pub use error::StartError;
 pub use frontends::Listeners;
@@ -55,6 +56,7 @@ use roles::Roles;
 use std::sync::Arc;
 use std::time::Duration;
 use upgrade::{Upgrade, Wait};
+use vitals::VitalsWatch;
 
 /// How long a stopping node waits for leadership transfers.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -160,7 +162,7 @@ impl Node {
         let metadata = Metadata::new(group, view.clone(), self.writable.clone(), work.clone());
         let metadata =
             metadata.with_shards_max(config.quotas.shards).with_replace_down_after(config.replace_down_after);
-        let metadata = &*self.metadata.insert(metadata);
+        let metadata = &*self.metadata.insert(metadata.with_vitals(Arc::clone(&net.options.vitals)));
         disk_watch::start(&work, directory.path(), log, &self.writable);
         bootstrap_founder(config, &identity, metadata, bound).await?;
         join::advertise_addresses(config, &identity, bound, &view, &net.options, &work)?;
@@ -194,6 +196,7 @@ impl Node {
         frontends.set_operations(roles.operations(metadata, &upgrade, &work));
         let metadata = metadata.clone();
         let reporter = Reporter { identity, bound, metadata, storage, router, health, down, repairs, upgrade, env };
+        VitalsWatch::start(&reporter, log, &memory.requests);
         let kms = keys::open(config, directory, &view.load(), &work);
         let gateway = gateway(config, view, &roles, (memory, Arc::clone(&kms), metrics), &work);
         frontends.serve_calls((gateway, kms), (config, &roles), reporter, &work);
