@@ -328,8 +328,9 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                 voters.retain(|voter| *voter != slow);
             }
             let queries: FuturesUnordered<_> = voters.iter().map(|voter| self.nodes.leader_at(*voter, group)).collect();
+            let env = self.env.clone();
             let leader = async move {
-                let responses: Vec<_> = queries.take_until(tokio::time::sleep(INQUIRY_TIME)).collect().await;
+                let responses: Vec<_> = queries.take_until(env.sleep(INQUIRY_TIME)).collect().await;
                 responses.into_iter().flatten().max().map(|(_, leader)| leader)
             };
             Inquiry { begun: now, leader: leader.boxed().shared() }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep_until};
 
 /// A stream that fails once the other end has neither sent bytes nor freed space for too long.
 pub(super) struct Watched<S> {
@@ -24,7 +24,7 @@ pub(super) struct Watched<S> {
 
 impl<S> Watched<S> {
     pub fn new(stream: S, silence_max: Duration) -> Self {
-        let timer = Box::pin(sleep(silence_max));
+        let timer = Box::pin(sleep_until(Instant::now() + silence_max));
         Watched { stream, silence_max, alive_at: Instant::now(), timer, is_blocked: false, received: Arc::default() }
     }
 
@@ -97,9 +97,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
 }
 
 #[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "time is paused, so a sleep only advances it")]
 mod tests {
     use super::*;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+    use tokio::time::sleep;
 
     const SILENCE_MAX: Duration = Duration::from_secs(4);
 

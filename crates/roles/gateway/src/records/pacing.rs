@@ -160,6 +160,7 @@ impl Drop for Slot {
 }
 
 #[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "time is paused, so a sleep only advances it")]
 mod tests {
     use super::*;
     use futures::future::join_all;

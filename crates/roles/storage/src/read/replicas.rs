@@ -4,7 +4,7 @@
 //! corrupt only if every voter has found them so. A voter that is silent or lags may still have a good copy.
 
 use crate::hosted_group::HostedGroup;
-use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
+use anabranch_cluster::{NodeError, ReadReply, ReadRequest, call_within};
 use anabranch_types::Timestamp;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -36,7 +36,7 @@ pub(super) async fn or_other_copy(
     let others = status.voters.iter().filter(|voter| **voter != status.replica);
     let reads = others.map(|voter| {
         let node = status.node_of(*voter).zip(router.as_ref()).and_then(|(node, router)| router.node(node));
-        async move { (voter, async { tokio::time::timeout(TIMEOUT, node?.read_replica(request)).await.ok() }.await) }
+        async move { (voter, async { call_within(&host.env, TIMEOUT, node?.read_replica(request)).await }.await) }
     });
     let mut reads: FuturesUnordered<_> = reads.collect();
     while let Some((voter, result)) = reads.next().await {

@@ -126,11 +126,11 @@ impl Nodes<Numbered> for Remote {
 async fn a_slow_write_is_sent_again_only_when_the_voters_stop_following_its_node() {
     let cases = [(Some(1), 1, Attempt::First, 30), (Some(3), 3, Attempt::Retry, 5), (None, 2, Attempt::Retry, 5)];
     for (later, served_by, attempt, seconds) in cases {
-        let env = Env::simulated(Timestamp::EPOCH, 1);
+        let env = &Env::simulated(Timestamp::EPOCH, 1);
         let calls = LeaderCalls::new(Remote { env: env.clone(), later }, env.clone());
         let call = calls.call_write(GROUP, Duration::from_secs(10), 10 << 20, |node, attempt| async move {
             if node.0 == 1 {
-                tokio::time::sleep(Duration::from_secs(30)).await;
+                env.sleep(Duration::from_secs(30)).await;
             }
             Ok((node.0, attempt))
         });
