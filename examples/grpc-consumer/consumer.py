@@ -1,6 +1,7 @@
 """A worker of a consumer group: `python consumer.py ADDRESS,... STREAM GROUP WORKER`. See docs/guides/grpc.md."""
 
 import base64
+import contextlib
 import itertools
 import os
 import sys
@@ -83,4 +84,5 @@ def main(addresses: str, stream: str, group: str, worker: str) -> None:
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    with contextlib.suppress(KeyboardInterrupt):
+        main(*sys.argv[1:])

@@ -90,7 +90,7 @@ class Producer:
                 for failed in response.failed:
                     message = f"line {failed.number}: {failed.error.code}: {failed.error.message}"
                     if failed.error.code not in RETRIED_CODES:
-                        sys.exit(message)
+                        sys.exit(f"{message} (later lines of its batch may be stored)")
                     cause = cause or message
         except grpc.RpcError as error:
             cause = describe(error)

@@ -157,7 +157,7 @@ func (p *producer) attempt(records []*pb.ProduceRecord, stored map[uint64]bool) 
 		for _, failed := range response.Failed {
 			err := fmt.Errorf("line %d: %s: %s", failed.Number, failed.Error.Code, failed.Error.Message)
 			if !slices.Contains(retriedCodes, failed.Error.Code) {
-				return err
+				return fmt.Errorf("%w (later lines of its batch may be stored)", err)
 			}
 			cause = cmp.Or(cause, fmt.Errorf("%w: %w", errTemporary, err))
 		}

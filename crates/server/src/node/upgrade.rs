@@ -141,6 +141,21 @@ impl Upgrade {
         Ok(target)
     }
 
+    fn has_announced_build(&self) -> bool {
+        let view = self.view.load();
+        view.map.node(self.update.node).is_some_and(|node| node.feature_level > view.feature_level)
+    }
+
+    /// Announces the cluster's level again after a finish that failed halfway. Otherwise the removal of the node that
+    /// missed it would raise the level. The catalog rejects this if the level has risen meanwhile.
+    async fn withdraw(&self) {
+        let update = UpdateNode { feature_level: self.view.load().feature_level, ..self.update.clone() };
+        match propose(&self.metadata, &update).await {
+            Ok(Ok(_)) => tracing::info!("not every node has confirmed the upgrade, so its wait continues"),
+            outcome => tracing::debug!(?outcome, "cannot withdraw the announcement of this build"),
+        }
+    }
+
     async fn call_all(&self, call: UpgradeCall) -> Builds {
         let view = self.view.load();
         let calls: Vec<_> = view.map.nodes().map(|node| self.call(node, call)).collect();

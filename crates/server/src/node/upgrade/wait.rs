@@ -1,6 +1,6 @@
 //! Counts the uptime of an upgrade, and finishes the upgrade when it is due.
 
-use super::Upgrade;
+use super::{CALL_TIMEOUT, Upgrade};
 use crate::config::NodeConfig;
 use crate::data_dir::{DataDir, WaitFile};
 use anabranch_cluster::{UpgradeCall, UpgradeNode, UpgradeReport};
@@ -74,6 +74,7 @@ impl Upgrade {
         }
         let mut counted_at = self.env.clock.monotonic();
         let mut saved = Duration::ZERO;
+        let mut announced_at = None;
         while self.is_pending() {
             self.check_settings().await;
             let builds = self.call_all(UpgradeCall::Report).await;
@@ -89,6 +90,11 @@ impl Upgrade {
             }
             if is_due && let Err(error) = self.upgrade(UpgradeCall::Finish).await {
                 tracing::info!(%error, "cannot finish the upgrade yet; will retry");
+            }
+            let is_early = !is_due && !self.wait.length.is_zero() && self.has_announced_build();
+            announced_at = is_early.then(|| announced_at.unwrap_or(now));
+            if announced_at.is_some_and(|since| now >= since + CALL_TIMEOUT) {
+                self.withdraw().await;
             }
             self.env.sleep(INTERVAL).await;
         }
