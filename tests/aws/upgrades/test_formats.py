@@ -7,7 +7,10 @@ from pathlib import Path
 import boto3
 import clients
 import grpc_stubs
+import pytest
 import reading
+import servers
+import upgrading
 from channels.archive import Store, wait_for_delivery
 from cluster import wait_until
 from data_commands import Commands
@@ -126,6 +129,31 @@ def a_directory_of_feature_level_16_keeps_its_distribution_its_queue_and_its_cha
     assert [queue["counts"][state] for state in ("visible", "in_flight", "dead_letters")] == [1, 1, 1]
     [record] = client.receive_queue_records(QueueARN=queue["arn"])["QueueRecords"]
     assert record["Data"] == b'{"n":4}' and "PartitionKey" not in record
+
+
+def a_directory_of_feature_level_17_keeps_the_finish_of_its_upgrade(make_cluster, tmp_path):
+    """The stream `flushed` is from level 16. The finish and the stream `logged` are only in the log."""
+    cluster = make_cluster(groups=1)
+    [member] = upgrading.configure(cluster, 1)
+    _unpack(17, tmp_path).rename(member.data)
+    servers.start(cluster, [member])
+    assert upgrading.cluster_level(member) == 17
+    assert clients.kinesis(member.api).list_streams()["StreamNames"] == ["flushed", "logged"]
+
+
+@pytest.mark.parametrize("level", [8, 11])
+def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
+    cluster = make_cluster(groups=1)
+    [member] = upgrading.configure(cluster, 1)
+    _unpack(level, tmp_path).rename(member.data)
+    servers.start(cluster, [member])
+    for stream in ("orders", "other"):
+        _put_part(member, stream, "waiting")
+    _check_records(member, ["flushed", "logged", "waiting"])
+    assert upgrading.cluster_level(member) == level
+    upgrading.operator(member).output("upgrade", "finish")
+    assert upgrading.cluster_level(member) > level
+    _check_records(member, ["flushed", "logged", "waiting"])
 
 
 def _put_part(node, stream, part):
