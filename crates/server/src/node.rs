@@ -119,11 +119,13 @@ impl Node {
         let epochs = Epochs::open(Arc::clone(&self.env.fs), directory.path(), directory.identity().incarnation)?;
         self.transport.set_epochs(Arc::clone(&epochs));
         // Several steps wait for the cluster, which a restored node cannot reach.
-        tokio::select! {
+        let bound = tokio::select! {
             biased;
-            error = epochs.restored() => Err(error.into()),
-            started = self.start_components(config, directory, listeners) => started,
-        }
+            error = epochs.restored() => return Err(error.into()),
+            started = self.start_components(config, directory, listeners) => started?,
+        };
+        self.health.enter(Phase::Serving);
+        Ok(bound)
     }
 
     async fn start_components(
@@ -201,7 +203,6 @@ impl Node {
         let gateway = gateway(config, view, &roles, (memory, Arc::clone(&kms), metrics), &work);
         frontends.serve_calls((gateway, kms), (config, &roles), reporter, &work);
         membership_watch::check_secret_at_start(net, &roles.metadata, &self.health).await;
-        self.health.enter(Phase::Serving);
         Ok(bound)
     }
 
