@@ -47,6 +47,20 @@ pub enum PutOutcome {
     NotStored,
 }
 
+/// The data bytes of records, by outcome.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct PutBytes {
+    pub stored: u64,
+    pub unknown: u64,
+    pub rejected: u64,
+}
+
+impl PutBytes {
+    pub fn is_all_stored(&self) -> bool {
+        self.unknown == 0 && self.rejected == 0
+    }
+}
+
 /// The stream whose records are checked.
 pub fn stream() -> StreamSelector {
     StreamSelector::by_name(stream_name())
@@ -108,6 +122,17 @@ impl World {
     /// Puts one record per key in a single request. Returns whether all were acknowledged. `hash_key` overrides
     /// routing.
     pub async fn put(&self, rng: &mut StdRng, producer: usize, keys: Vec<String>, hash_key: Option<HashKey>) -> bool {
+        self.put_and_count(rng, producer, keys, hash_key).await.is_all_stored()
+    }
+
+    /// Like [`World::put`], but returns the bytes of each outcome.
+    pub async fn put_and_count(
+        &self,
+        rng: &mut StdRng,
+        producer: usize,
+        keys: Vec<String>,
+        hash_key: Option<HashKey>,
+    ) -> PutBytes {
         let request = RequestId(rng.random());
         let records: Vec<Record> = keys.into_iter().map(|key| self.begin_put(rng, producer, key)).collect();
         let entries: Vec<PutEntry> = records.iter().map(|record| entry(record, hash_key)).collect();
@@ -117,15 +142,19 @@ impl World {
         });
         let outcomes = outcomes(put.await, records.len());
         tracing::debug!(producer, count = records.len(), outcomes = %summary(&outcomes), "put");
-        let all_stored = outcomes.iter().all(|outcome| matches!(outcome, PutOutcome::Stored { .. }));
-        for (Record { op, .. }, outcome) in records.into_iter().zip(outcomes) {
-            self.history.record(match outcome {
-                PutOutcome::Stored { shard, sequence } => Event::Stored { op, shard: shard.0, sequence },
-                PutOutcome::Unknown => Event::Unknown { op },
-                PutOutcome::NotStored => Event::Refused { op },
-            });
+        let mut bytes = PutBytes::default();
+        for (Record { op, text, .. }, outcome) in records.into_iter().zip(outcomes) {
+            let (count, event) = match outcome {
+                PutOutcome::Stored { shard, sequence } => {
+                    (&mut bytes.stored, Event::Stored { op, shard: shard.0, sequence })
+                }
+                PutOutcome::Unknown => (&mut bytes.unknown, Event::Unknown { op }),
+                PutOutcome::NotStored => (&mut bytes.rejected, Event::Refused { op }),
+            };
+            *count += text.len() as u64;
+            self.history.record(event);
         }
-        all_stored
+        bytes
     }
 
     /// Creates a record, and adds the start of its put to the history.

@@ -1,12 +1,13 @@
 //! The simulated cluster: its hosts and network, and the injection of faults.
 
+use crate::bandwidth::Bandwidth;
 use crate::client::World;
 use crate::client_port::ClientPort;
 use crate::directory::Directory;
 use crate::disk::{CrashKind, SimulatedDisk};
 use crate::faults::{Fault, Kind};
 use crate::history::History;
-use crate::network::{CLIENTS, host};
+use crate::network::{CLIENTS, SimulatedNetwork, host};
 use crate::node::SimulatedNode;
 use crate::observe::{self, Observations};
 use crate::operator::DesiredStates;
@@ -85,7 +86,9 @@ impl Cluster {
     /// Sets up the initial nodes and the clients. Nothing runs until the first step.
     pub fn new(plan: &Arc<Plan>, trace: Trace, history: Option<Box<dyn Write + Send>>) -> Self {
         let mut sim = simulation(plan);
-        let nodes: Vec<SimulatedNode> = (1..=plan.nodes + plan.joiners).map(|number| node(number, plan)).collect();
+        let network = SimulatedNetwork(plan.link_bytes_per_second.map(Bandwidth::new));
+        let nodes: Vec<SimulatedNode> =
+            (1..=plan.nodes + plan.joiners).map(|number| node(number, plan, &network)).collect();
         nodes[..plan.nodes].iter().for_each(|node| run_on(&mut sim, node));
         let (phase, phases) = watch::channel(Phase::Growing);
         let (history, progress) = (History::new(history), Arc::<Mutex<Progress>>::default());
@@ -283,7 +286,7 @@ impl Cluster {
             Kind::CutOff { node, .. } => self.sim.repair(host(*node), CLIENTS),
             Kind::Slow { one, other, .. } => {
                 let usual = self.plan.latency_max;
-                self.sim.set_link_latency(host(*one), host(*other), Duration::from_millis(1));
+                self.sim.set_link_latency(host(*one), host(*other), self.plan.latency_min);
                 self.sim.set_link_max_message_latency(host(*one), host(*other), usual);
             }
         }
@@ -405,7 +408,7 @@ fn simulation(plan: &Plan) -> Sim<'static> {
         .epoch(SystemTime::UNIX_EPOCH + Duration::from_millis(START.as_millis()))
         .simulation_duration(Duration::from_secs(24 * 3600))
         .tick_duration(plan.tick)
-        .min_message_latency(Duration::from_millis(1))
+        .min_message_latency(plan.latency_min)
         .max_message_latency(plan.latency_max)
         .repair_rate(0.5)
         .tcp_capacity(4096)
@@ -423,13 +426,14 @@ fn run_on(sim: &mut Sim<'static>, node: &SimulatedNode) {
     });
 }
 
-fn node(number: usize, plan: &Arc<Plan>) -> SimulatedNode {
+fn node(number: usize, plan: &Arc<Plan>, network: &SimulatedNetwork) -> SimulatedNode {
     let disk = SimulatedDisk::new(plan.seed_for(&format!("disk of node {number}")));
     SimulatedNode {
         number,
         plan: Arc::clone(plan),
         directory: Directory::new(disk),
         port: ClientPort::new(number),
+        network: network.clone(),
         serving: Arc::default(),
         faults: Arc::default(),
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of each path, and the parts of the line that it logs.
-const PATHS: [(&str, &[&str]); 12] = [
+const PATHS: [(&str, &[&str]); 13] = [
     ("catch-ups from a log that was kept", &["a lagging voter caught up from the log"]),
     ("snapshots that reused data", &["reusing data that this replica has"]),
     ("replicas that corruption stopped", &["a corrupt replica has stopped"]),
@@ -20,6 +20,7 @@ const PATHS: [(&str, &[&str]); 12] = [
     ("receives with redeliveries", &["received records again", "dead_letters=false"]),
     ("receives of dead letters", &["received records again", "dead_letters=true"]),
     ("restores of dead letters", &["restored dead letters"]),
+    ("catch-ups over a full link", &["a node has caught up over a slow link"]),
 ];
 
 /// How often each path ran.

@@ -9,6 +9,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command-line program")]
 
 mod args;
+mod bandwidth;
 mod client;
 mod client_port;
 mod cluster;
@@ -19,7 +20,9 @@ mod directory;
 mod disk;
 mod entropy;
 mod faults;
+mod full_links;
 mod history;
+mod load;
 mod network;
 mod node;
 mod observe;

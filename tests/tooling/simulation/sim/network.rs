@@ -1,5 +1,6 @@
 //! Implements the peer transport on turmoil's network.
 
+use crate::bandwidth::Bandwidth;
 use anabranch_cluster::{PeerListener, PeerNetwork, PeerStream};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -23,9 +24,18 @@ pub fn peer_address(node: usize) -> String {
     format!("{}:{PEER_PORT}", host(node))
 }
 
-/// turmoil's network.
-#[derive(Debug, Clone, Copy)]
-pub struct SimulatedNetwork;
+/// turmoil's network, with a bandwidth in some runs.
+#[derive(Debug, Clone)]
+pub struct SimulatedNetwork(pub Option<Bandwidth>);
+
+impl SimulatedNetwork {
+    fn carry(&self, stream: TcpStream) -> io::Result<Box<dyn PeerStream>> {
+        match &self.0 {
+            Some(bandwidth) => bandwidth.limit(stream),
+            None => Ok(Box::new(stream)),
+        }
+    }
+}
 
 impl PeerNetwork for SimulatedNetwork {
     fn resolve(&self, address: String) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
@@ -39,17 +49,27 @@ impl PeerNetwork for SimulatedNetwork {
     }
 
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn PeerStream>>> {
-        async move { Ok(Box::new(TcpStream::connect(to).await?) as Box<dyn PeerStream>) }.boxed()
+        let network = self.clone();
+        async move { network.carry(TcpStream::connect(to).await?) }.boxed()
+    }
+
+    /// Checksums add buffering, which matters on a limited link.
+    fn needs_checksums(&self) -> bool {
+        self.0.is_some()
     }
 }
 
 /// Accepts connections of other nodes.
-pub struct SimulatedListener(pub TcpListener);
+pub struct SimulatedListener {
+    pub listener: TcpListener,
+    pub network: SimulatedNetwork,
+}
 
 impl PeerListener for SimulatedListener {
-    type Stream = TcpStream;
+    type Stream = Box<dyn PeerStream>;
 
-    async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
-        self.0.accept().await
+    async fn accept(&mut self) -> io::Result<(Self::Stream, SocketAddr)> {
+        let (stream, origin) = self.listener.accept().await?;
+        Ok((self.network.carry(stream)?, origin))
     }
 }

@@ -34,7 +34,6 @@ use turmoil::net::TcpListener;
 
 /// The data groups at bootstrap. More are created as nodes join.
 const FIRST_GROUPS: u32 = 1;
-const SEGMENT_BYTES: u64 = 256 << 10;
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The master key file, in the run's directory.
@@ -65,6 +64,7 @@ pub struct SimulatedNode {
     pub plan: Arc<Plan>,
     pub directory: Directory,
     pub port: ClientPort,
+    pub network: SimulatedNetwork,
     /// The components of the running process, if it is serving.
     pub serving: Arc<Mutex<Option<Arc<Serving>>>>,
     pub faults: Arc<Mutex<NodeFaults>>,
@@ -288,7 +288,7 @@ impl SimulatedNode {
     fn peer_options(&self) -> anyhow::Result<PeerOptions> {
         let secret = Some(SharedSecret::new(b"known to every simulated node")?);
         let listens_at = peer_address(self.number);
-        Ok(PeerOptions { secret, listens_at, network: Arc::new(SimulatedNetwork), ..PeerOptions::default() })
+        Ok(PeerOptions { secret, listens_at, network: Arc::new(self.network.clone()), ..PeerOptions::default() })
     }
 
     /// The directory on the current disk.
@@ -298,9 +298,9 @@ impl SimulatedNode {
 
     fn open_log(&self, env: &Env) -> anyhow::Result<Walog> {
         let options = Options {
-            segment_bytes: SEGMENT_BYTES,
-            entry_bytes_max: SEGMENT_BYTES / 2,
-            batch_bytes_max: SEGMENT_BYTES / 4,
+            segment_bytes: self.plan.segment_bytes,
+            entry_bytes_max: self.plan.segment_bytes / 2,
+            batch_bytes_max: self.plan.segment_bytes / 4,
             quota_bytes: 1 << 30,
             lag_bytes_max: self.plan.lag_bytes_max,
             salt: env.random.u64(),
@@ -371,7 +371,8 @@ impl SimulatedNode {
         let served = PeerServices::default();
         let epochs = Some(Epochs::open(Arc::clone(&env.fs), &self.dir(), incarnation)?);
         let options = PeerOptions { epochs, ..self.peer_options()? };
-        let listener = SimulatedListener(TcpListener::bind(("0.0.0.0", PEER_PORT)).await?);
+        let listener = TcpListener::bind(("0.0.0.0", PEER_PORT)).await?;
+        let listener = SimulatedListener { listener, network: self.network.clone() };
         let server = PeerServer::new(this, served.clone(), Arc::clone(&peers), options.clone(), env.clone());
         env.tasks.spawn("peer_listener", OnFailure::ShutDown, Arc::new(server).serve(listener));
         Ok((PeerLinks::new(this, peers, options, env), served))
@@ -389,7 +390,7 @@ impl SimulatedNode {
             transport: Arc::new(links.clone()),
             kept_entries: self.plan.kept_entries,
             keeps_log_for_voters: true,
-            in_flight: InFlight::new(InFlight::bytes_for_segments(SEGMENT_BYTES)),
+            in_flight: InFlight::new(InFlight::bytes_for_segments(self.plan.segment_bytes)),
             snapshots: Some(Snapshots::new(snapshots, env.clone())),
             ..GroupOptions::default()
         }

@@ -72,6 +72,17 @@ impl Cluster {
         Some(leaders)
     }
 
+    /// Returns each group's highest term on the serving nodes.
+    pub fn terms(&self) -> BTreeMap<GroupId, u64> {
+        let serving: Vec<_> = self.nodes.iter().filter_map(|node| node.serving.lock().clone()).collect();
+        let mut terms = BTreeMap::new();
+        for report in reports(&serving).into_values().flatten() {
+            let term = terms.entry(report.group).or_insert(0);
+            *term = report.term.max(*term);
+        }
+        terms
+    }
+
     /// Returns the stream according to the newest catalog.
     pub fn stream(&self) -> Option<Arc<StreamMap>> {
         self.newest_map()?.stream_named(AccountId::DEFAULT, &stream_name()).cloned()

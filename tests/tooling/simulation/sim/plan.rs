@@ -17,6 +17,10 @@ pub const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 const RESHARDS_WITHIN: Duration = Duration::from_millis(500);
 /// More shards than one group gets of a stream, so that parents and children have different leaders.
 const SHARDS_OF_TWO_GROUPS: u32 = 5;
+/// From the supported minimum of 10 Mbit/s. Faster links take more CPU time to fill.
+const SLOW_BYTES_PER_SECOND: std::ops::RangeInclusive<u64> = 1_250_000..=2_000_000;
+/// The longest is the supported maximum.
+const SLOW_ROUND_TRIPS_MS: [u64; 5] = [20, 50, 100, 150, 150];
 
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -29,8 +33,16 @@ pub struct Plan {
     pub wall_ahead: Vec<Duration>,
     /// The length of a simulation step.
     pub tick: Duration,
+    /// The minimum network latency, in one direction.
+    pub latency_min: Duration,
     /// The maximum network latency without faults.
     pub latency_max: Duration,
+    /// The bandwidth of each node to the others, in each direction. `None` is unlimited.
+    pub link_bytes_per_second: Option<u64>,
+    /// Whether clients offer more than the links carry, instead of the faults.
+    pub fills_links: bool,
+    /// The size of a log segment. An entry may fill half of one.
+    pub segment_bytes: u64,
     /// The Raft heartbeat interval. Election timeouts are multiples of it.
     pub heartbeat: Duration,
     /// The maximum latency of a log write without faults.
@@ -109,7 +121,11 @@ impl Plan {
             joiners,
             wall_ahead: (0..nodes + joiners).map(|_| millis(&mut rng, 0..=1_500)).collect(),
             tick: millis(&mut rng, 1..=3),
+            latency_min: Duration::from_millis(1),
             latency_max: millis(&mut rng, 2..=15),
+            link_bytes_per_second: None,
+            fills_links: false,
+            segment_bytes: 256 << 10,
             heartbeat: millis(&mut rng, 50..=100),
             disk_latency_max: millis(&mut rng, 1..=12),
             flush_after_bytes: 1 << rng.random_range(10..=18),
@@ -145,7 +161,47 @@ impl Plan {
         plan.shards = plan.shards.max(plan.shards_min());
         plan.faults = Fault::with_more_slow_disks(&mut plan.random_for("slow disks"), nodes, plan.faults);
         plan.faults = Fault::with_corrupt_store(&mut plan.random_for("corrupt store"), nodes, safety, plan.faults);
-        plan
+        // No seed of `seeds.txt` has one of these remainders.
+        match seed % 23 {
+            9 | 10 => plan.with_slow_links().with_full_links(),
+            14 | 15 => plan.with_slow_links(),
+            _ => plan,
+        }
+    }
+
+    /// Gives the links a bandwidth and a long delay, and the nodes their default timing.
+    fn with_slow_links(self) -> Self {
+        let mut rng = self.random_for("slow links");
+        let round_trip = Duration::from_millis(SLOW_ROUND_TRIPS_MS[rng.random_range(0..SLOW_ROUND_TRIPS_MS.len())]);
+        let tick = Duration::from_millis(3);
+        // A message also waits for the next tick.
+        let latency_max = round_trip / 2 - tick;
+        Plan {
+            tick,
+            latency_min: latency_max - tick,
+            latency_max,
+            link_bytes_per_second: Some(rng.random_range(SLOW_BYTES_PER_SECOND)),
+            heartbeat: GroupOptions::default().heartbeat,
+            ..self
+        }
+    }
+
+    /// Uses three nodes whose logs hold megabytes. Nothing but the load moves data or leaders.
+    fn with_full_links(self) -> Self {
+        Plan {
+            fills_links: true,
+            nodes: 3,
+            joiners: 0,
+            segment_bytes: 8 << 20,
+            flush_after_bytes: 1 << 20,
+            lag_bytes_max: u64::MAX,
+            replace_down_after: None,
+            deletes_streams: false,
+            reshards: false,
+            has_queue: false,
+            safety: Duration::from_secs(5),
+            ..self.without_faults()
+        }
     }
 
     /// Removes all faults.
@@ -156,6 +212,7 @@ impl Plan {
     /// Makes two nodes join and two others leave, and removes disk losses.
     pub fn with_moves(mut self) -> Self {
         self.faults = Fault::with_moves(&mut self.random_for("moves"), self.nodes, self.safety, self.faults);
+        self.fills_links = false;
         self.joiners = joiners(&self.faults);
         self.wall_ahead.resize(self.nodes + self.joiners, Duration::ZERO);
         self
@@ -172,6 +229,7 @@ impl Plan {
             reshards,
             reshards_within,
             crashes,
+            fills_links: false,
             deletes_streams: false,
             has_queue: false,
             reports_limits: false,

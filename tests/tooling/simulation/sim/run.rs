@@ -3,6 +3,7 @@
 
 use crate::cluster::Cluster;
 use crate::crashes::{check_nothing_is_left, crash_at_each_step};
+use crate::full_links::fill_links;
 use crate::node::KEY_FILE;
 use crate::outage::serve_without_one_node;
 use crate::phases::Phase;
@@ -90,6 +91,9 @@ fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
     until(cluster, "the staying nodes are fully replicated and have converged", plan.liveness, |cluster| {
         cluster.progress().is_quiet && cluster.is_healthy()
     })?;
+    if plan.fills_links {
+        fill_links(cluster, plan)?;
+    }
     if plan.restores {
         take_images(cluster)?;
     }
@@ -114,7 +118,7 @@ pub fn until(
     cluster: &mut Cluster,
     what: &str,
     within: Duration,
-    reached: impl Fn(&mut Cluster) -> bool,
+    mut reached: impl FnMut(&mut Cluster) -> bool,
 ) -> anyhow::Result<()> {
     let begun = cluster.elapsed();
     let mut checked_at = begun;
