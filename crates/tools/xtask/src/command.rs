@@ -20,8 +20,8 @@ usage: cargo xtask <command>
   bench mirror          measure the rate, memory and lag of a mirror (2 minutes)
   show [NAME]           run one long-running test, or list them
   sim [--seeds A..B]    simulate whole clusters; --seed N runs one and keeps its trace
-  chaos [--minutes M]   kill, pause and replace real nodes under load; --seed N repeats a run,
-                        and --slow-network adds changing delay, bandwidth and packet loss
+  chaos [--minutes M]   kill, pause and replace real nodes under load; --seed N repeats a run
+    --slow-network      add changing delay, bandwidth and packet loss
   fuzz [TARGET...]      fuzz the parsers; --minutes M sets the time, --grow keeps inputs that reach new code
   screenshot            regenerate the README's picture of the web console
   verify [--quick]      check formatting, lints and project rules; never edits
