@@ -190,7 +190,8 @@ async fn a_call_beyond_the_connection_limit_may_be_retried_elsewhere() {
         PeerServices { storage: Role::of(Arc::new(Script::default()) as _), ..serving([Arc::new(Echo(7)) as _]) };
     let one_slot = PeerOptions { connections_max: 1, ..PeerOptions::default() };
     let (caller, callee, _) = pair_with(served, [PeerOptions::default(), one_slot]).await;
-    caller.links.request(peer(7), MessageKind::Vote, Bytes::new(), TIMEOUT).await.expect("a slot is free");
+    // Unlike a vote, a fetch opens no link in the background. That connection could evict the next one.
+    caller.links.fetch(peer(7), Bytes::from_static(&[1, 1]), TIMEOUT).await.expect("a slot is free");
     let rejected = caller.links.storage(NodeId(2)).report().await.unwrap_err();
     assert!(matches!(rejected, NodeError::NotLeader { leader: None, .. }), "{rejected}");
     caller.stop().await;
