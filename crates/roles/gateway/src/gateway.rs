@@ -34,7 +34,7 @@ pub struct GatewayOptions {
     pub put_timeout: Duration,
     /// How long a read looks for the group's leader.
     pub read_timeout: Duration,
-    /// The record bytes that may be in flight to one stalled group (D16).
+    /// The record bytes that may be in flight to one stalled group, or to all slow groups together (D16).
     pub group_bytes_max: usize,
     /// The only region that a request's ARN may name. `None` accepts all regions.
     pub region: Option<Region>,
@@ -155,7 +155,7 @@ impl Gateway {
             metadata,
             refresh,
             backlogs,
-            pacing: Pacing::default(),
+            pacing: Pacing::new(options.group_bytes_max),
             failures,
             meters,
             rates,

@@ -8,6 +8,7 @@ use anabranch_types::GroupId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -18,6 +19,8 @@ const WINDOW_BYTES_MIN: usize = 256 << 10;
 const FIRST_WINDOW: RateWindow = RateWindow::new(2 * WINDOW_BYTES_MIN, WINDOW_BYTES_MIN..=usize::MAX);
 /// A put of this age shows that the rate has fallen, before any reply does.
 const LATE_AFTER: Duration = Duration::from_secs(2);
+/// A group with a put of this age gets no more while the open calls hold too much memory.
+const SLOW_AFTER: Duration = Duration::from_millis(400);
 /// The measured rate is forgotten after a pause of this length.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 /// How long a put waits for the window. That absorbs a burst or an election.
@@ -25,8 +28,18 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// The same once the group is known to be overloaded. Waiting puts hold memory.
 const OVERLOAD_WAIT_MAX: Duration = Duration::from_millis(250);
 
-#[derive(Default)]
-pub(crate) struct Pacing(Mutex<HashMap<GroupId, Arc<GroupPacing>>>);
+pub(crate) struct Pacing {
+    groups: Mutex<HashMap<GroupId, Arc<GroupPacing>>>,
+    /// The record bytes of all open calls. A call holds all of its memory until its slowest part ends.
+    call_bytes: AtomicUsize,
+    call_bytes_max: usize,
+}
+
+/// Counts a call's records until it is dropped.
+pub(crate) struct OpenCall<'a> {
+    pacing: &'a Pacing,
+    bytes: usize,
+}
 
 struct GroupPacing {
     state: Mutex<State>,
@@ -61,12 +74,25 @@ pub(crate) struct Slot {
 }
 
 impl Pacing {
+    /// Above `call_bytes_max`, slow groups are throttled at once, so that memory remains for other requests.
+    pub fn new(call_bytes_max: usize) -> Self {
+        Pacing { groups: Mutex::default(), call_bytes: AtomicUsize::new(0), call_bytes_max }
+    }
+
+    pub fn open_call(&self, bytes: usize) -> OpenCall<'_> {
+        self.call_bytes.fetch_add(bytes, Ordering::Relaxed);
+        OpenCall { pacing: self, bytes }
+    }
+
     /// Waits up to `within` until `group` can accept a put of `bytes`. An idle group accepts any size. Cancel-safe.
     ///
     /// # Errors
     /// [`NodeError::overloaded`], or another `Unavailable` if the group's puts are failing.
     pub async fn admit(&self, group: GroupId, bytes: usize, within: Duration) -> Result<Slot, NodeError> {
-        let pacing = Arc::clone(self.0.lock().entry(group).or_insert_with(GroupPacing::new));
+        let pacing = Arc::clone(self.groups.lock().entry(group).or_insert_with(GroupPacing::new));
+        if self.call_bytes.load(Ordering::Relaxed) > self.call_bytes_max && pacing.is_slow() {
+            return Err(pacing.reject(group));
+        }
         let is_overloaded = Instant::now() < pacing.state.lock().overloaded_until;
         let admitted = async {
             let _turn = pacing.turn.lock().await;
@@ -79,12 +105,8 @@ impl Pacing {
         };
         let wait_max = if is_overloaded { OVERLOAD_WAIT_MAX } else { WAIT_MAX };
         timeout(wait_max.min(within), admitted).await.map_err(|_| {
-            let mut state = pacing.state.lock();
-            state.overloaded_until = Instant::now() + WAIT_MAX;
-            if state.is_failing {
-                return NodeError::Unavailable { reason: format!("group {group} is not responding") };
-            }
-            NodeError::overloaded()
+            pacing.state.lock().overloaded_until = Instant::now() + WAIT_MAX;
+            pacing.reject(group)
         })
     }
 }
@@ -105,13 +127,28 @@ impl GroupPacing {
         Arc::new(GroupPacing { state: Mutex::new(state), turn: tokio::sync::Mutex::new(()), freed: Notify::new() })
     }
 
+    /// A group that was overloaded a moment ago counts too. A quiet one never does.
+    fn is_slow(&self) -> bool {
+        let now = Instant::now();
+        let state = self.state.lock();
+        state.in_flight_bytes >= WINDOW_BYTES_MIN
+            && (state.oldest_age(now) >= SLOW_AFTER || now < state.overloaded_until)
+    }
+
+    fn reject(&self, group: GroupId) -> NodeError {
+        if self.state.lock().is_failing {
+            return NodeError::Unavailable { reason: format!("group {group} is not responding") };
+        }
+        NodeError::overloaded()
+    }
+
     fn try_admit(self: &Arc<Self>, bytes: usize) -> Option<Slot> {
         let now = Instant::now();
         let mut state = self.state.lock();
         if now - state.finished_at >= IDLE_MAX {
             state.window = FIRST_WINDOW;
         }
-        let is_late = state.begun.values().next().is_some_and(|oldest| now - *oldest >= LATE_AFTER);
+        let is_late = state.oldest_age(now) >= LATE_AFTER;
         let window_bytes = if is_late { WINDOW_BYTES_MIN } else { state.window.bytes() };
         if state.in_flight_bytes >= window_bytes {
             return None;
@@ -128,6 +165,18 @@ impl GroupPacing {
             is_stored: false,
             queued_bytes: state.in_flight_bytes,
         })
+    }
+}
+
+impl State {
+    fn oldest_age(&self, now: Instant) -> Duration {
+        self.begun.values().next().map_or(Duration::ZERO, |oldest| now - *oldest)
+    }
+}
+
+impl Drop for OpenCall<'_> {
+    fn drop(&mut self) {
+        self.pacing.call_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
@@ -171,7 +220,7 @@ mod tests {
 
     /// Offers puts for a minute to a group that commits 20 a second. Returns the latency of each that was admitted.
     async fn offer(per_second: u32) -> Vec<Duration> {
-        let pacing = &Pacing::default();
+        let pacing = &Pacing::new(usize::MAX);
         let link = &tokio::sync::Mutex::new(());
         let puts = (0..60 * per_second).map(|nth| async move {
             sleep(Duration::from_secs(1) * nth / per_second).await;
@@ -201,8 +250,22 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn only_a_slow_and_busy_group_is_throttled_for_the_memory_of_open_calls() {
+        let pacing = Pacing::new(1 << 20);
+        let _busy = pacing.admit(GROUP, WINDOW_BYTES_MIN, Duration::ZERO).await.unwrap();
+        let _quiet = pacing.admit(GroupId(2), 1, Duration::ZERO).await.unwrap();
+        let call = pacing.open_call(2 << 20);
+        assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_ok(), "it is not slow yet");
+        sleep(SLOW_AFTER).await;
+        assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_err_and(|error| error.is_overloaded()));
+        assert!(pacing.admit(GroupId(2), 1, Duration::MAX).await.is_ok());
+        drop(call);
+        assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_full_group_delays_no_other_and_recovers_with_its_puts() {
-        let pacing = Pacing::default();
+        let pacing = Pacing::new(usize::MAX);
         let large = pacing.admit(GROUP, 10 << 20, Duration::ZERO).await.unwrap();
         assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_err_and(|error| error.is_overloaded()));
         assert!(pacing.admit(GroupId(2), 1, Duration::ZERO).await.is_ok());

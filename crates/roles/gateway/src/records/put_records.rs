@@ -52,6 +52,7 @@ pub(crate) async fn put(
     meter: &mut PutMeter,
 ) -> Result<Vec<PutResult>, ApiError> {
     let mut results: Vec<Option<PutResult>> = vec![None; entries.len()];
+    let _open = gateway.pacing.open_call(entries.iter().map(|entry| entry.data.len()).sum());
     let deadline = gateway.deadline(context, gateway.options.put_timeout);
     let mut map = distribution::map_for(gateway, map, &entries).await?;
     let (ids, mut request_id) = (identities::of_call(gateway, context, &map, entries.len()), context.request_id);
