@@ -305,7 +305,9 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                     reply = operation.as_mut() => return reply,
                     leader = self.inquire(group, node) => leader,
                 };
-                if leader != Some(node) {
+                // On a full link, the voters' responses can be late too. A copy of a large write would make that worse.
+                let is_large = matches!(limit, AttemptLimit::Transfer(transfer) if !transfer.is_zero());
+                if leader.map_or(!is_large || self.env.clock.monotonic() >= deadline, |leader| leader != node) {
                     search.hint = leader;
                     break;
                 }

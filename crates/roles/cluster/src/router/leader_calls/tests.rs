@@ -124,17 +124,22 @@ impl Nodes<Numbered> for Remote {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_write_is_sent_again_only_when_the_voters_stop_following_its_node() {
-    let cases = [(Some(1), 1, Attempt::First, 30), (Some(3), 3, Attempt::Retry, 5), (None, 2, Attempt::Retry, 5)];
-    for (later, served_by, attempt, seconds) in cases {
+    let cases = [
+        (Some(1), 10 << 20, Some((1, Attempt::First)), 30),
+        (Some(3), 10 << 20, Some((3, Attempt::Retry)), 5),
+        (None, 100, Some((2, Attempt::Retry)), 5),
+        (None, 10 << 20, None, 10),
+    ];
+    for (later, bytes, served, seconds) in cases {
         let env = &Env::simulated(Timestamp::EPOCH, 1);
         let calls = LeaderCalls::new(Remote { env: env.clone(), later }, env.clone());
-        let call = calls.call_write(GROUP, Duration::from_secs(10), 10 << 20, |node, attempt| async move {
+        let call = calls.call_write(GROUP, Duration::from_secs(10), bytes, |node, attempt| async move {
             if node.0 == 1 {
                 env.sleep(Duration::from_secs(30)).await;
             }
             Ok((node.0, attempt))
         });
-        assert_eq!(call.await.unwrap(), (served_by, attempt));
+        assert_eq!(call.await.ok(), served);
         assert_eq!(env.clock.monotonic().as_secs(), seconds);
     }
 }

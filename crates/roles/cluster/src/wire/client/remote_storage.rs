@@ -154,11 +154,10 @@ impl StorageNode for RemoteStorage {
                 async move { client.read(request).await }
             };
             let lane = if waits { &link.held_reads } else { &link.reads };
-            let clock = &self.links.common.env.clock;
-            let begun = clock.monotonic();
+            let timed = expected.as_ref().map(|response| link.read_size.begin(response.bytes()));
             let read = |reply: ReadReplyMessage| {
-                if !waits {
-                    link.read_size.observe(reply.encoded_len(), clock.monotonic() - begun);
+                if let Some(timed) = timed {
+                    timed.finish(reply.encoded_len());
                 }
                 charged(reply, &charge)
             };
