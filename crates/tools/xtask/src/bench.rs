@@ -9,6 +9,7 @@ mod deployment;
 mod failures;
 mod idle_machine;
 mod kafka;
+mod links;
 mod loads;
 mod metrics;
 mod options;
@@ -22,6 +23,7 @@ mod tables;
 use crate::build::{Builder, Profile};
 use crate::prerequisites::{self, Purpose};
 use crate::probe;
+use crate::python::FAULT_PROXY;
 use crate::workspace::{self, Workspace};
 use anyhow::ensure;
 use failures::Failures;
@@ -40,12 +42,16 @@ struct Harness<'a> {
     server: PathBuf,
     /// The load generator.
     client: PathBuf,
+    /// The fault proxy, if the links are shaped.
+    proxy: Option<PathBuf>,
     /// Holds the servers' data and logs, and the results.
     folder: PathBuf,
 }
 
 /// Runs a suite, and prints and saves its tables. Fails if one of our loads fails or a target is missed.
 pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Result<()> {
+    let is_shaped = options.links.are_shaped();
+    ensure!(suite == Suite::Quick || !is_shaped, "the rivals' links cannot be shaped: use `bench quick`");
     let rows = rows::select(suite, &options.only)?;
     let harness = Harness::prepare(workspace, suite, options)?;
     let mut loads = rows::loads(&rows, suite);
@@ -59,7 +65,8 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
     }
     let (started, before) = (Instant::now(), page::machine(&harness.folder)?);
     let samples = run::measure(&harness, &loads, &mut failures)?;
-    let head = page::head(&harness, &before, started.elapsed())? + &failures.missing;
+    let head =
+        page::head(&harness, &before, started.elapsed())? + &harness.options.links.describe() + &failures.missing;
     let text = format!("{head}\n{}\n{}", tables::rows(&rows, &samples), tables::loads(&loads, &samples));
     let path = harness.folder.join(format!("{}.md", suite.name()));
     fs::write(&path, &text)?;
@@ -70,7 +77,7 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
     println!("{text}\nsaved as {}, with the raw results in {}.jsonl", path.display(), suite.name());
 
     ensure!(failures.errors.is_empty(), "the run is incomplete:\n{}", failures.errors.join("\n"));
-    if harness.options.trial {
+    if harness.options.trial || is_shaped {
         return Ok(());
     }
     if suite == Suite::Compare && harness.options.only.is_empty() {
@@ -97,9 +104,15 @@ impl<'a> Harness<'a> {
         for program in [&server, &client].into_iter().chain(&options.baseline) {
             ensure!(program.is_file(), "{} does not exist: build it, or correct the path", program.display());
         }
+        let mut proxy = None;
+        if options.links.are_shaped() {
+            let optimised = Builder::new(workspace, Profile::Optimised);
+            optimised.build(&["--package", FAULT_PROXY])?;
+            proxy = Some(optimised.program(FAULT_PROXY));
+        }
         let folder = workspace.target().join("bench");
         deployment::recreate(&folder.join("logs"))?;
         probe::ensure_free_space(&folder)?;
-        Ok(Harness { workspace, suite, options, server, client, folder })
+        Ok(Harness { workspace, suite, options, server, client, proxy, folder })
     }
 }

@@ -35,6 +35,8 @@ options of bench quick and bench compare:
     --baseline PATH     also measure this server, by turns
     --server PATH       use this server instead of building one
     --client PATH       use this load generator instead of building one
+    --round-trip MS     delay the links between nodes; quick only
+    --megabits N        limit each link to N Mbit/s; quick only
     --as-built          use the server and the load generator of the last build
     --trial             run each load once for a second";
 

@@ -11,7 +11,7 @@ const REQUIREMENTS: &str = "tests/aws/requirements.txt";
 /// Checks the histories that clients record (`tests/checker`).
 const CHECKER: &str = "anabranch-checker";
 /// Injects network faults between nodes (`tests/proxy`).
-const FAULT_PROXY: &str = "anabranch-fault-proxy";
+pub const FAULT_PROXY: &str = "anabranch-fault-proxy";
 
 /// Builds the programs of `profile` and runs pytest with `args` and additional environment `variables`.
 ///

@@ -7,6 +7,7 @@ use super::loads::System;
 use super::{Harness, metrics};
 use serde_json::Value;
 use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -28,7 +29,9 @@ pub fn start(harness: &Harness, system: System, binary: &Path) -> anyhow::Result
     let mut deployment = Deployment::new(harness, system, nodes)?;
     for index in 0..nodes {
         let config = deployment.write_config(&config(&deployment, system, index, groups))?;
-        deployment.spawn(Command::new(binary).args(["server", "--config"]).arg(config))?;
+        // The proxy finds a node's process by its peer address on the command line.
+        let name = deployment.peers[index].to_string();
+        deployment.spawn(Command::new(binary).arg0(name).args(["server", "--config"]).arg(config))?;
     }
     deployment.wait_until("it is ready", START_TIMEOUT, |node| status(node)["ready"] == true)?;
     if nodes == NODES {
@@ -56,7 +59,7 @@ fn config(deployment: &Deployment, system: System, index: usize, groups: usize) 
         "bootstrap = true".to_owned()
     } else {
         let entry = |(index, peer): (usize, &SocketAddr)| format!("{{ id = {}, peer = \"{peer}\" }}", index + 1);
-        let nodes: Vec<String> = deployment.peers.iter().enumerate().map(entry).collect();
+        let nodes: Vec<String> = deployment.advertised.iter().enumerate().map(entry).collect();
         format!("peer_listen = \"{peer}\"\nnode_id = {id}\nnodes = [{}]", nodes.join(", "))
     };
     let data = deployment.data.join(format!("node-{id}"));

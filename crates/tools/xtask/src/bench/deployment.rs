@@ -1,6 +1,7 @@
 //! The running processes of one system, and the client that loads them.
 
 use super::Harness;
+use super::links::Proxy;
 use super::loads::System;
 use crate::workspace;
 use anyhow::{Context, bail, ensure};
@@ -28,8 +29,11 @@ pub struct Deployment {
     system: System,
     /// Where clients connect, on loopback.
     pub addresses: Vec<SocketAddr>,
-    /// Where the servers reach each other, on loopback.
+    /// Where the servers listen for each other, on loopback.
     pub peers: Vec<SocketAddr>,
+    /// The same, or the proxy's ports in front of them.
+    pub advertised: Vec<SocketAddr>,
+    _proxy: Option<Proxy>,
     /// An empty folder for their configuration and data.
     pub data: PathBuf,
     logs: PathBuf,
@@ -47,9 +51,23 @@ impl Deployment {
             (0..2 * count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<_, _>>()?;
         let mut addresses: Vec<SocketAddr> = listeners.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?;
         let peers = addresses.split_off(count);
+        let proxied = harness.proxy.as_ref().map(|program| Proxy::start(program, harness.options.links, &peers));
+        let (proxy, advertised) = proxied.transpose()?.unzip();
+        let advertised = advertised.unwrap_or_else(|| peers.clone());
         let (data, logs, client) = (harness.folder.join("data"), harness.folder.join("logs"), harness.client.clone());
         recreate(&data)?;
-        Ok(Deployment { system, addresses, peers, data, logs, servers: Vec::new(), client, resident_client: None })
+        Ok(Deployment {
+            system,
+            addresses,
+            peers,
+            advertised,
+            _proxy: proxy,
+            data,
+            logs,
+            servers: Vec::new(),
+            client,
+            resident_client: None,
+        })
     }
 
     /// Writes the configuration file of the next server and returns its path.

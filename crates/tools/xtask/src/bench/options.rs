@@ -1,5 +1,6 @@
 //! The command line of `cargo xtask bench`.
 
+use super::links::Links;
 use std::path::PathBuf;
 
 /// A benchmark suite.
@@ -26,6 +27,7 @@ pub struct Options {
     pub baseline: Option<PathBuf>,
     /// The names of the rows to measure. Empty means all.
     pub only: Vec<String>,
+    pub links: Links,
     repeats: Option<usize>,
 }
 
@@ -56,12 +58,15 @@ impl Options {
         while let Some(word) = words.next() {
             let mut value = || words.next().ok_or_else(|| format!("bench: {word} needs a value"));
             let path = |text: &str| std::path::absolute(text).map_err(|error| format!("bench: {word}: {error}"));
+            let positive = |text: &str| text.parse().map_err(|_| format!("bench: {word} needs a whole number above 0"));
             match word {
                 "--as-built" => options.as_built = true,
                 "--trial" => options.trial = true,
                 "--server" => options.server = Some(path(value()?)?),
                 "--client" => options.client = Some(path(value()?)?),
                 "--baseline" => options.baseline = Some(path(value()?)?),
+                "--round-trip" => options.links.round_trip_ms = Some(positive(value()?)?),
+                "--megabits" => options.links.megabits = Some(positive(value()?)?),
                 "--only" => options.only.extend(value()?.split(',').map(str::to_owned)),
                 "--repeats" => match value()?.parse::<usize>() {
                     Ok(repeats @ 1..=100) => options.repeats = Some(repeats),
@@ -103,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_bad_option_is_named() {
-        for line in ["--fast", "--baseline", "--repeats 0", "--repeats x"] {
+        for line in ["--fast", "--baseline", "--repeats 0", "--repeats x", "--megabits 0", "--round-trip 5ms"] {
             let name = line.split(' ').next().expect("a word");
             assert!(parse(line).expect_err(line).contains(name), "{line}");
         }
