@@ -21,6 +21,7 @@ const FIRST_WINDOW: RateWindow = RateWindow::new(2 * WINDOW_BYTES_MIN, WINDOW_BY
 const LATE_AFTER: Duration = Duration::from_secs(2);
 /// A group with a put of this age gets no more while the open calls hold too much memory.
 const SLOW_AFTER: Duration = Duration::from_millis(400);
+const QUIET_BYTES_MAX: usize = 32 << 10;
 /// The measured rate is forgotten after a pause of this length.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 /// How long a put waits for the window. That absorbs a burst or an election.
@@ -58,6 +59,8 @@ struct State {
     stored_bytes: usize,
     finished_at: Instant,
     overloaded_until: Instant,
+    /// Bridges the time until the next put is old enough to show that the group is still slow.
+    slow_until: Instant,
     /// Whether the last put failed for another reason than overload.
     is_failing: bool,
 }
@@ -90,7 +93,7 @@ impl Pacing {
     /// [`NodeError::overloaded`], or another `Unavailable` if the group's puts are failing.
     pub async fn admit(&self, group: GroupId, bytes: usize, within: Duration) -> Result<Slot, NodeError> {
         let pacing = Arc::clone(self.groups.lock().entry(group).or_insert_with(GroupPacing::new));
-        if self.call_bytes.load(Ordering::Relaxed) > self.call_bytes_max && pacing.is_slow() {
+        if self.call_bytes.load(Ordering::Relaxed) > self.call_bytes_max && pacing.is_slow_for(bytes) {
             return Err(pacing.reject(group));
         }
         let is_overloaded = Instant::now() < pacing.state.lock().overloaded_until;
@@ -122,17 +125,19 @@ impl GroupPacing {
             stored_bytes: 0,
             finished_at: now,
             overloaded_until: now,
+            slow_until: now,
             is_failing: false,
         };
         Arc::new(GroupPacing { state: Mutex::new(state), turn: tokio::sync::Mutex::new(()), freed: Notify::new() })
     }
 
-    /// A group that was overloaded a moment ago counts too. A quiet one never does.
-    fn is_slow(&self) -> bool {
+    /// Whether a put of `bytes` would hold its call's memory for long. Small puts to a quiet group hold too little to
+    /// count.
+    fn is_slow_for(&self, bytes: usize) -> bool {
         let now = Instant::now();
         let state = self.state.lock();
-        state.in_flight_bytes >= WINDOW_BYTES_MIN
-            && (state.oldest_age(now) >= SLOW_AFTER || now < state.overloaded_until)
+        let is_quiet = state.in_flight_bytes + bytes <= QUIET_BYTES_MAX;
+        !is_quiet && (state.oldest_age(now) >= SLOW_AFTER || now < state.slow_until)
     }
 
     fn reject(&self, group: GroupId) -> NodeError {
@@ -195,6 +200,9 @@ impl Drop for Slot {
         let took = state.begun.remove(&self.number).map_or(Duration::ZERO, |begun| now - begun);
         state.in_flight_bytes -= self.bytes;
         state.finished_at = now;
+        if took >= SLOW_AFTER {
+            state.slow_until = now + TARGET;
+        }
         if self.is_stored {
             state.stored_bytes += self.bytes;
         }
@@ -252,15 +260,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_a_slow_and_busy_group_is_throttled_for_the_memory_of_open_calls() {
         let pacing = Pacing::new(1 << 20);
-        let _busy = pacing.admit(GROUP, WINDOW_BYTES_MIN, Duration::ZERO).await.unwrap();
+        let busy = pacing.admit(GROUP, WINDOW_BYTES_MIN, Duration::ZERO).await.unwrap();
         let _quiet = pacing.admit(GroupId(2), 1, Duration::ZERO).await.unwrap();
         let call = pacing.open_call(2 << 20);
         assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_ok(), "it is not slow yet");
         sleep(SLOW_AFTER).await;
         assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_err_and(|error| error.is_overloaded()));
         assert!(pacing.admit(GroupId(2), 1, Duration::MAX).await.is_ok());
+        drop(busy);
+        assert!(pacing.admit(GROUP, PUT_BYTES, Duration::MAX).await.is_err(), "its last put was slow");
         drop(call);
-        assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_ok());
+        assert!(pacing.admit(GROUP, PUT_BYTES, Duration::MAX).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]
