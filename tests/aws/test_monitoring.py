@@ -74,7 +74,7 @@ def what_is_throttled_is_counted(own_node):
     position = reading.iterator(client, "narrow", "shardId-000000000000")
     with pytest.raises(ClientError):
         for _ in range(50):
-            client.get_records(ShardIterator=position)
+            client.get_records(ShardIterator=position, Limit=1)
     samples = _samples(own_node, "narrow")
     assert refused and samples[("write_throughput_exceeded_total", "shardId-000000000000")] == refused
     assert samples[("read_throughput_exceeded_total", "shardId-000000000000")] >= 1

@@ -4,6 +4,7 @@ The log's quota, buckets and flushes are scaled down, so that a few dozen megaby
 """
 
 import clients
+import pytest
 import servers
 from bulk import Bulk
 from cluster import free_address, wait_until
@@ -93,6 +94,7 @@ def a_pull_resumes_after_the_receiver_and_then_the_sender_is_killed(make_cluster
     bulk.check(member.api)
 
 
+@pytest.mark.alone
 def a_rate_limited_copy_finishes_under_writes_that_outlast_the_log(make_cluster):
     (cluster, group), bulk = _three_nodes(make_cluster, cluster_snapshot_bytes_per_second=4 * MIB), Bulk(BULK)
     member = _follower(cluster, group)

@@ -163,6 +163,8 @@ def a_single_node_returns_to_the_release_after_a_crash_and_then_waits_again(make
     assert DAY - status["upgrade"]["remaining_seconds"] <= status["uptime_seconds"] + 1
 
 
+# On a busy machine, four nodes of 0.2.0 keep losing their leaders.
+@pytest.mark.alone
 def changes_of_membership_do_not_end_the_wait_but_uptime_does(make_cluster, release):
     cluster = make_cluster()
     first, second, third, old = _start(cluster, release, 4)
