@@ -9,13 +9,15 @@ use crate::vitals::{NodeVitals, Probe};
 use anabranch_proto::peer::v1::Empty;
 use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
 use anabranch_types::NodeId;
-use futures::future::{BoxFuture, join};
+use futures::future::{BoxFuture, join, join_all};
 use std::sync::Arc;
 use tokio::time::timeout;
 use tonic::Code;
 
 /// A working detour ends after this many direct probes in a row, so that a flapping path stays unused.
 const DIRECT_PROBES_MIN: u32 = 3;
+/// The fault that broke a path may have broken the paths to some relays too.
+const RELAYS_AT_ONCE: usize = 4;
 
 impl PeerLinks {
     /// Probes `node` until it or this node is removed. The results are in [`crate::PeerOptions::vitals`].
@@ -83,13 +85,19 @@ impl RouteChooser<'_> {
         if relays.is_empty() {
             return self.set_relay(None);
         }
-        let relay = relays[self.turn % relays.len()];
-        // Both at once: a node that has just restarted or resumed responds on both, and needs no relay.
-        match join(self.try_route(None), self.try_route(Some(relay))).await {
-            (true, _) => self.set_relay(None),
-            (false, true) => self.set_relay(Some(relay)),
-            (false, false) => self.turn = self.turn.wrapping_add(1),
+        let candidates = relays.iter().cycle().skip(self.turn % relays.len()).take(relays.len().min(RELAYS_AT_ONCE));
+        let attempts: Vec<_> = candidates.map(|relay| self.try_relay(*relay)).collect();
+        // All at once: a node that has just restarted or resumed responds on every route, and needs no relay.
+        let (is_direct, working) = join(self.try_route(None), join_all(attempts)).await;
+        match working.into_iter().flatten().next() {
+            _ if is_direct => self.set_relay(None),
+            Some(relay) => self.set_relay(Some(relay)),
+            None => self.turn = self.turn.wrapping_add(RELAYS_AT_ONCE),
         }
+    }
+
+    async fn try_relay(&self, relay: NodeId) -> Option<NodeId> {
+        self.try_route(Some(relay)).await.then_some(relay)
     }
 
     /// Whether the node responds on a new connection through `relay`, or on a direct one.
