@@ -5,11 +5,13 @@ import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
+import boto3
 import clients
 import places
 import proxies
 import pytest
 import reading
+from botocore.config import Config
 from botocore.exceptions import ClientError
 from cluster import wait_until
 
@@ -131,6 +133,38 @@ def load_beyond_the_links_is_throttled_and_most_of_their_capacity_is_stored(clus
     assert outcomes.keys() == {STORED, THROTTLED}, outcomes
     assert outcomes[STORED] * RECORD_BYTES >= 0.7 * _capacity(10) * 20, outcomes
     _wait_writable(gateways, 5)
+
+
+def table_writes_beyond_the_links_are_throttled_and_fail_no_other_call(cluster, proxy):
+    def tables_at(api):
+        config = Config(retries={"total_max_attempts": 1}, max_pool_connections=64)
+        session = boto3.Session(clients.ACCESS_KEY, clients.SECRET_KEY, region_name=clients.REGION)
+        return session.client("dynamodb", endpoint_url=api, config=config)
+
+    def put_item(size):
+        try:
+            tables.put_item(TableName="items", Item={"k": {"S": str(size)}, "v": {"B": os.urandom(size)}})
+        except ClientError as error:
+            return error.response["Error"]["Code"]
+        return STORED
+
+    tables_at(cluster.apis()[0]).create_table(
+        TableName="items",
+        KeySchema=[{"AttributeName": "k", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "k", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    cluster.groups += 1
+    cluster.wait_settled()
+    api = next(api for api in cluster.apis() if api != cluster.leader(cluster.groups).api)
+    tables = tables_at(api)
+    proxy.shape(mbit_per_second=10)
+    with ThreadPoolExecutor(30) as pool:
+        large = pool.map(put_item, [350_000] * 240)
+        for _ in range(5):
+            assert put_item(10) == STORED
+            assert _put(clients.kinesis(api), 1) == {STORED: BATCH_RECORDS}
+        assert set(large) == {STORED, THROTTLED}
 
 
 def a_node_that_returns_behind_slow_links_receives_little_more_than_it_missed(cluster, proxy):

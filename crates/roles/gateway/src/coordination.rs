@@ -1,6 +1,7 @@
 //! Sends commands and queries to the leader of the coordination group, and creates that group on first use.
 
 use crate::gateway::Gateway;
+use crate::records::pacing::Slot;
 use crate::resolve::{node_failed, read_failed};
 use anabranch_api::{ApiError, ErrorCode, RequestContext, messages};
 use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeRole};
@@ -14,6 +15,9 @@ use std::time::Duration;
 
 /// How long the first write waits for the new group's replicas. A new catalog leader places none for five seconds.
 const REPLICAS_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Smaller writes, such as leases and checkpoints, are never throttled for the bytes of others.
+const PACED_BYTES_MIN: usize = 4 << 10;
 
 /// Larger replies are decoded on the blocking pool.
 const INLINE_BYTES: usize = 32 << 10;
@@ -37,12 +41,20 @@ pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command
     loop {
         let after = sequence.load(Ordering::Relaxed);
         let (encoded, was_repeated) = (Request::encode(id, after, &command), AtomicBool::new(false));
-        let call = gateway.router.call_write(group, deadline, encoded.len(), |node, attempt| {
+        let slot = admit(gateway, group, encoded.len(), deadline).await?;
+        let queued_bytes = slot.as_ref().map_or(encoded.len(), |slot| slot.queued_bytes);
+        let call = gateway.router.call_write(group, deadline, queued_bytes, |node, attempt| {
             was_repeated.fetch_or(attempt == Attempt::Retry, Ordering::Relaxed);
             let encoded = encoded.clone();
             async move { node.execute(group, encoded).await }
         });
-        let executed: Executed = decoded(call.await).await.map_err(|error| throttled_or(&error, node_failed))?;
+        let reply = call.await;
+        if let Some(slot) = slot {
+            slot.finish(
+                reply.as_ref().map(|_| true).or_else(|error| if is_throttled(error) { Ok(false) } else { Err(error) }),
+            );
+        }
+        let executed: Executed = decoded(reply).await.map_err(|error| throttled_or(&error, node_failed))?;
         sequence.fetch_max(executed.sequence, Ordering::Relaxed);
         match executed.reply {
             Some(reply) => return Ok(reply),
@@ -55,6 +67,15 @@ pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command
             None => {}
         }
     }
+}
+
+async fn admit(gateway: &Gateway, group: GroupId, bytes: usize, deadline: Duration) -> Result<Option<Slot>, ApiError> {
+    if bytes < PACED_BYTES_MIN {
+        return Ok(None);
+    }
+    let left = deadline.saturating_sub(gateway.env.clock.monotonic());
+    let slot = gateway.pacing.admit(group, bytes, left / 2).await;
+    slot.map(Some).map_err(|error| throttled_or(&error, node_failed))
 }
 
 /// Evaluates `query` on the leader.
@@ -72,8 +93,16 @@ pub(crate) async fn query(gateway: &Gateway, context: &RequestContext, query: Qu
     decoded(call.await).await.map_err(|error| throttled_or(&error, read_failed))
 }
 
+fn is_throttled(error: &NodeError) -> bool {
+    matches!(error, NodeError::Unavailable { reason } if reason == THROTTLED)
+}
+
 fn throttled_or(error: &NodeError, other: fn(&NodeError) -> ApiError) -> ApiError {
-    if !matches!(error, NodeError::Unavailable { reason } if reason == THROTTLED) {
+    if error.is_overloaded() {
+        let message = "The tables are getting more writes than the cluster can replicate. Retry with backoff.";
+        return ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message);
+    }
+    if !is_throttled(error) {
         return other(error);
     }
     let message = "Too many expensive table requests are waiting. Retry, or use smaller items or shorter expressions.";

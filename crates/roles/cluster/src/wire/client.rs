@@ -1,8 +1,8 @@
 //! The client side of the peer protocol.
 //!
 //! Each kind of traffic to a node has its own lazily opened connection, so that none waits behind another. Appends and
-//! small Raft messages each have a framed link. gRPC carries small calls, bulk puts, reads, long polls and snapshots,
-//! and also the Raft traffic while there is no link.
+//! small Raft messages each have a framed link. gRPC carries small calls, bulk puts, reads, long polls, queries
+//! and snapshots, and also the Raft traffic while there is no link.
 
 mod append_codec;
 mod bulk;
@@ -75,6 +75,8 @@ struct PeerLink {
     reads: Arc<Lane>,
     read_size: ReadSize,
     held_reads: Arc<Lane>,
+    /// A scan of a table must not delay puts, and reads of records must not delay the renewal of a lease.
+    queries: Arc<Lane>,
     snapshots: Arc<Lane>,
 }
 
@@ -130,6 +132,7 @@ impl PeerLinks {
             reads: lane("reads"),
             read_size: ReadSize::default(),
             held_reads: lane("held reads"),
+            queries: lane("queries"),
             snapshots: lane("snapshots"),
         };
         Arc::clone(links.entry(node).or_insert(Arc::new(link)))

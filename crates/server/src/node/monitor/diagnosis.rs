@@ -114,7 +114,13 @@ impl<'a> Diagnosis<'a> {
         let responds = |node| node == self.this || survey.reports.contains_key(&node);
         if self.map.group(GroupId::METADATA).is_some_and(|catalog| !is_majority(catalog, responds)) {
             let caveat = "the rest is only its own view, so query the other nodes too";
-            health.problems.insert(0, format!("node {} is cut off from the catalog's majority: {caveat}", self.this));
+            health.problems.insert(
+                0,
+                format!(
+                    "node {} is cut off from the catalog's majority, or that majority is down: {caveat}",
+                    self.this
+                ),
+            );
         }
         for group in self.map.groups() {
             if is_majority(group, |node| survey.report(node, group.id).is_some_and(|report| report.refuses_writes)) {

@@ -258,12 +258,21 @@ impl StorageNode for RemoteStorage {
 
     fn execute(&self, group: GroupId, message: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
         let call = |mut client: Client, request| async move { client.execute(request).await };
-        self.call(group, CoordinationRequest { group: group.0, message }, call, codec::propose_reply_in).boxed()
+        async move {
+            let link = self.links.link(self.node);
+            let in_flight = link.puts_in_flight.add(group, message.len());
+            let lane = if in_flight.is_bulk { &link.bulk_puts } else { &link.calls };
+            self.call_on(lane, group, CoordinationRequest { group: group.0, message }, call, codec::propose_reply_in)
+                .await
+        }
+        .boxed()
     }
 
     fn query(&self, group: GroupId, message: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
         let call = |mut client: Client, request| async move { client.query(request).await };
-        self.call(group, CoordinationRequest { group: group.0, message }, call, codec::propose_reply_in).boxed()
+        let request = CoordinationRequest { group: group.0, message };
+        let link = self.links.link(self.node);
+        async move { self.call_on(&link.queries, group, request, call, codec::propose_reply_in).await }.boxed()
     }
 
     fn backup(&self, group: GroupId, message: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
