@@ -7,9 +7,15 @@ use std::fs;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 /// The kernel may skip entries of a table that changes while it is read, so the lookup is retried.
 const ATTEMPTS_MAX: usize = 5;
+/// The inode of a socket that its process has closed.
+const CLOSED: &str = "0";
+
+/// The process in which each node was last found. These are tried first, because reading all processes is slow.
+static KNOWN: Mutex<BTreeMap<String, PathBuf>> = Mutex::new(BTreeMap::new());
 
 /// Returns which of `nodes` connected from `client` to `port`. Returns `None` if that is unknown, for example because
 /// the process has exited.
@@ -21,26 +27,23 @@ pub fn node_at(
     port: SocketAddr,
     nodes: &BTreeMap<String, SocketAddr>,
 ) -> io::Result<Option<String>> {
+    // One lookup at a time: concurrent ones delay each other until all their clients time out and reconnect.
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
     for _ in 0..ATTEMPTS_MAX {
-        let found = lookup(client, port, nodes)?;
-        if found.is_some() {
-            return Ok(found);
+        let table = fs::read_to_string("/proc/net/tcp")?;
+        let Some(inode) = inode_of(client, port, &table) else { continue };
+        if inode == CLOSED {
+            break;
         }
-    }
-    Ok(None)
-}
-
-fn lookup(client: SocketAddr, port: SocketAddr, nodes: &BTreeMap<String, SocketAddr>) -> io::Result<Option<String>> {
-    let table = fs::read_to_string("/proc/net/tcp")?;
-    let Some(inode) = inode_of(client, port, &table) else { return Ok(None) };
-    let socket = PathBuf::from(format!("socket:[{inode}]"));
-    for process in fs::read_dir("/proc")? {
-        let process = process?.path();
-        // The process may have exited since the listing.
-        let Ok(words) = fs::read(process.join("cmdline")) else { continue };
-        if let Some(node) = node_of(&words, nodes)
-            && holds(&process, &socket)
-        {
+        let socket = PathBuf::from(format!("socket:[{inode}]"));
+        let all = fs::read_dir("/proc")?.flatten().map(|entry| entry.path());
+        let found = known.values().cloned().chain(all).find_map(|process| {
+            // The process may have exited.
+            let node = node_of(&fs::read(process.join("cmdline")).ok()?, nodes)?;
+            holds(&process, &socket).then_some((node, process))
+        });
+        if let Some((node, process)) = found {
+            known.insert(node.to_owned(), process);
             return Ok(Some(node.to_owned()));
         }
     }
@@ -51,7 +54,7 @@ fn lookup(client: SocketAddr, port: SocketAddr, nodes: &BTreeMap<String, SocketA
 /// because one local port can connect to several remote ones.
 fn inode_of(local: SocketAddr, remote: SocketAddr, table: &str) -> Option<&str> {
     let (local, remote) = (written(local)?, written(remote)?);
-    let rows = table.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
+    let rows = table.lines().filter(|row| row.contains(&local)).map(|row| row.split_whitespace().collect::<Vec<_>>());
     rows.filter(|row| row.get(1) == Some(&local.as_str()) && row.get(2) == Some(&remote.as_str()))
         .find_map(|row| row.get(9).copied())
 }
