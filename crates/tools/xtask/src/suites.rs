@@ -37,13 +37,14 @@ impl<'a> Suites<'a> {
         prerequisites::ensure(self.workspace, Purpose::Browse)?;
         javascript::environment(self.workspace)?;
         let slow = self.slow_tests()?;
-        let mut args = vec!["tests/aws", "--numprocesses", "auto", "--maxprocesses", "4", "--dist", "worksteal"];
+        let processes = processes(|cores| cores + 1);
+        let mut args = vec!["tests/aws", "--numprocesses", &processes, "--maxprocesses", "4", "--dist", "worksteal"];
         args.extend(slow.iter().flat_map(|test| ["--deselect", test]));
         self.pytest(Profile::Dev, &args)
     }
 
     pub fn slow_aws_in_parallel(&self) -> anyhow::Result<()> {
-        self.slow_aws(&["-m", "not alone", "--numprocesses", &processes(), "--dist", "worksteal"])
+        self.slow_aws(&["-m", "not alone", "--numprocesses", &slow_processes(), "--dist", "worksteal"])
     }
 
     pub fn slow_aws_alone(&self) -> anyhow::Result<()> {
@@ -57,7 +58,7 @@ impl<'a> Suites<'a> {
 
     pub fn clients(&self) -> anyhow::Result<()> {
         prerequisites::ensure(self.workspace, Purpose::Browse)?;
-        self.pytest(Profile::Optimised, &["tests/clients", "--numprocesses", &processes(), "--dist", "loadgroup"])
+        self.pytest(Profile::Optimised, &["tests/clients", "--numprocesses", &slow_processes(), "--dist", "loadgroup"])
     }
 
     fn slow_aws(&self, options: &[&str]) -> anyhow::Result<()> {
@@ -82,9 +83,13 @@ impl<'a> Suites<'a> {
     }
 }
 
-/// How many slow tests run at once. pytest-xdist's own variable overrides it.
-fn processes() -> String {
+fn slow_processes() -> String {
+    processes(|cores| cores * PROCESSES_PER_CORE)
+}
+
+/// How many tests run at once. pytest-xdist's own variable overrides it.
+fn processes(for_cores: fn(usize) -> usize) -> String {
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let default = (cores * PROCESSES_PER_CORE).min(PROCESSES_MAX);
+    let default = for_cores(cores).min(PROCESSES_MAX);
     env::var("PYTEST_XDIST_AUTO_NUM_WORKERS").unwrap_or_else(|_| default.to_string())
 }

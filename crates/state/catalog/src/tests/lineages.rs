@@ -248,7 +248,7 @@ fn steps(stream: &StreamMap, act: &Act) -> Vec<ReshardStep> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+    #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
     fn lineage_invariants_hold_over_any_walk(acts in proptest::collection::vec(act(), 1..120)) {

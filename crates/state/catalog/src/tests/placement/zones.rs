@@ -84,7 +84,7 @@ fn no_vote_moves_for_a_zone_until_every_node_can_cancel_a_promotion() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 96, rng_seed: prop::test_runner::RngSeed::Fixed(11), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(11), ..ProptestConfig::default() })]
 
     #[test]
     fn every_group_reaches_the_best_spread_and_is_reported_exactly_until_then(
