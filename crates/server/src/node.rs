@@ -4,6 +4,7 @@
 //! The first start and later starts take the same steps: open what exists and create what is missing.
 
 mod admin;
+mod clock;
 mod delivery;
 mod disk_watch;
 mod error;
@@ -12,6 +13,7 @@ mod groups;
 mod join;
 mod keys;
 mod log;
+mod log_witness;
 mod membership_watch;
 mod memory;
 mod monitor;
@@ -43,11 +45,12 @@ use admin::Reporter;
 use anabranch_cluster::{Epochs, ViewWatch, Writable};
 use anabranch_gateway::{Gateway, GatewayOptions};
 use anabranch_kms::Kms;
-use anabranch_metadata::{FirstNode, Metadata};
+use anabranch_metadata::{CatalogStore, FirstNode, Metadata};
 use anabranch_metric_store::MetricStore;
 use anabranch_runtime::{Env, Stragglers};
 use anabranch_storage::{Storage, StorageOptions};
 use anabranch_walog::Walog;
+use clock::StoredClock;
 use frontends::Frontends;
 use groups::{NodeFiles, Stores};
 use memory::MemoryShares;
@@ -75,6 +78,7 @@ pub struct Node {
     log: Option<Walog>,
     peers: Option<PeerNet>,
     metadata: Option<Metadata>,
+    catalog_store: Option<CatalogStore>,
     storage: Option<Arc<Storage>>,
 }
 
@@ -97,7 +101,20 @@ impl Node {
             Frontends::open(config, frontend_env, (listeners, memory.requests.clone()), &health, render_metrics)?;
         let transport = PeerTransport::open(config, listeners.bound()?, &work)?;
         let (log, peers, metadata, storage) = (None, None, None, None);
-        Ok(Node { env, work, writable, health, memory, frontends, transport, log, peers, metadata, storage })
+        Ok(Node {
+            env,
+            work,
+            writable,
+            health,
+            memory,
+            frontends,
+            transport,
+            log,
+            peers,
+            metadata,
+            catalog_store: None,
+            storage,
+        })
     }
 
     /// How this node connects to others.
@@ -140,19 +157,16 @@ impl Node {
         if let Some(listener) = listeners.tls.take() {
             frontends.open_tls(config, directory, listener)?;
         }
+        let clock = StoredClock::read(directory, &env);
         let wait = Wait::open(config, directory).await;
         let log = &*self.log.insert(log::open(config, directory, memory, &env).await?);
         let stores = Stores::new(config, directory, memory)?;
         groups::check_not_lost(log, directory)?;
-        let machine = groups::open_catalog(&stores, config.feature_level).await?;
-        let (view, catalog_store) = (machine.view(), machine.store());
-        let net = &*self.peers.insert(PeerNet::start(
-            &self.transport,
-            directory,
-            (listeners.peer.take(), memory.requests.clone()),
-            view.clone(),
-            &env,
-        ));
+        let machine = groups::open_catalog(&stores, log, config.feature_level).await?;
+        let view = machine.view();
+        let catalog_store = self.catalog_store.insert(machine.store()).clone();
+        let inbound = (listeners.peer.take(), memory.requests.clone());
+        let net = &*self.peers.insert(PeerNet::start(&self.transport, directory, inbound, view.clone(), &env));
         let reserved_space = disk_watch::snapshot_reserve(directory.path(), log, config.log.segment_bytes);
         let transport = Arc::new(net.links.clone());
         let stores = if bound.peer.is_some() { stores.connected(transport, reserved_space, &work) } else { stores };
@@ -183,7 +197,9 @@ impl Node {
         let metrics = Arc::clone(&options.metrics);
         let storage = Storage::new(work.clone(), options, stores.group_options().clone());
         let storage = &*self.storage.insert(Arc::new(storage));
+        clock.resume(&env);
         let roles = Roles::start(identity, net, metadata, storage, &view, &work);
+        clock.keep(&roles.router, &view, &work);
         let (this, catalog) = ((identity.node, config), (&roles.metadata, view.clone()));
         membership_watch::watch(net, this, catalog, (health, frontends.calls()), &work);
         let upgrade = Upgrade::new(config, (directory, bound), wait, (&roles.metadata, &view), net, &work)?;
@@ -220,7 +236,8 @@ impl Node {
         if let Some(storage) = &self.storage {
             storage.shutdown().await;
         }
-        if let Some(metadata) = &self.metadata {
+        if let (Some(metadata), Some(store)) = (&self.metadata, &self.catalog_store) {
+            metadata.flush(store).await;
             metadata.shutdown().await;
         }
         if let Some(peers) = self.peers {

@@ -4,7 +4,7 @@
 //! starts a change. Clients poll to follow its progress.
 
 use anabranch_admin_api::{ClusterHealth, Comparison, GroupStatus, HotShards, NodeList, NodeState, UpgradeFinished};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, Timestamp};
 use std::future::Future;
 use std::pin::Pin;
 
@@ -54,6 +54,9 @@ pub trait Operations: Send + Sync {
 
     /// Lists the overloaded shards of on-demand streams, as their leaders see them now.
     fn hot_shards(&self) -> OperationFuture<'_, HotShards>;
+
+    /// Lets data expire by this node's clock, if that agrees with the caller's time `now`. Its peers follow.
+    fn confirm_clock(&self, now: Timestamp) -> Result<(), OperationError>;
 
     /// Raises the cluster's feature level to that of its nodes. All must respond, and run builds of one level.
     fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished>;

@@ -2,7 +2,6 @@
 
 import importlib
 import json
-import subprocess
 import threading
 from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -11,7 +10,6 @@ from urllib.parse import unquote
 import clients
 import grpc
 import grpc_stubs  # noqa: F401 - generates the modules below
-import programs
 from cluster import wait_until
 from data_commands import SECONDS_MAX
 
@@ -20,13 +18,6 @@ rpc = importlib.import_module("anabranch.v1.channels_pb2_grpc")
 OWNER = "000000000000"
 # The name of the object with which a gateway tests the store.
 WRITE_TEST = "_write-test"
-
-
-def shifted_clock(directory, hours):
-    """The variables that set a node's clock ahead."""
-    library, source = directory / "shifted_clock.so", programs.ROOT / "tests/aws/support/shifted_clock.c"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
-    return {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(round(hours * 3600))}
 
 
 def shift_signatures(monkeypatch, hours):

@@ -16,10 +16,10 @@ from archive import (
     create_stream,
     reason,
     shift_signatures,
-    shifted_clock,
     wait_active,
     wait_for_delivery,
 )
+from clocks import confirm_clock, shifted_clock
 from cluster import wait_until
 from data_commands import Commands, numbered
 from deployment.test_roles import make_fleet  # noqa: F401 - a fixture
@@ -41,7 +41,7 @@ def restart(tmp_path, monkeypatch):
         node.stop()
         node.environment, store.is_down = store.variables | shifted_clock(tmp_path, hours), is_down
         shift_signatures(monkeypatch, hours)
-        node.restart()
+        confirm_clock(node.restart().api, node.environment)
 
     return restart
 
@@ -155,6 +155,7 @@ def a_gateway_without_the_key_leaves_expiring_records_to_the_others(make_cluster
         place.environment, store.is_down = store.variables | shifted_clock(tmp_path, 23.8), False
         shift_signatures(monkeypatch, 23.8)
         cluster.start_all()
+        confirm_clock(api, place.environment)
         status = wait_for_delivery(api, arn, lambda own: own.delivered_records and not own.lag_millis)
         assert status.delivered_records == 200 and store.numbers("orders") == list(range(200))
 
@@ -206,6 +207,7 @@ def a_shard_that_expires_before_any_gateway_reaches_it_is_reported(make_fleet, t
         data.place = gateway.place = SimpleNamespace(environment=shifted_clock(tmp_path, 25))
         shift_signatures(monkeypatch, 25)
         fleet.start("data")
+        confirm_clock(data.api, data.place.environment)
         wait_until(lambda: "removed expired shards" in (tmp_path / "data.log").read_text(), "the end of the parents")
         wait_until(lambda: re.search("may have expired.*orders", (tmp_path / "data.log").read_text()), "a report")
         fleet.start("gateway")
@@ -229,6 +231,7 @@ def a_stop_for_longer_than_the_retention_reports_only_a_real_loss(make_fleet, tm
         data.place = gateway.place = SimpleNamespace(environment=shifted_clock(tmp_path, 25))
         shift_signatures(monkeypatch, 25)
         fleet.start("data")
+        confirm_clock(data.api, data.place.environment)
         wait_until(lambda: "expired buckets dropped" in (tmp_path / "data.log").read_text(), "the first expiry")
         wait_until(lambda: not data.metric("anabranch_storage_buckets"), "the expiry in every group")
         wait_until(lambda: data.metric("anabranch_channel_expired_until_timestamp_seconds"), "the loss in the metrics")

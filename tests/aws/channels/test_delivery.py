@@ -15,11 +15,11 @@ from archive import (
     create_stream,
     reason,
     shift_signatures,
-    shifted_clock,
     wait_active,
     wait_for_delivery,
 )
 from botocore.exceptions import ClientError
+from clocks import confirm_clock, shifted_clock
 from cluster import page, wait_until
 from data_commands import Commands, numbered
 
@@ -128,6 +128,7 @@ def records_that_expire_in_an_outage_are_reported_unless_their_object_exists(sto
     node.environment = store.variables | shifted_clock(tmp_path, 25)
     shift_signatures(monkeypatch, 25)
     _restart(node)
+    confirm_clock(node.api, node.environment)
     client = clients.kinesis(node.api)
     wait_until(lambda: not any(any(reading.stream_to_tip(client, name).values()) for name in arns), "the expiry")
     assert wait_for_delivery(node.api, arns["lost"], lambda own: own.failure).lag_millis > 24 * 3600_000

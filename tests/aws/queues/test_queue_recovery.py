@@ -11,6 +11,7 @@ import clients
 import corruption
 import pytest
 from botocore.exceptions import ClientError
+from clocks import confirm_clock
 from cluster import page, wait_until
 from data_commands import Commands
 from queue_client import Queue, numbers, pb
@@ -56,7 +57,10 @@ def a_restart_with_a_later_clock_keeps_handles_and_deadlines(start_node, own_nod
 def records_leave_a_queue_when_they_expire(start_node, own_node, clock_ahead):
     queue, _ = _in_use(own_node.api)
     own_node.stop()
-    queue.connect(start_node(data_dir=own_node.data_dir, environment=clock_ahead(25 * 3_600)).api)
+    node = start_node(data_dir=own_node.data_dir, environment=clock_ahead(25 * 3_600))
+    queue.connect(node.api)
+    assert sum(queue.counts()) == 20
+    confirm_clock(node.api, node.environment)
     wait_until(lambda: queue.counts() == (0, 0, 0), queue.counts)
 
 

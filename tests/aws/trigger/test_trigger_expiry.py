@@ -8,6 +8,7 @@ from contextlib import contextmanager
 import grpc
 import programs
 import pytest
+from clocks import confirm_clock
 from cluster import wait_until
 from data_commands import SECONDS_MAX, Commands
 from mirroring import Stream, hash_keys, shard_id
@@ -36,6 +37,7 @@ def a_gap_is_recorded_only_if_the_group_may_have_missed_records(start_node, libr
     node.stop()
     node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}
     run = Commands(node.restart().api).output
+    confirm_clock(node.api, node.environment)
     wait_until(lambda: not run("tail", "lost", "--from=start", "--exit-at-end"), "the expiry", SECONDS_MAX)
     run("stream", "retention", "raised", "48h")
     for name, count in gaps.items():
@@ -66,6 +68,7 @@ def a_gap_is_recorded_if_the_previous_worker_never_finished_a_record(start_node,
         node.stop()
         node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}
         triggers.commands = Commands(node.restart().api)
+        confirm_clock(node.api, node.environment)
         worker.wait(lambda: not triggers.commands.output("tail", "orders", "--from=start", "--exit-at-end"))
         triggers.commands.output("stream", "retention", "orders", "48h")
         triggers.put("fresh")

@@ -7,6 +7,7 @@ use std::time::Duration;
 pub const CLUSTER_HEALTH: &str = "/admin/v1/health";
 pub const NODE_LIST: &str = "/admin/v1/node/list";
 pub const NODE_STATE: &str = "/admin/v1/node/state";
+pub const NODE_CONFIRM_CLOCK: &str = "/admin/v1/node/confirm-clock";
 pub const GROUP_LIST: &str = "/admin/v1/group/list";
 pub const GROUP_VERIFY: &str = "/admin/v1/group/verify";
 pub const GROUP_MOVE: &str = "/admin/v1/group/move";
@@ -19,6 +20,13 @@ pub const COMPARE_MAX: Duration = Duration::from_secs(22);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Empty {}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ConfirmClock {
+    /// The caller's time, in milliseconds since 1970. The node's clock must agree with it.
+    pub now_ms: u64,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

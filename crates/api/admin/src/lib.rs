@@ -7,6 +7,7 @@
 //! POST /admin/v1/health       {}                                    {"nodes": 3, …, "problems": []}
 //! POST /admin/v1/node/list    {}                                    {"nodes": [node, …], …}
 //! POST /admin/v1/node/state   {"node": 3, "state": "draining"}      {}
+//! POST /admin/v1/node/confirm-clock {"now_ms": 1742000000000}       {}
 //! POST /admin/v1/group/list   {}                                    {"groups": [group, …]}
 //! POST /admin/v1/group/verify {}                                    {"groups": [comparison, …]}
 //! POST /admin/v1/group/move   {"group": 4, "from": 1, "to": 3}      {}

@@ -3,8 +3,8 @@
 //! The wall clock has jumped if its offset from the monotonic clock changes by more than [`JUMP_TOLERATED`]. It is then
 //! distrusted until it is set back or has run steadily for [`SETTLED_AFTER`]. The caller reads the clocks.
 //!
-//! This cannot determine which wall time is correct, or detect a jump while the node was down. That takes the clocks of
-//! other nodes.
+//! This cannot determine which wall time is correct, or detect a jump while the node was down. [`crate::Timeline`]
+//! limits the harm of both.
 
 use anabranch_types::Timestamp;
 use std::time::Duration;
@@ -70,6 +70,10 @@ impl ClockJump {
     /// Creates a detector that trusts its first observation.
     pub fn new() -> Self {
         ClockJump::default()
+    }
+
+    pub(crate) fn has_observed(&self) -> bool {
+        self.watch.is_some()
     }
 
     /// Evaluates one reading of both clocks. Call it every few seconds or more often, in order of `monotonic`.

@@ -21,6 +21,7 @@ pub mod planted;
 mod progress;
 mod random;
 mod tasks;
+mod timeline;
 mod trusted_wall;
 
 pub use backoff::{Backoff, BackoffLimits};
@@ -36,4 +37,5 @@ pub use memory::{
 pub use progress::{BUFFER_DRAIN_MAX, Progress, Stalled, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};
 pub use random::{OsRandom, Random, SeededRandom};
 pub use tasks::{FailureCause, OnFailure, Stragglers, TASK_SPAN_TARGET, TaskFailure, TaskGroup, TaskOutcome};
+pub use timeline::{ExpiryDelay, GAP_TOLERATED, Gap, PROVEN_AFTER, Timeline};
 pub use trusted_wall::TrustedWall;

@@ -1,63 +1,166 @@
-//! Wall time that ignores a clock jump until the clock has settled.
+//! Decides when a node's time follows its wall clock.
 //!
 //! Timestamps outlive a jump. A future arrival time delays expiry, and a future request time makes later requests look
-//! old (D5).
+//! old (D5). So a jump is ignored until the clock has settled, unless it repairs a clock that was already suspect.
 
-use crate::{Clock, ClockJump, Trust};
+use crate::{Clock, ClockJump, ExpiryDelay, GAP_TOLERATED, JUMP_TOLERATED, Jump, PROVEN_AFTER, Timeline, Trust};
 use anabranch_types::Timestamp;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
+
+/// How long other nodes can learn of an operator's confirmation.
+const CONFIRMED_FOR: Duration = Duration::from_secs(60);
 
 /// The source of timestamps, shared by all components of a node.
 #[derive(Debug, Default)]
 pub struct TrustedWall(Mutex<Reading>);
 
+/// Durations are monotonic times.
 #[derive(Debug, Default)]
 struct Reading {
     jumps: ClockJump,
-    /// Wall and monotonic time when the wall clock was last trusted.
-    trusted: Option<(Timestamp, Duration)>,
+    timeline: Timeline,
+    /// The last reading of both clocks.
+    wall: Timestamp,
+    monotonic: Duration,
+    /// Set while the clock has been behind the stored time since the start.
+    behind_since: Option<Duration>,
+    confirmed_until: Duration,
+    hiding_time: Option<Timestamp>,
 }
 
 impl TrustedWall {
-    /// Creates an instance that trusts its first reading.
+    /// Creates an instance that trusts its first reading, unless [`TrustedWall::resume`] is called.
     pub fn new() -> Self {
         TrustedWall::default()
     }
 
+    /// Continues the timeline of the node's previous process.
+    pub fn resume(&self, clock: &dyn Clock, stored: Timeline) {
+        let mut reading = self.read(clock);
+        reading.timeline = stored;
+        if reading.timeline.has_passed(reading.wall) {
+            let proven = reading.timeline.proven();
+            reading.timeline = Timeline { expected: Some(proven), ..Timeline::at(proven) };
+            reading.behind_since = Some(reading.monotonic);
+        } else {
+            reading.follow_clock();
+        }
+    }
+
     /// The wall clock's time if it is trusted. Otherwise the last trusted time plus the monotonic time since.
     pub fn now(&self, clock: &dyn Clock) -> Timestamp {
+        self.read(clock).timeline.now
+    }
+
+    /// [`TrustedWall::now`], and how far expiry lags behind it.
+    pub fn now_and_delay(&self, clock: &dyn Clock) -> (Timestamp, ExpiryDelay) {
+        let reading = self.read(clock);
+        let is_confirmed = reading.monotonic < reading.confirmed_until;
+        (reading.timeline.now, ExpiryDelay { is_confirmed, ..reading.timeline.delay() })
+    }
+
+    /// The timeline to store for [`TrustedWall::resume`].
+    pub fn timeline(&self, clock: &dyn Clock) -> Timeline {
+        let reading = self.read(clock);
+        let mut timeline = reading.timeline.clone();
+        // The next process must not mistake a jump that has not settled for a shutdown.
+        if reading.wall > timeline.now {
+            timeline.expected = Some(timeline.now);
+        }
+        timeline
+    }
+
+    /// Ends the delays whose wait is over. `retention` is the longest of any stream.
+    pub fn release(&self, clock: &dyn Clock, retention: Duration) {
+        self.read(clock).timeline.release(retention);
+    }
+
+    /// Takes an operator's word that the clock is right, and that data may expire by it.
+    pub fn confirm(&self, clock: &dyn Clock) {
+        let mut reading = self.read(clock);
+        reading.accept_clock();
+        reading.confirmed_until = reading.monotonic + CONFIRMED_FOR;
+    }
+
+    /// Adopts what another node has proven, if its time `now` agrees with this node's clock.
+    pub fn learn(&self, clock: &dyn Clock, now: Timestamp, delay: ExpiryDelay) {
+        let mut reading = self.read(clock);
+        if now.plus(JUMP_TOLERATED) < reading.wall || now > reading.wall.plus(JUMP_TOLERATED) {
+            return;
+        }
+        if delay.is_confirmed {
+            reading.accept_clock();
+        } else if reading.behind_since.is_some() && delay.deletion.is_zero() {
+            reading.follow_clock();
+        } else if reading.timeline.now == reading.wall {
+            reading.timeline.prove(now.minus(delay.deletion));
+        }
+    }
+
+    /// The time by which new readers skip expired records. `None` unless their deletion is delayed.
+    pub fn hiding_time(&self) -> Option<Timestamp> {
+        self.0.lock().hiding_time
+    }
+
+    /// A majority of the nodes must have reached `time`.
+    pub fn set_hiding_time(&self, time: Option<Timestamp>) {
+        self.0.lock().hiding_time = time;
+    }
+
+    fn read(&self, clock: &dyn Clock) -> MutexGuard<'_, Reading> {
         let mut reading = self.0.lock();
         // Read both under the lock, because observations must be in order.
-        let (wall, monotonic) = (clock.wall(), clock.monotonic());
-        match (reading.jumps.observe(wall, monotonic), reading.trusted) {
-            (Trust::Suspended { .. }, Some((trusted, at))) => trusted.plus(monotonic.saturating_sub(at)),
-            (Trust::Suspended { .. }, None) | (Trust::Steady, _) => {
-                reading.trusted = Some((wall, monotonic));
-                wall
+        reading.observe(clock.wall(), clock.monotonic());
+        reading
+    }
+}
+
+impl Reading {
+    fn observe(&mut self, wall: Timestamp, monotonic: Duration) {
+        // Round the readings and not their difference, or frequent calls would stop the time.
+        let elapsed = Duration::from_millis(monotonic.as_millis().saturating_sub(self.monotonic.as_millis()) as u64);
+        self.timeline.now = if self.jumps.has_observed() { self.timeline.now.plus(elapsed) } else { wall };
+        self.timeline.gaps.iter_mut().for_each(|gap| gap.age += elapsed);
+        self.wall = wall;
+        self.monotonic = monotonic;
+        if let Some(since) = self.behind_since {
+            if !self.timeline.has_passed(wall) || monotonic >= since + PROVEN_AFTER {
+                self.follow_clock();
             }
+            return;
         }
+        match self.jumps.observe(wall, monotonic) {
+            Trust::Steady if wall > self.timeline.now.plus(GAP_TOLERATED) => {
+                self.timeline.expected = Some(self.timeline.now);
+                self.timeline.step_to(wall);
+            }
+            Trust::Steady if wall.plus(JUMP_TOLERATED) < self.timeline.now => self.timeline.step_to(wall),
+            Trust::Steady => self.timeline.now = wall,
+            // The clock has returned into a gap, so it was ahead.
+            Trust::Suspended { jump: Jump::Backward(_) } if wall.plus(GAP_TOLERATED) < self.timeline.now => {
+                if !self.timeline.has_passed(wall) {
+                    self.follow_clock();
+                }
+            }
+            Trust::Suspended { .. } => {}
+        }
+    }
+
+    fn follow_clock(&mut self) {
+        self.timeline.step_to(self.wall);
+        if self.behind_since.take().is_some() {
+            self.timeline.expected.take_if(|expected| *expected <= self.wall);
+        }
+        self.jumps = ClockJump::new();
+        self.jumps.observe(self.wall, self.monotonic);
+    }
+
+    fn accept_clock(&mut self) {
+        self.follow_clock();
+        self.timeline = Timeline::at(self.wall);
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::SimulatedClock;
-
-    const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
-
-    #[tokio::test(start_paused = true)]
-    async fn a_jump_is_not_followed_until_the_clock_has_settled() {
-        let (clock, wall) = (SimulatedClock::starting_at(START), TrustedWall::new());
-        assert_eq!(wall.now(&clock), START);
-        clock.set_wall(START.plus(Duration::from_secs(86_400)));
-        tokio::time::advance(Duration::from_secs(5)).await;
-        assert_eq!(wall.now(&clock), START.plus(Duration::from_secs(5)));
-        for _ in 0..200 {
-            tokio::time::advance(Duration::from_secs(5)).await;
-            wall.now(&clock);
-        }
-        assert_eq!(wall.now(&clock), clock.wall(), "a steady clock is trusted again");
-    }
-}
+mod tests;

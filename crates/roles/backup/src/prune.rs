@@ -5,6 +5,7 @@ use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{Manifest, uploader_of};
 use crate::repository::{CORRUPT, MANIFESTS, OBJECTS, PIN, SKIPPED};
+use anabranch_runtime::PROVEN_AFTER;
 use anabranch_types::{ClusterId, Timestamp};
 use futures::future::try_join_all;
 use serde::Serialize;
@@ -237,7 +238,12 @@ impl Keep {
     fn expired<'i>(self, backups: &[(&'i str, Backup)], now: Timestamp) -> Vec<&'i str> {
         let Some((_, newest)) = backups.last().filter(|_| self != Keep::default()) else { return Vec::new() };
         let old = &backups[..backups.len().saturating_sub(self.count.map_or(1, NonZeroUsize::get))];
-        let horizon = self.duration.map(|span| newest.created.min(now).minus(span));
+        // A long pause looks like a clock that is ahead, so it ages no backup until a day of backups follows it.
+        let proven = newest.created.minus(PROVEN_AFTER);
+        let before = backups.iter().rposition(|(_, backup)| backup.created <= proven);
+        let pause = before.and_then(|at| Some(backups.get(at + 1)?.1.created.millis_since(backups[at].1.created)));
+        let pause = pause.map(Duration::from_millis).filter(|pause| *pause > PROVEN_AFTER).unwrap_or_default();
+        let horizon = self.duration.map(|span| newest.created.minus(pause).min(now).minus(span));
         old.iter().filter(|(_, old)| horizon.is_none_or(|horizon| old.created < horizon)).map(|(id, _)| *id).collect()
     }
 }
@@ -255,4 +261,23 @@ fn pins<'l>(lock: &'l Lock<'_>) -> impl Iterator<Item = (&'l str, &'l str)> {
 
 pub(crate) fn is_pinned(lock: &Lock<'_>, id: &str) -> bool {
     pins(lock).any(|(name, pinned)| pinned == id && lock.age(name) < PIN_TIME)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clock_that_is_a_year_ahead_ages_no_backup_for_a_day() {
+        let expired = |hours: &[u64]| {
+            let times = hours.iter().map(|hour| Timestamp::from_millis(hour * 3_600_000));
+            let backup = |created| ("id", Backup { cluster: 1, created, is_corrupt: false, has_gaps: false });
+            let backups: Vec<_> = times.map(backup).collect();
+            let keep = Keep { count: None, duration: Some(Duration::from_secs(48 * 3_600)) };
+            keep.expired(&backups, backups[hours.len() - 1].1.created).len()
+        };
+        assert_eq!(expired(&[100, 120, 140, 160]), 1);
+        assert_eq!(expired(&[140, 160, 9_000, 9_023]), 0);
+        assert_eq!(expired(&[140, 160, 9_000, 9_024]), 2);
+    }
 }

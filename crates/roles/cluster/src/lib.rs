@@ -17,6 +17,7 @@ mod node_identity;
 mod rate_window;
 mod roles;
 mod router;
+mod timekeeper;
 mod view;
 mod vitals;
 mod wire;
@@ -46,6 +47,7 @@ pub use roles::storage::{
 pub use roles::upgrade::{UpgradeCall, UpgradeNode, UpgradeReport};
 pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};
+pub use timekeeper::{CONFIRM_CLOCK_ADVICE, ClockFile, keep_time};
 pub use view::{ClusterView, ViewWatch};
 pub use vitals::{NodeCondition, NodeVitals, PeerPath, Vitals};
 pub use wire::{

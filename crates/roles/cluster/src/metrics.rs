@@ -1,12 +1,14 @@
 //! Metrics of the traffic between nodes, listed in docs/reference/metrics.md.
 
-use metrics::{Unit, counter, describe_counter};
+use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 
 const CHECKSUM_FAILURES: &str = "anabranch_peer_checksum_failures_total";
+const DELETION_DELAY: &str = "anabranch_clock_deletion_delay_seconds";
 const OVERLOAD_THROTTLED: &str = "anabranch_overload_throttled_records_total";
 
 /// Registers units and help texts. Call it once at startup.
 pub fn describe() {
+    describe_gauge!(DELETION_DELAY, Unit::Seconds, "Time that does not count for deletion yet on this node");
     describe_counter!(CHECKSUM_FAILURES, Unit::Count, "Peer connections closed because corrupt bytes arrived");
     counter!(CHECKSUM_FAILURES).increment(0);
     describe_counter!(
@@ -15,6 +17,10 @@ pub fn describe() {
         "Records rejected because their replication group is overloaded"
     );
     counter!(OVERLOAD_THROTTLED).increment(0);
+}
+
+pub(crate) fn deletion_delay(delay: std::time::Duration) {
+    gauge!(DELETION_DELAY).set(delay.as_secs_f64());
 }
 
 pub(crate) fn checksum_failed() {

@@ -143,7 +143,8 @@ impl ChannelHandle {
     /// like one that will return, so they wait for as long as they can.
     async fn skip_undecryptable(&self, shard: &Shard, records: Chunks) -> Option<Counter> {
         // In whole minutes, or a step could follow this time through a busy shard without end.
-        let (due, mut next) = (Minute::of(self.gateway.now().plus(SKIP_MARGIN).minus(self.map.stream.retention)), None);
+        let due = Minute::of(self.gateway.env.proven_time().plus(SKIP_MARGIN).minus(self.map.stream.retention));
+        let mut next = None;
         for record in records.into_records() {
             if Minute::of(record.arrival) >= due {
                 break;
@@ -196,5 +197,6 @@ fn context() -> RequestContext {
         region: Region::parse("us-east-1").expect("a valid region"),
         deadline: Duration::MAX,
         numbering: Numbering::None,
+        stream_uid: None,
     }
 }

@@ -4,12 +4,15 @@ pub(crate) mod flush_largest;
 pub(crate) mod indexing;
 pub(crate) mod receipts;
 pub(crate) mod reclaim;
+mod repair;
 pub(crate) mod trimming;
 
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
+use anabranch_catalog::FUTURE_RECORDS_LEVEL;
 use anabranch_cluster::{NodeError, Router};
+use anabranch_runtime::{GAP_TOLERATED, JUMP_TOLERATED};
 use anabranch_shard::{Outcome, Tick};
 use anabranch_types::Timestamp;
 use std::sync::Arc;
@@ -70,7 +73,10 @@ async fn wait_flushed(host: &HostedGroup, index: u64) -> bool {
 async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
     let shared = host.current.load();
     let Some(error) = shared.checkpoint_error.lock().take() else { return };
-    shared.checkpoint_failure.get_or_init(|| format!("failed to create a snapshot for another replica: {error}"));
+    shared
+        .faults()
+        .checkpoint_failure
+        .get_or_init(|| format!("failed to create a snapshot for another replica: {error}"));
     // Handle it like a failed read. No caller needs the result.
     let _: Result<(), NodeError> = host.read_store(&shared, move || Err(store_failed(error))).await;
 }
@@ -90,7 +96,16 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
     }
 }
 
-/// Proposes a tick if this replica leads and something is due. The tick carries the time that a majority agrees on,
+/// Whether a clock that was ahead has stamped `time`, and the cluster knows the commands that limit the harm.
+pub(crate) fn is_misdated(host: &HostedGroup, time: Timestamp, now: Timestamp) -> bool {
+    // A node that does not follow its clock is more likely to be behind itself.
+    let follows_clock = || (now.minus(JUMP_TOLERATED)..now.plus(JUMP_TOLERATED)).contains(&host.env.clock.wall());
+    time > now.plus(GAP_TOLERATED)
+        && follows_clock()
+        && host.options.view.as_ref().is_some_and(|view| view.load().feature_level >= FUTURE_RECORDS_LEVEL)
+}
+
+/// Proposes a tick if this replica leads and something is due. The tick carries the time that a majority has proven,
 /// because one wrong clock would delete data on every replica (D5).
 ///
 /// `agreed` holds the last agreed time and the monotonic time of that reading. It is extrapolated while too few nodes
@@ -118,7 +133,10 @@ async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timest
     if !is_due(now) {
         return;
     }
-    match host.propose(Tick { now }.encode()).await {
+    let newest = host.current.load().state.read().buckets().map(|bucket| bucket.last_arrival).max().unwrap_or_default();
+    let tick = Tick { now };
+    let command = if is_misdated(host, newest, own) { tick.encode_despite_future() } else { tick.encode() };
+    match host.propose(command).await {
         Ok(Outcome::Ticked { dropped_buckets, .. }) if dropped_buckets > 0 => {
             tracing::info!(group = %host.id(), dropped_buckets, "expired buckets dropped");
         }

@@ -325,7 +325,7 @@ impl StorageNode for Storage {
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
-        let times = WallTimes { shown: self.env.clock.wall(), stamped: self.env.now() };
+        let times = WallTimes::of(&self.env);
         Box::pin(std::future::ready(Ok(times)))
     }
 

@@ -3,12 +3,12 @@
 use super::Endpoints;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
-    CLUSTER_HEALTH, Comparisons, Empty, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, MoveReplica, NODE_LIST,
-    NODE_STATE, SHARD_HOT, SetNodeState, UPGRADE_FINISH,
+    CLUSTER_HEALTH, Comparisons, ConfirmClock, Empty, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, MoveReplica,
+    NODE_CONFIRM_CLOCK, NODE_LIST, NODE_STATE, SHARD_HOT, SetNodeState, UPGRADE_FINISH,
 };
 use anabranch_backup::CallFailed;
 use anabranch_http::{AdminHandler, BACKUP_PATH, EndpointFuture, EndpointResponse, admin_error};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, Timestamp};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Serialize;
@@ -23,6 +23,9 @@ pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
         NODE_LIST => Some(call(endpoints, |_: Empty, operations| async move { operations.nodes().await })),
         NODE_STATE => Some(call(endpoints, |request: SetNodeState, operations| async move {
             done(operations.set_node_state(NodeId(request.node), request.state)).await
+        })),
+        NODE_CONFIRM_CLOCK => Some(call(endpoints, |request: ConfirmClock, operations| async move {
+            operations.confirm_clock(Timestamp::from_millis(request.now_ms)).map(|()| Empty {})
         })),
         GROUP_LIST => {
             Some(call(

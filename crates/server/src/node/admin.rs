@@ -19,8 +19,8 @@ use anabranch_cluster::{
     propose,
 };
 use anabranch_metadata::Metadata;
-use anabranch_runtime::Env;
-use anabranch_types::{GroupId, NodeId};
+use anabranch_runtime::{Env, GAP_TOLERATED};
+use anabranch_types::{GroupId, NodeId, Timestamp};
 use hot_shards::hot_shards;
 use report::{group_status, node_entry};
 use std::collections::BTreeMap;
@@ -58,7 +58,9 @@ impl Operations for NodeOperations {
         Box::pin(async move {
             let survey = self.survey().await;
             let now = self.env.clock.monotonic();
-            Ok(Diagnosis::new(self.this, &survey.map, self.own_metadata.vitals(), now).health(&survey))
+            let mut health = Diagnosis::new(self.this, &survey.map, self.own_metadata.vitals(), now).health(&survey);
+            health.problems.extend(survey.stalled_reshards(self.env.now()));
+            Ok(health)
         })
     }
 
@@ -131,6 +133,20 @@ impl Operations for NodeOperations {
             let map = &self.view.load().map;
             Ok(hot_shards(map, &self.router, &self.env, REPORT_TIMEOUT).await)
         })
+    }
+
+    fn confirm_clock(&self, now: Timestamp) -> Result<(), OperationError> {
+        let clock = self.env.clock.wall();
+        if Duration::from_millis(clock.as_millis().abs_diff(now.as_millis())) > GAP_TOLERATED {
+            return Err(OperationError::Rejected(format!(
+                "the clock of node {} shows {}, which differs from the caller's: correct the wrong clock first",
+                self.this,
+                clock.to_rfc3339()
+            )));
+        }
+        self.env.wall.confirm(&*self.env.clock);
+        tracing::info!(clock = clock.to_rfc3339(), "an operator confirmed the clock");
+        Ok(())
     }
 
     fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished> {

@@ -4,7 +4,7 @@
 //! or for the requests that free space.
 
 use crate::metrics;
-use anabranch_cluster::Writable;
+use anabranch_cluster::{CONFIRM_CLOCK_ADVICE, WallTimes, Writable};
 use anabranch_consensus::ReservedSpace;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_walog::{Space, Walog};
@@ -85,7 +85,10 @@ impl DiskWatch {
         metrics::log_counters(self.log.stats().counters);
         let shortage = self.shortage();
         metrics::puts_rejected(shortage.is_some());
-        if let Some(reason) = shortage {
+        if let Some(mut reason) = shortage {
+            if !WallTimes::of(&self.env).delay.deletion.is_zero() {
+                reason += &format!("; the deletion of expired records is delayed: {CONFIRM_CLOCK_ADVICE}");
+            }
             if self.writable.reject(reason.clone()) {
                 tracing::error!(reason, "rejecting puts until disk space is freed");
             }

@@ -87,3 +87,8 @@ pub const CHANNELS_LEVEL: u16 = 16;
 
 /// An upgraded node keeps announcing the cluster's level until the upgrade is finished.
 pub const UPGRADE_WAIT_LEVEL: u16 = 17;
+
+/// A record with a future date affects neither the arrival times nor the disk space of other shards.
+pub const FUTURE_RECORDS_LEVEL: u16 = 17;
+/// One command creates a stream with its tags and record size. A scaling is rejected unless all its shards fit.
+pub(crate) const WHOLE_CALLS_LEVEL: u16 = 17;

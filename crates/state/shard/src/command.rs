@@ -53,11 +53,18 @@ const CHANGE_VERSION: u8 = 2;
 /// The version of a Put whose records can have identities.
 pub(crate) const IDS_VERSION: u8 = 2;
 
+/// The version of a Put that is deduplicated at the request floor if that is later than its arrival.
+pub(crate) const FUTURE_FLOOR_VERSION: u8 = 3;
+
+/// The version of a Tick in which no extent waits for a record with a future date.
+pub(crate) const FUTURE_RECORDS_VERSION: u8 = 2;
+
 /// The newest version of a command that this node reads.
 const fn newest_version(kind: u8) -> u8 {
     match kind {
         CREATE_SHARDS | SET_RETENTION => CHANGE_VERSION,
-        PUT => IDS_VERSION,
+        PUT => FUTURE_FLOOR_VERSION,
+        TICK => FUTURE_RECORDS_VERSION,
         _ => VERSION,
     }
 }
@@ -94,6 +101,8 @@ pub enum Command {
     Seal(Seal),
     /// Moves the trim clock.
     Tick(Tick),
+    /// See [`Tick::encode_despite_future`].
+    TickDespiteFuture(Tick),
     /// Changes how long a stream keeps records.
     SetRetention(SetRetention),
     Put(Put),
@@ -127,6 +136,11 @@ pub enum ApplyError {
 }
 
 impl Command {
+    /// Whether `bytes` begin like a Put.
+    pub fn is_put(bytes: &[u8]) -> bool {
+        matches!(bytes, [PUT, version, ..] if (VERSION..=newest_version(PUT)).contains(version))
+    }
+
     /// Decodes a command. `log_index` is only used in errors.
     ///
     /// # Errors
@@ -150,6 +164,7 @@ impl Command {
             CREATE_SHARDS => CreateShards::read(reader, version).map(Command::CreateShards),
             DROP_STREAM => DropStream::read(reader).map(Command::DropStream),
             SEAL => Seal::read(reader).map(Command::Seal),
+            TICK if version == FUTURE_RECORDS_VERSION => Tick::read(reader).map(Command::TickDespiteFuture),
             TICK => Tick::read(reader).map(Command::Tick),
             SET_RETENTION => SetRetention::read(reader, version).map(Command::SetRetention),
             PUT => Put::read(reader, version).map(Command::Put),

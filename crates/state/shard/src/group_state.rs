@@ -85,6 +85,7 @@ impl GroupState {
             Command::DropStream(drop) => drop.apply(self, log_index, effects).encode(),
             Command::Seal(seal) => seal.apply(self, effects).encode(),
             Command::Tick(tick) => tick.apply(self, log_index, effects).encode(),
+            Command::TickDespiteFuture(tick) => tick.apply_despite_future(self, log_index, effects).encode(),
             Command::SetRetention(set) => set.apply(self, effects).encode(),
             Command::EnableExtents(enable) => enable.apply(self, log_index, effects).encode(),
             Command::IndexBucket(index) => index.apply(self, effects).encode(),

@@ -248,7 +248,7 @@ impl StorageNode for Nodes {
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
-        self.respond(NodeCall::Time, |input| WallTimes { shown: time(input), stamped: time(input) })
+        self.respond(NodeCall::Time, |input| WallTimes { shown: time(input), ..WallTimes::steady(time(input)) })
     }
 }
 

@@ -23,7 +23,7 @@ impl Router {
         futures::future::join_all(queries).await.into_iter().flatten().collect()
     }
 
-    /// The time by which data of `group` may expire: the latest that a majority of clocks has reached. `None` if too
+    /// The time by which data of `group` may be deleted: the latest that a majority of nodes has proven. `None` if too
     /// few nodes respond.
     ///
     /// The clocks are those of the voters of `group` and the catalog, or of all nodes if there are too few voters.
@@ -33,7 +33,10 @@ impl Router {
         let count = nodes.len();
         let times = self.wall_times(nodes).await;
         // Use each node's earlier time: expiring late loses no data.
-        reached_by_majority(times.values().map(|one| one.shown.min(one.stamped)).collect(), count)
+        reached_by_majority(
+            times.values().map(|one| one.shown.min(one.stamped.minus(one.delay.deletion))).collect(),
+            count,
+        )
     }
 }
 
@@ -45,7 +48,7 @@ fn counted_nodes(voters: &BTreeSet<NodeId>, present: BTreeSet<NodeId>) -> BTreeS
 }
 
 /// The latest time that more than half of `count` clocks have reached, given the known `readings`.
-fn reached_by_majority(mut readings: Vec<Timestamp>, count: usize) -> Option<Timestamp> {
+pub(crate) fn reached_by_majority(mut readings: Vec<Timestamp>, count: usize) -> Option<Timestamp> {
     readings.sort_unstable_by_key(|time| Reverse(*time));
     readings.get(count / 2).copied()
 }

@@ -3,6 +3,7 @@
 use anabranch_catalog::ReplicaCondition;
 use anabranch_consensus::GroupStatus;
 use anabranch_limiter::ShardLoad;
+use anabranch_runtime::{Env, ExpiryDelay};
 use anabranch_types::{GroupId, NodeId, ReplicaId, ShardId, StreamUid, Timestamp};
 use std::time::Duration;
 
@@ -119,6 +120,21 @@ pub struct WallTimes {
     pub shown: Timestamp,
     /// The time it stamps on records. Differs from `shown` until a clock jump has settled.
     pub stamped: Timestamp,
+    /// Zero for a build without delays.
+    pub delay: ExpiryDelay,
+}
+
+impl WallTimes {
+    /// This node's time.
+    pub fn of(env: &Env) -> Self {
+        let (stamped, delay) = env.wall.now_and_delay(&*env.clock);
+        WallTimes { shown: env.clock.wall(), stamped, delay }
+    }
+
+    /// The time of a node that has no doubt about its clock.
+    pub fn steady(time: Timestamp) -> Self {
+        WallTimes { shown: time, stamped: time, delay: ExpiryDelay::default() }
+    }
 }
 
 /// The write load of a stream's shards in one group, measured by the group's leader.

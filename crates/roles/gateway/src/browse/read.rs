@@ -2,7 +2,7 @@
 
 use crate::gateway::Gateway;
 use crate::groups::read_budget;
-use crate::records::get_shard_iterator::{first_counter, known_shard};
+use crate::records::get_shard_iterator::{first_counter, first_shown, known_shard};
 use crate::{encryption, resolve};
 use anabranch_api::{ApiError, Browse, BrowseStart, Browsed, IteratorStart, RequestContext, StreamSelector};
 use anabranch_catalog::{Shard, StreamMap};
@@ -30,7 +30,7 @@ pub(crate) async fn read(gateway: &Gateway, context: &RequestContext, request: B
     let (map, shard) = known_shard(gateway, context, map, request.shard).await?;
     let reader = ShardReader { gateway, context, map: &map, shard };
     let from = match request.start {
-        BrowseStart::Iterator(start) => first_counter(gateway, context, &map, &shard, start).await?,
+        BrowseStart::Iterator(start) => first_shown(gateway, context, &map, &shard, start).await?,
         BrowseStart::Newest(count) => reader.newest(count).await?,
         BrowseStart::Counter(counter) => counter,
     };

@@ -4,7 +4,7 @@ use super::lookup::{self, Found};
 use super::subscription::{ShardSubscription, SubscriptionTarget};
 use crate::gateway::Gateway;
 use crate::monitoring::record_subscribe;
-use crate::records::get_shard_iterator::{first_counter, known_shard};
+use crate::records::get_shard_iterator::{first_shown, known_shard};
 use crate::{convert, resolve};
 use anabranch_api::{ApiError, ConsumerSelector, RequestContext, SubscribeToShard, Subscription, messages};
 use anabranch_catalog::StreamStatus;
@@ -23,7 +23,7 @@ pub(crate) async fn subscribe_to_shard(
     }
     let id = resolve::shard_id(context, &map.stream.name, &request.shard)?;
     let (map, shard) = known_shard(gateway, context, map, id).await?;
-    let next = first_counter(gateway, context, &map, &shard, request.start).await?;
+    let next = first_shown(gateway, context, &map, &shard, request.start).await?;
     let arn = convert::consumer(context, &map, &consumer).arn;
     let target = SubscriptionTarget { arn, consumer: consumer.id, stream: map.stream.uid, shard };
     let mut subscription = ShardSubscription::new(gateway, context, target, (request.start, next));

@@ -25,7 +25,7 @@ pub(crate) async fn get_shard_iterator(
     })?;
     let (map, shard) = known_shard(gateway, context, map, id).await?;
     let now = gateway.now();
-    let next = first_counter(gateway, context, &map, &shard, request.start).await?;
+    let next = first_shown(gateway, context, &map, &shard, request.start).await?;
     let position =
         Position { stream: map.stream.uid, name: map.stream.name.clone(), shard: shard.id, next, issued: now };
     let view = gateway.view.load();
@@ -45,6 +45,27 @@ pub(crate) async fn known_shard(
     let map = resolve::with_shard(gateway, map, id).await?;
     let shard = map.shard(id).copied().ok_or_else(|| messages::shard_absent(id, &map.stream.name, context.account))?;
     Ok((map, shard))
+}
+
+/// Like [`first_counter`], but skips the expired records whose deletion is delayed. The clocks may be wrong, so a
+/// reader that continues from a sequence number skips nothing. Never use it for a position that the cluster stores.
+pub(crate) async fn first_shown(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    shard: &Shard,
+    start: IteratorStart,
+) -> Result<Counter, ApiError> {
+    let (now, delay) = gateway.env.wall.now_and_delay(&*gateway.env.clock);
+    // The hiding time may be a second old, and the clock may have been corrected since.
+    let time = gateway.env.wall.hiding_time().filter(|_| !delay.deletion.is_zero());
+    let horizon = time.map(|time| time.min(now).minus(map.stream.max_retention()));
+    let start = match (start, horizon) {
+        (IteratorStart::TrimHorizon, Some(horizon)) => IteratorStart::AtTimestamp(horizon),
+        (IteratorStart::AtTimestamp(at), Some(horizon)) => IteratorStart::AtTimestamp(at.max(horizon)),
+        _ => start,
+    };
+    first_counter(gateway, context, map, shard, start).await
 }
 
 /// The first counter to read for `start`.

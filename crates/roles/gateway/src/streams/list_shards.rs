@@ -30,7 +30,8 @@ pub(crate) async fn list_shards(
             if let Some(created) = created.filter(|created| created.as_secs() != map.stream.created.as_secs()) {
                 return Err(messages::stream_of_other_creation(&map.stream.name, context.account, created));
             }
-            PageQuery { map, filter: catalog_filter(*filter), after: *after, as_of: now }
+            let filter = catalog_filter(*filter);
+            PageQuery { map, filter, after: *after, as_of: listing_time(gateway, filter) }
         }
         ShardPage::Next { token, stream_name, stream_arn } => {
             let wanted = next_page(gateway, context, token, keys, now)?;
@@ -56,6 +57,15 @@ pub(crate) async fn list_shards(
         Page { issued: now, cursor }.encrypt(keys.issuing_key(now), &*gateway.env.random)
     });
     Ok(ListShardsOutput { shards: list.shards.into_iter().map(convert::shard).collect(), next_token })
+}
+
+/// After the clock was set forward, closed shards stay listed for as long as their records are shown.
+fn listing_time(gateway: &Gateway, filter: CatalogFilter) -> Timestamp {
+    let (now, delay) = gateway.env.wall.now_and_delay(&*gateway.env.clock);
+    match filter {
+        CatalogFilter::AtTimestamp(at) | CatalogFilter::FromTimestamp(at) => at.clamp(now.minus(delay.hiding), now),
+        _ => now.minus(delay.hiding),
+    }
 }
 
 fn next_page(

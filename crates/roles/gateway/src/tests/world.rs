@@ -45,6 +45,7 @@ pub fn context() -> RequestContext {
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Duration::MAX,
         numbering: anabranch_api::Numbering::None,
+        stream_uid: None,
     }
 }
 
@@ -311,7 +312,7 @@ impl StorageNode for FakeStorage {
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
         let now = self.clock.lock().expect("set by the test");
-        Box::pin(ready(Ok(WallTimes { shown: now, stamped: now })))
+        Box::pin(ready(Ok(WallTimes::steady(now))))
     }
 }
 

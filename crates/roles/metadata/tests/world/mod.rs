@@ -376,7 +376,7 @@ impl StorageNode for Groups {
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
-        Box::pin(ready(Ok(WallTimes { shown: self.env.clock.wall(), stamped: self.env.now() })))
+        Box::pin(ready(Ok(WallTimes::of(&self.env))))
     }
 }
 

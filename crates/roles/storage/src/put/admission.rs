@@ -3,6 +3,7 @@
 
 use crate::hosted_group::HostedGroup;
 use crate::limits::budgets::Budgets;
+use crate::maintenance::is_misdated;
 use anabranch_cluster::{Attempt, PutItem, PutRequest, RecordResult};
 use anabranch_limiter::Exceeded;
 use anabranch_shard::{GroupState, PutBuilder, Shard, ShardNo, ShardState};
@@ -167,11 +168,14 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
     // After the clock is set back, new requests look older than the deduplication window. A first attempt cannot be a
     // duplicate, so its time moves forward, and the entry's time with it.
     let earliest = host.current.load().state.read().requests_from();
-    let arrival = host.env.now().max(earliest);
-    // Gateways send identities only once every node knows them.
-    let mut builder = if puts.clone().any(|put| put.request.has_ids()) {
-        let mut limits = host.options.receipts;
-        limits.bytes_max = host.receipt_bytes_max.load(Ordering::Relaxed);
+    let now = host.env.now();
+    let arrival = now.max(earliest);
+    let mut limits = host.options.receipts;
+    limits.bytes_max = host.receipt_bytes_max.load(Ordering::Relaxed);
+    let mut builder = if is_misdated(host, earliest, now) {
+        PutBuilder::with_future_floor(now, bytes_max, limits)
+    } else if puts.clone().any(|put| put.request.has_ids()) {
+        // Gateways send identities only once every node knows them.
         PutBuilder::with_ids(arrival, bytes_max, limits)
     } else {
         PutBuilder::new(arrival, bytes_max)

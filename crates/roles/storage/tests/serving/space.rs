@@ -2,11 +2,11 @@
 
 use crate::doubles::TestStore;
 use crate::world::{FIRST, GROUP, RETENTION, START, STREAM, World, log_options, new_shards};
-use anabranch_catalog::{Catalog, EXTENTS_LEVEL};
+use anabranch_catalog::{Catalog, EXTENTS_LEVEL, FUTURE_RECORDS_LEVEL};
 use anabranch_cluster::{ClusterView, NewShards, ShardKey, StorageNode, ViewWatch};
 use anabranch_runtime::Env;
 use anabranch_store::{MemoryStore, RocksStore, SharedOptions, SharedResources, Store, StoreOptions};
-use anabranch_types::{ShardId, StreamUid};
+use anabranch_types::{Counter, ShardId, StreamUid};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,4 +94,31 @@ async fn the_first_read_of_a_new_shard_scans_only_its_own_bucket() {
     assert_eq!(world.texts(OTHER).await, ["first"]);
     assert_eq!(store.scan_count(), 1);
     world.crash().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn puts_under_a_future_clock_affect_only_their_shard_once_every_node_is_upgraded() {
+    for (level, is_misdated, stored) in [(FUTURE_RECORDS_LEVEL - 1, true, 4), (FUTURE_RECORDS_LEVEL, false, 1)] {
+        let dir = tempfile::tempdir().unwrap();
+        let world = start(dir.path(), Arc::new(MemoryStore::new()), &ViewWatch::new(view_at(level)), RETENTION).await;
+        let set_clock = |time| {
+            world.clock.set_wall(time);
+            world.env.wall.confirm(&*world.clock);
+        };
+        set_clock(START.plus(RETENTION * 365));
+        world.put(10, OTHER, &["future"]).await;
+        // The next put evicts that request, which moves the group's request floor into the future.
+        world.pass(Duration::from_secs(400)).await;
+        world.put(11, OTHER, &["future"]).await;
+        set_clock(START);
+        fill(&world).await;
+        fill(&world).await;
+        let records = world.read(FIRST, Counter::ZERO).await.records.to_vec();
+        assert_eq!(records.len(), 3, "the repeated requests are deduplicated");
+        assert_eq!(records[2].arrival > world.env.now(), is_misdated);
+        world.pass(RETENTION).await;
+        assert_eq!(stored_later(&world).await, stored);
+        assert_eq!(world.texts(OTHER).await.len(), 3);
+        world.crash().await;
+    }
 }

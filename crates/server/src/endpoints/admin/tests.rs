@@ -38,6 +38,10 @@ impl Operations for RecordingCluster {
         Box::pin(ready(Ok(HotShards { shards: Vec::new(), unknown: 2 })))
     }
 
+    fn confirm_clock(&self, _: Timestamp) -> Result<(), OperationError> {
+        Ok(())
+    }
+
     fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished> {
         Box::pin(ready(Ok(UpgradeFinished { cluster_feature_level: 8 })))
     }

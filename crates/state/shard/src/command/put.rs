@@ -8,7 +8,7 @@
 //! chunk:   length u32 | chunk (see chunk.rs)
 //! ```
 //!
-//! The fields in brackets exist in version 2. `record_ids.rs` has the layout of the ids.
+//! The fields in brackets exist from version 2. `record_ids.rs` has the layout of the ids.
 //!
 //! [`PutBuilder`](crate::PutBuilder) writes it on the leader. Chunks go to storage as slices
 //! of the command.
@@ -16,8 +16,8 @@
 use crate::chunk;
 use crate::chunk_key::{ChunkKey, ShardNo};
 use crate::codec::{Malformed, Reader};
-use crate::command::IDS_VERSION;
 use crate::command::put_outcome::{self, ItemOutcome, RequestOutcome};
+use crate::command::{FUTURE_FLOOR_VERSION, IDS_VERSION};
 use crate::effects::{Appended, Effects};
 use crate::group_state::GroupState;
 use crate::group_state::bucket::Newest;
@@ -39,6 +39,8 @@ pub const PUT_RECORDS_MAX: u32 = 65_535;
 pub struct Put {
     /// The leader's clock when it packed the entry.
     pub arrival: Timestamp,
+    /// Whether requests are deduplicated at the request floor if that is later than `arrival`.
+    pub has_future_floor: bool,
     /// Set if records can have identities.
     pub receipts: Option<ReceiptLimits>,
     /// The requests. Each is applied or deduplicated independently.
@@ -86,7 +88,7 @@ impl Put {
         let receipts = has_ids.then(|| ReceiptLimits::read(reader)).transpose()?;
         let mut records = 0;
         let requests = (0..requests).map(|_| read_request(reader, has_ids, &mut records)).collect::<Result<_, _>>()?;
-        Ok(Put { arrival, receipts, requests })
+        Ok(Put { arrival, has_future_floor: version >= FUTURE_FLOOR_VERSION, receipts, requests })
     }
 
     /// Applies each request, or returns its recorded outcome if it is a duplicate.
@@ -100,10 +102,11 @@ impl Put {
             return response.into();
         };
         let mut entry = Entry { log_index, arrival: self.arrival, policy, has_chunks: false };
+        let entered = if self.has_future_floor { self.arrival.max(state.requests_from()) } else { self.arrival };
         for request in self.requests {
             if let Some(outcome) = state.requests.recorded(request.id) {
                 response.extend_from_slice(&outcome);
-            } else if !state.requests.covers(request.issued, entry.arrival, &policy) {
+            } else if !state.requests.covers(request.issued, entered, &policy) {
                 RequestOutcome::TooOld.write(&mut response);
             } else if request.items.iter().any(|item| !state.recall(item.shard, &item.ids).is_empty()) {
                 RequestOutcome::Overlap.write(&mut response);
@@ -111,10 +114,10 @@ impl Put {
                 let items = apply_items(request.items, state, &mut entry, effects);
                 let start = response.len();
                 RequestOutcome::Items(items).write(&mut response);
-                state.requests.record(log_index, entry.arrival, request.id, request.issued, &response[start..]);
+                state.requests.record(log_index, entered, request.id, request.issued, &response[start..]);
             }
         }
-        state.requests.commit(log_index, entry.arrival, &policy, effects);
+        state.requests.commit(log_index, entered, &policy, effects);
         if let Some(limits) = self.receipts {
             state.receipts.evict(entry.arrival, limits, effects);
         }

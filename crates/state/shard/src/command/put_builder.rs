@@ -81,6 +81,14 @@ impl PutBuilder {
         PutBuilder { has_ids: true, ..builder }
     }
 
+    /// As [`PutBuilder::with_ids`], for a group whose request floor a wrong clock has left in the future. Requests are
+    /// deduplicated at that floor, but their records get `arrival`. Every node of the cluster must know it.
+    pub fn with_future_floor(arrival: Timestamp, capacity_bytes: usize, limits: ReceiptLimits) -> Self {
+        let mut builder = PutBuilder::with_ids(arrival, capacity_bytes, limits);
+        builder.out[1] = command::FUTURE_FLOOR_VERSION;
+        builder
+    }
+
     /// Begins a request. Exactly `records` records must follow.
     ///
     /// # Errors

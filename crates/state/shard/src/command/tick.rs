@@ -1,7 +1,7 @@
 //! Tick: moves the trim clock and drops the buckets in which everything has expired.
 //!
 //! ```text
-//! kind u8 = 5 | version u8 = 1 | now ms u48
+//! kind u8 = 5 | version u8 = 1 or 2 | now ms u48
 //! ```
 //!
 //! Only ticks advance the trim clock, and it never goes back. A leader therefore agrees on the time with other nodes
@@ -26,13 +26,31 @@ pub struct Tick {
 
 impl Tick {
     pub fn encode(&self) -> Bytes {
-        let mut out = vec![command::TICK, command::VERSION];
+        self.encode_as(command::VERSION)
+    }
+
+    /// A tick after which a record with a future date keeps only its own shard's part of a bucket. Every node of the
+    /// cluster must know it.
+    pub fn encode_despite_future(&self) -> Bytes {
+        self.encode_as(command::FUTURE_RECORDS_VERSION)
+    }
+
+    fn encode_as(&self, version: u8) -> Bytes {
+        let mut out = vec![command::TICK, version];
         out.timestamp(self.now);
         out.into()
     }
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         Ok(Tick { now: reader.timestamp("now")? })
+    }
+
+    pub(crate) fn apply_despite_future(self, state: &mut GroupState, log_index: u64, effects: &mut Effects) -> Outcome {
+        let mut outcome = self.apply(state, log_index, effects);
+        if let Outcome::Ticked { dropped_buckets, .. } = &mut outcome {
+            *dropped_buckets += state.trim_despite_future(effects) as u32;
+        }
+        outcome
     }
 
     pub(crate) fn apply(self, state: &mut GroupState, log_index: u64, effects: &mut Effects) -> Outcome {

@@ -35,7 +35,7 @@ impl GroupState {
     pub(crate) fn trim(&mut self, effects: &mut Effects) -> usize {
         let Some(policy) = self.policy.filter(|_| self.has_extents()) else { return 0 };
         let outlived = self.outlived_buckets();
-        self.remove_expired_extents(effects);
+        self.remove_expired_extents(None, effects);
         let live = self.live_bytes();
         let may_close = self.buckets.count() < BUCKETS_MAX;
         let has_garbage = |bucket: &Bucket| {
@@ -46,6 +46,12 @@ impl GroupState {
         let end = Counter::new(self.generation, self.applied, 0);
         self.buckets.close_if(end, effects, |open| outlived.contains(&open.bucket.id) || has_garbage(&open.bucket));
         self.buckets.drop_indexed_except(&live, effects)
+    }
+
+    /// Like [`trim`](Self::trim), but no extent waits for a bucket whose newest record is after the trim clock.
+    pub(crate) fn trim_despite_future(&mut self, effects: &mut Effects) -> usize {
+        self.remove_expired_extents(Some(self.trim_clock), effects);
+        self.trim(effects)
     }
 
     /// The buckets that are some shard's newest and are older than its retention. If such a bucket stayed open, the
@@ -60,15 +66,17 @@ impl GroupState {
     }
 
     /// An extent expires with the newest record of its bucket, not with its own. Streams of the same retention
-    /// therefore leave a bucket together, and it is dropped without a rewrite.
-    fn remove_expired_extents(&mut self, effects: &mut Effects) {
+    /// therefore leave a bucket together, and it is dropped without a rewrite. It does not wait for one after `future`.
+    fn remove_expired_extents(&mut self, future: Option<Timestamp>, effects: &mut Effects) {
         for shard in self.shards.values_mut() {
             let stream = self.streams.get(&shard.stream).expect("every shard's stream is in the group");
             let (no, visible_from) = (shard.no, stream.visible_from(self.trim_clock));
             let buckets = &self.buckets;
             shard.extents.retain(|extent| {
                 let is_expired = extent.arrival < visible_from
-                    && buckets.get(extent.bucket).is_none_or(|bucket| bucket.last_arrival < visible_from);
+                    && buckets.get(extent.bucket).is_none_or(|bucket| {
+                        bucket.last_arrival < visible_from || future.is_some_and(|future| bucket.last_arrival > future)
+                    });
                 if is_expired {
                     effects.delete_extent(no, extent.bucket);
                     shard.trimmed = shard.trimmed.max(Some(extent.last));

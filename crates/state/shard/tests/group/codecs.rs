@@ -95,6 +95,7 @@ fn command() -> impl Strategy<Value = (Command, Bytes)> {
             (Command::Seal(seal), seal.encode())
         }),
         time().prop_map(|now| (Command::Tick(Tick { now }), Tick { now }.encode())),
+        time().prop_map(|now| (Command::TickDespiteFuture(Tick { now }), Tick { now }.encode_despite_future())),
         (any::<u64>(), span(), change()).prop_map(|(uid, retention, change)| {
             let set = SetRetention { stream: StreamUid(uid), retention, change };
             (Command::SetRetention(set), set.encode())

@@ -566,7 +566,7 @@ fn an_unknown_command_or_version_names_both_sides_and_changes_nothing() {
     let mut world = with_shards(1);
     let hash = world.state.hash();
     for (bytes, expected) in
-        [(vec![99, 1], "command 99 version 1"), (vec![5, 2, 0, 0, 0, 0, 0, 0], "command 5 version 2")]
+        [(vec![99, 1], "command 99 version 1"), (vec![4, 2, 0, 0, 0, 0, 0, 0], "command 4 version 2")]
     {
         let error = world.state.apply(50, &bytes.into(), &mut Effects::new()).expect_err("unknown");
         let text = error.to_string();

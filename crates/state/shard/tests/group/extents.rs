@@ -223,3 +223,21 @@ fn an_expiry_concerns_only_the_readers_that_had_not_passed_its_records() {
     assert!(has_missed(&world.state, behind) && !has_missed(&world.state, passed));
     assert!(has_missed(&world.disk.load(), behind));
 }
+
+#[test]
+fn a_tick_of_version_2_frees_the_neighbours_of_a_record_with_a_future_date() {
+    let mut world = with_extents(POLICY, &[SHORT, SHORT]);
+    world.run(&put_one(u128::MAX, world.now_ms + 86_400_000, 0, HashKey::MIN, b"future"));
+    put(&mut world, 0, 1);
+    put(&mut world, 1, 1);
+    pass(&mut world, 60);
+    assert_eq!(chunk_count(&mut world, 1), 1);
+    put(&mut world, 0, 1);
+    put(&mut world, 1, 1);
+    let tick = Tick { now: Timestamp::from_millis(world.now_ms) }.encode_despite_future();
+    assert_eq!(tick[..2], [5, 2]);
+    world.run(&tick);
+    assert_eq!([0, 1].map(|shard| chunk_count(&mut world, shard)), [3, 1]);
+    assert_eq!([0, 1].map(|shard| record_count(&world, shard)), [3, 1]);
+    assert_eq!(world.disk.load_counted().0.hash(), world.state.hash());
+}

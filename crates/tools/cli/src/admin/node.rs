@@ -5,7 +5,9 @@ use super::client::{AdminClient, CallError};
 use super::scale_in::{ScaleInArgs, scale_in};
 use super::text::node_list_to_text;
 use super::waiting::{Progress, wait_at_most};
-use anabranch_admin_api::{Empty, NODE_LIST, NODE_STATE, NodeEntry, NodeList, NodeState, SetNodeState};
+use anabranch_admin_api::{
+    ConfirmClock, Empty, NODE_CONFIRM_CLOCK, NODE_LIST, NODE_STATE, NodeEntry, NodeList, NodeState, SetNodeState,
+};
 use anabranch_runtime::Env;
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -22,6 +24,8 @@ pub enum NodeCommand {
     Decommission(NodeArgs),
     /// Decommission the nodes called PREFIX-N from some N on, and wait until they have left.
     ScaleIn(ScaleInArgs),
+    /// Confirm that the clocks are right after a long shutdown or a jump. Deletes the records that have expired by them.
+    ConfirmClock(ClientArgs),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -63,6 +67,12 @@ pub(super) async fn run(command: NodeCommand) -> anyhow::Result<()> {
         NodeCommand::Undrain(args) => set_state(&args, NodeState::Active).await,
         NodeCommand::Decommission(args) => set_state(&args, NodeState::Decommissioning).await,
         NodeCommand::ScaleIn(args) => scale_in(&args).await,
+        NodeCommand::ConfirmClock(args) => {
+            let now = Env::system().now();
+            let request = ConfirmClock { now_ms: now.as_millis() };
+            let Empty {} = args.client()?.call(NODE_CONFIRM_CLOCK, &request).await?;
+            args.print(&request, &format!("confirmed the time {}: records now expire by it", now.to_rfc3339()))
+        }
     }
 }
 

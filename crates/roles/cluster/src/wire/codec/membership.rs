@@ -8,8 +8,10 @@ use crate::roles::reports::{GroupReport, MemberReport, WallTimes};
 use crate::roles::storage::StateHash;
 use anabranch_catalog::{NodeAddresses, NodeRoles, ReplicaCondition};
 use anabranch_proto::peer::v1 as proto;
+use anabranch_runtime::ExpiryDelay;
 use anabranch_types::{ClusterId, GroupId, MapVersion, NodeId, ReplicaId, Timestamp};
 use bytes::Bytes;
+use std::time::Duration;
 
 pub(in crate::wire) fn report_reply_out(reply: Result<Vec<GroupReport>, NodeError>) -> proto::ReportReply {
     use proto::report_reply::Outcome;
@@ -108,9 +110,13 @@ pub(in crate::wire) fn state_hash_reply_in(
 pub(in crate::wire) fn wall_times_reply_out(reply: Result<WallTimes, NodeError>) -> proto::WallTimesReply {
     use proto::wall_times_reply::Outcome;
     let outcome = match reply {
-        Ok(WallTimes { shown, stamped }) => {
-            Outcome::Times(proto::WallTimes { shown_ms: shown.as_millis(), stamped_ms: stamped.as_millis() })
-        }
+        Ok(WallTimes { shown, stamped, delay }) => Outcome::Times(proto::WallTimes {
+            shown_ms: shown.as_millis(),
+            stamped_ms: stamped.as_millis(),
+            deletion_delay_ms: delay.deletion.as_millis() as u64,
+            hiding_delay_ms: delay.hiding.as_millis() as u64,
+            is_confirmed: delay.is_confirmed,
+        }),
         Err(error) => Outcome::Error(error_out(error)),
     };
     proto::WallTimesReply { outcome: Some(outcome) }
@@ -121,9 +127,11 @@ pub(in crate::wire) fn wall_times_reply_in(
 ) -> Result<Result<WallTimes, NodeError>, CodecError> {
     use proto::wall_times_reply::Outcome;
     match needed(reply.outcome, "outcome")? {
-        Outcome::Times(proto::WallTimes { shown_ms, stamped_ms }) => {
+        Outcome::Times(proto::WallTimes { shown_ms, stamped_ms, deletion_delay_ms, hiding_delay_ms, is_confirmed }) => {
             let (shown, stamped) = (Timestamp::from_millis(shown_ms), Timestamp::from_millis(stamped_ms));
-            Ok(Ok(WallTimes { shown, stamped }))
+            let deletion = Duration::from_millis(deletion_delay_ms);
+            let hiding = Duration::from_millis(hiding_delay_ms);
+            Ok(Ok(WallTimes { shown, stamped, delay: ExpiryDelay { deletion, hiding, is_confirmed } }))
         }
         Outcome::Error(error) => error_in(error).map(Err),
     }

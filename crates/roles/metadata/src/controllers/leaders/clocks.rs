@@ -67,7 +67,7 @@ pub(crate) mod tests {
     /// Nodes numbered from 1, whose clocks are the given seconds past noon.
     pub fn clocks(seconds: &[u64]) -> BTreeMap<NodeId, WallTimes> {
         let times = seconds.iter().map(|after| NOON.plus(Duration::from_secs(*after)));
-        (1..).map(NodeId).zip(times.map(|time| WallTimes { shown: time, stamped: time })).collect()
+        (1..).map(NodeId).zip(times.map(WallTimes::steady)).collect()
     }
 
     /// Asserts that exactly the nodes in `wrong` are skewed.

@@ -1,0 +1,120 @@
+//! A node's time, and the parts of it that the node did not see pass (D5).
+//!
+//! A long shutdown looks like a clock that is ahead. Both leave a gap, which counts for timestamps at once, but for
+//! deletion only after a wait. A clock that is set back meanwhile closes the gap again.
+
+use crate::JUMP_TOLERATED;
+use anabranch_types::Timestamp;
+use std::time::Duration;
+
+/// The longest gap that counts at once. It covers an ordinary reboot.
+pub const GAP_TOLERATED: Duration = Duration::from_secs(300);
+/// The uptime after which an unexpected clock is taken to be right.
+pub const PROVEN_AFTER: Duration = Duration::from_secs(24 * 3600);
+
+/// A forward step of the node's time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Gap {
+    pub length: Duration,
+    /// The uptime since the step.
+    pub age: Duration,
+    /// The time before the step may have been wrong, so its records may be younger than their timestamps.
+    pub is_correction: bool,
+}
+
+/// What a node stores about its time.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Timeline {
+    /// The time that is stamped on records.
+    pub now: Timestamp,
+    /// Set if `now` is suspected of being behind. The next step that reaches this time is a correction.
+    pub expected: Option<Timestamp>,
+    /// Oldest first.
+    pub gaps: Vec<Gap>,
+}
+
+/// How far expiry lags behind a node's timestamps.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ExpiryDelay {
+    /// For everything that cannot be undone.
+    pub deletion: Duration,
+    /// For hiding records from new readers. At most `deletion`.
+    pub hiding: Duration,
+    /// An operator has just confirmed this node's clock.
+    pub is_confirmed: bool,
+}
+
+impl Timeline {
+    /// Further gaps extend the newest one.
+    pub const GAPS_MAX: usize = 16;
+
+    /// A timeline that is proven up to `now`.
+    pub fn at(now: Timestamp) -> Self {
+        Timeline { now, ..Timeline::default() }
+    }
+
+    pub(crate) fn delay(&self) -> ExpiryDelay {
+        ExpiryDelay {
+            deletion: self.gaps.iter().map(|gap| gap.length).sum(),
+            hiding: self.gaps.iter().filter(|gap| gap.is_correction).map(|gap| gap.length).sum(),
+            is_confirmed: false,
+        }
+    }
+
+    pub(crate) fn proven(&self) -> Timestamp {
+        self.now.minus(self.delay().deletion)
+    }
+
+    /// Whether `wall` shows a time that has provably passed.
+    pub(crate) fn has_passed(&self, wall: Timestamp) -> bool {
+        wall.plus(JUMP_TOLERATED) < self.proven()
+    }
+
+    /// Follows a step of the clock in either direction.
+    pub(crate) fn step_to(&mut self, wall: Timestamp) {
+        let forward = Duration::from_millis(wall.millis_since(self.now));
+        let backward = Duration::from_millis(self.now.millis_since(wall));
+        if backward > GAP_TOLERATED {
+            let left = if self.has_passed(wall) { self.proven() } else { self.now };
+            self.expected = Some(self.expected.map_or(left, |expected| expected.min(left)));
+        }
+        if forward > GAP_TOLERATED {
+            let is_correction = self.expected.take_if(|expected| *expected <= wall).is_some();
+            self.add(Gap { length: forward, age: Duration::ZERO, is_correction });
+        }
+        shorten(self.gaps.iter_mut().rev(), backward);
+        self.gaps.retain(|gap| gap.length > GAP_TOLERATED);
+        self.now = wall;
+    }
+
+    fn add(&mut self, mut gap: Gap) {
+        if self.gaps.len() >= Timeline::GAPS_MAX
+            && let Some(newest) = self.gaps.pop()
+        {
+            gap.length += newest.length;
+            gap.is_correction |= newest.is_correction;
+        }
+        self.gaps.push(gap);
+    }
+
+    /// Accepts the time that another node has proven. Corrections stay, because their records are misdated even so.
+    pub(crate) fn prove(&mut self, time: Timestamp) {
+        let span = Duration::from_millis(time.millis_since(self.proven()));
+        shorten(self.gaps.iter_mut().filter(|gap| !gap.is_correction), span);
+        self.gaps.retain(|gap| gap.length > GAP_TOLERATED);
+    }
+
+    /// Ends the waits that are over. A correction waits until every record from before it has had its `retention`.
+    pub(crate) fn release(&mut self, retention: Duration) {
+        self.gaps.retain(|gap| gap.age < PROVEN_AFTER || (gap.is_correction && gap.age < retention));
+    }
+}
+
+/// Takes `span` from `gaps`, in their order.
+fn shorten<'a>(gaps: impl Iterator<Item = &'a mut Gap>, mut span: Duration) {
+    for gap in gaps {
+        let taken = span.min(gap.length);
+        gap.length -= taken;
+        span -= taken;
+    }
+}

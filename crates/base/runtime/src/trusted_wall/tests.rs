@@ -1,0 +1,168 @@
+//! A node's time through restarts and wrong clocks.
+
+use super::*;
+use crate::{ManualClock, Random, SETTLED_AFTER, SeededRandom};
+
+const START: Timestamp = Timestamp::from_millis(1_742_000_000_000);
+const YEAR: u64 = 365 * 24;
+
+fn hours(count: u64) -> Duration {
+    Duration::from_secs(count * 3600)
+}
+
+fn hour(count: u64) -> Timestamp {
+    START.plus(hours(count))
+}
+
+struct Node {
+    clock: ManualClock,
+    wall: TrustedWall,
+}
+
+impl Node {
+    /// A node that last ran at `START`.
+    fn start(time: Timestamp) -> Self {
+        Node::resume(Timeline::at(START), time)
+    }
+
+    fn resume(stored: Timeline, time: Timestamp) -> Self {
+        let node = Node { clock: ManualClock::starting_at(time), wall: TrustedWall::new() };
+        node.wall.resume(&node.clock, stored);
+        node
+    }
+
+    fn restart(&self, time: Timestamp) -> Self {
+        Node::resume(self.wall.timeline(&self.clock), time)
+    }
+
+    /// The longest retention is 48 hours.
+    fn run(&self, span: Duration) {
+        self.times();
+        self.clock.advance(span);
+        self.wall.release(&self.clock, hours(48));
+    }
+
+    fn learn_from(&self, other: &Node) {
+        let (now, delay) = other.wall.now_and_delay(&other.clock);
+        self.wall.learn(&self.clock, now, delay);
+    }
+
+    /// The times for stamping, hiding and deleting.
+    fn times(&self) -> [Timestamp; 3] {
+        let (now, delay) = self.wall.now_and_delay(&self.clock);
+        [now, now.minus(delay.hiding), now.minus(delay.deletion)]
+    }
+}
+
+#[test]
+fn a_jump_is_not_followed_until_the_clock_has_settled() {
+    let node = Node::start(START);
+    node.clock.set_wall(hour(72));
+    (0..10_000).for_each(|_| node.run(Duration::from_micros(500)));
+    assert_eq!(node.times(), [START.plus(Duration::from_secs(5)); 3]);
+    node.run(SETTLED_AFTER);
+    node.run(SETTLED_AFTER);
+    assert_eq!(node.times()[0], node.clock.wall());
+}
+
+#[test]
+fn records_from_before_a_jump_get_a_whole_retention() {
+    let node = Node::start(START);
+    node.clock.set_wall(hour(72));
+    node.run(hours(1));
+    node.run(hours(47));
+    assert_eq!(node.times(), [120, 48, 48].map(hour));
+    node.run(hours(1));
+    assert_eq!(node.times(), [hour(121); 3]);
+}
+
+#[test]
+fn a_restart_does_not_turn_a_jump_into_a_shutdown() {
+    let node = Node::start(START);
+    node.clock.set_wall(hour(72));
+    assert_eq!(node.restart(hour(72)).times(), [72, 0, 0].map(hour));
+}
+
+#[test]
+fn each_shutdown_counts_for_deletion_after_a_day_of_uptime() {
+    let node = Node::start(hour(100));
+    node.run(hours(23));
+    assert_eq!(node.times(), [123, 123, 23].map(hour));
+    let node = node.restart(hour(YEAR));
+    node.run(hours(1));
+    assert_eq!(node.times(), [YEAR + 1, YEAR + 1, 124].map(hour));
+}
+
+#[test]
+fn a_clock_that_was_ahead_is_corrected_with_or_without_a_restart() {
+    let node = Node::start(hour(YEAR));
+    node.run(hours(23));
+    assert_eq!(node.restart(hour(23)).times(), [hour(23); 3]);
+    node.clock.set_wall(hour(23));
+    assert_eq!(node.times(), [hour(23); 3]);
+}
+
+#[test]
+fn a_clock_behind_the_stored_time_is_ignored_until_it_is_corrected() {
+    let node = Node::start(Timestamp::EPOCH);
+    node.run(hours(2));
+    assert_eq!(node.times(), [hour(2); 3]);
+    assert_eq!(node.restart(hour(50)).times(), [50, 2, 2].map(hour));
+    node.clock.set_wall(hour(50));
+    assert_eq!(node.times(), [50, 2, 2].map(hour));
+}
+
+#[test]
+fn a_stored_time_in_the_future_yields_to_a_day_of_uptime_a_peer_or_an_operator() {
+    let [alone, member, confirmed] = [(); 3].map(|()| Node::resume(Timeline::at(hour(YEAR)), START));
+    alone.run(hours(24));
+    member.learn_from(&Node::start(START));
+    confirmed.wall.confirm(&confirmed.clock);
+    assert_eq!([alone, member, confirmed].map(|node| node.times()), [[hour(24); 3], [START; 3], [START; 3]]);
+}
+
+#[test]
+fn only_a_peer_that_stayed_up_and_agrees_proves_a_shutdown() {
+    let node = Node::start(hour(100));
+    node.learn_from(&Node::start(hour(100)));
+    node.learn_from(&Node::resume(Timeline::at(hour(YEAR)), hour(YEAR)));
+    assert_eq!(node.times()[2], START);
+    let witness = Node::start(START);
+    witness.run(hours(100));
+    node.learn_from(&witness);
+    assert_eq!(node.times(), [hour(100); 3]);
+}
+
+#[test]
+fn a_peer_ends_the_wait_of_a_correction_only_with_a_confirmation() {
+    let node = Node::start(Timestamp::EPOCH).restart(hour(50));
+    let peer = Node::resume(Timeline::at(hour(50)), hour(50));
+    node.learn_from(&peer);
+    assert_eq!(node.times()[2], START);
+    peer.wall.confirm(&peer.clock);
+    node.learn_from(&peer);
+    assert_eq!(node.times(), [hour(50); 3]);
+}
+
+#[test]
+fn no_sequence_of_wrong_clocks_within_a_day_moves_deletion_past_the_uptime() {
+    for seed in 0..300 {
+        let random = SeededRandom::new(seed);
+        let mut node = Node::start(START);
+        let mut uptime = Duration::ZERO;
+        for _ in 0..90 {
+            // Some seeds only move forward, which fills the list of gaps.
+            let time = node.clock.wall().plus(hours(random.u64() % 200)).minus(hours(seed % 3 * 50));
+            match random.u64() % 3 {
+                0 => node = node.restart(time),
+                1 => node.clock.set_wall(time),
+                _ => {
+                    node.run(hours(1) / 4);
+                    uptime += hours(1) / 4;
+                }
+            }
+            assert!(node.times()[2] <= START.plus(uptime), "seed {seed}");
+            assert!(node.wall.timeline(&node.clock).gaps.len() <= Timeline::GAPS_MAX, "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Continues the node's time from its data directory.
+
+use crate::data_dir::DataDir;
+use anabranch_cluster::{ClockFile, Router, ViewWatch, keep_time};
+use anabranch_runtime::{Env, OnFailure, Timeline};
+use anabranch_types::Timestamp;
+use std::sync::Arc;
+use std::time::UNIX_EPOCH;
+
+pub(super) struct StoredClock {
+    file: ClockFile,
+    /// `None` in a new cluster, which has only the clock.
+    timeline: Option<Timeline>,
+}
+
+impl StoredClock {
+    /// Call it before the log is opened, which changes the dates of its files.
+    pub fn read(directory: &DataDir, env: &Env) -> Self {
+        let file = ClockFile::new(Arc::clone(&env.fs), directory.path().join("groups"));
+        let timeline = file.read().or_else(|| {
+            if directory.is_bootstrapped() {
+                Some(Timeline::at(last_write(directory).unwrap_or_default()))
+            } else {
+                // A new member has seen no time pass, so it must not vouch for the clocks of the others.
+                (!directory.identity().is_founder()).then(Timeline::default)
+            }
+        });
+        StoredClock { file, timeline }
+    }
+
+    /// Call it just before the node reports its time to others. Until then, the clock can be corrected at no cost.
+    pub fn resume(&self, env: &Env) {
+        env.wall.resume(&*env.clock, self.timeline.clone().unwrap_or_else(|| Timeline::at(env.clock.wall())));
+    }
+
+    pub fn keep(self, router: &Router, view: &ViewWatch, env: &Env) {
+        env.tasks.spawn("clock", OnFailure::ShutDown, keep_time(self.file, router.clone(), view.clone(), env.clone()));
+    }
+}
+
+/// When the log was last written. It dates a directory of an older build, or one whose file is corrupt.
+fn last_write(directory: &DataDir) -> Option<Timestamp> {
+    let entries = std::fs::read_dir(directory.path().join("log")).ok()?;
+    let newest = entries.filter_map(|entry| entry.ok()?.metadata().ok()?.modified().ok()).max()?;
+    Some(Timestamp::EPOCH.plus(newest.duration_since(UNIX_EPOCH).ok()?))
+}

@@ -1,0 +1,129 @@
+"""Nodes that start with a wrong clock, or after a long shutdown."""
+
+import re
+import time
+from types import SimpleNamespace
+
+import clients
+import pytest
+import reading
+from clocks import confirm_clock, shifted_clock
+from cluster import page, wait_until
+from data_commands import Commands
+
+YEAR = 365 * 24
+# Expiry runs every ten seconds, and leaves no trace if it finds nothing to delete.
+EXPIRY_SECONDS = 13
+
+
+def _put(api, data, stream="orders"):
+    Commands(api).output("put", stream, "--key=k", stdin=data)
+
+
+def _tail(api):
+    return Commands(api).output("tail", "orders", "--from=start", "--exit-at-end").split()
+
+
+def _hours_ahead(api, stream="orders"):
+    """The arrival time of each record, counted from now."""
+    shards = reading.stream_to_tip(clients.kinesis(api), stream).values()
+    arrivals = [record["ApproximateArrivalTimestamp"] for records in shards for record in records]
+    return [round((arrival.timestamp() - time.time()) / 3600) for arrival in arrivals]
+
+
+def _wait_for_delay(api, hours):
+    def has_delay():
+        found = re.search(r"\nanabranch_clock_deletion_delay_seconds (.*)", page(api, "/metrics") or "")
+        return found and round(float(found[1]) / 3600) == hours
+
+    wait_until(has_delay, f"a delay of {hours} hours")
+
+
+def _restart(node, environment):
+    node.stop()
+    node.environment = environment
+    return node.restart().api
+
+
+@pytest.mark.parametrize("clock_file", ["intact", "corrupt"])
+def a_start_with_a_clock_a_year_ahead_deletes_nothing(start_node, tmp_path, clock_file):
+    node = start_node("--stream=orders:1")
+    _put(node.api, b"old")
+    node.kill()
+    if clock_file == "corrupt":
+        (node.data_dir / "groups/clock").write_bytes(b"\1" * 512)
+    node.environment = shifted_clock(tmp_path, YEAR)
+    assert "correct the wrong clock" in Commands(node.restart().api).error("node", "confirm-clock")
+    _restart(node, node.environment)
+    time.sleep(EXPIRY_SECONDS)
+    api = _restart(node, {})
+    _put(api, b"new")
+    assert _hours_ahead(api) == [0, 0]
+
+
+def a_put_under_a_future_clock_misdates_its_shard_until_a_split(start_node, tmp_path):
+    node = start_node("--groups=1", "--stream=orders:1", "--stream=other:1")
+    corrected = tmp_path / "corrected"
+    api = _restart(node, shifted_clock(tmp_path, YEAR) | {"CLOCK_CORRECTED_FILE": str(corrected)})
+    _put(api, b"future")
+    corrected.touch()
+    _put(api, b"right", "other")
+    Commands(api).output("stream", "split", "orders", "shardId-000000000000")
+    _put(api, b"right")
+    assert (_hours_ahead(api), _hours_ahead(api, "other")) == ([YEAR, 0], [0])
+
+
+@pytest.mark.parametrize("is_new", [False, True])
+def a_clock_that_is_corrected_after_the_start_costs_no_record(start_node, tmp_path, is_new):
+    corrected = tmp_path / "corrected"
+    behind = shifted_clock(tmp_path, -72) | {"CLOCK_CORRECTED_FILE": str(corrected)}
+    node = start_node("--stream=orders:1", environment=behind if is_new else {})
+    api = _restart(node, behind)
+    _put(api, b"before")
+    Commands(api).output("stream", "split", "orders", "shardId-000000000000")
+    corrected.touch()
+    _put(api, b"after")
+    api = _restart(node, {})
+    time.sleep(EXPIRY_SECONDS)
+    assert _hours_ahead(api) == ([-72, -72] if is_new else [0, 0])
+
+
+def a_week_of_downtime_hides_expired_records_from_new_readers_only(start_node, tmp_path, capfd):
+    node = start_node("--stream=orders:1")
+    _put(node.api, b"read\nunread")
+    Commands(node.api).output("consume", "orders", "--group=app", "--count=1")
+    api = _restart(node, shifted_clock(tmp_path, 7 * 24))
+    _wait_for_delay(api, 7 * 24)
+    _put(api, b"new")
+    assert _tail(api) == [b"new"]
+    assert Commands(api).output("consume", "orders", "--group=app", "--count=1") == b"unread\n"
+    Commands(api).output("health")
+    assert not re.search("WARN|ERROR", capfd.readouterr().err)
+    assert _hours_ahead(_restart(node, {})) == [0, 0, 7 * 24]
+
+
+def three_nodes_that_share_a_wrong_clock_delete_nothing_until_it_is_confirmed(make_cluster, tmp_path):
+    place = SimpleNamespace(environment={}, data=None, proxy=None)
+    cluster = make_cluster().start_at([place] * 3, "orders:1")
+    api = cluster.running()[0].api
+    _put(api, b"old")
+
+    def restart(hours):
+        cluster.kill_all()
+        place.environment = shifted_clock(tmp_path, hours)
+        cluster.start_all()
+        cluster.wait_settled()
+
+    restart(YEAR)
+    time.sleep(EXPIRY_SECONDS)
+    restart(0)
+    _put(api, b"new")
+    assert _hours_ahead(api) == [0, 0]
+
+    restart(YEAR)
+    newcomer = cluster.add("--key-file", str(cluster.key_file), place=place)
+    _wait_for_delay(newcomer.api, YEAR)
+    confirm_clock(api, place.environment)
+    for member in cluster.running():
+        _wait_for_delay(member.api, 0)
+    wait_until(lambda: not _tail(api), "the deletion")
