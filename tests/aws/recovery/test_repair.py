@@ -6,8 +6,9 @@ import signal
 from pathlib import Path
 
 import clients
+import reading
 import servers
-from bulk import Bulk
+from bulk import UNCHECKED_KEY, Bulk
 from cluster import free_address, page, wait_until
 
 STREAM = "repaired"
@@ -123,7 +124,8 @@ def three_nodes_replace_corrupt_replicas_in_place_and_start_with_them(make_clust
     clients.kinesis(member.api, attempts=5).put_record(StreamName=STREAM, PartitionKey="unchecked", Data=marker)
     cluster.wait_settled(lag_entries_max=0)
     old = {_replica(cluster, group, member), _replica(cluster, other, member)}
-    member.stop()
+    # A clean stop would flush the entry, and the replica would not need it.
+    member.kill()
     offsets = {segment: segment.read_bytes().find(marker) for segment in (member.data / "log").iterdir()}
     _flip(*max(offsets.items(), key=lambda found: found[1]))
     (_largest_table(member.data, other).parent / "CURRENT").unlink()
@@ -147,3 +149,32 @@ def a_single_node_reports_corruption_and_deletes_nothing(start_node):
         clients.kinesis(node.api).put_record(StreamName=STREAM, PartitionKey="k", Data=b"still accepted")
         node.stop()
     assert table.read_bytes() == content
+
+
+def three_replicas_that_are_corrupt_in_different_places_repair_each_other_during_puts(make_cluster):
+    cluster = make_cluster()
+    records, group = _start_with_records(cluster, 3)
+    members = list(cluster.nodes.values())
+    for member in members:
+        member.signal(signal.SIGTERM)
+    assert [member.wait() for member in members] == [0] * 3
+    tables = [_largest_table(member.data, group) for member in members]
+    for nth, table in enumerate(tables):
+        _flip(table, FIRST_BLOCK_OFFSET + nth * (1 << 20))
+    corrupt = [table.open("rb") for table in tables]
+    cluster.start_all()
+    kinesis = clients.kinesis(cluster.apis()[0], attempts=10)
+    later = set()
+
+    def is_repaired():
+        later.add(kinesis.put_record(StreamName=STREAM, PartitionKey=UNCHECKED_KEY, Data=b"later")["SequenceNumber"])
+        return all(os.fstat(file.fileno()).st_nlink == 0 for file in corrupt)
+
+    wait_until(is_repaired, "the removal of the corrupt files")
+    for file in corrupt:
+        file.close()
+    _wait_balanced(cluster)
+    for member in members:
+        records.check(member.api)
+    (stored,) = reading.stream_to_tip(kinesis, STREAM).values()
+    assert later <= {record["SequenceNumber"] for record in stored}

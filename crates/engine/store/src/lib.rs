@@ -27,7 +27,7 @@ pub use error::{OpenError, StoreError};
 pub use memory::MemoryStore;
 pub use provider::{MemoryProvider, ProviderError, RocksProvider, StoreProvider};
 pub use rewrite::{KeyRange, Rewrite};
-pub use rocks::{RocksStore, SharedResources};
+pub use rocks::{RocksStore, SharedResources, Witness};
 pub use state_dirs::{StateDirs, StateDirsError};
 pub use stats::StoreStats;
 pub use store::{Direction, Found, FoundVisitor, Store, Visitor};

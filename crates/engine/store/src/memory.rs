@@ -114,6 +114,10 @@ impl Store for MemoryStore {
     }
 
     fn rewrite(&self, rewrite: Rewrite) -> Result<Option<Rewrite>, StoreError> {
+        if rewrite.tail.is_some() {
+            let reason = "a store without files cannot replace a bucket".to_owned();
+            return Err(StoreError::Engine { operation: "rewrite", reason });
+        }
         let (mut state, family) = (self.state.write(), Family::Bucket(rewrite.bucket));
         let mut batch = Batch::new();
         for key in state.family(family)?.keys() {

@@ -5,7 +5,9 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use crate::{MemoryStore, OpenError, RocksStore, SharedResources, StateDirs, StateDirsError, Store, StoreOptions};
+use crate::{
+    MemoryStore, OpenError, RocksStore, SharedResources, StateDirs, StateDirsError, Store, StoreOptions, Witness,
+};
 
 /// A group's store cannot be opened or replaced.
 #[derive(Debug, thiserror::Error)]
@@ -82,8 +84,21 @@ impl RocksProvider {
     /// # Errors
     /// [`ProviderError`]. No current data was deleted.
     pub fn open(&self) -> Result<Arc<dyn Store>, ProviderError> {
+        self.open_with(None)
+    }
+
+    /// Like [`RocksProvider::open`], but deletes nothing unless `witness` confirms the store.
+    ///
+    /// # Errors
+    /// Those of [`RocksProvider::open`]. The objection of `witness` counts as corruption.
+    pub fn open_confirmed(&self, witness: &dyn Witness) -> Result<Arc<dyn Store>, ProviderError> {
+        self.open_with(Some(witness))
+    }
+
+    fn open_with(&self, witness: Option<&dyn Witness>) -> Result<Arc<dyn Store>, ProviderError> {
         let dir = self.dirs.open()?;
-        let store = Arc::new(RocksStore::open(&dir, &self.options, &self.shared)?);
+        let store = Arc::new(RocksStore::open_with(&dir, &self.options, &self.shared, witness)?);
+        self.dirs.remove_stale()?;
         self.stores.lock().current = Arc::downgrade(&store);
         Ok(store)
     }

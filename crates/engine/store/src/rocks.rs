@@ -15,12 +15,14 @@ mod filtered;
 mod flush;
 mod held;
 mod ingest;
+mod inspect;
 mod intact;
 mod ledger;
 mod linked;
 mod open;
 mod options;
 mod read;
+mod rebuild;
 mod rewrite;
 mod scrub;
 mod verify;
@@ -37,6 +39,7 @@ use rocksdb::Options;
 
 use self::budget::Charge;
 use self::files::Files;
+pub use self::inspect::Witness;
 use self::ledger::FamilyNumber;
 pub use self::options::SharedResources;
 use self::write::State;
@@ -88,7 +91,16 @@ impl RocksStore {
     /// # Errors
     /// [`OpenError`]. Nothing was deleted.
     pub fn open(dir: &Path, options: &StoreOptions, shared: &SharedResources) -> Result<Self, OpenError> {
-        open::open(dir, options, shared)
+        open::open(dir, options, shared, None)
+    }
+
+    pub(crate) fn open_with(
+        dir: &Path,
+        options: &StoreOptions,
+        shared: &SharedResources,
+        witness: Option<&dyn Witness>,
+    ) -> Result<Self, OpenError> {
+        open::open(dir, options, shared, witness)
     }
 
     pub(crate) fn dir(&self) -> &Path {
@@ -189,6 +201,13 @@ impl Store for RocksStore {
 
     fn scrub(&self, family: Family, from: &[u8], visit: &mut Visitor<'_>) -> Result<(), StoreError> {
         self.scrub_family(family, from, visit)
+    }
+
+    fn forget_corruption(&self) {
+        // A store that corruption has stopped must still report why.
+        if self.failure.get().is_none() {
+            self.files.forget_corruption();
+        }
     }
 
     fn buckets(&self) -> Vec<u32> {

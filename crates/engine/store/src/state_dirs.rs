@@ -8,8 +8,8 @@
 //! ```
 //!
 //! A received snapshot is moved to its own directory and becomes current when `.state` names it. That takes one rename,
-//! so a crash leaves either the old or the new state. Other directories are deleted only if the current one exists
-//! (D8).
+//! so a crash leaves either the old or the new state. Other directories are deleted only after the current one has
+//! opened (D8).
 
 use anabranch_runtime::durable;
 use std::fs;
@@ -59,29 +59,44 @@ impl StateDirs {
         StateDirs { parent: parent.to_owned(), name: name.to_owned() }
     }
 
-    /// Returns the current directory, which may not exist yet. Removes any others that a crash left behind.
+    /// Returns the current directory, which may not exist yet. It must exist if any other does.
     ///
     /// # Errors
     /// [`StateDirsError`].
     pub fn open(&self) -> Result<PathBuf, StateDirsError> {
-        self.open_with(durable::sync_parent)
+        let current = self.current_dir()?;
+        match self.directories()?.pop() {
+            Some(other) if !current.is_dir() => Err(StateDirsError::Lost { current, other }),
+            _ => Ok(current),
+        }
     }
 
-    /// Like [`StateDirs::open`], with an injected `sync_parent`.
-    fn open_with(&self, sync_parent: impl FnOnce(&Path) -> io::Result<()>) -> Result<PathBuf, StateDirsError> {
-        let current = self.current_dir()?;
+    /// Like [`StateDirs::open`], but ignores the pointer file if there is only one directory.
+    ///
+    /// # Errors
+    /// [`StateDirsError`].
+    pub fn only_or_current(&self) -> Result<PathBuf, StateDirsError> {
+        <[PathBuf; 1]>::try_from(self.directories()?).map_or_else(|_| self.open(), |[only]| Ok(only))
+    }
+
+    /// Removes the directories that a crash left behind. A lost pointer file makes an outdated directory current, so
+    /// check the current store first.
+    pub(crate) fn remove_stale(&self) -> Result<(), StateDirsError> {
+        self.remove_stale_with(durable::sync_parent)
+    }
+
+    fn remove_stale_with(&self, sync_parent: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), StateDirsError> {
+        let current = self.open()?;
         let others: Vec<PathBuf> = self.directories()?.into_iter().filter(|dir| *dir != current).collect();
-        match others.first() {
-            Some(other) if !current.is_dir() => return Err(StateDirsError::Lost { current, other: other.clone() }),
+        if !others.is_empty() {
             // The process may have died before the pointer's rename was durable.
-            Some(_) => sync_parent(&current).map_err(|source| failed("sync the parent of", &current, source))?,
-            None => {}
+            sync_parent(&current).map_err(|source| failed("sync the parent of", &current, source))?;
         }
         for other in &others {
             fs::remove_dir_all(other).map_err(|source| failed("remove", other, source))?;
             tracing::info!(dir = %other.display(), "removed a stale state directory");
         }
-        Ok(current)
+        Ok(())
     }
 
     /// Moves `copy` to a new directory, which is not current yet, and returns its path.
@@ -211,6 +226,7 @@ mod tests {
     }
 
     fn shown(dirs: &StateDirs) -> String {
+        dirs.remove_stale().expect("removed");
         fs::read_to_string(dirs.open().expect("opens").join("state")).expect("a complete state")
     }
 
@@ -267,8 +283,9 @@ mod tests {
         let (temporary, dirs) = dirs();
         let dir = dirs.import(&received(temporary.path())).expect("imported");
         dirs.commit(&dir).expect("committed");
-        let error =
-            dirs.open_with(|_| Err(io::Error::other("injected sync failure"))).expect_err("durability is unknown");
+        let error = dirs
+            .remove_stale_with(|_| Err(io::Error::other("injected sync failure")))
+            .expect_err("durability is unknown");
         assert!(matches!(error, StateDirsError::Io { .. }), "{error}");
         assert!(temporary.path().join("00001").exists());
         assert_eq!(shown(&dirs), "new");
@@ -279,7 +296,7 @@ mod tests {
     fn nothing_is_removed_while_the_current_directory_is_missing() {
         let (temporary, dirs) = dirs();
         fs::rename(temporary.path().join("00001"), temporary.path().join("00001.7")).expect("renamed");
-        let error = dirs.open().expect_err("the pointer is lost");
+        let error = dirs.remove_stale().expect_err("the pointer is lost");
         assert!(matches!(error, StateDirsError::Lost { .. }), "{error}");
         assert!(temporary.path().join("00001.7").exists());
     }

@@ -120,6 +120,9 @@ pub trait Store: Send + Sync + 'static {
         Ok(())
     }
 
+    /// Clears [`StoreStats::corrupt`]. Call it after a scrub of every column family has passed.
+    fn forget_corruption(&self) {}
+
     /// The buckets that exist, ascending.
     fn buckets(&self) -> Vec<u32>;
 
@@ -147,7 +150,8 @@ pub trait Store: Send + Sync + 'static {
     /// Performs one step of `rewrite`, and returns the remainder. The last step removes the entries outside the ranges
     /// to keep, flushes, and returns `None`. Until then the bucket is unchanged, and the copy takes extra space.
     ///
-    /// The bucket must not be written or re-created meanwhile. Only one rewrite may be in progress.
+    /// The bucket must not be re-created meanwhile, and only a [`Rewrite::replacement`] allows puts into it. Only one
+    /// rewrite may be in progress.
     ///
     /// # Errors
     /// Those of [`Store::scan`] and [`Store::flush`], and errors of writing the copy, which are not latched.

@@ -9,6 +9,7 @@ mod contract {
     mod buckets;
     mod checkpoint;
     mod durability;
+    mod manifest;
     mod memory;
     mod model;
     mod opening;

@@ -4,6 +4,8 @@
 //! on different machines can be added one after the other.
 
 mod checkpoints;
+mod holes;
+mod lost_files;
 mod records;
 mod report;
 mod restored;

@@ -297,14 +297,14 @@ impl HostedGroup {
 
     pub(crate) fn report(&self) -> GroupReport {
         let mut report = GroupReport::from(self.group.status());
-        let shared = self.current.load();
-        let earlier = shared.was_corrupt.then_some("found before the last restart");
+        let faults = self.current.load().faults();
+        let earlier = faults.was_corrupt.then_some("found before the last restart");
         let corruption =
-            shared.corruption.get().map(String::as_str).or(earlier).map(|reason| format!("corrupt: {reason}"));
+            faults.corruption.get().map(String::as_str).or(earlier).map(|reason| format!("corrupt: {reason}"));
         if corruption.is_some() {
             report.condition = ReplicaCondition::Corrupt;
         }
-        report.failure = report.failure.or(corruption).or_else(|| shared.checkpoint_failure.get().cloned());
+        report.failure = report.failure.or(corruption).or_else(|| faults.checkpoint_failure.get().cloned());
         report.refuses_writes = self.check_writable().is_err() || self.log_hangs.load(Ordering::Relaxed);
         report
     }
@@ -312,7 +312,7 @@ impl HostedGroup {
 
 /// Runs `read`, and hands over leadership if it fails, so that the caller can retry on an intact replica (I2).
 ///
-/// Corruption triggers one handover and is then reported permanently, which keeps leadership away from this replica.
+/// Corruption triggers one handover and is then reported until a repair, which keeps leadership away from this replica.
 /// Other failures, such as running out of file descriptors, may be transient and are not recorded.
 async fn read_or_hand_over<T, L>(group: &Group, shared: &SharedState, read: L) -> Result<T, NodeError>
 where
@@ -333,7 +333,7 @@ where
         reason.clone()
     };
     if is_corrupt {
-        shared.corruption.get_or_init(offer).await;
+        shared.faults().corruption.get_or_init(offer).await;
     } else {
         offer().await;
     }

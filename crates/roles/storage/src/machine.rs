@@ -182,7 +182,7 @@ impl Machine for ShardMachine {
     fn begin_checkpoint(&mut self, dir: PathBuf) -> CheckpointJob {
         let shared = self.current.load();
         Box::new(move |is_wanted| {
-            if let Some(corruption) = shared.corruption.get() {
+            if let Some(corruption) = shared.faults().corruption.get() {
                 return Err(MachineError(corruption.clone()));
             }
             let row = shared.store.checkpoint(&dir, AppliedState::ROW_KEY, is_wanted);

@@ -44,12 +44,18 @@ pub(crate) struct SharedState {
     /// The bits of a counter.
     published: AtomicU64,
     pub waiters: Waiters,
+    faults: ArcSwap<Faults>,
+    /// The error of a failed checkpoint, until maintenance has handed over leadership.
+    pub checkpoint_error: Mutex<Option<StoreError>>,
+}
+
+/// The faults of a store since it was opened or repaired.
+#[derive(Default)]
+pub(crate) struct Faults {
     /// Corruption found by a read. Set after leadership was offered to other replicas.
     pub corruption: OnceCell<String>,
     /// Whether the store had recorded corruption before it was opened. Such a replica should not lead.
     pub was_corrupt: bool,
-    /// The error of a failed checkpoint, until maintenance has handed over leadership.
-    pub checkpoint_error: Mutex<Option<StoreError>>,
     /// The first checkpoint failure. The replica should no longer lead, because the next checkpoint would likely fail
     /// too.
     pub checkpoint_failure: OnceLock<String>,
@@ -58,8 +64,7 @@ pub(crate) struct SharedState {
 impl SharedState {
     pub fn new(state: GroupState, coordination: CoordinationState, queues: Queues, store: Arc<dyn Store>) -> Self {
         let published = AtomicU64::new(state.latest().bits());
-        let (corruption, was_corrupt) = (OnceCell::new(), store.stats().corrupt);
-        let (checkpoint_error, checkpoint_failure) = (Mutex::default(), OnceLock::new());
+        let faults = ArcSwap::from_pointee(Faults { was_corrupt: store.stats().corrupt, ..Faults::default() });
         SharedState {
             state: RwLock::new(state),
             coordination,
@@ -67,11 +72,19 @@ impl SharedState {
             store,
             published,
             waiters: Waiters::default(),
-            corruption,
-            was_corrupt,
-            checkpoint_error,
-            checkpoint_failure,
+            faults,
+            checkpoint_error: Mutex::default(),
         }
+    }
+
+    pub fn faults(&self) -> Arc<Faults> {
+        self.faults.load_full()
+    }
+
+    /// Call after the whole store was found intact. Blocks.
+    pub fn forget_faults(&self) {
+        self.store.forget_corruption();
+        self.faults.store(Arc::default());
     }
 
     /// Every applied record below this counter is in the store.

@@ -66,7 +66,7 @@ impl ShardPages {
 
     /// Whether an import may start from `shared`.
     fn is_reusable(&self, shared: &SharedState) -> bool {
-        let has_failed = shared.corruption.initialized() || shared.checkpoint_failure.get().is_some();
+        let has_failed = shared.faults().corruption.initialized() || shared.faults().checkpoint_failure.get().is_some();
         !has_failed && !shared.store.stats().corrupt && !self.is_unreadable.load(Ordering::Relaxed)
     }
 

@@ -1,6 +1,7 @@
 //! Opens the groups that the catalog places on this node.
 
 use super::error::StartError;
+use super::log_witness::LogWitness;
 use super::memory::MemoryShares;
 use crate::config::NodeConfig;
 use crate::data_dir::{DataDir, Identity};
@@ -104,11 +105,12 @@ impl Stores {
         StateDirs::new(&self.data_dir.join("groups"), &format!("{:05}", group.0))
     }
 
-    async fn open(&self, group: GroupId) -> Result<(Arc<dyn Store>, Arc<dyn StoreProvider>), StartError> {
+    async fn open(&self, group: GroupId, log: &Walog) -> Result<(Arc<dyn Store>, Arc<dyn StoreProvider>), StartError> {
         let home = Arc::new(RocksProvider::new(self.place(group), self.options.clone(), Arc::clone(&self.shared)));
         let opening = Arc::clone(&home);
+        let witness = LogWitness(log.group(group));
         // The store creates and syncs its own directory.
-        let opened = tokio::task::spawn_blocking(move || opening.open()).await?;
+        let opened = tokio::task::spawn_blocking(move || opening.open_confirmed(&witness)).await?;
         Ok((opened.map_err(|source| StartError::Store { group, source })?, home))
     }
 }
@@ -126,8 +128,8 @@ pub(super) fn check_not_lost(log: &Walog, directory: &DataDir) -> Result<(), Sta
 }
 
 /// Opens this node's replica of the catalog from disk.
-pub(super) async fn open_catalog(stores: &Stores, level: u16) -> Result<CatalogMachine, StartError> {
-    let (store, home) = stores.open(GroupId::METADATA).await?;
+pub(super) async fn open_catalog(stores: &Stores, log: &Walog, level: u16) -> Result<CatalogMachine, StartError> {
+    let (store, home) = stores.open(GroupId::METADATA, log).await?;
     let machine = tokio::task::spawn_blocking(move || CatalogMachine::open(store, Some(home))).await??;
     Ok(machine.at_level(level))
 }
@@ -192,7 +194,7 @@ impl ReplicaFiles for NodeFiles {
             let lost = |_| StartError::Lost { group: id, dir: self.stores.data_dir.clone() };
             let initial_members = initial_members.map_err(lost)?;
             self.lift_quarantine_if_new(id).await?;
-            let (store, home) = self.stores.open(id).await?;
+            let (store, home) = self.stores.open(id, &self.log).await?;
             let (home, writable) = (Some(home), self.writable.clone());
             Ok(HostParts { group: id, initial_members, replica: own.id, log, store, home, writable })
         })

@@ -33,6 +33,14 @@ impl StoredChunk {
         Ok(StoredChunk { first, last, arrival, checksum, value })
     }
 
+    pub fn first(&self) -> Counter {
+        self.first
+    }
+
+    pub fn into_value(self) -> Bytes {
+        self.value
+    }
+
     pub fn last(&self) -> Counter {
         self.last
     }

@@ -12,7 +12,7 @@ const CORRUPTION_MARKER: &str = "damage";
 #[derive(Debug)]
 pub(super) struct Files {
     dir: PathBuf,
-    corrupt: bool,
+    corrupt: AtomicBool,
     /// Whether this run has found corruption.
     found_corruption: AtomicBool,
     unwanted: AtomicBool,
@@ -29,7 +29,7 @@ impl Files {
         }
         Files {
             dir: dir.to_owned(),
-            corrupt,
+            corrupt: AtomicBool::new(corrupt),
             found_corruption: AtomicBool::new(false),
             unwanted: AtomicBool::new(false),
         }
@@ -37,7 +37,14 @@ impl Files {
 
     /// Whether an earlier run stopped on corruption that may still be present.
     pub(super) fn is_corrupt(&self) -> bool {
-        self.corrupt
+        self.corrupt.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn forget_corruption(&self) {
+        // A marker that remains only makes the next run report corruption again.
+        let _ = std::fs::remove_file(self.dir.join(CORRUPTION_MARKER));
+        self.corrupt.store(false, Ordering::Relaxed);
+        self.found_corruption.store(false, Ordering::Relaxed);
     }
 
     pub(super) fn note_corruption(&self) {
@@ -50,7 +57,9 @@ impl Files {
 
     /// Whether compaction is safe: no file is known to be corrupt, and the disk has `space_bytes` free.
     pub(super) fn can_compact(&self, space_bytes: u64) -> bool {
-        !self.corrupt && !self.has_found_corruption() && StdFs.available_bytes(&self.dir).unwrap_or(0) >= space_bytes
+        !self.is_corrupt()
+            && !self.has_found_corruption()
+            && StdFs.available_bytes(&self.dir).unwrap_or(0) >= space_bytes
     }
 
     /// Marks the store as corrupt for later opens, as long as any of `tables` exists.

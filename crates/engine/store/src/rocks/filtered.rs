@@ -14,7 +14,7 @@ use super::{Db, Handle};
 use crate::Visitor;
 
 /// Precedes the sequence number in the host id of a file that a flush has ingested.
-const INGESTED_AT: &str = "ingested at ";
+pub(super) const INGESTED_AT: &str = "ingested at ";
 
 /// What the table filter can tell about a file. It does not see the file's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,14 +56,17 @@ pub(super) fn files_of(db: &Db, name: &str) -> Vec<(i32, [Origin; 2])> {
 pub(super) fn checked<T>(call: impl FnOnce(*mut *mut c_char) -> T) -> Result<T, String> {
     let mut error = ptr::null_mut();
     let result = call(&raw mut error);
-    if error.is_null() {
-        return Ok(result);
-    }
-    // SAFETY: the call has stored an allocated string, which the caller must free.
+    // SAFETY: a failed call has stored an allocated string.
+    if error.is_null() { Ok(result) } else { Err(unsafe { take_string(error) }) }
+}
+
+/// Copies and frees a string that RocksDB has allocated.
+pub(super) unsafe fn take_string(text: *mut c_char) -> String {
+    // SAFETY: the caller passes a valid string, and does not use it again.
     unsafe {
-        let reason = CStr::from_ptr(error).to_string_lossy().into_owned();
-        ffi::rocksdb_free(error.cast());
-        Err(reason)
+        let copy = CStr::from_ptr(text).to_string_lossy().into_owned();
+        ffi::rocksdb_free(text.cast());
+        copy
     }
 }
 

@@ -1,4 +1,5 @@
 //! Writes held changes to one SST file per column family, and adds all files to the database in one atomic step.
+//! Rewrites add their files in the same way.
 
 #![allow(unsafe_code, reason = "the Rust binding has no atomic ingestion, so this calls `ingest.cc` and the C API")]
 
@@ -37,6 +38,7 @@ unsafe extern "C" {
         error: *mut *mut c_char,
     ) -> *mut c_void;
     fn anabranch_ingestion_commit(db: *mut ffi::rocksdb_t, prepared: *mut c_void, error: *mut *mut c_char);
+    fn anabranch_ingestion_abort(prepared: *mut c_void);
 }
 
 /// What happens to the pages of a file once they are on disk.
@@ -68,6 +70,11 @@ impl<'db> Ingestion<'db> {
         Ok(ingestion)
     }
 
+    /// Takes over synced files for `family`. There must be at least one, and their keys must not overlap.
+    pub(super) fn of(db: &'db Db, family: &Handle<'db>, paths: &[PathBuf]) -> Self {
+        Ingestion { db, files: paths.iter().map(|path| (family.clone(), path.clone())).collect() }
+    }
+
     /// Adds all files durably, or none. `on_linked` runs once they have their final names, before the MANIFEST lists them.
     pub(super) fn commit(self, on_linked: impl FnOnce()) -> Result<(), String> {
         let families: Vec<RawFamily> = self.files.iter().map(|(family, _)| family.inner()).collect();
@@ -80,7 +87,13 @@ impl<'db> Ingestion<'db> {
             anabranch_ingestion_prepare(self.db.as_raw_ptr(), families.as_ptr(), paths.as_ptr(), paths.len(), error)
         })?;
         // RocksDB removes its links if the commit fails, but a MANIFEST whose sync failed may list them.
-        let spares = self.link_spares();
+        let mut spares = Vec::new();
+        if let Err(error) = self.link_spares(&mut spares) {
+            // SAFETY: `prepared` is valid, and is not used again.
+            unsafe { anabranch_ingestion_abort(prepared) };
+            spares.iter().for_each(|spare| drop(fs::remove_file(spare)));
+            return Err(format!("IO error: cannot link an SST file in {}: {error}", self.db.path().display()));
+        }
         on_linked();
         // SAFETY: `prepared` is valid, and is not used again.
         let committed = checked(|error| unsafe { anabranch_ingestion_commit(self.db.as_raw_ptr(), prepared, error) });
@@ -90,16 +103,18 @@ impl<'db> Ingestion<'db> {
         committed
     }
 
-    /// Links each file once more, as [`FILE_PREFIX`] and the name that RocksDB has given it. Returns those links.
-    fn link_spares(&self) -> Vec<PathBuf> {
-        let entries: Vec<_> = fs::read_dir(self.db.path()).into_iter().flatten().flatten().collect();
-        let link = |(_, path): &(Handle<'_>, PathBuf)| {
-            let inode = entries.iter().find(|entry| entry.path() == *path)?.ino();
-            let name = entries.iter().find(|entry| entry.ino() == inode && entry.path() != *path)?.file_name();
+    /// Durably links each file once more, as [`FILE_PREFIX`] and the name that RocksDB has given it.
+    fn link_spares(&self, spares: &mut Vec<PathBuf>) -> io::Result<()> {
+        let entries = fs::read_dir(self.db.path())?.collect::<io::Result<Vec<_>>>()?;
+        for (_, path) in &self.files {
+            let inode = entries.iter().find(|entry| entry.path() == *path).map(DirEntryExt::ino);
+            let linked = entries.iter().find(|entry| Some(entry.ino()) == inode && entry.path() != *path);
+            let name = linked.ok_or_else(|| io::Error::other("the file system must support hard links"))?.file_name();
             let spare = path.with_file_name(format!("{FILE_PREFIX}{}", name.display()));
-            fs::hard_link(path, &spare).ok().map(|()| spare)
-        };
-        self.files.iter().filter_map(link).collect()
+            fs::hard_link(path, &spare)?;
+            spares.push(spare);
+        }
+        durable::sync_dir(self.db.path())
     }
 }
 
@@ -180,6 +195,6 @@ fn write_file(
     }
 }
 
-fn c_path(path: &Path) -> CString {
-    CString::new(path.as_os_str().as_bytes()).expect("RocksDB has opened the directory by this name")
+pub(super) fn c_path(path: &Path) -> CString {
+    CString::new(path.as_os_str().as_bytes()).expect("the path of an existing directory has no zero byte")
 }

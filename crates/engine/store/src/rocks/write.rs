@@ -1,13 +1,16 @@
 //! Applies a batch to the held writes. Only a flush passes them to RocksDB.
 
+use std::sync::Weak;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::held::{Changes, Column, Held};
 use super::ledger::{FamilyNumber, Record};
 use super::{Buckets, RocksStore};
 use crate::batch::Change;
+use crate::rewrite::Tail;
 use crate::{Batch, Family, StoreError};
 
 /// The memory of a held entry, in addition to what [`Batch::bytes`] counts.
@@ -25,12 +28,14 @@ pub(super) struct State {
     /// During a flush, the writes since it began. They replace `held` at its end.
     pub(super) since_flush: Option<Held>,
     pub(super) flushes_begun: u64,
+    /// The bucket of the latest replacement, and its tail while that is in progress.
+    pub(super) replaced: Option<(Column, Weak<Mutex<Tail>>)>,
 }
 
 impl State {
     pub(super) fn new(buckets: Buckets, next_number: FamilyNumber) -> Self {
         let (pending_drops, held) = (Vec::new(), Held::new());
-        State { buckets, pending_drops, next_number, held, since_flush: None, flushes_begun: 0 }
+        State { buckets, pending_drops, next_number, held, since_flush: None, flushes_begun: 0, replaced: None }
     }
 
     pub(super) fn column(&self, family: Family) -> Result<Column, StoreError> {
@@ -81,7 +86,13 @@ impl State {
         0
     }
 
-    fn set(&mut self, column: Column, key: &Bytes, value: Option<&Bytes>) -> usize {
+    pub(super) fn set(&mut self, column: Column, key: &Bytes, value: Option<&Bytes>) -> usize {
+        if let Some((replaced, tail)) = &self.replaced
+            && *replaced == column
+            && let Some((tail, value)) = tail.upgrade().zip(value)
+        {
+            tail.lock().push(key, value);
+        }
         self.changes(column).map(|changes| usize::from(changes.set(key.clone(), value.cloned()))).sum()
     }
 

@@ -3,11 +3,12 @@
 //!
 //! Each replica's log is applied to a linked copy of its store in a temporary directory.
 
-use super::LogEnd;
+use super::holes::Losses;
+use super::{LogEnd, lost_files};
 use crate::error::{BackupError, failed};
 use crate::job::Job;
 use anabranch_catalog::ShardMap;
-use anabranch_consensus::{Machine, replay};
+use anabranch_consensus::{Machine, MachineError};
 use anabranch_coordination::Entry;
 use anabranch_metadata::CatalogMachine;
 use anabranch_shard::GroupState;
@@ -27,6 +28,8 @@ use tempfile::TempDir;
 const DIRECTORY_FORMAT: i64 = 2;
 /// Per store. All replicas are open at once, and each is read in order.
 const OPEN_FILES_MAX: u32 = 32;
+/// A rebuilt store may lack changes without a sign, so it counts as older than every other replica.
+const REBUILT_END: LogEnd = (0, 1);
 
 /// The replicas of the stopped nodes of one cluster. No node can start on their directories until this is dropped.
 pub struct Survivors {
@@ -47,6 +50,7 @@ pub(super) struct Replica {
     pub group: GroupId,
     pub end: LogEnd,
     pub contents: Contents,
+    pub losses: Losses,
     /// When the tables or consumer groups last changed, if it holds them.
     pub changed: Timestamp,
 }
@@ -60,6 +64,9 @@ struct Files {
 }
 
 type Opening<M> = fn(Arc<dyn Store>) -> Result<M, Box<dyn Error>>;
+type Replaying<M> = fn(&mut Losses, &GroupLog, &mut M) -> Result<(), MachineError>;
+/// A machine and its faults.
+type Rebuilt<M> = (M, Losses, Vec<String>);
 
 impl Survivors {
     /// Locks and reads `dirs`.
@@ -123,9 +130,11 @@ impl Survivors {
                 shared: Arc::clone(shared),
             };
             let found = if group == GroupId::METADATA {
-                let load = move || files.load(|store| Ok(CatalogMachine::open(store, None)?));
-                let (machine, found) = blocking(load).await?;
-                catalog = machine.map(|machine| (end_of(&machine), Arc::clone(&machine.view().load().map)));
+                let load = move || {
+                    files.load_or_rebuild(group, |store| Ok(CatalogMachine::open(store, None)?), Losses::replay_catalog)
+                };
+                let (machine, _, found) = blocking(load).await?;
+                catalog = machine.map(|(machine, end)| (end, Arc::clone(&machine.view().load().map)));
                 found
             } else {
                 let dir = name.clone();
@@ -167,14 +176,14 @@ impl Survivors {
 
 impl Files {
     /// Returns the machine with as much of the log as it accepts, and the faults.
-    fn load<M: Machine>(&self, open: Opening<M>) -> (Option<M>, Vec<String>) {
+    fn load<M: Machine>(&self, open: Opening<M>, replay: Replaying<M>) -> (Option<M>, Losses, Vec<String>) {
         let options = StoreOptions { open_files_max: OPEN_FILES_MAX, ..StoreOptions::default() };
         let stored = || -> Result<M, Box<dyn Error>> {
-            let store = RocksStore::open_linked(&self.dirs.current_dir()?, &self.scratch, &options, &self.shared)?;
+            let store = RocksStore::open_linked(&self.dirs.only_or_current()?, &self.scratch, &options, &self.shared)?;
             let store: Arc<dyn Store> = Arc::new(store);
             let machine = open(Arc::clone(&store))?;
             // Opening reads few blocks. Corruption in the others is worth finding only if the log can replace them.
-            let log = self.log.as_ref().map(GroupLog::state);
+            let log = self.log.as_ref().filter(|log| log.holes().is_empty()).map(GroupLog::state);
             if log.is_some_and(|log| log.purged.is_none() && log.last >= machine.applied().last) {
                 for family in store.buckets().into_iter().map(Family::Bucket).chain([Family::Meta]) {
                     store.scrub(family, &[], &mut |_, _| ControlFlow::Continue(()))?;
@@ -192,24 +201,81 @@ impl Files {
             empty()
         });
         let mut machine = machine.ok();
+        let mut losses = Losses::default();
         if let (Some(machine), Some(log)) = (&mut machine, &self.log) {
-            match replay(log, machine) {
+            match replay(&mut losses, log, machine) {
                 Err(error) => faults.push(format!("its log cannot be applied: {error}")),
                 Ok(()) if machine.applied().last.is_some() => faults.clear(),
                 Ok(()) => {}
             }
         }
-        (machine, faults)
+        faults.extend(losses.describe());
+        (machine, losses, faults)
+    }
+
+    /// Like [`Files::load`], but ignores the MANIFEST if the SST files alone reach a later entry. The machine comes
+    /// with its rank among the replicas.
+    fn load_or_rebuild<M: Machine>(
+        &self,
+        group: GroupId,
+        open: Opening<M>,
+        replay: Replaying<M>,
+    ) -> (Option<(M, LogEnd)>, Losses, Vec<String>) {
+        let (machine, losses, mut faults) = self.load(open, replay);
+        let end = machine.as_ref().map_or((0, 0), end_of);
+        let has_log = self.log.as_ref().is_some_and(|log| log.state().last.is_some());
+        if !faults.is_empty() || !has_log {
+            match self.rebuild(group, open, replay, end) {
+                Ok(Some((rebuilt, losses, faults))) => return (Some((rebuilt, REBUILT_END)), losses, faults),
+                Err(error) if end == (0, 0) && !faults.is_empty() => {
+                    faults.push(format!("its store cannot be rebuilt: {}", causes(&*error)));
+                }
+                Ok(None) | Err(_) => {}
+            }
+        }
+        (machine.map(|machine| (machine, end)), losses, faults)
+    }
+
+    /// Returns `None` unless the SST files have entries after `known`.
+    fn rebuild<M: Machine>(
+        &self,
+        group: GroupId,
+        open: Opening<M>,
+        replay: Replaying<M>,
+        known: LogEnd,
+    ) -> Result<Option<Rebuilt<M>>, Box<dyn Error>> {
+        let options = StoreOptions { open_files_max: OPEN_FILES_MAX, ..StoreOptions::default() };
+        let scratch = self.scratch.with_extension("rebuilt");
+        let (store, mut faults) =
+            RocksStore::open_rebuilt(&self.dirs.only_or_current()?, &scratch, &options, &self.shared)?;
+        let store = Arc::new(store);
+        let shared = || Arc::clone(&store) as Arc<dyn Store>;
+        let mut machine = open(shared())?;
+        if end_of(&machine) <= known {
+            return Ok(None);
+        }
+        if group != GroupId::METADATA {
+            Contents::from(ShardMachine::open(shared(), None)?).state(|state| lost_files::mark_gaps(&store, state))?;
+        }
+        faults.push("its store was rebuilt from its SST files, and no MANIFEST confirms that all exist".to_owned());
+        let mut losses = Losses::default();
+        if let Some(Err(error)) = self.log.as_ref().map(|log| replay(&mut losses, log, &mut machine)) {
+            faults.push(format!("its log cannot be applied: {error}"));
+        }
+        faults.extend(losses.describe());
+        Ok(Some((machine, losses, faults)))
     }
 
     fn replica(&self, dir: String, group: GroupId) -> (Option<Replica>, Vec<String>) {
-        let (machine, faults) = self.load(|store| Ok(ShardMachine::open(store, None)?));
-        let replica = machine.map(|machine| {
-            let (end, contents) = (end_of(&machine), Contents::from(machine));
+        let (machine, losses, faults) =
+            self.load_or_rebuild(group, |store| Ok(ShardMachine::open(store, None)?), Losses::replay_records);
+        let replica = machine.map(|(machine, end)| {
+            let (_, applied) = end_of(&machine);
+            let contents = Contents::from(machine);
             let log = self.log.as_ref().filter(|_| contents.is_coordination());
-            let entries = (0..=end.1).rev().map_while(|index| log?.read(index..index + 1, 0).ok()?.pop());
+            let entries = (0..=applied).rev().map_while(|index| log?.read(index..index + 1, 0).ok()?.pop());
             let changed = entries.filter_map(|entry| Entry::time_of(&entry.body)).next().unwrap_or_default();
-            Replica { dir, group, end, contents, changed }
+            Replica { dir, group, end, contents, losses, changed }
         });
         (replica, faults)
     }
@@ -224,11 +290,7 @@ fn log_faults(corrupt: &[Quarantine]) -> Vec<String> {
     let describe = |((file, position, reason), groups): ((&str, u64, &str), Vec<GroupId>)| {
         // A fault of the whole file has position 0.
         let place = if position == 0 { String::new() } else { format!(" at byte {position}") };
-        let lost = if groups.is_empty() {
-            "a new group".to_owned()
-        } else {
-            format!("the last entries of {}", named(&groups))
-        };
+        let lost = if groups.is_empty() { "a new group".to_owned() } else { format!("entries of {}", named(&groups)) };
         format!("log/{file} is corrupt{place} ({reason}), so {lost} may be missing")
     };
     places.into_iter().map(describe).collect()

@@ -5,6 +5,7 @@
 
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
+use crate::maintenance::repair::Repairs;
 use crate::maintenance::wait_flushed;
 use crate::metrics;
 use crate::shared_state::SharedState;
@@ -18,9 +19,9 @@ use std::time::Duration;
 /// A bucket is rewritten once one part in this many of its disk space is garbage.
 const GARBAGE_PART: u64 = 10;
 /// The records that one step of a rewrite copies.
-const STEP_BYTES: usize = 32 << 20;
+pub(super) const STEP_BYTES: usize = 32 << 20;
 /// The shortest duration of a step, which limits a node to 64 MiB per second.
-const STEP_MIN: Duration = Duration::from_millis(500);
+pub(super) const STEP_MIN: Duration = Duration::from_millis(500);
 /// The pause after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
@@ -49,11 +50,13 @@ pub(crate) async fn run(host: Arc<HostedGroup>) {
 async fn reclaim_all(host: &HostedGroup) {
     let (mut usages, mut measured) = (BTreeMap::new(), Weak::<SharedState>::new());
     let mut pause = host.options.tick_every;
+    let mut repairs = Repairs::default();
     loop {
         host.env.sleep(pause).await;
         let shared = host.current.load();
-        if measured.as_ptr() != Arc::as_ptr(&shared) {
-            // A snapshot has replaced the files.
+        // A store allows one rewrite at a time, so repairs share this task.
+        if repairs.run_if_due(host, &shared).await || measured.as_ptr() != Arc::as_ptr(&shared) {
+            // A repair or a snapshot has replaced the files.
             usages.clear();
             measured = Arc::downgrade(&shared);
         }
@@ -139,12 +142,7 @@ async fn rewrite(
     let _permit = host.options.rewrites.acquire().await.expect("the semaphore is never closed");
     let mut step = Rewrite::new(bucket.0, usage.keep.clone(), STEP_BYTES);
     while Arc::ptr_eq(shared, &host.current.load()) {
-        // Flushes must still fit, because one that meets a full disk stops the node.
-        let left_bytes = usage.kept_bytes.saturating_sub(step.written_bytes());
-        if !host.env.disk_space.fits_flush(left_bytes + host.options.flush_after_bytes) {
-            let reason = format!("no space to copy {left_bytes} bytes of bucket {}; enlarge the disk", bucket.0);
-            return Err(StoreError::DiskFull { operation: "rewrite", reason });
-        }
+        check_space(host, bucket, usage.kept_bytes.saturating_sub(step.written_bytes()))?;
         let (store, next) = (Arc::clone(&shared.store), host.env.clock.monotonic() + STEP_MIN);
         let Some(rest) = blocking(move || store.rewrite(step)).await? else { return Ok(true) };
         step = rest;
@@ -153,7 +151,16 @@ async fn rewrite(
     Ok(false)
 }
 
-async fn blocking<T, W>(work: W) -> Result<T, StoreError>
+/// Flushes must still fit after a copy, because one that meets a full disk stops the node.
+pub(super) fn check_space(host: &HostedGroup, bucket: BucketId, left_bytes: u64) -> Result<(), StoreError> {
+    if host.env.disk_space.fits_flush(left_bytes + host.options.flush_after_bytes) {
+        return Ok(());
+    }
+    let reason = format!("no space to copy {left_bytes} bytes of bucket {}; enlarge the disk", bucket.0);
+    Err(StoreError::DiskFull { operation: "rewrite", reason })
+}
+
+pub(super) async fn blocking<T, W>(work: W) -> Result<T, StoreError>
 where
     T: Send + 'static,
     W: FnOnce() -> Result<T, StoreError> + Send + 'static,

@@ -66,7 +66,8 @@ fn is_worthwhile(host: &HostedGroup, request: &ReadRequest) -> bool {
     }
     let shared = host.current.load();
     let is_paused = host.env.clock.monotonic() < *host.follower_reads_from.lock();
-    if is_paused || shared.was_corrupt || shared.corruption.initialized() || host.log_hangs.load(Ordering::Relaxed) {
+    let faults = shared.faults();
+    if is_paused || faults.was_corrupt || faults.corruption.initialized() || host.log_hangs.load(Ordering::Relaxed) {
         return false;
     }
     let state = shared.state.read();

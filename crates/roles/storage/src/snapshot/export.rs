@@ -21,7 +21,7 @@ const SEEK_AFTER_BYTES: usize = 256 << 10;
 
 /// Copies the store of `shared` to `dir` and opens the copy.
 pub(super) fn create(shared: Arc<SharedState>, home: &dyn StoreProvider, dir: &Path) -> Result<Export, MachineError> {
-    if let Some(corruption) = shared.corruption.get() {
+    if let Some(corruption) = shared.faults().corruption.get() {
         return Err(MachineError(corruption.clone()));
     }
     let open = || -> Result<_, SnapshotError> {

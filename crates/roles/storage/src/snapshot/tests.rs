@@ -229,7 +229,7 @@ fn a_failed_import_makes_the_next_one_verify_the_last_snapshot() {
 #[test]
 fn a_replica_that_is_known_to_be_corrupt_reuses_nothing() {
     let (mut leader, mut follower) = (Replica::in_memory(45), Replica::in_memory(40));
-    follower.machine.current().load().corruption.set("a bad chunk".to_owned()).expect("it was intact");
+    follower.machine.current().load().faults().corruption.set("a bad chunk".to_owned()).expect("it was intact");
     assert_eq!(follower.pull(&leader.export(), u64::MAX), 45);
     follower.assert_same_as(&leader);
 }

@@ -12,6 +12,7 @@ use anabranch_consensus::{
 };
 use anabranch_runtime::Env;
 use anabranch_runtime::fs::StdFs;
+use anabranch_shard::EnableExtents;
 use anabranch_storage::{HostParts, Storage, StorageOptions};
 use anabranch_store::{
     Batch, Direction, Family, RocksProvider, SharedOptions, SharedResources, StateDirs, Store, StoreOptions,
@@ -118,7 +119,13 @@ pub struct Node {
 }
 
 impl Node {
-    async fn start(dir: &Path, id: u64, transport: &LocalTransport, reachable: &Reachable) -> Node {
+    async fn start(
+        dir: &Path,
+        id: u64,
+        transport: &LocalTransport,
+        reachable: &Reachable,
+        tick_every: Duration,
+    ) -> Node {
         let env = Env::system();
         let segments = Options { segment_bytes: 4 << 20, entry_bytes_max: 2 << 20, ..Options::default() };
         let log = Walog::open(Arc::new(StdFs), &dir.join("log"), segments).unwrap();
@@ -132,7 +139,8 @@ impl Node {
             snapshots: Some(Snapshots::new(SnapshotOptions::in_dir(groups.clone()), env.clone())),
             ..GroupOptions::default()
         };
-        let storage = Arc::new(Storage::new(env.clone(), StorageOptions::default(), options));
+        let storage =
+            Arc::new(Storage::new(env.clone(), StorageOptions { tick_every, ..StorageOptions::default() }, options));
         let shared = Arc::new(SharedResources::new(&SharedOptions::default()).unwrap());
         let uncompressed = StoreOptions { compress: false, ..StoreOptions::default() };
         let home = RocksProvider::new(StateDirs::new(&groups, "00001"), uncompressed, shared);
@@ -244,15 +252,21 @@ pub struct Cluster {
     transport: LocalTransport,
     reachable: Reachable,
     dir: TempDir,
+    tick_every: Duration,
 }
 
 impl Cluster {
     pub async fn start(count: u64) -> Cluster {
+        Cluster::ticking(count, StorageOptions::default().tick_every).await
+    }
+
+    async fn ticking(count: u64, tick_every: Duration) -> Cluster {
         let mut cluster = Cluster {
             nodes: Vec::new(),
             transport: LocalTransport::default(),
             reachable: Reachable::default(),
             dir: tempfile::tempdir().unwrap(),
+            tick_every,
         };
         for _ in 0..count {
             cluster.join().await;
@@ -263,7 +277,10 @@ impl Cluster {
     /// Adds a node and waits until it votes.
     async fn join(&mut self) {
         let id = self.nodes.len() as u64 + 1;
-        self.nodes.push(Node::start(&self.dir.path().join(id.to_string()), id, &self.transport, &self.reachable).await);
+        self.nodes.push(
+            Node::start(&self.dir.path().join(id.to_string()), id, &self.transport, &self.reachable, self.tick_every)
+                .await,
+        );
         if id == 1 {
             return;
         }
@@ -500,5 +517,36 @@ async fn i2_only_the_records_that_every_replica_has_found_corrupt_count_as_lost(
     cluster.reachable.0.lock().clear();
     let (_, error) = cluster.read_on(next.previous()).await;
     assert!(matches!(error, Some(NodeError::Corrupt { .. })), "a silent replica may have them: {error:?}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn i2_a_repair_in_place_waits_until_it_has_every_record() {
+    let cluster = Cluster::ticking(3, Duration::from_millis(20)).await;
+    cluster.nodes[0].group().propose(EnableExtents.encode()).await.unwrap();
+    let texts = ["0", "1", "2", "3", "4", "5"];
+    cluster.put(&texts).await;
+    cluster.settle().await;
+    for (node, chunks) in cluster.nodes.iter().zip([[0, 1, 3], [0, 3, 5], [2, 3, 5]]) {
+        node.corrupt_chunks(|chunk| chunks.contains(&chunk));
+        node.store.flush().unwrap();
+    }
+    assert!(cluster.read_on(Counter::ZERO).await.1.is_some());
+    let repaired = || cluster.nodes.iter().find(|node| !node.storage.reports()[0].condition.is_corrupt());
+    let wait = async |is_done: &dyn Fn() -> bool| {
+        while !is_done() {
+            tokio::task::yield_now().await;
+        }
+    };
+    // An attempt that fails takes one step, and one that succeeds takes three.
+    let has_retried = || cluster.nodes.iter().all(|node| node.store.rewrite_steps.load(Ordering::Relaxed) > 3);
+    tokio::time::timeout(TIMEOUT, wait(&has_retried)).await.expect("every replica retries");
+    assert!(repaired().is_none(), "no replica has record 3");
+
+    // A second flip restores the chunk.
+    cluster.nodes[2].corrupt_chunks(|chunk| chunk == 3);
+    tokio::time::timeout(TIMEOUT, wait(&|| repaired().is_some())).await.expect("a replica is repaired");
+    let own = repaired().unwrap().storage.read_replica(from_the_beginning()).await.unwrap();
+    assert_eq!(own.records.into_records().map(|record| record.data).collect::<Vec<_>>(), texts);
     cluster.stop().await;
 }

@@ -20,6 +20,7 @@ pub struct TestStore {
     slow_by: Option<Arc<ManualClock>>,
     scan_count: AtomicUsize,
     visited: AtomicUsize,
+    pub rewrite_steps: AtomicUsize,
     /// Whether scans and checkpoints fail with a transient error.
     pub is_failing: AtomicBool,
     /// Whether writes fail, as after a compaction has found corruption.
@@ -35,6 +36,7 @@ impl TestStore {
             slow_by: None,
             scan_count: AtomicUsize::new(0),
             visited: AtomicUsize::new(0),
+            rewrite_steps: AtomicUsize::new(0),
             is_failing: AtomicBool::new(false),
             is_corrupt: AtomicBool::new(false),
             bad_sector: Mutex::default(),
@@ -129,6 +131,7 @@ impl Store for TestStore {
     }
 
     fn rewrite(&self, rewrite: Rewrite) -> Result<Option<Rewrite>, StoreError> {
+        self.rewrite_steps.fetch_add(1, Ordering::Relaxed);
         self.store.rewrite(rewrite)
     }
 

@@ -1,0 +1,38 @@
+//! Checks a store against its group's log, before opening it can delete a file.
+
+use anabranch_consensus::AppliedState;
+use anabranch_store::Witness;
+use anabranch_walog::GroupLog;
+use bytes::Bytes;
+
+const REMEDY: &str = "To recover, run `anabranch backup salvage` or restore a backup if this is a single-node cluster; \
+                      otherwise join the cluster as a new node with an empty directory";
+
+pub(super) struct LogWitness(pub GroupLog);
+
+impl Witness for LogWitness {
+    fn key(&self) -> &[u8] {
+        AppliedState::ROW_KEY
+    }
+
+    fn confirm(&self, position: Option<&[u8]>, deletes_files: bool) -> Result<(), String> {
+        let applied = position.map(|row| AppliedState::from_row(Bytes::copy_from_slice(row))).transpose();
+        // The state machine rejects the row of a newer build, which is not corruption.
+        let Ok(applied) = applied else { return Ok(()) };
+        let next = applied.and_then(|applied| applied.last).map_or(0, |last| last.index + 1);
+        if let Some(purged) = self.0.state().purged.filter(|purged| purged.index >= next) {
+            return Err(format!(
+                "it lacks the flushed entries {next} to {}, so its MANIFEST is corrupt or files are missing. No file \
+                 was deleted. {REMEDY}",
+                purged.index
+            ));
+        }
+        let has_only_flushed_holes = self.0.holes().last().is_some_and(|hole| hole.id.index < next);
+        match self.0.quarantine() {
+            Some(quarantine) if deletes_files && !has_only_flushed_holes => {
+                Err(format!("its MANIFEST omits SST files, and the corrupt log cannot replace them: {quarantine}"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
