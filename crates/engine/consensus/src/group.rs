@@ -23,15 +23,16 @@ use crate::log::storage::{FULL_RETRY, LogStorage};
 use crate::machine::Machine;
 use crate::machine::adapter::MachineAdapter;
 use crate::network::Network;
-use crate::raft_types::{Command, Member, RaftTypes};
+use crate::raft_types::{Command, CommittedLeader, Member, RaftTypes};
 use crate::slow_disk::{EarlyHeartbeats, VoteSyncs};
 use crate::snapshot::{Incoming, Outgoing, clear};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
-use anabranch_walog::{GroupLog, LogError};
+use anabranch_walog::{GroupLog, LogError, LogId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, InitializeError, RaftError};
+use openraft::impls::ProgressResponder;
 use openraft::{Raft, ServerState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,6 +70,17 @@ pub struct Group {
     incoming: Option<Arc<Incoming>>,
 }
 
+/// Purges the corrupt entries that the machine has flushed, and fails if other corruption remains. A later entry may be
+/// committed, so a replica must never cut it off and vote.
+async fn check_log(log: &GroupLog, flushed: Option<LogId>) -> Result<(), String> {
+    if let Some(flushed) = flushed.filter(|_| !log.holes().is_empty()) {
+        let log = log.clone();
+        let purged = anabranch_runtime::blocking(move || log.purge_holes(flushed)).await;
+        purged.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+    }
+    log.quarantine().map_or(Ok(()), |quarantine| Err(quarantine.to_string()))
+}
+
 impl Group {
     /// Starts the replica. It reapplies the entries since the machine's last flush and then joins elections. `replica`
     /// must be the id that wrote the log and the machine.
@@ -94,9 +106,8 @@ impl Group {
     ) -> Result<Self, StartError> {
         let config = options.raft_config(&format!("group-{id}"))?;
         let unreadable = |reason: String| StartError::Unreadable { group: id, reason };
-        if let Some(quarantine) = log.quarantine() {
-            return Err(unreadable(quarantine.to_string()));
-        }
+        let flushed = machine.applied().last;
+        check_log(&log, flushed).await.map_err(unreadable)?;
         let has_voted = log.state().vote.is_some();
         let guard = if has_voted { StartGuard::after_restart(options.election_max) } else { StartGuard::none() };
         let machine = MachineAdapter::new(machine);
@@ -202,7 +213,7 @@ impl Group {
     #[tracing::instrument(name = "group.propose", skip_all, fields(group = %self.id, bytes = command.len()))]
     pub async fn propose(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let admission = self.admit(command.len()).await?;
-        self.write(command, admission).await
+        self.write(command, admission, None).await
     }
 
     /// Waits for in-flight capacity for a command of up to `bytes_max`. For callers that build the command only after
@@ -219,12 +230,20 @@ impl Group {
 
     /// Like [`Group::propose`], but uses an `admission` from [`Group::admit`], which must cover the command.
     ///
+    /// The command is appended only in `term`. No other leader's entry can then lie between it and the state that the
+    /// caller checked in that term, even if this replica was deposed and re-elected meanwhile.
+    ///
     /// # Errors
     /// Those of [`Group::propose`], except [`ProposeError::LogFull`].
     #[tracing::instrument(name = "group.propose", skip_all, fields(group = %self.id, bytes = command.len()))]
-    pub async fn propose_admitted(&self, command: Bytes, admission: Admission) -> Result<Proposed, ProposeError> {
+    pub async fn propose_admitted(
+        &self,
+        command: Bytes,
+        admission: Admission,
+        term: u64,
+    ) -> Result<Proposed, ProposeError> {
         let admission = admission.shrunk_to(command.len());
-        self.write(command, admission).await
+        self.write(command, admission, Some(term)).await
     }
 
     /// Like [`Group::propose`], for the few commands that free space. They use the reserve of a full log.
@@ -233,17 +252,23 @@ impl Group {
     /// Those of [`Group::propose`], except [`ProposeError::LogFull`].
     pub async fn propose_freeing(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let admission = self.in_flight.admit(command.len()).await;
-        self.write(command, admission).await
+        self.write(command, admission, None).await
     }
 
-    async fn write(&self, command: Bytes, admission: Admission) -> Result<Proposed, ProposeError> {
-        let admission = Some(admission);
-        match self.raft.client_write(Command { bytes: command, admission }).await {
+    async fn write(&self, command: Bytes, admission: Admission, term: Option<u64>) -> Result<Proposed, ProposeError> {
+        let unknown = |reason: String| ProposeError::Unknown { reason };
+        let (responder, response) = ProgressResponder::complete_only();
+        let mut request = self.raft.write(Command { bytes: command, admission: Some(admission) }).responder(responder);
+        if let Some(term) = term {
+            request = request.with_leader(CommittedLeader::new(term));
+        }
+        request.await.map_err(|fatal| unknown(fatal.to_string()))?;
+        match response.await.map_err(|_| unknown("the replica has stopped".to_owned()))? {
             Ok(response) => Ok(Proposed { index: response.log_id.index, outcome: response.data }),
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
+            Err(ClientWriteError::ForwardToLeader(forward)) => {
                 Err(ProposeError::NotLeader { leader: forward.leader_id.map(ReplicaId) })
             }
-            Err(error) => Err(ProposeError::Unknown { reason: error.to_string() }),
+            Err(error) => Err(unknown(error.to_string())),
         }
     }
 

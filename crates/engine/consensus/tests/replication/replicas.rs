@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, TIMEOUT, long_timeouts, replica, soon};
 use crate::memory::log_options;
-use anabranch_consensus::{GroupOptions, MembersError, TransferError};
+use anabranch_consensus::{GroupOptions, MembersError, ProposeError, TransferError};
 use anabranch_types::{NodeId, ReplicaId};
 use anabranch_walog::Options;
 use bytes::Bytes;
@@ -199,6 +199,29 @@ async fn leadership_is_transferred_without_losing_a_proposal() {
             assert!(cluster.shown(at, &command) >= 1, "{command} on {}", replica(at));
         }
     }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn i13_a_re_elected_leader_does_not_append_a_command_that_it_checked_in_its_earlier_term() {
+    let cluster = Cluster::start_with(long_timeouts(), log_options()).await;
+    let leader = cluster.leader().await;
+    let other = others(leader)[0];
+    let group = cluster.group(leader);
+    let propose = async |command: &'static str, term| {
+        let admission = group.admit(command.len()).await.unwrap();
+        group.propose_admitted(Bytes::from(command), admission, term).await
+    };
+    let earlier = group.term();
+    cluster.hand_over(other).await;
+    cluster.propose(&[other], "fence").await;
+    cluster.hand_over(leader).await;
+    cluster.propose(&[leader], "leads again").await;
+
+    let error = propose("stale", earlier).await.unwrap_err();
+    assert!(matches!(error, ProposeError::NotLeader { .. }), "{error}");
+    propose("current", group.term()).await.unwrap();
+    assert_eq!((cluster.shown(leader, "stale"), cluster.shown(leader, "current")), (0, 1));
     cluster.stop().await;
 }
 

@@ -256,6 +256,8 @@ async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
     let _fences = host.routing.read().await;
     let bytes_max = queued.iter().map(|put| put.command_bytes_max).sum();
     let reservation = host.group.admit(bytes_max).await;
+    // Read before the checks, which hold only in this term: another leader can log a fence.
+    let term = host.group.term();
     let caught_up = if host.options.view.is_some() { plaintext::catch_up(host).await } else { Ok(()) };
     let (mut batch, mut puts) = (Vec::with_capacity(queued.len()), Vec::with_capacity(queued.len()));
     for waiting in queued {
@@ -273,7 +275,7 @@ async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
         return;
     }
     let outcomes = match reservation {
-        Ok(reservation) => propose_entry(host, puts, reservation).await,
+        Ok(reservation) => propose_entry(host, puts, reservation, term).await,
         Err(full) => Err(NodeError::Unavailable { reason: full.to_string() }),
     };
     match outcomes {
@@ -295,12 +297,13 @@ async fn propose_entry(
     host: &HostedGroup,
     puts: Vec<Arc<AdmittedPut>>,
     reservation: Admission,
+    term: u64,
 ) -> Result<(u64, Vec<RequestOutcome>), NodeError> {
     let command = admission::pack(host, puts.iter().map(|put| put.as_ref()));
     let (count, bytes) = (puts.len(), command.len());
     // The command holds a copy, so the callers can free their records.
     drop(puts);
-    let proposed = host.group.propose_admitted(command, reservation).await;
+    let proposed = host.group.propose_admitted(command, reservation, term).await;
     host.batches.state.lock().last_progress = host.env.clock.monotonic();
     let proposed = proposed.map_err(|error| host.propose_failed(error))?;
     metrics::entry_applied(bytes);

@@ -24,7 +24,7 @@ fn routing_of(request: &PutRequest) -> Option<(StreamUid, RoutedBy)> {
     Some((request.items.first()?.shard.stream, request.routed_by?))
 }
 
-/// The leader must have applied the entries of its predecessors.
+/// The leader must have applied the entries of its predecessors, and must propose in the same term.
 ///
 /// # Errors
 /// [`NodeError::stale_routing`] if the distribution has changed since `request` was routed, or if this node's view is
