@@ -85,6 +85,7 @@ class Producer:
         cause = ""
         try:
             for response in rpc.RecordsStub(self.channel).Produce(iter(requests)):
+                self.open.stream_uid = response.stream_uid or self.open.stream_uid
                 for stored in response.stored:
                     del pending[stored.number]
                 for failed in response.failed:

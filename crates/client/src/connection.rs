@@ -30,7 +30,7 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tower_service::Service;
 
 /// A response holds up to 10 MiB of records.
-const MESSAGE_BYTES_MAX: usize = 16 << 20;
+pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 /// A ping can queue behind megabytes of records, so [`socket`] detects a frozen node instead.
 const PING_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Larger than the windows of all calls together, so that a call that is not read never stalls another.

@@ -31,6 +31,7 @@ mod credentials;
 mod error;
 mod follower;
 mod kcl;
+mod latest;
 mod poller;
 mod producer;
 mod reader;

@@ -104,6 +104,9 @@ pub struct ProducerConfig {
     pub optional_keys: bool,
     /// Default: 30 s.
     pub retry: Retry,
+    /// Whether to continue in a new stream of the same name after the stream was deleted. Otherwise all later records
+    /// fail with [`ErrorKind::NotFound`]. [`Retry::Forever`] implies this. Default: `false`.
+    pub reopen_by_name: bool,
 }
 
 impl ProducerConfig {
@@ -117,6 +120,7 @@ impl ProducerConfig {
             max_aggregate_bytes: 256 << 10,
             optional_keys: false,
             retry: Retry::For(Duration::from_secs(30)),
+            reopen_by_name: false,
         }
     }
 }

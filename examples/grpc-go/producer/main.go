@@ -151,6 +151,9 @@ func (p *producer) attempt(records []*pb.ProduceRecord, stored map[uint64]bool) 
 		if err != nil {
 			return err
 		}
+		if response.StreamUid != 0 {
+			p.open.StreamUid = response.StreamUid
+		}
 		for _, record := range response.Stored {
 			stored[record.Number] = true
 		}

@@ -189,3 +189,15 @@ def no_line_of_100_000_is_missing_after_ten_rotations_and_five_kills(node, clien
     assert set(received) == set(lines)
     assert "WARN" not in agent.log()
     client.delete_stream(StreamName=stream)
+
+
+def the_agent_continues_in_a_recreated_stream(node, client, stream, tmp_path):
+    live = tmp_path / "app.log"
+    live.write_bytes(b"old\n")
+    with Agent(tmp_path, node.api, [_flow(live, stream)]) as agent:
+        agent.wait_until_sent(1)
+        client.delete_stream(StreamName=stream)
+        client.create_stream(StreamName=stream, ShardCount=2)
+        _append(live, b"new\n")
+        agent.wait_until_sent(2)
+    assert _data(client, stream) == [b"new\n"]

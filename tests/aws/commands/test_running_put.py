@@ -33,3 +33,15 @@ def a_line_without_a_response_is_reported_as_unconfirmed(own_node):
         _write(put, b"second\n")
         _, errors = put.communicate(timeout=SECONDS_MAX)
         assert put.returncode == 1 and b" unconfirmed, which the stream may have stored" in errors
+
+
+def a_put_fails_and_writes_nothing_after_its_stream_is_recreated(node, client, stream):
+    with Commands(node.api) as anabranch:
+        put = anabranch.start("put", stream)
+        _write(put, b"first\n")
+        anabranch.records(stream, 1)
+        client.delete_stream(StreamName=stream)
+        client.create_stream(StreamName=stream, ShardCount=1)
+        _, errors = put.communicate(b"second\n", timeout=SECONDS_MAX)
+        assert put.returncode == 1 and b"another stream has its name now" in errors
+        assert anabranch.output("tail", stream, "--from", "start", "--exit-at-end") == b""

@@ -54,6 +54,7 @@ impl Call {
             region: self.caller.region.clone(),
             deadline,
             numbering: Numbering::None,
+            stream_uid: None,
         }
     }
 

@@ -187,6 +187,7 @@ impl HttpServer {
                 region: self.options.region.clone().unwrap_or_else(|| Region::parse("us-east-1").expect("a region")),
                 deadline: self.env.clock.monotonic() + self.options.timeouts.request,
                 numbering: Numbering::None,
+                stream_uid: None,
             };
             if let Some(reply) = exchange.service.call_unsigned(&body, &context, self.env.clock.wall()) {
                 return reply;
@@ -262,6 +263,7 @@ impl HttpServer {
             region: signer.region,
             deadline: self.env.clock.monotonic() + timeout,
             numbering: Numbering::None,
+            stream_uid: None,
         };
         let (env, memory) = (&self.api_env, &self.options.memory);
         let body_hash = self.verifier.needs_body_hash().then_some(hash);

@@ -12,9 +12,10 @@
 
 use super::{ProducerConfig, ProducerMetrics, Retry, Stored, UserRecord, Writer};
 use crate::aggregation::{self, ENVELOPE_BYTES, part_bytes};
-use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceResponse, ProduceWriter, PutEntry};
+use crate::proto::{self, ProduceBatch, ProduceRecord, ProduceWriter, PutEntry};
 use crate::streams::hash_key_range;
-use crate::{Error, ErrorKind};
+use crate::{Error, ErrorKind, latest};
+use anabranch_proto::latest::ProduceResponse;
 use anabranch_types::limits::RECORD_BYTES_DEFAULT;
 use anabranch_types::{HashKey, HashKeyRange, SequenceNumber, WriterId};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -259,6 +260,12 @@ impl<T> Batcher<T> {
         self.config.aggregate && (self.shards.is_empty() || self.rounds.values().any(is_unresolved))
     }
 
+    /// Another stream of the same name has other ranges under the same shard IDs.
+    pub fn forget_shards(&mut self, now: Duration) {
+        self.advance(now);
+        self.shards.clear();
+    }
+
     pub fn set_shards(&mut self, shards: Vec<proto::Shard>) {
         self.shards.clear();
         let mut starts = BTreeSet::from([HashKey::MIN]);
@@ -301,7 +308,7 @@ impl<T> Batcher<T> {
                 self.set_outcome(failed.number, Outcome::Blocked);
             } else {
                 to_acknowledge.push(failed.number);
-                self.set_outcome(failed.number, Outcome::Failed(failed.error.unwrap_or_default().into()));
+                self.set_outcome(failed.number, Outcome::Failed(latest::error(&failed.error.unwrap_or_default())));
             }
         }
         to_acknowledge

@@ -3,9 +3,11 @@
 use super::batcher::{Batcher, Identity};
 use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, Stored, UserRecord};
 use crate::client::Pauses;
-use crate::proto::produce_request::Step;
-use crate::proto::{self, AcknowledgeFailure, ProduceOpen, ProduceRequest, ProduceResponse};
-use crate::{Client, Error, stream_ref};
+use crate::connection::MESSAGE_BYTES_MAX;
+use crate::{Client, Error, ErrorKind, latest, proto, stream_ref};
+use anabranch_proto::latest::produce_request::Step;
+use anabranch_proto::latest::records_client::RecordsClient;
+use anabranch_proto::latest::{AcknowledgeFailure, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_proto::packed_batch;
 use anabranch_runtime::{OsRandom, Random};
 use bytes::Bytes;
@@ -48,6 +50,9 @@ struct Driver {
     config: ProducerConfig,
     /// The same on every call, so that the server recognises a resend.
     writer_id: Bytes,
+    /// Binds later calls to the stream of the first one.
+    stream_uid: Option<u64>,
+    has_stored: bool,
     batcher: Batcher<Waiter>,
     started: Instant,
     call: Option<Call>,
@@ -67,6 +72,8 @@ pub(super) async fn run(
     let mut driver = Driver {
         client,
         writer_id: Bytes::copy_from_slice(&OsRandom.u128().to_be_bytes()),
+        stream_uid: None,
+        has_stored: false,
         batcher: Batcher::new(config.clone()),
         config,
         started: Instant::now(),
@@ -115,12 +122,18 @@ impl Driver {
     fn receive(&mut self, response: Result<ProduceResponse, Error>) {
         match response {
             Ok(response) => {
-                self.call_pauses.take_if(|_| !response.stored.is_empty() || !response.stored_ranges.is_empty());
+                if !response.stored.is_empty() || !response.stored_ranges.is_empty() {
+                    self.call_pauses = None;
+                    self.has_stored = true;
+                }
+                if response.stream_uid != 0 {
+                    self.stream_uid = Some(response.stream_uid);
+                }
                 if let Some(call) = &mut self.call {
                     call.is_packed = response.packed;
                 }
                 let failure = response.failed.iter().find(|failed| failed.blocked_by.is_none());
-                let error = failure.and_then(|failed| failed.error.clone()).map(Error::from);
+                let error = failure.and_then(|failed| failed.error.as_ref()).map(latest::error);
                 if let Some(error) = error.filter(|error| self.config.retry.applies_to(error)) {
                     tracing::warn!(stream = self.config.stream, %error, "writing failed; retrying");
                 }
@@ -132,9 +145,18 @@ impl Driver {
                 self.call = None;
                 self.call_pauses.get_or_insert_default();
                 self.batcher.disconnect(&error);
+                if error.kind() == ErrorKind::NotFound && self.may_change_stream() && self.stream_uid.take().is_some() {
+                    self.listing = None;
+                    self.batcher.forget_shards(self.started.elapsed());
+                }
                 self.fail_or_retry(error);
             }
         }
+    }
+
+    /// A producer that has stored nothing may have opened a stream whose deletion had already begun.
+    fn may_change_stream(&self) -> bool {
+        self.config.reopen_by_name || self.config.retry == Retry::Forever || !self.has_stored
     }
 
     fn receive_shards(&mut self, shards: Result<Vec<proto::Shard>, Error>) {
@@ -169,7 +191,7 @@ impl Driver {
             if self.call.as_ref().is_some_and(|call| call.is_packed) {
                 packed_batch::pack(&mut batch);
             }
-            self.request(Step::Batch(batch));
+            self.request(Step::Batch(latest::batch(batch)));
         }
         if self.batcher.metrics.records_pending == 0 {
             return;
@@ -192,7 +214,8 @@ impl Driver {
         let opening = async move {
             sleep(pause).await;
             let connection = client.connect().await?;
-            let opened = connection.records().produce(stream::poll_fn(move |context| outbox.poll_recv(context))).await;
+            let mut records = RecordsClient::new(connection.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+            let opened = records.produce(stream::poll_fn(move |context| outbox.poll_recv(context))).await;
             let failed = move |status| client.failed(&connection, status);
             let ended = stream::once(async { Err(Status::unavailable("the server ended the call")) });
             Ok::<_, Error>(opened.map_err(&failed)?.into_inner().chain(ended).map_err(failed))
@@ -203,7 +226,8 @@ impl Driver {
             Retry::Forever => SERVER_RETRY,
         };
         let open = ProduceOpen {
-            stream: stream_ref(&self.config.stream),
+            stream: stream_ref(&self.config.stream).as_ref().map(latest::convert),
+            stream_uid: self.stream_uid.unwrap_or(0),
             record_timeout: record_timeout.try_into().ok(),
             writer_id: self.writer_id.clone(),
             packed: true,

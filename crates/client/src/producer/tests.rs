@@ -2,8 +2,9 @@
 
 use super::batcher::{Batcher, Identity};
 use super::*;
-use crate::proto::{self, ProduceBatch, ProduceCredits, ProduceFailed, ProduceResponse, ProduceStored, PutEntry};
+use crate::proto::{self, ProduceBatch, PutEntry};
 use crate::{aggregation, record};
+use anabranch_proto::latest::{self, ProduceCredits, ProduceFailed, ProduceResponse, ProduceStored};
 use anabranch_runtime::{Random, SeededRandom};
 use anabranch_types::{HashKey, HashKeyRange};
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
@@ -32,8 +33,8 @@ fn cost(entry: &PutEntry) -> u64 {
     (entry.partition_key.len() + entry.data.len()) as u64
 }
 
-fn error(code: &str) -> proto::Error {
-    proto::Error { code: code.to_owned(), message: code.to_owned(), ..Default::default() }
+fn error(code: &str) -> latest::Error {
+    latest::Error { code: code.to_owned(), message: code.to_owned(), ..Default::default() }
 }
 
 fn grant() -> ProduceResponse {
@@ -184,7 +185,7 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
                 (0..below(4)).for_each(|_| drop(server.step(random.u64(), None)));
                 server =
                     Server { shards: server.shards, log: server.log, written: server.written, ..Server::default() };
-                batcher.disconnect(&error("ServiceUnavailable").into());
+                batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
                 batcher.receive(grant());
             }
             draw => {
@@ -299,7 +300,7 @@ fn a_record_does_not_expire_while_it_waits_for_the_credits_of_a_slow_round() {
 fn records_time_out_with_the_last_error() {
     let ((mut batcher, _), sent_at) = (two_records(), Duration::from_secs(1));
     batcher.take(sent_at).expect("a batch");
-    batcher.disconnect(&error("ServiceUnavailable").into());
+    batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
     batcher.advance(sent_at);
     assert_eq!((batcher.results.len(), batcher.wakes_at()), (0, Some(Duration::from_secs(31))));
     batcher.advance(Duration::from_secs(31));

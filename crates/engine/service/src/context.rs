@@ -1,7 +1,7 @@
 //! The caller and the parameters that accompany every request.
 
 use crate::Session;
-use anabranch_types::{AccountId, RecordId, Region, RequestId, WriterId};
+use anabranch_types::{AccountId, RecordId, Region, RequestId, StreamUid, WriterId};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,6 +76,8 @@ pub struct RequestContext {
     pub deadline: Duration,
     /// Only PutRecord and PutRecords use it.
     pub numbering: Numbering,
+    /// The stream that a Produce call is bound to. Another stream of its name is then not found.
+    pub stream_uid: Option<StreamUid>,
 }
 
 impl RequestContext {

@@ -25,6 +25,15 @@ pub fn stream_not_found(stream: &StreamName, account: AccountId) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, format!("Stream {stream} under account {account} not found."))
 }
 
+/// The name of a Produce call's stream belongs to another stream now.
+pub fn stream_replaced(stream: &StreamName, account: AccountId) -> ApiError {
+    let message = format!(
+        "Stream {stream} under account {account} was deleted, and another stream has its name now. To write to that \
+         one, start a new producer."
+    );
+    ApiError::new(ErrorCode::ResourceNotFound, message)
+}
+
 /// The stream of this name has a different creation time.
 pub fn stream_of_other_creation(stream: &StreamName, account: AccountId, created: Timestamp) -> ApiError {
     let created = iso_date(created);

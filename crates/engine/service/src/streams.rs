@@ -3,7 +3,7 @@
 use crate::stream_selector::StreamSelector;
 use anabranch_types::{
     GroupId, HashKey, HashKeyRange, KmsKeyId, RecordDistribution, SequenceNumber, ShardId, ShardMetrics, StreamArn,
-    StreamLimits, StreamMode, StreamName, Tags, Timestamp,
+    StreamLimits, StreamMode, StreamName, StreamUid, Tags, Timestamp,
 };
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -134,6 +134,7 @@ pub struct DescribeStreamSummary {
 /// A stream without its shards.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamDescriptionSummary {
+    pub uid: StreamUid,
     /// Name, account and region.
     pub arn: StreamArn,
     pub status: StreamStatus,

@@ -70,11 +70,13 @@ async fn find(
 ) -> Result<Arc<StreamMap>, ApiError> {
     let name = stream_name(context, selector)?;
     let look = || gateway.view.load().map.stream_named(context.account, &name).cloned();
-    if let Some(map) = look().filter(|map| wanted(map)) {
+    let is_same = |map: &StreamMap| context.stream_uid.is_none_or(|uid| uid == map.stream.uid);
+    if let Some(map) = look().filter(|map| is_same(map) && wanted(map)) {
         return Ok(map);
     }
     gateway.refresh().await?;
-    look().ok_or_else(|| messages::stream_not_found(&name, context.account))
+    let map = look().ok_or_else(|| messages::stream_not_found(&name, context.account))?;
+    if is_same(&map) { Ok(map) } else { Err(messages::stream_replaced(&name, context.account)) }
 }
 
 /// Finds a stream that accepts reads and writes.

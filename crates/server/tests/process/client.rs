@@ -130,3 +130,28 @@ async fn a_missing_stream_fails_records_unless_they_are_retried_forever() {
     client.create_stream("later", 1).await.expect("a stream");
     assert!(waiting.await.is_ok());
 }
+
+#[tokio::test]
+async fn only_a_producer_that_reopens_by_name_continues_in_a_recreated_stream() {
+    let (mut node, client, _data) = start();
+    let mut config = ProducerConfig::new("s");
+    let bound = Producer::new(&client, config.clone());
+    config.reopen_by_name = true;
+    let reopening = Producer::new(&client, config);
+    let write = async |producer: &Producer, data: &'static str| {
+        let receipt = producer.put(UserRecord::new("key", data)).await.expect("a valid record");
+        receipt.await.map(drop).map_err(|error| error.kind())
+    };
+    assert_eq!([write(&bound, "0").await, write(&reopening, "1").await], [Ok(()); 2]);
+    client.delete_stream("s").await.expect("a stream");
+    client.create_stream("s", 1).await.expect("a free name");
+
+    assert_eq!(write(&bound, "2").await, Err(ErrorKind::NotFound), "on the open call");
+    assert_eq!(write(&bound, "3").await, Err(ErrorKind::NotFound), "on a new call");
+    assert_eq!(write(&reopening, "4").await, Err(ErrorKind::NotFound));
+    assert_eq!(write(&reopening, "5").await, Ok(()));
+    let mut reader = Reader::open(&client, "s", Start::Oldest).await.expect("a stream");
+    assert_eq!(numbers(&reader.next().await.expect("a batch").records), [5]);
+    drop((bound, reopening, reader));
+    node.stop();
+}

@@ -189,6 +189,7 @@ fn producers(client: &Client, streams: HashSet<&str>) -> HashMap<String, Produce
     let producer = |stream: &&str| {
         let mut config = ProducerConfig::new(*stream);
         config.max_buffer_bytes = (BUFFER_BYTES / streams.len()).max(STREAM_BUFFER_BYTES_MIN);
+        // This also continues in a re-created stream, because a flow refers to its stream by name.
         config.retry = Retry::Forever;
         ((*stream).to_owned(), Producer::new(client, config))
     };

@@ -34,6 +34,8 @@ impl Discards {
         let producer = stream.map(|stream| {
             let mut config = ProducerConfig::new(stream);
             (config.retry, config.max_buffer_time) = (Retry::For(PUT_TIME), Duration::ZERO);
+            // Batches wait while the stream is missing, so creating it again must release them.
+            config.reopen_by_name = true;
             Producer::new(client, config)
         });
         Discards { names, producer }

@@ -102,6 +102,7 @@ pub fn context() -> RequestContext {
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Duration::MAX,
         numbering: anabranch_api::Numbering::None,
+        stream_uid: None,
     }
 }
 
@@ -165,6 +166,7 @@ impl Service {
             encryption_key: key(input),
         });
         self.on(&fake.describe_stream_summary, ApiCall::Summarize, |input| StreamDescriptionSummary {
+            uid: anabranch_types::StreamUid(1),
             arn: arn(input),
             status: status(input),
             retention: Duration::from_secs(u64::from(input.u32())),

@@ -20,7 +20,7 @@ use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
 use anabranch_types::limits::RECORD_BYTES_MAX;
-use anabranch_types::{GroupId, RecordDistribution};
+use anabranch_types::{GroupId, RecordDistribution, StreamUid};
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
@@ -49,11 +49,12 @@ pub(crate) async fn run(
     let Ok(opened) = opened else {
         return Err(Status::deadline_exceeded("The open message did not arrive in time."));
     };
-    let Opened { stream, record_timeout, writer, is_packed } = opened?;
+    let Opened { stream, uid, record_timeout, writer, is_packed } = opened?;
     call.bytes.set_data_stream(stream.stream_name().cloned());
     let limits = &call.shared.options.limits;
     let mut session = Session {
         stream,
+        uid,
         record_timeout,
         writer,
         is_packed,
@@ -79,6 +80,7 @@ pub(crate) async fn run(
 /// The checked fields of the open message.
 struct Opened {
     stream: StreamSelector,
+    uid: StreamUid,
     record_timeout: Duration,
     writer: Option<CallWriter>,
     is_packed: bool,
@@ -90,7 +92,8 @@ async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Op
         call.bytes.release(call.bytes.take_message_bytes());
         message.step
     });
-    let Some(Step::Open(ProduceOpen { stream, record_timeout, writer_id, packed, unique_numbers })) = first else {
+    let Some(Step::Open(ProduceOpen { stream, record_timeout, writer_id, packed, unique_numbers, stream_uid })) = first
+    else {
         return Err(CallError::field("open", "must be the first message").to_status());
     };
     let opened = async {
@@ -99,7 +102,8 @@ async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Op
         let writer = (!writer_id.is_empty()).then(|| writer_in(&call.caller.principal, &writer_id, "open.writer_id"));
         let writer = writer.transpose()?.map(|id| CallWriter { id, has_unique_numbers: unique_numbers });
         let input = DescribeStreamSummary { stream: stream.clone() };
-        let context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
+        let mut context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
+        context.stream_uid = (stream_uid != 0).then_some(StreamUid(stream_uid));
         loop {
             match call.service.describe_stream_summary(&context, input.clone()).await {
                 // Many clients reconnect at once after a node fails, so wait out the rate limit.
@@ -110,7 +114,7 @@ async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Op
                 }
                 result => {
                     return result
-                        .map(|_| Opened { stream, record_timeout, writer, is_packed: packed })
+                        .map(|found| Opened { stream, uid: found.uid, record_timeout, writer, is_packed: packed })
                         .map_err(CallError::from);
                 }
             }
@@ -147,6 +151,8 @@ type Settled = (GroupId, Result<Vec<PutResult>, ApiError>);
 struct Session {
     call: Call,
     stream: StreamSelector,
+    /// The data stream that had the name when the call was opened.
+    uid: StreamUid,
     record_timeout: Duration,
     /// The writer of the open message.
     writer: Option<CallWriter>,
@@ -344,6 +350,7 @@ impl Session {
             let request = PutRecords { stream: self.stream.clone(), entries };
             let timeout = self.call.request_timeout();
             let mut context = self.call.context_until(self.call.new_request_id(), now + timeout);
+            context.stream_uid = Some(self.uid);
             if self.writer.is_some() {
                 let ids = records.iter().map(|record| record.id.expect("a writer's records have identities"));
                 context.numbering = Numbering::Given(ids.collect());
@@ -412,7 +419,8 @@ impl Session {
                 results.message.finished_batches.push(batch);
             }
         }
-        ProduceResponse { credits: if self.is_reading { self.credits.grant() } else { None }, ..results.message }
+        let credits = if self.is_reading { self.credits.grant() } else { None };
+        ProduceResponse { credits, stream_uid: self.uid.0, ..results.message }
     }
 }
 

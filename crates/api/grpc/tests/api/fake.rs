@@ -132,6 +132,7 @@ fn describe_streams(fake: &FakeKinesis, env: Env) {
             return Err(messages::stream_not_found(&name, account()));
         }
         Ok(StreamDescriptionSummary {
+            uid: anabranch_types::StreamUid(1),
             arn: arn(),
             status: StreamStatus::Updating,
             retention: Duration::from_secs(24 * 3_600),

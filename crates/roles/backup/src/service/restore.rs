@@ -178,6 +178,7 @@ impl BackupService {
             region: Region::parse("us-east-1").expect("a valid region"),
             deadline: self.deadline(),
             numbering: anabranch_api::Numbering::None,
+            stream_uid: None,
         };
         match self.gateway.import_coordination(&context, command).await {
             Ok(Reply::NotImported(reason)) => Err(rejected(format!("cannot restore tables and groups: {reason}"))),

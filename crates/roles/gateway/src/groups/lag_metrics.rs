@@ -37,6 +37,7 @@ async fn measure(gateway: &Gateway) -> Option<String> {
         region: Region::parse("us-east-1")?,
         deadline: Duration::MAX,
         numbering: anabranch_api::Numbering::None,
+        stream_uid: None,
     };
     let Ok(Reply::Groups(groups)) = coordination::query(gateway, &context, Query::ListGroups(None)).await else {
         return None;

@@ -13,6 +13,7 @@ pub(crate) async fn describe_stream_summary(
     let map = resolve::stream(gateway, context, &request.stream).await?;
     let max_record_kib = map.stream.max_record_bytes / 1024;
     Ok(StreamDescriptionSummary {
+        uid: map.stream.uid,
         arn: convert::arn(context, &map),
         status: convert::status(map.stream.status),
         retention: map.stream.retention,

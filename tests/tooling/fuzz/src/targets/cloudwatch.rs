@@ -76,6 +76,7 @@ pub fn requests(bytes: &[u8]) {
         region: Region::parse("us-east-1").expect("the region is valid"),
         deadline: Duration::MAX,
         numbering: anabranch_api::Numbering::None,
+        stream_uid: None,
     };
     let (body, memory) = (Bytes::copy_from_slice(input.rest()), MemoryBudget::new(256 << 20));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();

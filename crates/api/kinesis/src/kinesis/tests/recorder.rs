@@ -34,6 +34,7 @@ pub fn context() -> RequestContext {
         region: Region::parse("eu-west-1").expect("a region"),
         deadline: Duration::from_secs(1),
         numbering: anabranch_api::Numbering::None,
+        stream_uid: None,
     }
 }
 
@@ -156,6 +157,7 @@ fn respond_about_streams(fake: &FakeKinesis) {
         encryption_key: None,
     });
     fake.describe_stream_summary.returns(StreamDescriptionSummary {
+        uid: anabranch_types::StreamUid(1),
         arn: arn(),
         status: StreamStatus::Updating,
         retention: RETENTION,
