@@ -107,6 +107,29 @@ def streams_are_created_scaled_and_deleted_while_two_of_five_nodes_are_lost(star
     _put_to_every_shard(clients.kinesis(survivor.api, attempts=3), "old")
 
 
+def a_scaling_that_loses_a_group_is_reported_and_finishes_unless_a_new_retention_cancels_it(start_cluster):
+    cluster = start_cluster("--no-limits", nodes=5, groups=DATA_GROUPS)
+    victims, _ = _choose_victims(cluster)
+    api = next(member.api for node, member in cluster.nodes.items() if node not in victims)
+    kinesis = clients.kinesis(api, attempts=3)
+    expected = {"finished": 8 * DATA_GROUPS, "cancelled": 4 * DATA_GROUPS}
+    for stream in expected:
+        kinesis.create_stream(StreamName=stream, ShardCount=4 * DATA_GROUPS)
+    for node in victims:
+        cluster.nodes[node].kill()
+    # The cluster has not noticed the loss yet, so it accepts the calls.
+    for stream in expected:
+        kinesis.update_shard_count(StreamName=stream, TargetShardCount=8 * DATA_GROUPS, ScalingType="UNIFORM_SCALING")
+    wait_until(lambda: "(and of 1 more) is stalled" in operators.ask(api, "health").stdout, "the stall", seconds=120)
+    kinesis.increase_stream_retention_period(StreamName="cancelled", RetentionPeriodHours=48)
+    assert "the reshard of stream finished is stalled" in operators.ask(api, "health").stdout
+
+    cluster.start_all()
+    wait_until(lambda: all(_summary(kinesis, name)["StreamStatus"] == "ACTIVE" for name in expected), "both streams")
+    assert {name: _summary(kinesis, name)["OpenShardCount"] for name in expected} == expected
+    assert operators.told(api, "health", "--wait", "--timeout", "100")["healthy"]
+
+
 def a_group_cannot_skip_intact_records_of_a_shard_that_is_unavailable(start_cluster):
     cluster = start_cluster("--no-limits", nodes=5, groups=DATA_GROUPS)
     _create_table(cluster.nodes[1].api)

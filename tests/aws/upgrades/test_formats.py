@@ -141,6 +141,15 @@ def a_directory_of_feature_level_17_keeps_the_finish_of_its_upgrade(make_cluster
     assert clients.kinesis(member.api).list_streams()["StreamNames"] == ["flushed", "logged"]
 
 
+def a_directory_of_feature_level_17_keeps_the_settings_that_streams_were_created_with(start_node, tmp_path):
+    """Both creations are only in the log. Each stream is named after its mode."""
+    client = clients.kinesis(start_node(data_dir=_unpack("17-settings", tmp_path)).api)
+    for mode in ("PROVISIONED", "ON_DEMAND"):
+        summary = client.describe_stream_summary(StreamName=mode)["StreamDescriptionSummary"]
+        assert (summary["StreamModeDetails"]["StreamMode"], summary["MaxRecordSizeInKiB"]) == (mode, 2048)
+        assert client.list_tags_for_stream(StreamName=mode)["Tags"] == [{"Key": "team", "Value": "billing"}]
+
+
 @pytest.mark.parametrize("level", [8, 11])
 def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
     cluster = make_cluster(groups=1)

@@ -6,8 +6,8 @@
 use crate::metadata::MetadataService;
 use crate::propose::{check_leader, decoded, propose};
 use anabranch_catalog::{
-    ActivatePlacedStream, ActivateStream, Command, CommandKind, CreateOnDemandStreamError, CreateStream,
-    CreateStreamError, Shard, Stream, StreamCreated, StreamMap, StreamStatus,
+    ActivatePlacedStream, ActivateStream, Command, CommandKind, CreateStream, CreateStreamError, Shard, Stream,
+    StreamCreated, StreamMap, StreamStatus,
 };
 use anabranch_cluster::{ClusterView, CreateStreamReply, MetadataNode, NewShards, NodeError};
 use anabranch_types::{AccountId, GroupId, RequestId, StreamName, StreamUid};
@@ -75,7 +75,7 @@ pub(crate) async fn create_stream(
 ///
 /// # Errors
 /// As [`finish_create`]; the call is safe to repeat.
-pub(crate) async fn finish_on_demand<C: Command<Output = StreamCreated, Error = CreateOnDemandStreamError>>(
+pub(crate) async fn finish_proposed<C: Command<Output = StreamCreated>>(
     service: &MetadataService,
     outcome: &Bytes,
 ) -> Result<(), NodeError> {

@@ -8,7 +8,7 @@ use crate::error::GroupStopped;
 use crate::machine::CatalogStore;
 use crate::propose::{check_gate, check_leader, not_leader, propose_encoded};
 use crate::{create_stream, delete_stream, set_retention};
-use anabranch_catalog::{CommandKind, CreateAutoStream, CreateOnDemandStream, Usage};
+use anabranch_catalog::{CommandKind, CreateAutoStream, CreateOnDemandStream, CreateStreamWithSettings, Usage};
 use anabranch_cluster::{CreateStreamReply, GroupReport, MetadataNode, NodeError, Router, ViewWatch, Vitals, Writable};
 use anabranch_consensus::{BarrierError, Group};
 use anabranch_runtime::{Env, OnFailure};
@@ -143,6 +143,15 @@ impl Metadata {
         self.group.status().into()
     }
 
+    /// Flushes the catalog before a shutdown, so that the next start needs none of its log entries.
+    pub async fn flush(&self, store: &CatalogStore) {
+        let Some(store) = store.get().filter(|_| self.env.disk_space.fits(flush::FLUSH_SPACE_BYTES)) else { return };
+        let flushed = anabranch_runtime::blocking(move || store.flush().map_err(|error| error.to_string())).await;
+        if let Err(error) = flushed.unwrap_or_else(|error| Err(error.to_string())) {
+            tracing::warn!(error, "failed to flush the catalog at shutdown");
+        }
+    }
+
     pub async fn shutdown(&self) {
         self.group.shutdown().await;
     }
@@ -181,9 +190,11 @@ impl MetadataNode for MetadataService {
             let kind = check_gate(&command, metadata.view.load().feature_level, &metadata.writable)?;
             let outcome = propose_encoded(&metadata.group, kind, command).await?;
             if kind == CommandKind::CreateOnDemandStream {
-                create_stream::finish_on_demand::<CreateOnDemandStream>(self, &outcome).await?;
+                create_stream::finish_proposed::<CreateOnDemandStream>(self, &outcome).await?;
             } else if kind == CommandKind::CreateAutoStream {
-                create_stream::finish_on_demand::<CreateAutoStream>(self, &outcome).await?;
+                create_stream::finish_proposed::<CreateAutoStream>(self, &outcome).await?;
+            } else if kind == CommandKind::CreateStreamWithSettings {
+                create_stream::finish_proposed::<CreateStreamWithSettings>(self, &outcome).await?;
             } else if kind == CommandKind::BeginDeleteStreamByUid {
                 delete_stream::finish_by_uid(self, &outcome).await?;
             }

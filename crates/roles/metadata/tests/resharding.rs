@@ -8,12 +8,12 @@
 mod world;
 
 use anabranch_catalog::{
-    BeginDeleteStream, BeginDeleteStreamByUid, CommitReshard, ContinueScaling, CreateOnDemandStream, CreateStream,
-    Ending, FinishDeleteStream, ReshardStep, RetentionDirection, SealParents, SetRetention, StreamMap, StreamStatus,
-    UpdateShardCount, scaling_steps,
+    AbortReshard, BeginDeleteStream, BeginDeleteStreamByUid, CommitReshard, ContinueScaling, CreateOnDemandStream,
+    CreateStream, Ending, FinishDeleteStream, ReshardStep, RetentionDirection, SealParents, SetRetention, StreamMap,
+    StreamStatus, UpdateShardCount, UpdateStreamMode, scaling_steps,
 };
 use anabranch_cluster::{CreateStreamReply, MetadataNode};
-use anabranch_types::{AccountId, GroupId, RequestId, StreamUid};
+use anabranch_types::{AccountId, GroupId, RequestId, StreamMode, StreamUid};
 use futures::future::join;
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
@@ -25,6 +25,44 @@ const HOUR: Duration = Duration::from_secs(3600);
 
 fn is_active(map: &StreamMap) -> bool {
     map.stream.status == StreamStatus::Active
+}
+
+/// A stream whose stalled reshards the controller aborts.
+async fn create_on_demand(world: &World) -> StreamUid {
+    let uid = world.create("orders", 4).await;
+    let now = world.env.now();
+    let mode = StreamMode::OnDemand;
+    let request = RequestId(99);
+    world
+        .apply(UpdateStreamMode { uid, mode, warm_mibps: None, now, stream_limit: 1, changes_per_day: 0, request })
+        .await;
+    uid
+}
+
+async fn cancel_reshard(world: &World, uid: StreamUid) {
+    world.apply(AbortReshard { uid, request: world.stream(uid).round().unwrap().request }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_accepted_scaling_and_split_finish_after_a_long_outage() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::start(dir.path()).await;
+    let scaled = world.create("scaled", 4).await;
+    let split = world.create("split", 4).await;
+    world.silence(scaled, &[Call::Locate]);
+    world.silence(split, &[Call::Create]);
+    let target = NonZeroU32::new(5).unwrap();
+    let now = world.env.now();
+    world.apply(UpdateShardCount { uid: scaled, target, now, shard_limit: 20_000, request: RequestId(77) }).await;
+    world.split(split, now).await;
+    world.env.sleep(200 * SECOND).await;
+    for uid in [scaled, split] {
+        assert!(world.stream(uid).stalled_reshard(world.env.now()).is_some());
+        world.unsilence(uid);
+        let map = world.until(uid, is_active).await;
+        assert_eq!(map.open_count(), 5);
+        assert!(!map.has_forgotten_shards(), "the attempts used the same children");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -44,11 +82,11 @@ async fn a_round_whose_parents_are_sealed_is_committed_while_the_log_is_full() {
 async fn a_round_is_aborted_while_the_log_is_full() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
-    let uid = world.create("orders", 1).await;
+    let uid = create_on_demand(&world).await;
     world.silence(uid, &[Call::Create]);
     world.split(uid, world.env.now()).await;
     world.fill_log().await;
-    assert_eq!(world.until(uid, is_active).await.open_count(), 1);
+    assert_eq!(world.until(uid, is_active).await.open_count(), 4);
 }
 
 #[tokio::test(start_paused = true)]
@@ -78,14 +116,14 @@ async fn a_node_that_was_killed_while_its_log_was_full_starts_again() {
 async fn a_round_gets_its_full_timeout_however_old_its_wall_time_is() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
-    let uid = world.create("orders", 1).await;
+    let uid = create_on_demand(&world).await;
     world.silence(uid, &[Call::Create, Call::Locate]);
     // As after an hour of downtime.
     world.split(uid, world.env.now().minus(HOUR)).await;
     world.env.sleep(20 * SECOND).await;
     assert!(world.stream(uid).round().is_some(), "its groups may still elect their leaders");
     let aborted = world.until(uid, is_active).await;
-    assert_eq!((aborted.open_count(), aborted.stream.next_shard.0), (1, 3));
+    assert_eq!((aborted.open_count(), aborted.stream.next_shard.0), (4, 6));
     assert!(world.env.clock.monotonic() < 60 * SECOND);
 }
 
@@ -186,7 +224,7 @@ async fn a_retention_and_a_deletion_reach_the_groups_of_aborted_children() {
     let children: BTreeSet<GroupId> =
         world.stream(uid).round().unwrap().children.iter().map(|child| child.group).collect();
     assert!(!children.is_subset(&used), "five shards use two groups");
-    world.until(uid, is_active).await;
+    cancel_reshard(&world, uid).await;
     let (retention, direction) = (Duration::from_secs(48 * 3600), RetentionDirection::Increase);
     world.apply(SetRetention { uid, retention, direction, request: RequestId(1) }).await;
     world.until(uid, |map| map.stream.retention == retention).await;
@@ -204,7 +242,8 @@ async fn a_retention_does_not_wait_for_a_group_that_holds_no_shard_of_its_stream
     let uid = world.create("orders", 1).await;
     world.silence(uid, &[Call::Locate]);
     world.split(uid, world.env.now()).await;
-    let map = world.until(uid, is_active).await;
+    cancel_reshard(&world, uid).await;
+    let map = world.stream(uid);
     assert!(map.has_forgotten_shards(), "the reshard was aborted");
     let view = world.catalog.load();
     let mut others = view.map.groups().map(|group| group.id).filter(|id| *id != GroupId::METADATA);

@@ -19,6 +19,7 @@ mod create_coordination_group;
 mod create_group;
 mod create_on_demand_stream;
 mod create_stream;
+mod create_stream_with_settings;
 mod declare;
 mod delete_attachment;
 mod demote_replica;
@@ -87,6 +88,7 @@ pub use create_coordination_group::*;
 pub use create_group::*;
 pub use create_on_demand_stream::*;
 pub use create_stream::*;
+pub use create_stream_with_settings::*;
 pub use delete_attachment::*;
 pub use demote_replica::*;
 pub use deregister_consumer::*;
@@ -143,6 +145,7 @@ use crate::feature_level::{
     BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, DISTRIBUTION_LEVEL,
     GROUPS_LEVEL, MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, QUEUES_LEVEL, REBALANCE_LEVEL,
     RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL,
+    WHOLE_CALLS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -267,6 +270,7 @@ commands! {
     CreateAttachment = 95, QUEUES_LEVEL, Low;
     UpdateAttachment = 96, QUEUES_LEVEL, Low;
     DeleteAttachment = 97, QUEUES_LEVEL, High;
+    CreateStreamWithSettings = 98, WHOLE_CALLS_LEVEL, Low;
 }
 
 impl CommandKind {

@@ -42,6 +42,8 @@ pub const RECENT_CONSUMER_CALLS_MAX: usize = 64;
 pub const STREAM_SHARDS_KEPT_MAX: u32 = 100_000;
 /// Open shards of a stream during UpdateShardCount: the original ones plus the target.
 pub const SCALING_SHARDS_MAX: u32 = 2 * STREAM_SHARDS_MAX;
+/// A round of a reshard that takes longer is stalled. Source: far above an election, or the restart of a node.
+pub const RESHARD_STALLED_AFTER: Duration = Duration::from_secs(30);
 /// Bytes of one resource policy. Source: recorded responses of PutResourcePolicy.
 pub const POLICY_BYTES_MAX: usize = 20_000;
 /// Deduplicated policy calls per resource. Source: as [`RECENT_RESHARD_CALLS_MAX`].

@@ -37,4 +37,5 @@ mod stream_limits;
 mod streams;
 mod tags;
 mod token_keys;
+mod whole_calls;
 mod world;

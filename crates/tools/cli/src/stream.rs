@@ -209,7 +209,13 @@ async fn scale(client: &Client, stream: &str, target: u32) -> anyhow::Result<()>
             result => result?,
         };
     }
-    finish_reshard(client, stream).await
+    let summary = wait_until_active(client, stream).await?;
+    let outcome = open_shards(&summary);
+    anyhow::ensure!(
+        summary.open_shard_count == target,
+        "{outcome}, not {target}: the scaling was cancelled, or another reshard followed; run the command again"
+    );
+    print(&outcome)
 }
 
 /// The first and the last hash key of a shard.
@@ -234,8 +240,11 @@ async fn split(client: &Client, stream: &str, shard_id: String, at: Option<u128>
 }
 
 async fn finish_reshard(client: &Client, stream: &str) -> anyhow::Result<()> {
-    let summary = wait_until_active(client, stream).await?;
-    print(&format!("{} has {}", summary.name, counted(summary.open_shard_count.into(), "open shard")))
+    print(&open_shards(&wait_until_active(client, stream).await?))
+}
+
+fn open_shards(summary: &DescribeStreamSummaryResponse) -> String {
+    format!("{} has {}", summary.name, counted(summary.open_shard_count.into(), "open shard"))
 }
 
 /// The change continues on the server if this is interrupted.

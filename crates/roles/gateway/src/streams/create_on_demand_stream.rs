@@ -3,12 +3,12 @@
 //! This is a separate command, because the CreateStream command has the layout of feature level 1, which has no mode.
 //! The catalog's leader creates the shards. If it fails first, the controllers do.
 
+use super::create_stream::{new_stream, show_new_stream};
 use crate::gateway::Gateway;
 use crate::tags::tag_new_stream;
 use anabranch_api::{ApiError, RequestContext, messages};
 use anabranch_catalog::{
-    CommandKind, CreateAutoStream, CreateOnDemandStream, CreateOnDemandStreamError, CreateStream, CreateStreamError,
-    StreamStatus,
+    CommandKind, CreateAutoStream, CreateOnDemandStream, CreateOnDemandStreamError, CreateStreamError, StreamStatus,
 };
 use anabranch_types::limits::{ON_DEMAND_SHARDS_INITIAL, ON_DEMAND_SHARDS_MAX};
 use anabranch_types::{RecordDistribution, StreamName};
@@ -20,11 +20,31 @@ fn initial_shards(warm_mibps: u32) -> NonZeroU32 {
     NonZeroU32::new(count).expect("the minimum shard count is not zero")
 }
 
+/// The command that creates the stream.
+///
+/// # Errors
+/// `ServiceUnavailable` until every node supports on-demand streams. `Validation` for warm throughput without a
+/// commitment.
+pub(super) async fn command(
+    gateway: &Gateway,
+    context: &RequestContext,
+    name: &StreamName,
+    warm_mibps: Option<u32>,
+) -> Result<CreateOnDemandStream, ApiError> {
+    gateway.check_level(CommandKind::CreateOnDemandStream)?;
+    if warm_mibps.is_some() {
+        gateway.refresh().await?;
+        gateway.check_committed(context.account)?;
+    }
+    let warm_mibps = warm_mibps.unwrap_or(0);
+    let stream = new_stream(gateway, context, name, initial_shards(warm_mibps));
+    Ok(CreateOnDemandStream { stream, warm_mibps, stream_limit: gateway.options.on_demand_streams_max })
+}
+
 /// Creates the stream and waits until it accepts writes.
 ///
 /// # Errors
-/// The catalog's error. `ServiceUnavailable` until every node supports on-demand streams. `Validation` for warm
-/// throughput without a commitment.
+/// The catalog's error, and those of [`command`].
 pub(super) async fn create(
     gateway: &Gateway,
     context: &RequestContext,
@@ -32,21 +52,7 @@ pub(super) async fn create(
     warm_mibps: Option<u32>,
     distribution: RecordDistribution,
 ) -> Result<(), ApiError> {
-    gateway.check_level(CommandKind::CreateOnDemandStream)?;
-    if warm_mibps.is_some() {
-        gateway.refresh().await?;
-        gateway.check_committed(context.account)?;
-    }
-    let warm_mibps = warm_mibps.unwrap_or(0);
-    let stream = CreateStream {
-        account: context.account,
-        name: name.clone(),
-        shard_count: initial_shards(warm_mibps),
-        now: gateway.now(),
-        shard_limit: gateway.options.shards_max,
-        request: context.request_id,
-    };
-    let command = CreateOnDemandStream { stream, warm_mibps, stream_limit: gateway.options.on_demand_streams_max };
+    let command = command(gateway, context, name, warm_mibps).await?;
     let outcome = match distribution {
         RecordDistribution::UserPartitionKey => gateway.propose(&command).await?,
         RecordDistribution::Auto => {
@@ -60,10 +66,7 @@ pub(super) async fn create(
         let is_own = is_deleting(&rejection) && tag_new_stream::created_stream(gateway, context, name).await?.is_some();
         return if is_own { Ok(()) } else { Err(to_api_error(context, name, &rejection)) };
     }
-    // The stream exists, so a failed refresh does not fail the call.
-    if let Err(error) = gateway.refresh().await {
-        tracing::warn!(stream = %name, %error, "view refresh failed: this node may not see the new stream yet");
-    }
+    show_new_stream(gateway, name).await;
     Ok(())
 }
 
@@ -73,7 +76,11 @@ fn is_deleting(rejection: &CreateOnDemandStreamError) -> bool {
     matches!(rejection, CreateOnDemandStreamError::Stream { reason } if *reason == deleting)
 }
 
-fn to_api_error(context: &RequestContext, name: &StreamName, rejection: &CreateOnDemandStreamError) -> ApiError {
+pub(super) fn to_api_error(
+    context: &RequestContext,
+    name: &StreamName,
+    rejection: &CreateOnDemandStreamError,
+) -> ApiError {
     let (account, region) = (context.account, &context.region);
     let reason = match rejection {
         CreateOnDemandStreamError::NotBootstrapped | CreateOnDemandStreamError::FeatureLevel { .. } => {

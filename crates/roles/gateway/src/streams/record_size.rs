@@ -1,6 +1,6 @@
 //! UpdateMaxRecordSize, and the maximum record size of CreateStream.
 //!
-//! CreateStream sets the size with a second command, as it does tags. `tags/tag_new_stream.rs` explains why.
+//! Below feature level 17, CreateStream sets the size with a second command, as in `tags/tag_new_stream.rs`.
 
 use crate::convert;
 use crate::gateway::Gateway;

@@ -71,7 +71,7 @@ fn check_shard(context: &RequestContext, map: &StreamMap, shard: ShardId) -> Res
     }
 }
 
-/// Rejects a reshard that the controller would abort, because it could not seal one of the `parents`.
+/// Rejects a reshard that would stall, because the controller could not seal one of the `parents`.
 ///
 /// # Errors
 /// `ServiceUnavailable` while an open one is in a group without a majority.

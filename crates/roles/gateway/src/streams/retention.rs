@@ -6,7 +6,7 @@ use crate::resolve::{self};
 use anabranch_api::{
     ApiError, DecreaseStreamRetentionPeriod, IncreaseStreamRetentionPeriod, RequestContext, StreamSelector, messages,
 };
-use anabranch_catalog::{RetentionDirection, SetRetention, SetRetentionError};
+use anabranch_catalog::{AbortReshard, RetentionDirection, SetRetention, SetRetentionError, StreamMap};
 use anabranch_cluster::ClusterView;
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
 use anabranch_types::{MapVersion, StreamName, StreamUid};
@@ -48,9 +48,25 @@ async fn change(
     let map = resolve::latest_stream(gateway, context, selector).await?;
     let (uid, request) = (map.stream.uid, context.request_id);
     let command = SetRetention { uid, retention, direction, request };
+    cancel_stalled_reshard(gateway, &map, &command).await?;
     let outcome = gateway.propose(&command).await?;
     let recorded = outcome.map_err(|rejection| to_api_error(context, &map.stream.name, hours, &rejection))?;
     wait_until_applied(gateway, context, uid, recorded.version).await;
+    Ok(())
+}
+
+/// A stalled reshard keeps its stream UPDATING. It yields to a new retention period, which can be the only way to free
+/// a full disk, or to keep records through an outage.
+async fn cancel_stalled_reshard(gateway: &Gateway, map: &StreamMap, change: &SetRetention) -> Result<(), ApiError> {
+    let is_effective = match change.direction {
+        RetentionDirection::Increase => change.retention > map.stream.retention,
+        RetentionDirection::Decrease => change.retention < map.stream.retention,
+    };
+    let Some(request) = map.stalled_reshard(gateway.now()).filter(|_| is_effective) else { return Ok(()) };
+    // A rejection means that the reshard has ended or is sealing. The outcome of `change` shows which.
+    if gateway.propose(&AbortReshard { uid: change.uid, request }).await?.is_ok() {
+        tracing::warn!(stream = %map.stream.name, "a retention change cancelled a stalled reshard; request it again");
+    }
     Ok(())
 }
 

@@ -57,7 +57,7 @@ fn to_api_error(
         CommandError::Same { .. } => messages::target_shard_count(target, name, account, &rejection.to_string()),
         CommandError::Growth { current, .. } => messages::scaled_up_too_far(*current, target, rules.growth_max),
         CommandError::Shrinking { current, .. } => messages::scaled_down_too_far(*current, target, rules.shrinking_max),
-        CommandError::TargetLimit { .. } | CommandError::TooOften { .. } => {
+        CommandError::TargetLimit { .. } | CommandError::TooOften { .. } | CommandError::Steps { .. } => {
             messages::stream_limit(name, account, &rejection.to_string())
         }
         CommandError::ShardLimit { current, limit, requested } => {

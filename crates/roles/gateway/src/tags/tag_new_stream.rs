@@ -1,7 +1,4 @@
-//! Applies the tags of CreateStream.
-//!
-//! The CreateStream command has the layout of feature level 1, which has no tags, and untagged streams must keep using
-//! it because every node supports it. Tags are therefore validated first and written by a second command.
+//! Validates the tags of CreateStream. Below feature level 17, it also writes them with a second command.
 //!
 //! Both commands are safe to retry (I12). The request id identifies the stream that this call created, even if the name
 //! was reused, and the catalog deduplicates the tagging.

@@ -4,7 +4,7 @@ use crate::{Gateway, GatewayOptions};
 use anabranch_api::{CreateStream, Kinesis, RequestContext};
 use anabranch_catalog::{
     ActivateStream, BeginDeleteStream, Bootstrap, Catalog, Command, CommandKind, CreateOnDemandStream,
-    CreateStreamError, FinishDeleteStream, NodeAddresses, TokenSecret, kind_of,
+    CreateStreamError, CreateStreamWithSettings, FinishDeleteStream, NodeAddresses, TokenSecret, kind_of,
 };
 use anabranch_cluster::{ClusterView, CreateStreamReply, MetadataNode, NodeError, Router, StorageNode, ViewWatch};
 use anabranch_runtime::Env;
@@ -103,7 +103,7 @@ impl Leader {
     }
 
     /// Applies a gateway's command, which must wait for disk space unless it frees something. Like the real leader, it
-    /// creates the shards of an on-demand stream.
+    /// creates the shards of a new stream.
     fn carry_out(&self, command: &Bytes) -> Bytes {
         let kind = kind_of(command).expect("a known command");
         let gives_back =
@@ -115,6 +115,11 @@ impl Leader {
             && let Ok(created) = CreateOnDemandStream::decode_outcome(&outcome).expect("an outcome of this command")
         {
             // After a retry, the stream may already be deleted.
+            self.apply(&ActivateStream { uid: created.uid }).ok();
+        }
+        if kind == CommandKind::CreateStreamWithSettings
+            && let Ok(created) = CreateStreamWithSettings::decode_outcome(&outcome).expect("an outcome of this command")
+        {
             self.apply(&ActivateStream { uid: created.uid }).ok();
         }
         outcome

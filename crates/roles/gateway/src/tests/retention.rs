@@ -5,8 +5,8 @@ use anabranch_api::{
     ApiError, DecreaseStreamRetentionPeriod, DescribeStream, DescribeStreamSummary, ErrorCode,
     IncreaseStreamRetentionPeriod, Kinesis, StreamSelector, StreamStatus,
 };
-use anabranch_catalog::FinishRetention;
-use anabranch_types::{AccountId, RequestId, StreamArn};
+use anabranch_catalog::{BeginReshard, FinishRetention, ReshardStep};
+use anabranch_types::{AccountId, RequestId, ShardId, StreamArn};
 use std::time::Duration;
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -146,5 +146,24 @@ async fn the_same_hours_again_and_the_same_call_again_change_nothing() {
     decrease_by(&world, 4, named("orders"), 24).await.expect("recorded");
     finish(&mut world);
     increase_by(&world, 3, named("orders"), 48).await.expect("the same call, long after");
+    assert_eq!(described(&world).await, (StreamStatus::Active, 24 * HOUR));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_real_change_cancels_a_reshard_and_only_a_stalled_one() {
+    let mut world = World::new();
+    let uid = world.active("orders", 2).stream.uid;
+    increase(&world, named("orders"), 48).await.expect("recorded");
+    finish(&mut world);
+    let steps = vec![ReshardStep::Merge { parent: ShardId(0), adjacent: ShardId(1) }];
+    world.apply(BeginReshard { uid, steps, now: world.gateway.now(), shard_limit: 9, request: RequestId(9) });
+    let decrease = async |hours| decrease_by(&world, 2, named("orders"), hours).await.map_err(|error| error.code);
+    assert_eq!(decrease(24).await, Err(ErrorCode::ResourceInUse));
+
+    world.pass(Duration::from_secs(31)).await;
+    assert_eq!(decrease(48).await, Err(ErrorCode::ResourceInUse));
+    assert_eq!(decrease(72).await, Err(ErrorCode::ResourceInUse));
+    assert_eq!(decrease(24).await, Ok(()));
+    finish(&mut world);
     assert_eq!(described(&world).await, (StreamStatus::Active, 24 * HOUR));
 }

@@ -283,8 +283,26 @@ async fn a_stream_with_invalid_tags_is_not_created() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_creation_that_failed_half_way_is_completed_by_the_same_call() {
-    let harness = Harness::new();
+async fn a_creation_with_settings_is_one_command_in_both_modes() {
+    for mode in anabranch_types::StreamMode::ALL {
+        let harness = Harness::new();
+        let request =
+            CreateStream { mode, max_record_kib: 2_048, tags: tags(&[("team", "a")]), ..create_stream("orders") };
+        harness.leader.fail(NodeError::Unavailable { reason: "no leader".to_owned() });
+        harness.gateway.create_stream(&call(1), request.clone()).await.expect_err("not proposed");
+        assert!(harness.pages("orders", None).await.is_err(), "there is no stream");
+
+        harness.gateway.create_stream(&call(2), request).await.expect("a new stream");
+        assert_eq!(harness.leader.proposals(), 2, "one for each call");
+        assert_eq!(harness.tags("orders").await, tags(&[("team", "a")]));
+        let map = harness.gateway.view.load().map.streams().next().cloned().expect("a stream");
+        assert_eq!((map.mode(), map.stream.max_record_bytes), (mode, 2 << 20));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn below_level_17_a_creation_that_failed_half_way_is_completed_by_the_same_call() {
+    let harness = Harness::at_level(16);
     let request = CreateStream { tags: tags(&[("team", "a")]), ..create_stream("orders") };
     harness.leader.fail(NodeError::Unavailable { reason: "no leader".to_owned() });
     let error = harness.gateway.create_stream(&call(1), request.clone()).await.expect_err("not tagged");

@@ -12,13 +12,14 @@ use crate::create_stream::create_in_groups;
 use crate::metadata::MetadataService;
 use crate::metrics;
 use crate::propose::propose;
+use anabranch_catalog::limits::RESHARD_STALLED_AFTER;
 use anabranch_catalog::{
     AbortReshard, AbortReshardError, CommitReshard, CommitReshardError, ContinueScaling, ContinueScalingError, Ending,
     FinishScaling, FinishScalingError, Round, RoundStage, Scaling, SealParents, SealParentsError, StepsError,
     StreamMap, StreamStatus, scaling_steps,
 };
 use anabranch_cluster::{MetadataNode, NodeError, ReadStart, ShardKey};
-use anabranch_types::{GroupId, MapVersion, RequestId, ShardId, StreamName, StreamUid};
+use anabranch_types::{GroupId, MapVersion, RequestId, ShardId, StreamMode, StreamName, StreamUid};
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -36,8 +37,10 @@ const ROUND_STEPS_MAX: usize = 64;
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a failed step is retried. Other streams use the permit meanwhile.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// A round is aborted if one controller cannot prepare it within this time. No parent is sealed at that point.
-const PREPARATION_MAX: Duration = Duration::from_secs(30);
+/// The same for a stalled round, which can wait for days.
+const STALLED_RETRY_DELAY: Duration = Duration::from_secs(3);
+/// How often the failed steps of one stream are logged.
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Executes reshards while this replica leads, until the node stops.
 pub(crate) async fn run(service: &MetadataService) {
@@ -94,18 +97,28 @@ impl StageTimer {
 }
 
 /// Reshards the stream until it is active or deleted, or another replica leads. A failed step releases the permit, so
-/// that a group without a majority delays only its own streams. A round that is known to wait for one takes no permit.
+/// that a group without a majority delays only its own streams. A round that is known to wait takes no permit.
 async fn reshard_stream(service: &MetadataService, uid: StreamUid, name: &StreamName, permits: &Semaphore) {
+    let env = &service.metadata.env;
     let mut timer = StageTimer::default();
+    let mut is_stalled = false;
+    let mut next_log = Duration::ZERO;
     loop {
-        let permit = if waits_for_majority(service, uid) { None } else { permits.acquire().await.ok() };
+        let permit = if is_stalled || waits_for_majority(service, uid) { None } else { permits.acquire().await.ok() };
         let Err(error) = run_steps(service, uid, &mut timer).await else { return };
         drop(permit);
         if !service.metadata.group.is_leader() {
             return;
         }
-        tracing::warn!(stream = %name, %error, "reshard step failed; will retry");
-        service.metadata.env.sleep(RETRY_DELAY).await;
+        let now = env.clock.monotonic();
+        if now >= next_log {
+            tracing::warn!(stream = %name, %error, "reshard step failed; will retry");
+            next_log = now + LOG_INTERVAL;
+        }
+        // Puts wait for a round that is sealing, so its attempts never slow down.
+        is_stalled =
+            matches!(timer.stage, Some((_, RoundStage::Preparing))) && now > timer.begun + RESHARD_STALLED_AFTER;
+        env.sleep(if is_stalled { STALLED_RETRY_DELAY } else { RETRY_DELAY }).await;
     }
 }
 
@@ -137,13 +150,13 @@ async fn run_steps(service: &MetadataService, uid: StreamUid, timer: &mut StageT
 }
 
 /// Creates the children in their groups, then records that the parents may be sealed. `begun` is the time of this
-/// controller's first attempt. A failure more than [`PREPARATION_MAX`] after it aborts the reshard.
+/// controller's first attempt.
 async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begun: Duration) -> Result<(), NodeError> {
     let clock = &service.metadata.env.clock;
     let deadline = clock.monotonic() + STEP_TIMEOUT;
     let created = create_in_groups(service, &map.stream, &round.children, deadline);
     if let Err(error) = futures::future::try_join(created, check_parent_groups(service, map, round, deadline)).await {
-        if clock.monotonic() <= begun + PREPARATION_MAX {
+        if is_promised(map) || clock.monotonic() <= begun + RESHARD_STALLED_AFTER {
             return Err(error);
         }
         return abort(service, map, round.request, &error.to_string()).await;
@@ -154,6 +167,12 @@ async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begu
             Err(unexpected(&rejection))
         }
     }
+}
+
+/// Whether a client has chosen the resulting shards, so that the reshard must wait for its groups however long it takes.
+/// The cluster plans rebalances and on-demand scaling itself, and a new plan can avoid a failed group.
+fn is_promised(map: &StreamMap) -> bool {
+    map.mode() == StreamMode::Provisioned && !map.is_rebalancing()
 }
 
 /// Waits until every parent's group responds. The slowest one determines the write pause, and a round cannot be aborted
@@ -268,12 +287,13 @@ async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling
             | StepsError::Closed { .. }
             | StepsError::Repeated { .. }
             | StepsError::NotAdjacent { .. } => Err(unexpected(&reason)),
+            // The clock can be corrected.
+            StepsError::Time { .. } => Err(unexpected(&reason)),
             StepsError::NoSteps
             | StepsError::HashKey { .. }
             | StepsError::StreamShardLimit { .. }
             | StepsError::KeptShardLimit { .. }
-            | StepsError::ShardIds { .. }
-            | StepsError::Time { .. } => abort(service, map, request, &reason.to_string()).await,
+            | StepsError::ShardIds { .. } => abort(service, map, request, &reason.to_string()).await,
         },
         Err(rejection @ (ContinueScalingError::NotBootstrapped | ContinueScalingError::FeatureLevel { .. })) => {
             Err(unexpected(&rejection))

@@ -6,7 +6,7 @@ use anabranch_catalog::{avoidable_zone_majorities, members_wanted};
 use anabranch_cluster::{
     GroupReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports, confirmed_leader,
 };
-use anabranch_types::{GroupId, MapVersion, NodeId};
+use anabranch_types::{GroupId, MapVersion, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,6 +95,18 @@ impl Survey {
         let runs = self.report(member.node, group.id).is_none_or(|report| report.failure.is_none());
         let is_current = self.lag(group, member).is_none_or(|lag| lag <= LAG_ENTRIES_MAX);
         !self.is_lost(member.node) && !self.down.contains(&member.node) && runs && is_current
+    }
+
+    /// One sentence about all reshards that make no progress.
+    pub fn stalled_reshards(&self, now: Timestamp) -> Option<String> {
+        let mut stalled = self.map.streams().filter(|map| map.stalled_reshard(now).is_some());
+        let first = &stalled.next()?.stream.name;
+        let others = match stalled.count() {
+            0 => String::new(),
+            count => format!(" (and of {count} more)"),
+        };
+        let remedy = "it continues once its groups have a majority and disk space";
+        Some(format!("the reshard of stream {first}{others} is stalled: {remedy}"))
     }
 
     /// What is wrong with the cluster. A stopped gateway is not.

@@ -9,9 +9,9 @@ use crate::stream::{Stream, StreamStatus};
 use anabranch_types::{MapVersion, RequestId, StreamUid};
 
 command! {
-    /// Proposed by the reshard controller when it cannot prepare a round in time, or cannot begin the next one. It is
-    /// allowed before sealing starts, and between rounds. The stream becomes active with its current open shards. The
-    /// children's ids are not reused.
+    /// Proposed by the reshard controller when it gives up a reshard, and by a gateway when a stalled one blocks a change
+    /// of the retention. It is allowed before sealing starts, and between rounds. The stream becomes active with its
+    /// current open shards. The children's ids are not reused.
     #[derive(Copy)]
     pub struct AbortReshard -> Result<Recorded, AbortReshardError> {
         pub uid: StreamUid,

@@ -65,7 +65,7 @@ impl Gated for CreateAutoStream {
 }
 
 impl CreateOnDemandStream {
-    fn create(
+    pub(super) fn create(
         self,
         edit: &mut Edit<'_>,
         strategy: RecordDistribution,

@@ -173,9 +173,14 @@ fn check_limits(
     if open > open_max && open > stream.open_count() {
         return Err(StepsError::StreamShardLimit { requested: open, limit: open_max });
     }
-    let (kept, limit) = (number(stream.shards().len()) + children, STREAM_SHARDS_KEPT_MAX);
-    if kept > limit {
-        return Err(StepsError::KeptShardLimit { requested: kept, limit });
+    check_kept(stream, children)
+}
+
+/// Checks that the stream can keep and number this many further shards.
+pub(crate) fn check_kept(stream: &StreamMap, children: u32) -> Result<(), StepsError> {
+    let kept = u32::try_from(stream.shards().len()).expect("shard ids have 31 bits") + children;
+    if kept > STREAM_SHARDS_KEPT_MAX {
+        return Err(StepsError::KeptShardLimit { requested: kept, limit: STREAM_SHARDS_KEPT_MAX });
     }
     let next = stream.stream.next_shard;
     // The counter must itself remain a valid id.

@@ -8,7 +8,8 @@ use crate::stream::tagging::too_many;
 use anabranch_types::{RequestId, StreamUid, Tags};
 
 command! {
-    /// Proposed for AddTagsToStream, TagResource and the tags of CreateStream. Existing keys are overwritten.
+    /// Proposed for AddTagsToStream and TagResource, and below feature level 17 for the tags of CreateStream. Existing
+    /// keys are overwritten.
     pub struct TagStream -> Result<Recorded, TagStreamError> {
         pub uid: StreamUid,
         pub tags: Tags,

@@ -3,9 +3,12 @@
 use crate::catalog::Catalog;
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
 use crate::commands::declare::{command, command_errors};
+use crate::commands::steps::{StepsError, check_kept};
 use crate::edit::Edit;
+use crate::feature_level::WHOLE_CALLS_LEVEL;
 use crate::stream::daily_quota::blocked_until;
 use crate::stream::reshard::{ReshardBegun, ReshardHistory, Scaling};
+use crate::stream::scaling::scaling_children;
 use crate::stream::scaling_rules::ScalingRules;
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use anabranch_types::{RequestId, StreamUid, Timestamp};
@@ -79,6 +82,11 @@ command_errors! {
             /// When the next change is allowed.
             until: Timestamp,
         },
+        /// One of the rounds would be rejected.
+        #[error("{reason}")]
+        11 => Steps {
+            reason: StepsError,
+        },
     }
 }
 
@@ -108,6 +116,10 @@ impl UpdateShardCount {
         let requested = target.saturating_sub(current);
         if requested > 0 && of_account.saturating_add(requested) > limit {
             return Err(UpdateShardCountError::ShardLimit { current: of_account, limit, requested });
+        }
+        if catalog.feature_level() >= WHOLE_CALLS_LEVEL {
+            let children = scaling_children(stream.open_shards(), self.target);
+            check_kept(stream, children).map_err(|reason| UpdateShardCountError::Steps { reason })?;
         }
         let per_day = usize::try_from(rules.calls_per_day).expect("usize has 32 bits at least");
         match blocked_until(&history.scaled, per_day, self.now, catalog.feature_level()) {

@@ -3,12 +3,13 @@
 //! docs/internals/adr/0010-resharding.md describes the stages and crash recovery.
 
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
-use crate::limits::{RECENT_RESHARD_CALLS_MAX, SCALINGS_PER_DAY};
+use crate::limits::{RECENT_RESHARD_CALLS_MAX, RESHARD_STALLED_AFTER, SCALINGS_PER_DAY};
 use crate::recent::push_bounded;
-use crate::stream::daily_quota;
 use crate::stream::shard::Shard;
+use crate::stream::{StreamMap, StreamStatus, daily_quota};
 use anabranch_types::{GroupId, HashKey, HashKeyRange, MapVersion, RequestId, ShardId, Timestamp};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// A split or merge of open shards. No shard appears in two steps of a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +56,24 @@ impl Round {
     pub fn parents(&self) -> BTreeSet<ShardId> {
         let both = |child: &Shard| [child.parents.parent(), child.parents.adjacent()];
         self.children.iter().flat_map(both).flatten().collect()
+    }
+}
+
+impl StreamMap {
+    /// The call whose reshard has made no progress for [`RESHARD_STALLED_AFTER`].
+    pub fn stalled_reshard(&self, now: Timestamp) -> Option<RequestId> {
+        let (request, since) = match self.round() {
+            Some(round) => (round.request, round.children.first()?.opened),
+            // A full log keeps the next round from beginning. The start of a rebalance is not dated.
+            None => {
+                let scaling = self.scaling().filter(|_| !self.is_rebalancing())?;
+                let called = *self.history()?.scaled.last()?;
+                (scaling.request, called.max(self.shards().last()?.opened))
+            }
+        };
+        // A date from a clock that was ahead must not hide the stall.
+        let age = Duration::from_millis(now.as_millis().abs_diff(since.as_millis()));
+        (self.stream.status == StreamStatus::Updating && age > RESHARD_STALLED_AFTER).then_some(request)
     }
 }
 

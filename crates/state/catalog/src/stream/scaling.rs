@@ -42,6 +42,15 @@ pub fn scaling_steps<'a>(open: impl Iterator<Item = &'a Shard>, target: NonZeroU
     steps
 }
 
+/// How many shards all rounds towards `target` create: two for each new border, and one for each that is removed.
+pub(crate) fn scaling_children<'a>(open: impl Iterator<Item = &'a Shard>, target: NonZeroU32) -> u32 {
+    let open: Vec<&Shard> = open.collect();
+    let wanted = wanted_borders(&open, target);
+    let splits: usize = open.iter().map(|shard| borders_inside(&wanted, shard).len()).sum();
+    let merges = open.iter().skip(1).filter(|shard| wanted.binary_search(&shard.range.start().0).is_err()).count();
+    u32::try_from(2 * splits + merges).expect("the open shards and the target are bounded")
+}
+
 /// The sorted start keys of the target ranges after the first. Each is a nearby existing border, or else the exact one.
 fn wanted_borders(open: &[&Shard], target: NonZeroU32) -> Vec<u128> {
     let starts: Vec<u128> = open.iter().skip(1).map(|shard| shard.range.start().0).collect();

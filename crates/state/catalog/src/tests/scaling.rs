@@ -50,14 +50,18 @@ fn carry_out(open: &[Shard], steps: &[ReshardStep]) -> Vec<Shard> {
     shards(&borders)
 }
 
-/// Returns the number of rounds to the target, and the final shards.
+/// Returns the number of rounds to the target, and the final shards. Checks the predicted number of children.
 fn rounds(mut open: Vec<Shard>, target: u32) -> (u32, Vec<Shard>) {
     let mut rounds = 0;
+    let mut children_left = crate::stream::scaling::scaling_children(open.iter(), number(target));
     loop {
         let steps = scaling_steps(open.iter(), number(target));
         if steps.is_empty() {
+            assert_eq!(children_left, 0);
             return (rounds, open);
         }
+        children_left -=
+            steps.iter().map(|step| if matches!(step, ReshardStep::Split { .. }) { 2 } else { 1 }).sum::<u32>();
         open = carry_out(&open, &steps);
         rounds += 1;
         assert!(rounds < 100, "no end");
