@@ -194,7 +194,6 @@ def a_catalog_that_lags_is_reported_and_checkpoints_ahead_of_it_are_reset(start_
 
 def a_corrupt_block_leaves_a_gap_that_the_log_or_another_survivor_fills(start_node, tmp_path):
     node, location = start_node("--stream", f"{STREAM}:1", "--no-limits"), tmp_path / "backups"
-    # Without its log, a young node has no catalog.
     Commands(node.api).output("backup", "create", tmp_path / "catalog")
     _put(node, *map(str, range(30)), size=20_000)
     expected = _data(node)
@@ -228,10 +227,9 @@ def a_corrupt_block_leaves_a_gap_that_the_log_or_another_survivor_fills(start_no
     assert _data(_restored(start_node, location, code=1)) == expected
 
 
-def a_corrupt_log_is_salvaged_up_to_its_corruption(start_node, tmp_path):
+def a_corrupt_log_is_salvaged_past_its_corruption(start_node, tmp_path):
     node = start_node("--stream", f"{STREAM}:1")
-    last = _put(node, "before")
-    _put(node, "this record is hit", "after")
+    last = _put(node, "before", "this record is hit", "after")
     node.kill()
     segment = _corrupt_log(node, b"record is hit")
     salvaged = _salvage(tmp_path / "backups", node.data_dir, code=1)
@@ -250,6 +248,7 @@ def a_missing_or_truncated_log_is_reported_once(start_node, tmp_path):
     [problem] = _salvage(tmp_path / "truncated", node.data_dir, code=1)["problems"]
     assert segment.name in problem and "truncated" in problem and "byte" not in problem
     segment.unlink()
+    shutil.rmtree(node.data_dir / "groups/00000")
     assert "log is missing" in OFFLINE.error("backup", "salvage", tmp_path / "empty", "--data-dir", node.data_dir)
     salvaged = _salvage(tmp_path / "missing", node.data_dir, code=1)
     [problem] = salvaged["problems"]

@@ -51,6 +51,15 @@ pub struct GroupLogState {
     pub committed: Option<LogId>,
 }
 
+/// An entry that recovery could not read. The entries after it keep their indexes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Hole {
+    pub id: LogId,
+    pub finding: Quarantine,
+    /// The first bytes of the corrupt body, which no checksum confirms. Empty if the whole frame is lost.
+    pub remains: Bytes,
+}
+
 /// A group with corrupt frames on disk. The log serves none of its data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Quarantine {
@@ -72,7 +81,9 @@ impl fmt::Display for Quarantine {
         }
         write!(
             f,
-            "{} at byte {} of {}. The file is kept. To recover, {DATA_LOSS_REMEDY}",
+            "{} at byte {} of {}. The file is kept. To recover, {DATA_LOSS_REMEDY}. If this node has the only copy, \
+             first save its intact records with `anabranch backup salvage LOCATION --data-dir DIR`. \
+             `anabranch backup restore LOCATION --allow-gaps` loads them into a new node",
             self.reason, self.position, self.file
         )
     }

@@ -1,11 +1,11 @@
 //! The in-memory state of one group: its marks and the index of its entries.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use anabranch_types::GroupId;
 use bytes::Bytes;
 
-use crate::entry::{GroupLogState, LogId, Quarantine};
+use crate::entry::{GroupLogState, Hole, LogId, Quarantine};
 use crate::format::layout::Location;
 use crate::format::roster::RosterRow;
 
@@ -37,6 +37,8 @@ pub(crate) struct Group {
     /// The commit mark is newer than the one on disk.
     pub commit_unwritten: bool,
     pub quarantine: Option<Quarantine>,
+    /// By index. Each has a slot, which keeps its segment, so every recovery finds it again and no roster records it.
+    pub holes: BTreeMap<u64, Hole>,
     /// A read has found a corrupt entry since the log was opened.
     pub has_corrupt_entry: bool,
 }
@@ -131,6 +133,7 @@ impl Group {
         }
         let keep = self.slots.iter().take_while(|slot| slot.id.index < first_cut).count();
         let cut = self.slots.split_off(keep);
+        self.holes.retain(|index, _| *index < first_cut);
         if self.base.is_some_and(|base| base.index >= first_cut) {
             self.base = kept;
         }
@@ -143,6 +146,7 @@ impl Group {
             return Vec::new();
         }
         self.purged = Some(upto);
+        self.holes.retain(|index, _| *index > upto.index);
         let gone = self.slots.iter().take_while(|slot| slot.id.index <= upto.index).count();
         let gone: Vec<Slot> = self.slots.drain(..gone).collect();
         // Otherwise the index would keep its peak capacity forever.
@@ -166,6 +170,22 @@ impl Group {
     pub(crate) fn drop_if_quarantined(&mut self) {
         if self.quarantine.is_some() {
             self.slots.clear();
+            self.holes.clear();
+        }
+    }
+
+    /// Why the group is not served. Of several holes, the last is the least likely to be flushed.
+    pub(crate) fn fault(&self) -> Option<&Quarantine> {
+        self.quarantine.as_ref().or_else(|| Some(&self.holes.last_key_value()?.1.finding))
+    }
+
+    /// The purge mark that removes all holes, if a state that was flushed up to `flushed` needs none of them.
+    pub(crate) fn mark_past_holes(&self, flushed: LogId) -> Option<LogId> {
+        let (_, last) = self.holes.last_key_value().filter(|(index, _)| **index <= flushed.index)?;
+        match self.slot(flushed.index) {
+            Some(slot) => (slot.id == flushed).then_some(last.id),
+            // The state is ahead of the whole log, whose entries may never have been committed.
+            None => Some(flushed),
         }
     }
 

@@ -10,7 +10,7 @@ use anabranch_runtime::fs::File;
 use anabranch_types::GroupId;
 use bytes::Bytes;
 
-use crate::entry::{Done, Entry, GroupLogState, LogId, Quarantine};
+use crate::entry::{Done, Entry, GroupLogState, Hole, LogId, Quarantine};
 use crate::error::LogError;
 use crate::format::frame::{FRAME_HEADER_BYTES, FrameHeader, FrameKind};
 use crate::format::layout::Checksummer;
@@ -72,9 +72,31 @@ impl GroupLog {
     pub fn quarantine(&self) -> Option<Quarantine> {
         let state = self.shared.state.lock();
         match state.groups.get(&self.group) {
-            Some(group) => group.quarantine.clone(),
+            Some(group) => group.fault().cloned(),
             None => state.unknown.clone(),
         }
+    }
+
+    /// The corrupt entries, in order. They quarantine the group until [`GroupLog::purge_holes`] removes them. Empty if
+    /// the group is quarantined for another reason.
+    #[must_use]
+    pub fn holes(&self) -> Vec<Hole> {
+        let state = self.shared.state.lock();
+        state.groups.get(&self.group).into_iter().flat_map(|group| group.holes.values().cloned()).collect()
+    }
+
+    /// Purges through the holes if the caller's durable state, which ends at `flushed`, covers all of them. Otherwise it
+    /// changes nothing. It may block, but not for the sync: after a crash, the next open finds the holes again.
+    ///
+    /// # Errors
+    /// [`LogError::Full`], `Poisoned` and `Closed`.
+    pub fn purge_holes(&self, flushed: LogId) -> Result<(), LogError> {
+        let mut state = self.shared.admit(Class::Control, &[0], |_| Ok(()))?;
+        if let Some(mark) = state.groups.get(&self.group).and_then(|group| group.mark_past_holes(flushed)) {
+            state.purge(self.group, mark, Box::new(drop));
+            self.shared.work.notify_one();
+        }
+        Ok(())
     }
 
     /// Whether the group is quarantined, or a read has found one of its entries corrupt.

@@ -6,7 +6,7 @@
 //!
 //! A *frame* is one change to one group, and a *batch* is the frames of one write. A *roster* at the start of each
 //! segment repeats the state of every group. A batch is *confirmed* once a later batch shows that it was synced, and a
-//! *witness* is an empty batch written for that purpose.
+//! *witness* is an empty batch written for that purpose. A *hole* is an entry whose body is lost.
 //!
 //! Start with [`Walog`] and [`GroupLog`], then read `state.rs`, `writer.rs` and `recovery.rs`. The design is in
 //! docs/internals/adr/0001-shared-log.md and the format in docs/internals/formats/walog.md.
@@ -34,7 +34,7 @@ mod writer;
 mod zero_ahead;
 
 pub use config::{OnPoison, OnSync, Options};
-pub use entry::{Done, Entry, GroupLogState, LogId, Quarantine};
+pub use entry::{Done, Entry, GroupLogState, Hole, LogId, Quarantine};
 pub use error::{LogError, OpenError};
 pub use group_log::{GroupLog, VOTE_BYTES_MAX};
 #[cfg(feature = "planted-bugs")]

@@ -1,4 +1,7 @@
 //! A file system that discards every change, so that recovery can read a log and leave it as it is.
+//!
+//! A failed start may have renamed the segments of a quarantined group. Those that directly precede the log appear under
+//! their old names.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -6,6 +9,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anabranch_runtime::fs::{File, Fs, StdFs};
+
+use crate::format::segment_header::FileName;
 
 pub(crate) struct ReadOnlyFs;
 
@@ -18,6 +23,12 @@ impl Fs for ReadOnlyFs {
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
+        let path = match path.file_name().and_then(|name| FileName::parse(name.to_str()?)) {
+            Some(FileName::Segment(number)) if !path.exists() => {
+                path.with_file_name(FileName::Quarantined(number).to_string())
+            }
+            _ => path.to_owned(),
+        };
         Ok(Arc::new(ReadOnlyFile(std::fs::File::open(path)?)))
     }
 
@@ -34,7 +45,17 @@ impl Fs for ReadOnlyFs {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        StdFs.list(dir)
+        let mut names = StdFs.list(dir)?;
+        let numbers = names.iter().filter_map(|name| match FileName::parse(name) {
+            Some(FileName::Segment(number)) => Some(number),
+            _ => None,
+        });
+        for number in (1..numbers.min().unwrap_or(0)).rev() {
+            let renamed = FileName::Quarantined(number).to_string();
+            let Some(name) = names.iter_mut().find(|name| **name == renamed) else { break };
+            *name = FileName::Segment(number).to_string();
+        }
+        Ok(names)
     }
 
     fn sync_dir(&self, _: &Path) -> io::Result<()> {

@@ -60,7 +60,7 @@ struct Recovery<'a> {
     fs: &'a dyn Fs,
     dir: &'a Path,
     options: &'a Options,
-    /// Whether quarantined groups keep the entries before their corruption.
+    /// Whether quarantined groups keep their readable entries.
     is_read_only: bool,
 }
 
@@ -176,7 +176,7 @@ impl Recovery<'_> {
         salt: u64,
         head: u64,
     ) -> Result<Recovered, OpenError> {
-        let mut replay = Replay::default();
+        let mut replay = Replay::new(self.is_read_only);
         let mut segments = BTreeMap::new();
         let mut expected = found.values().next().and_then(|first| first.header.map(|header| header.first_batch));
         let mut end = Location { segment: 0, position: SEGMENT_START };
@@ -201,6 +201,8 @@ impl Recovery<'_> {
                 break;
             }
         }
+        // Without this, every failed start with a hole would add a segment.
+        any_corruption &= segments[&end.segment].keep || !replay.is_complete();
         let tail = &found[&end.segment];
         let segment_bytes = tail.header.map_or(tail.bytes, |header| header.segment_bytes);
         // After corruption, no segment may be recycled until the quarantine is durable and confirmed.

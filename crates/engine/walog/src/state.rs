@@ -83,6 +83,8 @@ pub(crate) struct State {
     /// The reason, while no segment can be prepared and none is ready for entries.
     pub full: Option<String>,
     pub poisoned: Option<String>,
+    /// The entries around holes can be read.
+    pub is_read_only: bool,
     pub closing: bool,
     pub closed: bool,
     /// The last batch contains more than a witness and so needs confirmation.
@@ -108,7 +110,7 @@ impl State {
             return Err(LogError::Quarantined(Box::new(unknown.clone())));
         }
         let group = self.groups.entry(id).or_default();
-        match &group.quarantine {
+        match group.fault().filter(|_| !self.is_read_only) {
             Some(quarantine) => Err(LogError::Quarantined(Box::new(quarantine.clone()))),
             None => Ok(group),
         }

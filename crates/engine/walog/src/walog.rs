@@ -53,7 +53,7 @@ impl Walog {
     }
 
     /// Opens the log of a stopped node for reading, and changes no file. Returns the corruption that it has found. A
-    /// corrupt group is not quarantined, and ends before its first corrupt frame.
+    /// corrupt group is not quarantined. It has [`GroupLog::holes`], or ends where its entries become uncertain.
     ///
     /// # Errors
     /// Those of [`Walog::open`].
@@ -64,6 +64,7 @@ impl Walog {
         let corrupt = groups.chain(recovered.unknown.take()).collect();
         let walog = Self::of(recovered, Arc::new(ReadOnlyFs), dir, options, false);
         walog.shared.state.lock().closing = true;
+        walog.shared.state.lock().is_read_only = true;
         Ok((walog, corrupt))
     }
 
@@ -107,7 +108,14 @@ impl Walog {
     #[must_use]
     pub fn quarantined(&self) -> Vec<Quarantine> {
         let state = self.shared.state.lock();
-        state.groups.values().filter_map(|group| group.quarantine.clone()).chain(state.unknown.clone()).collect()
+        state.groups.values().filter_map(|group| group.fault().cloned()).chain(state.unknown.clone()).collect()
+    }
+
+    /// The segments that are corrupt, even if nothing is lost, or that hold frames of a quarantined group.
+    #[must_use]
+    pub fn suspect_files(&self) -> Vec<String> {
+        let state = self.shared.state.lock();
+        state.segments.iter().filter(|(_, segment)| segment.keep).map(|(number, _)| State::file_name(*number)).collect()
     }
 
     #[must_use]
@@ -199,6 +207,7 @@ impl State {
             low_on_space: false,
             full: None,
             poisoned: None,
+            is_read_only: false,
             closing: false,
             closed: false,
             witness_due: false,

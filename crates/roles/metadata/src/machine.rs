@@ -34,6 +34,7 @@ pub struct CatalogMachine {
 }
 
 /// A handle to the current store of a [`CatalogMachine`]. It does not keep the store open.
+#[derive(Clone)]
 pub struct CatalogStore(watch::Receiver<Weak<dyn Store>>);
 
 impl CatalogStore {

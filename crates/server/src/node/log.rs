@@ -52,10 +52,16 @@ pub(super) async fn open(
     let log = tokio::task::spawn_blocking(move || Walog::open(fs, &path, options)).await??;
     // In a cluster, a quarantined data group stops only its own replica.
     let is_standalone = config.peer_listen.is_none();
-    let fatal =
-        if is_standalone { log.quarantined().into_iter().next() } else { log.group(GroupId::METADATA).quarantine() };
+    let found =
+        if is_standalone { log.quarantined() } else { Vec::from_iter(log.group(GroupId::METADATA).quarantine()) };
+    // Only a replica's store can show whether a hole matters.
+    let fatal = found.into_iter().find(|found| found.group.is_none_or(|group| log.group(group).holes().is_empty()));
     if let Some(quarantine) = fatal {
         return Err(StartError::Quarantined { reason: quarantine.to_string(), dir });
+    }
+    let files = log.suspect_files();
+    if !files.is_empty() {
+        tracing::warn!(?files, "the log has corrupt bytes; the replicas that do not need them start. Check the disk");
     }
     Ok(log)
 }

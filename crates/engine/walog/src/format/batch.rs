@@ -5,7 +5,7 @@
 //! 12 frames u32     16 ordinal u64 (no gaps)          24 synced ordinal u64   32 zero
 //! ```
 
-use crate::format::layout::{BLOCK_BYTES, COUNT_MAX, Checksummer, u32_at, u64_at};
+use crate::format::layout::{BLOCK_BYTES, COUNT_MAX, Checksummer, correct_one_bit, u32_at, u64_at};
 
 pub(crate) const BATCH_HEADER_BYTES: u64 = 64;
 const MAGIC: &[u8; 4] = b"WBAT";
@@ -38,13 +38,23 @@ impl BatchHeader {
         debug_assert!(position.is_multiple_of(BLOCK_BYTES));
         let at = usize::try_from(position).ok()?;
         let raw = segment.get(at..at.checked_add(BATCH_HEADER_BYTES as usize)?)?;
+        Self::decode(raw, position, segment.len() as u64, checksummer)
+    }
+
+    /// Reads a header in which one bit has flipped.
+    pub(crate) fn corrected(segment: &[u8], position: u64, checksummer: Checksummer) -> Option<Self> {
+        let raw = segment.get(position as usize..)?.get(..BATCH_HEADER_BYTES as usize)?;
+        correct_one_bit(raw, |raw| Self::decode(raw, position, segment.len() as u64, checksummer))
+    }
+
+    fn decode(raw: &[u8], position: u64, segment_bytes: u64, checksummer: Checksummer) -> Option<Self> {
         if &raw[..4] != MAGIC || checksummer.crc(position, &raw[8..]) != u32_at(raw, 4) {
             return None;
         }
         let header =
             Self { bytes: u32_at(raw, 8), frames: u32_at(raw, 12), ordinal: u64_at(raw, 16), synced: u64_at(raw, 24) };
         let fits = u64::from(header.bytes) >= BATCH_HEADER_BYTES
-            && position.checked_add(u64::from(header.bytes))? <= segment.len() as u64;
+            && position.checked_add(u64::from(header.bytes))? <= segment_bytes;
         (fits && header.ordinal <= COUNT_MAX && header.synced < header.ordinal).then_some(header)
     }
 }

@@ -10,9 +10,11 @@ use anabranch_types::GroupId;
 use bytes::BufMut;
 
 use crate::entry::LogId;
-use crate::format::layout::{COUNT_MAX, Checksummer, FRAME_ALIGN, INDEX_MAX, u32_at, u64_at};
+use crate::format::layout::{COUNT_MAX, Checksummer, FRAME_ALIGN, INDEX_MAX, correct_one_bit, u32_at, u64_at};
 
 pub(crate) const FRAME_HEADER_BYTES: u64 = 48;
+/// Random bytes of this length pass as a corrected body once in 130,000 times.
+const CORRECTED_BODY_BYTES_MAX: u32 = 4096;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FrameKind {
@@ -124,9 +126,30 @@ impl FrameHeader {
 
     /// Reads the body of the frame in `raw`. `None` if it is truncated or fails its checksum.
     pub(crate) fn body<'a>(&self, raw: &'a [u8], checksummer: Checksummer, position: u64) -> Option<&'a [u8]> {
-        let start = FRAME_HEADER_BYTES as usize;
-        let body = raw.get(start..start.checked_add(self.body_bytes as usize)?)?;
+        let body = self.unchecked_body(raw)?;
         (checksummer.crc(position + FRAME_HEADER_BYTES, body) == u32_at(raw, 4)).then_some(body)
+    }
+
+    /// Reads a frame in whose header one bit has flipped. The checksum of the body confirms the result.
+    pub(crate) fn corrected(raw: &[u8], checksummer: Checksummer, position: u64) -> Option<(Self, &[u8])> {
+        let (head, rest) = raw.split_at_checked(FRAME_HEADER_BYTES as usize)?;
+        correct_one_bit(head, |head| {
+            let header = Self::read(head, checksummer, position)?;
+            let body = rest.get(..header.body_bytes as usize)?;
+            (checksummer.crc(position + FRAME_HEADER_BYTES, body) == u32_at(head, 4)).then_some((header, body))
+        })
+    }
+
+    /// Reads a short body in which one bit has flipped. Nothing confirms the result, so only a salvage uses it.
+    pub(crate) fn corrected_body(&self, raw: &[u8], checksummer: Checksummer, position: u64) -> Option<Vec<u8>> {
+        let body = self.unchecked_body(raw).filter(|_| self.body_bytes <= CORRECTED_BODY_BYTES_MAX)?;
+        correct_one_bit(body, |body| {
+            (checksummer.crc(position + FRAME_HEADER_BYTES, body) == u32_at(raw, 4)).then(|| body.to_vec())
+        })
+    }
+
+    pub(crate) fn unchecked_body<'a>(&self, raw: &'a [u8]) -> Option<&'a [u8]> {
+        raw.get(FRAME_HEADER_BYTES as usize..)?.get(..self.body_bytes as usize)
     }
 }
 
@@ -189,6 +212,22 @@ mod tests {
             let at = at.index(FRAME_HEADER_BYTES as usize + body.len());
             raw[at] ^= 1 << bit;
             prop_assert_eq!(decode(&raw, checksummer, 64), None);
+        }
+
+        #[test]
+        fn one_flipped_bit_is_corrected_and_two_are_not((header, body) in frames(), bits in any::<[prop::sample::Index; 2]>()) {
+            let checksummer = Checksummer::new(1, 2);
+            let corrected = |raw: &[u8]| match FrameHeader::read(raw, checksummer, 64) {
+                Some(header) => Some((header, header.corrected_body(raw, checksummer, 64)?)),
+                None => FrameHeader::corrected(raw, checksummer, 64).map(|(header, body)| (header, body.to_vec())),
+            };
+            let mut raw = Vec::new();
+            header.append_to(&mut raw, &body, checksummer, 64);
+            let bits = bits.map(|bit| bit.index(8 * (FRAME_HEADER_BYTES as usize + body.len())));
+            for (bit, expected) in bits.into_iter().zip([Some((header, body)), None]) {
+                raw[bit / 8] ^= 1 << (bit % 8);
+                prop_assert_eq!(corrected(&raw), expected);
+            }
         }
 
         #[test]

@@ -50,6 +50,20 @@ impl Checksummer {
     }
 }
 
+/// Returns what `read` accepts after one bit of `bytes` is flipped back.
+///
+/// CRC-32C never mistakes two flipped bits for one. Random bytes pass with a probability of 2⁻³² per bit, so `bytes`
+/// must be short.
+pub(crate) fn correct_one_bit<T>(bytes: &[u8], read: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+    let mut candidate = bytes.to_vec();
+    (0..bytes.len() * 8).find_map(|bit| {
+        candidate[bit / 8] ^= 1 << (bit % 8);
+        let found = read(&candidate);
+        candidate[bit / 8] = bytes[bit / 8];
+        found
+    })
+}
+
 /// A location in the log, in log order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Location {

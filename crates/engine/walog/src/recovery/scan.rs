@@ -127,7 +127,7 @@ impl SegmentImage<'_> {
             }
             scanned.corrupt = true;
             // Advance one batch at a time while the headers are readable, since the next batch may be corrupt too.
-            let this = self.header(at).filter(|header| Some(header.ordinal) == *expected);
+            let this = self.synced_header(at).filter(|header| Some(header.ordinal) == *expected);
             let (to, next) = match (this, later) {
                 (Some(header), _) => (at + whole_blocks(u64::from(header.bytes)), Some(header.ordinal + 1)),
                 (None, Some((position, header))) => (position, Some(header.ordinal)),
@@ -165,6 +165,11 @@ impl SegmentImage<'_> {
         BatchHeader::read(self.bytes, at, self.checksummer)
     }
 
+    /// The header of a batch that is known to be synced, so that a wrong bit is not a torn write.
+    fn synced_header(&self, at: u64) -> Option<BatchHeader> {
+        self.header(at).or_else(|| BatchHeader::corrected(self.bytes, at, self.checksummer))
+    }
+
     /// Finds the first batch header at or after `at` with an ordinal above `expected`.
     fn later_batch(&self, at: u64, expected: u64) -> Option<(u64, BatchHeader)> {
         let blocks = (at..self.bytes.len() as u64).step_by(BLOCK_BYTES as usize);
@@ -186,13 +191,19 @@ impl SegmentImage<'_> {
     /// make every group suspect.
     fn salvage(&self, from: u64, to: u64, replay: &mut Replay) {
         let lost = Location { segment: self.number, position: from };
-        let header = self.header(from).filter(|header| from + u64::from(header.bytes) <= to);
+        let header = self.synced_header(from).filter(|header| from + u64::from(header.bytes) <= to);
         let end = header.map_or(to.min(self.bytes.len() as u64), |header| from + u64::from(header.bytes));
         let mut position = from + BATCH_HEADER_BYTES;
         let mut in_gap = false;
         while position < end {
             let raw = &self.bytes[position as usize..end as usize];
+            let place = Location { segment: self.number, position };
             let Some(frame) = FrameHeader::read(raw, self.checksummer, position) else {
+                if !in_gap && let Some((frame, body)) = FrameHeader::corrected(raw, self.checksummer, position) {
+                    replay.corrected_frame(&frame, body, place);
+                    position += frame.frame_bytes();
+                    continue;
+                }
                 if header.is_some() && !in_gap {
                     replay.unattributed(lost, "frames in a batch are corrupt");
                 }
@@ -201,10 +212,14 @@ impl SegmentImage<'_> {
                 continue;
             };
             in_gap = false;
-            let place = Location { segment: self.number, position };
-            match frame.body(raw, self.checksummer, position) {
-                Some(body) => replay.frame(&frame, body, place),
-                None => replay.corrupt_body(&frame, place),
+            if let Some(body) = frame.body(raw, self.checksummer, position) {
+                replay.frame(&frame, body, place);
+            } else if replay.is_salvage
+                && let Some(body) = frame.corrected_body(raw, self.checksummer, position)
+            {
+                replay.corrected_frame(&frame, &body, place);
+            } else {
+                replay.corrupt_body(&frame, frame.unchecked_body(raw).unwrap_or_default(), place);
             }
             position += frame.frame_bytes();
         }

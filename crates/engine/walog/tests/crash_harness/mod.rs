@@ -10,7 +10,7 @@ mod sim_fs;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -53,6 +53,8 @@ struct Flips {
     confirmed: Vec<Piece>,
     /// Flips in the last batch, which then looks torn.
     last: Vec<Piece>,
+    /// Each piece has only one wrong bit.
+    is_correctable: bool,
 }
 
 struct World {
@@ -218,15 +220,17 @@ impl World {
         if error.contains(SIMULATED) { Ok(()) } else { Err(Problem::new(Kind::Unexplained, error)) }
     }
 
+    fn quarantined_files() -> Vec<PathBuf> {
+        let paths = disk::read_dir(DIR).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.path()));
+        paths.filter(|path| path.to_string_lossy().contains("quarantined-")).collect()
+    }
+
     /// An operator does this once the replacement replicas have caught up.
     fn delete_quarantined_files() {
-        let Ok(entries) = disk::read_dir(DIR) else { return };
-        for path in entries.filter_map(|entry| Some(entry.ok()?.path())) {
-            if path.to_string_lossy().contains("quarantined-") {
-                disk::remove_file(&path).expect("turmoil removes");
-            }
+        if disk::read_dir(DIR).is_ok() {
+            Self::quarantined_files().iter().for_each(|path| disk::remove_file(path).expect("turmoil removes"));
+            disk::sync_dir(DIR).expect("turmoil syncs");
         }
-        disk::sync_dir(DIR).expect("turmoil syncs");
     }
 
     /// Creates the ballast in the first life and deletes it after the faulty ones, as an operator would on a full disk.
@@ -281,23 +285,24 @@ impl World {
         if self.rng.random_bool(0.3) {
             hit.extend(near.choose(&mut self.rng).map(|other| (*other).clone()));
         }
+        let is_correctable = self.rng.random_bool(0.3);
         for piece in &hit {
-            self.flip_a_bit_of(piece);
+            self.flip_bits_of(piece, if is_correctable { 0b1 } else { 0b11 });
         }
         let (confirmed, last): (Vec<Piece>, Vec<Piece>) =
             hit.into_iter().partition(|piece| piece.ordinal <= image.confirmed);
         let counts = &mut self.fs.faults().counts;
         counts.flips_in_confirmed_batches += confirmed.len() as u64;
         counts.flips_in_last_batch += last.len() as u64;
-        self.flips = Flips { confirmed, last };
+        self.flips = Flips { confirmed, last, is_correctable };
     }
 
-    fn flip_a_bit_of(&mut self, piece: &Piece) {
+    fn flip_bits_of(&mut self, piece: &Piece, mask: u8) {
         let at = (piece.from + self.rng.random_range(0..piece.bytes)) as u64;
         let file = disk::OpenOptions::new().read(true).write(true).open(&piece.path).expect("it was read");
         let mut byte = [0u8];
         file.read_exact_at(&mut byte, at).expect("turmoil reads");
-        byte[0] ^= 1 << self.rng.random_range(0..8);
+        byte[0] ^= mask.rotate_left(self.rng.random_range(0..8));
         file.write_all_at(&byte, at).expect("turmoil writes");
         file.sync_all().expect("turmoil syncs");
     }
@@ -314,7 +319,8 @@ impl World {
         let quarantined_groups: Vec<GroupId> = quarantined_groups.copied().collect();
         self.check_quarantine(&flips, &quarantined, &quarantined_groups)?;
         let full = matches!(walog.stats().space, Space::Full { .. });
-        if !flips.confirmed.is_empty() && quarantined.is_empty() && !moved_on && !full {
+        let is_kept = !walog.suspect_files().is_empty() || !Self::quarantined_files().is_empty();
+        if !flips.confirmed.is_empty() && quarantined.is_empty() && !is_kept && !moved_on && !full {
             return Err(Problem::new(Kind::Unnoticed, format!("{flips:?}")));
         }
         for (id, model) in self.groups.iter_mut().filter(|(id, _)| !quarantined_groups.contains(id)) {
@@ -346,7 +352,8 @@ impl World {
         Ok(())
     }
 
-    /// Checks that every quarantine has a cause and that every group hit by a flip is quarantined.
+    /// Checks that every quarantine has a cause and that every group that lost a frame is quarantined. A group with a
+    /// corrupt body may be served if it no longer needs that body, which the model checks.
     fn check_quarantine(
         &self,
         flips: &Flips,
@@ -371,7 +378,11 @@ impl World {
             return Err(Problem::new(Kind::FalseAlarm, format!("{fresh:?} after {flips:?}: {}", quarantined[0])));
         }
         // After a corrupt roster, frames are skipped, so a flip in them need not be detected.
-        let missed = hit.iter().find(|id| !quarantined_groups.contains(id));
+        let lost = flips
+            .confirmed
+            .iter()
+            .filter(|piece| matches!(piece.hit, Hit::FrameHeader { .. }) && !flips.is_correctable);
+        let missed = lost.filter_map(|piece| piece.hit.group()).find(|id| !quarantined_groups.contains(id));
         match missed {
             Some(id) if !flips.confirmed.iter().any(|piece| piece.hit.of_roster()) => {
                 Err(Problem::new(Kind::Unnoticed, format!("group {id} is served after {flips:?}")))

@@ -17,13 +17,13 @@ fn corruption_quarantines_only_the_affected_group() {
     let walog = open(dir.path());
     let (hit, spared) = (walog.group(GroupId(1)), walog.group(GroupId(2)));
     append(&hit, 0).expect("append");
+    hit.save_vote(Bytes::from_static(b"the only vote"), Box::new(drop));
     append(&spared, 0).expect("append");
     walog.close();
     let path = dir.path().join("segment-0000000000000001.log");
     let mut bytes = std::fs::read(&path).expect("read");
-    // These header bytes mean group 1, an entry, kind 3. The body starts 36 bytes later.
-    let frame = bytes.windows(6).position(|window| window == [1, 0, 0, 0, 1, 3]).expect("the first entry's frame");
-    bytes[frame + 500] ^= 4;
+    let vote = bytes.windows(13).position(|window| window == b"the only vote").expect("the vote");
+    bytes[vote] ^= 4;
     std::fs::write(&path, bytes).expect("write");
 
     let walog = open(dir.path());
@@ -245,7 +245,7 @@ fn corruption_in_two_consecutive_batches_is_detected() {
     // One block each: the first batch, four old votes and three new ones. Corrupt the body of the first new vote and
     // the batch header of the second. The third confirms both.
     bytes[4096 + 5 * 4096 + 64 + 48] ^= 4;
-    bytes[4096 + 6 * 4096 + 20] ^= 4;
+    bytes[4096 + 6 * 4096 + 20] ^= 6;
     std::fs::write(&path, bytes).expect("write");
 
     let walog = open(dir.path());

@@ -2,6 +2,7 @@
 
 mod corruption;
 mod disk_failures;
+mod holes;
 mod requests;
 mod space;
 mod writes;

@@ -48,7 +48,9 @@ impl<'a> Reader<'a> {
         let mut pages: Vec<(ReadablePage, Bytes)> = Vec::new();
         for (replica, _) in self.replicas(uid, shard) {
             let contents = replica.contents.clone();
-            pages.extend(blocking(move || contents.export(uid, shard, from)).await?);
+            if let Some(page) = blocking(move || contents.export(uid, shard, from)).await? {
+                pages.push(replica.losses.mark_gap((uid, shard), from, page).map_err(unreadable)?);
+            }
             if pages.len() == 1 && !pages[0].0.is_gap {
                 return Ok(pages.remove(0));
             }

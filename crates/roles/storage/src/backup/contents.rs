@@ -17,11 +17,16 @@ pub struct Contents(Arc<SharedState>);
 
 impl From<ShardMachine> for Contents {
     fn from(machine: ShardMachine) -> Self {
-        Contents(machine.current().load())
+        Contents::of(&machine)
     }
 }
 
 impl Contents {
+    /// Includes the entries that `machine` applies later.
+    pub fn of(machine: &ShardMachine) -> Self {
+        Contents(machine.current().load())
+    }
+
     pub fn state<T>(&self, read: impl FnOnce(&GroupState) -> T) -> T {
         read(&self.0.state.read())
     }
