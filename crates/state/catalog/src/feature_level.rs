@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 17;
+pub const FEATURE_LEVEL: u16 = 18;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -89,6 +89,6 @@ pub const CHANNELS_LEVEL: u16 = 16;
 pub const UPGRADE_WAIT_LEVEL: u16 = 17;
 
 /// A record with a future date affects neither the arrival times nor the disk space of other shards.
-pub const FUTURE_RECORDS_LEVEL: u16 = 17;
+pub const FUTURE_RECORDS_LEVEL: u16 = 18;
 /// One command creates a stream with its tags and record size. A scaling is rejected unless all its shards fit.
-pub(crate) const WHOLE_CALLS_LEVEL: u16 = 17;
+pub(crate) const WHOLE_CALLS_LEVEL: u16 = 18;

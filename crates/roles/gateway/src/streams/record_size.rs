@@ -1,6 +1,6 @@
 //! UpdateMaxRecordSize, and the maximum record size of CreateStream.
 //!
-//! Below feature level 17, CreateStream sets the size with a second command, as in `tags/tag_new_stream.rs`.
+//! Below feature level 18, CreateStream sets the size with a second command, as in `tags/tag_new_stream.rs`.
 
 use crate::convert;
 use crate::gateway::Gateway;

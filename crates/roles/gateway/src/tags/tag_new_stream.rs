@@ -1,4 +1,4 @@
-//! Validates the tags of CreateStream. Below feature level 17, it also writes them with a second command.
+//! Validates the tags of CreateStream. Below feature level 18, it also writes them with a second command.
 //!
 //! Both commands are safe to retry (I12). The request id identifies the stream that this call created, even if the name
 //! was reused, and the catalog deduplicates the tagging.

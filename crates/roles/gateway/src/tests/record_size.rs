@@ -67,8 +67,8 @@ async fn invalid_record_size_changes_are_rejected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn below_level_17_a_second_command_sets_the_record_size_of_a_new_stream() {
-    let harness = Harness::at_level(16);
+async fn below_level_18_a_second_command_sets_the_record_size_of_a_new_stream() {
+    let harness = Harness::at_level(17);
     let request = CreateStream { max_record_kib: 10_240, ..create_stream("orders") };
     harness.leader.fail(NodeError::Unavailable { reason: "no leader".to_owned() });
     let error =

@@ -301,8 +301,8 @@ async fn a_creation_with_settings_is_one_command_in_both_modes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn below_level_17_a_creation_that_failed_half_way_is_completed_by_the_same_call() {
-    let harness = Harness::at_level(16);
+async fn below_level_18_a_creation_that_failed_half_way_is_completed_by_the_same_call() {
+    let harness = Harness::at_level(17);
     let request = CreateStream { tags: tags(&[("team", "a")]), ..create_stream("orders") };
     harness.leader.fail(NodeError::Unavailable { reason: "no leader".to_owned() });
     let error = harness.gateway.create_stream(&call(1), request.clone()).await.expect_err("not tagged");

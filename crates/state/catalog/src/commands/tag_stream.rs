@@ -8,7 +8,7 @@ use crate::stream::tagging::too_many;
 use anabranch_types::{RequestId, StreamUid, Tags};
 
 command! {
-    /// Proposed for AddTagsToStream and TagResource, and below feature level 17 for the tags of CreateStream. Existing
+    /// Proposed for AddTagsToStream and TagResource, and below feature level 18 for the tags of CreateStream. Existing
     /// keys are overwritten.
     pub struct TagStream -> Result<Recorded, TagStreamError> {
         pub uid: StreamUid,

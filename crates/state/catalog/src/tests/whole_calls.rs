@@ -46,7 +46,7 @@ fn a_rejected_setting_leaves_no_stream() {
     let too_many = CreateStreamWithSettings { tags: tags(0..51), ..with_settings(AUTO) };
     assert_eq!(world.apply(too_many), Err(TagLimit { requested: 51, limit: 50 }));
     assert_eq!(world.catalog.shard_map().streams().count(), 0);
-    assert_eq!(at_level(16).apply(with_settings(AUTO)), Err(FeatureLevel { cluster: 16, needed: 17 }));
+    assert_eq!(at_level(17).apply(with_settings(AUTO)), Err(FeatureLevel { cluster: 17, needed: 18 }));
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn the_creation_keeps_its_layout() {
 }
 
 #[test]
-fn from_level_17_a_scaling_is_rejected_if_only_its_last_round_exceeds_a_limit() {
+fn from_level_18_a_scaling_is_rejected_if_only_its_last_round_exceeds_a_limit() {
     // From four shards to five takes four splits and three merges, which create eleven shards.
     let scale = |level, ids_left: u32| {
         let mut source = World::bootstrapped();
@@ -74,9 +74,9 @@ fn from_level_17_a_scaling_is_rejected_if_only_its_last_round_exceeds_a_limit() 
         world.apply(FinishRestore { backup: "b".to_owned() }).expect("begun");
         world.scale(uid, 1, 5, at(1))
     };
-    assert!(matches!(scale(17, 10), Err(UpdateShardCountError::Steps { reason: StepsError::ShardIds { .. } })));
-    scale(17, 11).expect("the shards fit");
-    scale(16, 10).expect("older replicas accept it too");
+    assert!(matches!(scale(18, 10), Err(UpdateShardCountError::Steps { reason: StepsError::ShardIds { .. } })));
+    scale(18, 11).expect("the shards fit");
+    scale(17, 10).expect("older replicas accept it too");
 }
 
 #[test]
