@@ -3,7 +3,10 @@
 //! `node/admin.rs` implements them, `endpoints/admin.rs` serves them, and `anabranch-cli` calls them. An operation only
 //! starts a change. Clients poll to follow its progress.
 
-use anabranch_admin_api::{ClusterHealth, Comparison, GroupStatus, HotShards, NodeList, NodeState, UpgradeFinished};
+use anabranch_admin_api::{
+    ClusterHealth, Comparison, GroupStatus, HotShards, NodeList, NodeState, RecoverGroups, RecoveryStatus,
+    UpgradeFinished,
+};
 use anabranch_types::{GroupId, NodeId, Timestamp};
 use std::future::Future;
 use std::pin::Pin;
@@ -60,6 +63,9 @@ pub trait Operations: Send + Sync {
 
     /// Raises the cluster's feature level to that of its nodes. All must respond, and run builds of one level.
     fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished>;
+
+    /// Plans the recovery of the groups that have lost their majority, and begins it if the plan is confirmed.
+    fn recover_groups(&self, request: RecoverGroups) -> OperationFuture<'_, RecoveryStatus>;
 
     /// Starts a replica move. Returns once this node's catalog shows it.
     ///

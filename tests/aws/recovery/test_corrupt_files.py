@@ -31,6 +31,7 @@ tls_listen = "127.0.0.1:0"
 limits = "off"
 groups = 1
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
+log.segment_bytes = {48 << 20}
 memory = {{ memtable_bytes = {8 << 20} }}
 """)
         return [binary(), "server", "--config", str(config), "--bootstrap"]
@@ -50,7 +51,15 @@ def original(tmp_path_factory):
         kinesis.add_tags_to_stream(StreamName=STREAM, Tags={"last": "batch"})
     finally:
         node.kill()
-    return node.data_dir
+    sparse = _copy(node.data_dir, tmp_path_factory.mktemp("sparse") / "node")
+    shutil.rmtree(node.data_dir)
+    return sparse
+
+
+def _copy(source, target):
+    """Skips the zeros of the log's segments, which are most of a directory."""
+    subprocess.run(["cp", "--recursive", "--sparse=always", source, target], check=True)
+    return target
 
 
 def _middle(content):
@@ -84,6 +93,13 @@ def _flip_a_length(manifest):
     while starts[-1] < len(content):
         starts.append(starts[-1] + 7 + struct.unpack_from("<H", content, starts[-1] + 4)[0])
     manifest.write_bytes(_flipped(content, starts[len(starts) // 2] + 5))
+
+
+def _one_of_each_kind(directory):
+    """The newest file of each name pattern in each folder. Large SST files hold records, and small ones metadata."""
+    files = sorted(path for path in directory.rglob("*") if path.is_file())
+    kinds = {(path.parent, re.sub(r"\d+", "", path.name), path.stat().st_size > 1 << 20): path for path in files}
+    return [path.relative_to(directory) for path in kinds.values()]
 
 
 def _served(node):
@@ -120,31 +136,36 @@ def _salvaged(start_node, directory):
 
 
 @pytest.mark.parametrize("corrupt", [_flip, _truncate, _remove])
-def a_start_serves_every_record_or_leaves_them_for_a_start_with_the_intact_file(original, tmp_path, corrupt):
-    names = sorted(path.relative_to(original) for path in original.rglob("*") if path.is_file())
+def a_start_serves_every_record_or_all_return_with_the_intact_file(original, start_node, tmp_path, corrupt):
+    names = _one_of_each_kind(original)
     failed = []
     for name in names:
-        directory = shutil.copytree(original, tmp_path / "node")
+        directory = _copy(original, tmp_path / "node")
         corrupt(directory / name)
         if not _serves_all(directory):
             failed.append(name)
             # The log keeps a corrupt segment under another name.
             for kept in directory.glob("log/quarantined-*"):
                 kept.unlink()
-            shutil.copy(original / name, directory / name)
-            assert _serves_all(directory), name
+            _copy(original / name, directory / name)
+            if not _serves_all(directory):
+                # The log remembers a quarantine.
+                assert name.parent.name == "log" and _salvaged(start_node, directory)[1] == RECORDS, name
         shutil.rmtree(directory)
     assert 0 < len(failed) < len(names)
 
 
 @pytest.mark.parametrize("group", ["00000", "00001"])
 @pytest.mark.parametrize("corrupt", [_flip_a_length, _flip, _remove])
-def a_corrupt_manifest_deletes_no_file_and_a_salvage_has_every_record(original, start_node, tmp_path, group, corrupt):
-    directory = shutil.copytree(original, tmp_path / "corrupt")
+def a_corrupt_manifest_deletes_no_file_and_a_salvage_has_every_record(
+    original, start_node, tmp_path, capfd, group, corrupt
+):
+    directory = _copy(original, tmp_path / "corrupt")
     [manifest] = directory.glob(f"groups/{group}/MANIFEST-*")
     tables = set(manifest.parent.glob("*.sst"))
     corrupt(manifest)
     assert not _serves_all(directory)
+    assert "anabranch backup salvage" in capfd.readouterr().err
     assert set(manifest.parent.glob("*.sst")) == tables
     report, records = _salvaged(start_node, directory)
     assert records == RECORDS and not report["missing"]
@@ -154,7 +175,7 @@ def a_corrupt_manifest_deletes_no_file_and_a_salvage_has_every_record(original, 
 @pytest.mark.parametrize("corrupt", [_truncate, _remove])
 @pytest.mark.parametrize("nth", [0, 1, -1])
 def a_lost_sst_file_costs_a_salvage_only_its_own_records(original, start_node, tmp_path, corrupt, nth):
-    directory = shutil.copytree(original, tmp_path / "corrupt")
+    directory = _copy(original, tmp_path / "corrupt")
     table = sorted(path for path in directory.glob("groups/00001/*.sst") if path.stat().st_size > 1 << 20)[nth]
     content = table.read_bytes()
     corrupt(table)

@@ -84,7 +84,7 @@ def streams_are_created_scaled_and_deleted_while_two_of_five_nodes_are_lost(star
     health = json.loads(operators.ask(survivor.api, "health").stdout)
     assert health["unavailable_streams"] == ["old"]
     assert any(line.startswith("tables and") for line in health["problems"]) == (COORDINATION in dead)
-    assert all(text in health["problems"][-1] for text in ["backup salvage", *(f"node {node}" for node in victims)])
+    assert all(text in health["problems"][-1] for text in ["group recover", *(f"node {node}" for node in victims)])
     with pytest.raises(ClientError, match="has lost its majority"):
         kinesis.update_shard_count(StreamName="old", TargetShardCount=8 * DATA_GROUPS, ScalingType="UNIFORM_SCALING")
     verified = operators.ask(survivor.api, "group", "verify")

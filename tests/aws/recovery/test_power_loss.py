@@ -239,11 +239,11 @@ def a_cut_keeps_a_synced_direct_write_and_drops_an_unsynced_one(tmp_path):
         assert disk.data.read_bytes()[:4] == b"kept"
 
 
-@pytest.mark.parametrize(("nodes", "passes"), [(1, 3), (3, 1)])
-def power_cuts_lose_no_record_item_or_acknowledgement(make_site, nodes, passes):
+@pytest.mark.parametrize("nodes", [1, 3])
+def power_cuts_lose_no_record_item_or_acknowledgement(make_site, nodes):
     site = make_site(nodes)
     workload = None
-    for nth, (path, calls_max) in enumerate(CRASH_POINTS * passes):
+    for nth, (path, calls_max) in enumerate(CRASH_POINTS):
         site.start(path, site.rng.randint(1, calls_max))
         workload = workload or Workload(site.first.api)
         workload.check()

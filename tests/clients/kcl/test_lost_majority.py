@@ -1,4 +1,4 @@
-"""A cluster loses its majority under load, during a split of an encrypted stream. KCL 3 continues after a salvage."""
+"""Replication groups lose their majority under load. KCL 3 continues after a salvage, and after a recovery in place."""
 
 import contextlib
 import itertools
@@ -7,12 +7,14 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import clients
+import operators
 import pytest
 import reading
 from applications import KCL, Application, aws, java
 from botocore.exceptions import BotoCoreError, ClientError
 from cluster import Cluster, wait_until
 from data_commands import Commands
+from majorities import losses, recover_command, voters
 from node import Node
 
 NAME = "orders"
@@ -121,11 +123,7 @@ def kcl_3_continues_on_a_cluster_that_was_salvaged_from_a_minority(tmp_path, nod
         done = Commands(new.api).run("backup", "restore", location)
         assert done.returncode == bool(salvaged["problems"]) and b"restored backup" in done.stdout, done.stderr
         kinesis = clients.kinesis(new.api)
-        restored = {
-            f"{record['PartitionKey']} {record['Data'].decode()}": (shard, int(record["SequenceNumber"]))
-            for shard, records in reading.stream_to_tip(kinesis, NAME).items()
-            for record in records
-        }
+        restored = _stored(kinesis)
         assert {line: restored.get(line) for line in kept} == {line: acknowledged[line] for line in kept}
         assert _last(restored) == {shard: end for shard, end in ends.items() if end}
 
@@ -137,3 +135,80 @@ def kcl_3_continues_on_a_cluster_that_was_salvaged_from_a_minority(tmp_path, nod
             assert not checkpointed.keys() & set(second.lines())
     finally:
         new.end()
+
+
+def _lose_coordination(cluster, shard_groups):
+    """Returns two nodes whose loss stops shards and the coordination group. It moves that group's replicas to them."""
+    coordination = max(voters(cluster))
+    candidates = [lost for lost, dead in losses(cluster) if dead.keys() & shard_groups]
+    holders = voters(cluster)[coordination]
+    lost = max(candidates, key=lambda nodes: len(nodes & holders))
+    for source, target in zip(holders - lost, lost - holders, strict=False):
+        move = ("group", "move", str(coordination), "--from", str(source), "--to", str(target), "--wait")
+        operators.told(cluster.running()[0].api, *move)
+    return lost
+
+
+def _stored(kinesis):
+    return {
+        f"{record['PartitionKey']} {record['Data'].decode()}": (shard, int(record["SequenceNumber"]))
+        for shard, records in reading.stream_to_tip(kinesis, NAME).items()
+        for record in records
+    }
+
+
+@pytest.fixture
+def five_nodes(tmp_path):
+    cluster = Cluster(tmp_path / "cluster", groups=10)
+    try:
+        yield cluster.start_at([None] * 5, f"{NAME}:40", "--no-limits")
+    finally:
+        cluster.kill_all()
+        cluster.end()
+
+
+def kcl_3_keeps_running_while_five_nodes_lose_two_and_recover_in_place(five_nodes, tmp_path):
+    KCL.build()
+    cluster = five_nodes
+    aws("dynamodb", cluster.nodes[1].api).create_table(
+        TableName="first",
+        KeySchema=[{"AttributeName": "key", "KeyType": "HASH"}],
+        AttributeDefinitions=[{"AttributeName": "key", "AttributeType": "S"}],
+        BillingMode="PAY_PER_REQUEST",
+    )
+    cluster.groups += 1
+    cluster.wait_settled()
+    groups = cluster.shard_groups(NAME)
+    lost = _lose_coordination(cluster, set(groups.values()))
+    api = cluster.nodes[min(cluster.nodes.keys() - lost)].api
+    kinesis = clients.kinesis(api, attempts=10)
+    acknowledged = _put(kinesis, "early", 100)
+    with Application("worker", api, tmp_path) as worker:
+        worker.start(java(KCL.folder(), "Consumer", NAME, NAME, "worker"))
+        worker.wait_for_lines(acknowledged)
+        with _load(api, acknowledged) as wait_for_more:
+            wait_for_more()
+            for node in lost:
+                cluster.nodes[node].kill()
+            wait_until(lambda: Commands(api).run(*recover_command(lost), stdin=b"").stdout, "a plan")
+            before = dict(acknowledged)
+            recovered = operators.told(api, *recover_command(lost), "--yes", seconds=300)["recovered"]
+            assert operators.told(api, "health", "--wait", "--timeout", "100")["healthy"]
+            cluster.start_all()
+            for node in lost:
+                assert "was removed from the cluster" in operators.ask(cluster.nodes[node].api, "health").stderr
+                with pytest.raises((BotoCoreError, ClientError)):
+                    _put(clients.kinesis(cluster.nodes[node].api), "returned", 1)
+            wait_for_more()
+        later = _put(kinesis, "later", 200)
+        stored = _stored(kinesis)
+        worker.wait_for_lines(stored)
+
+    assert {group["is_coordination"] for group in recovered} == {True, False}
+    survived = _last({line: put for line, put in before.items() if line in stored})
+    for line, (shard, number) in (acknowledged | later).items() - stored.items():
+        assert line in before and groups[shard] in {group["group"] for group in recovered}
+        assert number > survived.get(shard, 0)
+    issued = _last(before)
+    assert all(number > issued.get(shard, 0) for shard, number in later.values())
+    assert operators.told(api, "health", "--wait", "--timeout", "100")["nodes"] == 3

@@ -11,6 +11,7 @@
 //! POST /admin/v1/group/list   {}                                    {"groups": [group, …]}
 //! POST /admin/v1/group/verify {}                                    {"groups": [comparison, …]}
 //! POST /admin/v1/group/move   {"group": 4, "from": 1, "to": 3}      {}
+//! POST /admin/v1/group/recover {"lost_nodes": [4, 5]}               {"plan": {…}, …}
 //! POST /admin/v1/shard/hot    {}                                    {"shards": [hot shard, …], "unknown": 0}
 //! POST /admin/v1/upgrade/finish {}                                  {"cluster_feature_level": 17}
 //! POST /admin/v1/backup       binary, see `anabranch-backup`        binary
@@ -19,7 +20,9 @@
 //! BadRequest, 404 NotFound, 409 Refused, 501 NotServed or 503 Unavailable. The HTTP server authenticates the caller.
 
 mod calls;
+mod recovery;
 mod status;
 
 pub use calls::*;
+pub use recovery::*;
 pub use status::*;

@@ -58,10 +58,12 @@ pub enum Bug {
     AppendTimesOutBySize,
     /// A heartbeat response that takes longer than the heartbeat interval is discarded.
     DropsLateHeartbeats,
+    /// A recovered group keeps its generation, so new records get the numbers of lost ones.
+    ReusesSequenceNumbers,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 25] = [
+    pub const ALL: [Bug; 26] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -87,6 +89,7 @@ impl Bug {
         Bug::QueueSkipsClosedShards,
         Bug::AppendTimesOutBySize,
         Bug::DropsLateHeartbeats,
+        Bug::ReusesSequenceNumbers,
     ];
 }
 

@@ -72,7 +72,7 @@ pub struct Group {
 
 /// Purges the corrupt entries that the machine has flushed, and fails if other corruption remains. A later entry may be
 /// committed, so a replica must never cut it off and vote.
-async fn check_log(log: &GroupLog, flushed: Option<LogId>) -> Result<(), String> {
+pub async fn check_log(log: &GroupLog, flushed: Option<LogId>) -> Result<(), String> {
     if let Some(flushed) = flushed.filter(|_| !log.holes().is_empty()) {
         let log = log.clone();
         let purged = anabranch_runtime::blocking(move || log.purge_holes(flushed)).await;

@@ -39,6 +39,8 @@ pub(crate) struct Group {
     pub quarantine: Option<Quarantine>,
     /// By index. Each has a slot, which keeps its segment, so every recovery finds it again and no roster records it.
     pub holes: BTreeMap<u64, Hole>,
+    /// Its holes have stopped the replica, and other replicas exist.
+    pub is_abandoned: bool,
     /// A read has found a corrupt entry since the log was opened.
     pub has_corrupt_entry: bool,
 }

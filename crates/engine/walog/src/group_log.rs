@@ -99,6 +99,14 @@ impl GroupLog {
         Ok(())
     }
 
+    /// Lets a log under pressure set the group's segments aside, if the group has holes. Until then a salvage can read
+    /// them. Call it only if other replicas exist.
+    pub fn abandon_holes(&self) {
+        if let Some(group) = self.shared.state.lock().groups.get_mut(&self.group) {
+            group.is_abandoned = !group.holes.is_empty();
+        }
+    }
+
     /// Whether the group is quarantined, or a read has found one of its entries corrupt.
     #[must_use]
     pub fn is_corrupt(&self) -> bool {
@@ -158,9 +166,7 @@ impl GroupLog {
     /// more than half of [`crate::Options::quota_bytes`], or has an index larger than [`crate::Options::index_bytes`].
     #[must_use]
     pub fn is_under_pressure(&self) -> bool {
-        let state = self.shared.state.lock();
-        let (kept_bytes_max, index_bytes_max) = (state.options.quota_bytes / 2, state.options.index_bytes);
-        state.full.is_some() || state.kept_bytes() > kept_bytes_max || state.index_bytes() > index_bytes_max
+        self.shared.state.lock().is_under_pressure()
     }
 
     /// Whether callers should purge kept entries when that is cheap. True if the log exceeds

@@ -41,6 +41,9 @@ pub(crate) struct Recovered {
     pub durable: Location,
     /// The newest segment whose roster is confirmed by a later batch. 0 after corruption.
     pub confirmed_segment: u64,
+    /// An intact segment of one batch follows the corruption, as after a failed start. A witness would begin another
+    /// segment, so a node that restarts in a loop would fill its disk.
+    pub skips_witness: bool,
     pub salt: u64,
 }
 
@@ -150,6 +153,7 @@ impl Recovery<'_> {
             head_file: None,
             next_batch: 1,
             durable: Location { segment: 0, position: 0 },
+            skips_witness: false,
             confirmed_segment: 0,
             salt: self.options.salt,
         }
@@ -211,6 +215,8 @@ impl Recovery<'_> {
             Some(batch) if batch.position > SEGMENT_START => end.segment,
             Some(_) | None => end.segment.saturating_sub(1),
         };
+        let has_one_batch = last_batch.as_ref().is_some_and(|batch| batch.position == SEGMENT_START);
+        let skips_witness = any_corruption && has_one_batch && !segments[&end.segment].keep;
         self.rewrite_tail(end, tail, segment_bytes, last_batch, any_corruption)?;
         let mut replayed = replay.finish(end);
         if !self.is_read_only {
@@ -235,6 +241,7 @@ impl Recovery<'_> {
             next_batch: expected.unwrap_or(1),
             durable: end,
             confirmed_segment,
+            skips_witness,
             salt,
         })
     }

@@ -210,6 +210,13 @@ impl State {
         self.segments.values().map(|segment| segment.bytes).sum()
     }
 
+    /// See [`crate::GroupLog::is_under_pressure`].
+    pub(crate) fn is_under_pressure(&self) -> bool {
+        self.full.is_some()
+            || self.kept_bytes() > self.options.quota_bytes / 2
+            || self.index_bytes() > self.options.index_bytes
+    }
+
     /// The durable bytes from `place` to the end of the log.
     pub(crate) fn bytes_since(&self, place: Location) -> u64 {
         if place >= self.durable {

@@ -324,6 +324,25 @@ impl State {
         }
     }
 
+    /// Frees the segments of abandoned groups before they fill the log. This needs no sync, because a recovery finds
+    /// either the holes or missing entries.
+    pub(crate) fn release_abandoned(&mut self) {
+        if !self.groups.values().any(|group| group.is_abandoned) || !self.is_under_pressure() {
+            return;
+        }
+        for group in self.groups.values_mut().filter(|group| group.is_abandoned) {
+            group.is_abandoned = false;
+            let Some(fault) = group.fault().cloned() else { continue };
+            for slot in group.slots() {
+                let segment = self.segments.get_mut(&slot.place.segment).expect("a segment with live entries stays");
+                segment.live -= 1;
+                segment.keep = true;
+            }
+            group.quarantine(fault);
+            group.drop_if_quarantined();
+        }
+    }
+
     /// Removes the oldest segment if neither it nor a rosterless successor is needed. Returns its number, size and
     /// disposal.
     pub(crate) fn take_unneeded_segment(&mut self) -> Option<(u64, u64, Disposal)> {

@@ -72,7 +72,9 @@ impl Walog {
         options.check()?;
         let recovered = recover(&*fs, dir, &options)?;
         let fresh = recovered.segments.is_empty();
+        let needs_witness = !recovered.skips_witness;
         let walog = Self::of(recovered, fs, dir, options, threaded);
+        walog.shared.state.lock().witness_due = needs_witness;
         let mut driver = Driver { shared: Arc::clone(&walog.shared) };
         first_batch(&walog.shared, &mut driver, fresh)?;
         Ok((walog, driver))
@@ -181,7 +183,6 @@ fn first_batch(shared: &Shared, driver: &mut Driver, fresh: bool) -> Result<(), 
         }
     }
     drop(disk);
-    shared.state.lock().witness_due = true;
     match driver.idle() {
         Step::Wrote | Step::Idle => Ok(()),
         Step::Stopped => Err(failed(shared.state.lock().poisoned.clone().unwrap_or_default())),

@@ -120,6 +120,7 @@ impl Driver {
 
     /// Recycles unneeded segments, deletes surplus spares and prepares the next spare.
     fn housekeeping(&self, disk: &mut Disk) -> Result<(), DiskError> {
+        self.shared.state.lock().release_abandoned();
         while let Some((number, bytes, disposal)) = { self.shared.state.lock().take_unneeded_segment() } {
             let spares = disk.spares();
             disk.retire(number, bytes, disposal)?;

@@ -151,7 +151,7 @@ impl Job<'_> {
                 self.warn(format!("kept backup {id}, because all newer ones are corrupt"));
             } else if Some(id) == whole {
                 self.warn(format!("kept backup {id}, because all newer ones are incomplete or corrupt"));
-            } else if is_pinned(lock, id) {
+            } else if self.stays_pinned(lock, id).await? {
                 (self.report)(&format!(
                     "kept backup {id} for an unfinished restore, or for records that the cluster lost"
                 ));
@@ -175,6 +175,26 @@ impl Job<'_> {
             let _stale = self.write_corrupt_objects(&corrupt).await;
         }
         Ok((doomed.into_iter().map(str::to_owned).collect(), garbage))
+    }
+
+    /// A wrong clock makes every pin look old. The first prune that finds only old pins therefore leaves a mark, and
+    /// they end a day after it.
+    async fn stays_pinned(&self, lock: &Lock<'_>, id: &str) -> Result<bool, BackupError> {
+        let mark = format!("{PIN}{id}-ending");
+        let own = pins(lock).filter(|(name, pinned)| *pinned == id && *name != mark);
+        let Some(age) = own.map(|(name, _)| lock.age(name)).min() else { return Ok(false) };
+        let is_marked = lock.top.contains_key(&mark);
+        if age < PIN_TIME {
+            if is_marked {
+                self.repository.delete(&mark).await?;
+            }
+        } else if is_marked {
+            return Ok(lock.age(&mark) < PROVEN_AFTER);
+        } else {
+            // A full disk must not stop the prune. The next one tries again.
+            let _retried = self.repository.touch(&mark).await;
+        }
+        Ok(true)
     }
 
     /// The objects that are certainly unused once the `doomed` backups are gone.
@@ -259,8 +279,9 @@ fn pins<'l>(lock: &'l Lock<'_>) -> impl Iterator<Item = (&'l str, &'l str)> {
     pins.filter(|(_, id)| crate::manifest::is_id(id))
 }
 
+/// Whether backup `id` has a pin of any age. Only a prune ends one.
 pub(crate) fn is_pinned(lock: &Lock<'_>, id: &str) -> bool {
-    pins(lock).any(|(name, pinned)| pinned == id && lock.age(name) < PIN_TIME)
+    pins(lock).any(|(_, pinned)| pinned == id)
 }
 
 #[cfg(test)]

@@ -130,7 +130,7 @@ impl BackupService {
         let cluster = ClusterInfo {
             id: self.cluster.0,
             account: self.account.to_string(),
-            generation: map.restore().map_or(0, |restore| restore.generation),
+            generation: map.generation(),
             restored_from: (map.restore())
                 .filter(|restore| restore.stage != RestoreStage::Cancelled || !restore.streams.is_empty())
                 .map(|restore| restore.backup.clone()),

@@ -18,6 +18,7 @@ mod machine;
 mod metadata;
 mod metrics;
 mod propose;
+mod recovery;
 mod set_retention;
 
 pub use announce::{NotAMember, announce, announce_label, announce_limits};
@@ -27,3 +28,4 @@ pub use joining::Joining;
 pub use machine::{CatalogMachine, CatalogStore, OpenError};
 pub use metadata::{Metadata, MetadataService};
 pub use metrics::describe;
+pub use recovery::{RecoveryPlanner, RecoveryRejected};

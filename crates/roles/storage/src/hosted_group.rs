@@ -154,9 +154,33 @@ impl HostedGroup {
         self.group.id()
     }
 
-    /// Rejects commands that need disk space while there is none. Ticks and drops skip this check, because they free
-    /// space (D3).
+    pub(crate) async fn stop_and_flush(&self) {
+        self.group.shutdown().await;
+        self.flush().await;
+    }
+
+    /// A failure loses nothing, because the next start replays the log.
+    pub(crate) async fn flush(&self) {
+        let shared = self.current.load();
+        let flushed =
+            anabranch_runtime::blocking(move || shared.store.flush().map_err(|error| error.to_string())).await;
+        if let Err(error) = flushed.map_err(|error| error.to_string()).flatten() {
+            tracing::warn!(group = %self.id(), %error, "failed to flush state at shutdown");
+        }
+    }
+
+    /// Rejects the commands of clients while there is no disk space, or while a recovered group has only one copy. Ticks
+    /// and drops skip this check, because they free space (D3).
     pub(crate) fn check_writable(&self) -> Result<(), NodeError> {
+        if self.options.view.as_ref().is_some_and(|view| view.load().map.is_recovering(self.id())) {
+            let reason =
+                format!("group {} is being recovered, and accepts writes once it has a second replica", self.id());
+            return Err(NodeError::Unavailable { reason });
+        }
+        self.check_space()
+    }
+
+    fn check_space(&self) -> Result<(), NodeError> {
         self.writable.check()?;
         self.group.check_space().map_err(|error| NodeError::Unavailable { reason: error.to_string() })
     }
@@ -305,7 +329,7 @@ impl HostedGroup {
             report.condition = ReplicaCondition::Corrupt;
         }
         report.failure = report.failure.or(corruption).or_else(|| faults.checkpoint_failure.get().cloned());
-        report.refuses_writes = self.check_writable().is_err() || self.log_hangs.load(Ordering::Relaxed);
+        report.refuses_writes = self.check_space().is_err() || self.log_hangs.load(Ordering::Relaxed);
         report
     }
 }

@@ -52,6 +52,9 @@ pub fn initial_members(
     map: &ShardMap,
     log: &GroupLog,
 ) -> Result<Vec<(ReplicaId, NodeId)>, ReplicaLost> {
+    if map.is_halted(group.id) {
+        return Ok(Vec::new());
+    }
     let mut members: Vec<_> = group.members().map(|replica| (replica.id, replica.node)).collect();
     if own.state != ReplicaState::Member || members.len() != 1 {
         members.clear();
@@ -78,7 +81,7 @@ pub enum HostingError {
 
 impl HostingError {
     /// The corruption that caused this error, if any.
-    fn corruption(&self) -> Option<String> {
+    pub(crate) fn corruption(&self) -> Option<String> {
         match self {
             HostingError::Files(error) => {
                 let first: &(dyn Error + 'static) = &**error;
@@ -150,6 +153,7 @@ impl Hosting {
         let view = self.view.load();
         let own_in = |group: GroupId| view.map.group(group).and_then(|row| row.replica_on(self.node)).map(|own| own.id);
         self.storage.stopped.retain(|group, replica| own_in(group) == Some(replica));
+        self.recover(&view.map).await;
         for (row, own) in self.missing(&view.map) {
             match self.start(&row, own, &view.map).await {
                 Ok(()) if self.storage.stopped.contains(own.id) => {}
@@ -169,10 +173,11 @@ impl Hosting {
         }
     }
 
-    /// The data groups whose replica on this node is not running, unless corruption has stopped it.
+    /// The data groups whose replica on this node is not running, unless corruption or a recovery has stopped it.
     fn missing(&self, map: &ShardMap) -> Vec<(GroupRow, Replica)> {
         let placed = hosted_groups(map).filter_map(|row| Some((row.clone(), *row.replica_on(self.node)?)));
         placed
+            .filter(|(row, _)| !map.is_halted(row.id))
             .filter(|(row, own)| self.storage.hosted(row.id).is_none() && !self.storage.stopped.contains(own.id))
             .collect()
     }
@@ -185,11 +190,13 @@ impl Hosting {
         hosted_groups(map).filter_map(of).collect()
     }
 
-    /// Starts the replica, or records that it is corrupt if the group has another member.
+    /// Starts the replica, or records that it is corrupt if the group has another member or is being recovered.
     async fn start(&self, row: &GroupRow, own: Replica, map: &ShardMap) -> Result<(), HostingError> {
         let Err(error) = self.open_and_host(row, own, map).await else { return Ok(()) };
         let has_others = row.members().any(|member| member.id != own.id);
-        let Some(reason) = error.corruption().filter(|_| has_others) else { return Err(error) };
+        let Some(reason) = error.corruption().filter(|_| has_others || map.is_recovering(row.id)) else {
+            return Err(error);
+        };
         self.storage.stopped.insert(row.id, own.id, &reason);
         Ok(())
     }

@@ -23,6 +23,7 @@ mod metrics;
 mod put;
 mod queues;
 mod read;
+mod recovery;
 mod scrub;
 mod seal;
 mod set_retention;

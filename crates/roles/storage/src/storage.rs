@@ -23,8 +23,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// How long the tasks of a removed replica may take to stop.
@@ -66,12 +66,18 @@ impl Storage {
     pub async fn host(&self, parts: HostParts, router: Router) -> Result<Arc<HostedGroup>, HostError> {
         let env = self.env.in_group("replica");
         let (log, store) = (parts.log.clone(), Arc::clone(&parts.store));
+        let has_other_members = parts.initial_members.is_empty();
         let (shared_router, options) = (Arc::new(router.clone()), self.options.clone());
         let started =
             HostedGroup::start(parts, Arc::downgrade(&shared_router), env.clone(), options, &self.group_options);
         let host = match started.await {
             Ok(host) => Arc::new(host),
-            Err(error) if stopped::is_corrupt(&log, &*store) => return Err(HostError::Corrupt(Box::new(error))),
+            Err(error) if stopped::is_corrupt(&log, &*store) => {
+                if has_other_members {
+                    log.abandon_holes();
+                }
+                return Err(HostError::Corrupt(Box::new(error)));
+            }
             Err(error) => return Err(error),
         };
         env.tasks.spawn("flush", OnFailure::ShutDown, maintenance::flush(Arc::clone(&host)));
@@ -117,6 +123,18 @@ impl Storage {
         host.group.shutdown().await;
     }
 
+    /// Stops the replica so that its files can be opened again.
+    pub(crate) async fn halt(&self, group: GroupId) {
+        let Some(host) = self.hosted(group) else { return };
+        self.remove(group).await;
+        host.flush().await;
+    }
+
+    /// Starts a replica that has no background tasks, and that no call or message reaches. The caller must stop it.
+    pub(crate) async fn start_unserved(&self, parts: HostParts) -> Result<HostedGroup, HostError> {
+        HostedGroup::start(parts, Weak::new(), self.env.clone(), self.options.clone(), &self.group_options).await
+    }
+
     /// Reports the status of every replica, including those that corruption has stopped.
     pub fn reports(&self) -> Vec<GroupReport> {
         let now = self.env.clock.monotonic();
@@ -140,17 +158,7 @@ impl Storage {
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let hosts: Vec<_> = self.groups.read().values().cloned().collect();
-            let stops = hosts.iter().map(|host| async {
-                host.group.shutdown().await;
-                let shared = host.current.load();
-                let flushed = anabranch_runtime::blocking(move || shared.store.flush()).await;
-                match flushed {
-                    Ok(Ok(())) => {}
-                    Ok(Err(error)) => tracing::warn!(group = %host.id(), %error, "failed to flush state at shutdown"),
-                    Err(error) => tracing::warn!(group = %host.id(), %error, "failed to flush state at shutdown"),
-                }
-            });
-            futures::future::join_all(stops).await;
+            futures::future::join_all(hosts.iter().map(|host| host.stop_and_flush())).await;
         })
     }
 

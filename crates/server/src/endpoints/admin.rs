@@ -3,8 +3,8 @@
 use super::Endpoints;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
-    CLUSTER_HEALTH, Comparisons, ConfirmClock, Empty, GROUP_LIST, GROUP_MOVE, GROUP_VERIFY, GroupList, MoveReplica,
-    NODE_CONFIRM_CLOCK, NODE_LIST, NODE_STATE, SHARD_HOT, SetNodeState, UPGRADE_FINISH,
+    CLUSTER_HEALTH, Comparisons, ConfirmClock, Empty, GROUP_LIST, GROUP_MOVE, GROUP_RECOVER, GROUP_VERIFY, GroupList,
+    MoveReplica, NODE_CONFIRM_CLOCK, NODE_LIST, NODE_STATE, SHARD_HOT, SetNodeState, UPGRADE_FINISH,
 };
 use anabranch_backup::CallFailed;
 use anabranch_http::{AdminHandler, BACKUP_PATH, EndpointFuture, EndpointResponse, admin_error};
@@ -41,6 +41,9 @@ pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
             let replica = ReplicaMove { group: GroupId(group), from: NodeId(from), to: NodeId(to) };
             done(operations.move_replica(replica)).await
         })),
+        GROUP_RECOVER => {
+            Some(call(endpoints, |request, operations| async move { operations.recover_groups(request).await }))
+        }
         SHARD_HOT => Some(call(endpoints, |_: Empty, operations| async move { operations.hot_shards().await })),
         UPGRADE_FINISH => {
             Some(call(endpoints, |_: Empty, operations| async move { operations.finish_upgrade().await }))

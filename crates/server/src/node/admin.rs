@@ -1,6 +1,7 @@
 //! Implements the admin operations on a node, mostly through the catalog.
 
 mod hot_shards;
+mod recovery;
 mod report;
 mod usage;
 
@@ -11,7 +12,7 @@ use super::upgrade::Upgrade;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
     AppliedState, COMPARE_MAX, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList, NodeState,
-    ReplicaEntry, ReplicaState, UpgradeFinished,
+    RecoverGroups, RecoveryStatus, ReplicaEntry, ReplicaState, UpgradeFinished,
 };
 use anabranch_catalog::{Command, Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
 use anabranch_cluster::{
@@ -151,6 +152,10 @@ impl Operations for NodeOperations {
 
     fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished> {
         Box::pin(async move { Ok(UpgradeFinished { cluster_feature_level: self.upgrade.finish().await? }) })
+    }
+
+    fn recover_groups(&self, request: RecoverGroups) -> OperationFuture<'_, RecoveryStatus> {
+        Box::pin(self.recover(request))
     }
 
     fn move_replica(&self, replica: ReplicaMove) -> OperationFuture<'_, ()> {

@@ -1,7 +1,7 @@
 //! Opens the groups that the catalog places on this node.
 
 use super::error::StartError;
-use super::log_witness::LogWitness;
+use super::log_witness::{LogWitness, with_remedy};
 use super::memory::MemoryShares;
 use crate::config::NodeConfig;
 use crate::data_dir::{DataDir, Identity};
@@ -110,7 +110,7 @@ impl Stores {
         let opening = Arc::clone(&home);
         let witness = LogWitness(log.group(group));
         // The store creates and syncs its own directory.
-        let opened = tokio::task::spawn_blocking(move || opening.open_confirmed(&witness)).await?;
+        let opened = tokio::task::spawn_blocking(move || opening.open_confirmed(&witness).map_err(with_remedy)).await?;
         Ok((opened.map_err(|source| StartError::Store { group, source })?, home))
     }
 }

@@ -1,12 +1,23 @@
 //! Checks a store against its group's log, before opening it can delete a file.
 
 use anabranch_consensus::AppliedState;
-use anabranch_store::Witness;
+use anabranch_store::{OpenError, ProviderError, Witness};
+use anabranch_types::DATA_LOSS_REMEDY;
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
 
 const REMEDY: &str = "To recover, run `anabranch backup salvage` or restore a backup if this is a single-node cluster; \
                       otherwise join the cluster as a new node with an empty directory";
+
+/// Adds the way out to the error of a corrupt store, unless a quarantine has named it.
+pub(super) fn with_remedy(mut error: ProviderError) -> ProviderError {
+    if let ProviderError::Open(OpenError::Corrupt { reason, .. }) = &mut error
+        && !reason.contains(DATA_LOSS_REMEDY)
+    {
+        *reason = format!("{}. {REMEDY}", reason.trim_end_matches('.'));
+    }
+    error
+}
 
 pub(super) struct LogWitness(pub GroupLog);
 
@@ -22,8 +33,7 @@ impl Witness for LogWitness {
         let next = applied.and_then(|applied| applied.last).map_or(0, |last| last.index + 1);
         if let Some(purged) = self.0.state().purged.filter(|purged| purged.index >= next) {
             return Err(format!(
-                "it lacks the flushed entries {next} to {}, so its MANIFEST is corrupt or files are missing. No file \
-                 was deleted. {REMEDY}",
+                "it lacks the flushed entries {next} to {}, so its MANIFEST is corrupt or files are missing",
                 purged.index
             ));
         }

@@ -21,9 +21,11 @@ use anabranch_cluster::{
 };
 use anabranch_metadata::{NotAMember, announce};
 use anabranch_runtime::Env;
+use anabranch_types::NodeId;
 use builds::Builds;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 pub(super) use wait::Wait;
@@ -117,7 +119,13 @@ impl Upgrade {
     /// Lets every node announce its build, and returns the cluster's level. The level rises with the last
     /// announcement, so an attempt that ends before it leaves a rollback possible.
     pub async fn finish(&self) -> Result<u16, OperationError> {
-        let builds = self.call_all(UpgradeCall::Report).await;
+        self.finish_without(&BTreeSet::new()).await
+    }
+
+    /// Like [`Upgrade::finish`], and announces the level on behalf of the `lost` nodes.
+    pub async fn finish_without(&self, lost: &BTreeSet<NodeId>) -> Result<u16, OperationError> {
+        let mut builds = self.call_all(UpgradeCall::Report).await;
+        builds.0.retain(|node, _| !lost.contains(node));
         let target = builds.target();
         if self.view.load().feature_level >= target {
             return Ok(self.view.load().feature_level);
@@ -130,6 +138,13 @@ impl Upgrade {
                 "node {node} does not respond, so its build is unknown: start it, or decommission it and wait until \
                  `anabranch node ls` no longer lists it"
             )));
+        }
+        let map = Arc::clone(&self.view.load().map);
+        for node in lost.iter().filter_map(|id| map.node(*id)) {
+            let Node { id: node, incarnation, addresses, .. } = node.clone();
+            let outcome =
+                propose(&self.metadata, &UpdateNode { node, incarnation, addresses, feature_level: target }).await;
+            tracing::debug!(%node, ?outcome, "announced the feature level for a lost node");
         }
         self.call_all(UpgradeCall::Finish).await;
         if self.view.wait_within(CALL_TIMEOUT, |view| view.feature_level >= target).await.is_none() {

@@ -133,7 +133,7 @@ async fn a_missing_stream_fails_records_unless_they_are_retried_forever() {
 
 #[tokio::test]
 async fn only_a_producer_that_reopens_by_name_continues_in_a_recreated_stream() {
-    let (mut node, client, _data) = start();
+    let (node, client, _data) = start();
     let mut config = ProducerConfig::new("s");
     let bound = Producer::new(&client, config.clone());
     config.reopen_by_name = true;

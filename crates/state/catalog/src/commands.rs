@@ -35,6 +35,7 @@ mod pending_drop;
 mod promote_replica;
 mod rebalance_stream;
 mod record_backup;
+mod recover;
 mod register_consumer;
 mod register_node;
 mod register_node_with_roles;
@@ -103,6 +104,7 @@ pub use pending_drop::*;
 pub use promote_replica::*;
 pub use rebalance_stream::*;
 pub use record_backup::*;
+pub use recover::*;
 pub use register_consumer::*;
 pub use register_node::*;
 pub use register_node_with_roles::*;
@@ -144,7 +146,7 @@ pub use update_warm_throughput::*;
 use crate::feature_level::{
     BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, DISTRIBUTION_LEVEL,
     GROUPS_LEVEL, MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, QUEUES_LEVEL, REBALANCE_LEVEL,
-    RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL,
+    RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL,
     WHOLE_CALLS_LEVEL,
 };
 
@@ -271,6 +273,9 @@ commands! {
     UpdateAttachment = 96, QUEUES_LEVEL, Low;
     DeleteAttachment = 97, QUEUES_LEVEL, High;
     CreateStreamWithSettings = 98, WHOLE_CALLS_LEVEL, Low;
+    BeginRecovery = 100, RECOVERY_LEVEL, High;
+    SurvivorStopped = 101, RECOVERY_LEVEL, High;
+    ResumeGroup = 102, RECOVERY_LEVEL, High;
 }
 
 impl CommandKind {

@@ -10,6 +10,7 @@ use crate::codec::RowValue;
 use crate::commands::NodeLimits;
 use crate::limits::DELETED_STREAMS_MAX;
 use crate::recorded::Recorded;
+use crate::recovery::{GroupRecovery, Recovery};
 use crate::restore::Restore;
 use crate::rows::{CreatedFloor, RowKey, RowMutation, encode_value};
 use crate::shard_map::ShardMap;
@@ -252,6 +253,17 @@ impl<'a> Edit<'a> {
     pub fn put_restore(&mut self, restore: Restore) {
         self.put(RowKey::Restore, &restore);
         self.map().restore = Some(restore);
+    }
+
+    pub fn change_recovery(&mut self, change: impl FnOnce(&mut Recovery)) {
+        let mut recovery = Recovery::clone(&self.catalog.map.recovery);
+        change(&mut recovery);
+        self.put(RowKey::Recovery, &recovery);
+        self.map().recovery = Arc::new(recovery);
+    }
+
+    pub fn put_group_recovery(&mut self, group: GroupId, own: GroupRecovery) {
+        self.change_recovery(|recovery| drop(recovery.groups.insert(group, own)));
     }
 
     pub fn put_last_backup(&mut self, began: Timestamp) {

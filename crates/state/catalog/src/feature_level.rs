@@ -92,3 +92,5 @@ pub const UPGRADE_WAIT_LEVEL: u16 = 17;
 pub const FUTURE_RECORDS_LEVEL: u16 = 18;
 /// One command creates a stream with its tags and record size. A scaling is rejected unless all its shards fit.
 pub(crate) const WHOLE_CALLS_LEVEL: u16 = 18;
+/// A group that has lost its majority can continue from a survivor.
+pub(crate) const RECOVERY_LEVEL: u16 = 18;

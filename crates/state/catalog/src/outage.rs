@@ -17,7 +17,7 @@ impl ShardMap {
     }
 
     pub fn is_available(&self, group: GroupId) -> bool {
-        !self.unavailable_groups.contains(&group)
+        !self.unavailable_groups.contains(&group) && !self.is_halted(group)
     }
 
     /// Whether any group can accept new shards. In a replicated cluster, a new group must first get a second copy.
@@ -47,7 +47,8 @@ impl ShardMap {
         let groups = Some(&self.unavailable_groups).filter(|groups| !groups.is_empty());
         let groups = groups.map(|groups| (RowKey::UnavailableGroups, groups));
         let drops = self.pending_drops.iter().map(|(uid, groups)| (RowKey::PendingDrop(*uid), groups));
-        groups.into_iter().chain(drops).map(|(key, groups)| (key.encode(), encode_value(groups)))
+        let sets = groups.into_iter().chain(drops).map(|(key, groups)| (key.encode(), encode_value(groups)));
+        self.recovery_row().into_iter().chain(sets)
     }
 }
 

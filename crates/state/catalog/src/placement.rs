@@ -109,7 +109,7 @@ pub fn plan_with(
     let mut survey = Survey::new(map, options, down, usage, diagnosis);
     let mut steps: Vec<Step> = survey.metadata_step().into_iter().collect();
     let mut settled = Vec::new();
-    for group in map.groups().filter(|group| group.id != GroupId::METADATA) {
+    for group in map.groups().filter(|group| group.id != GroupId::METADATA && !map.is_halted(group.id)) {
         match survey.repair_step(group) {
             Some(step) => steps.push(step),
             None => settled.extend(survey.is_settled(group).then_some(group)),

@@ -10,6 +10,7 @@ use crate::account::Account;
 use crate::cluster::token_key::TokenKeys;
 use crate::cluster::{Cluster, Counters};
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
+use crate::recovery::Recovery;
 use crate::stream::attachment::Attachment;
 use crate::stream::consumer::ConsumerCalls;
 use crate::stream::deleted::DeletedStream;
@@ -66,6 +67,7 @@ pub(crate) enum RowKey {
     DeletedStream(StreamUid),
     Restore,
     LastBackup,
+    Recovery,
     UnavailableGroups,
     PendingDrop(StreamUid),
     LimitedNodes,
@@ -100,6 +102,7 @@ impl RowKey {
             RowKey::BusyGroups => vec![98],
             RowKey::Restore => vec![99],
             RowKey::LastBackup => vec![100],
+            RowKey::Recovery => vec![101],
             RowKey::UnavailableGroups => vec![110],
             RowKey::PendingDrop(uid) => key_of(111, uid),
             RowKey::LimitedNodes => vec![112],
@@ -147,6 +150,7 @@ impl RowKey {
             98 => RowKey::BusyGroups,
             99 => RowKey::Restore,
             100 => RowKey::LastBackup,
+            101 => RowKey::Recovery,
             110 => RowKey::UnavailableGroups,
             111 => RowKey::PendingDrop(StreamUid::read(&mut input)?),
             112 => RowKey::LimitedNodes,
@@ -203,6 +207,7 @@ row_values! {
     PolicyRow = "policy row";
     EncryptionSetting = "encryption row";
     DeletedStream = "deleted stream row";
+    Recovery = "recovery row";
     Timestamp = "last backup row";
 }
 

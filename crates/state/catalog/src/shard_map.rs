@@ -8,6 +8,7 @@ use crate::cluster::group::Group;
 use crate::cluster::node::{Node, NodeState};
 use crate::cluster::roles::NodeRole;
 use crate::commands::NodeLimits;
+use crate::recovery::Recovery;
 use crate::restore::Restore;
 use crate::stream::StreamMap;
 use crate::stream::deleted::DeletedStream;
@@ -42,6 +43,7 @@ pub struct ShardMap {
     pub(crate) limited_nodes: BTreeSet<NodeId>,
     pub(crate) accounts: Arc<BTreeMap<AccountId, Account>>,
     pub(crate) restore: Option<Restore>,
+    pub(crate) recovery: Arc<Recovery>,
     pub(crate) last_backup: Option<Timestamp>,
     /// The streams that [`crate::Catalog::published_map`] hides during a restore. Empty in the catalog's own map.
     pub(crate) hidden: Arc<BTreeMap<StreamUid, Arc<StreamMap>>>,
@@ -73,6 +75,7 @@ impl Default for ShardMap {
             limited_nodes: BTreeSet::new(),
             accounts: Arc::default(),
             restore: None,
+            recovery: Arc::default(),
             last_backup: None,
             hidden: Arc::default(),
         }

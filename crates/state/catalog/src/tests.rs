@@ -24,6 +24,7 @@ mod placement;
 mod policies;
 mod rebalance;
 mod record_size;
+mod recovery;
 mod repair;
 mod replay;
 mod replicas;

@@ -45,6 +45,8 @@ pub enum Command {
     RemoveTables(Timestamp),
     /// Changes the progress of a channel. Needs feature level 16.
     Channel(ChannelKey, Box<anabranch_channel::Command>),
+    /// Fences the workers from before this recovery generation. Needs feature level 18.
+    FenceWorkers(u8),
 }
 
 /// All tables, consumer groups and progress of channels at one log index.

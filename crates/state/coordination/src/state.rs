@@ -116,6 +116,11 @@ impl State {
                 prefixed(TABLES, changes, |changes| self.tables.remove_created_until(created_until, changes));
                 Reply::Done(None)
             }
+            Command::FenceWorkers(generation) => {
+                let last_id = u64::from(generation) << GENERATION_SHIFT;
+                prefixed(LEASES, changes, |changes| self.leases.fence(last_id, changes));
+                Reply::Done(None)
+            }
             Command::Import { generation, map_version, rows } => {
                 let last_id = u64::from(generation) << GENERATION_SHIFT;
                 let imported = rows.iter().try_for_each(|row| self.import_row(row, last_id, map_version, changes));

@@ -136,6 +136,21 @@ fn an_imported_group_keeps_its_checkpoint_and_fences_its_workers() {
 }
 
 #[test]
+fn a_recovery_fences_the_workers_and_issues_none_of_the_lost_ids() {
+    let shard = ShardId(0);
+    let mut replica = Replica::default();
+    let store = || lease(LeaseCommand::Checkpoint { shard, epoch: Epoch(4), checkpoint: None, release: Release::Keep });
+    let changes = vec![Change::Grant(shard, WorkerId(3))];
+    replica.execute(1, 0, join());
+    replica.execute(2, 0, lease(LeaseCommand::Adjust { plan: 2, map_version: MapVersion(2), changes }));
+    assert!(matches!(replica.execute(3, 0, store()).reply, Some(Reply::Done(_))));
+    replica.execute(4, 0, Command::FenceWorkers(1));
+    replica.restart();
+    assert!(matches!(replica.execute(5, 0, store()).reply, Some(Reply::Rejected(_))));
+    assert!(matches!(replica.execute(6, 0, join()).reply, Some(Reply::Done(Some(WorkerId(id)))) if id > 1 << 44));
+}
+
+#[test]
 fn a_moved_group_has_its_new_stream_and_an_id_that_no_live_group_has() {
     let mut live = Replica::default();
     live.execute(1, 0, join());

@@ -47,6 +47,18 @@ impl Leases {
         Ok(worker)
     }
 
+    /// Ends every membership, and continues the ids above `last_id`. Lost entries may have issued lower ones.
+    pub fn fence(&mut self, last_id: u64, rows: &mut Vec<RowChange>) {
+        self.last_id = self.last_id.max(last_id);
+        for (key, group) in &mut self.groups {
+            for worker in group.workers.keys().copied().collect::<Vec<_>>() {
+                Edit { key, group, last_id: &mut self.last_id, rows }.remove_worker(worker);
+            }
+            rows.push((encode(&RowKey::Group(key.clone())), Some(encode(&*group))));
+        }
+        rows.push((encode(&RowKey::LastId), (self.last_id > 0).then(|| encode(&self.last_id))));
+    }
+
     /// Increases whenever a worker's assignment may have changed. A plain checkpoint leaves it as it is.
     pub fn revision(&self) -> u64 {
         self.last_id

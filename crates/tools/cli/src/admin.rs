@@ -6,6 +6,7 @@ mod group;
 mod health;
 mod node;
 mod pods;
+mod recover;
 mod scale_in;
 mod text;
 mod upgrade;

@@ -42,6 +42,7 @@ pub struct Cluster {
     plan: Arc<Plan>,
     pub(crate) nodes: Vec<SimulatedNode>,
     history: History,
+    has_history_ended: bool,
     phase: watch::Sender<Phase>,
     progress: Arc<Mutex<Progress>>,
     trace: Trace,
@@ -105,6 +106,7 @@ impl Cluster {
             plan,
             nodes,
             history,
+            has_history_ended: false,
             phase,
             progress,
             trace,
@@ -150,7 +152,7 @@ impl Cluster {
         self.trace.at(self.sim.elapsed());
         self.replace_corrupt_disks();
         self.crash_and_restart_nodes();
-        if self.elapsed() - self.observations.at >= CHECK_INTERVAL {
+        if !self.has_history_ended && self.elapsed() - self.observations.at >= CHECK_INTERVAL {
             self.observations.at = self.elapsed();
             self.stop_removed_nodes();
             let mut findings = observe::watch(&self.nodes, &mut self.observations, &self.history);
@@ -195,6 +197,23 @@ impl Cluster {
         let scheduled = Downtime::Scheduled { deadline: now, back_at: now + span, then: DiskOutcome::Intact };
         self.downtimes.insert(number, scheduled);
         self.crash_and_restart_nodes();
+    }
+
+    /// Ends the periodic checks.
+    pub fn end_history(&mut self) {
+        self.has_history_ended = true;
+    }
+
+    /// Stops the node until [`Cluster::bring_back`]. It no longer counts as staying.
+    pub fn lose(&mut self, number: usize) {
+        self.crash(number, Duration::from_secs(1));
+        self.downtimes.insert(number, Downtime::Gone);
+        self.leaving.insert(number);
+        self.nodes[number - 1].faults.lock().leaves = true;
+    }
+
+    pub fn bring_back(&mut self, number: usize) {
+        self.downtimes.insert(number, Downtime::Down { back_at: Duration::ZERO });
     }
 
     /// Enables or disables random link failures.
@@ -387,10 +406,9 @@ impl Cluster {
                 }
                 Downtime::Down { back_at } if back_at <= now => {
                     self.downtimes.remove(&number);
-                    // A node cannot detect that its clock was already wrong at startup. The cluster outvotes one such
-                    // clock, but two could be a majority of those that decide retention.
+                    // Two clocks that are far ahead could be a majority. That hides records, which the checker reports.
                     let mut others = self.nodes.iter().filter(|other| other.number != number);
-                    if node.has_far_clock() && others.any(SimulatedNode::has_far_clock) {
+                    if !self.has_history_ended && node.has_far_clock() && others.any(SimulatedNode::has_far_clock) {
                         node.faults.lock().wall_ms = 0;
                     }
                     self.sim.bounce(host(number));

@@ -8,16 +8,16 @@ use crate::network::{CLIENT_PORT, PEER_PORT, SimulatedListener, SimulatedNetwork
 use crate::plan::{Plan, START};
 use anabranch_catalog::{FEATURE_LEVEL, NodeAddresses, NodeLimits, SetNodeLimits, UpdateNode, Zone};
 use anabranch_cluster::{
-    ClusterView, Epochs, JoinNode, JoinReply, JoinRequest, KnownPeers, MetadataNode, MetadataRouter, NodeIdentity,
-    PeerLinks, PeerOptions, PeerServer, PeerServices, Peers, Router, SharedSecret, StorageNode, ViewWatch, Writable,
-    join, reconcile_members,
+    ClockFile, ClusterView, Epochs, JoinNode, JoinReply, JoinRequest, KnownPeers, MetadataNode, MetadataRouter,
+    NodeIdentity, PeerLinks, PeerOptions, PeerServer, PeerServices, Peers, Router, SharedSecret, StorageNode,
+    ViewWatch, Writable, join, keep_time, reconcile_members,
 };
 use anabranch_consensus::{Group, GroupOptions, InFlight, SnapshotOptions, Snapshots};
 use anabranch_gateway::{AllowAll, AuthorizedGateway, Gateway, GatewayOptions};
 use anabranch_kms::KeyFile;
 use anabranch_metadata::{CatalogMachine, FirstNode, Joining, Metadata, announce, announce_limits};
 use anabranch_runtime::planted::{Bug, is_planted};
-use anabranch_runtime::{Env, OnFailure, SeededRandom, SimulatedClock};
+use anabranch_runtime::{Env, OnFailure, SeededRandom, SimulatedClock, Timeline};
 use anabranch_shard::Policy;
 use anabranch_storage::{Hosting, ScrubOptions, Storage, StorageOptions};
 use anabranch_types::{ClusterId, GroupId, NodeId, ReplicaId, RequestId, Timestamp};
@@ -97,6 +97,7 @@ pub struct Serving {
     pub metadata: Metadata,
     /// Routes to the catalog's leader.
     pub catalog: MetadataRouter,
+    pub router: Router,
     pub storage: Arc<Storage>,
     /// The split and merge requests that this node received.
     pub reshard_requests: Mutex<BTreeSet<RequestId>>,
@@ -190,6 +191,7 @@ impl SimulatedNode {
         let storage = Arc::new(Storage::new(work.clone(), self.storage_options(&view), options));
         let local: Arc<dyn StorageNode> = Arc::clone(&storage) as _;
         let router = Router::for_cluster(identity.node, Arc::clone(&local), links.clone(), view.clone(), work.clone());
+        self.keep_time(&router, &view, &work);
         let service = metadata.service(router.clone());
         let own: Arc<dyn MetadataNode> = Arc::new(service.clone());
         let leaders = MetadataRouter::for_cluster(identity.node, Arc::clone(&own), links, view.clone(), work.clone());
@@ -226,6 +228,7 @@ impl SimulatedNode {
             coordination,
             metadata,
             catalog,
+            router,
             storage,
             reshard_requests: Mutex::default(),
         };
@@ -234,6 +237,14 @@ impl SimulatedNode {
         let listener = TcpListener::bind(("0.0.0.0", CLIENT_PORT)).await?;
         tracing::info!(node = self.number, "serves");
         Ok((listener, serving))
+    }
+
+    fn keep_time(&self, router: &Router, view: &ViewWatch, env: &Env) {
+        let file = ClockFile::new(Arc::clone(&env.fs), self.dir());
+        let is_new_cluster = view.load().map.nodes().count() == 1;
+        let timeline = file.read().or_else(|| is_new_cluster.then(|| Timeline::at(env.clock.wall())));
+        env.wall.resume(&*env.clock, timeline.unwrap_or_default());
+        env.tasks.spawn("clock", OnFailure::ShutDown, keep_time(file, router.clone(), view.clone(), env.clone()));
     }
 
     /// Returns the node's identity. Without one, the first node bootstraps the cluster and the others join it.

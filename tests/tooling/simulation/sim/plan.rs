@@ -80,6 +80,10 @@ pub struct Plan {
     pub has_queue: bool,
     /// Whether a node is restored from an old image of its disk, after the other faults.
     pub restores: bool,
+    /// Whether all nodes start with a wrong clock at the end.
+    pub has_wrong_clocks: bool,
+    /// Whether a group loses its majority at the end, if the cluster is large enough.
+    pub loses_majority: bool,
     pub producers: usize,
     /// Partition keys per producer.
     pub keys: usize,
@@ -147,6 +151,8 @@ impl Plan {
             // No seed of `seeds.txt` has one of these remainders, so each keeps its provisioned stream.
             has_queue: matches!(seed % 19, 8 | 9 | 13 | 14 | 16..),
             restores,
+            has_wrong_clocks: seed % 5 == 2,
+            loses_majority: true,
             producers: rng.random_range(1..=4),
             keys: rng.random_range(1..=4),
             records_max: rng.random_range(1..=10),
@@ -206,7 +212,14 @@ impl Plan {
 
     /// Removes all faults.
     pub fn without_faults(self) -> Self {
-        Plan { faults: Vec::new(), broken_per_million: 0, restores: false, ..self }
+        Plan {
+            faults: Vec::new(),
+            broken_per_million: 0,
+            restores: false,
+            has_wrong_clocks: false,
+            loses_majority: false,
+            ..self
+        }
     }
 
     /// Makes two nodes join and two others leave, and removes disk losses.

@@ -6,7 +6,7 @@
 
 use crate::cluster::Cluster;
 use crate::plan::Plan;
-use crate::run::until;
+use crate::run::{pass, until};
 use rand::seq::SliceRandom;
 use std::time::Duration;
 
@@ -25,11 +25,7 @@ const DETECTION_TIMEOUT: Duration = Duration::from_secs(20);
 /// [`Cluster::step`] failed.
 pub fn take_images(cluster: &mut Cluster) -> anyhow::Result<()> {
     cluster.staying().for_each(|node| node.faults.lock().takes_image = true);
-    let aged_at = cluster.elapsed() + IMAGE_AGE;
-    while cluster.elapsed() < aged_at {
-        cluster.step()?;
-    }
-    Ok(())
+    pass(cluster, IMAGE_AGE)
 }
 
 /// Restores a node other than `behind`, whose outage has just ended, and crashes a third one. Returns once the restored

@@ -8,9 +8,11 @@ use crate::node::KEY_FILE;
 use crate::outage::serve_without_one_node;
 use crate::phases::Phase;
 use crate::plan::Plan;
+use crate::recovery::recover_from_a_lost_majority;
 use crate::replicas::differences;
 use crate::restore::{restore_a_node, take_images};
 use crate::trace::Trace;
+use crate::wrong_clocks::start_with_wrong_clocks;
 use anabranch_kms::KeyFile;
 use anabranch_runtime::{BlockingInPlace, SeededRandom};
 use anyhow::{bail, ensure};
@@ -64,6 +66,7 @@ pub fn run(plan: Plan, trace: &Trace, history: Option<Box<dyn Write + Send>>) ->
     // Writes have stopped, so the replicas are at the same index.
     findings.extend(differences(cluster.staying().map(|node| (node.number, &node.directory))));
     ensure!(findings.is_empty(), "{}", findings.join("\n"));
+    meet_disasters(&mut cluster, &plan)?;
     Ok(Report {
         stored: report.stored,
         read: report.read,
@@ -108,6 +111,31 @@ fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
     until(cluster, all, plan.liveness, |cluster| cluster.progress().is_done)?;
     // An aborted reshard may leave children behind. None is aborted in a run with only these crashes.
     if plan.crashes.is_some() { check_nothing_is_left(cluster) } else { Ok(()) }
+}
+
+/// The history has ended, because these faults may lose or hide records.
+fn meet_disasters(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
+    cluster.end_history();
+    if plan.has_wrong_clocks && !plan.has_clock_jumps() {
+        start_with_wrong_clocks(cluster, plan)?;
+    }
+    // The replacement of the survivor would begin before the loss.
+    if plan.loses_majority && plan.replace_down_after.is_none() {
+        recover_from_a_lost_majority(cluster, plan)?;
+    }
+    let findings = differences(cluster.staying().map(|node| (node.number, &node.directory)));
+    ensure!(findings.is_empty(), "{}", findings.join("\n"));
+    Ok(())
+}
+
+/// # Errors
+/// [`Cluster::step`] failed.
+pub fn pass(cluster: &mut Cluster, time: Duration) -> anyhow::Result<()> {
+    let end = cluster.elapsed() + time;
+    while cluster.elapsed() < end {
+        cluster.step()?;
+    }
+    Ok(())
 }
 
 /// Steps the simulation until `reached` holds, for at most `within`.

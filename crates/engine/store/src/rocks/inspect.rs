@@ -55,13 +55,7 @@ pub(super) fn inspect(
     }
     ingest::restore_spares(dir).map_err(io)?;
     let database = shared.database(options);
-    let read_only = |names: &[String]| {
-        let families = names.iter().map(|name| {
-            let is_bucket = FamilyNumber::from_name(name).is_some();
-            ColumnFamilyDescriptor::new(name, if is_bucket { shared.bucket(options) } else { shared.metadata(options) })
-        });
-        Db::open_cf_descriptors_read_only(&database, dir, families, false).map_err(|error| engine(dir, error))
-    };
+    let read_only = |names: &[String]| open_read_only(dir, names, options, shared);
     // The other column families of a newer format may look corrupt.
     let version = ledger::version(&read_only(&[LEDGER_FAMILY.to_owned()])?).map_err(|error| unreadable(dir, error))?;
     if let Some(found) = version.filter(|found| *found > FORMAT_VERSION) {
@@ -87,6 +81,20 @@ pub(super) fn inspect(
     Ok(contents)
 }
 
+pub(super) fn open_read_only(
+    dir: &Path,
+    names: &[String],
+    options: &StoreOptions,
+    shared: &SharedResources,
+) -> Result<Db, OpenError> {
+    let families = names.iter().map(|name| {
+        let is_bucket = FamilyNumber::from_name(name).is_some();
+        ColumnFamilyDescriptor::new(name, if is_bucket { shared.bucket(options) } else { shared.metadata(options) })
+    });
+    Db::open_cf_descriptors_read_only(&shared.database(options), dir, families, false)
+        .map_err(|error| engine(dir, error))
+}
+
 /// The numbers of the SST files in `dir`, which may be missing.
 pub(super) fn table_numbers(dir: &Path) -> io::Result<BTreeSet<u64>> {
     let entries = match fs::read_dir(dir) {
@@ -96,7 +104,7 @@ pub(super) fn table_numbers(dir: &Path) -> io::Result<BTreeSet<u64>> {
     entries.filter_map(|entry| entry.map(|entry| table_number(entry.file_name().to_str()?)).transpose()).collect()
 }
 
-fn table_number(name: &str) -> Option<u64> {
+pub(super) fn table_number(name: &str) -> Option<u64> {
     name.trim_start_matches('/').strip_suffix(".sst")?.parse().ok()
 }
 

@@ -25,7 +25,7 @@ impl RocksStore {
     }
 }
 
-fn link(dir: &Path, scratch: &Path) -> io::Result<()> {
+pub(super) fn link(dir: &Path, scratch: &Path) -> io::Result<()> {
     fs::create_dir(scratch)?;
     for entry in fs::read_dir(dir.canonicalize()?)? {
         let entry = entry?;

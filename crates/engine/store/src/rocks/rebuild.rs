@@ -9,10 +9,11 @@ use std::fs;
 use std::path::Path;
 
 use self::table::Table;
-use super::inspect::table_numbers;
-use super::ledger::{self, LEDGER_FAMILY, META_FAMILY, Record};
+use super::inspect::{open_read_only, table_number, table_numbers};
+use super::ledger::{self, FamilyNumber, LEDGER_FAMILY, META_FAMILY, Record};
+use super::linked::link;
 use super::open::{engine, unreadable};
-use super::{Db, RocksStore, SharedResources, translate};
+use super::{Db, RocksStore, SharedResources, ingest, translate};
 use crate::{Family, OpenError, StoreError, StoreOptions};
 
 impl RocksStore {
@@ -32,15 +33,68 @@ impl RocksStore {
     ) -> Result<(Self, Vec<String>), OpenError> {
         let io = |source| OpenError::Io { dir: dir.to_owned(), source };
         let dir = &dir.canonicalize().map_err(io)?;
-        fs::create_dir(scratch).map_err(io)?;
         let mut tables = Vec::new();
         let mut left_out = Vec::new();
         for number in table_numbers(dir).map_err(io)? {
-            std::os::unix::fs::symlink(table::path(dir, number), table::path(scratch, number)).map_err(io)?;
             match Table::read(dir, number) {
                 Ok(table) => tables.push(table),
                 Err(reason) => left_out.push(format!("{number:06}.sst is unreadable: {reason}")),
             }
+        }
+        RocksStore::open_tables(dir, scratch, tables, left_out, options, shared)
+    }
+
+    /// Like [`RocksStore::open_linked`], but leaves out the files of buckets that cannot be opened, and describes them.
+    /// Each would hide the rest of its bucket. Returns `None` if there is no such file.
+    ///
+    /// # Errors
+    /// [`OpenError`] if the MANIFEST or another file cannot be read.
+    pub fn open_without_lost_files(
+        dir: &Path,
+        scratch: &Path,
+        options: &StoreOptions,
+        shared: &SharedResources,
+    ) -> Result<Option<(Self, Vec<String>)>, OpenError> {
+        let io = |source| OpenError::Io { dir: dir.to_owned(), source };
+        fs::create_dir(scratch).map_err(io)?;
+        let listed = scratch.canonicalize().map_err(io)?.join("listed");
+        link(dir, &listed).map_err(io)?;
+        ingest::restore_spares(&listed).map_err(io)?;
+        let database = shared.database(options);
+        let names = Db::list_cf(&database, &listed).map_err(|error| engine(dir, error))?;
+        let files = open_read_only(&listed, &names, options, shared)?.live_files();
+        let mut tables = Vec::new();
+        let mut left_out = Vec::new();
+        for file in files.map_err(|error| engine(dir, error))? {
+            let number = table_number(&file.name).expect("RocksDB numbers its files");
+            match Table::read(&listed, number) {
+                Ok(table) => tables.push(Table { family: file.column_family_name, ..table }),
+                Err(reason) if FamilyNumber::from_name(&file.column_family_name).is_some() => {
+                    left_out.push(format!("{number:06}.sst is unreadable: {reason}"));
+                }
+                Err(reason) => return Err(OpenError::Corrupt { dir: dir.to_owned(), reason }),
+            }
+        }
+        if left_out.is_empty() {
+            return Ok(None);
+        }
+        tables.sort_by_key(|table| table.number);
+        RocksStore::open_tables(&listed, &scratch.join("readable"), tables, left_out, options, shared).map(Some)
+    }
+
+    /// Opens a store in `scratch` that has these ascending `tables` of the absolute path `dir`.
+    fn open_tables(
+        dir: &Path,
+        scratch: &Path,
+        mut tables: Vec<Table>,
+        mut left_out: Vec<String>,
+        options: &StoreOptions,
+        shared: &SharedResources,
+    ) -> Result<(Self, Vec<String>), OpenError> {
+        let io = |source| OpenError::Io { dir: dir.to_owned(), source };
+        fs::create_dir(scratch).map_err(io)?;
+        for Table { number, .. } in &tables {
+            std::os::unix::fs::symlink(table::path(dir, *number), table::path(scratch, *number)).map_err(io)?;
         }
         let fixed = [LEDGER_FAMILY, META_FAMILY].map(str::to_owned);
         manifest::write(scratch, &fixed, &tables).map_err(io)?;

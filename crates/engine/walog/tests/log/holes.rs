@@ -64,6 +64,26 @@ fn holes_quarantine_their_group_until_a_flushed_state_covers_them_all() {
 }
 
 #[test]
+fn an_abandoned_group_keeps_its_entries_until_they_would_fill_the_log() {
+    let dir = log_of_six(|_| {});
+    flip(dir.path(), &entry(3).body, 0, 1);
+    let walog = open(dir.path());
+    walog.group(GROUP).abandon_holes();
+    let other = walog.group(GroupId(2));
+    // Each round writes 8 KiB, and the quota is 1 MiB.
+    for index in 0..200 {
+        append(&other, index).expect("the log has space");
+        purge(&other, index).expect("purge");
+        assert!(index > 20 || holes(&walog.group(GROUP)) == [3]);
+    }
+    walog.close();
+    assert!(dir.path().join("quarantined-0000000000000001.log").exists());
+    let walog = open(dir.path());
+    assert_eq!(Vec::from_iter(walog.quarantined().iter().map(|found| found.group)), [Some(GROUP)]);
+    walog.close();
+}
+
+#[test]
 fn a_purged_entry_a_truncated_entry_and_a_replaced_vote_may_be_corrupt() {
     let dir = log_of_six(|log| {
         log.save_vote(Bytes::from("old vote"), Box::new(drop));
@@ -101,6 +121,11 @@ fn a_salvage_reads_past_a_lost_frame_even_after_a_start_has_renamed_its_segment(
     flip(dir.path(), &entry(3).body, 0, 0xff);
     flip(dir.path(), &entry(4).body, 0, 1);
     (0..3).for_each(|_| open(dir.path()).close());
+    let walog = open(dir.path());
+    assert_eq!(walog.stats().segments, 2, "only the first open adds a segment");
+    // Later batches confirm the quarantine, after which the log renames the segment.
+    walog.group(GroupId(2)).remove(Box::new(drop));
+    walog.close();
     assert!(dir.path().join("quarantined-0000000000000001.log").exists());
     let (walog, _) = Walog::open_read_only(dir.path()).expect("the log opens");
     assert_eq!(holes(&walog.group(GROUP)), vec![2, 3]);

@@ -65,6 +65,8 @@ struct Files {
 
 type Opening<M> = fn(Arc<dyn Store>) -> Result<M, Box<dyn Error>>;
 type Replaying<M> = fn(&mut Losses, &GroupLog, &mut M) -> Result<(), MachineError>;
+/// A store and the files that it lacks.
+type Readable = (Arc<dyn Store>, Vec<String>);
 /// A machine and its faults.
 type Rebuilt<M> = (M, Losses, Vec<String>);
 
@@ -165,7 +167,7 @@ impl Survivors {
     /// The highest recovery generation that the cluster has used. A data group can be ahead of the catalog.
     pub(super) fn generation(&self) -> u8 {
         let groups = self.replicas.iter().map(|replica| replica.contents.state(GroupState::generation));
-        groups.chain(self.catalog.restore().map(|restore| restore.generation)).max().unwrap_or(0)
+        groups.fold(self.catalog.generation(), u8::max)
     }
 
     /// The newest replica of the coordination group.
@@ -178,7 +180,8 @@ impl Files {
     /// Returns the machine with as much of the log as it accepts, and the faults.
     fn load<M: Machine>(&self, open: Opening<M>, replay: Replaying<M>) -> (Option<M>, Losses, Vec<String>) {
         let options = StoreOptions { open_files_max: OPEN_FILES_MAX, ..StoreOptions::default() };
-        let stored = || -> Result<M, Box<dyn Error>> {
+        let mut lost = Vec::new();
+        let mut stored = || -> Result<M, Box<dyn Error>> {
             let store = RocksStore::open_linked(&self.dirs.only_or_current()?, &self.scratch, &options, &self.shared)?;
             let store: Arc<dyn Store> = Arc::new(store);
             let machine = open(Arc::clone(&store))?;
@@ -188,6 +191,10 @@ impl Files {
                 for family in store.buckets().into_iter().map(Family::Bucket).chain([Family::Meta]) {
                     store.scrub(family, &[], &mut |_, _| ControlFlow::Continue(()))?;
                 }
+            } else if let Ok(Some((readable, files))) = self.without_lost_files(&options) {
+                // After an error, the export reports the rest of each affected bucket as a gap.
+                lost = files;
+                return open(readable);
             }
             Ok(machine)
         };
@@ -209,8 +216,26 @@ impl Files {
                 Ok(()) => {}
             }
         }
-        faults.extend(losses.describe());
+        faults.extend(lost.into_iter().chain(losses.describe()));
         (machine, losses, faults)
+    }
+
+    /// Returns a store that has gaps instead of its lost files of records, or `None` if it has lost none.
+    fn without_lost_files(&self, options: &StoreOptions) -> Result<Option<Readable>, Box<dyn Error>> {
+        let scratch = self.scratch.with_extension("partial");
+        let opened =
+            RocksStore::open_without_lost_files(&self.dirs.only_or_current()?, &scratch, options, &self.shared)?;
+        let Some((store, lost)) = opened else { return Ok(None) };
+        let store = Arc::new(store);
+        let machine = ShardMachine::open(Arc::clone(&store) as Arc<dyn Store>, None)?;
+        // Only extents show which records a file held.
+        Contents::from(machine).state(|state| {
+            if state.unindexed_buckets().next().is_some() {
+                return Ok(None);
+            }
+            lost_files::mark_gaps(&store, state)?;
+            Ok(Some((Arc::clone(&store) as Arc<dyn Store>, lost)))
+        })
     }
 
     /// Like [`Files::load`], but ignores the MANIFEST if the SST files alone reach a later entry. The machine comes

@@ -68,3 +68,29 @@ async fn a_run_that_has_lost_the_lock_neither_commits_nor_deletes() {
     assert_eq!(place.job().verify(None).await.expect("readable").intact, ids);
     assert_eq!(place.repository.top().await.expect("listable"), BTreeMap::new());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pin_ends_only_if_it_looks_old_for_a_whole_day() {
+    let place = Place::new();
+    let source = Cluster::with_chunks(3);
+    place.create(&source, 0).await.expect("a backup");
+    let id = place.ids().await.remove(0);
+    let pin = crate::prune::pin_name(&id, 1);
+    let mark = format!("pin-{id}-ending");
+    let age = |name: &str| std::fs::File::open(place.path(name)).and_then(|file| file.set_modified(UNIX_EPOCH));
+    let is_kept = async || {
+        place.create(&source, 1).await.expect("a backup");
+        place.ids().await.contains(&id)
+    };
+    // The second round begins as a corrected clock does.
+    for _ in 0..2 {
+        place.repository.touch(&pin).await.expect("writable");
+        assert!(is_kept().await);
+        age(&pin).expect("a pin");
+        assert!(is_kept().await);
+        assert!(is_kept().await);
+        age(&mark).expect("a mark");
+    }
+    assert!(!is_kept().await);
+    assert_eq!(place.repository.top().await.expect("listable"), BTreeMap::new());
+}

@@ -20,7 +20,7 @@ pub struct PeerAddress {
 
 /// Looks up nodes. Consulted on every call, so changes apply at once. Must not block.
 pub trait Peers: Send + Sync + 'static {
-    /// The node's address in this node's catalog, or `None` if it is unknown.
+    /// The node's address in this node's catalog, or `None` if it is unknown or fenced.
     fn peer(&self, node: NodeId) -> Option<PeerAddress>;
 
     /// Whether an unknown node may have joined after this node's view of the catalog. False for a removed node, because
@@ -43,7 +43,7 @@ pub trait Peers: Send + Sync + 'static {
 impl Peers for ViewWatch {
     fn peer(&self, node: NodeId) -> Option<PeerAddress> {
         let view = self.load();
-        let node = view.map.node(node)?;
+        let node = view.map.node(node).filter(|_| !view.map.is_fenced(node))?;
         Some(PeerAddress { address: node.addresses.peer().to_owned(), incarnation: node.incarnation })
     }
 

@@ -217,9 +217,11 @@ impl Node {
         let (mut batch, mut numbers) = (Batch::new(), 0..);
         for family in self.store.buckets().into_iter().map(Family::Bucket) {
             let flip = &mut |key: &[u8], value: &[u8]| {
-                let mut value = value.to_vec();
-                *value.last_mut().unwrap() ^= u8::from(is_hit(numbers.next().unwrap()));
-                batch.put(family, key, &value);
+                if is_hit(numbers.next().unwrap()) {
+                    let mut value = value.to_vec();
+                    *value.last_mut().unwrap() ^= 1;
+                    batch.put(family, key, &value);
+                }
                 ControlFlow::Continue(())
             };
             self.store.scan(family, &[], &[0xff; 18], Direction::Ascending, flip).unwrap();
@@ -542,6 +544,8 @@ async fn i2_a_repair_in_place_waits_until_it_has_every_record() {
     let has_retried = || cluster.nodes.iter().all(|node| node.store.rewrite_steps.load(Ordering::Relaxed) > 3);
     tokio::time::timeout(TIMEOUT, wait(&has_retried)).await.expect("every replica retries");
     assert!(repaired().is_none(), "no replica has record 3");
+    let (served, error) = cluster.read_on(Counter::ZERO).await;
+    assert!(served == texts[..3] && error.is_some(), "the loss stays an error: {served:?}");
 
     // A second flip restores the chunk.
     cluster.nodes[2].corrupt_chunks(|chunk| chunk == 3);

@@ -101,16 +101,16 @@ async fn puts_under_a_future_clock_affect_only_their_shard_once_every_node_is_up
     for (level, is_misdated, stored) in [(FUTURE_RECORDS_LEVEL - 1, true, 4), (FUTURE_RECORDS_LEVEL, false, 1)] {
         let dir = tempfile::tempdir().unwrap();
         let world = start(dir.path(), Arc::new(MemoryStore::new()), &ViewWatch::new(view_at(level)), RETENTION).await;
-        let set_clock = |time| {
-            world.clock.set_wall(time);
-            world.env.wall.confirm(&*world.clock);
-        };
-        set_clock(START.plus(RETENTION * 365));
+        // The node starts with this clock. A confirmation would also move the group's trim clock.
+        let ahead = RETENTION * 365;
+        let timeline = world.env.wall.timeline(&*world.clock);
+        world.clock.set_wall(world.env.now().plus(ahead));
+        world.env.wall.resume(&*world.clock, timeline);
         world.put(10, OTHER, &["future"]).await;
         // The next put evicts that request, which moves the group's request floor into the future.
         world.pass(Duration::from_secs(400)).await;
         world.put(11, OTHER, &["future"]).await;
-        set_clock(START);
+        world.clock.set_wall(world.env.now().minus(ahead));
         fill(&world).await;
         fill(&world).await;
         let records = world.read(FIRST, Counter::ZERO).await.records.to_vec();

@@ -46,6 +46,13 @@ impl Operations for RecordingCluster {
         Box::pin(ready(Ok(UpgradeFinished { cluster_feature_level: 8 })))
     }
 
+    fn recover_groups(
+        &self,
+        _: anabranch_admin_api::RecoverGroups,
+    ) -> OperationFuture<'_, anabranch_admin_api::RecoveryStatus> {
+        Box::pin(ready(Ok(Default::default())))
+    }
+
     fn move_replica(&self, replica: ReplicaMove) -> OperationFuture<'_, ()> {
         self.0.lock().push(format!("group {} from {} to {}", replica.group, replica.from, replica.to));
         Box::pin(ready(Err(OperationError::Rejected("a replica of group 4 is on node 3".to_owned()))))

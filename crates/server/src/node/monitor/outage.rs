@@ -61,15 +61,39 @@ impl Survey {
             problems.push("streams and nodes cannot be changed: the catalog has no majority".to_owned());
         }
         let absent = groups.iter().flat_map(|group| self.absent_members(group));
-        problems.push(remedy(absent.map(|member| member.node).collect()));
+        problems.push(self.remedy(&absent.map(|member| member.node).collect(), ids.contains(&GroupId::METADATA)));
         Outage { streams: streams.into_iter().map(|(name, ..)| name).collect(), problems }
     }
-}
 
-fn remedy(absent: BTreeSet<NodeId>) -> String {
-    let nodes = absent.into_iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(", ");
-    format!(
-        "to regain the majority, bring back with their data: {nodes}. If that data is lost, keep every other data \
-         directory and use `anabranch backup salvage`: see docs/operations/disaster-recovery.md"
-    )
+    fn remedy(&self, absent: &BTreeSet<NodeId>, is_catalog_lost: bool) -> String {
+        let nodes = absent.iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(", ");
+        let silent: Vec<_> =
+            absent.iter().filter(|node| !self.reports.contains_key(node)).map(NodeId::to_string).collect();
+        let command = match silent.join(",") {
+            _ if is_catalog_lost => "anabranch backup salvage".to_owned(),
+            none if none.is_empty() => "anabranch group recover".to_owned(),
+            lost => format!("anabranch group recover --lost-nodes {lost}"),
+        };
+        format!(
+            "to regain the majority, bring back with their data: {nodes}. If that data is lost, keep every other data \
+             directory and use `{command}`: see docs/operations/disaster-recovery.md"
+        )
+    }
+
+    /// One sentence for each group that accepts no writes because it is being recovered.
+    pub fn recoveries(&self) -> impl Iterator<Item = String> {
+        self.map.groups().filter(|group| self.map.is_recovering(group.id)).map(|group| {
+            let nodes = group.members().map(|member| format!("node {}", member.node)).collect::<Vec<_>>().join(" and ");
+            let is_corrupt =
+                |own: &Replica| self.report(own.node, group.id).is_some_and(|own| own.condition.is_corrupt());
+            let state = if group.members().any(is_corrupt) {
+                "has a corrupt survivor: see docs/operations/disaster-recovery.md".to_owned()
+            } else if self.map.is_halted(group.id) {
+                format!("waits for the log on {nodes}")
+            } else {
+                format!("accepts writes once its replica on {nodes} is copied")
+            };
+            format!("group {} is being recovered, and {state}", group.id)
+        })
+    }
 }

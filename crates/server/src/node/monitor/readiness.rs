@@ -100,5 +100,5 @@ impl Readiness {
 /// Both the catalog and this node must find that. The catalog's record may predate this node's return, and this node
 /// alone may just be unable to reach the other members.
 fn is_stopped(survey: &Survey, group: &Group) -> bool {
-    !survey.map.is_available(group.id) && survey.lacks_majority(group)
+    survey.map.is_halted(group.id) || (!survey.map.is_available(group.id) && survey.lacks_majority(group))
 }

@@ -138,7 +138,15 @@ impl Survey {
             groups_without_leader: leaderless.len(),
             groups_under_replicated: short.len(),
             replica_lag_entries: lags.max().unwrap_or(0),
-            problems: [down, leaderless, short, crowded.collect(), Vec::from_iter(restore), outage.problems].concat(),
+            problems: [
+                down,
+                leaderless,
+                short,
+                crowded.collect(),
+                self.recoveries().chain(restore).collect(),
+                outage.problems,
+            ]
+            .concat(),
             unavailable_streams: outage.streams,
             slow: Vec::new(),
         }

@@ -4,7 +4,7 @@ use super::{Violation, ensure};
 use crate::catalog::Catalog;
 use crate::cluster::group::ReplicaState;
 use crate::cluster::token_key::TokenKeys;
-use anabranch_types::GroupId;
+use anabranch_types::{Counter, GroupId};
 use std::collections::BTreeSet;
 
 pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
@@ -83,6 +83,7 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
     }
     replacements(catalog)?;
     observers(catalog)?;
+    recoveries(catalog)?;
     if let Some(id) = catalog.map.coordination_group {
         let exists = id != GroupId::METADATA && catalog.map.group(id).is_some();
         ensure(exists, "the coordination group is a group of its own", || format!("group {id}"))?;
@@ -102,6 +103,20 @@ fn replacements(catalog: &Catalog) -> Result<(), Violation> {
         let is_sound = joins && moved.new != moved.old && state(moved.old) == Some(ReplicaState::Member);
         ensure(is_sound, "a moved replica is a member and has a replacement", || {
             format!("{moved:?} of group {}", group.id)
+        })?;
+    }
+    Ok(())
+}
+
+fn recoveries(catalog: &Catalog) -> Result<(), Violation> {
+    let map = &catalog.map;
+    for (&group, own) in &map.recovery.groups {
+        let has_group = group != GroupId::METADATA && map.group(group).is_some();
+        let is_used = map.groups().any(|row| row.replica(own.replica).is_some());
+        let has_replica_id = own.replica < catalog.counters.next_replica && !(is_used && map.is_halted(group));
+        let has_generation = own.generation <= map.recovery.generation.min(Counter::GENERATION_MAX);
+        ensure(has_group && has_replica_id && has_generation, "a recovery has a group and ids of its own", || {
+            format!("{own:?} of group {group}")
         })?;
     }
     Ok(())

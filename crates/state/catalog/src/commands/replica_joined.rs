@@ -3,6 +3,7 @@
 use crate::cluster::group::ReplicaState;
 use crate::commands::checks::{Gated, transition_replica};
 use crate::commands::declare::{command, command_errors};
+use crate::commands::recover::finish_if_copied;
 use crate::edit::Edit;
 use crate::recorded::Recorded;
 use anabranch_types::{GroupId, ReplicaId};
@@ -34,6 +35,8 @@ impl Gated for ReplicaJoined {
             state @ (ReplicaState::Observer | ReplicaState::Leaving | ReplicaState::Retired) => {
                 Err(ReplicaJoinedError::State { replica: self.replica, state })
             }
-        })
+        })?;
+        finish_if_copied(edit, self.group);
+        Ok(edit.recorded())
     }
 }

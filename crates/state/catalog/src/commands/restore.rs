@@ -199,7 +199,7 @@ fn has_begun(map: &ShardMap, wanted: &Restore) -> Result<bool, RestoreError> {
 }
 
 fn check_generation(map: &ShardMap, generation: u8) -> Result<(), RestoreError> {
-    let (previous, most) = (map.restore().map_or(0, |restore| restore.generation), Counter::GENERATION_MAX);
+    let (previous, most) = (map.generation(), Counter::GENERATION_MAX);
     if generation <= previous || generation > most {
         return Err(invalid(format!("generation {generation} must be above {previous} and at most {most}")));
     }

@@ -76,7 +76,7 @@ impl UpdateNode {
     /// serves as a source and receives nothing new. It stays lost while another member has its address, because it is
     /// unreachable.
     fn state_of(&self, current: &Node, map: &ShardMap) -> NodeState {
-        if current.state != NodeState::Lost {
+        if current.state != NodeState::Lost || map.is_fenced(current.id) {
             return current.state;
         }
         let peer = self.addresses.peer();

@@ -110,6 +110,7 @@ impl<'a> Survey<'a> {
     pub fn is_settled(&self, group: &'a Group) -> bool {
         let kept = self.kept(group);
         group.changing().is_none()
+            && !self.map.is_halted(group.id)
             && self.departing(group).is_empty()
             && kept.len() == self.replicas_wanted
             && kept.iter().all(|member| self.is_source(member))

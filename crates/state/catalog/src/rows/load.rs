@@ -5,6 +5,7 @@ use crate::check::Violation;
 use crate::cluster::Counters;
 use crate::codec::DecodeError;
 use crate::codec::RowValue;
+use crate::recovery::Recovery;
 use crate::rows::{RowKey, decode_value};
 use crate::shard_map::ShardMap;
 use crate::stream::attachment::Attachment;
@@ -105,10 +106,8 @@ impl Loading {
             RowKey::LimitedNodes => take_set(&mut self.map.limited_nodes, &key, value)?,
             RowKey::Restore => self.map.restore.replace(read(&key, value)?).is_some(),
             RowKey::LastBackup => self.map.last_backup.replace(read(&key, value)?).is_some(),
-            RowKey::Node(id) => {
-                let node = read_as(&key, value, |node: &crate::Node| node.id == *id)?;
-                Arc::make_mut(&mut self.map.nodes).insert(*id, node).is_some()
-            }
+            RowKey::Recovery => self.set_recovery(read_as(&key, value, |row: &Recovery| row.generation > 0)?),
+            RowKey::Node(id) => self.add_node(read_as(&key, value, |node: &crate::Node| node.id == *id)?),
             RowKey::Group(id) => {
                 let group = read_as(&key, value, |group: &crate::Group| group.id == *id)?;
                 Arc::make_mut(&mut self.map.groups).insert(*id, group).is_some()
@@ -174,6 +173,16 @@ impl Loading {
     fn attach(&mut self, uid: StreamUid, row: Attachment) -> bool {
         Arc::make_mut(&mut self.map.attached).insert((row.id, uid));
         self.consumers.entry(uid).or_default().attachments.insert(row.id, Arc::new(row)).is_some()
+    }
+
+    /// Returns whether the row was read before.
+    fn add_node(&mut self, row: crate::Node) -> bool {
+        Arc::make_mut(&mut self.map.nodes).insert(row.id, row).is_some()
+    }
+
+    /// Returns whether the row was read before.
+    fn set_recovery(&mut self, row: Recovery) -> bool {
+        std::mem::replace(&mut self.map.recovery, Arc::new(row)).generation > 0
     }
 
     fn pending_drop(&mut self, uid: StreamUid) -> &mut BTreeSet<GroupId> {

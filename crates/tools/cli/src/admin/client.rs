@@ -3,7 +3,9 @@
 mod http1;
 
 use crate::output::note;
-use anabranch_admin_api::{COMPARE_MAX, ErrorBody, GROUP_VERIFY, NodeStatus, ProbeResult, UPGRADE_FINISH};
+use anabranch_admin_api::{
+    COMPARE_MAX, ErrorBody, GROUP_RECOVER, GROUP_VERIFY, NodeStatus, ProbeResult, UPGRADE_FINISH,
+};
 use anabranch_client::{Client, ClientConfig, Connection, ErrorKind};
 use anabranch_http::BACKUP_PATH;
 use anabranch_https::{Pieces, counted};
@@ -239,6 +241,7 @@ fn timeout(path: &str) -> Duration {
     match path {
         GROUP_VERIFY => COMPARE_MAX + TIMEOUT,
         BACKUP_PATH => BACKUP_TIMEOUT,
+        GROUP_RECOVER => 3 * TIMEOUT,
         UPGRADE_FINISH => 2 * TIMEOUT,
         _ => TIMEOUT,
     }

@@ -2,6 +2,7 @@
 
 use super::ClientArgs;
 use super::client::CallError;
+use super::recover::{RecoverArgs, recover};
 use super::text::{comparisons_to_text, groups_to_text};
 use super::waiting::{Progress, wait_at_most};
 use crate::output::note;
@@ -25,6 +26,8 @@ pub enum GroupCommand {
     Verify(ClientArgs),
     /// Move a replica of a group from one node to another.
     Move(MoveArgs),
+    /// Continue the groups that have lost their majority for ever. Prints what may be lost, and asks first.
+    Recover(RecoverArgs),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -67,6 +70,7 @@ pub(super) async fn run(command: GroupCommand) -> anyhow::Result<()> {
         }
         GroupCommand::Verify(args) => verify(&args).await,
         GroupCommand::Move(args) => move_replica(&args).await,
+        GroupCommand::Recover(args) => recover(&args).await,
     }
 }
 

@@ -49,6 +49,10 @@ impl PeerLinks {
 
     /// Waits until this node may send Raft messages to `node`. Only the first call to each node waits.
     pub(super) async fn wait_until_accepted(&self, node: NodeId, within: Duration) -> Result<(), CallFailure> {
+        // Nodes that a recovery has given up could form a majority among themselves.
+        if self.common.options.removed.initialized() {
+            return Err(CallFailure::NotSent("this node was removed from the cluster".to_owned()));
+        }
         let epochs = self.common.options.epochs.as_ref();
         let Some(epochs) = epochs.filter(|epochs| !epochs.may_send_to(node)) else { return Ok(()) };
         let accepted = async {

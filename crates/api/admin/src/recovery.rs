@@ -1,0 +1,66 @@
+//! The recovery of groups that have lost their majority.
+
+use serde::{Deserialize, Serialize};
+
+pub const GROUP_RECOVER: &str = "/admin/v1/group/recover";
+
+/// Changes nothing without `confirmed`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RecoverGroups {
+    pub lost_nodes: Vec<u64>,
+    pub discard_corrupt: bool,
+    /// The plan of an earlier response. The recovery begins only if that plan still holds.
+    pub confirmed: Option<RecoveryPlan>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveryStatus {
+    /// What has not begun. It has no groups if none needs a recovery.
+    pub plan: RecoveryPlan,
+    /// The streams that have shards in the planned groups, by name.
+    pub streams: Vec<AffectedStream>,
+    /// One sentence for each thing that a running recovery waits for.
+    pub waiting: Vec<String>,
+    /// The groups that the latest recovery has resumed.
+    pub recovered: Vec<RecoveredGroup>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveryPlan {
+    /// The members that are given up.
+    pub lost_nodes: Vec<u64>,
+    pub groups: Vec<DeadGroup>,
+    /// Whether a waiting upgrade must be finished first.
+    pub finishes_upgrade: bool,
+    /// The active storage nodes that remain.
+    pub storage_nodes: usize,
+}
+
+/// Replicas are given by their nodes. A group without `survivors` and `learners` continues empty.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeadGroup {
+    pub group: u32,
+    pub is_coordination: bool,
+    pub survivors: Vec<u64>,
+    /// Surviving replicas that were still being filled.
+    pub learners: Vec<u64>,
+    /// Corrupt replicas, which are deleted.
+    pub discarded: Vec<u64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AffectedStream {
+    pub stream: String,
+    pub group: u32,
+    pub shards: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecoveredGroup {
+    pub group: u32,
+    pub is_coordination: bool,
+    pub generation: u8,
+    /// When the newest surviving record arrived, in RFC 3339. `None` if the group has no records.
+    pub newest_arrival: Option<String>,
+}

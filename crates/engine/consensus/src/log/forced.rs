@@ -1,0 +1,52 @@
+//! Gives a stopped replica a membership that no majority has agreed on.
+
+use crate::log::codec::{encode_entry, encode_vote, to_raft_log_id};
+use crate::raft_types::{Member, RaftEntry, RaftMembership, RaftVote};
+use anabranch_types::{NodeId, ReplicaId};
+use anabranch_walog::{Done, GroupLog, LogId};
+use openraft::EntryPayload;
+use openraft::entry::RaftEntry as _;
+use std::collections::BTreeMap;
+use std::io;
+use tokio::sync::oneshot;
+
+/// Appends an entry that makes `replica` the group's only member. When it starts, it commits every entry in the log.
+///
+/// `term` must exceed every term of the old group. A log that has reached it is left unchanged, so the call can be
+/// repeated. `flushed` is the last entry in the replica's store.
+///
+/// # Errors
+/// The log is full, quarantined or has failed.
+pub async fn force_membership(
+    log: &GroupLog,
+    flushed: Option<LogId>,
+    term: u64,
+    (replica, node): (ReplicaId, NodeId),
+) -> io::Result<()> {
+    let state = log.state();
+    let logged = state.last.or(state.purged);
+    let last = logged.max(flushed);
+    if last.is_some_and(|last| last.term >= term) {
+        return Ok(());
+    }
+    if let Some(flushed) = flushed.filter(|_| flushed > logged) {
+        // The replica stopped after it had installed a snapshot, and before it had purged its log.
+        durable(log, move |log, done| log.truncate_after(state.purged, done)).await?;
+        durable(log, move |log, done| log.purge(flushed, done)).await?;
+    }
+    let vote = encode_vote(&RaftVote::new(term, replica.0));
+    durable(log, |log, done| log.save_vote(vote, done)).await?;
+    let members = BTreeMap::from([(replica.0, Member { node })]);
+    let membership = RaftMembership::new(vec![[replica.0].into()], members).map_err(io::Error::other)?;
+    let id = LogId { term, index: last.map_or(0, |last| last.index + 1) };
+    let entry = encode_entry(RaftEntry::new(to_raft_log_id(id), EntryPayload::Membership(membership)));
+    durable(log, |log, done| log.append_reserved(vec![entry], done)).await
+}
+
+async fn durable(log: &GroupLog, request: impl FnOnce(&GroupLog, Done) + Send + 'static) -> io::Result<()> {
+    let (done, outcome) = oneshot::channel();
+    let log = log.clone();
+    let submit = move || request(&log, Box::new(move |result| drop(done.send(result))));
+    anabranch_runtime::blocking(submit).await.map_err(io::Error::other)?;
+    outcome.await.map_err(io::Error::other)?.map_err(io::Error::other)
+}

@@ -1,0 +1,111 @@
+//! Finds the groups that cannot continue without some lost nodes, and their survivors.
+
+use anabranch_catalog::{
+    BeginRecovery, Group, NodeRole, NodeState, RecoveryError, Replica, ReplicaCondition, ShardMap,
+};
+use anabranch_cluster::{GroupReport, confirmed_leader};
+use anabranch_types::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Why no recovery can begin.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RecoveryRejected {
+    #[error("there never was a node {0}: see `anabranch node ls`")]
+    NoNode(NodeId),
+    #[error("node {0} responds, so it is not lost: see `anabranch health`")]
+    Responds(NodeId),
+    #[error("node {node} has a replica of group {group} and does not respond: start it, or add it to --lost-nodes")]
+    Silent { group: GroupId, node: NodeId },
+    #[error(
+        "the last replica of group {group}, on node {node}, is corrupt and cannot start. Save its records with \
+         `anabranch backup salvage`, and then pass --discard-corrupt to continue without them"
+    )]
+    Corrupt { group: GroupId, node: NodeId },
+    #[error("no node is free for an empty replica of group {0}: add a storage node")]
+    NoFreeNode(GroupId),
+    #[error(transparent)]
+    Catalog(#[from] RecoveryError),
+}
+
+/// An operator's request, with the state of the cluster.
+pub struct RecoveryPlanner<'a> {
+    pub map: &'a ShardMap,
+    /// The reports of the nodes that respond.
+    pub reports: &'a BTreeMap<NodeId, Vec<GroupReport>>,
+    /// Nodes that the catalog has as lost need not be named.
+    pub lost_nodes: &'a BTreeSet<NodeId>,
+    /// Whether a group whose survivors are all corrupt continues empty.
+    pub discards_corrupt: bool,
+}
+
+impl RecoveryPlanner<'_> {
+    /// The command has no groups if none needs it.
+    ///
+    /// # Errors
+    /// [`RecoveryRejected`] names the next step.
+    pub fn plan(&self) -> Result<BeginRecovery, RecoveryRejected> {
+        if let Some(node) = self.lost_nodes.iter().find(|node| **node >= self.map.next_node()) {
+            return Err(RecoveryRejected::NoNode(*node));
+        }
+        let lost_nodes: BTreeSet<NodeId> =
+            self.map.nodes().map(|node| node.id).filter(|id| self.is_lost(*id)).collect();
+        if let Some(node) = lost_nodes.iter().find(|node| self.reports.contains_key(node)) {
+            return Err(RecoveryRejected::Responds(*node));
+        }
+        let dead = self.map.groups().filter(|group| group.id != GroupId::METADATA && self.is_dead(group));
+        let groups = dead.map(|group| Ok((group.id, self.sources(group)?))).collect::<Result<_, RecoveryRejected>>()?;
+        let command = BeginRecovery { generation: self.map.generation() + 1, lost_nodes, groups };
+        if !command.groups.is_empty() {
+            command.check(self.map)?;
+        }
+        Ok(command)
+    }
+
+    fn is_lost(&self, node: NodeId) -> bool {
+        self.lost_nodes.contains(&node) || self.map.node(node).is_none_or(|node| node.state == NodeState::Lost)
+    }
+
+    fn condition(&self, replica: &Replica) -> ReplicaCondition {
+        let mut reports = self.reports.get(&replica.node).into_iter().flatten();
+        reports.find(|report| report.replica == replica.id).map(|report| report.condition).unwrap_or_default()
+    }
+
+    fn is_gone(&self, replica: &Replica) -> bool {
+        self.is_lost(replica.node) || self.condition(replica) == ReplicaCondition::Stopped
+    }
+
+    fn is_dead(&self, group: &Group) -> bool {
+        if self.map.is_halted(group.id) {
+            return group.members().any(|survivor| self.is_gone(survivor));
+        }
+        // A corrupt replica cannot be copied, so the group would never accept writes.
+        let is_stuck = self.map.is_recovering(group.id) && group.members().all(|own| self.condition(own).is_corrupt());
+        let lacks_majority =
+            |voters: Vec<&Replica>| voters.iter().filter(|voter| self.is_gone(voter)).count() * 2 >= voters.len();
+        // A replica that is joining or leaving may or may not have a vote.
+        let may_lack_majority = lacks_majority(group.members().collect()) || lacks_majority(group.voters().collect());
+        (is_stuck && self.discards_corrupt) || (may_lack_majority && confirmed_leader(self.reports, group).is_none())
+    }
+
+    /// The nodes of the group's survivors, or else a node for an empty replica.
+    fn sources(&self, group: &Group) -> Result<BTreeSet<NodeId>, RecoveryRejected> {
+        let left: Vec<&Replica> = group.voters().filter(|replica| !self.is_lost(replica.node)).collect();
+        if let Some(silent) = left.iter().find(|replica| !self.reports.contains_key(&replica.node)) {
+            return Err(RecoveryRejected::Silent { group: group.id, node: silent.node });
+        }
+        let is_discarded =
+            |own: &Replica| self.is_gone(own) || (self.discards_corrupt && self.condition(own).is_corrupt());
+        let (corrupt, survivors): (Vec<&Replica>, Vec<&Replica>) = left.into_iter().partition(|own| is_discarded(own));
+        let has_member = group.members().any(|member| survivors.contains(&member));
+        if let Some(last) = corrupt.first().filter(|_| !has_member && !self.discards_corrupt) {
+            return Err(RecoveryRejected::Corrupt { group: group.id, node: last.node });
+        }
+        if !survivors.is_empty() {
+            return Ok(survivors.iter().map(|survivor| survivor.node).collect());
+        }
+        let active = self.map.active_nodes(NodeRole::Storage).map(|node| node.id);
+        let free = active.filter(|node| group.replicas.iter().all(|replica| replica.node != *node));
+        let emptiest = free.filter_map(|node| Some((self.reports.get(&node)?.len(), node))).min();
+        emptiest.map(|(_, node)| [node].into()).ok_or(RecoveryRejected::NoFreeNode(group.id))
+    }
+}

@@ -1,0 +1,131 @@
+//! A survivor's steps in the recovery of its group (docs/internals/adr/0028-recovery.md). Each can be repeated.
+
+mod resend;
+
+use crate::error::{HostError, OpenError};
+use crate::hosted_group::HostParts;
+use crate::hosting::{Hosting, HostingError};
+use crate::stopped;
+use anabranch_catalog::{
+    Command, Group as GroupRow, GroupRecovery, LogEnd, RecoveryError, Replica, ResumeGroup, ShardMap, SurvivorStopped,
+};
+use anabranch_cluster::propose;
+use anabranch_consensus::{AppliedState, force_membership};
+use anabranch_store::Family;
+use anabranch_types::{GroupId, Timestamp};
+use anabranch_walog::LogId;
+use std::sync::Arc;
+
+/// Each generation starts at a multiple of this term. The lost replicas' terms are unknown, but two elections a second
+/// would take 15 years to reach it.
+const TERMS_PER_GENERATION: u64 = 1_000_000_000;
+
+impl Hosting {
+    /// Takes this node's next step for each group that is being recovered.
+    pub(crate) async fn recover(&self, map: &ShardMap) {
+        for row in map.groups() {
+            let Some(recovery) = map.recovery(row.id) else { continue };
+            if let Some(running) = self.storage.hosted(row.id).map(|host| host.group.replica_id())
+                && running < recovery.replica
+            {
+                self.replicas.remove(row.id, running);
+                self.storage.halt(row.id).await;
+            }
+            let Some(&own) = row.replica_on(self.node).filter(|_| map.is_halted(row.id)) else { continue };
+            if !self.storage.stopped.contains(own.id)
+                && let Err(error) = self.take_step(row, own, recovery, map).await
+            {
+                match error.corruption() {
+                    Some(reason) => self.storage.stopped.insert(row.id, own.id, &reason),
+                    None => tracing::warn!(group = %row.id, %error, "a step of the recovery failed; will retry"),
+                }
+            }
+        }
+    }
+
+    async fn take_step(
+        &self,
+        row: &GroupRow,
+        own: Replica,
+        recovery: &GroupRecovery,
+        map: &ShardMap,
+    ) -> Result<(), HostingError> {
+        let group = row.id;
+        let generation = recovery.generation;
+        let is_best = recovery.best_survivor() == Some(own.id);
+        if !is_best && recovery.survivors.get(&own.id) != Some(&None) {
+            return Ok(());
+        }
+        let parts = self.files.open(row, own, map).await.map_err(HostingError::Files)?;
+        let log = parts.log.clone();
+        let store = Arc::clone(&parts.store);
+        let step = async {
+            let flushed = check(&parts).await?;
+            if is_best {
+                let newest_arrival = self.continue_alone(parts, flushed, recovery, map).await?;
+                return Ok(Report::Resume(ResumeGroup { group, generation, newest_arrival }));
+            }
+            let last = log.state().last.or(log.state().purged).max(flushed);
+            let end = last.map(|LogId { term, index }| LogEnd { term, index }).unwrap_or_default();
+            Ok(Report::Stopped(SurvivorStopped { group, generation, replica: own.id, end }))
+        };
+        match step.await {
+            Ok(Report::Resume(command)) => self.report(group, &command).await,
+            Ok(Report::Stopped(command)) => self.report(group, &command).await,
+            Err(error) if stopped::is_corrupt(&log, &*store) => Err(HostError::Corrupt(Box::new(error)).into()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Runs the replica under its new id until it matches the catalog. Returns the arrival of its newest record.
+    async fn continue_alone(
+        &self,
+        parts: HostParts,
+        flushed: Option<LogId>,
+        recovery: &GroupRecovery,
+        map: &ShardMap,
+    ) -> Result<Option<Timestamp>, HostError> {
+        let group = parts.group;
+        let GroupRecovery { generation, replica, .. } = *recovery;
+        let term = u64::from(generation) * TERMS_PER_GENERATION;
+        force_membership(&parts.log, flushed, term, (replica, self.node))
+            .await
+            .map_err(|error| failed(group, error))?;
+        let host = self.storage.start_unserved(HostParts { replica, ..parts }).await?;
+        let resent = resend::resend(&host, map, generation).await;
+        host.stop_and_flush().await;
+        resent.map_err(|error| failed(group, error))?;
+        let newest = host.current.load().state.read().shards().filter_map(|shard| Some(shard.newest?.arrival)).max();
+        let newest_arrival = newest.map(|time| time.to_rfc3339());
+        tracing::warn!(%group, generation, newest_arrival, "the group continues from this replica; later records are lost");
+        Ok(newest)
+    }
+
+    async fn report(&self, group: GroupId, command: &impl Command<Error = RecoveryError>) -> Result<(), HostingError> {
+        let outcome = propose(&*self.metadata, command).await.map_err(|error| failed(group, error))?;
+        Ok(outcome.map(drop).map_err(|rejection| failed(group, rejection))?)
+    }
+}
+
+enum Report {
+    Stopped(SurvivorStopped),
+    Resume(ResumeGroup),
+}
+
+/// Checks that the replica's log is usable, and returns the last entry in its store.
+async fn check(parts: &HostParts) -> Result<Option<LogId>, HostError> {
+    let group = parts.group;
+    let store = Arc::clone(&parts.store);
+    let read = anabranch_runtime::blocking(move || -> Result<_, OpenError> {
+        let row = store.get(Family::Meta, AppliedState::ROW_KEY)?;
+        Ok(row.map(AppliedState::from_row).transpose()?.and_then(|applied| applied.last))
+    });
+    let flushed =
+        read.await.map_err(|error| failed(group, error))?.map_err(|source| HostError::Open { group, source })?;
+    anabranch_consensus::check_log(&parts.log, flushed).await.map_err(|reason| failed(group, reason))?;
+    Ok(flushed)
+}
+
+fn failed(group: GroupId, reason: impl ToString) -> HostError {
+    HostError::Init { group, reason: reason.to_string() }
+}
