@@ -115,14 +115,24 @@ fn one_flipped_bit_in_a_header_is_corrected_and_reported() {
 }
 
 #[test]
+fn a_loop_of_failed_starts_adds_only_one_segment() {
+    let dir = log_of_six(|_| {});
+    flip(dir.path(), &entry(2).body, 1, 0xff);
+    for _ in 0..4 {
+        let walog = open(dir.path());
+        assert!(walog.group(GROUP).quarantine().is_some());
+        assert_eq!(walog.stats().segments, 2);
+        walog.close();
+    }
+}
+
+#[test]
 fn a_salvage_reads_past_a_lost_frame_even_after_a_start_has_renamed_its_segment() {
     let dir = log_of_six(|_| {});
     flip(dir.path(), &entry(2).body, 1, 0xff);
     flip(dir.path(), &entry(3).body, 0, 0xff);
     flip(dir.path(), &entry(4).body, 0, 1);
-    (0..3).for_each(|_| open(dir.path()).close());
     let walog = open(dir.path());
-    assert_eq!(walog.stats().segments, 2, "only the first open adds a segment");
     // Later batches confirm the quarantine, after which the log renames the segment.
     walog.group(GroupId(2)).remove(Box::new(drop));
     walog.close();

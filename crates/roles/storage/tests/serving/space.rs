@@ -4,7 +4,7 @@ use crate::doubles::TestStore;
 use crate::world::{FIRST, GROUP, RETENTION, START, STREAM, World, log_options, new_shards};
 use anabranch_catalog::{Catalog, EXTENTS_LEVEL, FUTURE_RECORDS_LEVEL};
 use anabranch_cluster::{ClusterView, NewShards, ShardKey, StorageNode, ViewWatch};
-use anabranch_runtime::Env;
+use anabranch_runtime::{Env, SimulatedClock};
 use anabranch_store::{MemoryStore, RocksStore, SharedOptions, SharedResources, Store, StoreOptions};
 use anabranch_types::{Counter, ShardId, StreamUid};
 use std::path::Path;
@@ -20,8 +20,10 @@ fn view_at(feature_level: u16) -> ClusterView {
 
 /// Starts a group with [`FIRST`], and with [`OTHER`] in a stream of the given retention.
 async fn start(dir: &Path, store: Arc<dyn Store>, view: &ViewWatch, retention: Duration) -> World {
-    let env = Env::simulated(START, 1);
-    let world = World::start_with_view(Some(view.clone()), &[], env, dir, store, None, log_options()).await;
+    let clock = Arc::new(SimulatedClock::starting_at(START));
+    let env = Env { clock: Arc::clone(&clock) as _, ..Env::simulated(START, 1) };
+    let mut world = World::start_with_view(Some(view.clone()), &[], env, dir, store, None, log_options()).await;
+    world.clock = clock;
     let other = NewShards { stream: OTHER.stream, retention, ..new_shards() };
     world.storage.create_shards(GROUP, Arc::new(other)).await.unwrap();
     world.settle().await;
