@@ -339,6 +339,70 @@ tests:
               summary: The queues of replication group 1 have no memory for more unacknowledged records.
               runbook: docs/operations/runbook.md#anabranchqueuememoryfull
 
+  - name: the records of a queue are unreadable, grow old and expire
+    interval: 1m
+    input_series:
+      - series: anabranch_queue_metric_max{job="anabranch", instance="a", queue="jobs", metric="QueueRetentionUsedPercent"}
+        values: 50x9 51x19 0x70
+      - series: anabranch_queue_metric_max{job="anabranch", instance="a", queue="jobs", metric="ExpiredDeadLetterQueueRecords"}
+        values: _x30 3 3 stale
+      - series: anabranch_queue_metric_max{job="anabranch", instance="a", queue="jobs", metric="UnreadableQueueRecords"}
+        values: _x10 1x9 stale
+    alert_rule_test:
+      - {alertname: AnabranchQueueRecordsExpiring, eval_time: 14m}
+      - alertname: AnabranchQueueRecordsExpiring
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: anabranch, queue: jobs, severity: warning}
+            exp_annotations:
+              summary: Queue jobs has a record or dead letter that is past half of its retention period.
+              runbook: docs/operations/runbook.md#anabranchqueuerecordsexpiring
+      - {alertname: AnabranchQueueRecordsExpiring, eval_time: 31m}
+      - {alertname: AnabranchQueueRecordsExpired, eval_time: 29m}
+      - alertname: AnabranchQueueRecordsExpired
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {job: anabranch, queue: jobs, severity: critical}
+            exp_annotations:
+              summary: Unacknowledged records or dead letters of queue jobs have expired.
+              runbook: docs/operations/runbook.md#anabranchqueuerecordsexpired
+      - {alertname: AnabranchQueueRecordsExpired, eval_time: 95m}
+      - {alertname: AnabranchQueueRecordsUnreadable, eval_time: 14m}
+      - alertname: AnabranchQueueRecordsUnreadable
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: anabranch, queue: jobs, severity: warning}
+            exp_annotations:
+              summary: Queue jobs has records that cannot be decrypted.
+              runbook: docs/operations/runbook.md#anabranchqueuerecordsunreadable
+      - {alertname: AnabranchQueueRecordsUnreadable, eval_time: 21m}
+
+  - name: a channel fails, and then writes dead letters once
+    interval: 1m
+    input_series:
+      - series: anabranch_channel_failing{job="anabranch", stream="orders", channel="archive"}
+        values: 1x9 0x50
+      - series: anabranch_channel_dead_letters_total{job="anabranch", stream="orders", channel="archive"}
+        values: 3x9 7x50
+    alert_rule_test:
+      - {alertname: AnabranchChannelFailing, eval_time: 4m}
+      - alertname: AnabranchChannelFailing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: anabranch, stream: orders, channel: archive, severity: warning}
+            exp_annotations:
+              summary: Channel archive of stream orders cannot read or store records.
+              runbook: docs/operations/runbook.md#anabranchchannelfailing
+      - {alertname: AnabranchChannelDeadLetters, eval_time: 9m}
+      - alertname: AnabranchChannelDeadLetters
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: anabranch, stream: orders, channel: archive, severity: warning}
+            exp_annotations:
+              summary: Channel archive of stream orders writes dead letters.
+              runbook: docs/operations/runbook.md#anabranchchanneldeadletters
+      - {alertname: AnabranchChannelDeadLetters, eval_time: 45m}
+
   - name: a channel lags, and then loses records while another node reports it
     interval: 1m
     input_series:

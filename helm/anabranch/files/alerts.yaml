@@ -162,6 +162,29 @@ groups:
           summary: Group {{ $labels.group }} of stream {{ $labels.stream }} is {{ $value | humanizeDuration }} behind.
           runbook: docs/operations/runbook.md#anabranchconsumergrouplagging
 
+      - alert: AnabranchQueueRecordsExpiring
+        expr: max by (job, namespace, queue) (anabranch_queue_metric_max{job="anabranch", metric="QueueRetentionUsedPercent"}) > 50
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Queue {{ $labels.queue }} has a record or dead letter that is past half of its retention period.
+          runbook: docs/operations/runbook.md#anabranchqueuerecordsexpiring
+
+      - alert: AnabranchQueueRecordsExpired
+        expr: max by (job, namespace, queue) (max_over_time(anabranch_queue_metric_max{job="anabranch", metric=~"Expired.*"}[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Unacknowledged records or dead letters of queue {{ $labels.queue }} have expired.
+          runbook: docs/operations/runbook.md#anabranchqueuerecordsexpired
+
+      - alert: AnabranchQueueRecordsUnreadable
+        expr: max by (job, namespace, queue) (anabranch_queue_metric_max{job="anabranch", metric="UnreadableQueueRecords"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Queue {{ $labels.queue }} has records that cannot be decrypted.
+          runbook: docs/operations/runbook.md#anabranchqueuerecordsunreadable
+
       - alert: AnabranchQueueMemoryFull
         expr: >-
           max by (job, namespace, group) (
@@ -172,6 +195,21 @@ groups:
         annotations:
           summary: The queues of replication group {{ $labels.group }} have no memory for more unacknowledged records.
           runbook: docs/operations/runbook.md#anabranchqueuememoryfull
+
+      - alert: AnabranchChannelFailing
+        expr: max by (job, namespace, stream, channel) (anabranch_channel_failing{job="anabranch"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Channel {{ $labels.channel }} of stream {{ $labels.stream }} cannot read or store records.
+          runbook: docs/operations/runbook.md#anabranchchannelfailing
+
+      - alert: AnabranchChannelDeadLetters
+        expr: max by (job, namespace, stream, channel) (increase(anabranch_channel_dead_letters_total{job="anabranch"}[30m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Channel {{ $labels.channel }} of stream {{ $labels.stream }} writes dead letters.
+          runbook: docs/operations/runbook.md#anabranchchanneldeadletters
 
       # Twice the highest freshness. Records are kept for at least 24 hours.
       - alert: AnabranchChannelLagging

@@ -1,5 +1,6 @@
 """A queue through kills, restores, wrong clocks, lost keys and corruption."""
 
+import copy
 import itertools
 import subprocess
 import tarfile
@@ -54,7 +55,7 @@ def a_restart_with_a_later_clock_keeps_handles_and_deadlines(start_node, own_nod
     assert queue.hide(held, 200) == queue.acknowledge(held) == []
 
 
-def records_leave_a_queue_when_they_expire(start_node, own_node, clock_ahead):
+def records_leave_a_queue_when_they_expire(start_node, own_node, clock_ahead, capfd):
     queue, _ = _in_use(own_node.api)
     own_node.stop()
     node = start_node(data_dir=own_node.data_dir, environment=clock_ahead(25 * 3_600))
@@ -62,6 +63,47 @@ def records_leave_a_queue_when_they_expire(start_node, own_node, clock_ahead):
     assert sum(queue.counts()) == 20
     confirm_clock(node.api, node.environment)
     wait_until(lambda: queue.counts() == (0, 0, 0), queue.counts)
+    wait_until(lambda: [queue.metric(f"Expired{kind}QueueRecords") for kind in ("", "DeadLetter")] == [15, 5], "counts")
+    log = capfd.readouterr().err
+    assert "undelivered=10" in log and "unacknowledged=5 dead_letters=5" in log
+
+
+def expiry_counts_each_queue_from_its_own_position_also_in_closed_shards(start_node, clock_ahead):
+    node = start_node("--no-limits")
+    source = Queue(node.api)
+    queues = []
+    for puts in (9, 1, 0):
+        queues.append(copy.copy(source.create(name=f"before-{puts}")))
+        for _ in range(puts):
+            source.put(range(500), ExplicitHashKey="0")
+    source.reshard(8)
+    node.stop()
+    node = start_node(data_dir=node.data_dir, environment=clock_ahead(25 * 3_600))
+    confirm_clock(node.api, node.environment)
+    for queue in queues:
+        queue.connect(node.api)
+    wait_until(lambda: [queue.metric("ExpiredQueueRecords") for queue in queues] == [5_000, 500, 0], "the counts")
+
+
+def a_dead_letter_is_reported_long_before_it_expires(start_node, own_node, clock_ahead):
+    queue = Queue(own_node.api).create(receives=1)
+    queue.put([1])
+    assert queue.hide(queue.take(1), 0) == []
+    own_node.stop()
+    queue.connect(start_node(data_dir=own_node.data_dir, environment=clock_ahead(18 * 3_600)).api)
+    assert round(wait_until(lambda: queue.metric("QueueRetentionUsedPercent", "max"), "the metric")) == 75
+
+
+def a_queue_that_starts_in_the_future_has_no_earlier_record(start_node, own_node, clock_ahead):
+    queue = Queue(own_node.api).create("AT_TIMESTAMP", Timestamp=datetime.now(UTC) + timedelta(seconds=200))
+    queue.put(range(100))
+    queue.reshard(8)
+    queue.put(range(100, 200))
+    assert queue.receive(WaitTimeSeconds=1) == [] and queue.counts() == (0, 0, 0)
+    own_node.stop()
+    queue.connect(start_node(data_dir=own_node.data_dir, environment=clock_ahead(250)).api)
+    queue.put(range(200, 230))
+    assert queue.counts() == (30, 0, 0) and numbers(queue.take(30)) == list(range(200, 230))
 
 
 @pytest.mark.parametrize("way", ["cluster", "stream", "salvage"])
@@ -111,7 +153,7 @@ def a_missing_master_key_creates_no_dead_letters(own_node, tmp_path):
     move_keys(own_node.data_dir, tmp_path)
     for _ in range(3):
         with pytest.raises(ClientError, match="KMSAccessDeniedException"):
-            queue.receive()
+            queue.receive(WaitTimeSeconds=3)
     move_keys(tmp_path, own_node.data_dir)
     assert [(record["Data"], record["ReceiveCount"]) for record in queue.take(1)] == [(b"1", 1)]
 

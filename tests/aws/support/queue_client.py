@@ -1,12 +1,13 @@
 """One queue and its stream, through boto3. The counts come from gRPC, because AWS has no operation for them."""
 
 import importlib
+import re
 from collections.abc import Iterable
 from typing import Any
 
 import clients
 import grpc
-from cluster import wait_until
+from cluster import page, wait_until
 
 # It generates the other two.
 importlib.import_module("grpc_stubs")
@@ -30,18 +31,19 @@ class Queue:
         self.stream_arn = self.summary()["StreamARN"]
 
     def connect(self, api: str) -> None:
+        self.api = api
         self.kinesis = clients.kinesis(api, attempts=5)
         self.grpc = rpc.QueueRecordsStub(grpc.insecure_channel(api.removeprefix("http://")))
 
     def summary(self) -> Any:
         return self.kinesis.describe_stream_summary(StreamName=self.stream)["StreamDescriptionSummary"]
 
-    def create(self, position: str = "LATEST", receives: int = 6) -> "Queue":
+    def create(self, position: str = "LATEST", receives: int = 6, name: str = "", **start: Any) -> "Queue":
         dead_letters = {"TargetType": "BUILT_IN", "MaxReceiveCount": receives} if receives else {"TargetType": "NONE"}
-        self.name = f"{self.stream}-{position}"
+        self.name = name or f"{self.stream}-{position}"
         self.arn = self.kinesis.create_queue(
             QueueName=self.name,
-            StreamConfigurationList=[{"StreamARN": self.stream_arn, "StartingPosition": {"Type": position}}],
+            StreamConfigurationList=[{"StreamARN": self.stream_arn, "StartingPosition": {"Type": position, **start}}],
             QueueAttributes={"VisibilityTimeoutSeconds": VISIBILITY_SECONDS, "DeadLetterConfiguration": dead_letters},
         )["QueueDescription"]["QueueARN"]
         return self
@@ -88,6 +90,10 @@ class Queue:
 
     def hide(self, records: Records, seconds: int) -> list[str]:
         return self.settle(self.kinesis.update_queue_records_visibility, records, VisibilityTimeoutSeconds=seconds)
+
+    def metric(self, name: str, statistic: str = "sum") -> float:
+        pattern = f'anabranch_queue_metric_{statistic}{{queue="{self.name}",.*,metric="{name}"}} (.*)'
+        return sum(map(float, re.findall(pattern, page(self.api, "/metrics") or "")))
 
     def counts(self) -> tuple[int, int, int]:
         """The records that are visible, in flight and dead."""

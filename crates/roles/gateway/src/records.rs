@@ -12,6 +12,7 @@ pub(crate) mod parking;
 mod plaintext;
 mod put_record;
 pub(crate) mod put_records;
+pub(crate) mod read_ahead;
 pub(crate) mod route;
 pub(crate) mod routes;
 

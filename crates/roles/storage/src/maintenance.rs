@@ -10,6 +10,7 @@ pub(crate) mod trimming;
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
+use crate::queues::expiry::Undelivered;
 use anabranch_catalog::FUTURE_RECORDS_LEVEL;
 use anabranch_cluster::{NodeError, Router};
 use anabranch_runtime::{GAP_TOLERATED, JUMP_TOLERATED};
@@ -21,6 +22,8 @@ use std::time::Duration;
 
 /// The agreed time is refreshed at this age even if nothing is due, because many clocks may be wrong at boot.
 const AGREED_TIME_AGE_MAX: Duration = Duration::from_secs(3600);
+/// How long a tick waits for the count of the records that queues lose by it.
+const COUNT_TIME: Duration = Duration::from_secs(10);
 /// How often [`wait_flushed`] checks, and requests a flush again.
 const FLUSH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const FLUSH_CHECKS_MAX: u32 = 30;
@@ -133,10 +136,11 @@ async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timest
     if !is_due(now) {
         return;
     }
+    let undelivered = Undelivered::count(host, |stream| stream.visible_from(now), COUNT_TIME).await;
     let newest = host.current.load().state.read().buckets().map(|bucket| bucket.last_arrival).max().unwrap_or_default();
     let tick = Tick { now };
     let command = if is_misdated(host, newest, own) { tick.encode_despite_future() } else { tick.encode() };
-    match host.propose(command).await {
+    match host.propose(command).await.inspect(|_| undelivered.report(host)) {
         Ok(Outcome::Ticked { dropped_buckets, .. }) if dropped_buckets > 0 => {
             tracing::info!(group = %host.id(), dropped_buckets, "expired buckets dropped");
         }

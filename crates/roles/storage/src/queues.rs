@@ -4,19 +4,23 @@
 
 mod backlog;
 mod dispatcher;
+pub(crate) mod expiry;
 pub(crate) mod memory;
+mod read_ahead;
 mod reader;
 mod round;
 mod state;
+mod unreadable;
 
 pub(crate) use state::{apply, load};
 
 use crate::hosted_group::HostedGroup;
 use anabranch_catalog::{Attachment, ShardMap, StreamMap};
 use anabranch_cluster::NodeError;
+use anabranch_metric_store::{KinesisMetric, Minute};
 use anabranch_queue::{Call, Entry, Malformed, Queue, QueueKey, decode, encode};
 use anabranch_runtime::OnFailure;
-use anabranch_types::{AttachmentId, Counter, MapVersion, ShardId};
+use anabranch_types::{AttachmentId, Counter, MapVersion, QueuePosition, ShardId, Timestamp};
 use backlog::Backlog;
 use bytes::Bytes;
 use dispatcher::Dispatcher;
@@ -35,6 +39,8 @@ type Reply = oneshot::Sender<Result<Bytes, NodeError>>;
 pub(crate) struct LedQueues {
     dispatchers: Mutex<BTreeMap<QueueKey, mpsc::Sender<(Call, Reply)>>>,
     backlogs: Mutex<BTreeMap<QueueKey, Arc<tokio::sync::Mutex<Backlog>>>>,
+    /// The shard that had the last turn. It outlives the dispatcher, which ends between the calls of a periodic worker.
+    turns: Mutex<BTreeMap<QueueKey, ShardId>>,
 }
 
 /// A queue in this node's view of the catalog.
@@ -135,6 +141,7 @@ pub(crate) fn maintain(host: &Arc<HostedGroup>) {
     host.options.queues.report(host.id(), host.current.load().queues.read().pending_count());
     host.queues.dispatchers.lock().retain(|_, sender| !sender.is_closed());
     host.queues.backlogs.lock().retain(|key, _| is_leader && Definition::find(host, *key).is_ok());
+    host.queues.turns.lock().retain(|key, _| Definition::find(host, *key).is_ok());
     let Some(view) = host.options.view.as_ref().filter(|_| is_leader) else { return };
     let (view, shared) = (view.load(), host.current.load());
     for (key, queue) in shared.queues.read().iter() {
@@ -148,6 +155,16 @@ fn is_deleted(map: &ShardMap, key: QueueKey, queue: &Queue) -> bool {
     let stream = map.stream(key.stream).or_else(|| map.hidden_stream(key.stream));
     let is_absent = stream.is_none_or(|stream| stream.attachment(AttachmentId(key.id)).is_none());
     is_absent && queue.applied() > 0 && map.version() >= queue.map_version()
+}
+
+/// The earliest arrival of a record of `queue`. A start in the future had no counter when the queue was created.
+fn not_before(queue: &Attachment) -> Timestamp {
+    let settings = queue.queue().filter(|settings| settings.position == QueuePosition::AtTimestamp);
+    settings.map(|settings| settings.start).filter(|start| *start > queue.created).unwrap_or(Timestamp::EPOCH)
+}
+
+fn record_metric(host: &HostedGroup, queue: &Attachment, metric: KinesisMetric, value: f64) {
+    host.options.metrics.record_queue(queue.id, &queue.name, [(metric, value)], Minute::of(host.env.now()));
 }
 
 fn with_queue<T>(host: &HostedGroup, key: QueueKey, read: impl FnOnce(&Queue) -> T) -> T {

@@ -72,6 +72,10 @@ kinesis_metrics! {
     DeadLettersAcknowledged = ("AcknowledgedDeadLetterQueueRecords", COUNT);
     DeadLettersRestored = ("RestoredDeadLetterQueueRecords", COUNT);
     QueueOldestAge = ("OldestQueueRecordAgeMilliseconds", MILLISECONDS);
+    QueueRetentionUsed = ("QueueRetentionUsedPercent", PERCENT);
+    QueueExpired = ("ExpiredQueueRecords", COUNT);
+    DeadLettersExpired = ("ExpiredDeadLetterQueueRecords", COUNT);
+    QueueUnreadable = ("UnreadableQueueRecords", COUNT);
 }
 
 impl From<ShardMetric> for KinesisMetric {

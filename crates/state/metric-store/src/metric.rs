@@ -92,6 +92,7 @@ impl Unit {
     pub(crate) const BYTES: Unit = Unit(2);
     pub(crate) const MILLISECONDS: Unit = Unit(3);
     pub(crate) const SECONDS: Unit = Unit(4);
+    pub(crate) const PERCENT: Unit = Unit(6);
 
     /// The unit with this CloudWatch name.
     pub fn parse(name: &str) -> Option<Self> {

@@ -53,9 +53,19 @@ impl Queue {
         !self.pending.records().is_empty()
     }
 
-    /// The records that can be delivered again, in the order in which they became visible.
-    pub fn visible(&self, kind: Kind) -> impl Iterator<Item = RecordKey> {
-        self.pending.visible(kind).iter().map(|(_, key)| *key)
+    /// The records that can be delivered again, by the time on the queue's clock at which they became visible.
+    pub fn visible_since(&self, kind: Kind, from_ms: u64) -> impl Iterator<Item = (u64, RecordKey)> {
+        self.pending.visible(kind).range((from_ms, (ShardId(0), Counter::ZERO))..).copied()
+    }
+
+    /// `None` unless the record is pending.
+    pub fn kind_of(&self, record: RecordKey) -> Option<Kind> {
+        self.pending.records().get(&record).map(|record| record.kind)
+    }
+
+    /// Of all pending records, including dead letters.
+    pub fn oldest_arrival(&self) -> Option<Timestamp> {
+        self.cursors.keys().filter_map(|shard| Some(self.pending.of_shard(*shard).next()?.1.arrival)).min()
     }
 
     /// A batch with a later clock releases a record.

@@ -8,6 +8,7 @@ use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_event;
 use crate::records::get_records::children;
+use crate::records::read_ahead::batch_bytes;
 use crate::resolve::shard_read_failed;
 use anabranch_api::{
     ApiError, Call, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, Subscription, messages,
@@ -183,7 +184,7 @@ impl ShardSubscription {
             shard: ShardKey { stream: *stream, shard: shard.id },
             from: self.next,
             records_max: limits::GET_RECORDS_COUNT_MAX,
-            bytes_max: gateway.options.event_bytes_max,
+            bytes_max: batch_bytes(&gateway.options.memory, gateway.options.event_bytes_max),
             wait_max: wait,
             subscription: Some(subscription),
             attempt: Attempt::First,

@@ -5,6 +5,7 @@ use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_read;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
+use crate::records::read_ahead::{batch_bytes, is_short};
 use crate::resolve::shard_read_failed;
 use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext};
 use anabranch_catalog::{Shard, StreamMap};
@@ -13,12 +14,28 @@ use anabranch_lease::Position;
 use anabranch_types::{Counter, MapVersion, RequestId, Timestamp, limits};
 use futures::SinkExt;
 use futures::channel::mpsc;
+use futures::future::{Either, select};
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::sync::SemaphorePermit;
 
 /// How long a read waits at the tip.
 const READ_WAIT: Duration = Duration::from_secs(5);
+/// How often a batch that waits for its turn checks for a shortage of memory.
+const MEMORY_CHECK: Duration = Duration::from_millis(250);
+/// A slower read gives up its turn, so that an unavailable shard does not stop the others.
+const TURN_MAX: Duration = Duration::from_secs(1);
+/// The errors that stop only the shard that has them.
+const UNREADABLE: [ErrorCode; 6] = [
+    ErrorCode::CorruptRecords,
+    ErrorCode::InternalFailure,
+    ErrorCode::KmsAccessDenied,
+    ErrorCode::KmsDisabled,
+    ErrorCode::KmsInvalidState,
+    ErrorCode::KmsNotFound,
+];
 
 pub(super) struct Reader {
     pub shared: Arc<Shared>,
@@ -63,10 +80,13 @@ impl Reader {
         // A start time can be slightly in the future, and then resolves to the tip.
         let not_before = if let Position::Timestamp(time) = self.position { time } else { Timestamp::EPOCH };
         let mut reported = None;
+        let shared = Arc::clone(&self.shared);
         while self.is_wanted.strong_count() > 0 {
-            let message = match self.read(not_before).await {
+            let _turn;
+            let message = match self.read_in_turn(&shared, not_before).await {
                 Ok(None) => continue,
-                Ok(Some(event)) => {
+                Ok(Some((event, turn))) => {
+                    _turn = turn;
                     reported = None;
                     Message::Read(self.lease, event)
                 }
@@ -75,8 +95,8 @@ impl Reader {
                     self.shared.gateway.env.sleep(RETRY_PAUSE).await;
                     continue;
                 }
-                // The worker's other shards continue here too. A replica may return, or the records may expire.
-                Err(error) if matches!(error.code, ErrorCode::CorruptRecords | ErrorCode::InternalFailure) => {
+                // The worker's other shards continue here too. A replica or a key may return, or the records may expire.
+                Err(error) if UNREADABLE.contains(&error.code) => {
                     if reported.replace(error.clone()).as_ref() == Some(&error) {
                         self.shared.gateway.env.sleep(READ_WAIT).await;
                         continue;
@@ -92,9 +112,43 @@ impl Reader {
         }
     }
 
+    /// Reads ahead, and waits for a turn. If memory gets short meanwhile, it frees the batch and reads it again then.
+    async fn read_in_turn<'s>(
+        &mut self,
+        shared: &'s Shared,
+        not_before: Timestamp,
+    ) -> Result<Option<(GroupEvent, Option<SemaphorePermit<'s>>)>, ApiError> {
+        let env = &shared.gateway.env;
+        let start = self.position;
+        let Some(event) = self.read(not_before).await? else { return Ok(None) };
+        let mut waiting = pin!(shared.turns.acquire());
+        loop {
+            if let Either::Left((turn, _)) = select(&mut waiting, pin!(env.sleep(MEMORY_CHECK))).await {
+                return Ok(Some((event, turn.ok())));
+            }
+            if is_short(&shared.gateway.options.memory) {
+                break;
+            }
+        }
+        drop(event);
+        self.position = start;
+        let mut turn = waiting.await.ok();
+        if self.is_wanted.strong_count() == 0 {
+            return Ok(None);
+        }
+        let event = match select(pin!(self.read(not_before)), pin!(env.sleep(TURN_MAX))).await {
+            Either::Left((event, _)) => event,
+            Either::Right(((), reading)) => {
+                drop(turn.take());
+                reading.await
+            }
+        };
+        Ok(event?.map(|event| (event, turn)))
+    }
+
     /// One read. The position moves only once its records can be delivered.
     async fn read(&mut self, not_before: Timestamp) -> Result<Option<GroupEvent>, ApiError> {
-        let Shared { gateway, context, group, batch_bytes_max } = &*self.shared;
+        let Shared { gateway, context, group, batch_bytes_max, .. } = &*self.shared;
         let stream = group.key.stream;
         let map = gateway.view.load().map.stream(stream).map_or_else(|| Arc::clone(&group.map), Arc::clone);
         let (map, shard) = known_shard(gateway, context, map, self.lease.shard).await?;
@@ -104,7 +158,7 @@ impl Reader {
             shard: ShardKey { stream, shard: shard.id },
             from,
             records_max: limits::GET_RECORDS_COUNT_MAX,
-            bytes_max: batch_bytes_max.load(Ordering::Relaxed),
+            bytes_max: batch_bytes(&gateway.options.memory, batch_bytes_max.load(Ordering::Relaxed)),
             wait_max: READ_WAIT,
             subscription: Some(read_budget(self.group_id, self.lease.epoch.0)),
             attempt: Attempt::First,

@@ -2,12 +2,13 @@
 //!
 //! A task watches the worker's assignment, and one task per lease reads its shard. Tasks keep a stalled client from
 //! suspending a read that holds a shared resource. Each task waits until its last message is taken, so a stalled client
-//! holds one batch per lease.
+//! holds at most one batch per lease.
 
 use super::Resolved;
 use super::reader::Reader;
 use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
+use crate::records::read_ahead::BATCH_BYTES_MIN;
 use anabranch_api::{ApiError, ErrorCode, GroupEvent, GroupEvents, GroupStart, LeaseId, RequestContext, WorkerId};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::limits::LEASE_TIME_DEFAULT;
@@ -22,6 +23,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 
 /// How long the leader holds a watch. It bounds how long a deposed leader can delay a new assignment.
 const WATCH_WAIT: Duration = Duration::from_secs(2);
@@ -29,7 +31,8 @@ const WATCH_WAIT: Duration = Duration::from_secs(2);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The bytes that all batches of one worker may hold together, unless that leaves a batch less than the minimum.
 const BATCHES_BYTES_MAX: u64 = 8 << 20;
-const BATCH_BYTES_MIN: u64 = 16 << 10;
+/// The batches of one worker that stay in memory during a shortage.
+const TURNS: usize = 2;
 
 /// What the tasks of a session share.
 pub(super) struct Shared {
@@ -37,6 +40,8 @@ pub(super) struct Shared {
     pub context: RequestContext,
     pub group: Resolved,
     pub batch_bytes_max: AtomicU64,
+    /// A reader needs one to pass a batch to the session.
+    pub turns: Semaphore,
 }
 
 /// From a task to the session.
@@ -62,7 +67,13 @@ struct Session {
 
 pub(super) fn start(gateway: &Gateway, context: &RequestContext, group: Resolved, worker: WorkerId) -> GroupEvents {
     let context = RequestContext { deadline: Duration::MAX, ..context.clone() };
-    let shared = Arc::new(Shared { gateway: gateway.clone(), context, group, batch_bytes_max: AtomicU64::new(0) });
+    let shared = Arc::new(Shared {
+        gateway: gateway.clone(),
+        context,
+        group,
+        batch_bytes_max: AtomicU64::new(0),
+        turns: Semaphore::new(TURNS),
+    });
     let (sender, receiver) = mpsc::channel(0);
     spawn(gateway, watch(Arc::clone(&shared), worker, sender.clone()));
     let (leases, pending) = Default::default();

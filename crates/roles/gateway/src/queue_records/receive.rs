@@ -24,6 +24,8 @@ const RESPONSE_BYTES_LEAST: usize = 64 << 10;
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
 /// A wait ends so long before the request's deadline, because records claimed later would reach no worker.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(100);
+/// How long decryption continues after its first failure. Each further one may wait for another node.
+const DECRYPT_TIME: Duration = Duration::from_secs(1);
 
 type Received = Result<Vec<QueueRecord>, ApiError>;
 
@@ -47,13 +49,16 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
     let (clock, records_max) = (&gateway.env.clock, request.limit.unwrap_or(LIMIT_DEFAULT));
     let until = clock.monotonic() + request.wait.unwrap_or(WAIT_DEFAULT);
     let until = until.min(context.deadline.saturating_sub(DEADLINE_MARGIN));
+    // Reported only if the wait ends without a readable record.
+    let mut unreadable = None;
     loop {
         let queue = Queue::find(gateway, context, &request.queue).await?;
         let (key, left) = (queue.key(), until.saturating_sub(clock.monotonic()));
         let watch = Watch::of(gateway, key, kind);
         if left.is_zero() {
             queue.record(gateway, &[(Metric::EmptyReceives, u64::from(kind == Kind::Ordinary))]);
-            return watch.failure().map_or(Ok(Vec::new()), |error| Err(resolve::read_failed(&error)));
+            let failure = watch.failure().map(|error| resolve::read_failed(&error));
+            return failure.or(unreadable).map_or(Ok(Vec::new()), Err);
         }
         let is_changed =
             |view: &ClusterView| view.map.stream(key.stream).is_none_or(|map| !Arc::ptr_eq(map, &queue.map));
@@ -78,13 +83,16 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
             watch.reset(group);
         }
         if !delivered.is_empty() {
-            return respond(gateway, context, &queue, (group, kind), &delivered).await;
+            match respond(gateway, context, &queue, (group, kind), &delivered).await {
+                Ok(records) => return Ok(records),
+                Err(error) => unreadable = Some(error),
+            }
         }
     }
 }
 
-/// Returns the records up to the first that cannot be decrypted. The others are given back, because an outage of the
-/// key service must not turn them into dead letters.
+/// Returns the records that can be decrypted, or an error if there is none. The others are given back, because an
+/// unavailable key must not turn them into dead letters.
 async fn respond(
     gateway: &Gateway,
     context: &RequestContext,
@@ -93,12 +101,22 @@ async fn respond(
     delivered: &[Delivered],
 ) -> Received {
     let mut plain = Vec::with_capacity(delivered.len());
-    if let Err(error) = decrypt(gateway, queue, delivered, &mut plain).await {
-        // A corrupt record would fail forever, so its delivery counts.
-        let undone = delivered.iter().skip(plain.len() + usize::from(error.code == ErrorCode::InternalFailure));
-        let (call, deadline) =
-            (Call::Settle(undone.map(|one| one.undo(kind)).collect()), gateway.deadline(context, CLAIM_TIMEOUT));
-        let _left_to_their_timeout = queue.call::<Vec<Settled>>(gateway, group, call, deadline).await;
+    let mut undone = Vec::new();
+    let mut failure = None;
+    for (result, one) in decrypt_each(gateway, queue, delivered).await.into_iter().zip(delivered) {
+        match result {
+            Ok(record) => plain.push((record, one)),
+            Err(error) => {
+                // A corrupt record would fail forever, so its delivery counts.
+                undone.extend((error.code != ErrorCode::InternalFailure).then(|| one.undo(kind)));
+                failure.get_or_insert(error);
+            }
+        }
+    }
+    if let Some(error) = failure {
+        queue.record(gateway, &[(Metric::QueueUnreadable, (delivered.len() - plain.len()) as u64)]);
+        let deadline = gateway.deadline(context, CLAIM_TIMEOUT);
+        let _left_to_their_timeout = queue.call::<Vec<Settled>>(gateway, group, Call::Settle(undone), deadline).await;
         if plain.is_empty() {
             return Err(error);
         }
@@ -108,7 +126,7 @@ async fn respond(
     let handles = HandleKey::new(queue.attachment.secret().expect("the ARN is a queue's"));
     // Unlike the stream's uid, its creation time survives a restore.
     let stream = queue.map.stream.created.as_millis();
-    let records = plain.into_iter().zip(delivered).map(|(plain, Delivered { shard, record, delivery })| QueueRecord {
+    let records = plain.into_iter().map(|(plain, Delivered { shard, record, delivery })| QueueRecord {
         receipt_handle: handles.issue(Handle { kind, record: (*shard, record.counter), delivery: delivery.id }),
         record_id: format!("{stream:012x}{:08x}{:016x}", shard.0, record.counter.bits()),
         partition_key: Some(String::from_utf8_lossy(&plain.partition_key).into_owned()).filter(|key| !key.is_empty()),
@@ -120,6 +138,24 @@ async fn respond(
     Ok(records.collect())
 }
 
+/// Returns one result per record.
+async fn decrypt_each(gateway: &Gateway, queue: &Queue, delivered: &[Delivered]) -> Vec<Result<Record, ApiError>> {
+    let mut plain = Vec::with_capacity(delivered.len());
+    let failure = decrypt(gateway, queue, delivered, &mut plain).await.err();
+    let mut results: Vec<_> = plain.drain(..).map(Ok).chain(failure.map(Err)).collect();
+    let until = gateway.env.clock.monotonic() + DECRYPT_TIME;
+    for one in delivered[results.len()..].chunks(1) {
+        let failure = if gateway.env.clock.monotonic() < until {
+            decrypt(gateway, queue, one, &mut plain).await.err()
+        } else {
+            Some(messages::not_yet("decryption took too long"))
+        };
+        results.extend(plain.pop().map(Ok).or(failure.map(Err)));
+    }
+    results
+}
+
+/// Stops at the first record that fails.
 async fn decrypt(
     gateway: &Gateway,
     queue: &Queue,

@@ -1,6 +1,7 @@
 //! GetRecords.
 
 use super::parking;
+use super::read_ahead::batch_bytes;
 use crate::encryption;
 use crate::gateway::{Gateway, token_keys};
 use crate::monitoring::record_read;
@@ -42,12 +43,13 @@ pub(crate) async fn read(
     let map = resolve::with_shard(gateway, map, position.shard).await?;
     let absent = || messages::shard_absent(position.shard, &position.name, context.account);
     let shard = map.shard(position.shard).ok_or_else(absent)?;
+    let bytes_max = request.bytes_max.unwrap_or(limits::GET_RECORDS_BYTES_MAX).min(limits::GET_RECORDS_BYTES_MAX);
     let read = ReadRequest {
         group: shard.group,
         shard: ShardKey { stream: position.stream, shard: position.shard },
         from: position.next,
         records_max: request.limit.unwrap_or(limits::GET_RECORDS_COUNT_MAX).min(limits::GET_RECORDS_COUNT_MAX),
-        bytes_max: request.bytes_max.unwrap_or(limits::GET_RECORDS_BYTES_MAX).min(limits::GET_RECORDS_BYTES_MAX),
+        bytes_max: if request.wait_max.is_zero() { bytes_max } else { batch_bytes(&gateway.options.memory, bytes_max) },
         wait_max: request.wait_max,
         subscription: None,
         attempt: Attempt::First,

@@ -1,11 +1,12 @@
 //! Counts a queue's records. Counters have gaps, so those that were never delivered must be read to be counted.
 
-use super::reader::{SCAN_RECORDS_MAX, scan, visible_from};
-use super::{Definition, with_queue};
+use super::reader::{SCAN_RECORDS_MAX, scan_since, visible_from};
+use super::{Definition, not_before, record_metric, with_queue};
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::NodeError;
+use anabranch_metric_store::KinesisMetric;
 use anabranch_queue::limits::COUNTED_MAX;
-use anabranch_queue::{Counts, QueueKey, RecordKey};
+use anabranch_queue::{Counts, Queue, QueueKey, RecordKey};
 use anabranch_types::{Counter, StreamUid, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,6 +16,8 @@ use std::time::Duration;
 const SCAN_TIME: Duration = Duration::from_millis(500);
 /// A span grows until it has so many records. That bounds the number of spans.
 const SPAN_RECORDS: u64 = 100;
+/// With more queues in a group, spans grow in proportion. That bounds the spans of all queues together.
+const QUEUES_WITH_SMALL_SPANS: u64 = 8;
 
 /// The ranges that earlier counts have read, by their start. Each record is therefore read about once.
 #[derive(Default)]
@@ -46,7 +49,7 @@ pub(super) async fn count(host: &HostedGroup, key: QueueKey) -> Result<Counts, N
             let may_scan = !has_first || (counts.visible < COUNTED_MAX && host.env.clock.monotonic() < until);
             let span = match backlog.0.get(&(shard, at)).copied() {
                 Some(span) => span,
-                None if may_scan => backlog.scan(host, key.stream, (shard, at)).await?,
+                None if may_scan => backlog.scan(host, &definition, (shard, at)).await?,
                 None => {
                     counts.has_more_visible |= has_records(host, key.stream, (shard, at));
                     break;
@@ -57,6 +60,10 @@ pub(super) async fn count(host: &HostedGroup, key: QueueKey) -> Result<Counts, N
             (at, has_first) = (span.end, true);
         }
     }
+    let oldest = with_queue(host, key, Queue::oldest_arrival).into_iter().chain(counts.oldest_arrival).min();
+    let age = Duration::from_millis(oldest.map_or(0, |at| host.env.now().millis_since(at)));
+    let percent = 100.0 * age.div_duration_f64(definition.stream.stream.retention);
+    record_metric(host, &definition.attachment, KinesisMetric::QueueRetentionUsed, percent);
     Ok(counts)
 }
 
@@ -67,10 +74,11 @@ fn has_records(host: &HostedGroup, stream: StreamUid, (shard, from): RecordKey) 
 
 impl Backlog {
     /// Counts from `start`, at most up to the next known span, and remembers the result.
-    async fn scan(&mut self, host: &HostedGroup, stream: StreamUid, start: RecordKey) -> Result<Span, NodeError> {
+    async fn scan(&mut self, host: &HostedGroup, queue: &Definition, start: RecordKey) -> Result<Span, NodeError> {
         let (shard, from) = start;
         let known = self.0.range(start..=(shard, Counter::END)).next().map_or(Counter::END, |(key, _)| key.1);
-        let (records, next) = match scan(host, stream, start, SCAN_RECORDS_MAX).await {
+        let scanned = scan_since(host, queue.stream.stream.uid, start, not_before(&queue.attachment), SCAN_RECORDS_MAX);
+        let (records, next) = match scanned.await {
             Ok(reply) => (reply.records.to_vec(), reply.next),
             Err(NodeError::CorruptRecords { next, .. }) => (Vec::new(), next),
             Err(NodeError::Throttled { .. }) => {
@@ -81,8 +89,10 @@ impl Backlog {
         let records = &records[..records.partition_point(|record| record.counter < known)];
         let first_arrival = records.first().map(|record| record.arrival);
         let span = Span { end: next.min(known), records: records.len() as u64, first_arrival };
+        let queues = host.queues.backlogs.lock().len() as u64;
+        let span_records = SPAN_RECORDS * queues.div_ceil(QUEUES_WITH_SMALL_SPANS);
         match self.0.range_mut((shard, Counter::ZERO)..start).next_back() {
-            Some((_, last)) if last.records < SPAN_RECORDS => {
+            Some((_, last)) if last.records < span_records => {
                 let first_arrival = last.first_arrival.or(first_arrival);
                 *last = Span { end: span.end, records: last.records + span.records, first_arrival };
             }

@@ -3,14 +3,15 @@
 //!
 //! It ends with its term, and after any failed entry. Its successor starts from the replicated state.
 
+use super::expiry::Expired;
 use super::reader::{Reader, visible_from};
 use super::round::Round;
-use super::{CALLS_MAX, Definition, Reply, malformed, retry, with_queue};
+use super::{CALLS_MAX, Definition, Reply, malformed, not_before, retry, with_queue};
 use crate::hosted_group::HostedGroup;
 use crate::read::waiters::Signal;
 use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_queue::limits::{DEAD_LETTERS_MAX, ENTRY_RECORDS_MAX, RESERVED_RECORDS, UNACKNOWLEDGED_MAX};
-use anabranch_queue::{Batch, Call, Entry, Kind, Outcome, Queue, QueueKey, decode, encode};
+use anabranch_queue::{Batch, Call, Entry, Kind, Outcome, Queue, QueueKey, RecordKey, decode, encode};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::collections::BTreeSet;
@@ -22,7 +23,7 @@ use tokio::sync::mpsc;
 const CLOCK_INTERVAL_MS: u64 = 2_000;
 /// How often expiry, leadership and paused shards are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// After so long without a call, the dispatcher frees its memory. It ends if it has nothing to wait for.
+/// After so long without a call, the dispatcher ends if it has nothing to wait for.
 const IDLE: Duration = Duration::from_secs(3);
 
 pub(super) struct Dispatcher<'h> {
@@ -55,7 +56,8 @@ impl<'h> Dispatcher<'h> {
         } else {
             clock_ms
         };
-        let (origin, reader) = ((clock_ms, host.env.clock.monotonic()), Reader::new(host, key));
+        let origin = (clock_ms, host.env.clock.monotonic());
+        let reader = Reader::new(host, key, not_before(&definition.attachment));
         let (groups, waits, prefers_new, has_logged_limit) = Default::default();
         let mut started = Dispatcher {
             host,
@@ -81,17 +83,17 @@ impl<'h> Dispatcher<'h> {
             self.refresh()?;
             self.serve(std::mem::take(&mut calls)).await?;
             let signals = self.end_waits().await;
-            if host.env.clock.monotonic() > called_at + IDLE {
-                self.reader.release();
-                if self.waits.is_empty() && inbox.is_empty() && !self.queue(Queue::has_pending) {
-                    return Ok(());
-                }
+            self.reader.trim();
+            let now = host.env.clock.monotonic();
+            if now > called_at + IDLE && self.waits.is_empty() && inbox.is_empty() && !self.queue(Queue::has_pending) {
+                return Ok(());
             }
             let mut puts = FuturesUnordered::new();
             for signal in &signals {
                 puts.push(signal.wait());
             }
             let pause = self.until_due().unwrap_or(Duration::MAX).min(host.env.until_multiple_of(CHECK_INTERVAL));
+            let pause = self.reader.unreadable.paused_until.map_or(pause, |until| pause.min(until.saturating_sub(now)));
             tokio::select! {
                 biased;
                 _ = inbox.recv_many(&mut calls, CALLS_MAX) => called_at = host.env.clock.monotonic(),
@@ -149,12 +151,18 @@ impl<'h> Dispatcher<'h> {
     }
 
     async fn serve(&mut self, calls: Vec<(Call, Reply)>) -> Result<(), NodeError> {
-        let (mut round, horizon) = (Round::new(self.new_max()), visible_from(self.host, self.key.stream));
-        round.batch.forgotten = self.queue(|queue| queue.arrived_before(horizon).take(ENTRY_RECORDS_MAX).collect());
+        let now = self.host.env.clock.monotonic();
+        with_queue(self.host, self.key, |queue| self.reader.unreadable.update(queue, now));
+        let horizon = visible_from(self.host, self.key.stream);
+        let expired = self.queue(|queue| queue.arrived_before(horizon).take(ENTRY_RECORDS_MAX).collect());
+        let mut round = Round::new(self.new_max(), expired);
         for (call, reply) in calls {
             match call {
                 Call::Wait(kind, _) => self.waits.push((kind, reply)),
-                Call::Settle(settlements) => round.settle(settlements, reply),
+                Call::Settle(settlements) => {
+                    settlements.iter().for_each(|settlement| self.reader.unreadable.settle(settlement, now));
+                    round.settle(settlements, reply);
+                }
                 Call::Receive(request) if !reply.is_closed() => {
                     round.receive(&mut self.reader, request, self.prefers_new, reply).await;
                     self.prefers_new ^= request.kind == Kind::Ordinary;
@@ -165,9 +173,12 @@ impl<'h> Dispatcher<'h> {
         if round.is_empty() && self.until_due() != Some(Duration::ZERO) {
             return Ok(());
         }
+        self.reader.trim();
+        let expired = self.forget(&round.batch.forgotten);
         match self.commit(std::mem::take(&mut round.batch)).await {
             Ok(outcome) => {
                 self.applied = outcome.applied;
+                expired.report(self.host, &self.definition.attachment);
                 let settlements = round.reply(self.host, outcome);
                 if !settlements.is_empty() {
                     self.applied = self.commit(Batch { settlements, ..Batch::default() }).await?.applied;
@@ -179,6 +190,12 @@ impl<'h> Dispatcher<'h> {
                 Err(error)
             }
         }
+    }
+
+    fn forget(&mut self, records: &[RecordKey]) -> Expired {
+        records.iter().for_each(|record| self.reader.unreadable.forget(*record));
+        let count = |kind| self.queue(|queue| records.iter().filter(|key| queue.kind_of(**key) == Some(kind)).count());
+        Expired { unacknowledged: count(Kind::Ordinary), dead_letters: count(Kind::DeadLetter), ..Expired::default() }
     }
 
     async fn commit(&self, batch: Batch) -> Result<Outcome, NodeError> {
@@ -206,9 +223,7 @@ impl<'h> Dispatcher<'h> {
             if !self.waits.iter().any(|wait| wait.0 == kind) {
                 continue;
             }
-            let mut visible = self.queue(|queue| {
-                queue.visible(kind).filter(|key| self.reader.is_readable(key.0)).take(ENTRY_RECORDS_MAX).count()
-            });
+            let mut visible = self.queue(|queue| self.reader.pending(queue, kind).take(ENTRY_RECORDS_MAX).count());
             let new_max = self.new_max();
             if new_max == 0 && !std::mem::replace(&mut self.has_logged_limit, true) {
                 let (queue, group) = (self.definition.attachment.name.as_str(), self.host.id());

@@ -1,11 +1,14 @@
 //! Reads a queue's records. New records are read ahead, so that many receives share one scan.
 
+use super::read_ahead::ReadAhead;
+use super::unreadable::Unreadable;
 use crate::hosted_group::HostedGroup;
+use crate::locate::locate;
 use crate::metrics;
 use crate::read::waiters::Signal;
 use crate::read::{empty_reply, read_any_copy};
-use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
-use anabranch_queue::{QueueKey, RecordKey};
+use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ReadStart, ShardKey};
+use anabranch_queue::{Kind, Queue, QueueKey, RecordKey};
 use anabranch_shard::ShardNo;
 use anabranch_types::{AttachmentId, Chunks, Counter, RecordOut, ShardId, StreamUid, Timestamp};
 use std::collections::{BTreeMap, VecDeque};
@@ -29,6 +32,25 @@ pub(super) async fn scan(
     read_any_copy(host, request).await
 }
 
+/// Like [`scan`], but passes over the records that arrived before `since`.
+pub(super) async fn scan_since(
+    host: &HostedGroup,
+    stream: StreamUid,
+    start: RecordKey,
+    since: Timestamp,
+    records_max: usize,
+) -> Result<ReadReply, NodeError> {
+    let reply = scan(host, stream, start, records_max).await?;
+    let Some(early) = reply.records.first().filter(|first| first.arrival < since) else { return Ok(reply) };
+    drop(reply);
+    let found = locate(host, ShardKey { stream, shard: start.0 }, ReadStart::AtTimestamp(since)).await?;
+    Ok(skipped_to(found.max(early.counter.next())))
+}
+
+fn skipped_to(next: Counter) -> ReadReply {
+    ReadReply { records: Chunks::default(), next, millis_behind_latest: 1, ended: false }
+}
+
 /// The stream's records that arrived earlier have expired (I11).
 pub(super) fn visible_from(host: &HostedGroup, stream: StreamUid) -> Timestamp {
     let shared = host.current.load();
@@ -39,6 +61,11 @@ pub(super) fn visible_from(host: &HostedGroup, stream: StreamUid) -> Timestamp {
 pub(super) struct Reader<'h> {
     pub host: &'h HostedGroup,
     pub key: QueueKey,
+    pub unreadable: Unreadable,
+    not_before: Timestamp,
+    read_ahead: ReadAhead,
+    /// The shard that had the last turn. Records that were only read ahead do not use a turn.
+    turn: ShardId,
     /// Where the next scan of each shard starts.
     positions: BTreeMap<ShardId, Counter>,
     paused_until: BTreeMap<ShardId, Duration>,
@@ -50,24 +77,58 @@ pub(super) struct Reader<'h> {
     is_behind: bool,
 }
 
+impl Drop for Reader<'_> {
+    fn drop(&mut self) {
+        self.host.queues.turns.lock().insert(self.key, self.turn);
+    }
+}
+
 impl<'h> Reader<'h> {
-    pub fn new(host: &'h HostedGroup, key: QueueKey) -> Self {
-        let (positions, paused_until, ahead, is_behind) = Default::default();
-        Reader { host, key, positions, paused_until, shard: ShardId(0), ahead, is_behind }
+    pub fn new(host: &'h HostedGroup, key: QueueKey, not_before: Timestamp) -> Self {
+        let turn = host.queues.turns.lock().get(&key).copied().unwrap_or(ShardId(0));
+        Reader {
+            host,
+            key,
+            unreadable: Unreadable::default(),
+            not_before,
+            read_ahead: ReadAhead::new(host.options.memory.usage(), host.env.clock.monotonic()),
+            turn,
+            positions: BTreeMap::new(),
+            paused_until: BTreeMap::new(),
+            shard: turn,
+            ahead: VecDeque::new(),
+            is_behind: false,
+        }
     }
 
     pub fn seek(&mut self, cursors: Vec<RecordKey>) {
         (self.positions, self.ahead) = (cursors.into_iter().collect(), VecDeque::new());
     }
 
-    /// Returns the memory of the records that were read ahead.
-    pub fn release(&mut self) {
+    /// Frees the records that were read ahead, unless they may stay. Call it before each wait.
+    pub fn trim(&mut self) {
+        if self.read_ahead.may_keep(self.host.options.memory.usage(), self.host.env.clock.monotonic()) {
+            return;
+        }
         if let Some(first) = std::mem::take(&mut self.ahead).front() {
             self.positions.insert(self.shard, first.counter);
         }
     }
 
-    pub fn is_readable(&self, shard: ShardId) -> bool {
+    /// Takes the next new record, if it `fits`.
+    pub fn take_if(&mut self, fits: impl FnOnce(&RecordOut) -> bool) -> Option<RecordOut> {
+        let record = self.ahead.pop_front_if(|record| fits(record))?;
+        self.turn = self.shard;
+        self.read_ahead.count_taken();
+        Some(record)
+    }
+
+    /// The records that can be delivered again now, in the order in which they became visible.
+    pub fn pending(&self, queue: &Queue, kind: Kind) -> impl Iterator<Item = RecordKey> {
+        self.unreadable.deliverable(queue, kind).filter(move |key| self.is_readable(key.0))
+    }
+
+    fn is_readable(&self, shard: ShardId) -> bool {
         self.paused_until.get(&shard).is_none_or(|until| *until <= self.host.env.clock.monotonic())
     }
 
@@ -96,16 +157,19 @@ impl<'h> Reader<'h> {
     }
 
     /// Scans the next shard in turn, unless records are left. Returns false if there is nothing to deliver.
-    pub async fn fill(&mut self) -> bool {
+    pub async fn fill(&mut self, wanted: usize) -> bool {
         let horizon = visible_from(self.host, self.key.stream);
         while self.ahead.pop_front_if(|record| record.arrival < horizon).is_some() {}
         if !self.ahead.is_empty() {
             return true;
         }
         let unread = self.unread();
-        let Some(&shard) = unread.iter().find(|shard| **shard > self.shard).or(unread.first()) else { return false };
+        let Some(&shard) = unread.iter().find(|shard| **shard > self.turn).or(unread.first()) else { return false };
         let from = self.positions[&shard];
-        if let Some(reply) = self.read((shard, from), SCAN_RECORDS_MAX).await {
+        // Sizes this scan by the present memory, and keeps the end of an idle period from discarding it.
+        self.trim();
+        let records_max = self.read_ahead.scan_records(wanted).min(SCAN_RECORDS_MAX);
+        if let Some(reply) = self.read((shard, from), self.not_before, records_max).await {
             self.positions.insert(shard, reply.next);
             (self.shard, self.is_behind) = (shard, reply.millis_behind_latest > 0);
             self.ahead.extend(reply.records.into_records());
@@ -115,23 +179,23 @@ impl<'h> Reader<'h> {
 
     /// Estimates the new records. It is 0 only if there are none.
     pub async fn estimate(&mut self) -> usize {
-        if !self.fill().await {
+        if !self.fill(1).await {
             return 0;
         }
         if self.is_behind { usize::MAX } else { self.ahead.len().max(1) * (1 + self.unread().len()) }
     }
 
-    /// The stream has no other records from `start` to the reply's end. Returns `None` after a failure.
-    pub async fn read(&mut self, start: RecordKey, records_max: usize) -> Option<ReadReply> {
+    /// The stream has no other records from `start` and `since` to the reply's end. Returns `None` after a failure.
+    pub async fn read(&mut self, start: RecordKey, since: Timestamp, records_max: usize) -> Option<ReadReply> {
         let ((shard, from), queue) = (start, AttachmentId(self.key.id));
-        match scan(self.host, self.key.stream, start, records_max).await {
+        match scan_since(self.host, self.key.stream, start, since, records_max).await {
             Ok(reply) => Some(reply),
             // A queue has no position that an operator could move, so waiting would lose the later records too.
             Err(NodeError::CorruptRecords { next, reason }) => {
                 let (from, until) = (from.bits(), next.bits());
                 tracing::error!(%queue, %shard, from, until, reason, "a queue skips records that no replica can read");
                 metrics::queue_skipped_range();
-                Some(ReadReply { records: Chunks::default(), next, millis_behind_latest: 1, ended: false })
+                Some(skipped_to(next))
             }
             Err(error) => {
                 tracing::warn!(%queue, %shard, %error, "a queue cannot read a shard, and will retry");

@@ -8,7 +8,7 @@ use anabranch_cluster::NodeError;
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
 use anabranch_queue::{Batch, Claim, Delivered, Kind, Outcome, Receive, RecordKey, Settlement, encode};
 use anabranch_runtime::response_cost;
-use anabranch_types::{RecordOut, ShardId};
+use anabranch_types::{RecordOut, ShardId, Timestamp};
 use std::collections::BTreeSet;
 
 /// The scans for the new records of one receive, and those for its redeliveries.
@@ -46,8 +46,9 @@ impl Response {
 }
 
 impl Round {
-    pub fn new(new_max: usize) -> Self {
-        Round { new_max, ..Round::default() }
+    pub fn new(new_max: usize, expired: Vec<RecordKey>) -> Self {
+        let taken = expired.iter().copied().collect();
+        Round { new_max, taken, batch: Batch { forgotten: expired, ..Batch::default() }, ..Round::default() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -80,10 +81,10 @@ impl Round {
 
     async fn add_new(&mut self, reader: &mut Reader<'_>, response: &mut Response) {
         for _ in 0..SCANS_MAX {
-            if self.new_max.min(response.wanted()) == 0 || !reader.fill().await {
+            if self.new_max.min(response.wanted()) == 0 || !reader.fill(response.wanted()).await {
                 return;
             }
-            while let Some(record) = reader.ahead.pop_front_if(|record| self.new_max > 0 && response.fits(record)) {
+            while let Some(record) = reader.take_if(|record| self.new_max > 0 && response.fits(record)) {
                 self.new_max -= 1;
                 self.claim(response, reader.shard, record);
             }
@@ -95,13 +96,13 @@ impl Round {
 
     async fn add_pending(&mut self, reader: &mut Reader<'_>, response: &mut Response) {
         let oldest_first: Vec<RecordKey> = with_queue(reader.host, reader.key, |queue| {
-            let is_free = |key: &RecordKey| reader.is_readable(key.0) && !self.taken.contains(key);
-            queue.visible(response.request.kind).filter(is_free).take(response.wanted()).collect()
+            let is_free = |key: &RecordKey| !self.taken.contains(key);
+            reader.pending(queue, response.request.kind).filter(is_free).take(response.wanted()).collect()
         });
         let mut wanted = BTreeSet::from_iter(oldest_first.iter().copied());
         for _ in 0..SCANS_MAX {
             let Some(&(shard, from)) = oldest_first.iter().find(|key| wanted.contains(*key)) else { return };
-            let Some(reply) = reader.read((shard, from), wanted.len()).await else { return };
+            let Some(reply) = reader.read((shard, from), Timestamp::EPOCH, wanted.len()).await else { return };
             for record in reply.records.into_records() {
                 if wanted.remove(&(shard, record.counter)) {
                     if !response.fits(&record) {
