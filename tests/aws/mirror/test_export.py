@@ -2,13 +2,14 @@
 
 import gzip
 import json
-from datetime import UTC, datetime
+import re
+from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 
 import duckdb
 import programs
 import pytest
-from mirroring import STREAM, Mirror, Stream, shard_id
+from mirroring import STREAM, Mirror, Stream, ending, shard_id
 
 FIXTURE = Path(__file__).parents[1] / "fixtures" / "export-1.tar.xz"
 
@@ -108,6 +109,82 @@ def an_unfinished_or_corrupt_export_is_not_imported(source, target, mirror):
     listing = listing.replace(b'"bytes": %d' % len(records), b'"bytes": %d' % file.stat().st_size)
     manifest.write_bytes(b"\xef\xbb\xbf" + listing.replace(b"\n", b"\r\n"))
     mirror.output(*load)
+    assert target.read() == source.written
+
+
+def _export_three_days(source, mirror, tmp_path):
+    start = "start"
+    source.create()
+    for number, day in enumerate(["mon", "tue", "wed"]):
+        source.write(1).split(number)
+        end = datetime.now(UTC).isoformat()
+        mirror.output("export", STREAM, tmp_path / day, "--source", source.api, "--from", start, "--until", end)
+        start = end
+    return lambda day, *more: ("import", tmp_path / day, "--target", mirror.target, "--state", mirror.state, *more)
+
+
+@pytest.mark.parametrize("has_periods", [True, False], ids=["current", "manifests-of-0.2.0"])
+def a_missing_export_is_named_before_anything_is_written(source, target, mirror, tmp_path, has_periods):
+    load = _export_three_days(source, mirror, tmp_path)
+    for manifest in [] if has_periods else tmp_path.glob("*/stream.json"):
+        manifest.write_text(re.sub(r',\s+"(from|until)_ms": \d+', "", manifest.read_text()))
+    verify = "mirror", "verify", tmp_path / "wed", tmp_path / "mon"
+    assert "no export of orders covers" in mirror.error(*verify)
+    assert mirror.output(*verify, tmp_path / "tue") == b"verified 60 records in 3 exports\n"
+    mirror.output(*load("mon"))
+    period = re.search(r"--from \S+ --until \S+Z", mirror.error(*load("wed")))[0]
+    mirror.output("export", STREAM, tmp_path / "again", "--source", source.api, *period.split())
+    for day in ("again", "wed", "wed"):
+        assert "WARN" not in ending(mirror.start(*load(day)), 0)
+    assert target.read() == source.written
+
+
+def an_unfinished_import_is_a_gap_until_that_is_allowed(source, target, mirror, kinesis_proxy, tmp_path):
+    load = _export_three_days(source, mirror, tmp_path)
+    proxy = kinesis_proxy(target.api)
+    proxy.hooks["PutRecords"], mirror.target = lambda *_: {"__type": "AccessDeniedException"}, proxy.api
+    mirror.error(*load("mon"))
+    mirror.target = target.api
+    assert "--allow-gaps" in mirror.error(*load("tue"))
+    assert "skipping a period" in ending(mirror.start(*load("tue", "--allow-gaps")), 0)
+    assert mirror.output(*load("wed")) == b"copied 20 records, 40 in all\n"
+
+
+def the_records_around_a_flipped_bit_are_imported_and_the_lost_ones_counted(source, target, mirror):
+    folder, export, load = _commands(mirror)
+    source.create().write(rounds=12, keys=500, aggregates=False)
+    mirror.output(*export)
+    (folder / f"{shard_id(1)}.jsonl.gz").unlink()
+    file = folder / f"{shard_id(0)}.jsonl.gz"
+    content = bytearray(file.read_bytes())
+    content[len(content) // 2] ^= 4
+    file.write_bytes(content)
+    logs = [mirror.error("mirror", "verify", folder), mirror.error(*load)]
+    assert target.client.list_streams()["StreamNames"] == []
+    logs += [ending(mirror.start(*load, "--allow-gaps"), 0) for _ in range(2)]
+    originals, copies = ([record["Data"] for record in stream.records(shard_id(0))] for stream in (source, target))
+    lost = len(originals) - len(copies)
+    first = next(at for at, copy in enumerate(copies) if copy != originals[at])
+    assert lost < 700 and copies == originals[:first] + originals[first + lost :]
+    assert all(f"{6000 - len(copies)} of 6000 records" in log for log in logs)
+
+
+def arrival_times_may_have_an_offset(source, target, mirror):
+    folder, export, load = _commands(mirror)
+    source.create(1).write().split(0)
+    source.written.clear()
+    start = datetime.now(UTC).isoformat()
+    source.write()
+    mirror.output(*export)
+    manifest = json.loads((folder / "stream.json").read_text())
+    for shard, listed in manifest["shards"].items():
+        file = folder / f"{shard}.jsonl.gz"
+        lines = list(map(json.loads, gzip.decompress(file.read_bytes()).splitlines()))
+        for line in lines:
+            line["arrival"] = str(datetime.fromisoformat(line["arrival"]).astimezone(timezone(timedelta(hours=2))))
+        listed["bytes"] = file.write_bytes(gzip.compress("\n".join(map(json.dumps, lines)).encode()))
+    (folder / "stream.json").write_text(json.dumps(manifest))
+    mirror.output(*load, "--from", start)
     assert target.read() == source.written
 
 

@@ -1,11 +1,13 @@
 """The commands of the migration guide work in sequence, with moto in the role of AWS."""
 
 import contextlib
+import json
 import os
 import re
 import signal
 import subprocess
 import sys
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import programs
@@ -53,3 +55,25 @@ def an_application_moves_from_aws_and_back(moto, target, tmp_path):
         records = stream.records(shard_id(0))
         assert [record["Data"] for record in records] == [b"booking-%d" % nth for nth in (1, 2, 3, 4)]
         assert leases(stream, table) == {shard_id(0): (records[1]["SequenceNumber"], 0)}
+
+
+def a_trigger_that_starts_after_the_last_copy_gets_only_new_records(source, target, mirror):
+    received = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            received.extend(json.loads(self.rfile.read(int(self.headers["content-length"])))["Records"])
+            self.send_response_only(200)
+            self.end_headers()
+
+    source.create(1).write()
+    mirror.catch_up()
+    with HTTPServer(("127.0.0.1", 0), Handler) as handler:
+        handler.timeout = programs.SECONDS_MAX
+        url = f"http://127.0.0.1:{handler.server_port}"
+        assert (
+            b"ready" in mirror.start("trigger", target.name, "--group=a", "--from=now", "--url", url).stdout.readline()
+        )
+        target.call("put_record", PartitionKey="new", Data=b"x")
+        handler.handle_request()
+    assert [record["kinesis"]["partitionKey"] for record in received] == ["new"]

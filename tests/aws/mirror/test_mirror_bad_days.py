@@ -41,12 +41,82 @@ def a_take_over_needs_the_start_of_the_first_copy(source, target, mirror):
     source.write(1)
     mirror.catch_up()
     source.write(1)
-    for start in ("start", "now"):
-        mirror.state.unlink()
-        assert "the exact --from" in mirror.failure("--take-over", "--from", start)
     mirror.state.unlink()
+    for start in ("start", "now"):
+        assert "the exact --from" in mirror.failure("--take-over", "--from", start)
     mirror.catch_up("--take-over", "--from", re.search(r"--from (\S+)", log)[1])
     assert target.read() == source.written
+
+
+@pytest.mark.parametrize(("shards", "rounds"), [(4, 1), (4, 0), (1, 1)])
+def a_take_over_leaves_the_copy_of_another_stream_unchanged(source, target, mirror, tmp_path, shards, rounds):
+    source.create(shards).write(rounds)
+    mirror.catch_up()
+    before = target.shards(), target.call("list_tags_for_stream")["Tags"], target.read()
+    # Its first records equal those of the other stream.
+    Stream(source.api, "sample").create(1).write(keys=5).split(0)
+    mirror.stream, mirror.state = "sample", tmp_path / "second"
+    flags = "--target-stream", target.name, "--take-over"
+    assert "is not a copy of sample" in mirror.failure(*flags)
+    if shards > 1:
+        assert "has other shards" in mirror.failure(*flags, "--allow-foreign-records")
+    assert (target.shards(), target.call("list_tags_for_stream")["Tags"], target.read()) == before
+    assert not mirror.state.exists()
+
+
+def a_copy_whose_oldest_originals_have_expired_is_taken_over_with_consent(source, target, mirror, kinesis_proxy):
+    proxy = kinesis_proxy(source.create(1).write().api)
+    _expire(source, proxy)
+    source.write()
+    mirror.catch_up()
+    mirror.state.unlink()
+    source.split(0)
+    mirror.source = proxy.api
+    source.write()
+    assert "--allow-foreign-records" in mirror.failure("--take-over")
+    mirror.catch_up("--take-over", "--allow-foreign-records")
+    assert target.read() == source.written
+
+
+def a_state_from_before_a_partly_throttled_put_repeats_nothing(source, target, mirror, kinesis_proxy):
+    proxy, states = kinesis_proxy(target.create(1).api), []
+    mirror.output("stream", "limits", target.name, "--write-records", 10)
+    source.create(1).write()
+
+    def put(request, forward):
+        response = forward(request)
+        if "SequenceNumber" in response["Records"][0]:
+            states.append(mirror.state.read_bytes())
+        return response if len(states) < 2 else {"__type": "AccessDeniedException"}
+
+    proxy.hooks["PutRecords"], mirror.target = put, proxy.api
+    mirror.failure()
+    mirror.state.write_bytes(states[0])
+    proxy.hooks.clear()
+    mirror.catch_up()
+    assert target.read() == source.written
+
+
+def lower_settings_of_the_target_are_reported_once_and_left_alone(source, target, mirror):
+    source.create(1, MaxRecordSizeInKiB=2048)
+    target.create(1)
+    mirror.output("stream", "limits", source.name, "--write-records", 5000, "--endpoint", source.api)
+    process = mirror.follow()
+    wait_until(lambda: mirror.metric("target_shortfall") == 2, "the record size and the limits")
+    for stream, shortfall in [(source, 1), (target, 0)]:
+        assert target.summary()["RetentionPeriodHours"] == 24
+        stream.update("increase_stream_retention_period", RetentionPeriodHours=168)
+        wait_until(lambda value=shortfall: mirror.metric('target_shortfall{setting="retention"}') == value, "the gauge")
+    process.terminate()
+    log = ending(process, 0)
+    assert [log.count(text) for text in ("24 of 168 hours", "1024 of 2048 KiB", "lower shard limits")] == [1, 1, 1]
+
+
+def throttling_that_delays_the_copy_is_reported(source, target, mirror, kinesis_proxy):
+    proxy = kinesis_proxy(source.create(1).write().api)
+    mirror.source, proxy.hours_ahead = proxy.api, 1
+    mirror.output("stream", "limits", target.create(1).name, "--write-records", 25)
+    assert ending(mirror.start(*mirror.arguments("run", "--exit-when-caught-up")), 0).count("write limits delay") == 1
 
 
 def only_one_mirror_uses_a_state_or_a_target(source, target, mirror, tmp_path):

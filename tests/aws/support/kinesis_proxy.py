@@ -12,7 +12,10 @@ THROTTLED = "ProvisionedThroughputExceededException"
 
 
 class Proxy(ThreadingHTTPServer):
-    """`hooks[operation](request, forward)` returns the response. With `None`, the client gets none."""
+    """`hooks[operation](request, forward)` returns the response. With `None`, the client gets none.
+
+    While `page` is a status and a body, it is the response to every call.
+    """
 
     request_queue_size = 128
 
@@ -20,6 +23,7 @@ class Proxy(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.upstream, self.api = upstream.removeprefix("http://"), f"http://127.0.0.1:{self.server_port}"
         self.hooks, self.hides_node, self.hours_ahead = {}, False, 0
+        self.page = None
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def __exit__(self, *_):
@@ -88,7 +92,13 @@ class _Handler(BaseHTTPRequestHandler):
                 return json.loads(response.read() or "{}")
 
         hook = proxy.hooks.get(self.headers["x-amz-target"].split(".")[1], _unchanged)
-        response = hook(json.loads(self.rfile.read(int(self.headers["content-length"]))), forward)
+        request = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        if page := proxy.page:
+            self.send_response_only(page[0])
+            self.end_headers()
+            self.wfile.write(page[1])
+            return
+        response = hook(request, forward)
         if response is None:
             return
         with contextlib.suppress(ConnectionError):

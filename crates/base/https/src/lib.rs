@@ -1,10 +1,12 @@
 //! An HTTP/1.1 client, with or without TLS.
 //!
-//! It sends the caller's URL and headers unchanged, and adds only `Host` and the body's length. It uses no proxy,
-//! follows no redirect, and never repeats a request that it has begun to send. Signatures and credentials rely on that.
+//! It sends the caller's URL and headers unchanged, and adds only `Host` and the body's length. It uses no proxy by
+//! default, follows no redirect, and never repeats a request that it has begun to send. Signatures and credentials rely
+//! on that.
 
 mod body;
 mod pieces;
+mod proxy;
 #[cfg(test)]
 mod tests;
 
@@ -12,12 +14,14 @@ pub use body::{BodyError, counted, next_chunk, read_body, read_until_close};
 pub use hyper::body::Incoming;
 pub use hyper_util::client::legacy::{Error as SendError, ResponseFuture};
 pub use pieces::Pieces;
+pub use proxy::Proxies;
 pub use rustls::RootCertStore;
 
-use http::Request;
+use http::{Request, header::PROXY_AUTHORIZATION};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
+use proxy::Connector;
 use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,11 +40,18 @@ pub struct HttpsOptions {
 
 /// Keeps a pool of connections.
 #[derive(Debug)]
-pub struct HttpsClient(Client<HttpsConnector<HttpConnector>, Pieces>);
+pub struct HttpsClient {
+    client: Client<HttpsConnector<Connector>, Pieces>,
+    proxies: Proxies,
+}
 
 impl HttpsClient {
     /// Trusts only `roots`. It does not connect.
     pub fn new(roots: RootCertStore, options: HttpsOptions) -> Self {
+        Self::with_proxies(roots, options, Proxies::default())
+    }
+
+    pub fn with_proxies(roots: RootCertStore, options: HttpsOptions, proxies: Proxies) -> Self {
         let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("the default provider supports the default versions")
@@ -60,12 +71,16 @@ impl HttpsClient {
         if let Some(bytes) = options.buffer_bytes_max {
             client.http1_max_buf_size(bytes);
         }
-        HttpsClient(client.build(connector.enable_http1().wrap_connector(tcp)))
+        let connector = connector.enable_http1().wrap_connector(Connector { tcp, proxies: proxies.clone() });
+        HttpsClient { client: client.build(connector), proxies }
     }
 
     /// Resolves with the head of the response. The caller limits the time.
-    pub fn send(&self, request: Request<impl Into<Pieces>>) -> ResponseFuture {
-        self.0.request(request.map(Into::into))
+    pub fn send(&self, mut request: Request<impl Into<Pieces>>) -> ResponseFuture {
+        if let Some(authorization) = self.proxies.authorization(request.uri()) {
+            request.headers_mut().insert(PROXY_AUTHORIZATION, authorization);
+        }
+        self.client.request(request.map(Into::into))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::service::Service;
 use crate::times::{self, StartArg, UntilArg};
 use crate::{Interrupted, output, raise_open_file_limit};
 use anabranch_client::Start;
-use anabranch_mirror::{Destination, Mirror, Options, Source, Status, Stream};
+use anabranch_mirror::{Destination, Mirror, Options, Source, Status, Stream, verify_exports};
 use anabranch_types::StreamName;
 use clap::{Args, Subcommand};
 use side::{SourceArgs, TargetArgs};
@@ -41,6 +41,17 @@ pub enum MirrorCommand {
     Run(Box<RunArgs>),
     /// Translate the checkpoints of a stopped KCL application or consumer group to the target.
     Checkpoints(Box<checkpoints::CheckpointsArgs>),
+    /// Read exports completely, and fail if one is corrupt or a period is missing between them.
+    Verify(VerifyArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct VerifyArgs {
+    /// Directories that `anabranch export` has written, in any order.
+    #[arg(value_name = "DIRECTORY", required = true)]
+    directories: Vec<PathBuf>,
+    #[command(flatten)]
+    logs: LogArgs,
 }
 
 #[derive(Debug, Args)]
@@ -160,6 +171,9 @@ pub struct ExportArgs {
 pub struct ImportArgs {
     /// A directory that `anabranch export` has written.
     directory: PathBuf,
+    /// Continue although parts of the export are corrupt, or a period before it is missing. Each gap is logged.
+    #[arg(long)]
+    allow_gaps: bool,
     #[command(flatten)]
     target: TargetStream,
     #[command(flatten)]
@@ -187,6 +201,12 @@ pub(crate) fn run(command: CopyCommand) -> anyhow::Result<()> {
             let _telemetry = args.logs.clone().start()?;
             crate::block_on(checkpoints::run(*args))
         }
+        CopyCommand::Mirror(MirrorCommand::Verify(VerifyArgs { directories, logs })) => {
+            let _telemetry = logs.start()?;
+            let records = output::counted(verify_exports(&directories)?, "record");
+            output::print(&format!("verified {records} in {}", output::counted(directories.len() as u64, "export")))?;
+            Ok(())
+        }
         CopyCommand::Mirror(MirrorCommand::Run(args)) => {
             let RunArgs { streams, exit_when_caught_up, fan_out, read, consents, copy } = *args;
             let (ReadArgs { poll_interval, skip_expired }, follow) =
@@ -207,9 +227,9 @@ pub(crate) fn run(command: CopyCommand) -> anyhow::Result<()> {
             })
         }
         CopyCommand::Import(args) => {
-            let ImportArgs { directory, target, consents, copy } = *args;
+            let ImportArgs { directory, allow_gaps, target, consents, copy } = *args;
             copy.run("import", async move {
-                let source = Source::of_export(&directory).await?;
+                let source = Source::of_export(&directory, allow_gaps).await?;
                 let (target, state) = target.open(&source.name(), RETRY_TIME)?;
                 Ok((source, Destination::Stream(Box::new(target)), consents.options(state)))
             })

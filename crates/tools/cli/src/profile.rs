@@ -2,9 +2,12 @@
 //!
 //! `AWS_PROFILE` does not select a profile. It usually names an AWS account, whose keys a node would reject.
 
+pub(crate) mod aws_config;
+
 use crate::lines::Lines;
 use anabranch_client::{Credentials, Role};
 use clap::Args;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
@@ -53,43 +56,73 @@ impl Profile {
     /// `None` without `--profile`.
     pub fn key(&self) -> Result<Option<Credentials>, InvalidProfile> {
         let Some(name) = &self.profile else { return Ok(None) };
-        let path = std::env::var_os("AWS_SHARED_CREDENTIALS_FILE").filter(|path| !path.is_empty());
-        let mut path = path.map_or_else(|| "~/.aws/credentials".into(), PathBuf::from);
-        if let (Ok(rest), Some(home)) = (path.strip_prefix("~"), std::env::home_dir()) {
-            path = home.join(rest);
-        }
+        let path = credentials_path();
         let file = File::open(&path).map_err(|error| error.to_string());
         let found = file.and_then(|file| find(BufReader::new(file), name));
         found.map(Some).map_err(|problem| InvalidProfile { name: name.clone(), path, problem })
     }
 }
 
-fn find(file: impl BufRead, name: &str) -> Result<Credentials, String> {
+fn credentials_path() -> PathBuf {
+    path_in("AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials")
+}
+
+fn path_in(variable: &str, default: &str) -> PathBuf {
+    let path = std::env::var_os(variable).filter(|path| !path.is_empty());
+    with_home(path.map_or_else(|| default.into(), PathBuf::from))
+}
+
+fn with_home(path: PathBuf) -> PathBuf {
+    match (path.strip_prefix("~"), std::env::home_dir()) {
+        (Ok(rest), Some(home)) => home.join(rest),
+        _ => path,
+    }
+}
+
+type Settings = BTreeMap<&'static str, String>;
+
+/// Returns the names of all sections, and the values of `keys` in the wanted ones.
+fn read_sections(
+    file: impl BufRead,
+    is_wanted: impl Fn(&str) -> bool,
+    keys: &[&'static str],
+) -> Result<(Vec<String>, Settings), String> {
     let mut bytes = Vec::new();
     if file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())? > FILE_BYTES_MAX
     {
         return Err("the file is larger than 1 MiB".to_owned());
     }
     let mut lines = Lines::new(&bytes[..], 2 * FILE_BYTES_MAX).map_err(|error| error.to_string())?;
-    let (mut profiles, mut values) = (Vec::<String>::new(), [None::<String>, None, None, None]);
+    let mut profiles = Vec::<String>::new();
+    let mut values = Settings::new();
     for number in 1.. {
         let Some(line) = lines.read().map_err(|error| error.to_string())? else { break };
-        let line = String::from_utf8_lossy(&line);
-        let line = without_comment(&line).trim();
+        let whole = String::from_utf8_lossy(&line);
+        let line = without_comment(&whole).trim();
         if let Some(header) = line.strip_prefix('[') {
             let (profile, _) = header.split_once(']').ok_or_else(|| format!("line {number} lacks its closing ]"))?;
             profiles.push(profile.trim().to_owned());
-        } else if !line.is_empty() && profiles.last().is_some_and(|profile| profile == name) {
+        } else if !line.is_empty() && profiles.last().is_some_and(|profile| is_wanted(profile)) {
             let (key, value) =
                 line.split_once(['=', ':']).ok_or_else(|| format!("line {number} is not KEY = VALUE"))?;
-            let Some(at) = KEYS.iter().position(|known| known.eq_ignore_ascii_case(key.trim())) else { continue };
-            let value = unquoted(value.trim());
-            if values[at].replace(value.to_owned()).is_some_and(|earlier| earlier != value) {
-                return Err(format!("line {number} gives {} a second value; remove one", KEYS[at]));
+            let Some(&known) = keys.iter().find(|known| known.eq_ignore_ascii_case(key.trim())) else { continue };
+            let value = match known {
+                // A command has its own rules for quotes and comments.
+                "credential_process" => whole.trim_start()[key.len() + 1..].trim(),
+                _ => unquoted(value.trim()),
+            };
+            if values.insert(known, value.to_owned()).is_some_and(|earlier| earlier != value) {
+                return Err(format!("line {number} gives {known} a second value; remove one"));
             }
         }
     }
-    match values.map(|value| value.filter(|value| !value.is_empty())) {
+    values.retain(|_, value| !value.is_empty());
+    Ok((profiles, values))
+}
+
+fn find(file: impl BufRead, name: &str) -> Result<Credentials, String> {
+    let (profiles, mut values) = read_sections(file, |section| section == name, &KEYS)?;
+    match KEYS.map(|key| values.remove(key)) {
         [Some(_), Some(_), _, Some(_)] => {
             Err("role_arn is not supported; use a profile without it, and pass --role-arn".to_owned())
         }

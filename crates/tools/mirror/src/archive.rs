@@ -1,27 +1,32 @@
 //! The directory of an export: a manifest, and gzipped JSON lines for each shard (docs/internals/formats/mirror.md).
 
+mod continuity;
+mod lines;
+mod verify;
+
+pub use verify::verify_exports;
+
+use crate::mirror::count_gaps;
 use crate::reader::{Lane, PAGE_BYTES, Page, Position};
-use crate::record::{Record, millis, order, rfc3339};
+use crate::record::{Record, order};
 use crate::state::{State, replace, unwritable};
 use crate::stream::{Identity, Shard, Shards, Summary, is_shard_id};
 use anabranch_runtime::durable;
-use anabranch_types::{bytes_without_bom, without_bom};
+use anabranch_types::without_bom;
 use anyhow::{Context, ensure};
-use flate2::{Compression, read::MultiGzDecoder, write::GzEncoder};
+use lines::{LINE_BYTES_MAX, Lines, Parts, write_members};
 use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, BufWriter, IntoInnerError, Read, Take};
+use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 use tokio::task::spawn_blocking;
+use verify::Salvage;
 
 const VERSION: u64 = 1;
 const MANIFEST: &str = "stream.json";
 const MANIFEST_BYTES_MAX: u64 = 64 << 20;
-const LINE_BYTES_MAX: usize = 14 << 20;
-const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
 struct Version {
@@ -34,6 +39,8 @@ struct Manifest {
     complete: bool,
     stream: Identity,
     retention_hours: u32,
+    /// The export has every record from this time on. 0.2.0 wrote neither this nor `until_ms`.
+    from_ms: Option<u64>,
     shards: BTreeMap<String, ShardFile>,
 }
 
@@ -45,15 +52,14 @@ struct ShardFile {
     records: u64,
     /// An interrupted later export may have appended more.
     bytes: u64,
+    /// The file has every record that arrived before this time.
+    until_ms: Option<u64>,
 }
 
-#[derive(Serialize, Deserialize)]
-struct Line<'a> {
-    shard_id: Cow<'a, str>,
-    sequence_number: String,
-    arrival: String,
-    partition_key: Option<String>,
-    data_base64: Cow<'a, str>,
+impl ShardFile {
+    fn whole(&self) -> Parts {
+        std::iter::once(0..self.bytes).collect()
+    }
 }
 
 fn file_of(directory: &Path, shard: &str) -> PathBuf {
@@ -83,7 +89,7 @@ pub(crate) fn check_state(directory: &Path, state: &State) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Cuts the shard's file to `length`, and appends the records durably as one gzip member. Returns the new length.
+/// Cuts the shard's file to `length`, and appends the records durably. Returns the new length.
 pub(crate) async fn append(directory: &Path, shard: &str, length: u64, records: Vec<Record>) -> anyhow::Result<u64> {
     let (path, shard) = (file_of(directory, shard), shard.to_owned());
     let actual = fs::metadata(&path).map_or(0, |file| file.len());
@@ -95,7 +101,7 @@ pub(crate) async fn append(directory: &Path, shard: &str, length: u64, records: 
     let write = move || {
         let file = File::options().create(true).append(true).open(&path)?;
         file.set_len(length)?;
-        write_member(&file, &shard, records).inspect_err(|_| drop(file.set_len(length)))?;
+        write_members(&file, &shard, records).inspect_err(|_| drop(file.set_len(length)))?;
         file.sync_data()?;
         if length == 0 {
             durable::sync_parent(&path)?;
@@ -103,23 +109,6 @@ pub(crate) async fn append(directory: &Path, shard: &str, length: u64, records: 
         anyhow::Ok(file.metadata()?.len())
     };
     spawn_blocking(write).await?.context(failed)
-}
-
-fn write_member(file: &File, shard: &str, records: Vec<Record>) -> anyhow::Result<()> {
-    let mut out = BufWriter::with_capacity(64 << 10, GzEncoder::new(file, Compression::new(2)));
-    for Record { number, arrival_ms, key, base64 } in records {
-        let line = Line {
-            shard_id: shard.into(),
-            sequence_number: number,
-            arrival: rfc3339(arrival_ms),
-            partition_key: key,
-            data_base64: std::str::from_utf8(&base64)?.into(),
-        };
-        serde_json::to_writer(&mut out, &line)?;
-        std::io::Write::write_all(&mut out, b"\n")?;
-    }
-    out.into_inner().map_err(IntoInnerError::into_error)?.finish()?;
-    Ok(())
 }
 
 /// An incomplete export leaves the manifest of an earlier, complete one in place.
@@ -130,10 +119,14 @@ pub(crate) fn write_manifest(directory: &Path, state: &State, source: Summary, c
     }
     let shards = state.progress.iter().map(|(id, progress)| {
         let (ended, records, bytes) = (progress.done, progress.records, progress.bytes);
-        (id.clone(), ShardFile { shard: state.shards[id].clone(), ended, records, bytes })
+        (
+            id.clone(),
+            ShardFile { shard: state.shards[id].clone(), ended, records, bytes, until_ms: Some(progress.covered_ms) },
+        )
     });
     let (stream, retention_hours) = (source.identity, source.retention_hours as u32);
-    let manifest = Manifest { version: VERSION, complete, stream, retention_hours, shards: shards.collect() };
+    let from_ms = Some(state.header.promised_ms);
+    let manifest = Manifest { version: VERSION, complete, stream, retention_hours, from_ms, shards: shards.collect() };
     replace(&path, |out| Ok(serde_json::to_writer_pretty(out, &manifest)?)).map(drop)
 }
 
@@ -156,58 +149,33 @@ fn read_manifest(path: &Path) -> anyhow::Result<Manifest> {
 pub(crate) struct Archive {
     directory: PathBuf,
     manifest: Manifest,
+    /// By shard id.
+    corrupt: BTreeMap<String, Salvage>,
+    allows_gaps: bool,
     lane: Lane,
 }
 
 impl Archive {
-    pub async fn open(directory: &Path) -> anyhow::Result<Self> {
-        let path = directory.join(MANIFEST);
-        let manifest = read_manifest(&path).with_context(|| format!("cannot use {}", path.display()))?;
-        let archive = Archive { directory: directory.to_owned(), manifest, lane: Lane::for_copies() };
-        let (mut records, mut reported) = (0, Instant::now());
-        for id in archive.manifest.shards.keys() {
-            let mut reader = archive.read(id, Position::Oldest);
-            loop {
-                let page = reader.next().await?;
-                records += page.records.len();
-                if reported.elapsed() > REPORT_INTERVAL {
-                    reported = Instant::now();
-                    tracing::info!(records, "checking the export");
-                }
-                if page.is_last || page.is_tip {
-                    break;
-                }
-            }
+    pub async fn open(directory: &Path, allows_gaps: bool) -> anyhow::Result<Self> {
+        let directory = directory.to_owned();
+        // The check ends when this future is dropped.
+        let waiting = Arc::new(());
+        let waiter = Arc::downgrade(&waiting);
+        let archive = spawn_blocking(move || Archive::check(&directory, &|| waiter.strong_count() == 0)).await??;
+        if let Some(loss) = archive.loss() {
+            ensure!(allows_gaps, "{loss}. Use another copy of the export, or add --allow-gaps to import the rest");
+            tracing::warn!("{loss}; importing the rest");
+            count_gaps("corrupt", archive.corrupt.len());
         }
-        Ok(archive)
+        Ok(Archive { allows_gaps, ..archive })
     }
 
-    /// Fails if continuing from `state` could pass records that were never imported, as with another time range.
-    pub async fn check_continues(&self, state: &State) -> anyhow::Result<()> {
-        for (id, progress) in state.progress.iter().filter(|(id, _)| self.manifest.shards.contains_key(*id)) {
-            let is_passed = |record: &&Record| {
-                progress.done || progress.source.as_ref().is_some_and(|last| order(&record.number, last).is_le())
-            };
-            let mut reader = self.read(id, Position::resume(None, state.header.from_ms));
-            let (mut count, mut last) = (0, None);
-            loop {
-                let mut page = reader.next().await?;
-                let passed = page.records.iter().take_while(is_passed).count();
-                let is_end = page.is_last || page.is_tip || passed < page.records.len();
-                count += passed as u64;
-                last = page.records.drain(..passed).next_back().map(|record| record.number).or(last);
-                if is_end {
-                    break;
-                }
-            }
-            ensure!(
-                count == 0 || (last == progress.source && count <= progress.records),
-                "the target has been filled from another export, and continuing would skip records of {}. Import the \
-                 oldest export first, with a new --target-stream and a new state",
-                file_of(&self.directory, id).display()
-            );
-        }
-        Ok(())
+    pub fn start_ms(&self) -> Option<u64> {
+        self.manifest.from_ms
+    }
+
+    pub fn end_ms(&self, shard: &str) -> Option<u64> {
+        self.manifest.shards.get(shard)?.until_ms
     }
 
     pub fn summary(&self) -> Summary {
@@ -234,31 +202,26 @@ pub(crate) struct FileReader<'a> {
 impl<'a> FileReader<'a> {
     pub async fn next(&mut self) -> anyhow::Result<Page<'a>> {
         let path = file_of(&self.archive.directory, self.shard);
-        self.read(&path).await.with_context(|| {
-            format!("cannot read {} (to import the other shards, set its records to 0 in {MANIFEST})", path.display())
-        })
+        self.read(&path).await.with_context(|| format!("cannot read {}", path.display()))
     }
 
     async fn read(&mut self, path: &Path) -> anyhow::Result<Page<'a>> {
         let archive = self.archive;
         let listed = archive.manifest.shards.get(self.shard).context("the state is that of another export")?;
         let end = Page { is_last: listed.ended, is_tip: !listed.ended, covered_ms: u64::MAX, ..Page::default() };
-        if listed.records == 0 {
+        let salvage = archive.corrupt.get(self.shard);
+        let expected = listed.records - salvage.map_or(0, |salvage| salvage.lost);
+        if expected == 0 {
             return Ok(end);
         }
         let mut memory = archive.lane.reserve(PAGE_BYTES + LINE_BYTES_MAX).await;
-        let mut lines = match self.lines.take() {
-            Some(lines) => lines,
-            None => {
-                let file = BufReader::new(MultiGzDecoder::new(File::open(path)?.take(listed.bytes)));
-                Box::new(Lines { file, count: 0, last: String::new() })
-            }
-        };
+        let parts = || salvage.map_or_else(|| listed.whole(), |salvage| salvage.parts.clone());
+        let mut lines = self.lines.take().unwrap_or_else(|| Box::new(Lines::new(path, parts())));
         let (page, lines) = spawn_blocking(move || (lines.page(), lines)).await?;
         let count = self.lines.insert(lines).count;
-        let (mut records, bytes) = page.with_context(|| format!("record {}", count + 1))?;
+        let (mut records, bytes) = page?;
         if records.is_empty() {
-            ensure!(count == listed.records, "it has {count} records, but {MANIFEST} lists {}", listed.records);
+            ensure!(count == expected, "it has changed during the import; run the command again");
             return Ok(end);
         }
         let start = records.iter().position(|record| match &self.position {
@@ -272,38 +235,5 @@ impl<'a> FileReader<'a> {
             self.position = Position::Oldest;
         }
         Ok(Page { records, _memory: memory.split(bytes), ..Page::default() })
-    }
-}
-
-struct Lines {
-    file: BufReader<MultiGzDecoder<Take<File>>>,
-    count: u64,
-    last: String,
-}
-
-impl Lines {
-    /// Returns the next records, and the length of their lines.
-    fn page(&mut self) -> anyhow::Result<(Vec<Record>, usize)> {
-        let (mut records, mut bytes, mut text) = (Vec::new(), 0, Vec::new());
-        while bytes < PAGE_BYTES && (&mut self.file).take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut text)? > 0 {
-            ensure!(text.len() < LINE_BYTES_MAX, "it is longer than 14 MiB");
-            let json = bytes_without_bom(&text).trim_ascii_end();
-            if json.is_empty() {
-                text.clear();
-                continue;
-            }
-            let line: Line<'_> = serde_json::from_slice(json).context("expected one JSON record per line")?;
-            ensure!(base64_simd::STANDARD.check(line.data_base64.as_bytes()).is_ok(), "data_base64 is not base64");
-            ensure!(order(&line.sequence_number, &self.last).is_gt(), "the sequence numbers do not increase");
-            self.last.clone_from(&line.sequence_number);
-            let arrival = humantime::parse_rfc3339(&line.arrival);
-            let arrival_ms = millis(arrival.context("arrival must be in UTC, as in 2026-01-31T12:00:00.000Z")?);
-            let base64 = line.data_base64.into_owned().into();
-            records.push(Record { number: line.sequence_number, arrival_ms, key: line.partition_key, base64 });
-            self.count += 1;
-            bytes += text.len();
-            text.clear();
-        }
-        Ok((records, bytes))
     }
 }

@@ -1,7 +1,7 @@
 //! The task that copies one shard.
 
 use crate::archive;
-use crate::mirror::{Mirror, Sink};
+use crate::mirror::{Mirror, Sink, count_gaps};
 use crate::reader::{Position, Reader};
 use crate::record::{Record, millis, rfc3339};
 use crate::retry::has_code;
@@ -76,6 +76,11 @@ impl Mirror {
                 Box::pin(twin.audit(&mut progress, is_done || is_finished)).await?;
             }
             if is_done || is_finished {
+                if let Some(archive) = self.source.archive() {
+                    let end_ms =
+                        archive.end_ms(shard).map(|end_ms| end.and(until_ms).map_or(end_ms, |until| until.min(end_ms)));
+                    progress.imported_ms = end_ms.map(|end_ms| end_ms.max(progress.imported_ms.unwrap_or(0)));
+                }
                 progress.done = is_done;
                 return self.save(shard, &progress);
             } else if progress.covered_ms > saved_ms + IDLE_SAVE_MS {
@@ -156,6 +161,7 @@ impl Mirror {
              with the oldest record, add --skip-expired"
         );
         tracing::warn!(shard, from, until, "skipping any records that have expired");
+        count_gaps("expired", 1);
         (progress.covered_ms, progress.pending) = (horizon_ms + IDLE_SAVE_MS, None);
         Ok(())
     }

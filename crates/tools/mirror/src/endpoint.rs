@@ -1,14 +1,14 @@
 //! A client of AWS's JSON protocol, for Kinesis and DynamoDB.
 
+use crate::login::{Keys, LoginSource};
 use crate::record::millis;
 use crate::retry::{CallError, Kind, Retry};
 use anabranch_client::ClientConfig;
-use anabranch_https::{BodyError, HttpsClient, HttpsOptions, Incoming, RootCertStore, add_system_roots};
+use anabranch_https::{BodyError, HttpsClient, HttpsOptions, Incoming, Proxies, RootCertStore, add_system_roots};
 use anabranch_runtime::Progress;
-use anabranch_s3::{AwsCredentialProvider, instance_credentials};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Uri};
+use http::{HeaderMap, HeaderValue, Response, Uri};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -36,12 +36,15 @@ pub(crate) struct Api {
 const KINESIS: Api = Api { name: "kinesis", prefix: "Kinesis_20131202", content_type: "application/x-amz-json-1.1" };
 const DYNAMODB: Api = Api { name: "dynamodb", prefix: "DynamoDB_20120810", content_type: "application/x-amz-json-1.0" };
 
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct EndpointConfig {
     /// `source` or `target`, as in the names of the flags.
     pub side: &'static str,
     pub client: ClientConfig,
-    pub instance_credentials: bool,
+    /// Replaces the credentials of `client`.
+    pub login: Option<LoginSource>,
+    /// Whether to follow the proxy variables.
+    pub uses_proxy: bool,
     /// How long a failing call is retried.
     pub retry_time: Duration,
 }
@@ -56,6 +59,10 @@ impl EndpointConfig {
         labels.next()?.starts_with("kinesis").then(|| region.to_owned())
     }
 
+    pub(crate) fn proxies(&self) -> Proxies {
+        if self.uses_proxy { Proxies::from_env() } else { Proxies::default() }
+    }
+
     /// AWS has a host for each service, where a node serves all of them.
     fn aws_url(&self, service: &str) -> Option<String> {
         let region = self.aws_region()?;
@@ -67,9 +74,10 @@ pub struct Endpoint {
     pub(crate) config: EndpointConfig,
     pub(crate) api: &'static Api,
     pub(crate) http: HttpsClient,
-    pub(crate) instance: Option<AwsCredentialProvider>,
+    pub(crate) keys: Keys,
     pub(crate) sts: Option<Uri>,
     pub(crate) has_responded: Cell<bool>,
+    pub(crate) has_succeeded: Cell<bool>,
     pub(crate) is_anabranch: Cell<bool>,
     pub(crate) warned: Cell<Option<Instant>>,
     urls: Vec<Uri>,
@@ -84,14 +92,11 @@ impl Endpoint {
         let urls = config.client.endpoints.iter().map(|url| url.parse()).collect::<Result<Vec<Uri>, _>>()?;
         Ok(Endpoint {
             api: &KINESIS,
-            http: https_client(&config.client)?,
-            instance: config
-                .instance_credentials
-                .then(|| instance_credentials(&config.client.region))
-                .transpose()
-                .map_err(anyhow::Error::msg)?,
+            http: https_client(&config.client, config.proxies())?,
+            keys: Keys::default(),
             sts: config.aws_url("sts").map(|url| url.parse::<Uri>()).transpose()?,
             has_responded: Cell::new(false),
+            has_succeeded: Cell::new(false),
             is_anabranch: Cell::new(false),
             warned: Cell::new(None),
             urls,
@@ -135,28 +140,53 @@ impl Endpoint {
         body: Bytes,
         invocation: Option<&str>,
     ) -> Result<T, CallError> {
-        let body = read_body(self.send(operation, body, invocation).await?).await?;
-        serde_json::from_slice(if body.is_empty() { &b"{}"[..] } else { &body[..] })
-            .map_err(|error| CallError::new(400, "the response is not that of an AWS API", &error.to_string()))
+        let used = self.current.get();
+        let (head, body) = self.send(operation, body, invocation).await?.into_parts();
+        let body = read_body(body).await?;
+        let member = required_member(operation);
+        let is_complete = member.is_none_or(|name| body.windows(name.len()).any(|window| window == name));
+        let parsed = serde_json::from_slice(if body.is_empty() { &b"{}"[..] } else { &body[..] });
+        let Some(response) = parsed.ok().filter(|_| is_complete) else {
+            return Err(self.note_failure(used, CallError::not_of_api(head.status.as_u16(), &body)));
+        };
+        if member.is_some() {
+            self.has_succeeded.set(true);
+            self.is_anabranch.set(head.headers.contains_key(IDENTIFY));
+        }
+        Ok(response)
     }
 
-    /// Returns the unread body of a successful response. After a failure, later calls use the next URL.
+    /// Returns a successful response with its body unread. After a failure, later calls use the next URL.
     pub(crate) async fn send(
         &self,
         operation: &str,
         body: Bytes,
         invocation: Option<&str>,
-    ) -> Result<Incoming, CallError> {
+    ) -> Result<Response<Incoming>, CallError> {
         let used = self.current.get();
         // Boxed, because every shard's task would otherwise reserve its size.
-        let result = Box::pin(self.exchange(operation, body, invocation)).await;
-        if result.as_ref().is_err_and(|error| error.kind == Kind::Unknown) {
-            self.current.set(self.current.get().max(used + 1));
-        }
-        result
+        Box::pin(self.exchange(operation, body, invocation)).await.map_err(|error| self.note_failure(used, error))
     }
 
-    async fn exchange(&self, operation: &str, body: Bytes, invocation: Option<&str>) -> Result<Incoming, CallError> {
+    fn note_failure(&self, used: usize, mut error: CallError) -> CallError {
+        if error.kind == Kind::Unknown {
+            self.current.set(self.current.get().max(used + 1));
+        } else if error.needs_credentials() {
+            self.keys.reject();
+            // Only a new process can get other variables.
+            if self.config.login.is_none() {
+                error.kind = Kind::Rejected;
+            }
+        }
+        error
+    }
+
+    async fn exchange(
+        &self,
+        operation: &str,
+        body: Bytes,
+        invocation: Option<&str>,
+    ) -> Result<Response<Incoming>, CallError> {
         let mut request = self.signed(operation, body).await?;
         request.headers_mut().insert(IDENTIFY, HeaderValue::from_static("1"));
         if let Some(id) = invocation {
@@ -171,10 +201,22 @@ impl Endpoint {
         if !head.status.is_success() {
             return Err(CallError::of_response(head.status.as_u16(), &read_body(body).await?));
         }
-        self.is_anabranch.set(head.headers.contains_key(IDENTIFY));
         self.skew_ms.set(skew_ms(&head.headers, sent).unwrap_or(0));
-        Ok(body)
+        Ok(Response::from_parts(head, body))
     }
+}
+
+/// A maintenance page with status 200 must not pass for a stream without shards or without an owner.
+fn required_member(operation: &str) -> Option<&'static [u8]> {
+    Some(match operation {
+        "DescribeStreamSummary" => br#""StreamDescriptionSummary""#,
+        "ListShards" => br#""Shards""#,
+        "ListTagsForStream" => br#""Tags""#,
+        "GetShardIterator" => br#""ShardIterator""#,
+        "PutRecords" => br#""Records""#,
+        "Scan" => br#""Items""#,
+        _ => return None,
+    })
 }
 
 fn skew_ms(headers: &HeaderMap, sent: SystemTime) -> Option<i64> {
@@ -183,7 +225,7 @@ fn skew_ms(headers: &HeaderMap, sent: SystemTime) -> Option<i64> {
     Some(date as i64 - nearest as i64).filter(|skew| skew.abs() >= SKEW_MS_MIN)
 }
 
-fn https_client(config: &ClientConfig) -> anyhow::Result<HttpsClient> {
+fn https_client(config: &ClientConfig, proxies: Proxies) -> anyhow::Result<HttpsClient> {
     let mut roots = RootCertStore::empty();
     if config.endpoints.iter().any(|url| !url.starts_with("http://")) {
         if let Some(path) = &config.ca_file {
@@ -199,7 +241,7 @@ fn https_client(config: &ClientConfig) -> anyhow::Result<HttpsClient> {
         idle_time: Some(IDLE_TIME),
         buffer_bytes_max: Some(CONNECTION_BUFFER_BYTES),
     };
-    Ok(HttpsClient::new(roots, options))
+    Ok(HttpsClient::with_proxies(roots, options, proxies))
 }
 
 /// `None` at the end of the body.
@@ -229,7 +271,7 @@ mod tests {
         ] {
             let client = ClientConfig::new([format!("https://{host}")]);
             let config =
-                EndpointConfig { side: "source", client, instance_credentials: false, retry_time: SILENCE_MAX };
+                EndpointConfig { side: "source", client, login: None, uses_proxy: false, retry_time: SILENCE_MAX };
             assert_eq!(config.aws_url("sts").as_deref(), sts);
         }
     }

@@ -4,9 +4,11 @@ use crate::layout::{self, Twins};
 use crate::reader::{Lane, Position, Reader};
 use crate::record::{Record, millis, rfc3339};
 use crate::retry::found;
+use crate::shortfalls::Shortfalls;
 use crate::source::{Source, consumer_arn};
 use crate::state::{self, Entry, Header, Journal, Progress, State};
 use crate::stream::{Range, Shards, Stream};
+use crate::take_over::TakeOver;
 use crate::{archive, target::Target};
 use anabranch_runtime::{OsRandom, Random};
 use anyhow::{Context, ensure};
@@ -23,6 +25,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(3);
+const LIMITS_INTERVAL: Duration = Duration::from_secs(60);
 /// The oldest records of a full stream expire while a new copy starts.
 const START_GRACE_MS: u64 = 300_000;
 const OPEN_FILES_MAX: usize = 32;
@@ -78,6 +81,7 @@ pub struct Mirror {
     pub(crate) running: Semaphore,
     pub(crate) comparisons: Semaphore,
     pub(crate) resumptions: Semaphore,
+    pub(crate) shortfalls: Shortfalls,
     copied: Cell<u64>,
     _lock: File,
 }
@@ -109,7 +113,9 @@ impl Mirror {
             Destination::Stream(stream) => {
                 let target = Target::new(*stream, &state.header.id, path)?;
                 if is_new {
-                    target.prepare(&source, options.take_over).await?;
+                    let allows_foreign_records = options.allow_foreign_records;
+                    let take_over = TakeOver { source: &source, from_ms: state.header.from_ms, allows_foreign_records };
+                    target.prepare(&source, options.take_over.then_some(take_over)).await?;
                 }
                 let identity = found(target.stream.describe().await)?.map(|summary| summary.identity);
                 (Sink::Stream(Box::new(target)), identity)
@@ -124,7 +130,7 @@ impl Mirror {
         state.check_streams(path, &source.summary().identity, identity.as_ref())?;
         if let Some(archive) = source.archive().filter(|_| !is_new) {
             tracing::info!("checking that the export continues the earlier import");
-            archive.check_continues(&state).await?;
+            archive.check_continues(&mut state).await?;
         }
         let journal = RefCell::new(Journal::open(path, state)?);
         if let Sink::Stream(target) = &sink {
@@ -141,6 +147,7 @@ impl Mirror {
             running: Semaphore::new(if source.stream().is_some() { Semaphore::MAX_PERMITS } else { OPEN_FILES_MAX }),
             comparisons: Semaphore::new(16),
             resumptions: Semaphore::new(2),
+            shortfalls: Shortfalls::default(),
             copied: Cell::new(0),
             _lock: lock,
             source,
@@ -154,10 +161,13 @@ impl Mirror {
     /// Copies until the work is done, and returns true, or until `stop` completes. It must run in a `LocalSet`.
     pub async fn run(self: &Rc<Self>, stop: impl Future<Output = ()>) -> anyhow::Result<bool> {
         self.count(&[]);
+        self.compare_settings();
+        self.compare_limits().await;
         let mut tasks = JoinSet::new();
         let mut result = tokio::select! {
             result = self.schedule(&mut tasks) => result.map(|()| true),
             Err(error) = self.watch_target() => Err(error),
+            () = self.watch_limits() => Ok(false),
             () = stop => Ok(false),
         };
         if let Some(target) = self.target() {
@@ -183,6 +193,14 @@ impl Mirror {
         loop {
             sleep(WATCH_INTERVAL).await;
             target.renew().await?;
+            self.compare_settings();
+        }
+    }
+
+    async fn watch_limits(&self) {
+        loop {
+            sleep(LIMITS_INTERVAL).await;
+            self.compare_limits().await;
         }
     }
 
@@ -236,16 +254,11 @@ impl Mirror {
                 journal.append(Entry::Shard(id, shard))?;
             }
         }
-        let State { header, shards, progress } = &journal.state;
-        let ready = shards.iter().filter(|(id, _)| !progress.contains_key(*id)).filter_map(|(id, shard)| {
-            let mut covered_ms = header.promised_ms;
-            for parent in shard.parents.iter().filter(|parent| shards.contains_key(*parent)) {
-                covered_ms = covered_ms.max(progress.get(parent).filter(|parent| parent.done)?.covered_ms);
-            }
-            Some(Entry::Progress(id.clone(), Progress { covered_ms, retention_hours, ..Progress::default() }))
-        });
-        let ready: Vec<Entry> = ready.collect();
-        ready.into_iter().try_for_each(|entry| journal.append(entry))
+        let start_ms = self.source.archive().and_then(archive::Archive::start_ms);
+        journal.state.ready().into_iter().try_for_each(|(id, first)| {
+            let imported_ms = first.imported_ms.max(start_ms);
+            journal.append(Entry::Progress(id, Progress { retention_hours, imported_ms, ..first }))
+        })
     }
 
     /// Takes at most one reshard step. Returns the number of shards that still lack a twin, and whether it took one.
@@ -346,10 +359,19 @@ async fn warn_of_expiry(source: &Source, header: &Header) -> anyhow::Result<()> 
     Ok(())
 }
 
+pub(crate) fn count_gaps(reason: &'static str, count: usize) {
+    counter!("anabranch_mirror_gaps_total", "reason" => reason).increment(count as u64);
+}
+
 fn describe_metrics() {
     describe_counter!("anabranch_mirror_records_total", "records that the target acknowledged");
     describe_counter!("anabranch_mirror_bytes_total", "data bytes of acknowledged records");
     describe_counter!("anabranch_mirror_retries_total", "calls that were throttled or failed, and were retried");
+    describe_counter!("anabranch_mirror_gaps_total", "gaps in a shard that were skipped with consent");
+    for reason in ["expired", "corrupt", "missing"] {
+        count_gaps(reason, 0);
+    }
+    describe_gauge!("anabranch_mirror_target_shortfall", "1 if the target offers less than the source in a setting");
     describe_gauge!("anabranch_mirror_lag_seconds", "every record that is older than this has been copied");
     describe_gauge!("anabranch_mirror_shards", "shards that are being copied or wait for their twin");
 }

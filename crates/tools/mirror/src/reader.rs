@@ -250,7 +250,7 @@ impl<'a> Reader<'a> {
         }
         let (request, read_ms) =
             (json!({"ShardIterator": self.iterator, "Limit": self.limit}), stream.endpoint.now_ms());
-        let body = stream.endpoint.send("GetRecords", request.to_string().into(), None).await?;
+        let body = stream.endpoint.send("GetRecords", request.to_string().into(), None).await?.into_body();
         let mut memory = lane.reserve(body.size_hint().exact().map_or(usize::MAX, |bytes| bytes as usize)).await;
         let body = read_body(body).await?;
         let memory = memory.split(body.len());
@@ -267,7 +267,7 @@ impl<'a> Reader<'a> {
         let start = self.position.json("Type", "SequenceNumber");
         let request = json!({"ConsumerARN": consumer, "ShardId": self.shard, "StartingPosition": start});
         let (call, read_ms) = (lane.calls.acquire().await, stream.endpoint.now_ms());
-        let body = stream.endpoint.send("SubscribeToShard", request.to_string().into(), None).await?;
+        let body = stream.endpoint.send("SubscribeToShard", request.to_string().into(), None).await?.into_body();
         drop(call);
         let event = self.subscription.insert(Subscription::new(body, read_ms)).next(&stream.endpoint, lane).await?;
         event.ok_or_else(|| CallError::new(500, "no event", "the subscription ended at once"))

@@ -1,10 +1,12 @@
 //! A record whose data stays in base64 from the source to the target.
 
 use anabranch_types::Timestamp;
+use anyhow::Context;
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::SystemTime;
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 /// The start of KPL's magic bytes, in base64.
 const AGGREGATE_PREFIX: &[u8] = b"84maw";
@@ -53,4 +55,31 @@ pub(crate) fn millis(time: SystemTime) -> u64 {
 
 pub(crate) fn rfc3339(ms: u64) -> String {
     Timestamp::from_millis(ms).to_rfc3339()
+}
+
+/// Accepts RFC 3339, and the shorter offsets that databases and `date` write.
+pub(crate) fn parse_time(text: &str) -> anyhow::Result<SystemTime> {
+    let parse = |text: &str| OffsetDateTime::parse(text, &Rfc3339).ok().map(SystemTime::from);
+    let with_short_offset = || {
+        let (time, offset) = text.split_at(text.rfind(['+', '-'])?);
+        let (hours, minutes) = offset.split_at_checked("+01".len())?;
+        parse(&format!("{time}{hours}:{}", if minutes.is_empty() { "00" } else { minutes }))
+    };
+    let time = humantime::parse_rfc3339(text).ok().or_else(|| parse(text)).or_else(with_short_offset);
+    time.with_context(|| format!("\"{text:.40}\" is not a time with a zone, such as 2026-01-31T12:00:00Z"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_needs_a_zone_and_may_have_any_offset() {
+        for time in ["T12:00:00.5Z", "T13:00:00.500+01:00", " 07:00:00.5-05", "T17:30:00.500000+0530"] {
+            assert_eq!(millis(parse_time(&format!("1970-01-01{time}")).unwrap()), 43_200_500, "{time}");
+        }
+        for text in ["2026-01-31T12:00:00", "2026-01-31", "2026-01-31T12:00:00+1é", ""] {
+            assert!(parse_time(text).is_err(), "{text}");
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! The errors of a call, and the pauses between attempts.
 
 use crate::endpoint::Endpoint;
+use anabranch_https::Proxies;
 use anabranch_runtime::{Backoff, BackoffLimits, OsRandom};
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -9,6 +10,8 @@ const PAUSES: BackoffLimits =
     BackoffLimits { first: Duration::from_millis(200), longest: Duration::from_secs(3), waits_max: None };
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) const NOT_FOUND: &str = "ResourceNotFoundException";
+pub(crate) const NO_CREDENTIALS: &str = "no credentials";
+const LIMIT: &str = "LimitExceededException";
 pub(crate) const IN_USE: &str = "ResourceInUseException";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +20,8 @@ pub(crate) enum Kind {
     Throttled,
     /// The call may have had its effect.
     Unknown,
+    /// The call had no effect, and can succeed once a key, a quota or the credentials have changed.
+    Blocked,
     Rejected,
 }
 
@@ -26,20 +31,42 @@ pub(crate) struct CallError {
     pub kind: Kind,
     pub code: String,
     pub message: String,
+    /// Before the endpoint's first success, the likely cause is a wrong option.
+    is_final_at_start: bool,
 }
 
 impl CallError {
     pub fn new(status: u16, code: &str, message: &str) -> Self {
-        let is_rate = code == "LimitExceededException" && message.to_lowercase().contains("rate exceeded");
+        let is_rate = code == LIMIT && message.to_lowercase().contains("rate exceeded");
+        // A quota of shards stays exhausted. That of streams in creation does not.
+        let is_busy = code == LIMIT && !message.to_lowercase().contains("shard");
         let kind = if is_rate || status == 429 || code.contains("Throttling") || code.contains("ThroughputExceeded") {
             Kind::Throttled
         } else if status >= 500 || status == 408 || code.starts_with("InternalFailure") {
             Kind::Unknown
+        } else if is_busy || code.starts_with("KMS") || is_about_credentials(code) {
+            Kind::Blocked
         } else {
             Kind::Rejected
         };
         let printable = |text: &str| text.chars().filter(|letter| !letter.is_control()).take(600).collect();
-        CallError { kind, code: printable(code), message: printable(message) }
+        let is_final_at_start = kind == Kind::Blocked && is_about_credentials(code);
+        CallError { kind, code: printable(code), message: printable(message), is_final_at_start }
+    }
+
+    /// The response of an ingress or a maintenance page. It does not show whether the call was passed on.
+    pub fn not_of_api(status: u16, body: &[u8]) -> Self {
+        let code = format!("HTTP {status}, and the response is not that of an AWS API");
+        let error = CallError::new(status, &code, &String::from_utf8_lossy(body));
+        // A request that is too large stays so.
+        if error.kind != Kind::Rejected || status == 413 {
+            return error;
+        }
+        CallError { kind: Kind::Unknown, is_final_at_start: true, ..error }
+    }
+
+    pub fn needs_credentials(&self) -> bool {
+        self.kind == Kind::Blocked && is_about_credentials(&self.code)
     }
 
     pub fn of_response(status: u16, body: &[u8]) -> Self {
@@ -47,13 +74,18 @@ impl CallError {
         let message = json["message"].as_str().or(json["Message"].as_str()).unwrap_or_default();
         match json["__type"].as_str().and_then(|name| name.rsplit('#').next()) {
             Some(code) => CallError::new(status, code, message),
-            None => CallError::new(status, &format!("HTTP {status}"), &String::from_utf8_lossy(body)),
+            None => CallError::not_of_api(status, body),
         }
     }
 
     pub fn lost(cause: impl Into<anyhow::Error>) -> Self {
         CallError::new(500, "no valid response", &cause.into().root_cause().to_string())
     }
+}
+
+fn is_about_credentials(code: &str) -> bool {
+    let starts = [NO_CREDENTIALS, "ExpiredToken", "UnrecognizedClient", "InvalidClientTokenId", "InvalidSignature"];
+    starts.iter().any(|start| code.starts_with(start))
 }
 
 pub(crate) fn has_code(error: &anyhow::Error, code: &str) -> bool {
@@ -87,26 +119,52 @@ impl<'a> Retry<'a> {
         let urls = &endpoint.config.client.endpoints;
         self.failures += 1;
         let is_final = match error.kind {
+            _ if error.is_final_at_start && !endpoint.has_succeeded.get() => self.failures >= urls.len(),
             Kind::Throttled => false,
             // An endpoint that has never responded is probably mistyped.
             Kind::Unknown if !endpoint.has_responded.get() => self.failures > urls.len(),
-            Kind::Unknown => self.failing_since.get_or_insert_with(Instant::now).elapsed() > endpoint.config.retry_time,
+            Kind::Unknown | Kind::Blocked => {
+                self.failing_since.get_or_insert_with(Instant::now).elapsed() > endpoint.config.retry_time
+            }
             Kind::Rejected => true,
         };
         if is_final {
-            let is_denied = ["Signature", "Client", "Token", "Denied"].iter().any(|word| error.code.contains(word));
-            let hint = if is_denied { format!(" (check --{side}-profile and --{side}-region)") } else { String::new() };
+            let hint = hint(endpoint, &error).map(|hint| format!(" ({hint})")).unwrap_or_default();
             let context = format!("{operation} failed at the {side} {}{hint}", urls.join(","));
             return Err(anyhow::Error::new(error).context(context));
         }
-        let reason = if error.kind == Kind::Throttled { "throttled" } else { "failed" };
+        let reason = match error.kind {
+            Kind::Throttled => "throttled",
+            Kind::Blocked => "blocked",
+            _ => "failed",
+        };
         metrics::counter!("anabranch_mirror_retries_total", "side" => side, "reason" => reason).increment(1);
-        let is_notable = error.kind == Kind::Unknown || self.failures > 10;
+        let is_notable = error.kind != Kind::Throttled || self.failures > 10;
         if is_notable && endpoint.warned.get().is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
             endpoint.warned.set(Some(Instant::now()));
-            tracing::warn!(%error, "{operation} failed at the {side}; retrying");
+            if error.needs_credentials() {
+                tracing::error!(%error, "the copy is waiting; renew the {side}'s credentials");
+            } else if error.code.starts_with("KMS") && error.kind != Kind::Throttled {
+                tracing::error!(%error, "the copy is waiting; make the {side}'s master key available");
+            } else {
+                tracing::warn!(%error, "{operation} failed at the {side}; retrying");
+            }
         }
         tokio::time::sleep(self.backoff.next_wait(&OsRandom).unwrap_or(PAUSES.longest)).await;
         Ok(())
     }
+}
+
+fn hint(endpoint: &Endpoint, error: &CallError) -> Option<String> {
+    let side = endpoint.config.side;
+    if ["Signature", "Client", "Token", "Denied"].iter().any(|word| error.code.contains(word)) {
+        let mut hint = format!("check --{side}-profile and --{side}-region");
+        if let Ok(name) = std::env::var("AWS_PROFILE") {
+            hint += &format!("; to use AWS_PROFILE, pass --{side}-profile {name}");
+        }
+        return Some(hint);
+    }
+    let ignores_proxy = !endpoint.config.uses_proxy && Proxies::from_env().cover(endpoint.url());
+    let is_unreached = error.kind == Kind::Unknown && !endpoint.has_succeeded.get();
+    (ignores_proxy && is_unreached).then(|| format!("to follow the proxy variables, add --{side}-use-proxy"))
 }

@@ -1,8 +1,9 @@
-//! The credentials of one side, and the signature of its requests.
+//! Signs the requests of one side, and assumes its roles.
 
 use crate::endpoint::{Endpoint, read_body};
-use crate::retry::CallError;
-use anabranch_client::Credentials;
+use crate::retry::{CallError, NO_CREDENTIALS};
+use anabranch_client::{Client, Credentials};
+use anabranch_https::root_cause;
 use anabranch_sigv4::{Signer, sha256_hex};
 use bytes::Bytes;
 use http::{Request, Response, Uri};
@@ -27,23 +28,31 @@ impl Endpoint {
     }
 
     async fn key(&self) -> Result<(String, String, Option<String>), CallError> {
-        if let Some(provider) = &self.instance {
-            let key = provider.get_credential().await;
-            let key = key.map_err(|error| CallError::new(500, "no instance credentials", &error.to_string()))?;
-            return Ok((key.key_id.clone(), key.secret_key.clone(), key.token.clone()));
-        }
-        let (config, sts) = (&self.config.client, self.sts.as_ref().unwrap_or(self.url()));
+        let held = self.keys.current(&self.config).await?;
+        let config = &held.client;
+        let sts = self.sts.as_ref().unwrap_or(self.url());
         let send = |mut request: Request<Bytes>| async move {
             *request.uri_mut() = sts.clone();
-            let response = self.http.send(request).await.map_err(|error| error.to_string())?;
+            let response = self.http.send(request).await.map_err(|error| root_cause(&error))?;
             let (head, body) = response.into_parts();
             Ok::<_, String>(Response::from_parts(head, read_body(body).await.map_err(|error| error.to_string())?))
         };
         if let Err(error) = config.refresh(host(sts), send).await {
-            return Err(CallError::new(if error.is_retryable() { 500 } else { 400 }, "STS", &error.to_string()));
+            return Err(CallError::new(
+                if error.is_retryable() { 500 } else { 400 },
+                NO_CREDENTIALS,
+                &error.to_string(),
+            ));
         }
         // Emulators require a signature, but do not verify it.
         let anonymous = || ("anonymous".to_owned(), "anonymous".to_owned(), None);
-        Ok(config.credentials.as_ref().and_then(Credentials::current_key).unwrap_or_else(anonymous))
+        let (id, secret, token) =
+            config.credentials.as_ref().and_then(Credentials::current_key).unwrap_or_else(anonymous);
+        Ok((id, secret, token.or_else(|| held.key.token.clone())))
+    }
+
+    /// A client of the gRPC API with the current credentials. It uses no proxy.
+    pub(crate) async fn grpc(&self) -> anyhow::Result<Client> {
+        Ok(Client::new(self.keys.current(&self.config).await?.client.clone())?)
     }
 }

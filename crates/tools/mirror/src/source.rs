@@ -24,9 +24,9 @@ impl Source {
         Ok(Source(Kind::Stream(Box::new(stream))))
     }
 
-    /// Reads the whole export, so that no record of a corrupt one is imported.
-    pub async fn of_export(directory: &Path) -> anyhow::Result<Self> {
-        Ok(Source(Kind::Archive(Box::new(Archive::open(directory).await?))))
+    /// Reads the whole export, so that corruption is found before any record is imported.
+    pub async fn of_export(directory: &Path, allows_gaps: bool) -> anyhow::Result<Self> {
+        Ok(Source(Kind::Archive(Box::new(Archive::open(directory, allows_gaps).await?))))
     }
 
     pub fn name(&self) -> String {

@@ -48,6 +48,9 @@ pub(crate) struct Progress {
     pub bytes: u64,
     /// The records that arrived before this time are copied.
     pub covered_ms: u64,
+    /// The end of the period that the imported exports cover, if they state it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub imported_ms: Option<u64>,
     /// The source's retention when the shard was last read.
     pub retention_hours: u64,
     /// When `target` was written, or a little earlier.
@@ -112,6 +115,21 @@ impl State {
             Entry::Progress(id, progress) if self.shards.contains_key(&id) => drop(self.progress.insert(id, progress)),
             Entry::Progress(..) => {}
         }
+    }
+
+    /// The first progress of each shard that has none, and whose known parents are done.
+    pub fn ready(&self) -> Vec<(String, Progress)> {
+        let waiting = self.shards.iter().filter(|(id, _)| !self.progress.contains_key(*id));
+        let ready = waiting.filter_map(|(id, shard)| {
+            let mut first = Progress { covered_ms: self.header.promised_ms, ..Progress::default() };
+            for parent in shard.parents.iter().filter(|parent| self.shards.contains_key(*parent)) {
+                let parent = self.progress.get(parent).filter(|parent| parent.done)?;
+                first.covered_ms = first.covered_ms.max(parent.covered_ms);
+                first.imported_ms = first.imported_ms.max(parent.imported_ms);
+            }
+            Some((id.clone(), first))
+        });
+        ready.collect()
     }
 
     /// The progress by the id of its twin.

@@ -6,6 +6,7 @@ use crate::record::Record;
 use crate::retry::{CallError, IN_USE, found, has_code};
 use crate::source::Source;
 use crate::stream::{Stream, Summary};
+use crate::take_over::TakeOver;
 use anabranch_sigv4::sha256_hex;
 use anyhow::{bail, ensure};
 use futures::{StreamExt, TryStreamExt};
@@ -59,7 +60,7 @@ impl Target {
     }
 
     /// Creates the stream of a new mirror, or checks that the existing one may be used.
-    pub async fn prepare(&self, source: &Source, take_over: bool) -> anyhow::Result<()> {
+    pub async fn prepare(&self, source: &Source, take_over: Option<TakeOver<'_>>) -> anyhow::Result<()> {
         let (stream, wanted) = (&self.stream, source.summary());
         if let Some(existing) = found(stream.describe().await)? {
             ensure!(
@@ -67,7 +68,10 @@ impl Target {
                 "the source and the target are the same stream; check --target, or use --target-stream"
             );
             self.wait_until_active().await?;
-            if self.check_owner(take_over).await?.is_none() && !take_over {
+            let has_owner = self.check_owner(take_over.is_some()).await?.is_some();
+            if let Some(take_over) = take_over {
+                Box::pin(take_over.check(stream, has_owner)).await?;
+            } else if !has_owner {
                 self.check_empty().await?;
             }
         } else {
@@ -84,14 +88,7 @@ impl Target {
                 stream.call("IncreaseStreamRetentionPeriod", request).await?;
             }
         }
-        let actual = self.wait_until_active().await?;
-        if actual.retention_hours < wanted.retention_hours {
-            tracing::warn!(hours = actual.retention_hours, "the target has a shorter retention than the source");
-        }
-        if wanted.is_encrypted && !actual.is_encrypted {
-            tracing::warn!("the source is encrypted, but the target is not; use StartStreamEncryption on it");
-        }
-        Ok(())
+        self.wait_until_active().await.map(drop)
     }
 
     async fn check_empty(&self) -> anyhow::Result<()> {
@@ -149,8 +146,9 @@ impl Target {
         let owner = self.read_owner().await?;
         ensure!(
             take_over || owner.as_ref().is_none_or(|owner| owner.split('-').next() == self.owner.split('-').next()),
-            "the target stream {} belongs to a mirror or an import with another state file. Pass that file with \
-             --state. If it is lost, add --take-over",
+            "the target stream {} belongs to a mirror or an import with another state file. For a new copy, name \
+             another stream with --target-stream. To continue that copy, pass its file with --state, or add \
+             --take-over if the file is lost",
             self.stream.name
         );
         Ok(owner)
@@ -246,6 +244,8 @@ impl Target {
         invocation: &str,
     ) -> Result<Vec<PutResult>, CallError> {
         let _put = self.puts.acquire().await;
+        // A renewal of the credentials can outlast the lease.
+        self.stream.endpoint.keys.current(&self.stream.endpoint.config).await?;
         if Instant::now() >= self.lease_end.get() {
             // Waiting here could delay a resend past the deduplication window.
             return Err(CallError::new(429, "not sent", "the target's owner must be checked first"));

@@ -123,6 +123,12 @@ impl<'a> Twin<'a> {
                     let is_first = progress.source.is_none() && progress.pending.is_none();
                     ensure!(!(is_first && self.target.stream.endpoint.is_anabranch.get()), OTHER_START);
                     progress.pending = Some(Pending { records, since_ms: 0 });
+                } else if let Some(pending) = &mut progress.pending
+                    && copies.records.windows(2).any(|pair| pair[0].arrival_ms != pair[1].arrival_ms)
+                {
+                    // Several calls stored these copies. If the state is old, the later ones had other invocation ids,
+                    // and a resend would repeat their records. An earlier time causes a search instead.
+                    pending.since_ms = pending.since_ms.saturating_sub(2 * RESEND_MS);
                 }
                 return Ok(());
             } else if count <= BATCH_RECORDS_MAX {
@@ -225,6 +231,9 @@ impl<'a> Twin<'a> {
                 in_doubt = false;
                 continue;
             };
+            if error.code.contains("ThroughputExceeded") {
+                self.mirror.note_throttling(batch[0].arrival_ms);
+            }
             in_doubt |= error.kind == Kind::Unknown;
             if !is_node && call.iter().any(|at| stored.records[*at]) {
                 retry = Retry::new(&target.stream.endpoint, "PutRecords");

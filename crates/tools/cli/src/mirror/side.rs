@@ -1,10 +1,12 @@
 //! The options that the source and the target each have.
 
-use crate::profile::Profile;
-use anabranch_client::ClientConfig;
-use anabranch_mirror::{Endpoint, EndpointConfig, Stream};
+use crate::profile::{Profile, aws_config::AwsProfile};
+use anabranch_client::{ClientConfig, Credentials};
+use anabranch_mirror::{Endpoint, EndpointConfig, KeyOrigin, Login, Stream};
+use anyhow::ensure;
 use clap::Args;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::time::Duration;
 
 /// clap cannot add a prefix to the options of a flattened struct.
@@ -20,7 +22,7 @@ macro_rules! side {
             #[arg(id = concat!($side, "-region"), long = concat!($side, "-region"))]
             #[arg(value_name = "REGION", help_heading = $heading)]
             region: Option<String>,
-            /// Profile in ~/.aws/credentials or AWS_SHARED_CREDENTIALS_FILE [default: the key in AWS_ACCESS_KEY_ID].
+            /// Profile in ~/.aws/credentials or ~/.aws/config [default: AWS_ACCESS_KEY_ID, or for AWS also AWS_PROFILE].
             #[arg(id = concat!($side, "-profile"), long = concat!($side, "-profile"))]
             #[arg(value_name = "NAME", help_heading = $heading)]
             profile: Option<String>,
@@ -35,22 +37,25 @@ macro_rules! side {
             /// Use the AWS role of the pod, task or instance. This may call the instance metadata address.
             #[arg(id = concat!($side, "-instance"), long = concat!($side, "-instance-credentials"))]
             #[arg(help_heading = $heading)]
-            #[arg(conflicts_with_all = [concat!($side, "-profile"), concat!($side, "-role-arn")])]
             instance_credentials: bool,
             /// PEM file of certificate authorities to trust in addition to the system's [default: AWS_CA_BUNDLE].
             #[arg(id = concat!($side, "-ca-file"), long = concat!($side, "-ca-file"))]
             #[arg(value_name = "FILE", help_heading = $heading)]
             ca_file: Option<PathBuf>,
+            /// Connect through the proxy in HTTPS_PROXY or HTTP_PROXY, except to the hosts in NO_PROXY.
+            #[arg(id = concat!($side, "-use-proxy"), long = concat!($side, "-use-proxy"), help_heading = $heading)]
+            uses_proxy: bool,
         }
 
         impl $name {
             pub fn stream(self, name: &str, retry_time: Duration) -> anyhow::Result<Stream> {
-                let Self { urls, region, profile, role_arn, external_id, instance_credentials, ca_file } = self;
-                let mut client = ClientConfig::from_env(urls.iter().map(|url| url.trim()))?;
-                client.ca_file = ca_file.or(client.ca_file);
-                client.credentials = Profile { profile, role_arn, external_id }.credentials()?;
-                let mut config = EndpointConfig { side: $side, client, instance_credentials, retry_time };
-                if let Some(region) = region.or_else(|| config.aws_region()) {
+                let mut client = ClientConfig::from_env(self.urls.iter().map(|url| url.trim()))?;
+                client.ca_file = self.ca_file.or(client.ca_file);
+                let uses_proxy = self.uses_proxy;
+                let mut config = EndpointConfig { side: $side, client, login: None, uses_proxy, retry_time };
+                let flags = Profile { profile: self.profile, role_arn: self.role_arn, external_id: self.external_id };
+                set_login(&mut config, flags, self.instance_credentials)?;
+                if let Some(region) = self.region.or_else(|| config.aws_region()) {
                     config.client.region = region;
                 }
                 Ok(Stream::new(Endpoint::new(config)?, name.to_owned()))
@@ -61,3 +66,74 @@ macro_rules! side {
 
 side!(SourceArgs, "source", "Source");
 side!(TargetArgs, "target", "Target");
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// `AWS_PROFILE` and `[default]` usually belong to an AWS account, so no other endpoint gets their credentials.
+fn implied_profile(config: &EndpointConfig, aws_profile: Option<String>) -> Option<String> {
+    let is_needed = config.aws_region().is_some() && config.client.credentials.is_none();
+    is_needed.then(|| aws_profile.unwrap_or_else(|| "default".to_owned()))
+}
+
+fn set_login(config: &mut EndpointConfig, mut flags: Profile, uses_instance: bool) -> anyhow::Result<()> {
+    if flags.profile.is_none() && !uses_instance {
+        flags.profile = implied_profile(config, variable("AWS_PROFILE"));
+    }
+    if let Some(name) = &flags.profile {
+        let profile = AwsProfile::read(name)?;
+        config.client.ca_file = config.client.ca_file.take().or(profile.ca_file);
+        if let Some(region) = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")).or(profile.region) {
+            config.client.region = region;
+        }
+    }
+    let side = config.side;
+    let login = read_login(side, &flags, uses_instance)?;
+    config.client.credentials = match &login.origin {
+        KeyOrigin::Given(key) => login.assume_roles(key.clone()),
+        _ => None,
+    };
+    let can_change = flags.profile.is_some() || uses_instance || variable("AWS_ACCESS_KEY_ID").is_none();
+    if can_change || (flags.role().is_some() && variable("AWS_SESSION_TOKEN").is_none()) {
+        config.login = Some(Rc::new(move || read_login(side, &flags, uses_instance)));
+    }
+    Ok(())
+}
+
+fn read_login(side: &str, flags: &Profile, uses_instance: bool) -> anyhow::Result<Login> {
+    let mut login = match &flags.profile {
+        Some(name) => AwsProfile::read(name)?.login,
+        None if uses_instance => Login { origin: KeyOrigin::Instance, roles: Vec::new() },
+        None => Login { origin: KeyOrigin::Given(Credentials::from_env()?), roles: Vec::new() },
+    };
+    if login.origin == KeyOrigin::Instance {
+        ensure!(uses_instance, "the profile needs a metadata address; to allow it, add --{side}-instance-credentials");
+    } else {
+        ensure!(!uses_instance, "the profile has its own credentials; omit --{side}-instance-credentials");
+    }
+    login.roles.extend(flags.role());
+    Ok(login)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_aws_without_other_credentials_gets_a_profile_that_no_flag_names() {
+        let aws = "https://kinesis.eu-west-1.amazonaws.com";
+        for (url, has_key, named, expected) in [
+            (aws, false, Some("work"), Some("work")),
+            (aws, false, None, Some("default")),
+            (aws, true, Some("work"), None),
+            ("http://127.0.0.1:4567", false, Some("work"), None),
+        ] {
+            let mut client = ClientConfig::new([url]);
+            client.credentials = has_key.then(|| Credentials::new("id", "secret"));
+            let config =
+                EndpointConfig { side: "source", client, login: None, uses_proxy: false, retry_time: Duration::ZERO };
+            assert_eq!(implied_profile(&config, named.map(str::to_owned)).as_deref(), expected);
+        }
+    }
+}

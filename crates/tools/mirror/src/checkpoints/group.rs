@@ -16,8 +16,12 @@ const LAG_MARGIN_MS: u64 = 5000;
 
 /// Connects and describes the group, if it exists. Fails if it has workers.
 async fn stopped(stream: &Stream, name: &str) -> anyhow::Result<(Client, Option<DescribeConsumerGroupResponse>)> {
-    let (client, side) = (Client::new(stream.endpoint.config.client.clone())?, stream.endpoint.config.side);
-    client.verify().await.with_context(|| format!("a consumer group needs Anabranch as the {side}"))?;
+    let client = stream.endpoint.grpc().await?;
+    let side = stream.endpoint.config.side;
+    client
+        .verify()
+        .await
+        .with_context(|| format!("a consumer group needs Anabranch as the {side}, without a proxy"))?;
     let request = DescribeConsumerGroupRequest { group: group_ref(&stream.name, name), kcl: false };
     let group =
         client.call(request, |c, request| async move { c.groups().describe_consumer_group(request).await }).await;

@@ -34,6 +34,8 @@ pub struct Kinesis {
     /// The results of the stored records, by the invocation id and the body of their call.
     receipts: HashMap<String, Vec<Value>>,
     clock_offset: Duration,
+    /// The arrival time of the last put. The paused clock skips the pause that separates two puts.
+    arrival_ms: u64,
 }
 
 fn shard_id(shard: usize) -> String {
@@ -62,6 +64,7 @@ impl Kinesis {
             updating: 0,
             receipts: HashMap::new(),
             clock_offset: Duration::ZERO,
+            arrival_ms: 0,
         }
     }
 
@@ -96,6 +99,7 @@ impl Kinesis {
             "GetShardIterator" => self.iterator(request),
             "GetRecords" => self.get_records(request),
             "PutRecords" => {
+                self.arrival_ms = self.now().as_millis().max(self.arrival_ms + 1);
                 let results = match self.vendor {
                     Vendor::Anabranch => self.put_prefix(request, invocation),
                     Vendor::Aws => self.put_subset(request),
@@ -248,7 +252,7 @@ impl Kinesis {
     fn store(&mut self, entry: &Value) -> Value {
         let hash_key = HashKey(text(&entry["ExplicitHashKey"]).parse().unwrap());
         let record = Record { key: text(&entry["PartitionKey"]).to_owned(), base64: text(&entry["Data"]).to_owned() };
-        let now = self.now();
+        let now = Timestamp::from_millis(self.arrival_ms);
         let stream = self.stream();
         let shard = stream.shards.iter().position(|shard| !shard.is_closed && shard.range.contains(hash_key)).unwrap();
         let number = stream.append(shard, record, now);

@@ -15,7 +15,6 @@ mod stream;
 use anabranch_mirror::{Destination, Options, Source};
 use kinesis::Vendor;
 use scenario::{Scenario, copy};
-use std::collections::HashSet;
 use std::time::Duration;
 use stream::Record;
 use tokio::time::{sleep, timeout};
@@ -76,21 +75,14 @@ fn aws_gets_each_record_once_and_in_the_order_of_its_key() {
 }
 
 #[test]
-fn an_immediate_restart_from_an_older_state_leaves_no_gap() {
-    for_seeds(4, async |seed| {
-        let mut scenario = Scenario::new(seed, Vendor::Anabranch).await;
-        scenario.has_equal_records = false;
-        // The state can name a partly throttled batch whose rest was then sent under another invocation id.
-        // Resending that batch repeats records, and a later start can take the duplicates for foreign records.
-        scenario.allow_foreign_records = true;
+fn an_immediate_restart_from_an_older_state_repeats_and_skips_nothing() {
+    for_seeds(8, async |seed| {
+        let scenario = Scenario::new(seed, Vendor::Anabranch).await;
         for _ in 0..KILLS {
             scenario.follow_until_killed().await;
             scenario.age_state();
         }
         scenario.catch_up().await.unwrap();
-        let mut seen = HashSet::new();
-        let duplicates = scenario.target.kinesis().stream().remove_records(|record| !seen.insert(record.clone()));
-        println!("{duplicates} duplicates");
         scenario.assert_copied();
     });
 }
@@ -127,7 +119,9 @@ fn repeated_exports_and_imports_add_only_the_newer_records() {
             scenario.grow_source();
             let options = Options { state: export.join("export.state"), ..scenario.options() };
             copy(scenario.open_source().await, Destination::Directory(export.clone()), options).await.unwrap();
-            copy(Source::of_export(&export).await.unwrap(), scenario.destination(), scenario.options()).await.unwrap();
+            copy(Source::of_export(&export, false).await.unwrap(), scenario.destination(), scenario.options())
+                .await
+                .unwrap();
             scenario.assert_copied();
         }
     });

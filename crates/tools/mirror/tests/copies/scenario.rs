@@ -23,7 +23,7 @@ pub struct Scenario {
     pub target: Arc<Server>,
     pub directory: TempDir,
     /// The mirror compares records by content, so equal ones are the hard case.
-    pub has_equal_records: bool,
+    has_equal_records: bool,
     pub allow_foreign_records: bool,
     take_over: bool,
     random: SeededRandom,

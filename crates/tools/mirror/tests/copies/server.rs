@@ -43,7 +43,7 @@ impl Server {
 
     pub fn client(&self, side: &'static str) -> Stream {
         let client = ClientConfig::new([format!("http://{}", self.address)]);
-        let config = EndpointConfig { side, client, instance_credentials: false, retry_time: Duration::MAX };
+        let config = EndpointConfig { side, client, login: None, uses_proxy: false, retry_time: Duration::MAX };
         Stream::new(Endpoint::new(config).unwrap(), side.to_owned())
     }
 
@@ -70,6 +70,13 @@ impl Server {
         let header = |name: &str| head.headers.get(name).map(|value| value.to_str().unwrap());
         let operation = header("x-amz-target").unwrap().strip_prefix("Kinesis_20131202.").unwrap();
         let mut kinesis = self.kinesis();
+        let is_maintenance =
+            operation != "DescribeStreamSummary" && !WRITES.contains(&operation) && kinesis.below(40) == 0;
+        if is_maintenance {
+            let pages = [(404, "no route"), (200, "<h1>Back soon</h1>"), (200, "{}"), (302, "")];
+            let (status, page): (u16, &str) = pages[kinesis.below(4) as usize];
+            return Ok(Response::builder().status(status).body(Full::new(Bytes::from(page)))?);
+        }
         let mut outcome = match kinesis.below(30) {
             0 => Err(THROTTLED),
             1 => Err(INTERNAL),
