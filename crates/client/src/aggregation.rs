@@ -121,11 +121,18 @@ pub(crate) fn encode<'a>(records: impl Iterator<Item = &'a UserRecord> + Clone) 
 
 /// The records of an aggregate that count in a shard with the hash keys `range`. `None` if `data` is no valid aggregate.
 pub fn decode(data: &Bytes, range: HashKeyRange) -> Option<Vec<Part>> {
+    decode_counting(data, range).map(|(parts, _)| parts)
+}
+
+/// Like [`decode`], with the number of dropped parts that their producer is not known to resend.
+pub(crate) fn decode_counting(data: &Bytes, range: HashKeyRange) -> Option<(Vec<Part>, u64)> {
     let message = aggregate_message(data)?;
     let aggregate = Aggregate::decode(data.slice_ref(message)).ok()?;
     let keys = aggregate.partition_keys.into_iter().map(|key| (hash_key(&key), Arc::<str>::from(key)));
     let keys: Vec<_> = keys.collect();
-    let (mut parts, mut is_atomic, mut is_misrouted) = (Vec::new(), false, false);
+    let mut parts = Vec::new();
+    let mut is_atomic = false;
+    let mut misrouted = 0;
     for (index, encoded) in (0..).zip(aggregate.records) {
         let inner = Inner::decode(encoded).ok()?;
         let (key_hash, partition_key) = keys.get(usize::try_from(inner.partition_key?).ok()?)?;
@@ -138,18 +145,24 @@ pub fn decode(data: &Bytes, range: HashKeyRange) -> Option<Vec<Part>> {
         if range.contains(hash) {
             parts.push(part);
         } else {
-            is_misrouted = true;
+            misrouted += 1;
         }
     }
-    if is_atomic && is_misrouted {
-        parts.clear();
-    }
-    Some(parts)
+    Some(if is_atomic && misrouted > 0 { (Vec::new(), 0) } else { (parts, misrouted) })
 }
 
 /// Calls `each` with the index and the data of every part that [`decode`] returns. It is slower, but needs only a byte
 /// of memory per key, where [`decode`] can need many times the size of `data`.
 pub fn visit(data: &Bytes, range: HashKeyRange, mut each: impl FnMut(u64, &[u8])) -> Option<()> {
+    visit_all(data, range, |index, data, is_dropped| {
+        if !is_dropped {
+            each(index, data);
+        }
+    })
+}
+
+/// Like [`visit`], but for all parts. The last argument of `each` is whether consumers drop the part.
+pub fn visit_all(data: &Bytes, range: HashKeyRange, mut each: impl FnMut(u64, &[u8], bool)) -> Option<()> {
     let (message, mut keys, mut hashes) = (aggregate_message(data)?, Vec::new(), Vec::new());
     for key in fields(message, 1) {
         keys.push(range.contains(hash_key(std::str::from_utf8(key?).ok()?)));
@@ -174,9 +187,7 @@ pub fn visit(data: &Bytes, range: HashKeyRange, mut each: impl FnMut(u64, &[u8])
     }
     for (index, encoded) in (0..).zip(fields(message, 3)) {
         let (is_in_range, data) = part(encoded?)?;
-        if is_in_range && !(is_atomic && is_misrouted) {
-            each(index, &data);
-        }
+        each(index, &data, !is_in_range || (is_atomic && is_misrouted));
     }
     Some(())
 }

@@ -1,6 +1,7 @@
 //! Chooses an endpoint, and retries calls.
 
 use crate::connection::{self, Connection};
+use crate::read_metrics::{ReadMetrics, ReadMonitor};
 use crate::{ClientConfig, Error, ErrorKind, verify};
 use anabranch_runtime::{Backoff, BackoffLimits, OsRandom};
 use anabranch_types::Region;
@@ -21,6 +22,7 @@ pub struct Client {
     current: Arc<Mutex<Current>>,
     /// Held while connecting, so that concurrent calls share one attempt.
     connecting: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) monitor: ReadMonitor,
 }
 
 #[derive(Debug, Default)]
@@ -48,7 +50,18 @@ impl Client {
         }
         let endpoints = config.endpoints.iter().map(|url| connection::endpoint(url, &config));
         let endpoints = endpoints.collect::<Result<_, _>>()?;
-        Ok(Client { config: Arc::new(config), endpoints, current: Arc::default(), connecting: Arc::default() })
+        Ok(Client {
+            config: Arc::new(config),
+            endpoints,
+            current: Arc::default(),
+            connecting: Arc::default(),
+            monitor: ReadMonitor::default(),
+        })
+    }
+
+    /// Counts the records that this client's readers and consumers did not deliver. They are also logged.
+    pub fn read_metrics(&self) -> ReadMetrics {
+        self.monitor.metrics()
     }
 
     /// A client with the same settings and a connection of its own.

@@ -38,6 +38,8 @@ pub struct ConsumerConfig {
     /// Whether an aggregated record yields its parts. If not, it arrives as it is stored, also after a checkpoint inside
     /// it. Default: `true`.
     pub deaggregate: bool,
+    /// Whether to log and count that records may have expired unread. Default: `true`.
+    pub report_expiry: bool,
 }
 
 impl ConsumerConfig {
@@ -52,6 +54,7 @@ impl ConsumerConfig {
             checkpoint_interval: Some(Duration::from_secs(5)),
             shard_buffer_bytes: 1 << 20,
             deaggregate: true,
+            report_expiry: true,
         }
     }
 }

@@ -76,6 +76,11 @@ impl Error {
         self.code.as_deref()
     }
 
+    /// Whether a master key is disabled or missing. An operator can bring it back.
+    pub(crate) fn is_key_unavailable(&self) -> bool {
+        !self.is_retryable() && self.code().is_some_and(|code| code.starts_with("KMS"))
+    }
+
     /// Whether the same request can succeed later.
     pub fn is_retryable(&self) -> bool {
         matches!(self.kind, ErrorKind::Throttled | ErrorKind::Unavailable | ErrorKind::UnknownOutcome)

@@ -1,24 +1,29 @@
 //! Follows one shard across failures of nodes.
 
 use crate::client::Pauses;
+use crate::expiry::CachedRetention;
 use crate::poller::{Calls, Poller};
 use crate::proto::starting_position::{Here, Start as At};
 use crate::proto::{FollowRequest, FollowResponse, GetShardIteratorRequest, StartingPosition};
+use crate::read_metrics::KeyWait;
 use crate::{Client, Connection, Error, ErrorKind, chunks, stream_ref};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 use tonic::metadata::MetadataValue;
 use tonic::{Request, Streaming};
 
 /// A node allows 256 calls per connection.
 const CALLS_PER_CONNECTION: usize = 200;
+/// The pause between reads under an unavailable master key.
+pub(crate) const KEY_PAUSE: Duration = Duration::from_secs(5);
 
 /// Spreads the followers of a stream over enough connections.
 #[derive(Debug)]
 pub(crate) struct Followers {
     pub client: Client,
     pub stream: String,
+    pub retention: CachedRetention,
     /// Each follower holds a reference to its client.
     pool: Mutex<Vec<Arc<Client>>>,
     calls: Arc<Calls>,
@@ -26,7 +31,13 @@ pub(crate) struct Followers {
 
 impl Followers {
     pub fn new(client: &Client, stream: &str) -> Self {
-        Followers { client: client.clone(), stream: stream.to_owned(), pool: Mutex::default(), calls: Arc::default() }
+        Followers {
+            client: client.clone(),
+            stream: stream.to_owned(),
+            retention: Arc::default(),
+            pool: Mutex::default(),
+            calls: Arc::default(),
+        }
     }
 
     pub fn follow(&self, shard_id: &str, position: At) -> Follower {
@@ -47,6 +58,8 @@ impl Followers {
             poller,
             is_estimate: false,
             call: None,
+            waits_for_keys: true,
+            key_wait: None,
             pauses: Pauses::default(),
         }
     }
@@ -64,6 +77,9 @@ pub(crate) struct Follower {
     call: Option<Box<(Connection, Streaming<FollowResponse>)>>,
     poller: Poller,
     pauses: Pauses,
+    /// If not, an unavailable master key is an error.
+    pub waits_for_keys: bool,
+    key_wait: Option<KeyWait>,
 }
 
 impl Follower {
@@ -74,6 +90,7 @@ impl Follower {
             match self.receive().await {
                 Ok(message) => {
                     self.pauses.reset();
+                    self.key_wait = None;
                     if let Some(last) = message.as_ref().and_then(|message| message.records.last()) {
                         self.position = At::AfterSequenceNumber(last.sequence_number.clone());
                         self.is_estimate = false;
@@ -94,6 +111,10 @@ impl Follower {
                 Err(error) if error.is_retryable() => {
                     tracing::warn!(shard = &*self.shard_id, %error, "reading failed; retrying");
                     tokio::time::sleep(self.pauses.next()).await;
+                }
+                Err(error) if self.waits_for_keys && error.is_key_unavailable() => {
+                    self.key_wait.get_or_insert_with(|| self.client.monitor.wait_for_key(&self.shard_id, &error));
+                    tokio::time::sleep(KEY_PAUSE).await;
                 }
                 Err(error) => return Err(error),
             }

@@ -29,11 +29,13 @@ mod connection;
 mod consumer;
 mod credentials;
 mod error;
+mod expiry;
 mod follower;
 mod kcl;
 mod latest;
 mod poller;
 mod producer;
+mod read_metrics;
 mod reader;
 mod record;
 mod role;
@@ -43,7 +45,7 @@ mod verify;
 
 /// For the web console and channels. It is not part of the stable API.
 #[doc(hidden)]
-pub use aggregation::{decode as unpack_aggregate, visit as visit_aggregate};
+pub use aggregation::{decode as unpack_aggregate, visit as visit_aggregate, visit_all as visit_whole_aggregate};
 /// The generated messages and stubs, for [`Client::call`]. They keep the shape that they had in 0.2.0. For newer fields
 /// and methods, use the methods of [`Client`], or the stubs of [`anabranch_proto::latest`] over a [`Connection`].
 pub use anabranch_proto::v1 as proto;
@@ -54,6 +56,7 @@ pub use consumer::{Consumer, ConsumerConfig, Event, Lease};
 pub use credentials::Credentials;
 pub use error::{Error, ErrorKind};
 pub use producer::{Producer, ProducerConfig, ProducerMetrics, Receipt, Retry, Stored, UserRecord, Writer};
+pub use read_metrics::ReadMetrics;
 pub use reader::{Reader, ReaderConfig};
 pub use record::{Batch, Position, Record, Start};
 pub use role::Role;

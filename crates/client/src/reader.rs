@@ -1,5 +1,7 @@
 //! Reads all shards of a stream without a consumer group.
 
+use crate::client::Pauses;
+use crate::expiry::{ExpiryWatch, Mark};
 use crate::follower::{Follower, Followers};
 use crate::proto::shard_filter::{Everything, Filter};
 use crate::proto::starting_position::{Here, Start as At};
@@ -15,8 +17,8 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::time::timeout;
 
-/// A shard's follower, whether it stops at the shard's newest record, and its message.
-type Received = (Follower, bool, Result<FollowResponse, Error>);
+/// A shard's follower and watch, whether it stops at the shard's newest record, and its message.
+type Received = (Follower, ExpiryWatch, bool, Result<FollowResponse, Error>);
 
 /// The settings of a [`Reader`].
 #[derive(Debug, Clone)]
@@ -57,7 +59,7 @@ impl ReaderConfig {
 /// Reads all shards of a stream, parents before their children, and de-aggregates the records.
 ///
 /// It stores no checkpoints. It retries without limit while no node is available. It follows up to 1,000 shards with
-/// streaming calls, and polls the others in turn.
+/// streaming calls, and polls the others in turn. Unless it has an end, a shard also waits for a disabled master key.
 pub struct Reader {
     config: ReaderConfig,
     /// The local time at which the server's clock reaches `until`.
@@ -143,9 +145,10 @@ impl Reader {
     /// # Errors
     /// If the stream is deleted or access is denied. The reader must not be used afterwards.
     pub async fn try_next(&mut self) -> Result<Option<Batch>, Error> {
-        while let Some((follower, stops_at_newest, received)) = self.reads.next().await {
+        while let Some((follower, watch, stops_at_newest, received)) = self.reads.next().await {
             let (shard_id, message) = (Arc::clone(&follower.shard_id), received?);
-            let mut records = record::unpack(message.records, self.lineage.range(&shard_id));
+            let (mut records, dropped) = record::unpack(message.records, self.lineage.range(&shard_id));
+            self.followers.client.monitor.dropped(&shard_id, dropped);
             let late = self.config.until.and_then(|until| records.iter().position(|record| record.arrival >= until));
             // A shard that stops before its end stays unfinished. Its children have only later records, and never start.
             if let Some(late) = late {
@@ -159,7 +162,7 @@ impl Reader {
                 }
                 self.start_ready(&self.child_position.clone());
             } else if !stops_at_newest || message.millis_behind_latest > 0 || self.closed.contains(&*shard_id) {
-                self.read(follower, stops_at_newest);
+                self.read(follower, watch, stops_at_newest);
             }
             if !records.is_empty() {
                 return Ok(Some(Batch { shard_id, records, lag: Duration::from_millis(message.millis_behind_latest) }));
@@ -170,25 +173,43 @@ impl Reader {
 
     fn start_ready(&mut self, position: &At) {
         for id in self.lineage.take_ready() {
-            self.read(self.followers.follow(&id, position.clone()), self.config.stop_at_newest);
+            let mut follower = self.followers.follow(&id, position.clone());
+            follower.waits_for_keys = !self.config.stop_at_newest && self.config.until.is_none();
+            let mark = self.config.after.as_deref().map_or_else(Mark::now, Mark::after);
+            self.read(follower, ExpiryWatch::new(mark), self.config.stop_at_newest);
         }
     }
 
     /// Starts to read a shard's next message. Once `until` has passed, the shard is read up to its newest record.
-    fn read(&self, mut follower: Follower, stops_at_newest: bool) {
+    fn read(&self, mut follower: Follower, mut watch: ExpiryWatch, stops_at_newest: bool) {
         let (followers, until) = (Arc::clone(&self.followers), self.waits_until.filter(|_| !stops_at_newest));
         self.reads.push(Box::pin(async move {
-            if let Some(until) = until {
-                if let Ok(left) = until.duration_since(SystemTime::now())
-                    && let Ok(received) = timeout(left, receive(&followers, &mut follower)).await
-                {
-                    return (follower, false, received);
-                }
+            let mut in_time = None;
+            if let Some(left) = until.and_then(|until| until.duration_since(SystemTime::now()).ok()) {
+                in_time = timeout(left, receive(&followers, &mut follower)).await.ok();
+            }
+            let is_late = until.is_some() && in_time.is_none();
+            if is_late {
                 follower.restart();
             }
-            let received = receive(&followers, &mut follower).await;
-            (follower, stops_at_newest || until.is_some(), received)
+            let received = match in_time {
+                Some(received) => received,
+                None => receive(&followers, &mut follower).await,
+            };
+            if let Ok(message) = &received {
+                watch.pass(&followers, &follower.shard_id, &message.records).await;
+                if message.records.is_empty() && message.millis_behind_latest == 0 {
+                    watch.reset();
+                }
+            }
+            (follower, watch, stops_at_newest || is_late, received)
         }));
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.followers.client.monitor.flush();
     }
 }
 
@@ -202,7 +223,14 @@ async fn receive(followers: &Followers, follower: &mut Follower) -> Result<Follo
 }
 
 async fn later_shards(followers: &Followers, shard_id: &str) -> Result<FollowResponse, Error> {
-    let shards = followers.client.detached().list_shards(&followers.stream).await?;
+    let mut pauses = Pauses::default();
+    let shards = loop {
+        match followers.client.detached().list_shards(&followers.stream).await {
+            Err(error) if error.is_retryable() => tracing::warn!(%error, "listing the shards failed; retrying"),
+            listed => break listed?,
+        }
+        tokio::time::sleep(pauses.next()).await;
+    };
     let child = |shard: proto::Shard| proto::ChildShard {
         shard_id: shard.shard_id,
         hash_key_range: shard.hash_key_range,

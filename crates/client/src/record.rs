@@ -139,17 +139,19 @@ pub(crate) fn numeric(number: &str) -> (usize, &str) {
     (number.len(), number)
 }
 
-/// De-aggregates the stored records of a shard with the hash keys `range`.
-pub(crate) fn unpack(stored: Vec<proto::Record>, range: HashKeyRange) -> Vec<Record> {
+/// De-aggregates the stored records of a shard with the hash keys `range`. Also returns how many parts may be lost.
+pub(crate) fn unpack(stored: Vec<proto::Record>, range: HashKeyRange) -> (Vec<Record>, u64) {
+    let mut dropped = 0;
     let mut records = Vec::with_capacity(stored.len());
     for whole in stored.into_iter().map(Record::whole) {
         let record = |sub_sequence_number, partition_key, data, is_last_part| {
             let (sequence_number, arrival) = (Arc::clone(&whole.sequence_number), whole.arrival);
             Record { sequence_number, sub_sequence_number, partition_key, data, arrival, is_last_part }
         };
-        match aggregation::decode(&whole.data, range) {
+        match aggregation::decode_counting(&whole.data, range) {
             None => records.push(whole),
-            Some(parts) => {
+            Some((parts, misrouted)) => {
+                dropped += misrouted;
                 let count = parts.len();
                 let parts = parts.into_iter().enumerate();
                 records
@@ -157,5 +159,5 @@ pub(crate) fn unpack(stored: Vec<proto::Record>, range: HashKeyRange) -> Vec<Rec
             }
         }
     }
-    records
+    (records, dropped)
 }

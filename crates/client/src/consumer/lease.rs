@@ -2,6 +2,7 @@
 
 use super::queue::{Item, Queue, Stop};
 use super::session::Group;
+use crate::expiry::{ExpiryWatch, Mark};
 use crate::follower::Follower;
 use crate::proto::starting_position::Start as At;
 use crate::proto::{self, CheckpointRequest, RecordPosition, Release};
@@ -9,7 +10,7 @@ use crate::record::{numeric, unpack};
 use crate::{Batch, Error, ErrorKind, Position, Record, Start, aggregation};
 use anabranch_types::HashKeyRange;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::{Mutex, oneshot, watch};
 
 /// What happens next to a [`Lease`]. Every event but `Records` is final, and is repeated by later calls.
@@ -48,6 +49,7 @@ pub struct Lease {
     received: Option<(Vec<proto::Record>, u64)>,
     /// Reads the records that the session dropped, up to this sequence number.
     gap: Option<(Follower, String)>,
+    expiry: Option<ExpiryWatch>,
     /// Dropping it tells the lease's task to hand the shard over.
     _held: oneshot::Sender<()>,
 }
@@ -66,12 +68,20 @@ impl Lease {
         let shared = Arc::new(Shared { group: Arc::clone(group), id, queue: watch::Sender::default(), stored });
         let (held, dropped) = oneshot::channel();
         let task = Arc::clone(&shared).keep(dropped);
+        let mark = match (&initial_checkpoint, start) {
+            (Some(checkpoint), _) => Mark::after(&checkpoint.sequence_number),
+            _ if !group.was_unattended => Mark::now(),
+            (None, Some(Start::At(time))) => Mark::Unread(time),
+            (None, _) => Mark::Unread(UNIX_EPOCH),
+        };
         let lease = Lease {
             shared: Arc::clone(&shared),
             shard_id,
             initial_checkpoint,
             start,
-            received: None,
+            // An empty batch checks the checkpoint for expiry, even if no record follows.
+            received: Some((Vec::new(), 0)),
+            expiry: group.config.report_expiry.then(|| ExpiryWatch::new(mark)),
             gap: None,
             _held: held,
         };
@@ -140,9 +150,16 @@ impl Lease {
                 let has_aggregate = deaggregate && stored.iter().any(|record| aggregation::has_magic(&record.data));
                 let range =
                     if has_aggregate { self.shared.group.range(&self.shard_id).await? } else { HashKeyRange::FULL };
+                if let Some(watch) = &mut self.expiry {
+                    watch.pass(&self.shared.group.followers, &self.shard_id, stored).await;
+                }
                 let (stored, lag) = self.received.take().unwrap_or_default();
-                let mut records =
-                    if deaggregate { unpack(stored, range) } else { stored.into_iter().map(Record::whole).collect() };
+                let (mut records, dropped) = if deaggregate {
+                    unpack(stored, range)
+                } else {
+                    (stored.into_iter().map(Record::whole).collect(), 0)
+                };
+                self.shared.group.followers.client.monitor.dropped(&self.shard_id, dropped);
                 if let Some(checkpoint) = &self.initial_checkpoint {
                     let is_processed = |record: &Record| {
                         if deaggregate { checkpoint.covers(record) } else { record.position() <= *checkpoint }
@@ -155,10 +172,11 @@ impl Lease {
                 }
             } else if let Some((follower, last)) = &mut self.gap {
                 let received = follower.next().await;
-                if received.as_ref().is_err_and(|error| error.kind() == ErrorKind::Corrupt) {
-                    // The session delivered these records, so it will not report them. A new lease starts over.
-                    self.shared.store(self.shared.processed(), Release::HandOver).await?;
-                    return Ok(Event::LeaseLost);
+                if received
+                    .as_ref()
+                    .is_err_and(|error| matches!(error.kind(), ErrorKind::Corrupt | ErrorKind::NotFound))
+                {
+                    return self.start_over().await;
                 }
                 let Some(mut message) = received? else {
                     self.gap = None;
@@ -182,10 +200,29 @@ impl Lease {
                         ));
                     }
                     Some(Item::Corrupt(error)) => return Err(error),
-                    Some(Item::End) => return Ok(Event::ShardEnded),
+                    Some(Item::End) => {
+                        self.check_expiry().await;
+                        return Ok(Event::ShardEnded);
+                    }
                     None => {}
                 }
             }
+        }
+    }
+
+    /// Ends a lease whose dropped records cannot be read again. The session has passed them, so it will not report them.
+    async fn start_over(&mut self) -> Result<Event, Error> {
+        self.check_expiry().await;
+        match self.shared.store(self.shared.processed(), Release::HandOver).await {
+            Err(error) if !error.is_retryable() && error.kind() != ErrorKind::LeaseLost => Err(error),
+            // Dropping the lease repeats a failed handover.
+            _ => Ok(Event::LeaseLost),
+        }
+    }
+
+    async fn check_expiry(&mut self) {
+        if let Some(watch) = &mut self.expiry {
+            watch.pass(&self.shared.group.followers, &self.shard_id, &[]).await;
         }
     }
 

@@ -4,6 +4,7 @@
 //! drops the shard's records and notes the gap, and the lease reads the gap with a Follow call when it gets there.
 
 use crate::proto::Record;
+use crate::read_metrics::KeyWait;
 use crate::{Error, Position};
 use std::collections::VecDeque;
 
@@ -37,6 +38,8 @@ pub(super) struct Queue {
     pub stop: Option<Stop>,
     /// The position from `mark_processed`.
     pub processed: Option<Position>,
+    /// Set from a key error until the next item.
+    pub key_wait: Option<KeyWait>,
 }
 
 fn bytes(records: &[Record]) -> usize {
@@ -50,6 +53,7 @@ impl Queue {
     }
 
     pub fn push(&mut self, item: Item, bytes_max: usize) {
+        self.key_wait = None;
         if self.stop.is_some() {
             return;
         }
@@ -81,6 +85,7 @@ impl Queue {
 
     pub fn stop(&mut self, reason: Stop) {
         self.stop = self.stop.max(Some(reason));
+        self.key_wait = None;
         self.items.clear();
         self.bytes = 0;
     }

@@ -4,11 +4,11 @@ use super::ConsumerConfig;
 use super::lease::{Lease, Shared};
 use super::queue::{Item, Stop};
 use crate::client::Pauses;
-use crate::follower::Followers;
+use crate::follower::{Followers, KEY_PAUSE};
 use crate::proto::consume_response::{Event, Granted, Records, Unreadable};
 use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
 use crate::streams::hash_key_range;
-use crate::{Client, Connection, Error, ErrorKind, group_ref};
+use crate::{Client, Connection, Error, ErrorKind, group_ref, stream_ref};
 use anabranch_types::HashKeyRange;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -26,6 +26,8 @@ const FULL_QUEUE_WAIT: Duration = Duration::from_millis(250);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The listings after which a shard that is missing from them counts as expired.
 const LISTINGS_MAX: usize = 6;
+/// How long the lookup of the group may delay the first join.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What all leases of a worker share.
 #[derive(Debug)]
@@ -34,6 +36,8 @@ pub(super) struct Group {
     pub followers: Followers,
     /// Set when a dropped lease could not be handed over.
     pub abandoned: watch::Sender<Option<Error>>,
+    /// Whether the group existed without workers, so that records of shards without a checkpoint may have expired.
+    pub was_unattended: bool,
     ranges: Mutex<HashMap<String, HashKeyRange>>,
 }
 
@@ -116,9 +120,29 @@ pub(super) async fn start(
     stop: oneshot::Receiver<Duration>,
 ) -> Result<JoinHandle<Result<(), Error>>, Error> {
     let followers = Followers::new(client, &config.stream);
-    let group = Arc::new(Group { config, followers, abandoned: watch::Sender::default(), ranges: Mutex::default() });
+    let was_unattended = config.report_expiry && is_unattended(client, &config).await;
+    let group = Arc::new(Group {
+        config,
+        followers,
+        was_unattended,
+        abandoned: watch::Sender::default(),
+        ranges: Mutex::default(),
+    });
     let call = group.join().await?;
     Ok(tokio::spawn(Session { group, granted, leases: HashMap::new(), tasks: TaskTracker::new() }.run(call, stop)))
+}
+
+async fn is_unattended(client: &Client, config: &ConsumerConfig) -> bool {
+    let request = proto::ListConsumerGroupsRequest { stream: stream_ref(&config.stream) };
+    let listed = client.call(request, |c, request| async move { c.groups().list_consumer_groups(request).await });
+    let Ok(Ok(list)) = timeout(LOOKUP_TIMEOUT, listed).await else { return false };
+    list.groups.iter().any(|group| group.name == config.group && group.worker_count == 0)
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.group.followers.client.monitor.flush();
+    }
 }
 
 impl Session {
@@ -175,6 +199,12 @@ impl Session {
             };
             *call = None;
             self.leases.drain().for_each(|(_, lease)| lease.stop(Stop::Lost));
+            // A node of 0.2.0 ends the call instead of reporting one shard as unreadable.
+            if error.is_key_unavailable() {
+                let _waiting = group.followers.client.monitor.wait_for_key("unknown", &error);
+                sleep(KEY_PAUSE).await;
+                continue;
+            }
             if !error.is_retryable() && error.kind() != ErrorKind::LeaseLost {
                 return error;
             }
@@ -209,6 +239,7 @@ impl Session {
                 Some(Event::Unreadable(Unreadable { lease: Some(id), error: Some(error) })) => match Error::from(error)
                 {
                     error if error.kind() == ErrorKind::Corrupt => self.push(&id, Item::Corrupt(error)).await,
+                    error if error.is_key_unavailable() => self.wait_for_key(&id, &error),
                     error => tracing::warn!(shard = id.shard_id, %error, "reading failed; the server retries"),
                 },
                 Some(Event::Revoked(id)) => {
@@ -229,6 +260,12 @@ impl Session {
         self.tasks.spawn(task);
         // A lease that the application cannot receive is dropped, which hands it over.
         let _ = self.granted.try_send(Ok(lease));
+    }
+
+    fn wait_for_key(&self, id: &proto::Lease, error: &Error) {
+        let Some(lease) = self.leases.get(&id.epoch) else { return };
+        let wait = self.group.followers.client.monitor.wait_for_key(&id.shard_id, error);
+        lease.queue.send_modify(|queue| queue.key_wait = Some(wait));
     }
 
     async fn push(&self, id: &proto::Lease, item: Item) {

@@ -129,7 +129,7 @@ impl Server {
     fn read(&self) -> Vec<(Arc<str>, u32, Stored)> {
         let unpack = |(shard, stored): &(usize, proto::Record)| {
             let shard_id: Arc<str> = shard.to_string().into();
-            record::unpack(vec![stored.clone()], self.shards[*shard].0).into_iter().map(move |record| {
+            record::unpack(vec![stored.clone()], self.shards[*shard].0).0.into_iter().map(move |record| {
                 let number = u32::from_be_bytes(*record.data.first_chunk().expect("a number"));
                 let (sequence_number, sub_sequence_number) = (record.sequence_number, record.sub_sequence_number);
                 (

@@ -1,0 +1,132 @@
+"""The reading commands report the records that they skip, and wait for those that can come back."""
+
+import re
+import subprocess
+import sys
+
+import clients
+import programs
+import pytest
+from clocks import confirm_clock
+from cluster import wait_until
+from data_commands import SECONDS_MAX, Commands
+from mirroring import aggregate, hashed
+from node import binary
+from triggers import Endpoint, Triggers
+
+READERS = ["tail", "consume", "multilang"]
+PROCESSOR = """
+import base64, json, sys
+for message in map(json.loads, sys.stdin):
+    for record in message.get("records", []):
+        print(base64.b64decode(record["data"]).decode())
+    print(json.dumps(dict(action="status", responseFor=message["action"])), flush=True)
+"""
+EXPIRED = "may have expired unread"
+
+
+def _start(triggers, command):
+    """A reader that prints each record. Its group has the name of the command."""
+    (triggers.folder / "processor.py").write_text(PROCESSOR)
+    (triggers.folder / "app.properties").write_text(
+        f"executableName = {sys.executable} processor.py\nstreamName = {triggers.stream}\n"
+        "applicationName = multilang\ninitialPositionInStream = TRIM_HORIZON\n"
+    )
+    options = {
+        "tail": [triggers.stream, "--from=start"],
+        "consume": [triggers.stream, "--group=consume"],
+        "multilang": ["-p", "app.properties", "--processor-output=raw"],
+    }
+    return triggers.spawn([binary(), command, *options[command]])
+
+
+@pytest.mark.parametrize("command", READERS)
+def dropped_parts_of_aggregates_are_counted_in_a_warning(node, client, new_name, tmp_path, command):
+    stream = new_name()
+    client.create_stream(StreamName=stream, ShardCount=2)
+    elsewhere = {"PartitionKey": "a", "ExplicitHashKey": str(hashed("k") ^ 1 << 127)}
+    with Triggers(node.api, stream, tmp_path) as triggers:
+        reader = _start(triggers, command)
+        client.put_record(StreamName=stream, **aggregate("k", [b"kept"]))
+        reader.printed("kept")
+        for number in range(3):
+            client.put_record(StreamName=stream, **aggregate("k", [b"lost", b"lost"]) | elsewhere)
+            client.put_record(StreamName=stream, Data=f"after-{number}", **elsewhere)
+            reader.printed(f"after-{number}")
+        reader.stop()
+    client.delete_stream(StreamName=stream)
+    totals = re.findall(r"dropped parts.*total=(\d+)", reader.stderr.read_text())
+    assert (totals[0], totals[-1]) == ("2", "6")
+    assert "lost" not in reader.stdout.read_text()
+
+
+def a_reader_warns_only_if_it_may_have_missed_expired_records(start_node, tmp_path):
+    library = tmp_path / "shifted_clock.so"
+    source = programs.ROOT / "tests/aws/support/shifted_clock.c"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
+    names = ["lost", "raised", "split", "kept", "silent"]
+    node = start_node("--groups=1", *(f"--stream={name}:1" for name in names))
+    commands = Commands(node.api)
+    commands.output("stream", "retention", "kept", "48h")
+    for name in names:
+        commands.output("put", name, "--key=k", stdin=b"read\nunread")
+        for group in ("consume", "multilang"):
+            commands.output("consume", name, f"--group={group}", "--count=1")
+    commands.output("stream", "split", "split", "shardId-000000000000")
+    read = {name: commands.records(name, 1)[0]["sequence_number"] for name in ("lost", "kept")}
+
+    node.stop()
+    node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}
+    commands = Commands(node.restart().api)
+    confirm_clock(node.api, node.environment)
+    wait_until(lambda: not commands.output("tail", "raised", "--exit-at-end"), "the expiry", SECONDS_MAX)
+    commands.output("stream", "retention", "raised", "48h")
+    for name in names[:-1]:
+        commands.output("put", name, "--key=k", stdin=b"fresh")
+        for group in ("consume", "new"):
+            done = commands.run("consume", name, f"--group={group}", "--count=1")
+            assert done.returncode == 0
+            assert (EXPIRED in done.stderr.decode()) == (name != "kept" and group != "new"), (name, group)
+    for name, number in read.items():
+        assert (EXPIRED in commands.error("tail", name, "--after", number, "--count=1", code=0)) == (name == "lost")
+        assert not commands.error("tail", name, "--from=3d", "--exit-at-end", code=0)
+    with Triggers(node.api, "silent", tmp_path) as triggers:
+        triggers.commands.environment |= node.environment
+        _start(triggers, "multilang").logged(EXPIRED)
+
+
+def a_shard_waits_for_its_disabled_key_while_the_others_continue(start_node, tmp_path):
+    node = start_node("--groups=1", "--stream=orders:2")
+    client = clients.kinesis(node.api)
+    key = {"StreamName": "orders", "EncryptionType": "KMS", "KeyId": "alias/aws/kinesis"}
+
+    def put(shard, data):
+        clients.kinesis(node.api).put_record(
+            StreamName="orders", PartitionKey="k", ExplicitHashKey=str(shard << 127), Data=data
+        )
+
+    client.start_stream_encryption(**key)
+    put(0, "secret")
+    client.stop_stream_encryption(**key)
+    put(0, "later")
+    keys = node.data_dir / "master-keys"
+    enabled = keys.read_text()
+    node.stop()
+    keys.write_text(enabled.replace(" enabled ", " disabled "))
+    with Endpoint() as endpoint, Triggers(node.restart().api, "orders", tmp_path) as triggers:
+        readers = [_start(triggers, command) for command in READERS]
+        trigger = triggers.start(endpoint.option, "--batch-size=1", "--maximum-retry-attempts=0")
+        for reader in [*readers, trigger]:
+            reader.logged("a shard waits for its master key")
+        trigger.wait(lambda: trigger.metric("shards_waiting_for_key") == 1)
+        assert "disabled" in triggers.commands.error("tail", "orders", "--exit-at-end")
+        put(1, "other")
+        assert endpoint.next().respond() == ["other"]
+        for reader in readers:
+            reader.printed("other")
+
+        keys.write_text(enabled)
+        assert endpoint.next().respond() + endpoint.next().respond() == ["secret", "later"]
+        trigger.wait(lambda: trigger.metric("shards_waiting_for_key") == 0)
+        for reader in readers:
+            reader.printed("other\nsecret\nlater\n")
