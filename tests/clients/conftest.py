@@ -90,6 +90,14 @@ def start_node(tmp_path):
         node.end()
 
 
+@pytest.fixture
+def node(tmp_path):
+    """A development node, which accepts unsigned calls."""
+    started = Node(tmp_path / "node", "--no-limits").start()
+    yield started
+    started.end()
+
+
 @pytest.fixture(scope="module")
 def shared_node(tmp_path_factory):
     """One node for all tests of a file."""

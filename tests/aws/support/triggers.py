@@ -59,8 +59,8 @@ class Triggers(ExitStack):
         self.callback(lambda: process.poll() is None and os.killpg(process.pid, 9))
         return Worker(process, stdout, stderr)
 
-    def start(self, *options, timeout=SECONDS_MAX):
-        fixed = ["--group=app", "--metrics-listen=127.0.0.1:0", f"--timeout={timeout}"]
+    def start(self, *options, timeout=SECONDS_MAX, group="app"):
+        fixed = [f"--group={group}", "--metrics-listen=127.0.0.1:0", f"--timeout={timeout}"]
         worker = self.spawn([binary(), "trigger", self.stream, *fixed, *options])
         worker.printed("trigger ready")
         return worker

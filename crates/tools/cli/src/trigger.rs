@@ -65,9 +65,10 @@ pub struct TriggerArgs {
     /// Stream that stores discarded batches [default: print their positions to stdout].
     #[arg(long, value_name = "STREAM")]
     on_failure_stream: Option<String>,
-    /// Maximum concurrent invocations of this worker, and so of its handler processes, 1 to 1000.
-    #[arg(long, value_name = "N", default_value_t = 16, value_parser = value_parser!(u16).range(1..=1000))]
-    concurrency: u16,
+    /// Maximum concurrent invocations of this worker, and so of its handler processes, 1 to 1000 [default: 16, or 1
+    /// for the URL of AWS's Runtime Interface Emulator].
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000))]
+    concurrency: Option<u16>,
     /// Name of this worker. After a crash, the same name gets its shards back at once [default: a random name].
     #[arg(long, value_name = "NAME")]
     worker: Option<String>,
@@ -127,13 +128,14 @@ impl TriggerArgs {
         let record_age_max = self.maximum_record_age_in_seconds.try_into().ok().map(Duration::from_secs);
         // Records must not become too old while they wait for their batch to fill.
         let window_max = record_age_max.map_or(Duration::MAX, |age| age / 2);
+        let target = match self.url {
+            Some(url) => Target::Url(Box::new(url), self.header.into_iter().collect(), authorities),
+            None => Target::Command(self.exec.expect("the parser requires --url or --exec")),
+        };
         let config = Config {
-            target: match self.url {
-                Some(url) => Target::Url(Box::new(url), self.header.into_iter().collect(), authorities),
-                None => Target::Command(self.exec.expect("the parser requires --url or --exec")),
-            },
+            concurrency: self.concurrency.map_or(target.default_concurrency(), usize::from),
+            target,
             timeout: Duration::from_secs(self.timeout),
-            concurrency: self.concurrency.into(),
             batching: Batching {
                 records_max: self.batch_size.into(),
                 window: Duration::from_secs(self.maximum_batching_window_in_seconds).min(window_max),

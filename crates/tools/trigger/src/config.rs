@@ -1,6 +1,6 @@
 //! The settings and limits of a trigger.
 
-use crate::Filter;
+use crate::{Filter, invoke_api};
 use anabranch_https::RootCertStore;
 use http::{HeaderMap, Uri};
 use std::time::Duration;
@@ -32,6 +32,21 @@ pub enum Target {
     Url(Box<Uri>, HeaderMap, RootCertStore),
     /// A shell command that starts a Lambda runtime.
     Command(String),
+}
+
+impl Target {
+    /// The Runtime Interface Emulator fails if it gets a second call during an invocation.
+    pub fn default_concurrency(&self) -> usize {
+        if matches!(self, Target::Url(url, ..) if invoke_api::is_emulator(url)) { 1 } else { 16 }
+    }
+
+    /// Whether the handler was written for Lambda, unlike a webhook.
+    pub(crate) fn is_lambda(&self) -> bool {
+        match self {
+            Target::Url(url, ..) => invoke_api::function(url).is_some(),
+            Target::Command(_) => true,
+        }
+    }
 }
 
 /// How a shard's records form batches, at first and after a failure.

@@ -5,7 +5,7 @@ use crate::discards::{Condition, Discards};
 use crate::event::{Names, encode};
 use crate::expiry::Source;
 use crate::handler::{Handler, InvokeError};
-use crate::response::first_failure;
+use crate::response::{first_failure, is_empty_list};
 use crate::{Config, metrics};
 use std::sync::atomic::AtomicUsize;
 use std::time::SystemTime;
@@ -60,6 +60,7 @@ impl Delivery {
     async fn invoke(&self, shard: &str, batch: &Batch, stop: &CancellationToken) -> Outcome {
         let (items, started) = (&batch.items, Instant::now());
         let (result, failure) = match self.handler.invoke(encode(items).into(), stop).await {
+            Ok(response) if self.config.target.is_lambda() && is_empty_list(&response) => ("success", None),
             Ok(response) => match first_failure(&response, items) {
                 Ok(Some(index)) if self.config.reports_item_failures => {
                     ("partial", Some((index, "the handler reported the record in batchItemFailures".to_owned())))

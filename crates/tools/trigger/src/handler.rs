@@ -11,6 +11,7 @@ use crate::{Config, Target};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Body;
+use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// How much of a handler's response an error quotes.
@@ -23,12 +24,12 @@ pub(crate) enum InvokeError {
     TimedOut,
     /// The failure is not known to depend on the event.
     Unavailable(String),
-    /// The shard stopped while a process was starting.
+    /// The shard stopped before the handler got the event.
     Stopped,
 }
 
 pub(crate) enum Handler {
-    Url(Box<url::Endpoint>),
+    Url(Arc<url::Endpoint>),
     Command(Box<pool::Pool>),
 }
 
@@ -36,16 +37,17 @@ impl Handler {
     pub async fn start(config: &Config, names: &Names) -> Result<Self, String> {
         Ok(match &config.target {
             Target::Url(url, headers, roots) => {
-                Handler::Url(Box::new(url::Endpoint::new(url, headers, roots.clone(), config.timeout)?))
+                Handler::Url(Arc::new(url::Endpoint::new(url, headers, roots.clone(), config)?))
             }
             Target::Command(line) => Handler::Command(Box::new(pool::Pool::start(line, names, config.timeout).await?)),
         })
     }
 
-    /// Returns the handler's response. Dropping the future kills the process, or closes the connection.
+    /// Returns the handler's response. Dropping the future kills the process, or closes the connection to any
+    /// server but the Runtime Interface Emulator.
     pub async fn invoke(&self, event: Bytes, stop: &CancellationToken) -> Result<Bytes, InvokeError> {
         match self {
-            Handler::Url(endpoint) => endpoint.invoke(event).await,
+            Handler::Url(endpoint) => endpoint.invoke(event, stop).await,
             Handler::Command(pool) => pool.invoke(event, stop).await,
         }
     }

@@ -13,6 +13,7 @@ mod event;
 mod expiry;
 mod filter;
 mod handler;
+mod invoke_api;
 mod metrics;
 mod response;
 mod shard;

@@ -10,6 +10,7 @@ const DISCARD_FAILURES: &str = "anabranch_trigger_discard_failures_total";
 const GAPS: &str = "anabranch_trigger_retention_gaps_total";
 const HANDLER_STARTS: &str = "anabranch_trigger_handler_starts_total";
 const SHARDS: &str = "anabranch_trigger_shards";
+const KEY_WAITS: &str = "anabranch_trigger_shards_waiting_for_key";
 const BUFFERED: &str = "anabranch_trigger_buffered_bytes";
 
 /// Starts the counters at zero, so that an alert sees their first increase.
@@ -21,6 +22,7 @@ pub(crate) fn register() {
     describe_counter!(GAPS, "periods in which records may have expired unread");
     describe_counter!(HANDLER_STARTS, "handler processes started");
     describe_gauge!(SHARDS, "shards that this worker processes");
+    describe_gauge!(KEY_WAITS, "shards that wait for a disabled or missing master key");
     describe_gauge!(BUFFERED, "encoded records that are not finished");
     for result in ["processed", "filtered", "exhausted", "expired"] {
         records(result, 0);
@@ -31,6 +33,7 @@ pub(crate) fn register() {
     discard_failures().increment(0);
     gaps().increment(0);
     shards().set(0);
+    waiting_for_key(0);
 }
 
 pub(crate) fn records(result: &'static str, count: usize) {
@@ -56,6 +59,10 @@ pub(crate) fn handler_started() {
 
 pub(crate) fn shards() -> Gauge {
     gauge!(SHARDS)
+}
+
+pub(crate) fn waiting_for_key(shards: u64) {
+    gauge!(KEY_WAITS).set(shards as f64);
 }
 
 pub(crate) fn buffered(bytes: usize) {

@@ -20,6 +20,11 @@ struct Failure {
     item_identifier: String,
 }
 
+/// Lambda accepts `[]` as a success.
+pub(crate) fn is_empty_list(body: &[u8]) -> bool {
+    serde_json::from_slice::<[(); 0]>(body).is_ok()
+}
+
 /// The index of the oldest item that the response reports as failed.
 ///
 /// # Errors

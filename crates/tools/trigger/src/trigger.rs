@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(250);
+const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 /// Small, because the backlog also reads ahead.
 const SHARD_BUFFER_BYTES: usize = 256 << 10;
 /// How long a shutdown may take after the last invocation.
@@ -68,6 +69,8 @@ impl Trigger {
             names,
         });
         consumer.deaggregate = false;
+        // The trigger records gaps itself, before its checkpoint passes them.
+        consumer.report_expiry = false;
         consumer.checkpoint_interval = Some(CHECKPOINT_INTERVAL);
         consumer.shard_buffer_bytes = SHARD_BUFFER_BYTES;
         Ok(Trigger { client, consumer, delivery })
@@ -82,6 +85,12 @@ impl Trigger {
         let consumer = Consumer::join(&self.client, self.consumer).await?;
         joined();
         let grace = self.delivery.config.timeout + SHUTDOWN_TIME;
+        let stop = async {
+            let mut stop = std::pin::pin!(stop);
+            while tokio::time::timeout(METRICS_INTERVAL, &mut stop).await.is_err() {
+                metrics::waiting_for_key(self.client.read_metrics().shards_waiting_for_key);
+            }
+        };
         process_leases(consumer, grace, stop, |lease| shard::process(lease, Arc::clone(&self.delivery))).await
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 use anabranch_runtime::{Random, SeededRandom};
 
 /// The pattern of a field, a value that matches it, and one that does not.
-const CASES: [(&str, &str, &str); 21] = [
+const CASES: [(&str, &str, &str); 30] = [
     (r#"["a", "b"]"#, r#"["x", "b"]"#, r#""B""#),
     ("[5]", "5.0", r#""5""#),
     ("[9007199254740993]", "9007199254740993", "9007199254740992"),
@@ -24,6 +24,15 @@ const CASES: [(&str, &str, &str); 21] = [
     (r#"{"$or": [{"a": [1]}, {"b": [2]}]}"#, r#"{"b": 2}"#, r#"{"a": 2}"#),
     (r#"{"a.b": [1]}"#, r#"{"a": {"b": 1}}"#, r#"{"a": 1}"#),
     (r#"{"a.b": [1]}"#, r#"{"a.b": 1}"#, r#"{"b": 1}"#),
+    (r#"{"a": {"b": [1]}}"#, r#"{"a.b": 1, "a": {"b": 2}}"#, r#"{"ab": 1}"#),
+    (r#"{"a.b": [1], "a.c": [2]}"#, r#"{"a": [{"b": 1}, {"b": 1, "c": 2}]}"#, r#"{"a": [{"b": 1}, {"c": 2}]}"#),
+    (r#"{"a": [1]}"#, r#"{"\udc00": "\ud83d", "b": 1e999, "a": 1}"#, r#"{"a": 1e999}"#),
+    (r#"[{"prefix": "a"}]"#, r#""a\ud83d""#, r#""\ud83da""#),
+    (r#"{"a": [1]}"#, r#"{"a": 1, "a": 2}"#, r#"{"a": 2, "a": 3}"#),
+    (r#"{"a.b": [1], "a": {"b": [2]}}"#, r#"{"a.b": 2}"#, r#"{"a.b": 1}"#),
+    (r#"[{"exists": false}]"#, "[]", "not JSON"),
+    (r#"{"a": [{"exists": false}]}"#, "[{}]", r#"[{}, {"a": 1}]"#),
+    (r#"{"a": [1], "b": [{"exists": false}]}"#, r#"[{"a": 1}, {"b": 1}]"#, r#"[{"a": 1, "b": 1}, {}]"#),
 ];
 
 fn in_data(field: &str) -> String {
@@ -31,7 +40,26 @@ fn in_data(field: &str) -> String {
 }
 
 fn accepts(filter: &Filter, field: &str) -> bool {
-    filter.0.matches(Some(&parse_json(&in_data(field)).unwrap()))
+    verdict(filter, field).unwrap()
+}
+
+fn verdict(filter: &Filter, field: &str) -> Option<bool> {
+    filter.matches(&[], format!(r#" {{"field": {field}}}"#).as_bytes()).ok()
+}
+
+#[test]
+fn only_deep_nesting_of_a_named_field_prevents_a_verdict() {
+    let filter = Filter::parse(&in_data(r#"{"a": [1]}"#)).unwrap();
+    let deep = "[".repeat(10_000) + &"]".repeat(10_000);
+    assert_eq!(verdict(&filter, &format!(r#"{{"b": {deep}, "a": 1}}"#)), Some(true));
+    assert_eq!(verdict(&filter, &format!(r#"{{"a": {deep}}}"#)), None);
+}
+
+#[test]
+fn long_arrays_do_not_multiply_the_search() {
+    let filter = Filter::parse(&in_data(r#"{"a.n": [1], "b.n": [1], "c.n": [2]}"#)).unwrap();
+    let long = vec![json!({"n": 1}); 2000];
+    assert_eq!(verdict(&filter, &json!({"a": long, "b": long, "c": long}).to_string()), Some(false));
 }
 
 #[test]

@@ -1,19 +1,26 @@
 //! Posts events to a URL, and separates a failed invocation from an endpoint that is down.
 
 use super::{InvokeError, excerpt, read_body};
+use crate::Config;
 use crate::config::PAYLOAD_BYTES_MAX;
+use crate::invoke_api::{self, Failure};
 use anabranch_https::{HttpsClient, HttpsOptions, ResponseFuture, RootCertStore};
 use anabranch_https::{add_system_roots, counted, read_until_close, root_cause};
 use anabranch_runtime::Progress;
 use bytes::Bytes;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
-use http::{HeaderMap, HeaderValue, Method, Request, Uri};
+use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 /// Shorter than the keep-alive time of common servers, so that no event meets a closing connection.
 const IDLE_TIME: Duration = Duration::from_secs(1);
 const PROBE_TIME: Duration = Duration::from_secs(5);
+/// Exceeds the longest timeout of a function, with the time for the transfer.
+const EMULATOR_CALL_TIME: Duration = Duration::from_secs(1000);
 /// The statuses that blame the event. Others, such as 404 and 503, would reject every batch of the stream.
 const FAILURE_STATUSES: [u16; 5] = [400, 409, 413, 422, 500];
 const TRUST_HINT: &str = "; set --ca-file to a PEM file of the authority that signed the URL's certificate";
@@ -23,10 +30,16 @@ pub(crate) struct Endpoint {
     url: Uri,
     headers: HeaderMap,
     timeout: Duration,
+    /// The emulator cannot abort an invocation, so a call keeps its permit until the response, even if it is given up.
+    emulator_calls: Option<Arc<Semaphore>>,
 }
 
+/// The outer error means that the event was sent, but no complete response arrived.
+type Posted = Result<Result<Bytes, InvokeError>, String>;
+
 impl Endpoint {
-    pub fn new(url: &Uri, headers: &HeaderMap, mut roots: RootCertStore, timeout: Duration) -> Result<Self, String> {
+    pub fn new(url: &Uri, headers: &HeaderMap, mut roots: RootCertStore, config: &Config) -> Result<Self, String> {
+        let timeout = config.timeout;
         if url.scheme_str() == Some("https") {
             for error in add_system_roots(&mut roots) {
                 tracing::warn!(%error, "cannot load certificate authorities for --url");
@@ -44,27 +57,54 @@ impl Endpoint {
         let client = HttpsClient::new(roots, options);
         let mut headers = headers.clone();
         headers.entry(CONTENT_TYPE).or_insert(HeaderValue::from_static("application/json"));
-        Ok(Endpoint { client, url: url.clone(), headers, timeout })
+        let emulator_calls = invoke_api::is_emulator(url).then(|| Arc::new(Semaphore::new(config.concurrency)));
+        Ok(Endpoint { client, url: url.clone(), headers, timeout, emulator_calls })
     }
 
-    pub async fn invoke(&self, event: Bytes) -> Result<Bytes, InvokeError> {
+    pub async fn invoke(self: &Arc<Self>, event: Bytes, stop: &CancellationToken) -> Result<Bytes, InvokeError> {
+        let Some(calls) = &self.emulator_calls else {
+            let progress = Progress::new(self.timeout);
+            return self.finish(&progress, self.post(event, &progress)).await;
+        };
+        if calls.available_permits() == 0 {
+            tracing::warn!(
+                "waiting for the emulator to end an invocation; set its AWS_LAMBDA_FUNCTION_TIMEOUT to --timeout"
+            );
+        }
+        let permit = stop.run_until_cancelled(Arc::clone(calls).acquire_owned()).await.ok_or(InvokeError::Stopped)?;
+        let progress = Arc::new(Progress::new(self.timeout));
+        let mut call = tokio::spawn({
+            let endpoint = Arc::clone(self);
+            let progress = Arc::clone(&progress);
+            async move {
+                let _permit = permit;
+                timeout(EMULATOR_CALL_TIME, endpoint.post(event, &progress)).await.map_err(|error| error.to_string())?
+            }
+        });
+        let result = self.finish(&progress, async { (&mut call).await.map_err(|error| error.to_string())? }).await;
+        if matches!(result, Err(InvokeError::Unavailable(_))) {
+            call.abort();
+        }
+        result
+    }
+
+    async fn finish(&self, progress: &Progress, post: impl Future<Output = Posted>) -> Result<Bytes, InvokeError> {
         // A timeout counts against the records, so the time on a slow link must not cause one.
-        let progress = Progress::new(self.timeout);
-        let failure = match progress.limit(self.post(event, &progress)).await {
+        let failure = match progress.limit(post).await {
             Ok(Ok(result)) => return result,
             Ok(Err(broken)) => InvokeError::Failed(broken),
             Err(_) => InvokeError::TimedOut,
         };
         // A frozen server, or a proxy without a backend, treats every request like this.
-        match timeout(PROBE_TIME, self.send(Method::OPTIONS, Vec::new())).await {
+        let url = invoke_api::probe_url(&self.url).unwrap_or_else(|| self.url.clone());
+        match timeout(PROBE_TIME, self.send(Method::OPTIONS, url, Vec::new())).await {
             Ok(Ok(response)) if !matches!(response.status().as_u16(), 502..=504) => Err(failure),
             _ => Err(InvokeError::Unavailable("the URL responds neither to the event nor to OPTIONS".to_owned())),
         }
     }
 
-    /// The outer error means that the event was sent, but no complete response arrived.
-    async fn post(&self, event: Bytes, progress: &Progress) -> Result<Result<Bytes, InvokeError>, String> {
-        let (head, body) = match self.send(Method::POST, progress.upload(&[event])).await {
+    async fn post(&self, event: Bytes, progress: &Progress) -> Posted {
+        let (head, body) = match self.send(Method::POST, self.url.clone(), progress.upload(&[event])).await {
             Ok(response) => response.into_parts(),
             Err(error) if error.is_connect() => {
                 let cause = root_cause(&error);
@@ -89,6 +129,8 @@ impl Endpoint {
         // Lambda's Invoke API reports a failure with status 200 and this header.
         Ok(if head.headers.contains_key("x-amz-function-error") {
             Err(InvokeError::Failed(format!("the handler failed: {}", excerpt(&body))))
+        } else if let Some(error) = self.emulator_error(head.status, &body) {
+            Err(error)
         } else if head.status.is_success() {
             Ok(body)
         } else {
@@ -98,10 +140,25 @@ impl Endpoint {
         })
     }
 
-    fn send(&self, method: Method, body: Vec<Bytes>) -> ResponseFuture {
+    /// A 502 without an error stays an outage. It comes from a proxy, or from a runtime that exits while it starts.
+    fn emulator_error(&self, status: StatusCode, body: &[u8]) -> Option<InvokeError> {
+        invoke_api::function(&self.url)?;
+        Some(match (status.as_u16(), invoke_api::failure(body)) {
+            (502, Some(Failure::Init)) => {
+                InvokeError::Unavailable(format!("the handler cannot start: {}", excerpt(body)))
+            }
+            (200 | 502, Some(_)) => InvokeError::Failed(format!("the handler failed: {}", excerpt(body))),
+            (400, None) if body.is_empty() && self.emulator_calls.is_some() => {
+                InvokeError::Unavailable("the emulator is busy; give each worker its own".to_owned())
+            }
+            _ => return None,
+        })
+    }
+
+    fn send(&self, method: Method, url: Uri, body: Vec<Bytes>) -> ResponseFuture {
         let mut request = Request::new(body);
         *request.method_mut() = method;
-        *request.uri_mut() = self.url.clone();
+        *request.uri_mut() = url;
         *request.headers_mut() = self.headers.clone();
         self.client.send(request)
     }
