@@ -141,9 +141,19 @@ def a_directory_of_feature_level_17_keeps_the_finish_of_its_upgrade(make_cluster
     assert clients.kinesis(member.api).list_streams()["StreamNames"] == ["flushed", "logged"]
 
 
-def a_directory_of_feature_level_17_keeps_the_settings_that_streams_were_created_with(start_node, tmp_path):
-    """Both creations are only in the log. Each stream is named after its mode."""
-    client = clients.kinesis(start_node(data_dir=_unpack("17-settings", tmp_path)).api)
+def a_directory_of_feature_level_18_keeps_its_settings_clock_and_recovered_groups(start_node, tmp_path):
+    """The node ran in 2076, and once with a clock a year ahead. Both its groups were recovered without a survivor.
+
+    The streams that are named after their modes are only in the log.
+    """
+    api = start_node(data_dir=_unpack(18, tmp_path)).api
+    client = clients.kinesis(api)
+    assert [group["generation"] for group in Commands(api).json("group", "recover")["recovered"]] == [1, 1]
+    client.put_record(StreamName="other", PartitionKey="k", Data=b"new")
+    for stream, year, data in [("orders", 2077, [b"future"]), ("other", 2076, [b"flushed", b"logged", b"new"])]:
+        [records] = reading.stream_to_tip(client, stream).values()
+        assert [record["Data"] for record in records] == data
+        assert {record["ApproximateArrivalTimestamp"].year for record in records} == {year}
     for mode in ("PROVISIONED", "ON_DEMAND"):
         summary = client.describe_stream_summary(StreamName=mode)["StreamDescriptionSummary"]
         assert (summary["StreamModeDetails"]["StreamMode"], summary["MaxRecordSizeInKiB"]) == (mode, 2048)

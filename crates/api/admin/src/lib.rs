@@ -13,7 +13,7 @@
 //! POST /admin/v1/group/move   {"group": 4, "from": 1, "to": 3}      {}
 //! POST /admin/v1/group/recover {"lost_nodes": [4, 5]}               {"plan": {…}, …}
 //! POST /admin/v1/shard/hot    {}                                    {"shards": [hot shard, …], "unknown": 0}
-//! POST /admin/v1/upgrade/finish {}                                  {"cluster_feature_level": 17}
+//! POST /admin/v1/upgrade/finish {}                                  {"cluster_feature_level": 18}
 //! POST /admin/v1/backup       binary, see `anabranch-backup`        binary
 //! ```
 //! Nodes and groups have the same form as in `/status`. An error is `{"error": code, "message": text}`, with 400
