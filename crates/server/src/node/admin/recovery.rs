@@ -37,7 +37,10 @@ impl NodeOperations {
         let leaving = map.nodes().filter(|node| map.is_fenced(node.id));
         let leaving =
             leaving.map(|node| format!("node {} leaves the cluster once its other replicas are replaced", node.id));
-        let waiting = survey.recoveries().chain(leaving).collect();
+        let resumed =
+            map.unavailable_groups().iter().filter(|id| map.recovery(**id).is_some() && !map.is_recovering(**id));
+        let avoided = resumed.map(|group| format!("new shards still avoid group {group}"));
+        let waiting = survey.recoveries().chain(avoided).chain(leaving).collect();
         Ok(RecoveryStatus { plan, streams: affected_streams(map, &command), waiting, recovered: recovered(map) })
     }
 
