@@ -67,11 +67,15 @@ def reason(api, arn):
 
 
 class Store(ThreadingHTTPServer):
-    """While `is_down`, every request fails. A put whose key has `unconfirmed` in it is stored all the same."""
+    """While `is_down`, every request fails. A put whose key has `unconfirmed` in it is stored all the same.
+
+    If `denied` is set, the keys may only put, and not under a key that has this text in it.
+    """
 
     def __init__(self):
         super().__init__(("127.0.0.1", 0), _Handler)
         self.is_down, self.objects, self.headers, self.replaced = False, {}, {}, []
+        self.denied = None
         self.before_put = lambda _key: None
         self.variables = {
             "ANABRANCH_CHANNEL_BUCKET": "lake,shared/streams",
@@ -103,6 +107,11 @@ class _Handler(BaseHTTPRequestHandler):
         store, key, is_down = self.server, unquote(self.path), self.server.is_down
         body = self.rfile.read(size := int(self.headers["Content-Length"]))
         store.before_put(key)
+        if store.denied and store.denied in key:
+            error = b"<Error><Code>AccessDenied</Code></Error>"
+            self.respond(403, len(error))
+            self.wfile.write(error)
+            return
         if len(body) == size and (not is_down or "unconfirmed" in key):
             store.headers[key] = self.headers
             if store.objects.setdefault(key, body) != body:
@@ -113,7 +122,11 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_HEAD(self):
         body = self.server.objects.get(unquote(self.path), b"")
-        self.respond(503 if self.server.is_down else 200 if body else 404, len(body))
+        self.respond(503 if self.server.is_down else 403 if self.server.denied else 200 if body else 404, len(body))
+
+    def do_GET(self):
+        self.server.headers[unquote(self.path)] = self.headers
+        self.respond(403, 0)
 
     def respond(self, status, size):
         self.send_response(status)

@@ -132,7 +132,8 @@ def a_record_waits_for_its_key_until_just_before_it_expires(key_returns, start_n
         if key_returns:
             away.rename(node.data_dir / "master-keys")
         restart(node, store, 23.8)
-        wait_for_delivery(node.api, arn, lambda own: not own.failure and not own.lag_millis)
+        status = wait_for_delivery(node.api, arn, lambda own: not own.failure and not own.lag_millis)
+        assert status.expired_records == (0 if key_returns else 2)
         assert store.numbers("orders") == ([0, 1, 2, 3, 4] if key_returns else [0, 2, 4])
         assert reason(node.api, arn) is None if key_returns else "undecryptable" in reason(node.api, arn)
 
@@ -191,9 +192,9 @@ def a_shard_that_expires_before_any_gateway_reaches_it_is_reported(make_fleet, t
         data, gateway = _add_gateway(fleet, store, tmp_path)
         client = clients.kinesis(gateway.api)
         try:
-            for stream in ("a", "b", "c", "d", "orders"):
+            for stream in ("a", "b", "c", "d", "e", "orders"):
                 if stream == "orders":
-                    wait_until(lambda: len(held) == 4, "a hanging upload in every slot")
+                    wait_until(lambda: len(held) == 5, "a hanging upload in every slot of the bucket")
                 create_stream(gateway.api, stream)
                 arn = create_channel(gateway.api, stream)
                 _put(gateway.api, 0, stream)
@@ -235,6 +236,7 @@ def a_stop_for_longer_than_the_retention_reports_only_a_real_loss(make_fleet, tm
         wait_until(lambda: "expired buckets dropped" in (tmp_path / "data.log").read_text(), "the first expiry")
         wait_until(lambda: not data.metric("anabranch_storage_buckets"), "the expiry in every group")
         wait_until(lambda: data.metric("anabranch_channel_expired_until_timestamp_seconds"), "the loss in the metrics")
+        assert re.search("expiring undelivered.*lost-archive", (tmp_path / "data.log").read_text())
         fleet.start("gateway")
         fleet.wait_ready()
         _set_freshness(gateway.api, arns["lost"], 10)

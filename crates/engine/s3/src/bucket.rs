@@ -2,6 +2,7 @@
 
 use crate::clients::Clients;
 use crate::options::S3Options;
+use anabranch_channel::{BucketCall, BucketClient, Presence};
 use anabranch_types::{KmsKeyId, S3Bucket, StorageClass};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
@@ -14,18 +15,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 const RETRIES_MAX: usize = 2;
 const CAUSE_CHARS_MAX: usize = 200;
 
-/// Its errors are short texts that clients may see.
 pub struct Bucket(Clients);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Presence {
-    Stored {
-        bytes: u64,
-    },
-    Missing,
-    /// The credentials may not read the bucket.
-    Unknown,
-}
 
 impl Bucket {
     /// The store encrypts the objects with `kms_key`. This reads the system's certificates.
@@ -47,28 +37,30 @@ impl Bucket {
         let client = ClientOptions::new().with_default_headers(headers);
         Clients::open(builder, client, s3, SILENCE_MAX).map(Bucket)
     }
+}
 
-    /// # Errors
-    /// If the store does not confirm the object. It may exist all the same.
-    pub async fn put(&self, key: &str, body: Bytes, class: StorageClass) -> Result<(), String> {
+impl BucketClient for Bucket {
+    fn put<'a>(&'a self, key: &'a str, body: Bytes, class: StorageClass) -> BucketCall<'a, ()> {
         let mut options = PutOptions::default();
         if class != StorageClass::Standard {
             options.attributes.insert(Attribute::StorageClass, class.as_str().into());
         }
-        let path = Path::parse(key).map_err(|error| cause(&error))?;
-        self.0.puts.put_opts(&path, body.into(), options).await.map(drop).map_err(|error| cause(&error))
+        Box::pin(async move {
+            let path = Path::parse(key).map_err(|error| cause(&error))?;
+            self.0.puts.put_opts(&path, body.into(), options).await.map(drop).map_err(|error| cause(&error))
+        })
     }
 
-    /// # Errors
-    /// If the store fails.
-    pub async fn presence(&self, key: &str) -> Result<Presence, String> {
-        let path = Path::parse(key).map_err(|error| cause(&error))?;
-        match self.0.others.head(&path).await {
-            Ok(object) => Ok(Presence::Stored { bytes: object.size }),
-            Err(Error::NotFound { .. }) => Ok(Presence::Missing),
-            Err(Error::PermissionDenied { .. }) => Ok(Presence::Unknown),
-            Err(error) => Err(cause(&error)),
-        }
+    fn presence<'a>(&'a self, key: &'a str) -> BucketCall<'a, Presence> {
+        Box::pin(async move {
+            let path = Path::parse(key).map_err(|error| cause(&error))?;
+            match self.0.others.head(&path).await {
+                Ok(object) => Ok(Presence::Stored { bytes: object.size }),
+                Err(Error::NotFound { .. }) => Ok(Presence::Missing),
+                Err(Error::PermissionDenied { .. }) => Ok(Presence::Unknown),
+                Err(error) => Err(cause(&error)),
+            }
+        })
     }
 }
 

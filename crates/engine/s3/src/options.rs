@@ -15,10 +15,13 @@ const PLATFORM_SETTINGS: [AmazonS3ConfigKey; 7] = [
     AmazonS3ConfigKey::ContainerAuthorizationTokenFile,
 ];
 
+/// An endpoint whose host starts like this uses virtual-hosted addressing.
+const BUCKET_IN_HOST: &str = "://{bucket}.";
+
 /// The settings of an S3-compatible store.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct S3Options {
-    /// The store's URL. `None` is Amazon S3.
+    /// The store's URL, such as `https://store.example` or `https://{bucket}.store.example`. `None` is Amazon S3.
     pub endpoint: Option<String>,
     /// The signing region.
     pub region: String,
@@ -71,18 +74,38 @@ impl S3Options {
         // Not every compatible store has bulk deletes.
         let mut builder = AmazonS3Builder::new().with_bucket_name(bucket).with_disable_bulk_delete(true);
         if let Some(endpoint) = &self.endpoint {
+            if with_bucket(endpoint, bucket).contains("{bucket}") {
+                return Err(format!(
+                    "{{bucket}} must start the host of the S3 endpoint, as in https://{{bucket}}.store.example (got {endpoint:?})"
+                ));
+            }
             if !self.has_scheme("http") && !self.has_scheme("https") {
                 return Err(format!("the S3 endpoint must be an http:// or https:// URL (got {endpoint:?})"));
             }
-            builder = builder.with_endpoint(endpoint);
+            builder = if endpoint.contains(BUCKET_IN_HOST) {
+                // Host names ignore case, so the request would go to another bucket.
+                if bucket.bytes().any(|byte| byte.is_ascii_uppercase()) || bucket.split('.').any(str::is_empty) {
+                    return Err(format!(
+                        "bucket {bucket} cannot be part of a host name: use an S3 endpoint without {{bucket}}"
+                    ));
+                }
+                let endpoint = with_bucket(endpoint.trim_end_matches('/'), bucket);
+                builder.with_endpoint(endpoint).with_virtual_hosted_style_request(true)
+            } else {
+                builder.with_endpoint(endpoint)
+            };
         }
         with_credentials(builder.with_region(&self.region), &self.credentials)
     }
 
     pub(crate) fn has_scheme(&self, scheme: &str) -> bool {
-        let uri = self.endpoint.as_ref().and_then(|endpoint| endpoint.parse::<http::Uri>().ok());
+        let uri = self.endpoint.as_ref().and_then(|endpoint| with_bucket(endpoint, "any").parse::<http::Uri>().ok());
         uri.is_some_and(|uri| uri.scheme_str() == Some(scheme) && uri.host().is_some_and(|host| !host.is_empty()))
     }
+}
+
+fn with_bucket(endpoint: &str, bucket: &str) -> String {
+    endpoint.replacen(BUCKET_IN_HOST, &format!("://{bucket}."), 1)
 }
 
 /// A builder without keys queries the instance metadata service, so only [`S3Credentials::Instance`] may return one.
@@ -147,6 +170,20 @@ mod tests {
         }
         for endpoint in ["", "store.test:9000", "s3://store.test", "http://", "http://:9000"] {
             assert!(error_of(&at(endpoint), "backups").contains("http:// or https://"), "{endpoint}");
+        }
+    }
+
+    #[test]
+    fn only_the_start_of_the_host_can_be_the_bucket() {
+        let at = |endpoint: &str| S3Options { endpoint: Some(endpoint.to_owned()), ..options("id", "token") };
+        let hosted = at("https://{bucket}.store.test/");
+        let endpoint = hosted.builder("lake").unwrap().get_config_value(&AmazonS3ConfigKey::Endpoint);
+        assert_eq!(endpoint.as_deref(), Some("https://lake.store.test"));
+        for bucket in ["Lake", "a..b"] {
+            assert!(error_of(&hosted, bucket).contains("host name"), "{bucket}");
+        }
+        for endpoint in ["https://{bucket}", "https://store.{bucket}.test", "https://store.test/{bucket}"] {
+            assert!(error_of(&at(endpoint), "lake").contains("must start the host"), "{endpoint}");
         }
     }
 

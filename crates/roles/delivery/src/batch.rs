@@ -10,13 +10,15 @@ use serde::de::IgnoredAny;
 use std::io::Write;
 
 const IN_MEMORY: &str = "compressing into a vector cannot fail";
+/// Some producers resend such a part and others do not, so as a record it could be a duplicate.
+const MISROUTED: &str = "misrouted: the aggregate has keys outside this shard, so consumers drop this part";
 
 /// How the records of one shard are written.
 #[derive(Clone, Copy)]
 pub(crate) struct Layout {
     pub format: RecordFormat,
     pub compression: ChannelCompression,
-    /// As for consumers, the parts of an aggregate count only within the shard's hash keys.
+    /// The shard's hash keys. The parts of an aggregate that consumers drop for them become dead letters.
     pub hash_keys: HashKeyRange,
 }
 
@@ -28,8 +30,8 @@ pub(crate) struct Batch {
     pub counts: [u64; 2],
     /// Of the first and the last record.
     pub arrivals: Option<(Timestamp, Timestamp)>,
-    /// Whether unreadable records were left out.
-    pub has_gap: bool,
+    /// If unreadable records were left out, a lower bound of their number.
+    pub skipped: Option<u64>,
 }
 
 enum Body {
@@ -42,7 +44,7 @@ impl Batch {
     pub fn new(layout: Layout) -> Self {
         // Dead letters are always compressed, because a line can be 50 times as long as a part of an aggregate.
         let bodies = [layout.compression, ChannelCompression::Gzip].map(Body::new);
-        Batch { layout, bodies, record_bytes: 0, counts: [0; 2], arrivals: None, has_gap: false }
+        Batch { layout, bodies, record_bytes: 0, counts: [0; 2], arrivals: None, skipped: None }
     }
 
     /// Whether `record` belongs in the next range. A range stays within an hour, so that its key's hour is exact.
@@ -60,13 +62,13 @@ impl Batch {
         let hash_keys = self.layout.hash_keys;
         let earlier = self.counts[Object::DeadLetters as usize];
         let fits = |batch: &Batch| batch.counts[Object::DeadLetters as usize] - earlier <= invalid_parts_max;
-        let push = |index: u64, data: &[u8]| {
+        let push = |index: u64, data: &[u8], is_misrouted: bool| {
             if fits(self) {
-                self.push_part(record, Some(index), data);
+                self.push_part(record, Some(index), data, is_misrouted);
             }
         };
-        if anabranch_client::visit_aggregate(&record.data, hash_keys, push).is_none() {
-            self.push_part(record, None, &record.data);
+        if anabranch_client::visit_whole_aggregate(&record.data, hash_keys, push).is_none() {
+            self.push_part(record, None, &record.data, false);
         }
         fits(self)
     }
@@ -75,8 +77,9 @@ impl Batch {
         self.bodies.map(Body::finish)
     }
 
-    fn push_part(&mut self, record: &Record, part: Option<u64>, data: &[u8]) {
-        let (object, bytes) = match formatted(self.layout.format, data) {
+    fn push_part(&mut self, record: &Record, part: Option<u64>, data: &[u8], is_misrouted: bool) {
+        let line = if is_misrouted { Err(MISROUTED.to_owned()) } else { formatted(self.layout.format, data) };
+        let (object, bytes) = match line {
             Ok(bytes) => (Object::Records, bytes),
             Err(error) => (Object::DeadLetters, dead_letter(record, part, data, &error)),
         };
@@ -145,10 +148,12 @@ impl Body {
     }
 
     fn finish(self) -> Bytes {
-        Bytes::from(match self {
+        let bytes = match self {
             Body::Plain(bytes) => bytes,
             Body::Gzip(encoder) => encoder.finish().expect(IN_MEMORY),
             Body::Zstd(encoder) => encoder.finish().expect(IN_MEMORY),
-        })
+        };
+        // An upload reserves memory only for the length.
+        Bytes::from(bytes.into_boxed_slice())
     }
 }

@@ -6,6 +6,7 @@ mod batch;
 mod limits;
 mod monitor;
 mod shard_io;
+mod slots;
 mod standby;
 mod step;
 mod worker;
@@ -16,21 +17,22 @@ mod tests;
 pub use limits::MEMORY_BYTES;
 
 use anabranch_catalog::ShardMap;
-use anabranch_channel::ChannelKey;
+use anabranch_channel::{BucketClient, ChannelKey};
 use anabranch_gateway::Gateway;
 use anabranch_runtime::{Env, OnFailure};
-use anabranch_s3::S3Options;
-use anabranch_types::{AttachmentKind, GroupId, NodeId};
+use anabranch_types::{AttachmentKind, GroupId, KmsKeyId, NodeId, S3Bucket};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+
+/// Creates the client of a bucket whose objects the store encrypts with the given key. It may block.
+pub type OpenBucket = dyn Fn(&S3Bucket, Option<&KmsKeyId>) -> Result<Box<dyn BucketClient>, String> + Send + Sync;
 
 /// One node's part in the delivery of all channels.
 pub struct Delivery {
     pub node: NodeId,
     pub gateway: Gateway,
-    pub store: S3Options,
+    pub open_bucket: Arc<OpenBucket>,
     /// Whether a node has stopped responding. A wrong result only costs time.
     pub is_down: Box<dyn Fn(NodeId) -> bool + Send + Sync>,
     /// Whether this node leads a replication group.
@@ -49,7 +51,7 @@ impl Delivery {
 
     /// A worker ends by itself when its channel is deleted.
     async fn start_workers(self: Arc<Self>) {
-        let slots = Arc::new(worker::Slots { all: Semaphore::new(limits::STEPS_AT_ONCE), costly: Semaphore::new(1) });
+        let slots = Arc::new(slots::Slots::new());
         let (view, mut started) = (self.gateway.view(), BTreeSet::new());
         loop {
             view.wait(|view| channels(&view.map) != started).await;

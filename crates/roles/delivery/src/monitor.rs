@@ -5,10 +5,11 @@ use crate::limits::MONITOR_INTERVAL;
 use crate::{Delivery, channels, shard_io};
 use anabranch_api::{ApiError, ChannelDelivery};
 use anabranch_catalog::CHANNELS_LEVEL;
-use anabranch_channel::{Command, Cursor, Progress, Totals};
+use anabranch_channel::{ChannelKey, Command, Cursor, Progress, Totals, utc};
 use anabranch_gateway::ChannelHandle;
 use anabranch_metric_store::KinesisMetric;
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 type Value = fn(&ChannelDelivery) -> u64;
@@ -19,7 +20,7 @@ const METRICS: [(&str, &str, Value); 7] = [
     ("anabranch_channel_failing", "Whether delivery fails now.", |own| own.failure.is_some().into()),
     ("anabranch_channel_records_total", "Delivered records.", |own| own.delivered_records),
     ("anabranch_channel_bytes_total", "Size of their objects.", |own| own.delivered_bytes),
-    ("anabranch_channel_dead_letters_total", "Records of the wrong format.", |own| own.dead_letter_records),
+    ("anabranch_channel_dead_letters_total", "Records of the wrong format, and misrouted parts of aggregates.", |own| own.dead_letter_records),
     ("anabranch_channel_expired_records_total", "Lower bound of the records that expired undelivered.", |own| own.expired_records),
     ("anabranch_channel_expired_until_timestamp_seconds", "End of the period in which those arrived, or 0.", |own| own.expired.map_or(0, |(_, until)| until.as_secs())),
 ];
@@ -28,6 +29,7 @@ const METRICS: [(&str, &str, Value); 7] = [
 pub(crate) async fn run(delivery: Arc<Delivery>, metrics: Arc<Mutex<String>>) {
     // Once it is known that no progress is stored, a cluster without channels sends no more queries.
     let mut is_clean = false;
+    let mut expiring = BTreeSet::new();
     loop {
         delivery.env.sleep(MONITOR_INTERVAL).await;
         let is_leader = {
@@ -38,7 +40,7 @@ pub(crate) async fn run(delivery: Arc<Delivery>, metrics: Arc<Mutex<String>>) {
         let mut text = String::new();
         if is_leader && !is_clean {
             is_clean = remove_deleted(&delivery).await == Ok(0);
-            text = render(&measure(&delivery).await);
+            text = render(&measure(&delivery, &mut expiring).await);
         }
         *metrics.lock() = text;
     }
@@ -58,9 +60,11 @@ async fn remove_deleted(delivery: &Delivery) -> Result<usize, ApiError> {
     Ok(keys.len())
 }
 
-async fn measure(delivery: &Delivery) -> Vec<(ChannelHandle, ChannelDelivery)> {
+/// `expiring` has the channels whose current loss is logged.
+async fn measure(delivery: &Delivery, expiring: &mut BTreeSet<ChannelKey>) -> Vec<(ChannelHandle, ChannelDelivery)> {
     let (gateway, mut measured) = (&delivery.gateway, Vec::new());
     let map = Arc::clone(&gateway.view().load().map);
+    expiring.retain(|key| gateway.channel(&map, *key).is_some());
     for key in channels(&map) {
         let Ok(progress) = gateway.channel_progress(key).await else { break };
         // A shard has expired only if a map that is newer than its cursor lacks it.
@@ -71,6 +75,15 @@ async fn measure(delivery: &Delivery) -> Vec<(ChannelHandle, ChannelDelivery)> {
             remove_expired(delivery, &channel, &progress).await;
         }
         let status = channel.status(&progress).await;
+        // A step logs a loss only once delivery continues, which may never happen.
+        if status.expired == progress.totals.expired {
+            expiring.remove(&key);
+        } else if let Some((from, _)) = status.expired
+            && expiring.insert(key)
+        {
+            let name = &channel.definition.name;
+            tracing::error!(channel = %name, from = utc(from), "records are expiring undelivered: repair the channel, or raise the retention");
+        }
         channel.record(&[(KinesisMetric::DeliveryFreshness, status.lag.as_secs())]);
         measured.push((channel, status));
     }

@@ -2,13 +2,14 @@
 
 use crate::Delivery;
 use crate::batch::Layout;
-use crate::limits::{INVALID_PARTS_MAX, RETRY_PAUSE, STEPS_AT_ONCE, TICK, UPLOAD_MARGIN};
-use crate::shard_io::{Buckets, Failed, ShardIo};
+use crate::limits::{RETRY_PAUSE, STALL_PAUSE, STANDBY_INTERVAL, STEPS_AT_ONCE, TICK, UPLOAD_MARGIN};
+use crate::shard_io::{Buckets, History, ShardIo};
+use crate::slots::{ChannelSlots, Slots};
 use crate::standby::Standby;
 use crate::step::{Step, Stop};
 use anabranch_api::ApiError;
 use anabranch_catalog::{NodeRole, NodeState, Shard, ShardMap};
-use anabranch_channel::{ChannelKey, Command, Cursor};
+use anabranch_channel::{ChannelKey, Command, Cursor, Object, Stage};
 use anabranch_gateway::ChannelHandle;
 use anabranch_types::{NodeId, ShardEpoch, ShardId};
 use futures::StreamExt;
@@ -17,16 +18,31 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 type Schedule = BTreeMap<ShardId, LastStep>;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct LastStep {
+    /// Sorts such shards last, because their next failure ends the pass.
+    store_failed: bool,
     /// When it began, or when it failed.
     at: Duration,
     /// The time until the next step. `None` stands for the channel's freshness.
     pause: Option<Duration>,
+    /// If another gateway is changing the cursor, the version that this one saw last.
+    contested: Option<u64>,
+}
+
+impl LastStep {
+    /// Whether another gateway has renewed or logged an upload since.
+    fn yields_to(&self, cursor: Cursor) -> bool {
+        matches!(cursor.stage, Stage::Uploading(_)) && self.contested.is_some_and(|seen| seen != cursor.version)
+    }
+
+    fn contested(at: Duration, cursor: Option<Cursor>) -> Self {
+        let contested = cursor.map(|cursor| cursor.version);
+        LastStep { store_failed: false, at, pause: Some(STANDBY_INTERVAL), contested }
+    }
 }
 
 struct Outcome {
@@ -35,23 +51,18 @@ struct Outcome {
     result: Result<bool, Stop>,
 }
 
-/// The permits for the steps of all channels on this node.
-pub(crate) struct Slots {
-    pub all: Semaphore,
-    /// Needed in addition after [`Stop::Costly`].
-    pub costly: Semaphore,
-}
-
 struct Worker {
     delivery: Arc<Delivery>,
-    slots: Arc<Slots>,
+    slots: ChannelSlots,
     key: ChannelKey,
     buckets: Buckets,
-    failed: Mutex<Failed>,
+    history: Mutex<History>,
 }
 
 pub(crate) async fn run(delivery: Arc<Delivery>, slots: Arc<Slots>, key: ChannelKey) {
-    let worker = Worker { delivery, slots, key, buckets: Buckets::default(), failed: Mutex::default() };
+    let Some(channel) = delivery.gateway.channel(&delivery.gateway.view().load().map, key) else { return };
+    let slots = slots.for_channel(Object::ALL.map(|object| object.bucket(channel.settings()).name.clone()));
+    let worker = Worker { delivery, slots, key, buckets: Buckets::default(), history: Mutex::default() };
     let env = &worker.delivery.env;
     let mut schedule = Schedule::new();
     let work = async {
@@ -71,6 +82,7 @@ pub(crate) async fn run(delivery: Arc<Delivery>, slots: Arc<Slots>, key: Channel
     tokio::select! {
         _ = gateway.view().wait(|view| gateway.channel(&view.map, key).is_none()) => {}
         () = work => {}
+        _ = futures::future::join_all(Object::ALL.map(|object| worker.watch_stalls(object))) => {}
     }
 }
 
@@ -125,20 +137,29 @@ impl Worker {
                 let Some(shard) = channel.map.shard(id) else { continue };
                 let is_shown = progress.failure.as_ref().is_some_and(|(shown, _)| *shown == shard.epoch());
                 let stored = progress.cursors.get(&shard.epoch()).copied();
+                if schedule.get(&id).zip(stored).is_some_and(|(last, cursor)| last.yields_to(cursor)) {
+                    schedule.insert(id, LastStep::contested(env.clock.monotonic(), stored));
+                    continue;
+                }
                 let clears = is_shown && !adopted.contains(&id);
                 steps.push(self.step(&channel, shard, stored, clears));
             }
             let Some(Outcome { shard, result }) = steps.next().await else { break };
-            store_fails |= matches!(result, Err(Stop::Store(_)));
+            let store_failed = matches!(result, Err(Stop::Store(_)));
+            store_fails |= store_failed;
+            let now = env.clock.monotonic();
             let last = match result {
-                Ok(has_more) => LastStep { at: began, pause: has_more.then_some(Duration::ZERO) },
-                Err(_) => LastStep { at: env.clock.monotonic(), pause: Some(RETRY_PAUSE) },
+                Ok(has_more) => {
+                    LastStep { store_failed, at: began, pause: has_more.then_some(Duration::ZERO), contested: None }
+                }
+                Err(Stop::Stale) => LastStep::contested(now, progress.cursors.get(&shard).copied()),
+                Err(_) => LastStep { store_failed, at: now, pause: Some(RETRY_PAUSE), contested: None },
             };
             schedule.insert(shard.shard, last);
             // Only a shard's own gateway reports, so that the status names the node to repair.
             if !adopted.contains(&shard.shard) {
                 self.report(&channel, shard, result, &mut progress.failure).await?;
-            } else if !matches!(result, Ok(true) | Err(Stop::Stale)) {
+            } else if !matches!(result, Ok(true) | Err(Stop::Stale | Stop::Unconfirmed)) {
                 adopted.remove(&shard.shard);
                 schedule.remove(&shard.shard);
             }
@@ -151,26 +172,36 @@ impl Worker {
 
     /// `clears` is whether a success removes the failure from the channel's status.
     async fn step(&self, channel: &ChannelHandle, shard: &Shard, stored: Option<Cursor>, clears: bool) -> Outcome {
-        let slot = self.slots.all.acquire().await;
-        let io = ShardIo { delivery: &self.delivery, channel, buckets: &self.buckets, failed: &self.failed, shard };
+        let io = self.io(channel, shard);
         let settings = channel.settings();
         let layout = Layout { format: settings.format, compression: settings.compression, hash_keys: shard.range };
         let cursor = stored.unwrap_or_else(|| channel.first_cursor(shard));
-        let random = &*self.delivery.env.random;
-        let mut step = Step { io: &io, random, layout, cursor, invalid_parts_max: INVALID_PARTS_MAX };
-        let mut result = step.take(stored.is_some()).await;
-        drop(slot);
+        let mut step = Step { io: &io, env: &self.delivery.env, slots: &self.slots, layout, cursor, is_costly: false };
+        let mut result = self.slots.run(false, step.take(stored.is_some())).await;
         if result == Err(Stop::Costly) {
-            let _costly_slot = self.slots.costly.acquire().await;
-            let _slot = self.slots.all.acquire().await;
-            step.invalid_parts_max = u64::MAX;
-            result = step.take(true).await;
+            step.is_costly = true;
+            result = self.slots.run(true, step.take(true)).await;
         }
         if clears && result.is_ok() {
-            let _slot = self.slots.all.acquire().await;
-            result = io.repeat_failed().await.and(result);
+            result = io.repeat_failed(&self.slots).await.and(result);
         }
         Outcome { shard: shard.epoch(), result }
+    }
+
+    fn io<'a>(&'a self, channel: &'a ChannelHandle, shard: &'a Shard) -> ShardIo<'a> {
+        ShardIo { delivery: &self.delivery, channel, buckets: &self.buckets, history: &self.history, shard }
+    }
+
+    /// Tests a stalled bucket outside of the steps, so that neither slots nor other shards wait for it.
+    async fn watch_stalls(&self, object: Object) {
+        let Delivery { gateway, env, .. } = &*self.delivery;
+        loop {
+            env.sleep(RETRY_PAUSE).await;
+            let Some(shard) = self.history.lock().stalled(object) else { continue };
+            env.sleep(STALL_PAUSE).await;
+            let Some(channel) = gateway.channel(&gateway.view().load().map, self.key) else { return };
+            self.io(&channel, &shard).test_stalled(object).await;
+        }
     }
 
     /// The status shows the first shard that failed until that one recovers, so an outage causes few writes.
@@ -183,7 +214,7 @@ impl Worker {
     ) -> Result<(), ApiError> {
         let failure = match result {
             Ok(_) => None,
-            Err(Stop::Stale | Stop::Costly) => return Ok(()),
+            Err(Stop::Stale | Stop::Unconfirmed | Stop::Costly) => return Ok(()),
             Err(Stop::Read(cause) | Stop::Store(cause)) => {
                 Some((shard, format!("node {} {cause}", self.delivery.node)))
             }

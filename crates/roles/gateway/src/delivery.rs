@@ -30,6 +30,14 @@ pub struct ChannelHandle {
     pub definition: Arc<Attachment>,
 }
 
+/// The result of one read of a shard.
+pub enum ChannelRead {
+    /// In the clear.
+    Records(Vec<Record>),
+    /// Corrupt records cannot be counted.
+    Skipped { counted: u64 },
+}
+
 impl Gateway {
     pub fn view(&self) -> &ViewWatch {
         &self.view
@@ -105,14 +113,9 @@ impl ChannelHandle {
         call.await.map_err(|error| read_failed(&error))?.ok_or_else(messages::cluster_below_level)
     }
 
-    /// Returns the next records in the clear, and where the read after this one starts. `None` stands for records
-    /// that are corrupt on every replica, or, with `may_skip`, that cannot be decrypted and are about to expire.
-    pub async fn read(
-        &self,
-        shard: &Shard,
-        from: Counter,
-        may_skip: bool,
-    ) -> Result<(Option<Vec<Record>>, Counter), ApiError> {
+    /// Returns the next records, and where the read after this one starts. It skips records that are corrupt
+    /// on every replica, or, with `may_skip`, that cannot be decrypted and are about to expire.
+    pub async fn read(&self, shard: &Shard, from: Counter, may_skip: bool) -> Result<(ChannelRead, Counter), ApiError> {
         let (router, read) = (&self.gateway.router, self.request(shard, from));
         let reply = router.call(shard.group, self.deadline(), |node| router.read(node, read)).await;
         let mut reply = match reply {
@@ -121,7 +124,9 @@ impl ChannelHandle {
                 // This also logs the sequence numbers of corrupt records.
                 let failure = shard_read_failed(&error, &self.map.stream.name, shard, from);
                 return match error {
-                    NodeError::CorruptRecords { next, .. } if next > from => Ok((None, next)),
+                    NodeError::CorruptRecords { next, .. } if next > from => {
+                        Ok((ChannelRead::Skipped { counted: 0 }, next))
+                    }
                     _ => Err(failure),
                 };
             }
@@ -132,30 +137,32 @@ impl ChannelHandle {
                 let records = records.unpack();
                 // Pass the unused counters before an undecryptable record, so that a range that ends there completes.
                 let unread = if records.len() < stored.len() { stored.into_records().nth(records.len()) } else { None };
-                Ok((Some(records), unread.map_or(reply.next, |record| record.counter)))
+                Ok((ChannelRead::Records(records), unread.map_or(reply.next, |record| record.counter)))
             }
             Err(error) if !may_skip => Err(error),
-            Err(error) => Ok((None, self.skip_undecryptable(shard, stored).await.ok_or(error)?)),
+            Err(error) => self.skip_undecryptable(shard, stored).await.ok_or(error),
         }
     }
 
-    /// The position after the leading records that can no longer wait for their key, if there are any. A lost key looks
+    /// Skips the leading records that can no longer wait for their key, if there are any. A lost key looks
     /// like one that will return, so they wait for as long as they can.
-    async fn skip_undecryptable(&self, shard: &Shard, records: Chunks) -> Option<Counter> {
+    async fn skip_undecryptable(&self, shard: &Shard, records: Chunks) -> Option<(ChannelRead, Counter)> {
         // In whole minutes, or a step could follow this time through a busy shard without end.
         let due = Minute::of(self.gateway.env.proven_time().plus(SKIP_MARGIN).minus(self.map.stream.retention));
-        let mut next = None;
-        for record in records.into_records() {
+        let mut skipped = None;
+        for (counted, record) in (1..).zip(records.into_records()) {
             if Minute::of(record.arrival) >= due {
                 break;
             }
             let after = record.counter.next();
             match decrypt_prefix(&self.gateway, self.map.stream.uid, shard, vec![record]).await {
-                Ok((_, Some(error))) if error.code != ErrorCode::ServiceUnavailable => next = Some(after),
+                Ok((_, Some(error))) if error.code != ErrorCode::ServiceUnavailable => {
+                    skipped = Some((ChannelRead::Skipped { counted }, after))
+                }
                 _ => break,
             }
         }
-        next
+        skipped
     }
 
     /// Adds samples to the stream's CloudWatch metrics.

@@ -34,6 +34,6 @@ mod tests;
 
 pub use authorization::{AllowAll, AuthorizedGateway, Identities, Identity, served_actions};
 pub use call_rates::{CallsPerSecond, NoCallRate};
-pub use delivery::ChannelHandle;
+pub use delivery::{ChannelHandle, ChannelRead};
 pub use encryption::record_format::data_key_of;
 pub use gateway::{Gateway, GatewayOptions};

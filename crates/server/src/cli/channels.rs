@@ -13,7 +13,8 @@ pub struct ChannelArgs {
     /// ANABRANCH_S3_SECRET_ACCESS_KEY.
     #[arg(long, env = "ANABRANCH_CHANNEL_BUCKET", value_name = "BUCKET[/FOLDER]", value_delimiter = ',')]
     channel_bucket: Vec<PermittedBucket>,
-    /// URL of the S3-compatible store for channels [default: Amazon S3].
+    /// URL of the S3-compatible store for channels. Start its host with `{bucket}.` for virtual-hosted addressing
+    /// [default: Amazon S3].
     #[arg(long, env = "ANABRANCH_S3_ENDPOINT", value_name = "URL")]
     s3_endpoint: Option<String>,
     /// Region of the buckets.

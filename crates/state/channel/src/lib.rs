@@ -5,11 +5,13 @@
 //! Commands and rows are stored in the `postcard` encoding (docs/internals/formats/channel.md). Never reorder or add
 //! fields. Add a variant at the end of its enum instead.
 
+mod bucket_client;
 mod channels;
 mod destination;
 mod permitted;
 mod progress;
 
+pub use bucket_client::{BucketCall, BucketClient, Presence};
 pub use channels::{Channels, Command, CorruptRow};
 pub use destination::{Destination, InvalidDestination, Object, utc};
 pub use permitted::{InvalidBucket, PermittedBucket};

@@ -60,7 +60,7 @@ pub struct Totals {
     pub bytes: u64,
     pub objects: u64,
     pub dead_letters: u64,
-    /// Only the records of logged ranges can be counted.
+    /// Only the records that were read can be counted.
     pub expired_records: u64,
     /// A period that covers the arrival of all records that expired before their delivery.
     pub expired: Option<(Timestamp, Timestamp)>,

@@ -1,16 +1,18 @@
 //! Nodes take steps in the same shard at once. Each call can be paused or lose its reply, while records expire.
 
 use super::{SHARD, arrival, counter, gunzip, json_lines, layout, record};
+use crate::limits::RENEWAL_INTERVAL;
+use crate::slots::Slots;
 use crate::step::{Io, Step, Stop};
-use anabranch_api::Record;
-use anabranch_channel::{ChannelKey, Channels, Command, Cursor, Object, Progress, Range, Stage, Totals};
+use anabranch_channel::{ChannelKey, Channels, Command, Cursor, Object, Presence, Progress, Range, Stage, Totals};
 use anabranch_cluster::ReadGrant;
+use anabranch_gateway::ChannelRead;
 use anabranch_runtime::{BlockingInPlace, Env};
-use anabranch_s3::Presence;
 use anabranch_types::{ChannelCompression, Counter, RecordFormat, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 const KEY: ChannelKey = ChannelKey { stream: StreamUid(1), id: 1 };
@@ -33,7 +35,7 @@ impl World {
 
     async fn travel(&self) -> Result<(), Stop> {
         self.env.sleep(Duration::from_millis(self.env.random.u64() % if self.one_in(8) { 400 } else { 4 })).await;
-        if self.one_in(12) { Err(Stop::Stale) } else { Ok(()) }
+        if self.one_in(12) { Err(Stop::Unconfirmed) } else { Ok(()) }
     }
 
     async fn call<T>(&self, serve: impl FnOnce() -> T) -> Result<T, Stop> {
@@ -47,6 +49,7 @@ impl World {
     }
 
     async fn node(&self) {
+        let slots = Arc::new(Slots::new()).for_channel(Default::default());
         loop {
             let stored = self.progress().cursors.get(&SHARD).copied();
             let cursor =
@@ -56,7 +59,7 @@ impl World {
             }
             let layout = layout(RecordFormat::Json, ChannelCompression::None);
             drop(
-                Step { io: self, random: &*self.env.random, layout, cursor, invalid_parts_max: 1 }
+                Step { io: self, env: &self.env, slots: &slots, layout, cursor, is_costly: false }
                     .take(stored.is_some())
                     .await,
             );
@@ -95,12 +98,15 @@ impl Io for World {
         self.call(grant).await
     }
 
-    async fn read(&self, from: Counter) -> Result<(Option<Vec<Record>>, Counter), Stop> {
+    async fn read(&self, from: Counter) -> Result<(ChannelRead, Counter), Stop> {
         let data = |nth: u64| if nth.is_multiple_of(3) { "not JSON".to_owned() } else { nth.to_string() };
         let page = || {
             let first = from.log_index().max(self.expired.get());
             let end = self.written.get().min(first + 3);
-            (Some((first..end).map(|nth| record(nth, data(nth).as_bytes())).collect::<Vec<_>>()), counter(end))
+            (
+                ChannelRead::Records((first..end).map(|nth| record(nth, data(nth).as_bytes())).collect::<Vec<_>>()),
+                counter(end),
+            )
         };
         self.call(page).await
     }
@@ -123,6 +129,9 @@ impl Io for World {
         let lines = if object == Object::Records { json_lines(&body) } else { json_lines(&gunzip(&body)) };
         let number = |line: &serde_json::Value| line.as_u64().or_else(|| line["partition_key"].as_str()?.parse().ok());
         let numbers = lines.iter().map(|line| number(line).unwrap()).collect();
+        if self.one_in(10) {
+            self.env.sleep(RENEWAL_INTERVAL * 2).await;
+        }
         self.call(|| drop(self.objects.borrow_mut().insert((object, range.token), numbers))).await
     }
 }
@@ -151,4 +160,23 @@ async fn a_missing_record_is_reported_as_expired_and_never_counted_as_delivered(
         expired_in_ranges += totals.expired_records;
     }
     assert!(expired_in_ranges > 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_range_that_an_earlier_version_logged_gets_the_dead_letters_that_it_lacks() {
+    let _inline = BlockingInPlace::on_this_thread();
+    for letters in [vec![], vec![0]] {
+        let (expired, channels, objects) = Default::default();
+        let world =
+            World { env: Env::simulated(Timestamp::EPOCH, 1), written: RECORDS.into(), expired, channels, objects };
+        let counts = [4, letters.len() as u64];
+        let range = Range { next: counter(6), since: arrival(5), arrival: arrival(0), token: 7, counts };
+        let cursor = Some(Cursor { version: 1, next: counter(0), since: arrival(0), stage: Stage::Uploading(range) });
+        let log = Command::Swap { shard: SHARD, expected: None, cursor, added: Totals::default() };
+        world.channels.borrow_mut().apply(KEY, log, &mut Vec::new());
+        world.objects.borrow_mut().insert((Object::DeadLetters, 7), letters);
+        world.node().await;
+        assert_eq!(world.objects.borrow()[&(Object::DeadLetters, 7)], [0, 3]);
+        assert_eq!(world.progress().totals.dead_letters, 14);
+    }
 }

@@ -127,7 +127,7 @@ fn interval(text: &str) -> Result<Duration, &'static str> {
 pub struct BackupArgs {
     /// A directory, or s3://BUCKET/PREFIX. S3 needs ANABRANCH_S3_ACCESS_KEY_ID and ANABRANCH_S3_SECRET_ACCESS_KEY.
     location: String,
-    /// URL of an S3-compatible store [default: Amazon S3].
+    /// URL of an S3-compatible store. Start its host with `{bucket}.` for virtual-hosted addressing [default: Amazon S3].
     #[arg(long, env = "ANABRANCH_S3_ENDPOINT", value_name = "URL")]
     s3_endpoint: Option<String>,
     /// Region of the bucket.
