@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of each path, and the parts of the line that it logs.
-const PATHS: [(&str, &[&str]); 15] = [
+const PATHS: [(&str, &[&str]); 17] = [
     ("catch-ups from a log that was kept", &["a lagging voter caught up from the log"]),
     ("snapshots that reused data", &["reusing data that this replica has"]),
     ("replicas that corruption stopped", &["a corrupt replica has stopped"]),
@@ -17,6 +17,8 @@ const PATHS: [(&str, &[&str]); 15] = [
     ("buckets indexed after an upgrade", &["indexed a bucket of an earlier version"]),
     ("starts with wrong clocks", &["all records outlived a wrong clock"]),
     ("recoveries of a lost majority", &["a lost majority is recovered"]),
+    ("repeated uploads of a channel", &["a channel repeated an upload"]),
+    ("changes of distribution", &["changed the distribution during the faults"]),
     ("rebalances", &["stream is rebalanced"]),
     ("detected restores", &["the restored node is detected"]),
     ("receives with redeliveries", &["received records again", "dead_letters=false"]),

@@ -10,6 +10,8 @@
 
 mod args;
 mod bandwidth;
+mod bucket;
+mod channel;
 mod client;
 mod client_port;
 mod cluster;
@@ -18,6 +20,7 @@ mod coverage;
 mod crashes;
 mod directory;
 mod disk;
+mod distribution;
 mod entropy;
 mod faults;
 mod full_links;

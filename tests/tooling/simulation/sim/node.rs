@@ -2,6 +2,7 @@
 //!
 //! Clients call the gateway directly. There are no API frontends, configuration, health endpoints or disk space watch.
 
+use crate::bucket::{BUCKET, start_delivery};
 use crate::client_port::ClientPort;
 use crate::directory::{Directory, Identity, NodeFiles};
 use crate::network::{CLIENT_PORT, PEER_PORT, SimulatedListener, SimulatedNetwork, host, peer_address};
@@ -115,7 +116,12 @@ impl SimulatedNode {
         self.apply_clock_jumps(clock, &env);
         let ended = tokio::select! {
             started = self.start(&env) => match started {
-                Ok((listener, serving)) => self.port.clone().serve(listener, serving).await.map_err(Into::into),
+                Ok((listener, serving)) => {
+                    if self.plan.has_channel() {
+                        start_delivery(&serving);
+                    }
+                    self.port.clone().serve(listener, serving).await.map_err(Into::into)
+                }
                 Err(error) => Err(error),
             },
             failure = env.tasks.failure() => Err(failure.into()),
@@ -485,7 +491,8 @@ impl SimulatedNode {
 /// All nodes share one key file. Subscriptions are short, so that consumers often resume on another node.
 fn gateway_options(env: &Env) -> GatewayOptions {
     let kms = Arc::new(KeyFile::new(PathBuf::from(KEY_FILE), Arc::clone(&env.random)));
-    GatewayOptions { kms, subscription_duration: SUBSCRIPTION_DURATION, ..GatewayOptions::default() }
+    let channel_buckets = vec![BUCKET.parse().expect("a valid bucket")];
+    GatewayOptions { kms, channel_buckets, subscription_duration: SUBSCRIPTION_DURATION, ..GatewayOptions::default() }
 }
 
 fn planted_in_log() -> Option<anabranch_walog::Bug> {

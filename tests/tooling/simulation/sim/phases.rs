@@ -71,6 +71,7 @@ pub async fn play(
     if world.plan.has_queue {
         clients.spawn_local(world.clone().use_queue(Arc::clone(&stop)));
     }
+    let channel = world.spawn_channel(&stop, &phase);
     let mut followers = JoinSet::new();
     for reader in 0..READERS {
         followers.spawn_local(world.clone().follow(reader, ReadMode::Polls, Arc::clone(&stop)));
@@ -115,6 +116,7 @@ pub async fn play(
         world.finish_work(&map).await;
         world.read_final_count().await;
     }
+    channel.join_all().await;
     check_final_contents(&world, &map, followers, subscribes).await;
     progress.lock().is_done = true;
 }
