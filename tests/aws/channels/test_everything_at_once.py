@@ -10,6 +10,7 @@ import os
 import random
 import re
 import threading
+import time
 from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -32,6 +33,8 @@ from triggers import Endpoint, Triggers
 SEED = int(os.environ.get("ANABRANCH_SEED", "1"))
 STREAMS = ("orders", "clicks")
 QUEUES_PER_STREAM = 50
+# They visit the queues in turn, so the load follows the speed of the machine.
+WORKERS_PER_STREAM = 2
 # The records of each stream that are 25 hours old.
 OLD = 200
 # What the one queue of each stream that has no worker does with them.
@@ -112,7 +115,7 @@ class _Run(ExitStack):
         self.trigger = self.programs.start(self.endpoint.option, "--from=start")
 
     def start_clients(self):
-        self.pool = self.enter_context(ThreadPoolExecutor(200))
+        self.pool = self.enter_context(ThreadPoolExecutor(20))
         self.callback(self.ended.set)
         self.callback(self.writing_ended.set)
         self.repeat(self.respond, 0.05, self.ended)
@@ -120,9 +123,11 @@ class _Run(ExitStack):
         client.update_account_settings(MinimumThroughputBillingCommitment={"Status": "ENABLED"})
         self.writers = [self.repeat(partial(self.stand_by, client), 0.5, self.writing_ended)]
         for name, source in self.sources.items():
-            for nth in range(1, QUEUES_PER_STREAM):
-                arn = copy.copy(source).create("TRIM_HORIZON", receives=0, name=f"{name}-{nth}").arn
-                self.repeat(partial(self.work, source.grpc, arn, self.received[name][arn]), 4, self.ended)
+            names = [f"{name}-{nth}" for nth in range(1, QUEUES_PER_STREAM)]
+            arns = [copy.copy(source).create("TRIM_HORIZON", receives=0, name=own).arn for own in names]
+            queues = itertools.cycle([(arn, self.received[name][arn]) for arn in arns])
+            for _ in range(WORKERS_PER_STREAM):
+                self.repeat(partial(self.work, name, queues), 0.05, self.ended)
             write = partial(self.write, name, random.Random(f"{SEED} {name}"), itertools.count(OLD + 1))
             self.writers.append(self.repeat(write, 0.5, self.writing_ended))
 
@@ -162,9 +167,17 @@ class _Run(ExitStack):
         assert [record["Data"] for record in client.get_records(ShardIterator=iterator)["Records"]] == [data]
         self.bystander_puts += 1
 
-    def work(self, stub, arn, received):
+    def work(self, name, queues):
+        arn, received = next(queues)
+        due = self.acknowledged[name].copy()
+        # A receive has the records of only one replication group.
+        for _ in range(self.cluster.groups):
+            if not due <= received:
+                self.receive(self.sources[name].grpc, arn, received)
+
+    def receive(self, stub, arn, received):
         request = pb.ReceiveQueueRecordsRequest(
-            queue_arn=arn, limit=150, wait={"seconds": 2}, visibility_timeout={"seconds": 10}
+            queue_arn=arn, limit=1_000, wait={"seconds": 1}, visibility_timeout={"seconds": 10}
         )
         try:
             records = stub.ReceiveQueueRecords(request, timeout=SECONDS_MAX).records
@@ -242,6 +255,8 @@ class _Run(ExitStack):
         assert min(kept) >= OLD and max(kept.values()) == 1
         everything = kept + Counter(range(OLD))
         assert self.acknowledged[name] <= set(everything)
+        # A put that reported a failure may be stored too.
+        self.acknowledged[name].update(everything)
         self.wait_for_workers(name, set(everything))
         assert all(numbers == set(everything) for numbers in self.received[name].values())
         neglected = self.sources[name]
@@ -268,10 +283,11 @@ def every_record_is_accounted_for_at_every_destination(make_cluster, start_node,
         run.start_clients()
         changes = [run.expire, run.change_distribution, run.change_distribution]
         changes += [partial(run.rotate_key, key) for key in ("first", "second")]
-        changes += [partial(run.reshard, "orders", 6), partial(run.reshard, "clicks", 12)]
+        changes += [partial(run.reshard, "orders", 6), partial(run.reshard, "clicks", 9)]
         changes += [partial(run.kill, node) for node in (2, 3)]
         random.Random(SEED).shuffle(changes)
         for change in changes:
+            print(time.strftime("%T"), change)
             change()
             run.wait_for_traffic()
         run.writing_ended.set()

@@ -80,11 +80,7 @@ pub(crate) async fn serve(host: &Arc<HostedGroup>, message: &[u8]) -> Result<Byt
     host.check_leader()?;
     let (key, call): (QueueKey, Call) = decode(message).map_err(malformed)?;
     let reply = match call {
-        Call::Receive(_) | Call::Settle(_) => return dispatch(host, key, call).await,
-        Call::Wait(_, wait) => match tokio::time::timeout(wait, dispatch(host, key, call)).await {
-            Ok(reply) => return reply,
-            Err(_) => encode(&0_usize),
-        },
+        Call::Receive(_) | Call::Settle(_) | Call::Wait(..) => return dispatch(host, key, call).await,
         Call::Count => encode(&backlog::count(host, key).await?),
         Call::Export(shard) => {
             host.read_barrier().await?;

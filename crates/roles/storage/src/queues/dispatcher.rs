@@ -39,7 +39,9 @@ pub(super) struct Dispatcher<'h> {
     /// The queue's clock and the monotonic time at the start. The time between two leaders is not counted, so the
     /// clock never runs fast, whatever their wall clocks show (I14).
     origin: (u64, Duration),
-    waits: Vec<(Kind, Reply)>,
+    /// Each with its end in monotonic time. A wait ends only after a search. Otherwise a slow group would seem empty to
+    /// every short wait, and a periodic worker would never get its records.
+    waits: Vec<(Kind, Duration, Reply)>,
     /// Alternates, so that neither a backlog nor failing records starve the other.
     prefers_new: bool,
     has_logged_limit: bool,
@@ -93,7 +95,8 @@ impl<'h> Dispatcher<'h> {
                 puts.push(signal.wait());
             }
             let pause = self.until_due().unwrap_or(Duration::MAX).min(host.env.until_multiple_of(CHECK_INTERVAL));
-            let pause = self.reader.unreadable.paused_until.map_or(pause, |until| pause.min(until.saturating_sub(now)));
+            let ends = self.waits.iter().map(|wait| wait.1).chain(self.reader.unreadable.paused_until);
+            let pause = ends.min().map_or(pause, |end| pause.min(end.saturating_sub(now)));
             tokio::select! {
                 biased;
                 _ = inbox.recv_many(&mut calls, CALLS_MAX) => called_at = host.env.clock.monotonic(),
@@ -158,7 +161,7 @@ impl<'h> Dispatcher<'h> {
         let mut round = Round::new(self.new_max(), expired);
         for (call, reply) in calls {
             match call {
-                Call::Wait(kind, _) => self.waits.push((kind, reply)),
+                Call::Wait(kind, wait) => self.waits.push((kind, now.saturating_add(wait), reply)),
                 Call::Settle(settlements) => {
                     settlements.iter().for_each(|settlement| self.reader.unreadable.settle(settlement, now));
                     round.settle(settlements, reply);
@@ -215,9 +218,9 @@ impl<'h> Dispatcher<'h> {
         decode::<Option<Outcome>>(&proposed.outcome).map_err(malformed)?.ok_or_else(|| retry(host))
     }
 
-    /// Replies to the waits that have records. Returns the signals that the others need.
+    /// Replies to the waits that have records or have ended. Returns the signals that the others need.
     async fn end_waits(&mut self) -> Vec<Signal> {
-        self.waits.retain(|(_, reply)| !reply.is_closed());
+        self.waits.retain(|(_, _, reply)| !reply.is_closed());
         let mut signals = Vec::new();
         for kind in Kind::ALL {
             if !self.waits.iter().any(|wait| wait.0 == kind) {
@@ -237,7 +240,8 @@ impl<'h> Dispatcher<'h> {
                 signals = self.reader.signals();
                 visible += self.reader.estimate().await.min(new_max);
             }
-            for (_, reply) in self.waits.extract_if(.., |wait| wait.0 == kind && visible > 0) {
+            let now = self.host.env.clock.monotonic();
+            for (_, _, reply) in self.waits.extract_if(.., |wait| wait.0 == kind && (visible > 0 || wait.1 <= now)) {
                 drop(reply.send(Ok(encode(&visible).into())));
             }
         }
