@@ -5,6 +5,7 @@ ANABRANCH_SEED chooses the records and the order of the changes. Clients use the
 
 import base64
 import copy
+import gzip
 import itertools
 import os
 import random
@@ -20,6 +21,7 @@ from types import SimpleNamespace
 import clients
 import grpc
 import programs
+import pytest
 import yaml
 from archive import Store, create_channel, shift_signatures
 from clocks import shifted_clock
@@ -245,9 +247,9 @@ class _Run(ExitStack):
         self.wait(lambda: not missing(), lambda: f"the records that these lack: {missing()}")
 
     def archived(self, name):
-        bodies = [body for key, body in self.store.objects.copy().items() if name in key]
-        dead = [base64.b64decode(data) for body in bodies for data in re.findall(rb'"data_base64":"(.*?)"', body)]
-        return _numbers(bodies + dead)
+        letters = self.store.lines(f"/errors/{name}/", gzip.decompress)
+        dead = _numbers(base64.b64decode(letter["data_base64"]) for letter in letters)
+        return Counter(self.store.numbers(f"/kinesis-channel/{name}")) + dead
 
     def check_destinations(self, name):
         """Returns the records that the stream still has."""
@@ -272,6 +274,7 @@ class _Run(ExitStack):
         return self.backup.stdout.read_text().count("created backup")
 
 
+@pytest.mark.alone
 def every_record_is_accounted_for_at_every_destination(make_cluster, start_node, tmp_path, monkeypatch):
     print(f"ANABRANCH_SEED={SEED}")
     cluster = make_cluster()
