@@ -169,6 +169,56 @@ def the_records_around_a_flipped_bit_are_imported_and_the_lost_ones_counted(sour
     assert all(f"{6000 - len(copies)} of 6000 records" in log for log in logs)
 
 
+@pytest.mark.parametrize("percent", [1, 50, 99])
+def the_advice_for_a_corrupt_export_gets_every_record_into_the_target(source, target, mirror, tmp_path, percent):
+    folder, export, load = _commands(mirror)
+    source.create().write(rounds=10, keys=500, aggregates=False).split(0)
+    source.write()
+    mirror.output(*export)
+    file = folder / f"{shard_id(0)}.jsonl.gz"
+    content = bytearray(file.read_bytes())
+    content[len(content) * percent // 100] ^= 4
+    file.write_bytes(content)
+    log = mirror.error("mirror", "verify", folder)
+
+    def export_again(name, options):
+        mirror.output("export", STREAM, tmp_path / name, "--source", source.api, *options.split())
+        return tmp_path / name
+
+    def imported(path, name):
+        options = "--target-stream", name, "--state", tmp_path / f"{name}.mirror", "--allow-gaps"
+        mirror.output("import", path, "--target", target.api, *options)
+        return {record["Data"] for record in Stream(target.api, name).records(shard_id(0))}
+
+    gap = export_again("gap", re.search(r'gaps=\["(.*?)"', log)[1])
+    assert len(imported(gap, "gap") | imported(folder, "intact")) == len(source.records(shard_id(0)))
+    export_options, *import_options = re.findall(r"`(--.*?)`", log)
+    assert bool(import_options) == (percent > 1)
+    rest = export_again("rest", export_options)
+    for options in import_options:
+        mirror.output(*load, *options.split())
+    mirror.output("import", rest, *load[2:])
+    assert target.read() == source.written
+
+
+def repeating_the_last_import_restores_a_lost_state(source, target, mirror, tmp_path):
+    load = _export_three_days(source, mirror, tmp_path)
+    for day in ("mon", "tue"):
+        mirror.output(*load(day))
+    mirror.state.unlink()
+    advice = re.search(r"repeat the last import with (.*?)\.", mirror.error(*load("wed", "--take-over")))[1]
+    assert "may be missing" not in ending(mirror.start(*load("tue", *advice.split())), 0)
+    assert "WARN" not in ending(mirror.start(*load("wed")), 0)
+    assert target.read() == source.written
+
+
+def a_take_over_by_a_later_export_warns_of_a_missing_one(source, mirror, tmp_path):
+    load = _export_three_days(source, mirror, tmp_path)
+    mirror.output(*load("mon"))
+    mirror.state.unlink()
+    assert "may be missing" in ending(mirror.start(*load("wed", "--take-over", "--allow-foreign-records")), 0)
+
+
 def arrival_times_may_have_an_offset(source, target, mirror):
     folder, export, load = _commands(mirror)
     source.create(1).write().split(0)
@@ -197,6 +247,15 @@ def a_corrupt_state_does_not_cut_exported_records_off(source, target, mirror):
     assert "can still be imported" in mirror.error(*export, "--until", "1h")
     mirror.output(*load)
     assert target.read() == source.written
+
+
+def the_periods_of_a_stored_export_are_read(target, tmp_path):
+    programs.run("tar", "-xf", FIXTURE.with_name("export-1-periods.tar.xz"), "-C", tmp_path)
+    mirror = Mirror(None, target.api, tmp_path)
+    folder, _, load = _commands(mirror)
+    log = mirror.error("mirror", "verify", folder)
+    assert "may lack records" in log and "does not state its period" not in log
+    assert mirror.output(*load) == b"copied 4 records, 4 in all\n"
 
 
 def version_1_of_the_export_is_imported(target, tmp_path):

@@ -58,10 +58,51 @@ def a_take_over_leaves_the_copy_of_another_stream_unchanged(source, target, mirr
     mirror.stream, mirror.state = "sample", tmp_path / "second"
     flags = "--target-stream", target.name, "--take-over"
     assert "is not a copy of sample" in mirror.failure(*flags)
-    if shards > 1:
-        assert "has other shards" in mirror.failure(*flags, "--allow-foreign-records")
+    for more in (flags[:2], flags, (*flags, "--allow-foreign-records")):
+        error = mirror.failure(*more)
+        assert "another source stream" in error and re.findall(r"--[a-z-]+", error) == ["--target-stream"]
     assert (target.shards(), target.call("list_tags_for_stream")["Tags"], target.read()) == before
     assert not mirror.state.exists()
+
+
+def a_tag_without_a_source_is_guarded_by_records_and_completed_by_its_mirror(source, target, mirror, tmp_path):
+    source.create().write(1)
+    mirror.catch_up()
+    [tag] = target.call("list_tags_for_stream")["Tags"]
+    target.call("add_tags_to_stream", Tags={tag["Key"]: tag["Value"].rsplit("-", 1)[0]})
+    original = mirror.arguments("run", "--exit-when-caught-up")
+    Stream(source.api, "sample").create(1).write(1)
+    mirror.stream, mirror.state = "sample", tmp_path / "second"
+    flags = "--target-stream", target.name, "--take-over"
+    error = mirror.failure(*flags)
+    assert "Nothing shows" in error and "--allow-foreign-records" not in error
+    assert "has other shards" in mirror.failure(*flags, "--allow-foreign-records")
+    mirror.output(*original)
+    assert target.call("list_tags_for_stream")["Tags"] == [tag]
+
+
+@pytest.mark.parametrize(("age_hours", "start", "warns"), [(26, "27h", True), (26, "start", False), (0, "27h", False)])
+def a_start_before_the_retention_of_an_old_stream_is_reported(source, mirror, kinesis_proxy, age_hours, start, warns):
+    proxy = kinesis_proxy(source.create(1).api)
+    mirror.source, proxy.hours_ahead = proxy.api, age_hours
+    export = "export", source.name, mirror.state.with_name("export"), "--source", proxy.api
+    for command in (export, mirror.arguments("run", "--exit-when-caught-up")):
+        assert ("older than the source's retention" in ending(mirror.start(*command, "--from", start), 0)) == warns
+
+
+def an_export_remembers_the_expired_records_that_it_skipped(source, target, mirror, kinesis_proxy, tmp_path):
+    proxy = kinesis_proxy(source.create(1).write(1, keys=2).api)
+    folder = tmp_path / "export"
+    export = "export", source.name, folder, "--source", proxy.api
+    mirror.output(*export)
+    _expire(source.write(1, keys=2), proxy)
+    proxy.hours_ahead = 25
+    source.write(1, keys=2)
+    mirror.output(*export, "--skip-expired")
+    mirror.output(*export)
+    assert "may lack records" in mirror.error("mirror", "verify", folder)
+    load = mirror.start("import", folder, "--target", target.api, "--state", mirror.state)
+    assert "may lack records" in ending(load, 0)
 
 
 def a_copy_whose_oldest_originals_have_expired_is_taken_over_with_consent(source, target, mirror, kinesis_proxy):

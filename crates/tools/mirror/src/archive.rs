@@ -54,6 +54,16 @@ struct ShardFile {
     bytes: u64,
     /// The file has every record that arrived before this time.
     until_ms: Option<u64>,
+    /// The exception: records of this period may have expired unread.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expired_ms: Option<(u64, u64)>,
+}
+
+impl Manifest {
+    /// The time up to which all shards were exported.
+    fn end_ms(&self) -> Option<u64> {
+        self.shards.values().filter(|file| !file.ended).map(|file| file.until_ms).min().flatten()
+    }
 }
 
 impl ShardFile {
@@ -118,11 +128,15 @@ pub(crate) fn write_manifest(directory: &Path, state: &State, source: Summary, c
         return Ok(());
     }
     let shards = state.progress.iter().map(|(id, progress)| {
-        let (ended, records, bytes) = (progress.done, progress.records, progress.bytes);
-        (
-            id.clone(),
-            ShardFile { shard: state.shards[id].clone(), ended, records, bytes, until_ms: Some(progress.covered_ms) },
-        )
+        let file = ShardFile {
+            shard: state.shards[id].clone(),
+            ended: progress.done,
+            records: progress.records,
+            bytes: progress.bytes,
+            until_ms: Some(progress.covered_ms),
+            expired_ms: progress.expired_ms,
+        };
+        (id.clone(), file)
     });
     let (stream, retention_hours) = (source.identity, source.retention_hours as u32);
     let from_ms = Some(state.header.promised_ms);
@@ -163,9 +177,13 @@ impl Archive {
         let waiter = Arc::downgrade(&waiting);
         let archive = spawn_blocking(move || Archive::check(&directory, &|| waiter.strong_count() == 0)).await??;
         if let Some(loss) = archive.loss() {
-            ensure!(allows_gaps, "{loss}. Use another copy of the export, or add --allow-gaps to import the rest");
+            ensure!(allows_gaps, "{loss}. {}. To import only the intact records, add --allow-gaps", archive.remedy());
             tracing::warn!("{loss}; importing the rest");
             count_gaps("corrupt", archive.corrupt.len());
+        }
+        if let Some(expiry) = archive.expiry() {
+            tracing::warn!("{expiry}");
+            count_gaps("expired", archive.manifest.shards.values().filter(|file| file.expired_ms.is_some()).count());
         }
         Ok(Archive { allows_gaps, ..archive })
     }

@@ -162,6 +162,10 @@ impl Mirror {
         );
         tracing::warn!(shard, from, until, "skipping any records that have expired");
         count_gaps("expired", 1);
+        if self.target().is_none() {
+            let from_ms = progress.expired_ms.map_or(progress.covered_ms, |(from_ms, _)| from_ms);
+            progress.expired_ms = Some((from_ms, horizon_ms + IDLE_SAVE_MS));
+        }
         (progress.covered_ms, progress.pending) = (horizon_ms + IDLE_SAVE_MS, None);
         Ok(())
     }

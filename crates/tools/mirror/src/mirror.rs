@@ -111,7 +111,7 @@ impl Mirror {
                 (Sink::Directory(directory), None)
             }
             Destination::Stream(stream) => {
-                let target = Target::new(*stream, &state.header.id, path)?;
+                let target = Target::new(*stream, &state.header, path)?;
                 if is_new {
                     let allows_foreign_records = options.allow_foreign_records;
                     let take_over = TakeOver { source: &source, from_ms: state.header.from_ms, allows_foreign_records };
@@ -339,10 +339,17 @@ fn new_header(source: &Source, options: &Options) -> Header {
     Header { id: format!("{:016x}", OsRandom.u64()), source: identity, target: None, from, from_ms, promised_ms }
 }
 
-/// Warns if the source has wanted records whose expiry would not stop the copy.
+/// Warns of wanted records whose expiry does not stop the copy.
 async fn warn_of_expiry(source: &Source, header: &Header) -> anyhow::Result<()> {
     let wanted_ms = header.source.created_ms.max(header.from_ms.unwrap_or(0));
     let Some(stream) = source.stream().filter(|_| wanted_ms < header.promised_ms) else { return Ok(()) };
+    if header.from_ms.is_some() && wanted_ms < stream.horizon_ms() {
+        tracing::warn!(
+            "--from is older than the source's retention: any records that arrived between {} and {} have expired",
+            rfc3339(wanted_ms),
+            rfc3339(stream.horizon_ms())
+        );
+    }
     let shards = stream.list().await?;
     let reads = shards.keys().map(|id| Reader::new(stream, id, Position::resume(None, header.from_ms)).first());
     let mut oldest = futures::stream::iter(reads).buffer_unordered(16);

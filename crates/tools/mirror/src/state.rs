@@ -51,6 +51,9 @@ pub(crate) struct Progress {
     /// The end of the period that the imported exports cover, if they state it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub imported_ms: Option<u64>,
+    /// The period that includes all gaps that an export has accepted with `--skip-expired`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expired_ms: Option<(u64, u64)>,
     /// The source's retention when the shard was last read.
     pub retention_hours: u64,
     /// When `target` was written, or a little earlier.
@@ -298,6 +301,10 @@ mod tests {
         let state = round_trip(include_str!("state-1-unaudited.txt"));
         let start = state.progress["shardId-000000000000"].unaudited.as_ref().unwrap();
         assert_eq!((start.records, start.bytes), (2, 6));
+        let state = round_trip(include_str!("state-1-imported.txt"));
+        assert!(state.progress["shardId-000000000000"].imported_ms.is_some());
+        let state = round_trip(include_str!("state-1-expired.txt"));
+        assert!(state.progress["shardId-000000000000"].expired_ms.is_some());
     }
 
     #[test]

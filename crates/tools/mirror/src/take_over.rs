@@ -18,6 +18,15 @@ pub(crate) struct TakeOver<'a> {
     pub allows_foreign_records: bool,
 }
 
+/// What the target's tag says about the source of its records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Owner {
+    SameSource,
+    OtherSource,
+    /// A tag of 0.2.0.
+    Unidentified,
+}
+
 #[derive(PartialEq, Eq)]
 enum Content {
     Empty,
@@ -27,7 +36,13 @@ enum Content {
 
 impl TakeOver<'_> {
     /// It only reads. The run compares the remaining records of each twin before it writes to it or closes it.
-    pub async fn check(&self, target: &Stream, has_owner: bool) -> anyhow::Result<()> {
+    pub async fn check(mut self, target: &Stream, owner: Option<Owner>) -> anyhow::Result<()> {
+        // Another stream may continue a copy only if it has the same records, as another copy of the source does.
+        self.allows_foreign_records &= owner != Some(Owner::OtherSource);
+        self.compare(target, owner).await
+    }
+
+    async fn compare(&self, target: &Stream, owner: Option<Owner>) -> anyhow::Result<()> {
         // The target is always read first, because its mirror may still be running.
         let listed = target.list().await?;
         let shards = self.source.shards().await?;
@@ -40,22 +55,50 @@ impl TakeOver<'_> {
             target.name,
             self.source.name()
         );
-        match contents.iter().find(|(_, content)| **content == Content::Foreign) {
-            Some((id, _)) if !self.allows_foreign_records => bail!(
-                "{rejected}: its {id} begins with other records. Check --target-stream. If the first copy had a --from, \
-                 pass the exact --from that its first run logged. If the originals have expired, or another producer \
-                 wrote to the copy, add --allow-foreign-records"
+        let foreign = contents.iter().find(|(_, content)| **content == Content::Foreign).map(|(id, _)| id);
+        let has_copies = contents.values().any(|content| *content == Content::Copies);
+        ensure!(
+            owner != Some(Owner::OtherSource) || (has_copies && foreign.is_none()),
+            "{rejected}: it belongs to a mirror or an import of another source stream. Name a new stream with \
+             --target-stream"
+        );
+        let is_related = has_copies || owner == Some(Owner::SameSource);
+        match foreign {
+            Some(id) if !self.allows_foreign_records => bail!(
+                "the target stream {} was left unchanged: its {id} begins with other records than this run. {}",
+                target.name,
+                self.advice(is_related)
             ),
             Some(_) => ensure!(
-                originals.len() == shards.len() || contents.values().any(|content| *content == Content::Copies),
+                is_related || originals.len() == shards.len(),
                 "{rejected}: it has other shards and other records. Name a new stream with --target-stream"
             ),
             None => ensure!(
-                !has_owner || !originals.is_empty() || layout::initial_count(&listed) == layout::initial_count(&shards),
+                owner.is_none()
+                    || !originals.is_empty()
+                    || layout::initial_count(&listed) == layout::initial_count(&shards),
                 "{rejected}: it has other shards, and belongs to another mirror. Name a new stream with --target-stream"
             ),
         }
+        if foreign.is_some() && !has_copies {
+            tracing::warn!(
+                "the target has none of this run's first records, so an export or a period may be missing before them"
+            );
+        }
         Ok(())
+    }
+
+    fn advice(&self, is_related: bool) -> &'static str {
+        if !is_related {
+            "Nothing shows that it is a copy of this source. Check --target-stream, and that this run starts where the \
+             first copy did"
+        } else if self.source.archive().is_some() {
+            "If earlier exports were imported into it, repeat the last import with --take-over \
+             --allow-foreign-records. That restores the state, so that the next import notices a missing export"
+        } else {
+            "If the first copy had a --from, pass the exact --from that its first run logged. If the originals have \
+             expired, or another producer wrote to the copy, add --allow-foreign-records"
+        }
     }
 
     async fn inspect(&self, target: &Stream, id: &str, original: Option<&String>) -> anyhow::Result<Content> {

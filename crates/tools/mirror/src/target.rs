@@ -5,8 +5,9 @@ use crate::reader::{Position, Reader};
 use crate::record::Record;
 use crate::retry::{CallError, IN_USE, found, has_code};
 use crate::source::Source;
+use crate::state::Header;
 use crate::stream::{Stream, Summary};
-use crate::take_over::TakeOver;
+use crate::take_over::{Owner, TakeOver};
 use anabranch_sigv4::sha256_hex;
 use anyhow::{bail, ensure};
 use futures::{StreamExt, TryStreamExt};
@@ -18,7 +19,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{sleep, timeout};
 
-/// Its value is the id of the owner's state, and a hash of that file's host and path.
+/// Its value is the id of the owner's state, a hash of that file's host and path, and a hash of the source's identity.
+/// 0.2.0 wrote only the first two.
 const OWNER_TAG: &str = "anabranch-mirror";
 /// A mirror writes only for this long after it has seen its tag. A new owner waits longer.
 const LEASE: Duration = Duration::from_secs(10);
@@ -52,10 +54,12 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    pub fn new(stream: Stream, id: &str, state: &Path) -> anyhow::Result<Self> {
+    pub fn new(stream: Stream, header: &Header, state: &Path) -> anyhow::Result<Self> {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let place = sha256_hex(format!("{host}{}", std::path::absolute(state)?.display()).as_bytes());
-        let (owner, puts) = (format!("{id}-{}", &place[..16]), Semaphore::new(PUTS_MAX as usize));
+        let source = sha256_hex(format!("{} {}", header.source.name, header.source.created_ms).as_bytes());
+        let owner = format!("{}-{}-{}", header.id, &place[..16], &source[..16]);
+        let puts = Semaphore::new(PUTS_MAX as usize);
         Ok(Target { stream, owner, lease_end: Cell::new(Instant::now()), puts, updating: Mutex::new(()) })
     }
 
@@ -68,10 +72,10 @@ impl Target {
                 "the source and the target are the same stream; check --target, or use --target-stream"
             );
             self.wait_until_active().await?;
-            let has_owner = self.check_owner(take_over.is_some()).await?.is_some();
+            let owner = self.check_owner(take_over.is_some()).await?.map(|tag| self.classify(&tag));
             if let Some(take_over) = take_over {
-                Box::pin(take_over.check(stream, has_owner)).await?;
-            } else if !has_owner {
+                Box::pin(take_over.check(stream, owner)).await?;
+            } else if owner.is_none() {
                 self.check_empty().await?;
             }
         } else {
@@ -142,8 +146,22 @@ impl Target {
         }
     }
 
+    fn classify(&self, tag: &str) -> Owner {
+        match tag.split('-').nth(2) {
+            None => Owner::Unidentified,
+            source if source == self.owner.split('-').nth(2) => Owner::SameSource,
+            Some(_) => Owner::OtherSource,
+        }
+    }
+
     async fn check_owner(&self, take_over: bool) -> anyhow::Result<Option<String>> {
         let owner = self.read_owner().await?;
+        ensure!(
+            take_over || owner.as_ref().is_none_or(|tag| self.classify(tag) != Owner::OtherSource),
+            "the target stream {} belongs to a mirror or an import of another source stream. Name a new stream with \
+             --target-stream",
+            self.stream.name
+        );
         ensure!(
             take_over || owner.as_ref().is_none_or(|owner| owner.split('-').next() == self.owner.split('-').next()),
             "the target stream {} belongs to a mirror or an import with another state file. For a new copy, name \
@@ -164,8 +182,10 @@ impl Target {
         let previous = self.check_owner(take_over).await?;
         if previous.as_ref() != Some(&self.owner) {
             self.write_owner().await?;
+            let tag_without_source = self.owner.rsplit_once('-').map(|(start, _)| start);
+            let has_other_owner = previous.is_some() && previous.as_deref() != tag_without_source;
             // A slow write may have replaced the tag of a mirror that has already begun to copy.
-            let is_contested = previous.is_some() || started.elapsed() >= CLAIM_WAIT;
+            let is_contested = has_other_owner || started.elapsed() >= CLAIM_WAIT;
             if is_contested {
                 tracing::info!("taking the target over; waiting {TAKE_OVER_WAIT:?} for any other mirror to stop");
             }

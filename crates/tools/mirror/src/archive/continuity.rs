@@ -28,14 +28,17 @@ pub(super) fn missing_periods(archives: &mut [Archive]) -> Vec<String> {
     let mut covered = BTreeMap::new();
     let mut missing = Vec::new();
     for Archive { directory, manifest, .. } in &*archives {
-        let end_ms = manifest.shards.values().filter(|file| !file.ended).map(|file| file.until_ms).min().flatten();
-        let Some((start_ms, end_ms)) = manifest.from_ms.zip(end_ms) else {
+        let Some((start_ms, end_ms)) = manifest.from_ms.zip(manifest.end_ms()) else {
             tracing::warn!(?directory, "the export does not state its period, so it is not compared with others");
             continue;
         };
         let covered_ms = covered.entry(manifest.stream.to_string()).or_insert(start_ms);
         if *covered_ms < start_ms {
-            missing.push(format!("no export of {} covers {}", manifest.stream.name, period(*covered_ms, start_ms)));
+            missing.push(format!(
+                "no export of {} covers {}. Export that period while the source has it",
+                manifest.stream.name,
+                period(*covered_ms, start_ms)
+            ));
         }
         *covered_ms = end_ms.max(*covered_ms);
     }
@@ -47,6 +50,18 @@ fn period(from_ms: u64, until_ms: u64) -> String {
 }
 
 impl Archive {
+    /// Describes the gaps that `--skip-expired` has left in this export.
+    pub(super) fn expiry(&self) -> Option<String> {
+        let gaps = self.manifest.shards.values().filter_map(|file| file.expired_ms);
+        let (from_ms, until_ms) = gaps.reduce(|all, gap| (all.0.min(gap.0), all.1.max(gap.1)))?;
+        Some(format!(
+            "{} was continued with --skip-expired, and may lack records that arrived between {} and {}",
+            self.directory.display(),
+            rfc3339(from_ms),
+            rfc3339(until_ms)
+        ))
+    }
+
     /// Fails if continuing from `state` could pass records that were never imported. Adds allowed gaps to `state`.
     pub async fn check_continues(&self, state: &mut State) -> anyhow::Result<()> {
         let retention_hours = self.manifest.retention_hours.into();

@@ -17,6 +17,8 @@ pub(super) struct Salvage {
     pub parts: Parts,
     /// A count of records.
     pub lost: u64,
+    /// No lost record arrived before this time. `None` if the file's first records may be lost.
+    intact_ms: Option<u64>,
 }
 
 /// Returns the number of records. It fails after it has read all exports, and names every problem.
@@ -29,9 +31,10 @@ pub fn verify_exports(directories: &[PathBuf]) -> anyhow::Result<u64> {
             Err(error) => problems.push(format!("{error:#}")),
         }
     }
-    problems.extend(archives.iter().filter_map(Archive::loss));
+    problems.extend(archives.iter().filter_map(|archive| Some(format!("{}. {}", archive.loss()?, archive.remedy()))));
+    problems.extend(archives.iter().filter_map(Archive::expiry));
     problems.extend(continuity::missing_periods(&mut archives));
-    ensure!(problems.is_empty(), "{}. Export those records again while the source has them", problems.join("; "));
+    ensure!(problems.is_empty(), "{}", problems.join("\n"));
     Ok(archives.iter().map(Archive::records).sum())
 }
 
@@ -55,11 +58,33 @@ impl Archive {
         self.manifest.shards.values().map(|file| file.records).fold(0, u64::saturating_add)
     }
 
+    /// How to get all records into a target. An import only appends, so it must stop before the first gap of any shard.
+    pub(super) fn remedy(&self) -> String {
+        let losses = self.corrupt.values().filter(|salvage| salvage.lost > 0);
+        let Some(intact_ms) = losses.map(|salvage| salvage.intact_ms).min().flatten() else {
+            return format!(
+                "While the source has them, export with `--from {}` to a new directory, and import that instead",
+                self.start_ms().map_or_else(|| "start".to_owned(), rfc3339)
+            );
+        };
+        let time = rfc3339(intact_ms.min(self.manifest.end_ms().unwrap_or(u64::MAX)));
+        format!(
+            "While the source has them, export with `--from {time}` to a new directory. Import the corrupt export with \
+             `--allow-gaps --until {time}`, and then the new one"
+        )
+    }
+
     pub(super) fn loss(&self) -> Option<String> {
         let lost = self.corrupt.values().map(|salvage| salvage.lost).fold(0, u64::saturating_add);
         let directory = self.directory.display();
         (lost > 0).then(|| format!("{lost} of {} records in {directory} are corrupt or missing", self.records()))
     }
+}
+
+fn range_options((from_ms, until_ms): (Option<u64>, Option<u64>)) -> String {
+    let from = from_ms.map_or_else(|| "start".to_owned(), rfc3339);
+    let until = until_ms.map_or_else(|| "now".to_owned(), rfc3339);
+    format!("--from {from} --until {until}")
 }
 
 struct Check<'a> {
@@ -83,23 +108,25 @@ impl Check<'_> {
         }
         let parts = intact_parts(path, listed.bytes)?;
         let mut gaps = Vec::new();
-        let mut after = "the start".to_owned();
+        let mut after_ms = None;
         let mut intact = 0;
         for part in &parts {
             let (count, Some((first_ms, last_ms))) = self.read(path, [part.clone()].into())? else { continue };
             if part.start > 0 {
-                gaps.push(format!("{after} to {}", rfc3339(first_ms)));
+                // Lost records can share this arrival time, and `--until` is exclusive.
+                gaps.push((after_ms, Some(first_ms + 1)));
             }
-            after = rfc3339(last_ms);
+            after_ms = Some(last_ms);
             intact += count;
         }
         if parts.back().is_none_or(|last| last.end < listed.bytes) {
-            gaps.push(format!("{after} to the end"));
+            gaps.push((after_ms, listed.until_ms.map(|until_ms| until_ms.saturating_add(1))));
         }
-        gaps.truncate(LOGGED_GAPS_MAX);
+        let intact_ms = gaps.first().and_then(|(from_ms, _)| *from_ms);
+        let gaps: Vec<String> = gaps.into_iter().take(LOGGED_GAPS_MAX).map(range_options).collect();
         let lost = listed.records.checked_sub(intact).with_context(|| miscount(intact))?;
         tracing::warn!(?path, lost, intact, ?gaps, cause, "a file of the export is corrupt");
-        Ok(Some(Salvage { parts, lost }))
+        Ok(Some(Salvage { parts, lost, intact_ms }))
     }
 
     /// Returns the number of records, and the arrival times of the first and the last.
