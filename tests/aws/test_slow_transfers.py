@@ -57,6 +57,13 @@ def the_commands_put_and_read_a_record(node, proxy, stream, size, mbit_per_secon
     assert proxy.received() < 1.05 * 2 * size
 
 
+def a_worker_keeps_its_lease_during_a_batch_that_takes_longer(node, client, proxy, stream):
+    client.put_record(StreamName=stream, PartitionKey="k", Data=os.urandom(400_000).hex())
+    commands = Commands(_behind(proxy, node.api, 0.26))
+    done = commands.run("consume", stream, "--group=app", "--count=1", "--lease-time=12")
+    assert (done.returncode, len(done.stdout), done.stderr) == (0, 800_001, b"")
+
+
 def a_put_leaves_a_frozen_node_in_the_middle_of_an_upload(node, client, start_node, stream):
     frozen = start_node("--stream", f"{stream}:1")
     with Commands(f"{frozen.api},{node.api}") as commands:

@@ -36,6 +36,8 @@ pub struct ReaderConfig {
     pub until: Option<SystemTime>,
     /// Ends each shard at its newest record instead of waiting for more. Default: `false`.
     pub stop_at_newest: bool,
+    /// Whether to log and count the dropped parts of aggregates. Default: `true`.
+    pub report_dropped_parts: bool,
 }
 
 impl ReaderConfig {
@@ -48,6 +50,7 @@ impl ReaderConfig {
             after: None,
             until: None,
             stop_at_newest: false,
+            report_dropped_parts: true,
         }
     }
 
@@ -148,7 +151,9 @@ impl Reader {
         while let Some((follower, watch, stops_at_newest, received)) = self.reads.next().await {
             let (shard_id, message) = (Arc::clone(&follower.shard_id), received?);
             let (mut records, dropped) = record::unpack(message.records, self.lineage.range(&shard_id));
-            self.followers.client.monitor.dropped(&shard_id, dropped);
+            if self.config.report_dropped_parts {
+                self.followers.client.monitor.dropped(&shard_id, dropped);
+            }
             let late = self.config.until.and_then(|until| records.iter().position(|record| record.arrival >= until));
             // A shard that stops before its end stays unfinished. Its children have only later records, and never start.
             if let Some(late) = late {

@@ -54,6 +54,8 @@ def dropped_parts_of_aggregates_are_counted_in_a_warning(node, client, new_name,
             client.put_record(StreamName=stream, Data=f"after-{number}", **elsewhere)
             reader.printed(f"after-{number}")
         reader.stop()
+        last = triggers.commands.error("tail", stream, "--last=10", "--exit-at-end", code=0)
+        assert re.findall(r"total=(\d+)", last)[-1] == "6"
     client.delete_stream(StreamName=stream)
     totals = re.findall(r"dropped parts.*total=(\d+)", reader.stderr.read_text())
     assert (totals[0], totals[-1]) == ("2", "6")
@@ -89,7 +91,9 @@ def a_reader_warns_only_if_it_may_have_missed_expired_records(start_node, tmp_pa
             assert (EXPIRED in done.stderr.decode()) == (name != "kept" and group != "new"), (name, group)
     for name, number in read.items():
         assert (EXPIRED in commands.error("tail", name, "--after", number, "--count=1", code=0)) == (name == "lost")
-        assert not commands.error("tail", name, "--from=3d", "--exit-at-end", code=0)
+        note = commands.error("tail", name, "--from=3d", "--exit-at-end", code=0)
+        assert "older than the retention period" in note if name == "lost" else not note
+        assert not commands.error("tail", name, "--from=23h", "--exit-at-end", code=0)
     with Triggers(node.api, "silent", tmp_path) as triggers:
         triggers.commands.environment |= node.environment
         _start(triggers, "multilang").logged(EXPIRED)
@@ -130,3 +134,47 @@ def a_shard_waits_for_its_disabled_key_while_the_others_continue(start_node, tmp
         trigger.wait(lambda: trigger.metric("shards_waiting_for_key") == 0)
         for reader in readers:
             reader.printed("other\nsecret\nlater\n")
+
+
+def queue_commands_report_a_disabled_key_and_a_follower_waits_for_it(start_node, tmp_path):
+    node = start_node("--groups=1")
+    run = Commands(node.api).output
+    run("stream", "create", "orders", "--on-demand")
+    run("queue", "create", "jobs", "--stream=orders")
+    run("queue", "create", "failed", "--stream=orders", "--max-receive-count=1", "--visibility-timeout=1")
+    run("put", "orders", "--key=a", stdin=b"plain")
+    key = {"StreamName": "orders", "EncryptionType": "KMS", "KeyId": "alias/aws/kinesis"}
+    clients.kinesis(node.api).start_stream_encryption(**key)
+    run("put", "orders", "--key=b", stdin=b"secret")
+    run("queue", "receive", "failed", "--count=3", "--wait=3")
+    keys = node.data_dir / "master-keys"
+    enabled = keys.read_text()
+    node.stop()
+    keys.write_text(enabled.replace(" enabled ", " disabled "))
+    with Triggers(node.restart().api, "orders", tmp_path) as triggers:
+        follower = triggers.spawn([binary(), "queue", "receive", "jobs", "--ack", "--follow"])
+        error = triggers.commands.error("queue", "dead", "restore", "failed", "--all")
+        assert "restored 1 of 2" in error and "disabled" in error
+        follower.logged("records wait for their master key")
+        keys.write_text(enabled)
+        follower.printed("plain\nsecret\n")
+        node.stop()
+        follower.logged("receiving failed; retrying")
+
+
+def workers_wait_at_their_start_until_the_cluster_can_create_their_groups(start_cluster, tmp_path):
+    cluster = start_cluster()
+    first, _, absent = cluster.running()
+    with Endpoint() as endpoint, Triggers(first.api, "late", tmp_path) as triggers:
+        triggers.commands.output("stream", "create", "late", "--shards=1")
+        triggers.put("waiting")
+        absent.kill()
+        readers = [_start(triggers, command) for command in ("consume", "multilang")]
+        trigger = triggers.spawn([binary(), "trigger", "late", "--group=app", endpoint.option])
+        for worker in [*readers, trigger]:
+            worker.logged("cannot start yet")
+        absent.start()
+        cluster.groups += 1  # The coordination group.
+        assert endpoint.next().respond() == ["waiting"]
+        for reader in readers:
+            reader.printed("waiting")

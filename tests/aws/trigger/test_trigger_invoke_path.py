@@ -7,6 +7,8 @@ ERROR = {"errorMessage": "no stock", "errorType": "ValueError"}
 # A status and a body, with their results at the Invoke path and at a webhook.
 RESPONSES = [
     (200, ERROR, "error", "success"),
+    (200, ERROR | {"errorMessage": ""}, "error", "success"),
+    (200, {"errorMessage": "", "errorType": ""}, "success", "success"),
     (200, [], "success", "error"),
     (502, ERROR, "error", "unavailable"),
     (502, "a proxy has no backend", "unavailable", "unavailable"),
@@ -17,7 +19,7 @@ RESPONSES = [
 def only_the_invoke_path_has_the_conventions_of_lambda(node, stream, tmp_path, path):
     with Endpoint() as endpoint, Triggers(node.api, stream, tmp_path) as triggers:
         endpoint.listen()
-        triggers.put(*"abcd")
+        triggers.put(*"abcdef")
         options = ["--batch-size=1", "--report-batch-item-failures", "--maximum-retry-attempts=0"]
         worker = triggers.start(endpoint.option + path, *options)
         call = endpoint.next()

@@ -290,7 +290,7 @@ impl Shared {
         };
         let lease = Some(self.id.clone());
         let request = CheckpointRequest { lease, position: position.as_ref().map(encode), release: release.into() };
-        let client = &self.group.followers.client;
+        let client = self.group.control();
         let result = client.call(request, |c, request| async move { c.groups().checkpoint(request).await }).await;
         match &result {
             Ok(_) if release != Release::Unspecified => self.stop(Stop::Lost),

@@ -28,6 +28,8 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 const LISTINGS_MAX: usize = 6;
 /// How long the lookup of the group may delay the first join.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+const LAPSED: &str = "the leases could not be renewed in time; if the link is slow, raise the lease time \
+                      (--lease-time, failoverTimeMillis or ConsumerConfig::lease_time)";
 
 /// What all leases of a worker share.
 #[derive(Debug)]
@@ -39,9 +41,15 @@ pub(super) struct Group {
     /// Whether the group existed without workers, so that records of shards without a checkpoint may have expired.
     pub was_unattended: bool,
     ranges: Mutex<HashMap<String, HashKeyRange>>,
+    control: Mutex<Client>,
 }
 
 impl Group {
+    /// The client for renewals and checkpoints. On the Consume call's connection, they would wait behind its records.
+    pub fn control(&self) -> Client {
+        self.control.lock().clone()
+    }
+
     /// The hash keys of a shard. Only aggregated records need them.
     pub async fn range(&self, shard_id: &str) -> Result<HashKeyRange, Error> {
         let (mut listings, mut pauses) = (0, Pauses::default());
@@ -86,7 +94,10 @@ impl Group {
             let membership = watch::Sender::new((first.worker, lease_time_of(first.lease_time)));
             Ok(tonic::Response::new(Call { connection, events, membership }))
         };
-        self.followers.client.call(request, consume).await
+        let call = self.followers.client.call(request, consume).await?;
+        // Start at the endpoint that has just worked.
+        *self.control.lock() = self.followers.client.detached();
+        Ok(call)
     }
 }
 
@@ -127,6 +138,7 @@ pub(super) async fn start(
         was_unattended,
         abandoned: watch::Sender::default(),
         ranges: Mutex::default(),
+        control: Mutex::new(client.detached()),
     });
     let call = group.join().await?;
     Ok(tokio::spawn(Session { group, granted, leases: HashMap::new(), tasks: TaskTracker::new() }.run(call, stop)))
@@ -159,11 +171,11 @@ impl Session {
         let Some(call) = call else { return Ok(()) };
         self.leases.values().for_each(|lease| lease.stop(Stop::Shutdown));
         self.tasks.close();
-        let client = &self.group.followers.client;
+        let client = self.group.control();
         let released = tokio::select! {
             biased;
             () = self.tasks.wait() => self.group.abandoned.borrow().clone().map_or(Ok(()), Err),
-            error = renew(client, call.membership.subscribe()) => Err(error),
+            error = renew(client.clone(), call.membership.subscribe()) => Err(error),
             () = sleep(grace) => Err(Error::new(ErrorKind::TimedOut, "the leases were not released in time")),
         };
         self.leases.values().for_each(|lease| lease.stop(Stop::Lost));
@@ -182,7 +194,7 @@ impl Session {
                 Some(call) => {
                     group.abandoned.send_replace(None);
                     let mut abandoned = group.abandoned.subscribe();
-                    let renewing = renew(&group.followers.client, call.membership.subscribe());
+                    let renewing = renew(group.control(), call.membership.subscribe());
                     tokio::select! {
                         error = self.distribute(call) => error,
                         error = renewing => error,
@@ -277,7 +289,7 @@ impl Session {
 }
 
 /// Renews at once and then three times per lease time. Returns when the leases may have expired.
-async fn renew(client: &Client, mut membership: watch::Receiver<(Option<Worker>, Duration)>) -> Error {
+async fn renew(client: Client, mut membership: watch::Receiver<(Option<Worker>, Duration)>) -> Error {
     let mut renewed_at = Instant::now();
     loop {
         let (worker, lease_time) = membership.borrow_and_update().clone();
@@ -287,7 +299,7 @@ async fn renew(client: &Client, mut membership: watch::Receiver<(Option<Worker>,
             Ok(Ok(_)) => renewed_at = started,
             Ok(Err(error)) if error.is_retryable() => continue,
             Ok(Err(error)) => return error,
-            Err(_) => return Error::new(ErrorKind::LeaseLost, "the leases could not be renewed in time"),
+            Err(_) => return Error::new(ErrorKind::LeaseLost, LAPSED),
         }
         // A new lease time applies from now.
         if timeout(lease_time / 3, membership.changed()).await.is_ok() {

@@ -2,12 +2,16 @@
 
 use crate::call::Call;
 use crate::error::{BackupError, unreadable};
-use crate::node::{Node, SHARDS_AT_ONCE};
+use crate::node::Node;
 use anabranch_catalog::StreamMap;
 use anabranch_queue::{QueueKey, ShardProgress, decode, encode};
 use anabranch_types::{AttachmentKind, ShardId, StreamUid};
 use futures::{StreamExt, TryStreamExt};
 use std::collections::BTreeMap;
+
+/// An export mostly waits for its group's read barrier. The replies in flight are parts of the queues' state, which
+/// the nodes' memory for queues limits.
+const EXPORTS_AT_ONCE: usize = 64;
 
 /// By the queue's id, which a restore keeps, and by shard.
 pub(crate) type QueueProgress = BTreeMap<(u128, ShardId), ShardProgress>;
@@ -25,7 +29,7 @@ pub(crate) async fn export(node: &dyn Node, stream: &StreamMap) -> Result<QueueP
         let progress: Option<ShardProgress> = decode(&node.query::<()>(call, &[]).await?.1).map_err(unreadable)?;
         Ok::<_, BackupError>(progress.map(|progress| ((id, shard), progress)))
     });
-    let exported: Vec<_> = exports.buffered(SHARDS_AT_ONCE).try_collect().await?;
+    let exported: Vec<_> = exports.buffer_unordered(EXPORTS_AT_ONCE).try_collect().await?;
     Ok(exported.into_iter().flatten().collect())
 }
 

@@ -117,8 +117,12 @@ impl<I: Io> Step<'_, I> {
             expired_records += std::mem::replace(logged, left) - left;
         }
         if expired_records > 0 {
+            // A range that was logged after a shutdown ends long after its records arrived.
+            let horizon = self.io.probe(self.cursor.next).await?.visible_from;
+            let is_expiry = batch.skipped.is_none() && range.arrival < horizon;
+            let until = if is_expiry { range.since.min(horizon) } else { range.since };
             // Log the loss first. A node with the whole object can then no longer count it as delivered.
-            let added = Totals { expired_records, expired: Some((range.arrival, range.since)), ..Totals::default() };
+            let added = Totals { expired_records, expired: Some((range.arrival, until)), ..Totals::default() };
             self.swap(Cursor { stage: Stage::Uploading(range), ..self.cursor }, added).await?;
         }
         self.upload(range, batch, presence, reservation).await

@@ -21,6 +21,7 @@ mod queue;
 mod read;
 mod service;
 mod stream;
+mod temporary;
 mod times;
 mod trigger;
 
@@ -148,7 +149,7 @@ fn hint(error: &Error) -> Option<&'static str> {
     let text = error.to_string();
     Some(match error.kind() {
         // These are about the server's master keys, whatever their kind.
-        _ if !error.is_retryable() && error.code().is_some_and(|code| code.starts_with("KMS")) => {
+        _ if temporary::is_key_unavailable(error) => {
             "every gateway needs that master key, enabled, in its key file (--key-file). The server's log has the cause"
         }
         ErrorKind::NotFound if text.starts_with("Consumer group") => {

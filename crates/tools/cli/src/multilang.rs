@@ -4,6 +4,7 @@ use crate::args::LogArgs;
 use crate::process::raise_open_file_limit;
 use crate::profile::Profile;
 use crate::service::Service;
+use crate::temporary::outlast;
 use anabranch_multilang::{Config, Daemon};
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
@@ -57,7 +58,7 @@ pub(crate) fn run(args: MultilangArgs) -> anyhow::Result<()> {
 }
 
 async fn work(config: Config, service: Service) -> anyhow::Result<()> {
-    let daemon = Daemon::join(config).await?;
+    let Some(daemon) = outlast(&service.stop, || Daemon::join(config.clone())).await? else { return Ok(()) };
     service.report_ready();
     Ok(daemon.run(service.stop.cancelled()).await?)
 }

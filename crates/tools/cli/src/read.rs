@@ -2,9 +2,10 @@
 
 mod last;
 
-use crate::args::shard;
+use crate::args::{seconds, shard};
 use crate::output::note;
 use crate::printer::{PrintArgs, Printer};
+use crate::temporary::outlast;
 use crate::times::{self, FROM, StartArg, UntilArg, start, until};
 use crate::{Connection, stop_on_signal};
 use anabranch_client::{Client, Consumer, ConsumerConfig, Event, Lease, Reader, ReaderConfig, Start};
@@ -13,7 +14,7 @@ use anyhow::Context;
 use clap::{Args, value_parser};
 use std::io::IsTerminal;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -64,6 +65,9 @@ pub struct ConsumeArgs {
     /// Name of this worker. After a crash, the same name gets its shards back at once [default: a random name].
     #[arg(long, value_name = "NAME")]
     worker: Option<String>,
+    /// Change the group's lease time, from 1s to 1h. It limits a handover and delays a failover. A new group has 10s.
+    #[arg(long, value_name = "DURATION", value_parser = seconds::<1, 3600>)]
+    lease_time: Option<u32>,
     #[command(flatten)]
     print: PrintArgs,
     #[command(flatten)]
@@ -86,6 +90,13 @@ impl TailArgs {
         if let (Start::At(from), Some(until)) = (start, until) {
             anyhow::ensure!(from < until, "--until must be later than --from; a larger age is an earlier time");
         }
+        if let Start::At(from) = start
+            && let Some(horizon) = expired_before(client, &self.stream, now).await
+            && from < horizon
+        {
+            let time = humantime::format_rfc3339_seconds(horizon);
+            note(&format!("note: --from is older than the retention period; any records before {time} have expired"));
+        }
         let mut config = ReaderConfig::new(&self.stream, start);
         (config.shards, config.until, config.stop_at_newest) = (self.shard.clone(), until, self.exit_at_end);
         if let Some(number) = self.after {
@@ -93,6 +104,13 @@ impl TailArgs {
         }
         Ok(config)
     }
+}
+
+/// The start of the retention period. `None` if the stream is younger, or the caller may not describe it.
+async fn expired_before(client: &Client, stream: &str, now: SystemTime) -> Option<SystemTime> {
+    let summary = client.describe_stream(stream).await.ok()?;
+    let horizon = now.checked_sub(Duration::try_from(summary.retention?).ok()?)?;
+    (SystemTime::try_from(summary.created?).ok()? < horizon).then_some(horizon)
 }
 
 pub(crate) async fn tail(args: TailArgs) -> anyhow::Result<()> {
@@ -124,14 +142,17 @@ pub(crate) async fn tail(args: TailArgs) -> anyhow::Result<()> {
 
 pub(crate) async fn consume(args: ConsumeArgs) -> anyhow::Result<()> {
     let client = args.connection.open().await?;
-    let start = args.from.at(times::now(&client, &args.stream).await?)?;
     let stop = stop_on_signal()?;
+    let now = stop.run_until_cancelled(outlast(&stop, || times::now(&client, &args.stream))).await;
+    let Some(now) = now.transpose()?.flatten() else { return Ok(()) };
+    let start = args.from.at(now)?;
     let printer = Arc::new(Mutex::new(Printer::new(&args.print, &stop)?));
     let mut config = ConsumerConfig::new(args.stream, args.group);
     config.start = start;
     config.worker_name = args.worker.unwrap_or(config.worker_name);
+    config.lease_time = args.lease_time.map(|time| Duration::from_secs(time.into()));
     // A join that is cancelled could leave a worker behind, which would hold shards until its leases expire.
-    let mut consumer = Consumer::join(&client, config).await?;
+    let Some(mut consumer) = outlast(&stop, || Consumer::join(&client, config.clone())).await? else { return Ok(()) };
     let mut shards = JoinSet::new();
     let mut result = loop {
         tokio::select! {

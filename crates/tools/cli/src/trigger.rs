@@ -3,6 +3,7 @@
 use crate::args::{Connection, LogArgs, connect};
 use crate::process::raise_open_file_limit;
 use crate::service::Service;
+use crate::temporary::outlast;
 use crate::times::{self, FROM, StartArg, start};
 use anabranch_client::ConsumerConfig;
 use anabranch_trigger::{Batching, Config, Filter, Target, Trigger};
@@ -12,7 +13,7 @@ use http::{HeaderName, HeaderValue, Uri};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[command(group(ArgGroup::new("handler").required(true).args(["url", "exec"])))]
 pub struct TriggerArgs {
     /// Name or ARN of the stream.
@@ -159,6 +160,10 @@ pub(crate) fn run(args: TriggerArgs) -> anyhow::Result<()> {
 }
 
 async fn work(args: TriggerArgs, service: Service) -> anyhow::Result<()> {
-    let Some(trigger) = service.stop.run_until_cancelled(args.prepare()).await else { return Ok(()) };
-    Ok(trigger?.run(|| service.report_ready(), service.stop.cancelled()).await?)
+    let stop = &service.stop;
+    let prepared = stop.run_until_cancelled(outlast(stop, || args.clone().prepare())).await;
+    let Some(trigger) = prepared.transpose()?.flatten() else { return Ok(()) };
+    let Some(consumer) = outlast(stop, || trigger.join()).await? else { return Ok(()) };
+    service.report_ready();
+    Ok(trigger.run(consumer, stop.cancelled()).await?)
 }

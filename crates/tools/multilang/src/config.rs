@@ -19,7 +19,7 @@ pub struct ConfigError {
     problem: String,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Config {
     pub(crate) client: ClientConfig,
     pub(crate) consumer: ConsumerConfig,
@@ -29,7 +29,7 @@ pub struct Config {
 }
 
 /// How each record processor is started and called.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct ProcessorConfig {
     pub program: String,
     pub arguments: Vec<String>,

@@ -43,13 +43,14 @@ pub(crate) fn failure(body: &[u8]) -> Option<Failure> {
     if body.starts_with(b"Task timed out after ") {
         return Some(Failure::Invocation);
     }
-    let fields: HashMap<String, &RawValue> = serde_json::from_slice(body).ok()?;
+    let text = String::from_utf8_lossy(body);
+    let fields: HashMap<String, &RawValue> = serde_json::from_str(&text).ok()?;
     let string = |name: &str| fields.get(name).and_then(|value| value.get().strip_prefix('"')?.strip_suffix('"'));
     match (string("errorType"), string("errorMessage")) {
+        (None | Some(""), None | Some("")) => None,
         // Python reports an exception during the import with an empty request ID.
         (Some(kind), _) if INIT_ERRORS.contains(&kind) || string("requestId") == Some("") => Some(Failure::Init),
         (Some(_), Some(_)) => Some(Failure::Invocation),
-        (None, None) => None,
         _ => fields.keys().all(|name| ERROR_FIELDS.contains(&name.as_str())).then_some(Failure::Invocation),
     }
 }
@@ -70,6 +71,8 @@ mod tests {
         for body in ["", "{}", "[]", r#"{"errorMessage": null}"#, r#"{"errorMessage": "", "count": 1}"#] {
             assert_eq!(failure(body.as_bytes()), None, "{body}");
         }
+        assert_eq!(failure(br#"{"errorType": "", "errorMessage": ""}"#), None);
+        assert_eq!(failure(b"{\"errorType\": \"E\", \"errorMessage\": \"\xff\"}"), Some(Failure::Invocation));
         assert_eq!(failure(br#"{"errorType": "Runtime.ImportModuleError"}"#), Some(Failure::Init));
     }
 }

@@ -76,14 +76,20 @@ impl Trigger {
         Ok(Trigger { client, consumer, delivery })
     }
 
-    /// Joins the group, calls `joined`, and runs until `stop` completes. It then waits for the invocations in flight,
-    /// stores the checkpoints and leaves the group.
+    /// Joins the group.
+    ///
+    /// # Errors
+    /// As for [`Consumer::join`].
+    pub async fn join(&self) -> Result<Consumer, Error> {
+        Consumer::join(&self.client, self.consumer.clone()).await
+    }
+
+    /// Runs until `stop` completes. It then waits for the invocations in flight, stores the checkpoints and leaves the
+    /// group.
     ///
     /// # Errors
     /// If the stream or the group is deleted, access is denied, or the last checkpoints fail.
-    pub async fn run(self, joined: impl FnOnce(), stop: impl Future<Output = ()>) -> Result<(), WorkerError<Error>> {
-        let consumer = Consumer::join(&self.client, self.consumer).await?;
-        joined();
+    pub async fn run(self, consumer: Consumer, stop: impl Future<Output = ()>) -> Result<(), WorkerError<Error>> {
         let grace = self.delivery.config.timeout + SHUTDOWN_TIME;
         let stop = async {
             let mut stop = std::pin::pin!(stop);

@@ -7,7 +7,7 @@ use crate::output::{counted, note, print, progress};
 use crate::printer::{Format, Printer};
 use anabranch_client::Client;
 use anabranch_client::proto::{QueueRecord, ReceiveDeadLetterQueueRecordsRequest};
-use anyhow::{bail, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand};
 use std::collections::{BTreeSet, HashMap};
 use std::num::NonZeroUsize;
@@ -120,9 +120,10 @@ impl Scan<'_> {
         let mut missing: BTreeSet<_> = chosen.ids.iter().map(|id| id.trim().to_ascii_lowercase()).collect();
         let (wanted, mut done) = (if chosen.all { total } else { missing.len() }, 0);
         let bar = progress("{bar:30} {pos}/{len} dead letters", Some(total as u64));
-        while done < wanted
-            && let Some(mut records) = self.receive(if chosen.all { wanted - done } else { BATCH_MAX }).await?
-        {
+        while done < wanted {
+            let received = self.receive(if chosen.all { wanted - done } else { BATCH_MAX }).await;
+            let received = received.with_context(|| format!("{verb} {done} of {wanted} dead letters"))?;
+            let Some(mut records) = received else { break };
             bar.inc(records.len() as u64);
             records.retain(|record| chosen.all || missing.remove(&record.record_id));
             let handles: Vec<_> = records.iter().map(|record| record.receipt_handle.clone()).collect();

@@ -6,8 +6,9 @@ use crate::args::seconds;
 use crate::attachment::time_text;
 use crate::output::note;
 use crate::printer::{Format, Printer};
+use crate::temporary::{is_key_unavailable, pause};
 use anabranch_client::proto::{QueueRecord, ReceiveQueueRecordsRequest};
-use anabranch_client::{Client, ErrorKind, unpack_aggregate};
+use anabranch_client::{Client, Error, ErrorKind, unpack_aggregate};
 use anabranch_types::HashKeyRange;
 use anyhow::Context;
 use clap::{Args, value_parser};
@@ -60,6 +61,7 @@ pub(super) async fn run(client: &Client, args: ReceiveArgs) -> anyhow::Result<()
     let mut printer = Printer::unlimited(format, &stop)?;
     let wanted = args.count.unwrap_or(if args.follow { u64::MAX } else { 1 });
     let (mut received, mut unacknowledged) = (0_u64, HashSet::new());
+    let mut last_error = None;
     while received < wanted && !stop.is_cancelled() {
         let request = ReceiveQueueRecordsRequest {
             queue_arn: arn.clone(),
@@ -69,7 +71,18 @@ pub(super) async fn run(client: &Client, args: ReceiveArgs) -> anyhow::Result<()
         };
         let call = client.call(request, |c, it| async move { c.queue_records().receive_queue_records(it).await });
         let Some(response) = stop.run_until_cancelled(call).await else { break };
-        let records = response?.records;
+        let records = match response {
+            Err(error) if args.follow && (error.is_retryable() || is_key_unavailable(&error)) => {
+                if last_error.as_ref() != Some(&error) {
+                    warn_of_wait(&error);
+                }
+                last_error = Some(error);
+                pause(&stop).await;
+                continue;
+            }
+            response => response?.records,
+        };
+        last_error = None;
         if records.is_empty() && !args.follow {
             stop.run_until_cancelled(check_reachable(client, &arn)).await.transpose()?;
             note(&format!("no {}records arrived in {}s", if received > 0 { "more " } else { "" }, args.wait));
@@ -79,7 +92,14 @@ pub(super) async fn run(client: &Client, args: ReceiveArgs) -> anyhow::Result<()
         let printed = print(&mut printer, &records, !args.ack).await;
         let handles: Vec<_> = records.iter().map(|record| record.receipt_handle.clone()).collect();
         if args.ack {
-            settle(client, &arn, Outcome::Acknowledge, &handles[..printed]).await?;
+            let settled = settle(client, &arn, Outcome::Acknowledge, &handles[..printed]).await;
+            let continues = args.follow && received < wanted && !stop.is_cancelled();
+            match settled {
+                Err(error) if continues && error.downcast_ref::<Error>().is_some_and(Error::is_retryable) => {
+                    tracing::warn!(%error, "an acknowledgement failed, so printed records may be delivered again");
+                }
+                settled => settled?,
+            }
         } else if !records.into_iter().all(|record| unacknowledged.insert(record.record_id)) {
             // Further rounds would turn the records into dead letters.
             note("stopped, because the records repeat; use --ack or a longer --visibility-timeout");
@@ -88,6 +108,14 @@ pub(super) async fn run(client: &Client, args: ReceiveArgs) -> anyhow::Result<()
         settle(client, &arn, Outcome::Release, &handles[printed..]).await?;
     }
     printer.result()
+}
+
+fn warn_of_wait(error: &Error) {
+    if is_key_unavailable(error) {
+        tracing::warn!(%error, "records wait for their master key; restore the key before they expire");
+    } else {
+        tracing::warn!(%error, "receiving failed; retrying");
+    }
 }
 
 /// A receive passes over a group without a leader, and a count does not. A worker may lack the right to count.

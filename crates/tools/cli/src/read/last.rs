@@ -65,6 +65,7 @@ async fn search(client: &Client, config: &ReaderConfig, count: usize) -> Result<
             Some(age) => ((too_few + age) / 2, false),
         };
         let mut attempt = config.clone();
+        attempt.report_dropped_parts = false;
         let start = end.checked_sub(age).filter(|_| age <= retention).map_or(Start::Oldest, Start::At);
         (attempt.start, attempt.stop_at_newest) = (start, true);
         match scan(client, attempt, if is_final { usize::MAX } else { count }).await {
