@@ -64,8 +64,11 @@ def a_worker_keeps_its_lease_during_a_batch_that_takes_longer(node, client, prox
     assert (done.returncode, len(done.stdout), done.stderr) == (0, 800_001, b"")
 
 
-def a_put_leaves_a_frozen_node_in_the_middle_of_an_upload(node, client, start_node, stream):
-    frozen = start_node("--stream", f"{stream}:1")
+def a_put_leaves_a_frozen_node_in_the_middle_of_an_upload(start_node):
+    # Two new nodes give the stream the same uid, as those of one cluster would.
+    stream = "orders"
+    frozen, node = (start_node("--stream", f"{stream}:1") for _ in range(2))
+    client = clients.kinesis(node.api)
     with Commands(f"{frozen.api},{node.api}") as commands:
         put = commands.start("put", stream, "--key=k")
         put.stdin.write(b"first\n")

@@ -3,11 +3,15 @@
 import json
 import os
 import pty
+import signal
 import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import clients
 import node as nodes
 import operators
+import pytest
 import reading
 import servers
 import upgrading
@@ -100,6 +104,7 @@ def a_survivor_that_was_down_gets_the_splits_creations_and_deletions_that_it_mis
     assert _run(api, *recover_command(lost), "--yes").stdout == accepted.stdout
 
 
+@pytest.mark.alone
 def a_group_without_a_survivor_continues_empty(start_cluster):
     cluster = start_cluster("--no-limits", nodes=6, groups=12)
     lost, dead = min(losses(cluster, 3), key=lambda loss: min(map(len, loss[1].values())))
@@ -117,11 +122,43 @@ def a_group_without_a_survivor_continues_empty(start_cluster):
     _plan(api, lost)
     assert "does not respond: start it, or add it" in _run(api, *recover_command(lost - {min(lost)}), "--yes").stderr
     done = _run(api, *recover_command(lost), "--yes")
-    assert f"Group {min(emptied)} has no survivor" in done.stderr and "It has no earlier records" in done.stdout, done
+    assert f"Group {min(emptied)} has no survivor" in done.stderr and "ALL its records are lost" in done.stdout, done
     later = _put_to_every_shard(kinesis, "orders", "later")
     assert all(later[shard] > number for shard, number in early.items())
     expected = {shard: ["later"] if group in emptied else ["early", "later"] for shard, group in groups.items()}
     assert _labels(kinesis, "orders") == expected
+    assert operators.told(api, "health", "--wait", "--timeout", "100")["healthy"]
+
+
+def paused_nodes_that_resume_together_acknowledge_nothing(start_cluster):
+    cluster = start_cluster("--no-limits", nodes=5, groups=10)
+    lost, _ = losses(cluster)[0]
+    paused = [cluster.nodes[node] for node in lost]
+    api = cluster.nodes[min(cluster.nodes.keys() - lost)].api
+    clients.kinesis(api).create_stream(StreamName="orders", ShardCount=40)
+    writers = [clients.kinesis(member.api) for member in paused] * 20
+    sending = threading.Semaphore(0)
+    for writer in writers[:2]:
+        _put_to_every_shard(writer, "orders", "early")
+        writer.meta.events.register("before-send.kinesis.*", lambda **_: sending.release())
+    for member in paused:
+        member.signal(signal.SIGSTOP)
+    _plan(api, lost)
+    assert f"node {max(lost)}. Start them" in _run(api, *recover_command({min(lost)}), "--yes").stderr
+    assert _run(api, *recover_command(lost), "--yes").returncode == 0
+
+    with ThreadPoolExecutor(len(writers)) as pool:
+        puts = [
+            pool.submit(writer.put_record, StreamName="orders", PartitionKey=str(key), Data="late")
+            for key, writer in enumerate(writers)
+        ]
+        for _ in puts:
+            sending.acquire()
+        for member in paused:
+            member.signal(signal.SIGCONT)
+    for node in lost:
+        cluster.nodes.pop(node).kill()
+    assert all(put.exception() for put in puts)
     assert operators.told(api, "health", "--wait", "--timeout", "100")["healthy"]
 
 

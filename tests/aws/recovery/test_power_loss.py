@@ -33,6 +33,9 @@ KEYS = {"aws_access_key_id": clients.ACCESS_KEY, "aws_secret_access_key": client
 CRASH_POINTS = [("/segment-", 200), ("/groups/", 30), ("/MANIFEST-", 4), (".sst", 8)]
 START_CALLS_MAX = 20
 
+# The mount namespace of another test would copy these mounts, and keep their loop devices attached.
+pytestmark = pytest.mark.alone
+
 
 class DataLossError(Exception):
     """Something that was acknowledged did not survive."""

@@ -18,10 +18,12 @@ pub struct RecoverGroups {
 pub struct RecoveryStatus {
     /// What has not begun. It has no groups if none needs a recovery.
     pub plan: RecoveryPlan,
-    /// The streams that have shards in the planned groups, by name.
+    /// The streams that have shards in the planned groups, or else in the recovered ones, by name.
     pub streams: Vec<AffectedStream>,
     /// One sentence for each thing that a running recovery waits for.
     pub waiting: Vec<String>,
+    /// The nodes that are not named and do not respond either.
+    pub silent_nodes: Vec<u64>,
     /// The groups that the latest recovery has resumed.
     pub recovered: Vec<RecoveredGroup>,
 }
@@ -61,6 +63,8 @@ pub struct RecoveredGroup {
     pub group: u32,
     pub is_coordination: bool,
     pub generation: u8,
+    /// False if the group has continued empty.
+    pub had_survivor: bool,
     /// When the newest surviving record arrived, in RFC 3339. `None` if the group has no records.
     pub newest_arrival: Option<String>,
 }

@@ -145,8 +145,10 @@ impl Job<'_> {
         // Another command may have added or deleted backups, and the endpoint may lead to another cluster.
         let mut previous = previous.filter(|previous| {
             let manifest = &previous.backup.manifest;
-            start.ids.last() == Some(&manifest.id) && manifest.cluster == start.cluster.id
+            start.ids.last() == Some(&manifest.id)
+                && (manifest.cluster, manifest.generation) == (start.cluster.id, start.cluster.generation)
         });
+        let has_pinned = previous.is_none() && self.pin_before_recovery(&start).await?;
         let is_kept = previous.is_none() || now >= series.prune_at;
         let base = match &previous {
             Some(previous) => previous.backup.manifest.streams.clone(),
@@ -177,7 +179,7 @@ impl Job<'_> {
         }
         let mut garbage = previous.map(|previous| previous.garbage).unwrap_or_default();
         garbage.extend(succession.garbage);
-        if now >= series.prune_at && !has_diverged {
+        if now >= series.prune_at && !has_diverged && !has_pinned {
             let (deleted, unused) = self.prune_own(lock, backup.manifest.cluster, options.keep).await?;
             garbage.extend(unused);
             created.deleted = deleted;

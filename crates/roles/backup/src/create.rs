@@ -64,6 +64,7 @@ impl Job<'_> {
     pub async fn create(&self, node: &dyn Node, options: CreateOptions) -> Result<Created, BackupError> {
         self.locked(async |lock| {
             let start = self.start(node, lock).await?;
+            let has_pinned = self.pin_before_recovery(&start).await?;
             let base = self.base(&start, options.take_over).await?;
             let mut upload = Upload::new(self, node, &start, base);
             let manifest = upload.all().await?;
@@ -78,7 +79,7 @@ impl Job<'_> {
             let mut created = upload.created(&manifest);
             if upload.has_diverged {
                 self.pin_lost_records(&start).await?;
-            } else if options.keep != Keep::default() {
+            } else if !has_pinned && options.keep != Keep::default() {
                 let (deleted, mut garbage) = self.prune_own(lock, manifest.cluster, options.keep).await?;
                 self.delete_objects(lock, &mut garbage, Duration::MAX).await?;
                 created.deleted = deleted;
@@ -93,6 +94,28 @@ impl Job<'_> {
         let Some(previous) = self.admit(&start.cluster, &start.ids, true).await? else { return Ok(()) };
         self.warn(format!("backup {} has records that the cluster has lost, and is kept for seven days", previous.id));
         self.repository.touch(&pin_name(&previous.id, previous.cluster)).await
+    }
+
+    /// Keeps the cluster's previous backup if a recovery has followed it, and returns whether one has. Unlike a restore,
+    /// a recovery does not record its generation here. Call it before [`Job::admitted`], which does.
+    pub(crate) async fn pin_before_recovery(&self, start: &Start) -> Result<bool, BackupError> {
+        let cluster = &start.cluster;
+        if cluster.generation == 0 {
+            return Ok(false);
+        }
+        let Some(previous) = self.admit(cluster, &start.ids, true).await? else { return Ok(false) };
+        let has_less =
+            start.coordination.tables < previous.tables || start.coordination.groups < previous.consumer_groups;
+        for earlier in previous.generation..cluster.generation {
+            if has_less || self.repository.generation(earlier + 1).await?.is_none() {
+                self.warn(format!(
+                    "backup {} is the last from before a recovery, and is kept for seven days",
+                    previous.id
+                ));
+                return self.repository.touch(&pin_name(&previous.id, previous.cluster)).await.map(|()| true);
+            }
+        }
+        Ok(false)
     }
 
     pub(crate) async fn start(&self, node: &dyn Node, lock: &Lock<'_>) -> Result<Start, BackupError> {

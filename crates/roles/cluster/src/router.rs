@@ -34,9 +34,13 @@ impl Router {
     /// Creates the router of node `this`, with `local` as its own storage role and `links` to the others. Each attempt
     /// looks up a group's nodes in `view`.
     pub fn for_cluster(this: NodeId, local: Arc<dyn StorageNode>, links: PeerLinks, view: ViewWatch, env: Env) -> Self {
+        let own_links = links.clone();
         let remote = move |node| Arc::new(links.storage(node)) as Arc<dyn StorageNode>;
         let leader = |local: &dyn StorageNode, group| local.leader(group);
-        LeaderCalls::new(ClusterNodes { this, local, leader, leader_at: Some(reported_leader), remote, view }, env)
+        let nodes = ClusterNodes { this, local, leader, leader_at: Some(reported_leader), remote, view };
+        let mut router = LeaderCalls::new(nodes, env);
+        router.links = Some(own_links);
+        router
     }
 
     /// One attempt of a client's read on `leader`. This node's follower serves the records if it has many of them.

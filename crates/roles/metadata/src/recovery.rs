@@ -93,8 +93,9 @@ impl RecoveryPlanner<'_> {
         if let Some(silent) = left.iter().find(|replica| !self.reports.contains_key(&replica.node)) {
             return Err(RecoveryRejected::Silent { group: group.id, node: silent.node });
         }
-        let is_discarded =
-            |own: &Replica| self.is_gone(own) || (self.discards_corrupt && self.condition(own).is_corrupt());
+        // A corrupt replica that runs gets its chance first. It serves reads, and its log may fill the new replicas.
+        let is_stuck = self.discards_corrupt && self.map.is_recovering(group.id);
+        let is_discarded = |own: &Replica| self.is_gone(own) || (is_stuck && self.condition(own).is_corrupt());
         let (corrupt, survivors): (Vec<&Replica>, Vec<&Replica>) = left.into_iter().partition(|own| is_discarded(own));
         let has_member = group.members().any(|member| survivors.contains(&member));
         if let Some(last) = corrupt.first().filter(|_| !has_member && !self.discards_corrupt) {

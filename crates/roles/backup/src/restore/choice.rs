@@ -9,6 +9,8 @@ use anabranch_catalog::{RESTORE_REMEDY, Stream};
 use anabranch_types::{Counter, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The generations that a restore skips, because a lost cluster may have recovered groups since its last backup.
+const UNKNOWN_RECOVERIES: u8 = 3;
 /// The highest generation of a restore into a cluster that is in use. The rest are left for disasters, because a cluster
 /// that has the last generation cannot be restored.
 const IN_USE_GENERATION_MAX: u8 = 100;
@@ -115,7 +117,11 @@ impl Job<'_> {
         if let Some(chosen) = options.generation {
             return if chosen > used { checked(chosen) } else { failed(format!("--generation must be above {used}")) };
         }
-        let used = used.max(self.newest_generation().await?);
+        let mut of_source = highest_generation(manifest).max(self.newest_generation().await?);
+        if options.streams.is_empty() && manifest.cluster != cluster.id {
+            of_source = of_source.max(of_source.saturating_add(UNKNOWN_RECOVERIES).min(Counter::GENERATION_MAX - 2));
+        }
+        let used = used.max(of_source);
         let next = async || match self.repository.highest_generation().await?.max(used) {
             used @ Counter::GENERATION_MAX.. => {
                 failed(format!("all {used} recovery generations are used: choose one with --generation"))

@@ -14,7 +14,7 @@ async fn a_drill_can_neither_back_up_to_the_location_nor_use_up_its_generations(
     assert!(message(place.create(&drill, 1).await).contains("--take-over"));
     assert_eq!(place.repository.top().await.expect("listable"), BTreeMap::new());
     let restored = place.restore(&Cluster::empty(3), None).await.expect("an empty cluster");
-    assert_eq!((restored.backup.id, restored.generation), (id, 1));
+    assert_eq!((restored.backup.id, restored.generation), (id, 4));
 }
 
 #[tokio::test]
@@ -42,7 +42,7 @@ async fn a_cluster_that_the_first_release_has_restored_continues_the_location() 
     let (place, restored) = (Place::new(), Cluster::empty(2));
     place.create(&Cluster::with_chunks(5), 0).await.expect("a backup");
     place.restore(&restored, None).await.expect("an empty cluster");
-    place.repository.write("generations/1".to_owned(), Bytes::new()).await.expect("writable");
+    place.repository.write("generations/4".to_owned(), Bytes::new()).await.expect("writable");
     place.create(&restored, 0).await.expect("a backup");
 }
 
@@ -130,4 +130,14 @@ async fn a_backup_from_the_future_expires_no_other_and_copies_of_objects_stay() 
     let options = PruneOptions { ids: vec!["20991231T000000.000Z".to_owned()], ..PruneOptions::default() };
     place.job().prune(&options).await.expect("it exists");
     assert!(copy.exists());
+}
+
+#[tokio::test]
+async fn the_last_backup_from_before_a_recovery_outlasts_its_count() {
+    let (place, source) = (Place::new(), Cluster::with_chunks(3));
+    let before = place.create(&source, 1).await.expect("a backup").backup.id;
+    source.0.borrow_mut().info.generation = 1;
+    place.create(&source, 1).await.expect("a backup");
+    let newest = place.create(&source, 1).await.expect("a backup").backup.id;
+    assert_eq!(place.ids().await, [before, newest]);
 }

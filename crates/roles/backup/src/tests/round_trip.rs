@@ -10,7 +10,7 @@ async fn a_second_backup_uploads_only_new_records_and_both_can_be_restored() {
     assert_eq!(place.restored(Some(&first.backup.id)).await, before);
     let target = Cluster::empty(2);
     let restored = place.restore(&target, None).await.expect("an empty cluster");
-    assert_eq!((restored.backup, restored.generation), (second.backup, 2), "the first restore used generation 1");
+    assert_eq!((restored.backup, restored.generation), (second.backup, 5), "the first restore used generation 4");
     assert_eq!(target.visible(), source.visible());
     assert_eq!(target.0.borrow().coordination.rows, source.0.borrow().coordination.rows);
     assert!(message(place.restore(&target, None).await).contains("already restored"));
@@ -29,7 +29,7 @@ async fn interrupted_runs_continue_where_they_stopped() {
     target.fail_after(50);
     assert_eq!(message(place.restore(&target, None).await), "interrupted");
     target.fail_after(50);
-    assert_eq!(place.restore(&target, None).await.expect("less than 50 calls are left").generation, 1);
+    assert_eq!(place.restore(&target, None).await.expect("less than 50 calls are left").generation, 4);
     assert_eq!(target.visible(), source.visible());
 }
 
@@ -80,7 +80,7 @@ async fn an_older_backup_is_restored_above_the_generation_of_a_newer_one() {
     let older = place.create(&source, 0).await.expect("a backup").backup.id;
     source.0.borrow_mut().info.generation = 5;
     place.create(&source, 0).await.expect("a backup");
-    assert_eq!(place.restore(&Cluster::empty(2), Some(&older)).await.expect("an empty cluster").generation, 6);
+    assert_eq!(place.restore(&Cluster::empty(2), Some(&older)).await.expect("an empty cluster").generation, 9);
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Finds a group's leader and retries calls within the caller's deadline.
 
+use crate::PeerLinks;
 use crate::call_deadline::Deadline;
 use crate::error::NodeError;
 use crate::roles::storage::Attempt;
@@ -96,6 +97,8 @@ pub struct LeaderCalls<N: ?Sized> {
     /// The node that served each group's last call.
     leaders: Arc<Mutex<HashMap<GroupId, NodeId>>>,
     inquiries: Arc<Mutex<BTreeMap<(GroupId, NodeId), Inquiry>>>,
+    /// They confirm this node's membership before a write succeeds.
+    pub(super) links: Option<PeerLinks>,
     env: Env,
 }
 
@@ -105,6 +108,7 @@ impl<N: ?Sized> Clone for LeaderCalls<N> {
             nodes: Arc::clone(&self.nodes),
             leaders: Arc::clone(&self.leaders),
             inquiries: Arc::clone(&self.inquiries),
+            links: self.links.clone(),
             env: self.env.clone(),
         }
     }
@@ -112,7 +116,7 @@ impl<N: ?Sized> Clone for LeaderCalls<N> {
 
 impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     pub fn new(nodes: impl Nodes<N>, env: Env) -> Self {
-        LeaderCalls { nodes: Arc::new(nodes), leaders: Arc::default(), inquiries: Arc::default(), env }
+        LeaderCalls { nodes: Arc::new(nodes), leaders: Arc::default(), inquiries: Arc::default(), links: None, env }
     }
 
     /// The role on `node`, leader or not. `None` if the cluster has no such node.
@@ -184,7 +188,11 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         Fut: Future<Output = Result<T, NodeError>>,
     {
         let transfer = Duration::from_secs(bytes as u64 / WRITE_BYTES_PER_SECOND_MIN).min(TRANSFER_MAX);
-        self.search(group, deadline, AttemptLimit::Transfer(transfer), operation).await
+        let written = self.search(group, deadline, AttemptLimit::Transfer(transfer), operation).await?;
+        if let Some(links) = &self.links {
+            links.confirm_membership().await?;
+        }
+        Ok(written)
     }
 
     /// Calls `operation` on the leader of `group`, until `deadline` in monotonic time since node start.

@@ -16,6 +16,7 @@ mod join;
 mod lane;
 mod link;
 mod link_lane;
+mod pauses;
 mod probes;
 mod put_stream;
 mod remote_metadata;
@@ -34,7 +35,7 @@ use crate::wire::identity::Identification;
 use crate::wire::link::delivery::RoundTrip;
 use crate::wire::peers::Peers;
 use anabranch_runtime::Env;
-use anabranch_types::NodeId;
+use anabranch_types::{NodeId, Timestamp};
 use bulk::{PutsInFlight, ReadSize};
 use lane::Lane;
 use link_lane::LinkLane;
@@ -43,6 +44,7 @@ use route::Detour;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// This node's links to all other nodes. Clones share them. Its tasks end with its [`Env`].
 #[derive(Clone)]
@@ -61,6 +63,8 @@ struct Common {
     secret_rejected: Mutex<HashMap<NodeId, bool>>,
     /// The nodes to which new connections go through a relay.
     detours: Mutex<HashMap<NodeId, Detour>>,
+    /// The node has checked its membership after every pause up to this time. `None` before the first check.
+    awake_at: watch::Sender<Option<Timestamp>>,
 }
 
 /// The connections to one node.
@@ -92,6 +96,7 @@ impl PeerLinks {
             env,
             secret_rejected: Mutex::default(),
             detours: Mutex::default(),
+            awake_at: watch::Sender::new(None),
         });
         PeerLinks { common, links: Arc::default() }
     }

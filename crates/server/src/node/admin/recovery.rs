@@ -3,7 +3,7 @@
 use super::NodeOperations;
 use crate::operations::OperationError;
 use anabranch_admin_api::{AffectedStream, DeadGroup, RecoverGroups, RecoveredGroup, RecoveryPlan, RecoveryStatus};
-use anabranch_catalog::{BeginRecovery, CommandKind, Group, NodeRole, ReplicaState, ShardMap};
+use anabranch_catalog::{BeginRecovery, CommandKind, Group, LogEnd, NodeRole, ReplicaState, ShardMap};
 use anabranch_metadata::{RecoveryPlanner, RecoveryRejected};
 use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +41,14 @@ impl NodeOperations {
             map.unavailable_groups().iter().filter(|id| map.recovery(**id).is_some() && !map.is_recovering(**id));
         let avoided = resumed.map(|group| format!("new shards still avoid group {group}"));
         let waiting = survey.recoveries().chain(avoided).chain(leaving).collect();
-        Ok(RecoveryStatus { plan, streams: affected_streams(map, &command), waiting, recovered: recovered(map) })
+        let silent_nodes = survey.down.difference(lost_nodes).map(|node| node.0).collect();
+        Ok(RecoveryStatus {
+            plan,
+            silent_nodes,
+            streams: affected_streams(map, &command),
+            waiting,
+            recovered: recovered(map),
+        })
     }
 
     /// Whether any node's probes reach `node`. One that is starting or stopping responds to those, but reports nothing.
@@ -92,9 +99,11 @@ fn dead_group(map: &ShardMap, group: &Group, command: &BeginRecovery) -> Option<
 }
 
 fn affected_streams(map: &ShardMap, command: &BeginRecovery) -> Vec<AffectedStream> {
+    let is_affected =
+        |group| command.groups.contains_key(&group) || (command.groups.is_empty() && map.recovery(group).is_some());
     let mut shards: BTreeMap<(&str, GroupId), Vec<String>> = BTreeMap::new();
     for stream in map.streams() {
-        for shard in stream.shards().iter().filter(|shard| command.groups.contains_key(&shard.group)) {
+        for shard in stream.shards().iter().filter(|shard| is_affected(shard.group)) {
             shards.entry((stream.stream.name.as_str(), shard.group)).or_default().push(shard.id.to_string());
         }
     }
@@ -111,6 +120,7 @@ fn recovered(map: &ShardMap) -> Vec<RecoveredGroup> {
             group: group.id.0,
             is_coordination: map.coordination_group() == Some(group.id),
             generation: recovery.generation,
+            had_survivor: recovery.survivors.values().flatten().any(|end| *end != LogEnd::default()),
             newest_arrival: recovery.newest_arrival.map(|time| time.to_rfc3339()),
         })
     });

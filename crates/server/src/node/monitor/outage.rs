@@ -66,7 +66,8 @@ impl Survey {
     }
 
     fn remedy(&self, absent: &BTreeSet<NodeId>, is_catalog_lost: bool) -> String {
-        let nodes = absent.iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(", ");
+        let cause = |node| if self.reports.contains_key(node) { " (it runs, but a replica is corrupt)" } else { "" };
+        let nodes = absent.iter().map(|node| format!("node {node}{}", cause(node))).collect::<Vec<_>>().join(", ");
         let silent: Vec<_> =
             absent.iter().filter(|node| !self.reports.contains_key(node)).map(NodeId::to_string).collect();
         let command = match silent.join(",") {
@@ -87,7 +88,9 @@ impl Survey {
             let is_corrupt =
                 |own: &Replica| self.report(own.node, group.id).is_some_and(|own| own.condition.is_corrupt());
             let state = if group.members().any(is_corrupt) {
-                "has a corrupt survivor: see docs/operations/disaster-recovery.md".to_owned()
+                "has a corrupt survivor: if this lasts, move its shards with `anabranch stream split`, as \
+                 docs/operations/disaster-recovery.md describes"
+                    .to_owned()
             } else if self.map.is_halted(group.id) {
                 format!("waits for the log on {nodes}")
             } else {

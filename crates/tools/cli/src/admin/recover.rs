@@ -20,7 +20,7 @@ pub struct RecoverArgs {
     /// IDs of the nodes whose data is gone. They can never rejoin with it. Nodes in the state `lost` need not be named.
     #[arg(long, value_name = "NODE,...", value_delimiter = ',', value_parser = value_parser!(u64).range(1..))]
     lost_nodes: Vec<u64>,
-    /// Delete corrupt survivors, even if their group must then continue empty.
+    /// Delete a corrupt survivor that cannot start or has not been copied, even if its group must then continue empty.
     #[arg(long)]
     discard_corrupt: bool,
     /// Do not ask.
@@ -46,13 +46,24 @@ pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
         let _: RecoveryStatus = client.call(GROUP_RECOVER, &request).await?;
         note("The recovery has begun. It continues if you stop this command.");
     } else if !planned.plan.lost_nodes.is_empty() || (planned.waiting.is_empty() && planned.recovered.is_empty()) {
+        ensure!(
+            planned.silent_nodes.is_empty(),
+            "nothing was changed, because no group has lost its majority unless more nodes are lost. These do not \
+             respond: {}. Start them, or add them to --lost-nodes",
+            nodes(&planned.silent_nodes)
+        );
         bail!(
             "nothing was changed, because the lost nodes cost no group its majority: see `anabranch health`, and \
              remove a node with `anabranch node decommission NODE`"
         );
     }
     let recovered = follow(&client, &query).await?;
-    let mut lines: Vec<String> = recovered.iter().map(result_line).collect();
+    let mut lines = Vec::new();
+    for group in &recovered {
+        lines.push(result_line(group));
+        lines.extend(stream_lines(&planned, group.group));
+    }
+    lines.extend(single_copy_line(&planned.plan));
     lines.push(
         "Take a backup now, and keep the earlier ones: they may have records that the cluster has lost.".to_owned(),
     );
@@ -92,7 +103,7 @@ fn nodes(ids: &[u64]) -> String {
 }
 
 fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
-    let RecoveryPlan { lost_nodes, groups, finishes_upgrade, storage_nodes } = &status.plan;
+    let RecoveryPlan { lost_nodes, groups, finishes_upgrade, .. } = &status.plan;
     let mut lines = Vec::new();
     if !lost_nodes.is_empty() {
         lines
@@ -107,17 +118,25 @@ fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
         if !dead.discarded.is_empty() {
             lines.push(format!("  Its corrupt data on {} is deleted.", nodes(&dead.discarded)));
         }
-        let mut streams = status.streams.iter().filter(|stream| stream.group == dead.group);
-        let line = |own: &AffectedStream| format!("  stream {}, shards: {}", own.stream, own.shards.len());
-        lines.extend(streams.by_ref().take(STREAMS_LISTED_MAX).map(line));
-        if let more @ 1.. = streams.count() {
-            lines.push(format!("  and {more} more streams: `--output json` lists them all"));
-        }
+        lines.extend(stream_lines(status, dead.group));
     }
-    if *storage_nodes < 3 {
-        lines.push("These groups keep only one copy until the cluster has three active storage nodes.".to_owned());
+    lines.extend(single_copy_line(&status.plan));
+    lines
+}
+
+fn stream_lines(status: &RecoveryStatus, group: u32) -> Vec<String> {
+    let mut streams = status.streams.iter().filter(|stream| stream.group == group);
+    let line = |own: &AffectedStream| format!("  stream {}, shards: {}", own.stream, own.shards.len());
+    let mut lines: Vec<String> = streams.by_ref().take(STREAMS_LISTED_MAX).map(line).collect();
+    if let more @ 1.. = streams.count() {
+        lines.push(format!("  and {more} more streams: `--output json` lists them all"));
     }
     lines
+}
+
+fn single_copy_line(plan: &RecoveryPlan) -> Option<String> {
+    let line = "These groups keep only one copy until the cluster has three active storage nodes: add nodes.";
+    (plan.storage_nodes < 3).then(|| line.to_owned())
 }
 
 fn group_line(dead: &DeadGroup) -> String {
@@ -141,9 +160,13 @@ fn group_line(dead: &DeadGroup) -> String {
 
 fn result_line(recovered: &RecoveredGroup) -> String {
     let detail = match &recovered.newest_arrival {
+        _ if !recovered.had_survivor && recovered.is_coordination => {
+            "ALL tables, consumer groups and progress of channels are lost.".to_owned()
+        }
+        _ if !recovered.had_survivor => "ALL its records are lost: send them again.".to_owned(),
         _ if recovered.is_coordination => "Consumers continue from the checkpoints that survived.".to_owned(),
         Some(time) => format!("Its newest surviving record arrived at {time}: send later ones again."),
-        None => "It has no earlier records.".to_owned(),
+        None => "Its survivor had no records: if the group had accepted any, send them again.".to_owned(),
     };
     format!("Group {} is recovered. {detail}", recovered.group)
 }

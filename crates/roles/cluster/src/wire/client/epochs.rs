@@ -38,6 +38,7 @@ impl PeerLinks {
                     biased;
                     _ = epochs.objection() => {}
                     () = stopping.cancelled() => return Ok(()),
+                    () = links.watch_for_pauses(&epochs, &view) => return Ok(()),
                     error = links.keep_exchanging(&epochs, &view) => return Err(error),
                 }
                 stopping.cancel();
@@ -74,7 +75,7 @@ impl PeerLinks {
         }
     }
 
-    async fn exchange_with_members(&self, epochs: &Epochs, view: &ViewWatch, within: Duration) {
+    pub(super) async fn exchange_with_members(&self, epochs: &Epochs, view: &ViewWatch, within: Duration) {
         let (map, this) = (Arc::clone(&view.load().map), self.common.identification.this.node);
         let peers: Vec<NodeId> = map.nodes().map(|node| node.id).filter(|node| *node != this).collect();
         epochs.track(&peers, map.next_node());
