@@ -157,6 +157,12 @@ def _stored(kinesis):
     }
 
 
+def _check_removed(api):
+    wait_until(lambda: "was removed from the cluster" in operators.ask(api, "health").stderr, "the node's removal")
+    with pytest.raises((BotoCoreError, ClientError)):
+        _put(clients.kinesis(api), "returned", 1)
+
+
 @pytest.fixture
 def five_nodes(tmp_path):
     cluster = Cluster(tmp_path / "cluster", groups=10)
@@ -194,11 +200,10 @@ def kcl_3_keeps_running_while_five_nodes_lose_two_and_recover_in_place(five_node
             before = dict(acknowledged)
             recovered = operators.told(api, *recover_command(lost), "--yes", seconds=300)["recovered"]
             assert operators.told(api, "health", "--wait", "--timeout", "100")["healthy"]
-            cluster.start_all()
             for node in lost:
-                assert "was removed from the cluster" in operators.ask(cluster.nodes[node].api, "health").stderr
-                with pytest.raises((BotoCoreError, ClientError)):
-                    _put(clients.kinesis(cluster.nodes[node].api), "returned", 1)
+                cluster.nodes[node].launch()
+            for node in lost:
+                _check_removed(cluster.nodes[node].api)
             wait_for_more()
         later = _put(kinesis, "later", 200)
         stored = _stored(kinesis)

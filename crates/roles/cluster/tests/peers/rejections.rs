@@ -79,12 +79,17 @@ async fn an_invalid_caller_is_rejected_with_the_field() {
     let reason = rejection(request_vote(other, &book, options.clone(), peer(7)).await);
     assert!(reason.starts_with("rejected (incarnation): node 1 has data directory 0000"), "{reason}");
 
+    let reason = unsent(request_vote(other, &book, options.clone(), peer(7)).await);
+    assert_eq!(reason, "this node was removed from the cluster");
+
     // Ids increase, so node 5 may be new until node 6 is known.
+    let options = secret("the secret of the cluster");
     let other = NodeIdentity { node: NodeId(5), ..caller };
     assert_eq!(request_vote(other, &book, options.clone(), peer(7)).await.unwrap(), echoed(b"vote"));
     book.write(6, String::new(), identity(6).incarnation);
     let reason = rejection(request_vote(other, &book, options.clone(), peer(7)).await);
     assert_eq!(reason, "rejected (removal): node 5 was removed from the cluster");
+    let options = secret("the secret of the cluster");
 
     let reason = unsent(request_vote(caller, &book, secret("a secret of another cluster"), peer(7)).await);
     assert!(reason.ends_with("rejected (secret): the shared secrets do not match"), "{reason}");
