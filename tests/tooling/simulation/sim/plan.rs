@@ -257,7 +257,7 @@ impl Plan {
 
     /// Whether a second stream has a channel and changes its record distribution.
     pub fn has_channel(&self) -> bool {
-        // No seed of `seeds.txt` or of a planted bug has one of these remainders.
+        // No seed of `seeds.txt` has one of these remainders.
         matches!(self.seed % 29, 6 | 8 | 11 | 17 | 20..=23 | 25) && !self.fills_links && self.crashes.is_none()
     }
 
