@@ -34,7 +34,7 @@ CRASH_POINTS = [("/segment-", 200), ("/groups/", 30), ("/MANIFEST-", 4), (".sst"
 START_CALLS_MAX = 20
 
 # The mount namespace of another test would copy these mounts, and keep their loop devices attached.
-pytestmark = pytest.mark.alone
+pytestmark = [pytest.mark.alone]
 
 
 class DataLossError(Exception):
