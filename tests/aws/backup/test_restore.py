@@ -193,7 +193,7 @@ def a_stuck_restore_is_cancelled_without_its_location(start_node, tmp_path):
     assert client.list_streams()["StreamNames"] == [] and tables.list_tables()["TableNames"] == []
     assert "another cluster" in anabranch.error("backup", "create", corrupt)
 
-    anabranch.output("backup", "restore", location, "--generation", 2)
+    anabranch.output("backup", "restore", location, "--generation", 5)
     assert "has finished" in anabranch.error("backup", "cancel-restore")
     anabranch.output("stream", "delete", "orders")
     anabranch.output("stream", "create", "live")
@@ -231,7 +231,7 @@ def a_missing_master_key_gets_a_hint_about_the_key_file(start_node, tmp_path):
     Commands(old.api).output("backup", "create", location)
     anabranch = Commands(start_node().api)
     anabranch.error("backup", "restore", location, "--allow-gaps")
-    error = anabranch.error("tail", "secrets", "--from", "start", "--count", 1)
+    error = anabranch.error("tail", "secrets", "--from", "start", "--exit-at-end")
     assert "--key-file" in error and "AWS_ACCESS_KEY_ID" not in error
 
 
