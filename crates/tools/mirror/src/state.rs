@@ -6,7 +6,7 @@ use crate::stream::{HOUR_MS, Identity, Shard, Shards};
 use anabranch_runtime::durable;
 use anyhow::{Context, bail, ensure};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::FileExt;
@@ -243,6 +243,7 @@ fn compact(path: &Path, state: &State) -> anyhow::Result<File> {
         }
         let now_ms = state.progress.values().map(|progress| progress.covered_ms).max().unwrap_or(0);
         let mut kept = BTreeMap::<String, (u64, u64)>::new();
+        let mut ended = BTreeSet::new();
         if path.exists() {
             scan(path, |entry| {
                 let Entry::Progress(id, old) = &entry else { return Ok(()) };
@@ -251,7 +252,9 @@ fn compact(path: &Path, state: &State) -> anyhow::Result<File> {
                 let age_ms = now_ms.saturating_sub(old.written_ms);
                 let is_apart = old.bytes >= bytes + HISTORY_STEP_BYTES.max(newest.bytes.saturating_sub(old.bytes) / 16)
                     || old.written_ms >= written_ms + HOUR_MS.max(age_ms / 16);
-                if is_apart && age_ms < 2 * newest.retention_hours * HOUR_MS {
+                // A prefix of the file is a valid state only if a shard's end precedes the progress of its children.
+                let is_end = old.done && ended.insert(id.clone());
+                if is_end || (is_apart && age_ms < 2 * newest.retention_hours * HOUR_MS) {
                     kept.insert(id.clone(), (old.bytes, old.written_ms));
                     out.write_all(&encode(&entry))?;
                 }
