@@ -8,6 +8,7 @@ use anabranch_api::testing::FakeKinesis;
 use anabranch_api::{ApiError, ErrorCode};
 use bytes::Bytes;
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 use serde_json::Value;
 
 /// The errors of the frontend. All others come from the backend.
@@ -128,6 +129,8 @@ fn check_result(outcome: Result<(), ApiError>, service: &FakeKinesis) -> Result<
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
     #[test]
     fn a_request_with_arbitrary_members_is_served_or_rejected(
         operation in prop::sample::select(Operation::ALL),
