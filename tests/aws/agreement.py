@@ -23,8 +23,10 @@ def verify(cluster):
 
     def unknown():
         compared = _compared(asked)
-        assert compared.keys() == set(range(1, cluster.groups + 1)), compared
-        return [group for group in compared.values() if not _agrees(group)]
+        missing = list(compared.keys() ^ cluster.data_groups())
+        # A group may have retired in between.
+        assert cluster.splits_groups or not missing, compared
+        return missing + [group for group in compared.values() if not _agrees(group)]
 
     clusters.wait_until(lambda: not unknown(), lambda: f"all replicas of a group at the same entry: {unknown()}")
 

@@ -226,6 +226,8 @@ class Cluster:
         self.groups = groups
         # None where a node does not know how to make them.
         self.groups_per_node = GROUPS_PER_NODE
+        # Set it if groups split or retire, so that their ids have gaps.
+        self.splits_groups = False
         self.nodes = {}
         self.parent = None
         self.logs = []
@@ -361,6 +363,17 @@ class Cluster:
                     newest[group["id"]] = group
         return newest
 
+    def data_groups(self, statuses=None):
+        """The ids of all groups but the catalog."""
+        if not self.splits_groups:
+            return set(range(1, self.groups + 1))
+        groups = set()
+        for status in (self.statuses() if statuses is None else statuses).values():
+            groups.update(group["id"] for group in status["groups"])
+            groups.update(shard["group"] for shard in status["shards"])
+            groups.update(split["child"] for split in status["balancing"]["splits"])
+        return groups - {0}
+
     def leaders(self):
         """The leading nodes, by group; only groups of which a running node says that it leads."""
         return {group: claim["leader"] for group, claim in self.claims().items()}
@@ -393,7 +406,7 @@ class Cluster:
         statuses = self.statuses()
         wrong = [f"node {identity} does not serve" for identity in expected if not statuses.get(identity, {}).get("ready")]
         claims = self.claims(statuses)
-        for group in range(self.groups + 1):
+        for group in [0, *self.data_groups(statuses)]:
             claim = claims.get(group)
             if claim is None:
                 wrong.append(f"group {group} has no leader")

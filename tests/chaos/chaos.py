@@ -17,6 +17,7 @@ import places
 from events import Events
 
 SECONDS = float(os.environ.get("ANABRANCH_CHAOS_SECONDS", "180"))
+SECONDS_WITH_SPLITS = float(os.environ.get("ANABRANCH_CHAOS_SECONDS", "60"))
 PAUSE_MAX_SECONDS = float(os.environ.get("ANABRANCH_CHAOS_PAUSE_MAX", "8"))
 SEED = int(os.environ.get("ANABRANCH_SEED", random.SystemRandom().randrange(2**32)))
 # Between two events, in seconds.

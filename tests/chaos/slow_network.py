@@ -4,7 +4,6 @@ ANABRANCH_CHAOS_SLOW_NETWORK=1 enables it. The proxy shapes the traffic, and nft
 """
 
 import contextlib
-import ctypes
 import itertools
 import json
 import os
@@ -15,6 +14,7 @@ import time
 from collections.abc import Iterator
 
 from cluster import Cluster
+from limited_links import new_namespace
 
 IS_ENABLED = os.environ.get("ANABRANCH_CHAOS_SLOW_NETWORK") == "1"
 # These faults set the same properties of the proxy.
@@ -27,7 +27,6 @@ MEGABITS_PER_SECOND = 10, 30, 100
 CHANGE_AFTER_SECONDS = 2, 15
 # The end of another network fault also clears the shaping, so it is set this often.
 STEP_SECONDS = 0.1
-CLONE_NEWNET = 0x40000000
 # Otherwise a packet on loopback holds up to 64 KiB, and a transfer loses far fewer than it would on Ethernet.
 ETHERNET_PACKETS = "mtu", "1500", "gso_max_segs", "1"
 # A drop on input is silent. One on output would be reported to the sender's TCP.
@@ -52,24 +51,14 @@ def _run(*command: str, stdin: str = "") -> str:
     return subprocess.run(command, input=stdin, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
-def _system_call(name: str, *arguments: int) -> None:
-    if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments) != 0:
-        reason = os.strerror(ctypes.get_errno())
-        raise OSError(f"{name} of a network namespace failed: {reason}. Run the slow network as root")
-
-
 @contextlib.contextmanager
 def namespace() -> Iterator[None]:
     """Moves this thread, and the threads and processes that it starts, into a network that has only loopback."""
     assert shutil.which("ip") and shutil.which("nft"), "`ip` or `nft` is missing: install iproute2 and nftables"
-    with open("/proc/thread-self/ns/net", "rb") as original:
-        _system_call("unshare", CLONE_NEWNET)
-        try:
-            _run("ip", "link", "set", "lo", *ETHERNET_PACKETS, "up")
-            _run("nft", "--file", "-", stdin=RULES)
-            yield
-        finally:
-            _system_call("setns", original.fileno(), CLONE_NEWNET)
+    with new_namespace():
+        _run("ip", "link", "set", "lo", *ETHERNET_PACKETS, "up")
+        _run("nft", "--file", "-", stdin=RULES)
+        yield
 
 
 class SlowNetwork:

@@ -23,6 +23,7 @@ import leftovers
 import operators
 import owner as owners
 import slow_network
+import splitter as splitters
 import subscriber
 from chaos import SECONDS, SEED
 from probe import Probe
@@ -59,7 +60,7 @@ def _until(stop, act):
         act()
 
 
-def _write_and_read_in_chaos(readers, writers, paced, harm):
+def _write_and_read_in_chaos(readers, writers, paced, harm, duration):
     """Lets clients write and read while harm is done, and calls each of `paced`, (seconds, what), that often; when
     that began and ended, and who followed the stream."""
     stop = threading.Event()
@@ -70,7 +71,7 @@ def _write_and_read_in_chaos(readers, writers, paced, harm):
         followers = [Follower(reader, stop, pool, running) for reader in readers]
         for follower in followers:
             follower.follow(range(SHARDS))
-        began, ended = harm.run(SECONDS, running, stop)
+        began, ended = harm.run(duration, running, stop)
     return began, ended, followers
 
 
@@ -141,7 +142,7 @@ def _each_leading(cluster):
 
         def leads():
             leaders = cluster.leaders()
-            return [leaders.get(group) for group in range(1, cluster.groups + 1)] == [member.id] * cluster.groups
+            return {leaders.get(group) for group in cluster.data_groups()} == {member.id}
 
         clusters.wait_until(leads, lambda: f"node {member.id} to lead all groups: {cluster.leaders()}")
         yield nth
@@ -161,7 +162,8 @@ def _probing(history, cluster, harm):
 
 def _check_nothing_is_left(cluster):
     def stray():
-        return {member.id: leftovers.stray_states(member.data, range(cluster.groups + 1)) for member in cluster.running()}
+        groups = [0, *cluster.data_groups()]
+        return {member.id: leftovers.stray_states(member.data, groups) for member in cluster.running()}
 
     clusters.wait_until(lambda: not any(stray().values()), lambda: f"one state of each group on each node: {stray()}")
     lines = leftovers.secrets_in(Path(cluster.log.name), cluster.key_file)
@@ -169,8 +171,16 @@ def _check_nothing_is_left(cluster):
 
 
 def clients_see_what_they_were_promised_in_chaos(start_at_places, tmp_path):
+    _run(start_at_places, tmp_path, SECONDS, splits_groups=False)
+
+
+def clients_see_the_same_while_groups_split(start_at_places, tmp_path):
+    _run(start_at_places, tmp_path, chaos.SECONDS_WITH_SPLITS, splits_groups=True)
+
+
+def _run(start_at_places, tmp_path, seconds, splits_groups):
     cluster, lacking = start_at_places(f"{STREAM}:{SHARDS}", "--no-limits")
-    print(f"\nchaos for {SECONDS:.0f} s, seed {SEED}", flush=True)
+    print(f"\nchaos for {seconds:.0f} s, seed {SEED}", flush=True)
     groups = cluster.shard_groups(STREAM)
     groups = {int(shard.split("-")[1]): group for shard, group in groups.items()}
     history = histories.History(tmp_path / "history.jsonl")
@@ -179,8 +189,9 @@ def clients_see_what_they_were_promised_in_chaos(start_at_places, tmp_path):
     kinds = [kind for kind in chaos.KINDS if not (network and kind.name in slow_network.REPLACED_FAULTS)]
     harm = chaos.Chaos(cluster, sorted(set(groups.values())), lacking, kinds)
     resharder = histories.Resharder(history, cluster, STREAM, SHARDS - 2, SHARDS + 2, SEED)
-    owner, consumer = owners.Owner(cluster, STREAM, SEED, SECONDS), _consumer(cluster)
+    owner, consumer = owners.Owner(cluster, STREAM, SEED, seconds), _consumer(cluster)
     racers = Racers(history, cluster, SEED)
+    splitter = splitters.Splitter(cluster, STREAM, harm.events, SEED) if splits_groups else None
 
     def reads(shard, number):
         return histories.Reader(history, cluster, STREAM, number, shard, SEED)
@@ -192,7 +203,8 @@ def clients_see_what_they_were_promised_in_chaos(start_at_places, tmp_path):
     paced = [(RESHARD_EVERY_SECONDS, resharder.step), (CHANGE_EVERY_SECONDS, owner.step), (RACE_EVERY_SECONDS, racers.step)]
     paced += _probing(history, cluster, harm)
     paced += [(slow_network.STEP_SECONDS, network.step)] if network else []
-    began, ended, followers = _write_and_read_in_chaos([*readers, listens], writers, paced, harm)
+    paced += [(splitters.STEP_SECONDS, splitter.step)] if splitter else []
+    began, ended, followers = _write_and_read_in_chaos([*readers, listens], writers, paced, harm, seconds)
     cluster.wait_settled()
     calm_since = time.monotonic()
     for writer in writers:
@@ -225,7 +237,9 @@ def clients_see_what_they_were_promised_in_chaos(start_at_places, tmp_path):
     print(figures.table(rows), flush=True)
     _check_nothing_is_left(cluster)
     assert served.unserved_with_one_faulty() <= UNSERVED_MAX, "one node alone has kept the others from serving"
-    if SECONDS >= RESHARDS_WITHIN_SECONDS:
+    if splitter:
+        splitter.check(seconds)
+    if seconds >= RESHARDS_WITHIN_SECONDS:
         assert resharder.begun and max(groups) >= SHARDS, "no shard was split or merged"
         assert all(racers.won.values()), f"not every kind of race was won: {racers.won}"
     if harm.events.proxy:

@@ -18,6 +18,7 @@ mod rivals;
 mod rows;
 mod run;
 mod samples;
+pub mod scale;
 mod tables;
 
 use crate::build::{Builder, Profile};

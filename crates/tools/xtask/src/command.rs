@@ -17,11 +17,15 @@ usage: cargo xtask <command>
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
+  bench catalog         compare the CPU time of CreateStream at 100 and 10,000 streams (1 minute)
   bench mirror          measure the rate, memory and lag of a mirror (2 minutes)
+  bench scale           measure a stream on 3, 6 and 12 nodes (12 minutes); takes --server and --megabits
   show [NAME]           run one long-running test, or list them
   sim [--seeds A..B]    simulate whole clusters; --seed N runs one and keeps its trace
   chaos [--minutes M]   kill, pause and replace real nodes under load; --seed N repeats a run
     --slow-network      add changing delay, bandwidth and packet loss
+    --splits            split replication groups every few seconds
+    --server PATH       use this server instead of building one
   fuzz [TARGET...]      fuzz the parsers; --minutes M sets the time, --grow keeps inputs that reach new code
   screenshot            regenerate the README's picture of the web console
   verify [--quick]      check formatting, lints and project rules; never edits
@@ -51,7 +55,9 @@ pub enum Command {
     BenchConsumers,
     BenchClients,
     BenchAgent,
+    BenchCatalog,
     BenchMirror,
+    BenchScale { options: bench::Options },
     Show { name: Option<String> },
     Sim { words: Vec<String> },
     Chaos { words: Vec<String> },
@@ -91,9 +97,11 @@ impl Command {
             ["dist"] => Ok(Command::Dist { server: None }),
             ["dist", "--server", path] => Ok(Command::Dist { server: Some((*path).to_owned()) }),
             ["bench", "agent"] => Ok(Command::BenchAgent),
+            ["bench", "catalog"] => Ok(Command::BenchCatalog),
             ["bench", "mirror"] => Ok(Command::BenchMirror),
             ["bench", "consumers"] => Ok(Command::BenchConsumers),
             ["bench", "clients"] => Ok(Command::BenchClients),
+            ["bench", "scale", options @ ..] => Ok(Command::BenchScale { options: bench::scale::parse(options)? }),
             ["bench", what, options @ ..] => {
                 Ok(Command::Bench { what: bench::Suite::parse(what)?, options: bench::Options::parse(options)? })
             }
@@ -120,8 +128,12 @@ impl Command {
             Command::BuildLastRelease => last_release::server(workspace).map(|path| println!("{}", path.display())),
             Command::Dist { server } => dist::dist(workspace, server.as_deref()),
             Command::Bench { what, options } => bench::bench(workspace, what, options),
+            Command::BenchScale { options } => bench::scale::run(workspace, options),
             Command::BenchAgent => {
                 python::pytest(workspace, build::Profile::Release, &["tests/aws/agent/bench_agent.py", "-s"], &[])
+            }
+            Command::BenchCatalog => {
+                python::pytest(workspace, build::Profile::Release, &["tests/aws/capacity/bench_catalog.py", "-s"], &[])
             }
             Command::BenchMirror => {
                 python::pytest(workspace, build::Profile::Release, &["tests/aws/mirror/bench_mirror.py", "-s"], &[])

@@ -4,7 +4,7 @@ use crate::build::{Builder, Profile};
 use crate::workspace::{self, Workspace};
 use anyhow::Context;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const REQUIREMENTS: &str = "tests/aws/requirements.txt";
@@ -24,7 +24,20 @@ pub fn pytest(
     variables: &[(&str, &str)],
 ) -> anyhow::Result<()> {
     let builder = Builder::new(workspace, profile);
-    let server = builder.server()?;
+    pytest_with(workspace, &builder, &builder.server()?, args, variables)
+}
+
+/// Like [`pytest`], with a given `server`.
+///
+/// # Errors
+/// When the build of the other programs or a test fails.
+pub fn pytest_with(
+    workspace: &Workspace,
+    builder: &Builder,
+    server: &Path,
+    args: &[&str],
+    variables: &[(&str, &str)],
+) -> anyhow::Result<()> {
     builder.build(&["--package", CHECKER, "--package", FAULT_PROXY])?;
     let mut pytest = module(workspace, "pytest")?;
     pytest.args(["-p", "no:cacheprovider"]).args(args);
