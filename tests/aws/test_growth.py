@@ -74,12 +74,14 @@ def _check_bulk(api, acknowledged):
 def _settle(cluster, load, what):
     """Waits until all is where it is to be, and evenly; goes on with the load."""
 
-    def spread(balance):
-        return max(count for count, _ in balance.values()) - min(count for count, _ in balance.values())
+    def is_even():
+        # A loaded cluster evens out bytes and traffic, and replica counts only roughly.
+        counts = [count for count, _ in cluster.balance().values()]
+        return sum(counts) >= 6 * len(counts) and min(counts) * 2 >= max(counts)
 
     print(f"{what}: replicas and leaders by node {cluster.balance()}", end="", flush=True)
     cluster.wait_settled(SETTLED_SECONDS_MAX)
-    clusters.wait_until(lambda: spread(cluster.balance()) <= 1, lambda: f"an even balance: {cluster.balance()}", SETTLED_SECONDS_MAX)
+    clusters.wait_until(is_even, lambda: f"an even balance: {cluster.balance()}", SETTLED_SECONDS_MAX)
     cluster.wait_settled(SETTLED_SECONDS_MAX)
     print(f", then {cluster.balance()}", flush=True)
     wanted = load.acknowledged() + SOME
@@ -103,6 +105,7 @@ def a_used_node_grows_loses_its_disk_and_shrinks_under_load(start_node, make_clu
     clusters.wait_until(lambda: _is_flushed(single.api), "flushes")
     single.stop()
     cluster = make_cluster()
+    cluster.splits_groups = True
     first = cluster.add("--no-limits", data=single.data_dir, first=True)
     with Load(cluster, USED) as load:
         for _ in range(2):

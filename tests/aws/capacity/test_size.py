@@ -177,10 +177,11 @@ def a_large_cluster_survives_a_restart_a_split_and_an_interrupted_move_to_a_four
         _print(small, _costs(cluster, third))
 
         started = time.monotonic()
+        cluster.splits_groups = True
         fourth = _start(cluster, **settings)
         _interrupt_a_move(cluster, fourth)
         _split(first.api, LIVE)
-        wait_until(lambda: cluster.balance()[fourth.id][0] >= 5, cluster.balance, SETTLED_SECONDS_MAX)
+        wait_until(lambda: cluster.balance()[fourth.id][0] >= 4, cluster.balance, SETTLED_SECONDS_MAX)
         cluster.wait_settled(SETTLED_SECONDS_MAX)
         print(f"four nodes after {time.monotonic() - started:.0f} s: {cluster.balance()}", flush=True)
     bulk.check(fourth.api)

@@ -1,8 +1,11 @@
-//! Measures the stored bytes and the traffic of a replica, for placement and `anabranch status`.
+//! Measures the stored bytes and the traffic of replicas and shards, for placement and `anabranch status`.
 
 use crate::hosted_group::HostedGroup;
-use anabranch_cluster::{PutRequest, ReplicaUsage};
+use anabranch_catalog::{GroupUsage, ShardUsage};
+use anabranch_cluster::{PutRequest, ReplicaUsage, ShardKey};
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -11,6 +14,8 @@ const TRAFFIC_WINDOW: Duration = Duration::from_secs(30);
 /// A written record counts as at least this many bytes, because small records cost CPU rather than bandwidth. Source:
 /// the ratio of a shard's two write limits.
 const RECORD_BYTES_MIN: u64 = 1 << 10;
+/// A shard's traffic counts reads divided by this. A write crosses its leader's link three times, and a read once.
+const READ_DIVISOR: u64 = 3;
 
 /// A moving average of the bytes per second that clients write and read through one replica.
 ///
@@ -24,33 +29,89 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    pub fn add(&self, bytes: u64) {
+    fn add(&self, bytes: u64) {
         self.pending.fetch_add(bytes, Ordering::Relaxed);
-    }
-
-    pub fn add_put(&self, request: &PutRequest) {
-        let records = request.items.iter().flat_map(|item| item.records.infos());
-        self.add(records.map(|record| record.counted_bytes.max(RECORD_BYTES_MIN)).sum());
     }
 
     /// Updates the average to the monotonic time `now`, and returns it. Call it regularly.
     pub fn update(&self, now: Duration) -> u64 {
         let mut average = self.average.lock();
         let (rate, updated) = *average;
-        let bytes = u128::from(self.pending.swap(0, Ordering::Relaxed));
-        let (window, elapsed) = (TRAFFIC_WINDOW.as_micros(), now.saturating_sub(updated).as_micros());
-        let rate = (u128::from(rate) * window + bytes * 1_000_000) / (window + elapsed);
-        *average = (u64::try_from(rate).unwrap_or(u64::MAX), now.max(updated));
+        let bytes = self.pending.swap(0, Ordering::Relaxed);
+        *average = (averaged(rate, bytes, now.saturating_sub(updated)), now.max(updated));
         average.0
     }
 }
 
+/// The moving average `rate` after `bytes` more within `elapsed`.
+fn averaged(rate: u64, bytes: u64, elapsed: Duration) -> u64 {
+    let window = TRAFFIC_WINDOW.as_micros();
+    let rate = (u128::from(rate) * window + u128::from(bytes) * 1_000_000) / (window + elapsed.as_micros());
+    u64::try_from(rate).unwrap_or(u64::MAX)
+}
+
+/// The moving averages of the shards that a node has served. They belong to the node, so that they outlast the split
+/// of a group and the removal of a replica.
+#[derive(Debug, Default)]
+pub struct ShardTraffic {
+    /// The bytes that are not in the averages yet.
+    pending: Mutex<BTreeMap<ShardKey, u64>>,
+    /// The averages above zero, and the monotonic time of their last update.
+    averages: Mutex<(BTreeMap<ShardKey, u64>, Duration)>,
+}
+
+impl ShardTraffic {
+    fn add(&self, shard: ShardKey, bytes: u64) {
+        *self.pending.lock().entry(shard).or_default() += bytes;
+    }
+
+    /// Updates the averages to the monotonic time `now`, and returns them.
+    fn update(&self, now: Duration) -> BTreeMap<ShardKey, u64> {
+        let (rates, updated) = &mut *self.averages.lock();
+        let pending = std::mem::take(&mut *self.pending.lock());
+        for shard in pending.keys() {
+            rates.entry(*shard).or_default();
+        }
+        rates.retain(|shard, rate| {
+            *rate = averaged(*rate, pending.get(shard).copied().unwrap_or(0), now.saturating_sub(*updated));
+            *rate > 0
+        });
+        *updated = now.max(*updated);
+        rates.clone()
+    }
+
+    /// The traffic of each shard, and its bytes in `hosts`.
+    pub(crate) fn measure(&self, hosts: &[Arc<HostedGroup>], now: Duration) -> Vec<ShardUsage> {
+        let rates = self.update(now).into_iter();
+        let mut shards: BTreeMap<_, _> = rates.map(|(key, traffic)| (key, GroupUsage { bytes: 0, traffic })).collect();
+        for host in hosts {
+            for (shard, bytes) in host.current.load().state.read().shard_bytes() {
+                shards.entry(ShardKey { stream: shard.stream, shard: shard.epoch.shard }).or_default().bytes = bytes;
+            }
+        }
+        shards.into_iter().map(|(ShardKey { stream, shard }, usage)| ShardUsage { stream, shard, usage }).collect()
+    }
+}
+
 impl HostedGroup {
+    pub(crate) fn count_put(&self, request: &PutRequest) {
+        for item in &request.items {
+            let bytes = item.records.infos().iter().map(|record| record.counted_bytes.max(RECORD_BYTES_MIN)).sum();
+            self.traffic.add(bytes);
+            self.options.shard_traffic.add(item.shard, bytes);
+        }
+    }
+
+    pub(crate) fn count_read(&self, shard: ShardKey, bytes: u64) {
+        self.traffic.add(bytes);
+        self.options.shard_traffic.add(shard, bytes / READ_DIVISOR);
+    }
+
     /// With `with_streams`, this takes time proportional to the number of streams.
     pub(crate) fn usage(&self, with_streams: bool) -> ReplicaUsage {
         ReplicaUsage {
             group: self.id(),
-            disk_bytes: self.disk_bytes(),
+            disk_bytes: self.current.load().live_disk_bytes(),
             traffic_bytes_per_second: self.traffic.update(self.env.clock.monotonic()),
             streams: if with_streams { self.stream_bytes() } else { Vec::new() },
         }
@@ -60,6 +121,20 @@ impl HostedGroup {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use anabranch_types::{ShardId, StreamUid};
+
+    #[test]
+    fn the_traffic_of_a_shard_approaches_its_rate_and_is_forgotten_once_it_ends() {
+        let traffic = ShardTraffic::default();
+        let shard = ShardKey { stream: StreamUid(1), shard: ShardId(2) };
+        let rates = (1..=600).map(|second| {
+            traffic.add(shard, if second <= 200 { 1_000_000 } else { 0 });
+            traffic.update(Duration::from_secs(second)).get(&shard).copied()
+        });
+        let rates: Vec<Option<u64>> = rates.collect();
+        assert!(matches!(rates[199], Some(990_000..=1_000_000)), "{:?}", rates[199]);
+        assert_eq!(rates[599], None);
+    }
 
     #[test]
     fn the_traffic_of_a_group_does_not_change_when_its_leader_does() {

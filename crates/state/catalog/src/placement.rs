@@ -2,12 +2,16 @@
 //!
 //! A plan is a pure function of the shard map, the unresponsive nodes and the measured [`Usage`], so its executor may
 //! stop at any point. Zones and load rank the nodes, and a consistent hash ring breaks ties. A stored placement is
-//! never recomputed.
+//! never recomputed. [`Balancer`] and [`LeaderBalancer`] add the steps that depend on how long a load has lasted.
 //!
 //! docs/internals/adr/0007-membership.md explains the number of replicas.
 
 mod balance;
-mod exchange;
+mod balancer;
+mod cut;
+mod lasting;
+mod layout;
+mod leader_balancer;
 mod leaders;
 mod metadata_group;
 mod new_group;
@@ -16,22 +20,30 @@ mod repair;
 mod replicas;
 mod ring;
 mod shards;
+mod splits;
 mod stored_bytes;
 mod survey;
 mod usage;
+mod voters;
+mod weight;
 mod zones;
 
-pub use leaders::{LeaderMove, ReplicaFault, leader_moves, traffic_moves};
+pub use balancer::{Balancer, PlanTime, remaining_moves};
+pub use cut::shards_to_split;
+pub use leader_balancer::LeaderBalancer;
+pub use leaders::{LeaderMove, ReplicaFault};
 pub use new_group::pending_groups;
 pub use rebalance::rebalance_moves;
 pub use repair::{Diagnosis, ReplicaCondition};
 pub(crate) use shards::{place_children, place_stream};
-pub use usage::{GroupUsage, Usage, busy_groups};
+pub use splits::REPLICAS_PER_NODE_MAX;
+pub use usage::{GroupUsage, ShardUsage, Thresholds, Usage, busy_groups};
 pub use zones::avoidable_zone_majorities;
 
 use crate::cluster::group::Group;
 use crate::cluster::node::NodeState;
 use crate::cluster::roles::NodeRole;
+use crate::feature_level::SPLITS_LEVEL;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, Incarnation, NodeId, ReplicaId};
 use replicas::MemberCounts;
@@ -45,22 +57,35 @@ pub struct PlacementOptions {
     /// Members per data group. An even number is rounded down, since the odd number below it tolerates as many
     /// failures.
     pub replication_factor: u32,
-    /// Members of the metadata group, also rounded down to an odd number.
+    /// Members of the metadata group, also rounded down to an odd number. A large cluster has at least five.
     pub metadata_voters: u32,
-    /// Data groups per active node. Groups are added when nodes join, and never removed.
+    /// Data groups per active node. Groups are added when nodes join, and empty ones retire when nodes leave.
     pub groups_per_node: u32,
+    /// No group retires from a cluster that has at most this many.
+    pub groups_min: u32,
+    pub thresholds: Thresholds,
+}
+
+impl PlacementOptions {
+    pub(crate) const DEFAULT: Self = PlacementOptions {
+        replication_factor: 3,
+        metadata_voters: 3,
+        groups_per_node: 2,
+        groups_min: 0,
+        thresholds: Thresholds::DEFAULT,
+    };
 }
 
 impl Default for PlacementOptions {
     fn default() -> Self {
-        PlacementOptions { replication_factor: 3, metadata_voters: 3, groups_per_node: 2 }
+        Self::DEFAULT
     }
 }
 
 /// A command to propose. Each variant has the fields of the command of its name.
 ///
 /// `VerifyReplicas` is no command. It requests a full read from the group's members, which then report
-/// [`ReplicaCondition::Verified`] or corruption.
+/// [`ReplicaCondition::Verified`] or corruption. `SplitGroup` takes its shards from [`shards_to_split`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     AddReplica { group: GroupId, node: NodeId },
@@ -71,6 +96,8 @@ pub enum Step {
     SetNodeState { node: NodeId, incarnation: Incarnation, state: NodeState },
     RemoveNode { node: NodeId },
     CreateGroup { node: NodeId, known: u32 },
+    SplitGroup { group: GroupId },
+    RetireGroup { group: GroupId },
     VerifyReplicas { group: GroupId },
 }
 
@@ -83,20 +110,20 @@ pub(crate) const JOINING_DOWN_MAX: Duration = Duration::from_secs(300);
 pub(crate) const GATEWAY_DOWN_MAX: Duration = Duration::from_secs(15);
 
 /// Returns the steps to propose now, in this order: one for the metadata group, at most one per data group, node
-/// removals, and a new group if nothing else remains. The result is deterministic, and empty once the cluster has
+/// removals, and new groups if nothing else remains. The result is deterministic, and empty once the cluster has
 /// converged.
 ///
 /// `down` gives the unresponsive nodes that are expected back, and for how long each has been down. They receive
 /// nothing new, and their replicas are not replaced. A group without a healthy majority gets no step, because it could
 /// not execute one.
 ///
-/// The cost is proportional to the number of shards, plus replicas times nodes.
+/// The cost is proportional to replicas times nodes.
 pub fn plan(map: &ShardMap, options: &PlacementOptions, down: &BTreeMap<NodeId, Duration>) -> Vec<Step> {
     plan_with(map, options, down, &Usage::default(), &Diagnosis::default())
 }
 
-/// Like [`plan`], and also weighs stored bytes and disk space. Once nothing else remains, it returns a move or swap
-/// that evens out the bytes.
+/// Like [`plan`], and also respects disk space. If `usage` has weights, it leaves balancing and new groups to the
+/// [`Balancer`].
 ///
 /// It replaces the replicas that have failed according to `diagnosis`, whose dead nodes must be in `down`.
 pub fn plan_with(
@@ -106,35 +133,56 @@ pub fn plan_with(
     usage: &Usage,
     diagnosis: &Diagnosis,
 ) -> Vec<Step> {
-    let mut survey = Survey::new(map, options, down, usage, diagnosis);
-    let mut steps: Vec<Step> = survey.metadata_step().into_iter().collect();
-    let mut settled = Vec::new();
-    for group in map.groups().filter(|group| group.id != GroupId::METADATA && !map.is_halted(group.id)) {
-        match survey.repair_step(group) {
-            Some(step) => steps.push(step),
-            None => settled.extend(survey.is_settled(group).then_some(group)),
+    Survey::new(map, options, down, usage, diagnosis).steps()
+}
+
+impl Survey<'_> {
+    fn steps(&mut self) -> Vec<Step> {
+        let map = self.map;
+        let mut steps: Vec<Step> = self.metadata_step().into_iter().collect();
+        let is_fixed = |group: GroupId| map.is_halted(group) || map.split_of(group).is_some();
+        for group in map.groups().filter(|group| group.id != GroupId::METADATA && !is_fixed(group.id)) {
+            if let Some(step) = self.repair_step(group) {
+                self.planned.insert(group.id);
+                steps.push(step);
+            }
         }
+        steps.extend(self.zone_steps());
+        steps.extend(self.shedding_steps());
+        // Counts are exact and such replicas are small, so they need neither a margin nor a wait.
+        let balances_counts = self.usage.is_light() && !map.is_balancing_paused();
+        if balances_counts {
+            let mut shifts = self.even_layout(0);
+            steps.extend(self.begin_moves(&mut shifts, &BTreeMap::new()));
+        }
+        steps.extend(self.stopped_gateways());
+        steps.extend(self.removable_nodes().map(|node| Step::RemoveNode { node }));
+        if steps.is_empty() && balances_counts {
+            steps = self.new_groups();
+        }
+        if steps.is_empty() {
+            steps = self.spare_group();
+        }
+        steps
     }
-    steps.extend(survey.balance_steps(settled));
-    steps.extend(survey.stopped_gateways());
-    steps.extend(survey.removable_nodes().map(|node| Step::RemoveNode { node }));
-    // Wait until nothing else is pending, because a new group starts with one copy and needs the others soon.
-    if steps.is_empty() {
-        steps.extend(survey.new_group(options.groups_per_node));
-    }
-    if steps.is_empty() {
-        steps = survey.byte_steps();
-    }
-    steps
 }
 
 /// The number of members that `group` has on healthy nodes once it has converged.
 pub fn members_wanted(map: &ShardMap, options: &PlacementOptions, group: &Group) -> usize {
     let role = NodeRole::of_group(group.id);
-    let most = if role == NodeRole::Metadata { options.metadata_voters } else { options.replication_factor };
+    let most = if role == NodeRole::Metadata {
+        voters::voters_wanted(map, options)
+    } else {
+        group_size(options.replication_factor)
+    };
     let kept = group.members().filter(|member| keeps(map, role, member.node)).count();
     let free = map.active_nodes(role).filter(|node| group.members().all(|member| member.node != node.id)).count();
-    MemberCounts { most: group_size(most), kept, departing: group.members().count() - kept, free }.wanted()
+    MemberCounts { most, kept, departing: group.members().count() - kept, free }.wanted()
+}
+
+/// Whether every node has announced the level of group splits, so that the cluster has it or is about to.
+fn has_splits(map: &ShardMap) -> bool {
+    map.nodes().all(|node| node.feature_level >= SPLITS_LEVEL)
 }
 
 /// Whether the voters that need `role` stay on `node`.

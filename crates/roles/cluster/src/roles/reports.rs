@@ -1,6 +1,6 @@
 //! What a node reports about its replicas, clock and load.
 
-use anabranch_catalog::ReplicaCondition;
+use anabranch_catalog::{ReplicaCondition, ShardUsage};
 use anabranch_consensus::GroupStatus;
 use anabranch_limiter::ShardLoad;
 use anabranch_runtime::{Env, ExpiryDelay};
@@ -100,6 +100,16 @@ pub struct NodeUsage {
     pub free_bytes: Option<u64>,
     /// By group.
     pub replicas: Vec<ReplicaUsage>,
+    /// The shards that it stores or has recently served. Empty unless requested, and from a node of an older version.
+    pub shards: Vec<ShardUsage>,
+}
+
+/// What a [`NodeUsage`] lists in addition to the replicas. There may be thousands of streams and shards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UsageDetail {
+    Groups,
+    Streams,
+    Shards,
 }
 
 /// The size and the traffic of one replica.

@@ -4,15 +4,13 @@
 
 mod clocks;
 mod disks;
-mod imbalance;
 
 use self::clocks::SkewedClocks;
 use self::disks::StuckDisks;
-use self::imbalance::Imbalance;
 use crate::controllers::placement::{down_nodes, map_of};
 use crate::metadata::MetadataService;
-use anabranch_catalog::{LeaderMove, NodeState, ReplicaFault, ShardMap, leader_moves, traffic_moves};
-use anabranch_cluster::{GroupReport, NodeError, StorageNode, collect_reports, leaders_of};
+use anabranch_catalog::{LeaderBalancer, LeaderMove, NodeState, ReplicaFault, ShardMap};
+use anabranch_cluster::{GroupReport, NodeError, StorageNode, collect_reports};
 use anabranch_consensus::GroupStatus;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use futures::future::{join, join_all};
@@ -31,7 +29,9 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) async fn run(service: &MetadataService) {
     let metadata = &service.metadata;
     let stopping = metadata.env.tasks.stopping();
-    let (mut clocks, mut disks, mut imbalance) = (SkewedClocks::default(), StuckDisks::default(), Imbalance::default());
+    let mut clocks = SkewedClocks::default();
+    let mut disks = StuckDisks::default();
+    let mut balancer = LeaderBalancer::new(&metadata.placement.thresholds);
     loop {
         tokio::select! {
             () = stopping.cancelled() => return,
@@ -39,14 +39,27 @@ pub(crate) async fn run(service: &MetadataService) {
         }
         tokio::select! {
             () = stopping.cancelled() => return,
-            () = poll(service, &mut clocks, &mut disks, &mut imbalance) => {}
+            () = poll(service, &mut clocks, &mut disks, &mut balancer) => {}
         }
     }
 }
 
 /// Evaluates clocks and disks, and balances leadership if this replica leads.
-async fn poll(service: &MetadataService, clocks: &mut SkewedClocks, disks: &mut StuckDisks, imbalance: &mut Imbalance) {
+async fn poll(
+    service: &MetadataService,
+    clocks: &mut SkewedClocks,
+    disks: &mut StuckDisks,
+    balancer: &mut LeaderBalancer,
+) {
     let (map, group) = (map_of(service), &service.metadata.group);
+    let own = group.status();
+    if !group.is_leader() && !own.voters.contains(&own.replica) {
+        // Only a voter can lead next. If this node becomes one, it starts without history, as after a restart.
+        *clocks = SkewedClocks::default();
+        *disks = StuckDisks::default();
+        service.metadata.observations.send_replace(Default::default());
+        return;
+    }
     let query = service.router.wall_times(map.nodes().map(|node| node.id).collect());
     let (reports, times) = join(collect_reports(&service.router, &map, REPORT_TIMEOUT), query).await;
     let nodes = map.nodes().filter(|node| node.state != NodeState::Lost).count();
@@ -60,28 +73,18 @@ async fn poll(service: &MetadataService, clocks: &mut SkewedClocks, disks: &mut 
     // Followers evaluate too, because they may lead next. By then too few nodes may be left to identify a skewed clock,
     // and a full disk may briefly have space.
     if !group.is_leader() {
-        *imbalance = Imbalance::default();
+        *balancer = LeaderBalancer::new(&service.metadata.placement.thresholds);
         return;
     }
-    let leaders: BTreeMap<GroupId, NodeId> =
-        leaders_of(&reports).into_iter().map(|(group, (node, _))| (group, node)).collect();
+    let leaders = service.metadata.observations.borrow().leaders.clone();
     let mut down = down_nodes(&status, false);
     // A restarting node is not gone long enough to count as down. A transfer to it would leave the group leaderless
     // until the next election.
     down.extend(map.nodes().map(|node| node.id).filter(|node| !reports.contains_key(node)));
     down.extend(skewed);
     let faults = faults(&map, &leaders, &reports, disks);
-    let moves = leader_moves(&map, &leaders, &down, &faults);
     let usage = service.metadata.usage.borrow().clone();
-    let swap = if moves.is_empty() { traffic_moves(&map, &leaders, &down, &faults, &usage) } else { Vec::new() };
-    if imbalance.is_due(!swap.is_empty(), service.metadata.env.clock.monotonic()) {
-        for step in &swap {
-            let Some(leader) = service.router.node(leaders[&step.group]) else { break };
-            if !hand_over(&*leader, step).await {
-                break;
-            }
-        }
-    }
+    let moves = balancer.plan(&map, &leaders, &down, &faults, usage.as_deref(), service.metadata.env.clock.monotonic());
     let moves = moves.into_iter().filter_map(|step| Some((service.router.node(*leaders.get(&step.group)?)?, step)));
     // Transfer concurrently, because a call to a node with a stalled disk may run into its timeout.
     join_all(moves.map(|(leader, step)| async move { hand_over(&*leader, &step).await })).await;
@@ -111,15 +114,12 @@ fn faults(
     faults
 }
 
-/// Asks `leader` to transfer leadership to the first candidate that is not behind. Returns whether it did.
-async fn hand_over(leader: &dyn StorageNode, step: &LeaderMove) -> bool {
+/// Asks `leader` to transfer leadership to the first candidate that is not behind.
+async fn hand_over(leader: &dyn StorageNode, step: &LeaderMove) {
     let group = step.group;
     for to in iter::once(step.to).chain(step.fallbacks.iter().copied()) {
         match tokio::time::timeout(HANDOVER_TIMEOUT, leader.transfer_leader(group, to)).await {
-            Ok(Ok(())) => {
-                tracing::info!(%group, %to, "leadership moved");
-                return true;
-            }
+            Ok(Ok(())) => tracing::info!(%group, %to, "leadership moved"),
             Ok(Err(error)) => {
                 tracing::info!(%group, %to, %error, "leadership transfer failed");
                 if matches!(error, NodeError::Unavailable { .. }) {
@@ -130,7 +130,6 @@ async fn hand_over(leader: &dyn StorageNode, step: &LeaderMove) -> bool {
         }
         break;
     }
-    false
 }
 
 /// The voter that should take over the catalog's leadership, if any.

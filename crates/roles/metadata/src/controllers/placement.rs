@@ -1,17 +1,18 @@
 //! The placement controller. Records the planner's next steps in the catalog.
 //!
-//! Group leaders and nodes execute the steps and report back. All state is in the catalog, so a new leader can resume
-//! (D11).
+//! Group leaders and nodes execute the steps and report back. Every step that has begun is in the catalog, so a new
+//! leader can resume (D11).
 
 use crate::controllers::repair::{Outages, note_removal, request_verification};
 use crate::metadata::MetadataService;
 use crate::metrics;
 use crate::propose::propose;
 use anabranch_catalog::{
-    AddReplica, CommandKind, CreateGroup, DemoteReplica, MoveReplica, PlacementOptions, PromoteReplica, RemoveNode,
-    RemoveReplica, ReplicaState, SetNodeState, ShardMap, Step, plan_with,
+    AddReplica, Balancer, BeginSplit, CommandKind, CreateGroup, DemoteReplica, MoveReplica, PlanTime, PromoteReplica,
+    RemoveNode, RemoveReplica, ReplicaState, RetireGroup, SPLITS_LEVEL, SetNodeState, ShardMap, Step, Usage,
+    shards_to_split,
 };
-use anabranch_cluster::NodeError;
+use anabranch_cluster::{ClusterView, NodeError};
 use anabranch_consensus::{GroupStatus, Progress};
 use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,6 +38,8 @@ pub(crate) async fn run(service: &MetadataService) {
     let mut led_since: Option<Duration> = None;
     let (mut seen_down, mut seen_leaving) = (BTreeMap::new(), BTreeMap::new());
     let mut outages = Outages::default();
+    let mut balancer = Balancer::new(metadata.placement);
+    let mut measurements = metadata.usage.subscribe();
     metrics::repairs(true, 0);
     metrics::repairs(false, 0);
     loop {
@@ -44,12 +47,14 @@ pub(crate) async fn run(service: &MetadataService) {
             () = stopping.cancelled() => return,
             () = metadata.env.sleep(POLL_INTERVAL) => {}
             Ok(()) = changes.changed() => {}
+            Ok(()) = measurements.changed() => {}
         }
         let now = metadata.env.clock.monotonic();
         if !metadata.group.is_leader() {
             led_since = None;
             seen_down.clear();
             outages = Outages::default();
+            balancer = Balancer::new(metadata.placement);
             continue;
         }
         // A new leader has heard from no node yet, and would count them all as down.
@@ -57,9 +62,7 @@ pub(crate) async fn run(service: &MetadataService) {
             continue;
         }
         let view = metadata.view.load();
-        let makes_groups = view.feature_level >= CommandKind::CreateGroup.level();
-        let groups_per_node = if makes_groups { PlacementOptions::default().groups_per_node } else { 0 };
-        let options = PlacementOptions { groups_per_node, ..PlacementOptions::default() };
+        let Some(usage) = measurements.borrow_and_update().clone() else { continue };
         let silent = silent_nodes(&metadata.group.status(), &view.map, &seen_down);
         let down = down_for(&mut seen_down, &silent, now);
         let diagnosis = outages.diagnose(metadata, &view, &down, now);
@@ -68,13 +71,10 @@ pub(crate) async fn run(service: &MetadataService) {
         let is_on_notice = |node| {
             !down.contains_key(&node) && seen_leaving.get(&node).is_some_and(|since| now < *since + LEAVE_NOTICE)
         };
-        let usage = metadata.usage.borrow().clone();
-        let can_demote = view.feature_level >= CommandKind::DemoteReplica.level();
-        for step in plan_with(&view.map, &options, &down, &usage, &diagnosis) {
-            let step = if can_demote { step.demoting_first(&view.map, &down) } else { step };
-            if matches!(step, Step::DemoteReplica { .. }) && !can_demote {
-                continue;
-            }
+        let leaders = metadata.observations.borrow().leaders.clone();
+        let time = PlanTime { monotonic: now, wall: metadata.env.now() };
+        for step in balancer.plan(&view.map, &down, &usage, &diagnosis, &leaders, time) {
+            let Some(step) = at_level(step, &view, &down) else { continue };
             if let Step::RemoveReplica { group: GroupId::METADATA, replica } = step
                 && let Some(own) = view.map.group(GroupId::METADATA).and_then(|group| group.replica(replica))
                 && is_on_notice(own.node)
@@ -83,7 +83,7 @@ pub(crate) async fn run(service: &MetadataService) {
             }
             let recorded = tokio::select! {
                 () = stopping.cancelled() => return,
-                recorded = record(service, &step) => recorded,
+                recorded = record(service, &step, &usage) => recorded,
             };
             match recorded {
                 Ok(None) if matches!(step, Step::VerifyReplicas { .. }) => {}
@@ -98,6 +98,22 @@ pub(crate) async fn run(service: &MetadataService) {
                 }
             }
         }
+    }
+}
+
+/// The form of `step` that the cluster's feature level allows, if any.
+fn at_level(step: Step, view: &ClusterView, down: &BTreeMap<NodeId, Duration>) -> Option<Step> {
+    let allows = |kind: CommandKind| view.feature_level >= kind.level();
+    match step {
+        Step::RemoveReplica { .. } if allows(CommandKind::DemoteReplica) => Some(step.demoting_first(&view.map, down)),
+        // The member on the most loaded node then becomes the surplus.
+        Step::MoveReplica { group, node, .. } if !allows(CommandKind::MoveReplica) => {
+            Some(Step::AddReplica { group, node })
+        }
+        Step::DemoteReplica { .. } => allows(CommandKind::DemoteReplica).then_some(step),
+        Step::CreateGroup { .. } => allows(CommandKind::CreateGroup).then_some(step),
+        Step::SplitGroup { .. } | Step::RetireGroup { .. } => (view.feature_level >= SPLITS_LEVEL).then_some(step),
+        _ => Some(step),
     }
 }
 
@@ -131,7 +147,7 @@ pub(crate) fn down_for(seen: &mut Downtimes, down: &BTreeSet<NodeId>, now: Durat
 }
 
 /// Proposes `step`. Returns the reason if the catalog rejects it, which means that the plan used a stale map.
-async fn record(service: &MetadataService, step: &Step) -> Result<Option<String>, NodeError> {
+async fn record(service: &MetadataService, step: &Step, usage: &Usage) -> Result<Option<String>, NodeError> {
     let group = &service.metadata.group;
     fn rejection<T, E: ToString>(outcome: Result<T, E>) -> Option<String> {
         outcome.err().map(|rejection| rejection.to_string())
@@ -153,6 +169,11 @@ async fn record(service: &MetadataService, step: &Step) -> Result<Option<String>
         }
         Step::RemoveNode { node } => rejection(propose(group, &RemoveNode { node }).await?),
         Step::CreateGroup { node, known } => rejection(propose(group, &CreateGroup { node, known }).await?),
+        Step::SplitGroup { group: parent } => {
+            let shards = shards_to_split(&map_of(service), usage, parent).into_iter().collect();
+            rejection(propose(group, &BeginSplit { parent, shards }).await?)
+        }
+        Step::RetireGroup { group: of } => rejection(propose(group, &RetireGroup { group: of }).await?),
         Step::VerifyReplicas { group: of } => {
             request_verification(service, of).await;
             None

@@ -23,6 +23,8 @@ const FAILED_POLLS_MIN: u32 = 3;
 pub(crate) struct Observations {
     /// The nodes that responded to the last poll.
     responding: BTreeSet<NodeId>,
+    /// The node that led each group at the last poll.
+    pub leaders: BTreeMap<GroupId, NodeId>,
     conditions: BTreeMap<ReplicaId, ReplicaCondition>,
     /// For how many polls in a row each group has lacked both a leader and one of its voters.
     failed_polls: BTreeMap<GroupId, u32>,
@@ -49,6 +51,7 @@ impl Observations {
                 self.conditions.insert(replica.id, condition.unwrap_or_default());
             }
         }
+        self.leaders = leaders.iter().map(|(group, (node, _))| (*group, *node)).collect();
         self.responding = reports.keys().copied().collect();
         let is_absent = |voter: &Replica| {
             !reports.contains_key(&voter.node)

@@ -5,32 +5,54 @@
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
-use anabranch_catalog::{CommandKind, GroupUsage, ReplicaState, SetBusyGroups, ShardMap, Usage, busy_groups};
-use anabranch_cluster::{NodeUsage, collect_usage};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_catalog::{CommandKind, SPLITS_LEVEL, SetBusyGroups, ShardMap, busy_groups};
+use anabranch_cluster::{NodeUsage, UsageDetail, collect_usage, combine_usage};
+use anabranch_types::NodeId;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-/// How often the usage is collected.
+/// How often the usage of a small cluster is collected.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How soon it is collected again if a group is new. The next split waits for that.
+const NEW_GROUP_INTERVAL: Duration = Duration::from_millis(500);
+/// Both intervals grow by this with each shard, which keeps the cost of the reports per second constant.
+const INTERVAL_PER_SHARD: Duration = Duration::from_micros(100);
 /// How long a node may take to report.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a node's last report stands in for a late one. Without it, the node's groups would appear idle.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(30);
 /// The least time between two changes of the busy groups. Each is an entry in the catalog's log.
 const BUSY_INTERVAL: Duration = Duration::from_secs(30);
-/// Stored bytes are rounded down to a multiple of this, so that a nearly empty cluster is placed like an empty one.
-const BYTES_UNIT: u64 = 64 << 20;
-/// Reported figures are limited to this, so that the planner's sums cannot overflow.
-const FIGURE_MAX: u64 = 1 << 44;
+
+/// What the controller keeps between polls. All times are monotonic.
+#[derive(Default)]
+struct History {
+    reports: BTreeMap<NodeId, NodeUsage>,
+    reported_at: BTreeMap<NodeId, Duration>,
+    polled_at: Duration,
+    next_busy_change: Duration,
+}
+
+impl History {
+    fn record(&mut self, map: &ShardMap, reports: BTreeMap<NodeId, NodeUsage>, now: Duration) {
+        self.polled_at = now;
+        self.reported_at.extend(reports.keys().map(|node| (*node, now)));
+        self.reported_at.retain(|node, at| now < *at + REPORT_AGE_MAX && map.node(*node).is_some());
+        self.reports.extend(reports);
+        self.reports.retain(|node, _| self.reported_at.contains_key(node));
+    }
+}
 
 /// Runs until the node stops.
 pub(crate) async fn run(service: &MetadataService) {
     let env = &service.metadata.env;
     let stopping = env.tasks.stopping();
-    let mut next_change = Duration::ZERO;
+    let mut history = History::default();
     loop {
         let work = async {
-            env.sleep(POLL_INTERVAL).await;
-            poll(service, &mut next_change).await;
+            env.sleep(NEW_GROUP_INTERVAL).await;
+            poll(service, &mut history).await;
         };
         tokio::select! {
             () = stopping.cancelled() => return,
@@ -39,77 +61,46 @@ pub(crate) async fn run(service: &MetadataService) {
     }
 }
 
-/// Publishes the usage. Records a change of the busy groups, but not before the monotonic time `next_change`.
-async fn poll(service: &MetadataService, next_change: &mut Duration) {
+/// Publishes the usage if that is due, and records a change of the busy groups.
+async fn poll(service: &MetadataService, history: &mut History) {
     let metadata = &service.metadata;
     let view = metadata.view.load();
-    let is_supported = view.feature_level >= CommandKind::SetBusyGroups.level();
-    if !metadata.group.is_leader() || !is_supported || view.map.streams().next().is_none() {
-        metadata.usage.send_replace(Usage::default());
+    let map = &view.map;
+    let leads = metadata.group.is_leader();
+    if !leads || view.feature_level < CommandKind::SetBusyGroups.level() || map.streams().next().is_none() {
+        *history = History::default();
+        let empty = leads.then(Arc::default);
+        if *metadata.usage.borrow() != empty {
+            metadata.usage.send_replace(empty);
+        }
         return;
     }
-    let nodes = view.map.nodes().map(|node| node.id).collect();
-    let usage = combine(&view.map, &collect_usage(&service.router, nodes, false, REPORT_TIMEOUT).await);
-    let (groups, now) = (busy_groups(&view.map, &usage), metadata.env.clock.monotonic());
-    let is_due = usage.is_steady && now >= *next_change && groups != *view.map.busy_groups();
-    metadata.usage.send_replace(usage);
+    let previous = metadata.usage.borrow().clone().unwrap_or_default();
+    let knows_all =
+        map.data_groups().all(|group| previous.groups.contains_key(&group.id) || !map.is_available(group.id));
+    let shards = u32::try_from(previous.shards.values().map(Vec::len).sum::<usize>()).unwrap_or(u32::MAX);
+    let interval = if knows_all { POLL_INTERVAL } else { NEW_GROUP_INTERVAL } + INTERVAL_PER_SHARD * shards;
+    // Poll in the call that is nearest to the end of the interval.
+    if metadata.env.clock.monotonic() + NEW_GROUP_INTERVAL / 2 < history.polled_at + interval {
+        return;
+    }
+    // An older node lists no shards, so its traffic would be missing from their sums.
+    let detail = if view.feature_level >= SPLITS_LEVEL { UsageDetail::Shards } else { UsageDetail::Groups };
+    let nodes = map.nodes().map(|node| node.id).collect();
+    let reports = collect_usage(&service.router, nodes, detail, REPORT_TIMEOUT).await;
+    let now = metadata.env.clock.monotonic();
+    history.record(map, reports, now);
+    let usage = combine_usage(map, &history.reports).significant(&metadata.placement.thresholds, &previous);
+    let groups = busy_groups(map, &usage);
+    let is_due = usage.unsteady.is_empty() && now >= history.next_busy_change && groups != *map.busy_groups();
+    metadata.usage.send_replace(Some(Arc::new(usage)));
     if is_due {
-        *next_change = now + BUSY_INTERVAL;
+        history.next_busy_change = now + BUSY_INTERVAL;
         let command = SetBusyGroups { groups };
         match propose(&metadata.group, &command).await {
             Ok(Ok(_)) => tracing::info!(groups = ?command.groups, "new shards avoid these groups"),
             Ok(Err(rejection)) => tracing::debug!(%rejection, "busy groups rejected"),
             Err(error) => tracing::info!(%error, "failed to record the busy groups; will retry"),
         }
-    }
-}
-
-/// Combines the nodes' reports. A group is as large as its largest replica, and has the traffic of all.
-fn combine(map: &ShardMap, reports: &BTreeMap<NodeId, NodeUsage>) -> Usage {
-    let mut usage = Usage::default();
-    for (node, report) in reports {
-        let mut capacity = report.free_bytes.unwrap_or(u64::MAX);
-        for replica in &report.replicas {
-            let bytes = replica.disk_bytes.min(FIGURE_MAX) / BYTES_UNIT * BYTES_UNIT;
-            let group = usage.groups.entry(replica.group).or_default();
-            let traffic = group.traffic.saturating_add(replica.traffic_bytes_per_second).min(FIGURE_MAX);
-            *group = GroupUsage { bytes: group.bytes.max(bytes), traffic };
-            capacity = capacity.saturating_add(bytes);
-        }
-        usage.capacities.insert(*node, capacity);
-    }
-    let has_reported = |node: NodeId, group: GroupId| {
-        reports.get(&node).is_some_and(|report| report.replicas.iter().any(|replica| replica.group == group))
-    };
-    usage.is_steady = map.groups().filter(|group| group.id != GroupId::METADATA).all(|group| {
-        group.replicas.iter().all(|own| match own.state {
-            ReplicaState::Member => has_reported(own.node, group.id),
-            // A dead node keeps its retired replicas until it returns, and has no capacity that they could distort.
-            ReplicaState::Retired => !reports.contains_key(&own.node),
-            ReplicaState::Observer | ReplicaState::Joining | ReplicaState::Leaving => false,
-        })
-    });
-    usage
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use anabranch_cluster::ReplicaUsage;
-
-    #[test]
-    fn a_group_has_the_bytes_of_its_largest_replica_and_the_traffic_of_all() {
-        let report = |free_bytes, disk_bytes, traffic_bytes_per_second| {
-            let replica = ReplicaUsage { group: GroupId(1), disk_bytes, traffic_bytes_per_second, streams: Vec::new() };
-            NodeUsage { free_bytes, replicas: vec![replica] }
-        };
-        let reports = BTreeMap::from([
-            (NodeId(1), report(Some(5), 3 * BYTES_UNIT + 1, 700)),
-            (NodeId(2), report(Some(0), BYTES_UNIT - 1, 300)),
-            (NodeId(3), report(None, 2 * BYTES_UNIT, 0)),
-        ]);
-        let usage = combine(&ShardMap::default(), &reports);
-        assert_eq!(usage.groups[&GroupId(1)], GroupUsage { bytes: 3 * BYTES_UNIT, traffic: 1_000 });
-        assert_eq!(usage.capacities.into_values().collect::<Vec<_>>(), [3 * BYTES_UNIT + 5, 0, u64::MAX]);
     }
 }

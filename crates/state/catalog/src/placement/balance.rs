@@ -1,44 +1,81 @@
-//! Rebalances settled groups: first across zones, then from the fullest node to the emptiest.
+//! Begins the moves of settled groups: those that gain a zone, and those of a planned layout.
 //!
-//! A move adds a replica, and the extra member is removed later (`Survey::surplus`). Moves terminate, because each
-//! improves a group's zone spread, or keeps it and evens out two nodes' loads. They start only with enough nodes for
-//! full replication, so a two-node cluster that awaits its third moves nothing twice.
-//!
-//! These moves even out replica counts, and prefer the groups that also even out bytes. See `stored_bytes.rs`.
+//! A move adds a replica, and the extra member is removed later (`Survey::surplus`). Moves start only with enough nodes
+//! for full replication, so a two-node cluster that awaits its third moves nothing twice.
 
 use super::Step;
+use super::layout::Shift;
 use super::survey::{FailureDomain, Spread, Survey};
-use crate::cluster::group::Group;
+use crate::cluster::group::{Group, ReplicaState};
 use crate::cluster::roles::NodeRole;
-use anabranch_types::NodeId;
+use anabranch_types::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
 
 impl<'a> Survey<'a> {
-    /// Moves that may begin now, among `settled` groups.
-    pub fn balance_steps(&mut self, settled: Vec<&'a Group>) -> Vec<Step> {
+    /// The settled groups for which this plan has no step yet.
+    pub fn movable_groups(&self) -> impl Iterator<Item = &'a Group> {
+        self.map.groups().filter(|group| self.is_movable(group))
+    }
+
+    fn is_movable(&self, group: &'a Group) -> bool {
+        group.id != GroupId::METADATA && !self.planned.contains(&group.id) && self.is_settled(group)
+    }
+
+    /// Whether a group is gaining or losing a replica, and its nodes can finish that.
+    pub fn is_moving(&self) -> bool {
+        self.map.groups().any(|group| group.id != GroupId::METADATA && self.is_in_motion(group))
+    }
+
+    fn is_in_motion(&self, group: &Group) -> bool {
+        let is_changing = group.changing().is_some_and(|replica| self.is_healthy(replica.node));
+        self.planned.contains(&group.id) || is_changing && self.can_copy(group)
+    }
+
+    /// The moves that spread groups over more zones.
+    pub fn zone_steps(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
-        let mut movable = Vec::new();
-        for group in settled {
-            let Some((from, candidates)) = self.crowded(group) else {
-                movable.push(group);
-                continue;
-            };
+        for group in self.movable_groups().collect::<Vec<_>>() {
+            let Some((from, candidates)) = self.crowded(group) else { continue };
+            self.planned.insert(group.id);
             let ready: Vec<NodeId> = candidates.into_iter().filter(|node| !self.is_busy(*node)).collect();
             if let Some(node) = self.best(group.id, &self.spread(&self.kept(group)), &ready) {
-                self.begin_move(group, from, node);
+                self.will_receive(group.id, node);
+                self.will_lose(group.id, from);
                 steps.push(Step::AddReplica { group: group.id, node });
             }
-        }
-        while let Some((index, from, node)) = self.next_move(&movable) {
-            let group = movable.swap_remove(index);
-            self.begin_move(group, from, node);
-            steps.push(Step::AddReplica { group: group.id, node });
         }
         steps
     }
 
-    fn begin_move(&mut self, group: &Group, from: NodeId, to: NodeId) {
-        self.will_receive(group.id, to);
-        self.will_lose(group.id, from);
+    /// Begins as many of `shifts` as the nodes can accept. Keeps those that must wait, and drops outdated ones.
+    ///
+    /// A node among `leaders` sends one copy at a time, which leaves most of its link to its clients.
+    pub fn begin_moves(&mut self, shifts: &mut Vec<Shift>, leaders: &BTreeMap<GroupId, NodeId>) -> Vec<Step> {
+        let is_copying = |group: &&Group| {
+            group.changing().is_some_and(|replica| replica.state == ReplicaState::Joining) && self.is_in_motion(group)
+        };
+        let mut senders: BTreeSet<&NodeId> =
+            self.map.groups().filter(is_copying).filter_map(|group| leaders.get(&group.id)).collect();
+        let mut steps = Vec::new();
+        shifts.retain(|&Shift { group, from, to }| {
+            let Some(row) = self.map.group(group) else { return false };
+            let is_sending = leaders.get(&group).is_some_and(|node| senders.contains(node));
+            if is_sending || self.is_in_motion(row) || self.is_busy(to) && !self.is_down(to) {
+                return true;
+            }
+            if let Some(replica) = row.replica_on(from)
+                && self.is_movable(row)
+                && self.may_move(row, from, to)
+            {
+                senders.extend(leaders.get(&group));
+                self.planned.insert(group);
+                self.will_receive(group, to);
+                self.will_lose(group, from);
+                steps.push(Step::MoveReplica { group, replica: replica.id, node: to });
+            }
+            false
+        });
+        steps
     }
 
     /// The most loaded member in an overfull failure domain, and the nodes that would improve the spread. `None` if the
@@ -46,7 +83,7 @@ impl<'a> Survey<'a> {
     fn crowded(&self, group: &'a Group) -> Option<(NodeId, Vec<NodeId>)> {
         let kept = self.kept(group);
         let spread = self.spread(&kept);
-        let most = spread.values().copied().max()?;
+        let most = spread.values().copied().max().filter(|most| *most > 1)?;
         let (mut candidates, free) = (self.better_zone_nodes(group), self.free_for(group));
         candidates.retain(|node| free.contains(node) && !self.overflows(*node, group.id));
         if candidates.is_empty() {
@@ -58,50 +95,23 @@ impl<'a> Survey<'a> {
         Some((from.node, candidates))
     }
 
-    /// Finds a group to move to a node with at least two fewer replicas. Returns its index in `movable`, the source and
-    /// the target.
-    fn next_move(&self, movable: &[&'a Group]) -> Option<(usize, NodeId, NodeId)> {
-        let mut nodes: Vec<NodeId> = self.free_nodes(NodeRole::Storage).map(|node| node.id).collect();
-        nodes.sort_by_key(|node| (self.load(*node), *node));
-        for from in nodes.iter().rev().copied() {
-            let full = self.load(from).replicas;
-            let emptier = nodes.iter().copied().take_while(|node| self.load(*node).replicas + 2 <= full);
-            for to in emptier.filter(|node| !self.is_busy(*node)) {
-                if let Some(index) = self.movable_between(movable, from, to) {
-                    return Some((index, from, to));
-                }
-            }
-        }
-        None
-    }
-
-    /// The group whose move best evens out the two nodes' bytes, and then their shard counts. `None` if none may move.
-    fn movable_between(&self, movable: &[&'a Group], from: NodeId, to: NodeId) -> Option<usize> {
-        let (full, empty) = (self.load(from), self.load(to));
-        let indexed = movable.iter().enumerate().filter(|(_, group)| self.may_move(group, from, to));
-        let unlike = |group: &Group| {
-            let (bytes, shards) = (self.usage.of(group.id).bytes, self.shards(group.id));
-            // Charging for the copy keeps a large replica in place if a small one does nearly as well.
-            let by_bytes = full.bytes.saturating_sub(bytes).abs_diff(empty.bytes + bytes) + bytes / 2;
-            (by_bytes, full.shards.saturating_sub(shards).abs_diff(empty.shards + shards))
-        };
-        indexed.min_by_key(|(_, group)| (unlike(group), group.id)).map(|(index, _)| index)
-    }
-
     /// Whether balancing may move the group's member from one node to the other.
     pub fn may_move(&self, group: &Group, from: NodeId, to: NodeId) -> bool {
+        let members: Vec<NodeId> = group.members().map(|member| member.node).collect();
         // A retired replica cannot be a source, and blocks its node as a target.
-        let has_member = group.members().any(|member| member.node == from);
-        let has_any = group.replicas.iter().any(|replica| replica.node == to);
-        has_member && !has_any && self.has_space(to, group.id) && self.spreads_as_well(group, from, to)
+        members.contains(&from)
+            && group.replicas.iter().all(|replica| replica.node != to)
+            && self.free_nodes(NodeRole::Storage).any(|node| node.id == to)
+            && self.usage.has_space(to, self.load(to).bytes, self.usage.of(group.id).bytes)
+            && self.spreads_as_well(&members, from, to)
     }
 
-    /// Whether the move keeps or improves the group's zone spread.
-    fn spreads_as_well(&self, group: &Group, from: NodeId, to: NodeId) -> bool {
-        let members: Vec<_> = group.members().collect();
-        let spread = self.spread(&members);
-        let (old, new) = (self.failure_domain(from), self.failure_domain(to));
-        old == new || replicas_in_domain(&spread, new) < replicas_in_domain(&spread, old)
+    /// Whether the move keeps or improves the zone spread of a group with these `members`.
+    pub fn spreads_as_well(&self, members: &[NodeId], from: NodeId, to: NodeId) -> bool {
+        let old = self.failure_domain(from);
+        let new = self.failure_domain(to);
+        let count = |domain| members.iter().filter(|node| self.failure_domain(**node) == domain).count();
+        old == new || count(new) < count(old)
     }
 }
 

@@ -1,19 +1,36 @@
-//! Plans leadership transfers: first off nodes that should not lead, then off nodes that lead too many groups, and
-//! last off nodes that serve too much traffic.
+//! Plans leadership transfers: first off nodes that should not lead, then off nodes that serve too much traffic, and
+//! last off nodes that lead too many groups. Only idle groups move for the last reason, so the two never conflict.
 //!
 //! The group's leader performs a transfer, and rejects it if the target lags. A leader that must step down then tries
 //! the fallbacks.
 
-use super::exchange::{Shift, Weights, best_exchange};
-use super::usage::{TRAFFIC_GAIN_MIN, Usage};
+use super::usage::Usage;
 use crate::cluster::group::{Group, Replica};
 use crate::cluster::node::NodeState;
+use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// Balancing transfers per call. Each leaves its group without a leader for some milliseconds.
-const BALANCE_MOVES_MAX: usize = 4;
+/// How often one call relieves a node. Each transfer leaves its group without a leader for some milliseconds.
+const RELIEFS_PER_NODE_MAX: usize = 4;
+/// A group is idle up to this share of a node's mean traffic.
+const IDLE_PERCENT_MAX: u64 = 1;
+
+/// When a node's traffic is worth transfers, in percent of the mean.
+#[derive(Clone, Copy)]
+struct Tolerance {
+    /// The node must lead more than this.
+    load: u64,
+    /// The transfers must relieve it by this.
+    gain: u64,
+}
+
+/// More starts balancing, if it lasts.
+const AT_REST: Tolerance = Tolerance { load: 120, gain: 12 };
+/// The aim of balancing.
+const BALANCING: Tolerance = Tolerance { load: 108, gain: 3 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderMove {
@@ -36,169 +53,240 @@ pub enum ReplicaFault {
     Corrupt,
 }
 
-/// Returns the transfers to start now, at most one per group. Each goes to a member on an active node that is not in
-/// `down`, the nodes that are unresponsive or should not lead.
-///
-/// `leaders` gives the current leaders. A group without one is skipped. Leadership moves off ineligible nodes and off
-/// non-members, and from a replica with a fault to a member with a lesser fault or none. Then leaders are balanced
-/// until no node leads two more groups than a node to which it could pass one, directly or through others.
-pub fn leader_moves(
+/// The groups of the nodes that lead more than `percent` of the mean traffic even after balancing, with those nodes.
+pub(super) fn overloaded_groups(
     map: &ShardMap,
     leaders: &BTreeMap<GroupId, NodeId>,
     down: &BTreeSet<NodeId>,
-    faults: &BTreeMap<ReplicaId, ReplicaFault>,
-) -> Vec<LeaderMove> {
-    let mut assignment = LeaderAssignment::new(map, leaders, down, faults);
-    let mut moves = assignment.evacuate();
-    let evacuated = moves.len();
-    while moves.len() < evacuated + BALANCE_MOVES_MAX {
-        let path = assignment.next_path();
-        if path.is_empty() {
-            break;
-        }
-        moves.extend(path);
-    }
-    moves
+    usage: &Usage,
+    percent: u64,
+) -> BTreeMap<GroupId, NodeId> {
+    let mut assignment = LeaderAssignment::new(map, leaders, down, &BTreeMap::new(), usage);
+    assignment.even_out(Measure::Traffic(BALANCING), usize::MAX);
+    let most = assignment.traffic_mean * percent / 100;
+    let overloaded = assignment.nodes.iter().filter(|(_, led)| led.traffic > most);
+    overloaded.flat_map(|(node, led)| led.groups.iter().map(|group| (*group, *node))).collect()
 }
 
-/// Returns the transfer, or the swap of two leaderships, that best evens out the nodes' traffic. Empty if none gains
-/// enough. Call it with the inputs for which [`leader_moves`] returns nothing, so that the counts are even and stay so.
-///
-/// Start the second transfer of a swap only if the first has succeeded.
-pub fn traffic_moves(
-    map: &ShardMap,
-    leaders: &BTreeMap<GroupId, NodeId>,
-    down: &BTreeSet<NodeId>,
-    faults: &BTreeMap<ReplicaId, ReplicaFault>,
-    usage: &Usage,
-) -> Vec<LeaderMove> {
-    let assignment = LeaderAssignment::new(map, leaders, down, faults);
-    let mut weights: Weights = assignment.counts.keys().map(|node| (*node, Vec::new())).collect();
-    for (group, node) in leaders {
-        weights.entry(*node).and_modify(|led| led.push((*group, usage.of(*group).traffic)));
-    }
-    // The coordination group stays, because a new leader delays the expiry of leases.
-    let transfer = |shift: Shift| {
-        let group = map.group(shift.group).filter(|group| map.is_data_group(group.id))?;
-        let successor = assignment.successors(group).into_iter().find(|member| member.node == shift.to)?;
-        Some(LeaderMove { group: group.id, to: successor.id, fallbacks: Vec::new() })
-    };
-    let shifts = best_exchange(&weights, |_| TRAFFIC_GAIN_MIN, |shift| transfer(shift).is_some());
-    shifts.into_iter().filter_map(transfer).collect()
+/// The load to even out.
+#[derive(Clone, Copy)]
+enum Measure {
+    Traffic(Tolerance),
+    Groups,
 }
+
+/// The groups that one node leads.
+#[derive(Default)]
+struct Led {
+    groups: BTreeSet<GroupId>,
+    traffic: u64,
+}
+
+/// The leadership of one group.
+struct Leadership<'a> {
+    before: NodeId,
+    after: NodeId,
+    traffic: u64,
+    /// The members on eligible nodes with the least severe fault, or with none.
+    successors: Vec<&'a Replica>,
+    /// The nodes to which balancing may transfer it.
+    targets: Vec<NodeId>,
+}
+
+impl Leadership<'_> {
+    fn must_move(&self) -> bool {
+        self.successors.iter().all(|member| member.node != self.before)
+    }
+}
+
+/// Transfers in which each node passes a group to the next, as (group, new leader).
+type Chain = Vec<(GroupId, NodeId)>;
 
 /// The leader of each group, including the transfers planned so far.
-struct LeaderAssignment<'a> {
-    map: &'a ShardMap,
-    faults: &'a BTreeMap<ReplicaId, ReplicaFault>,
-    /// Nodes that may lead, and how many groups each leads.
-    counts: BTreeMap<NodeId, usize>,
-    /// The leaders of the groups without a planned transfer.
-    leaders: BTreeMap<GroupId, NodeId>,
+pub(super) struct LeaderAssignment<'a> {
+    /// The nodes that may lead.
+    nodes: BTreeMap<NodeId, Led>,
+    groups: BTreeMap<GroupId, Leadership<'a>>,
+    traffic_mean: u64,
 }
 
 impl<'a> LeaderAssignment<'a> {
-    fn new(
+    /// Starts with the transfers of the leaders that must step down.
+    pub fn new(
         map: &'a ShardMap,
         leaders: &BTreeMap<GroupId, NodeId>,
         down: &BTreeSet<NodeId>,
-        faults: &'a BTreeMap<ReplicaId, ReplicaFault>,
+        faults: &BTreeMap<ReplicaId, ReplicaFault>,
+        usage: &Usage,
     ) -> Self {
-        let may_lead = map.nodes().filter(|node| node.state == NodeState::Active && !down.contains(&node.id));
-        let mut counts: BTreeMap<NodeId, usize> = may_lead.map(|node| (node.id, 0)).collect();
-        for node in leaders.values() {
-            counts.entry(*node).and_modify(|count| *count += 1);
+        let may_lead = || map.nodes().filter(|node| node.state == NodeState::Active && !down.contains(&node.id));
+        let storing = may_lead().filter(|node| node.roles.has(NodeRole::Storage)).count();
+        let mut assignment = LeaderAssignment {
+            nodes: may_lead().map(|node| (node.id, Led::default())).collect(),
+            groups: BTreeMap::new(),
+            traffic_mean: usage.total_weight().traffic / storing.max(1) as u64,
+        };
+        for (&id, &leader) in leaders {
+            let Some(group) = map.group(id) else { continue };
+            let successors = assignment.successors(group, faults);
+            // A new leader would cancel a split, and a replica that is being replaced would soon hand over again.
+            let is_target = |member: &&&Replica| {
+                map.split_of(id).is_none() && group.replacement.is_none_or(|moved| moved.old != member.id)
+            };
+            let targets = successors.iter().filter(is_target).map(|member| member.node).collect();
+            let traffic = usage.weight_of(id).traffic;
+            assignment.groups.insert(id, Leadership { before: leader, after: leader, traffic, successors, targets });
+            assignment.assign(id, leader);
         }
-        LeaderAssignment { map, faults, counts, leaders: leaders.clone() }
+        assignment.evacuate();
+        assignment
     }
 
-    /// The members on eligible nodes with the least severe fault, or with none.
-    fn successors(&self, group: &'a Group) -> Vec<&'a Replica> {
-        let fault_of = |replica: ReplicaId| self.faults.get(&replica).copied();
+    fn successors(&self, group: &'a Group, faults: &BTreeMap<ReplicaId, ReplicaFault>) -> Vec<&'a Replica> {
         let mut successors: Vec<&Replica> =
-            group.members().filter(|member| self.counts.contains_key(&member.node)).collect();
-        let least = successors.iter().map(|member| fault_of(member.id)).min().flatten();
-        successors.retain(|member| fault_of(member.id) == least);
+            group.members().filter(|member| self.nodes.contains_key(&member.node)).collect();
+        let least = successors.iter().map(|member| faults.get(&member.id)).min().flatten();
+        successors.retain(|member| faults.get(&member.id) == least);
         successors
     }
 
-    /// Plans transfers for the leaders that must step down.
-    fn evacuate(&mut self) -> Vec<LeaderMove> {
-        let mut moves = Vec::new();
-        for (id, from) in self.leaders.clone() {
-            let Some(group) = self.map.group(id) else { continue };
-            let mut successors = self.successors(group);
-            if successors.iter().any(|member| member.node == from) {
-                continue;
-            }
-            successors.sort_by_key(|member| (self.counts[&member.node], member.node));
-            if let Some((successor, others)) = successors.split_first() {
-                let fallbacks = others.iter().map(|member| member.id).collect();
-                moves.push(LeaderMove { fallbacks, ..self.hand_over(id, from, successor) });
-            }
-        }
-        moves
+    /// All replicas that may lead.
+    pub fn candidates(&self) -> impl Iterator<Item = ReplicaId> {
+        self.groups.values().flat_map(|group| &group.successors).map(|member| member.id)
     }
 
-    fn hand_over(&mut self, group: GroupId, from: NodeId, successor: &Replica) -> LeaderMove {
-        self.counts.entry(from).and_modify(|count| *count -= 1);
-        self.counts.entry(successor.node).and_modify(|count| *count += 1);
-        self.leaders.remove(&group);
-        LeaderMove { group, to: successor.id, fallbacks: Vec::new() }
-    }
-
-    /// Plans a chain of transfers that shifts one group from a busy node to a node that leads at least two fewer. Empty
-    /// if there is none.
-    fn next_path(&mut self) -> Vec<LeaderMove> {
-        let mut nodes: Vec<NodeId> = self.counts.keys().copied().collect();
-        nodes.sort_by_key(|node| (self.counts[node], *node));
-        for from in nodes.into_iter().rev() {
-            let path = self.path_from(from);
-            if !path.is_empty() {
-                return path.into_iter().map(|(group, at, successor)| self.hand_over(group, at, successor)).collect();
+    fn evacuate(&mut self) {
+        let ids: Vec<GroupId> = self.groups.iter().filter(|(_, group)| group.must_move()).map(|(id, _)| *id).collect();
+        for id in ids {
+            let group = &self.groups[&id];
+            let rank = |node: &NodeId| {
+                let led = &self.nodes[node];
+                (if self.is_idle(group) { 0 } else { led.traffic }, led.groups.len(), *node)
+            };
+            if let Some(node) = group.successors.iter().map(|member| member.node).min_by_key(rank) {
+                self.assign(id, node);
             }
         }
-        Vec::new()
     }
 
-    /// Finds the shortest such chain by breadth-first search, as (group, current leader, successor).
-    fn path_from(&self, from: NodeId) -> Vec<(GroupId, NodeId, &'a Replica)> {
-        let mut led: BTreeMap<NodeId, Vec<&'a Group>> = BTreeMap::new();
-        for (id, node) in &self.leaders {
-            led.entry(*node).or_default().extend(self.map.group(*id));
+    fn assign(&mut self, id: GroupId, to: NodeId) {
+        let group = self.groups.get_mut(&id).expect("only groups with a leader are assigned");
+        if let Some(led) = self.nodes.get_mut(&group.after)
+            && led.groups.remove(&id)
+        {
+            led.traffic -= group.traffic;
         }
-        let mut reached_by: BTreeMap<NodeId, (GroupId, NodeId, &'a Replica)> = BTreeMap::new();
-        let mut queue = VecDeque::from([from]);
-        while let Some(at) = queue.pop_front() {
-            for group in led.get(&at).into_iter().flatten() {
-                for successor in self.successors(group) {
-                    if successor.node == from || reached_by.contains_key(&successor.node) {
-                        continue;
-                    }
-                    reached_by.insert(successor.node, (group.id, at, successor));
-                    if self.counts[&successor.node] + 2 <= self.counts[&from] {
-                        return trace_path(&reached_by, from, successor.node);
-                    }
-                    queue.push_back(successor.node);
+        group.after = to;
+        if let Some(led) = self.nodes.get_mut(&to) {
+            led.groups.insert(id);
+            led.traffic += group.traffic;
+        }
+    }
+
+    /// The nodes whose traffic is worth transfers.
+    pub fn uneven_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.nodes.keys().copied().filter(|node| self.chain_from(*node, Measure::Traffic(AT_REST)).is_some())
+    }
+
+    pub fn balance_traffic(&mut self) {
+        self.even_out(Measure::Traffic(BALANCING), RELIEFS_PER_NODE_MAX);
+    }
+
+    /// Balances until no node leads two more groups than one to which it could pass an idle group.
+    pub fn balance_counts(&mut self) {
+        self.even_out(Measure::Groups, RELIEFS_PER_NODE_MAX);
+    }
+
+    /// The planned transfers, at most one per group.
+    pub fn moves(&self) -> Vec<LeaderMove> {
+        let transfer = |(id, group): (&GroupId, &Leadership<'_>)| {
+            let to = group.successors.iter().find(|member| member.node == group.after)?.id;
+            let others = group.successors.iter().map(|member| member.id).filter(|other| *other != to);
+            let fallbacks = if group.must_move() { others.collect() } else { Vec::new() };
+            Some(LeaderMove { group: *id, to, fallbacks })
+        };
+        self.groups.iter().filter(|(_, group)| group.after != group.before).filter_map(transfer).collect()
+    }
+
+    /// Relieves each node up to `passes` times, the busiest first. This terminates, because no chain raises a node to
+    /// the load of the one that it relieves.
+    fn even_out(&mut self, measure: Measure, passes: usize) {
+        for _ in 0..passes {
+            let mut nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
+            nodes.sort_by_key(|node| Reverse((self.load(*node, measure), *node)));
+            let mut has_changed = false;
+            for from in nodes {
+                for (group, to) in self.chain_from(from, measure).unwrap_or_default() {
+                    self.assign(group, to);
+                    has_changed = true;
                 }
             }
+            if !has_changed {
+                return;
+            }
         }
-        Vec::new()
     }
-}
 
-/// The steps by which `to` was reached.
-fn trace_path<'a>(
-    reached_by: &BTreeMap<NodeId, (GroupId, NodeId, &'a Replica)>,
-    from: NodeId,
-    to: NodeId,
-) -> Vec<(GroupId, NodeId, &'a Replica)> {
-    let mut path = Vec::new();
-    let mut at = to;
-    while at != from {
-        let step = reached_by[&at];
-        at = step.1;
-        path.push(step);
+    /// The shortest chain that relieves `from`, by breadth-first search. It may end with a lighter group for `from`.
+    fn chain_from(&self, from: NodeId, measure: Measure) -> Option<Chain> {
+        let limit = self.relieved_load(from, measure)?;
+        let mut seen = BTreeSet::new();
+        let mut queue = VecDeque::from([Chain::new()]);
+        while let Some(chain) = queue.pop_front() {
+            let at = chain.last().map_or(from, |(_, node)| *node);
+            let received = chain.last().map_or(0, |(group, _)| self.weight(*group, measure));
+            let given = chain.first().map_or(0, |(group, _)| self.weight(*group, measure));
+            // A node on the way must pass on what takes it above the limit, or as much as it received.
+            let excess = self.load(at, measure) + received - limit;
+            let due = if chain.is_empty() { excess } else { excess.min(received) };
+            let mut ends = Vec::new();
+            for &group in self.nodes[&at].groups.iter().filter(|group| self.weight(**group, measure) >= due) {
+                let weight = self.weight(group, measure);
+                let is_new = |to: &&NodeId| **to != at && chain.iter().all(|(_, node)| node != *to);
+                for &to in self.groups[&group].targets.iter().filter(is_new) {
+                    let load = self.load(to, measure) + weight - if to == from { given } else { 0 };
+                    if load <= limit {
+                        ends.push((load.max(limit + excess - weight), load, group, to));
+                    } else if to != from && seen.insert((group, to)) {
+                        queue.push_back([&chain[..], &[(group, to)]].concat());
+                    }
+                }
+            }
+            if let Some((.., group, to)) = ends.into_iter().min() {
+                return Some([&chain[..], &[(group, to)]].concat());
+            }
+        }
+        None
     }
-    path
+
+    /// The load to which transfers must lower `node`. `None` if it needs none.
+    fn relieved_load(&self, node: NodeId, measure: Measure) -> Option<u64> {
+        let load = self.load(node, measure);
+        match measure {
+            Measure::Traffic(tolerance) => {
+                let gain = (self.traffic_mean * tolerance.gain / 100).max(1);
+                (load > self.traffic_mean * tolerance.load / 100).then(|| load - gain)
+            }
+            Measure::Groups => self.nodes.values().any(|led| led.groups.len() as u64 + 2 <= load).then(|| load - 1),
+        }
+    }
+
+    fn load(&self, node: NodeId, measure: Measure) -> u64 {
+        match measure {
+            Measure::Traffic(_) => self.nodes[&node].traffic,
+            Measure::Groups => self.nodes[&node].groups.len() as u64,
+        }
+    }
+
+    /// The load that a transfer of `group` shifts. 0 if it must not move for this measure.
+    fn weight(&self, group: GroupId, measure: Measure) -> u64 {
+        match measure {
+            Measure::Traffic(_) => self.groups[&group].traffic,
+            Measure::Groups => self.is_idle(&self.groups[&group]).into(),
+        }
+    }
+
+    fn is_idle(&self, group: &Leadership<'_>) -> bool {
+        group.traffic <= self.traffic_mean * IDLE_PERCENT_MAX / 100
+    }
 }

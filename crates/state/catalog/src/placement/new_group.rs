@@ -1,11 +1,11 @@
-//! Adds groups as the cluster grows, so that new nodes have groups to lead.
+//! Adds empty groups as the cluster grows, so that new nodes have groups to lead, and retires them when it shrinks.
 
 use super::survey::Survey;
-use super::{PlacementOptions, Step, group_size};
+use super::{PlacementOptions, Step, group_size, has_splits};
 use crate::cluster::group::Group;
 use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
-use anabranch_types::NodeId;
+use anabranch_types::{GroupId, NodeId};
 use std::collections::BTreeSet;
 
 /// The data groups that the planner has yet to create or replicate. 0 if too few nodes are `responsive` for that.
@@ -21,6 +21,7 @@ pub fn pending_groups(map: &ShardMap, options: &PlacementOptions, responsive: &B
         group.members().count() < size && group.members().all(|member| responsive.contains(&member.node))
     };
     let missing = groups_for(nodes().count(), options.groups_per_node).saturating_sub(map.data_groups().count());
+    let missing = if map.is_balancing_paused() { 0 } else { missing };
     missing + map.data_groups().filter(is_growing).count()
 }
 
@@ -29,21 +30,44 @@ fn groups_for(nodes: usize, groups_per_node: u32) -> usize {
 }
 
 impl Survey<'_> {
-    /// Creates the next group on the least loaded node with ample disk space, unless there are enough groups or too few
-    /// nodes for full replication. Groups that have all lost their majority are never enough.
-    pub fn new_group(&self, groups_per_node: u32) -> Option<Step> {
-        let nodes = self.free_nodes(NodeRole::Storage).count();
-        let known = self.map.data_groups().count();
+    /// The number of data groups up to which the cluster adds more.
+    pub fn groups_wanted(&self) -> usize {
+        groups_for(self.free_nodes(NodeRole::Storage).count(), self.options.groups_per_node)
+    }
+
+    /// Creates the missing groups, as many at a time as the nodes can replicate with one replica each.
+    pub fn new_groups(&self) -> Vec<Step> {
+        self.create_groups(self.groups_wanted().saturating_sub(self.map.data_groups().count()))
+    }
+
+    /// Creates a group if all have lost their majority, so that new streams work.
+    pub fn spare_group(&self) -> Vec<Step> {
         let is_dead = |group: &Group| !self.map.is_available(group.id) && !self.has_quorum(group, None);
-        let has_enough = known >= groups_for(nodes, groups_per_node) && !self.map.data_groups().all(is_dead);
-        if nodes < self.replicas_wanted
-            || has_enough
-            || self.map.groups().any(|group| group.changing().is_some() && self.has_quorum(group, None))
+        self.create_groups(usize::from(self.map.data_groups().all(is_dead)))
+    }
+
+    /// Starts groups on the least loaded nodes with ample disk space. It waits until nothing else is pending, because a
+    /// new group starts with one copy and needs the others soon.
+    fn create_groups(&self, count: usize) -> Vec<Step> {
+        let is_pending = |group: &Group| group.changing().is_some() || self.map.split_of(group.id).is_some();
+        if !self.planned.is_empty() || self.map.groups().any(|group| is_pending(group) && self.has_quorum(group, None))
         {
-            return None;
+            return Vec::new();
         }
-        let free = self.free_nodes(NodeRole::Storage).map(|node| node.id);
-        let node = free.min_by_key(|node| (self.is_short(*node, 0), self.load(*node), *node))?;
-        Some(Step::CreateGroup { node, known: u32::try_from(known).ok()? })
+        let mut nodes: Vec<NodeId> = self.free_nodes(NodeRole::Storage).map(|node| node.id).collect();
+        nodes.sort_by_cached_key(|node| (self.is_short(*node, 0), self.load(*node), *node));
+        nodes.truncate(count.min(nodes.len() / self.replicas_wanted));
+        let known = u32::try_from(self.map.data_groups().count()).expect("group ids are 32 bits wide");
+        nodes.into_iter().zip(known..).map(|(node, known)| Step::CreateGroup { node, known }).collect()
+    }
+
+    /// The empty groups beyond those that the nodes need, newest first.
+    pub fn surplus_groups(&self) -> Vec<GroupId> {
+        let nodes = self.storage_nodes().count().max(self.replicas_wanted);
+        let wanted = groups_for(nodes, self.options.groups_per_node).max(self.options.groups_min as usize);
+        let working = || self.map.data_groups().filter(|group| self.map.is_available(group.id));
+        let surplus = if has_splits(self.map) { working().count().saturating_sub(wanted) } else { 0 };
+        let groups: Vec<GroupId> = working().map(|group| group.id).collect();
+        groups.into_iter().rev().filter(|group| self.map.may_retire(*group)).take(surplus).collect()
     }
 }

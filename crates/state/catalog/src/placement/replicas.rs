@@ -111,6 +111,7 @@ impl<'a> Survey<'a> {
         let kept = self.kept(group);
         group.changing().is_none()
             && !self.map.is_halted(group.id)
+            && self.map.split_of(group.id).is_none()
             && self.departing(group).is_empty()
             && kept.len() == self.replicas_wanted
             && kept.iter().all(|member| self.is_source(member))

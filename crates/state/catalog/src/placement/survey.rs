@@ -2,13 +2,16 @@
 
 use super::ring::Ring;
 use super::usage::Usage;
+use super::voters::voters_wanted;
+use super::weight::{Scale, Weight};
 use super::{Diagnosis, JOINING_PER_NODE_MAX, PlacementOptions, group_size, keeps};
 use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::cluster::node::{Node, NodeState};
 use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
-use std::collections::BTreeMap;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A node's share of the data groups after all pending moves. Replicas are compared first, because they cost memory and
@@ -18,6 +21,23 @@ pub(super) struct Load {
     pub replicas: u64,
     pub bytes: u64,
     pub shards: u64,
+    pub weight: Weight,
+}
+
+impl Load {
+    pub fn insert(&mut self, replica: Load) {
+        self.replicas += replica.replicas;
+        self.bytes += replica.bytes;
+        self.shards += replica.shards;
+        self.weight = self.weight + replica.weight;
+    }
+
+    pub fn remove(&mut self, replica: Load) {
+        self.replicas -= replica.replicas;
+        self.bytes -= replica.bytes;
+        self.shards -= replica.shards;
+        self.weight = self.weight - replica.weight;
+    }
 }
 
 /// Nodes that fail together. A node without a zone is its own domain.
@@ -33,6 +53,9 @@ pub(super) type Spread<'a> = BTreeMap<FailureDomain<'a>, usize>;
 pub(super) struct Survey<'a> {
     pub map: &'a ShardMap,
     pub usage: &'a Usage,
+    pub options: PlacementOptions,
+    /// The groups for which this plan has a step, or awaits a node for one.
+    pub planned: BTreeSet<GroupId>,
     /// The target size of a data group. Odd.
     pub replicas_wanted: usize,
     /// The target size of the metadata group. Odd.
@@ -40,9 +63,9 @@ pub(super) struct Survey<'a> {
     /// The unresponsive nodes, and for how long each has been down.
     down: &'a BTreeMap<NodeId, Duration>,
     pub diagnosis: &'a Diagnosis,
-    ring: Ring,
-    /// Open shards of each group that has any.
-    shards: BTreeMap<GroupId, u64>,
+    /// Built on first use, since a plan for a settled cluster needs none.
+    ring: OnceCell<Ring>,
+    scale: Scale,
     load: BTreeMap<NodeId, Load>,
     /// Replicas of data groups that each node is receiving.
     joining: BTreeMap<NodeId, usize>,
@@ -58,22 +81,23 @@ impl<'a> Survey<'a> {
         usage: &'a Usage,
         diagnosis: &'a Diagnosis,
     ) -> Self {
+        let replicas_wanted = group_size(options.replication_factor);
+        let nodes = storage_nodes(map, diagnosis).count();
         let mut survey = Survey {
             map,
             usage,
-            replicas_wanted: group_size(options.replication_factor),
-            voters_wanted: group_size(options.metadata_voters),
+            options: *options,
+            planned: BTreeSet::new(),
+            replicas_wanted,
+            voters_wanted: voters_wanted(map, options),
             down,
             diagnosis,
-            ring: Ring::new(map.nodes().map(|node| node.id)),
-            shards: BTreeMap::new(),
+            ring: OnceCell::new(),
+            scale: Scale::new(usage, nodes, map.data_groups().count(), replicas_wanted),
             load: BTreeMap::new(),
             joining: BTreeMap::new(),
             surplus: BTreeMap::new(),
         };
-        for shard in map.streams().flat_map(|stream| stream.open_shards()) {
-            *survey.shards.entry(shard.group).or_default() += 1;
-        }
         let groups = || map.groups().filter(|group| group.id != GroupId::METADATA);
         for group in groups() {
             for replica in &group.replicas {
@@ -101,14 +125,15 @@ impl<'a> Survey<'a> {
         self.load.get(&node).copied().unwrap_or_default()
     }
 
-    pub fn shards(&self, group: GroupId) -> u64 {
-        self.shards.get(&group).copied().unwrap_or(0)
+    /// What one replica of `group` adds to its node.
+    pub fn replica_load(&self, group: GroupId) -> Load {
+        let shards = self.map.open_shards_in(group).into();
+        Load { replicas: 1, bytes: self.usage.of(group).bytes, shards, weight: self.scale.weigh(self.usage, group) }
     }
 
     fn will_hold(&mut self, group: GroupId, node: NodeId) {
-        let (bytes, shards) = (self.usage.of(group).bytes, self.shards(group));
-        let load = self.load.entry(node).or_default();
-        *load = Load { replicas: load.replicas + 1, bytes: load.bytes + bytes, shards: load.shards + shards };
+        let replica = self.replica_load(group);
+        self.load.entry(node).or_default().insert(replica);
     }
 
     pub fn will_receive(&mut self, group: GroupId, node: NodeId) {
@@ -117,9 +142,13 @@ impl<'a> Survey<'a> {
     }
 
     pub fn will_lose(&mut self, group: GroupId, node: NodeId) {
-        let (bytes, shards) = (self.usage.of(group).bytes, self.shards(group));
-        let load = self.load.entry(node).or_default();
-        *load = Load { replicas: load.replicas - 1, bytes: load.bytes - bytes, shards: load.shards - shards };
+        let replica = self.replica_load(group);
+        self.load.entry(node).or_default().remove(replica);
+    }
+
+    /// The nodes that share the load, including those that are drained or down for a while.
+    pub fn storage_nodes(&self) -> impl Iterator<Item = NodeId> {
+        storage_nodes(self.map, self.diagnosis)
     }
 
     /// Whether the node has reached its limit of incoming replicas.
@@ -206,12 +235,17 @@ impl<'a> Survey<'a> {
     /// Picks a node on which the replica fits, if there is one. Prefers the failure domain with the fewest replicas of
     /// the group, then ample disk space, then the least load, then the first node on the ring.
     pub fn best(&self, group: GroupId, spread: &Spread<'_>, nodes: &[NodeId]) -> Option<NodeId> {
-        let ranks = self.ring.ranks(group);
+        if nodes.is_empty() {
+            return None;
+        }
+        let ranks = self.ring.get_or_init(|| Ring::new(self.map.nodes().map(|node| node.id))).ranks(group);
+        let weight = self.replica_load(group).weight;
         let replicas_in_domain = |node: NodeId| spread.get(&self.failure_domain(node)).copied().unwrap_or(0);
         nodes.iter().copied().min_by_key(|node| {
             let (overflows, is_short) =
                 (self.overflows(*node, group), self.is_short(*node, self.usage.of(group).bytes));
-            (overflows, replicas_in_domain(*node), is_short, self.load(*node), ranks.get(node).copied())
+            let load = self.load(*node);
+            (overflows, replicas_in_domain(*node), is_short, weight.dot(load.weight), load, ranks.get(node).copied())
         })
     }
 
@@ -241,4 +275,9 @@ impl<'a> Survey<'a> {
             (self.removal_rank(member), replicas_in_domain(member), self.load(member.node), member.id)
         })
     }
+}
+
+fn storage_nodes(map: &ShardMap, diagnosis: &Diagnosis) -> impl Iterator<Item = NodeId> {
+    let nodes = map.nodes().map(|node| node.id);
+    nodes.filter(|node| keeps(map, NodeRole::Storage, *node) && !diagnosis.dead_nodes.contains(node))
 }

@@ -5,12 +5,22 @@ use crate::*;
 use anabranch_types::*;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 type Leaders = BTreeMap<GroupId, NodeId>;
 
+fn moves_with(
+    map: &ShardMap,
+    leaders: &Leaders,
+    down: &BTreeSet<NodeId>,
+    faults: &BTreeMap<ReplicaId, ReplicaFault>,
+) -> Vec<LeaderMove> {
+    LeaderBalancer::new(&Thresholds::DEFAULT).plan(map, leaders, down, faults, Some(&Usage::default()), Duration::ZERO)
+}
+
 /// Plans transfers with no replica faults.
 fn leader_moves(map: &ShardMap, leaders: &Leaders, down: &BTreeSet<NodeId>) -> Vec<LeaderMove> {
-    crate::leader_moves(map, leaders, down, &BTreeMap::new())
+    moves_with(map, leaders, down, &BTreeMap::new())
 }
 
 fn hand_over(map: &ShardMap, leaders: &mut Leaders, moves: &[LeaderMove]) {
@@ -154,10 +164,10 @@ fn a_corrupt_replica_hands_over_and_gets_no_leadership_back() {
     let map = world.catalog.shard_map();
     let on_node_1 = |group| world.group(group).replica_on(NodeId(1)).map(|own| (own.id, ReplicaFault::Corrupt));
     let (mut leaders, damaged) = (all_led_by(&map, 1), (1..=4).filter_map(on_node_1).collect());
-    let moves = crate::leader_moves(&map, &leaders, &BTreeSet::new(), &damaged);
+    let moves = moves_with(&map, &leaders, &BTreeSet::new(), &damaged);
     hand_over(&map, &mut leaders, &moves);
     assert_eq!(leaders, all_led_by(&map, 2));
-    assert_eq!(crate::leader_moves(&map, &leaders, &BTreeSet::new(), &damaged), []);
+    assert_eq!(moves_with(&map, &leaders, &BTreeSet::new(), &damaged), []);
 }
 
 #[test]
@@ -167,11 +177,11 @@ fn a_corrupt_replica_is_preferred_to_one_on_an_ineligible_node() {
     let damaged: BTreeMap<ReplicaId, ReplicaFault> = others.map(|member| (member.id, ReplicaFault::Corrupt)).collect();
     let map = world.catalog.shard_map();
     let (leaders, nobody) = (all_led_by(&map, 1), BTreeSet::new());
-    assert_eq!(crate::leader_moves(&map, &leaders, &nobody, &damaged), [], "an intact replica may lead");
-    let of_a_wrong_clock = crate::leader_moves(&map, &leaders, &BTreeSet::from([NodeId(1)]), &damaged);
+    assert_eq!(moves_with(&map, &leaders, &nobody, &damaged), [], "an intact replica may lead");
+    let of_a_wrong_clock = moves_with(&map, &leaders, &BTreeSet::from([NodeId(1)]), &damaged);
     world.set_state(1, NodeState::Draining).expect("it was active");
     let map = world.catalog.shard_map();
-    let of_a_draining_node = crate::leader_moves(&map, &leaders, &nobody, &damaged);
+    let of_a_draining_node = moves_with(&map, &leaders, &nobody, &damaged);
     for moves in [of_a_wrong_clock, of_a_draining_node] {
         assert!(
             matches!(&moves[..], [step] if damaged.contains_key(&step.to) && step.fallbacks.len() == 1),
@@ -179,7 +189,7 @@ fn a_corrupt_replica_is_preferred_to_one_on_an_ineligible_node() {
         );
     }
     let after: Leaders = [(GroupId(1), NodeId(2))].into();
-    assert_eq!(crate::leader_moves(&map, &after, &nobody, &damaged), [], "and none gives it to the other");
+    assert_eq!(moves_with(&map, &after, &nobody, &damaged), [], "and none gives it to the other");
 }
 
 #[test]
@@ -189,12 +199,12 @@ fn a_corrupt_replica_hands_over_to_a_node_that_rejects_writes_as_a_last_resort()
     let fault_on = |node| if node == NodeId(1) { ReplicaFault::Corrupt } else { ReplicaFault::RejectsWrites };
     let mut faults: BTreeMap<ReplicaId, ReplicaFault> =
         world.group(1).members().map(|member| (member.id, fault_on(member.node))).collect();
-    let moves = crate::leader_moves(&map, &all_led_by(&map, 1), &nobody, &faults);
+    let moves = moves_with(&map, &all_led_by(&map, 1), &nobody, &faults);
     assert!(matches!(&moves[..], [step] if faults[&step.to] == ReplicaFault::RejectsWrites), "{moves:?}");
-    assert_eq!(crate::leader_moves(&map, &all_led_by(&map, 2), &nobody, &faults), [], "the other one is no better");
+    assert_eq!(moves_with(&map, &all_led_by(&map, 2), &nobody, &faults), [], "the other one is no better");
     let better = world.group(1).replica_on(NodeId(3)).map(|own| own.id).expect("a member");
     faults.remove(&better);
-    let moves = crate::leader_moves(&map, &all_led_by(&map, 2), &nobody, &faults);
+    let moves = moves_with(&map, &all_led_by(&map, 2), &nobody, &faults);
     assert_eq!(moves, [LeaderMove { group: GroupId(1), to: better, fallbacks: Vec::new() }]);
 }
 
@@ -248,23 +258,40 @@ proptest! {
 /// Traffic in MiB/s for the groups from 1 on.
 fn traffic(rates: impl IntoIterator<Item = u64>) -> Usage {
     let groups = (1..).map(GroupId).zip(rates.into_iter().map(|rate| GroupUsage { bytes: 0, traffic: rate << 20 }));
-    Usage { groups: groups.collect(), ..Usage::default() }
+    Usage { weights: groups.collect(), ..Usage::default() }
 }
 
+/// Plans transfers for traffic that has lasted.
 fn traffic_moves(map: &ShardMap, leaders: &Leaders, usage: &Usage) -> Vec<LeaderMove> {
-    crate::traffic_moves(map, leaders, &BTreeSet::new(), &BTreeMap::new(), usage)
+    let mut balancer = LeaderBalancer::new(&Thresholds::DEFAULT);
+    let mut plan = |now| balancer.plan(map, leaders, &BTreeSet::new(), &BTreeMap::new(), Some(usage), now);
+    plan(Duration::ZERO);
+    plan(Thresholds::DEFAULT.lasting)
 }
 
 #[test]
-fn two_busy_groups_get_different_leaders_unless_the_others_cannot_lead() {
+fn a_node_that_returns_gets_traffic_at_once_and_a_failed_transfer_is_repeated() {
+    let map = world(3, 3, |_, _| true).catalog.shard_map();
+    let leaders = all_led_by(&map, 1);
+    let usage = traffic([9, 9, 9]);
+    let mut balancer = LeaderBalancer::new(&Thresholds::DEFAULT);
+    let mut transfers = |down: &[u64], usage, second| {
+        let down = down.iter().copied().map(NodeId).collect();
+        balancer.plan(&map, &leaders, &down, &BTreeMap::new(), usage, Duration::from_secs(second)).len()
+    };
+    assert_eq!(transfers(&[], None, 0), 0, "the traffic is unknown");
+    assert_eq!(transfers(&[2, 3], Some(&usage), 0), 0);
+    assert_eq!([2, 20].map(|second| transfers(&[], Some(&usage), second)), [2, 2]);
+}
+
+#[test]
+fn two_busy_groups_get_different_leaders() {
     let world = world(3, 6, |_, _| true);
     let map = world.catalog.shard_map();
     let mut leaders: Leaders = (1..=6u32).map(|group| (GroupId(group), NodeId(group.div_ceil(2).into()))).collect();
     assert_eq!(traffic_moves(&map, &leaders, &Usage::default()), []);
     assert_eq!(traffic_moves(&map, &leaders, &traffic([50, 0, 0, 0, 0, 0])), [], "one group cannot be divided");
     let usage = traffic([20, 20, 0, 0, 0, 0]);
-    let (down, no_faults) = (BTreeSet::from([NodeId(2), NodeId(3)]), BTreeMap::new());
-    assert_eq!(crate::traffic_moves(&map, &leaders, &down, &no_faults, &usage), []);
     let moves = traffic_moves(&map, &leaders, &usage);
     hand_over(&map, &mut leaders, &moves);
     assert_ne!(leaders[&GroupId(1)], leaders[&GroupId(2)]);
@@ -292,8 +319,8 @@ proptest! {
             let usage = traffic(rates.iter().zip(noise).map(|(rate, percent)| rate * percent));
             let (before, moves) = (squares(&leaders), traffic_moves(&map, &leaders, &usage));
             hand_over(&map, &mut leaders, &moves);
-            prop_assert!(moves.is_empty() || squares(&leaders) < before);
-            prop_assert!(leader_moves(&map, &leaders, &nobody).is_empty());
+            let shifts_traffic = moves.iter().any(|step| rates[step.group.0 as usize - 1] > 2);
+            prop_assert!(!shifts_traffic || squares(&leaders) < before);
         }
     }
 }

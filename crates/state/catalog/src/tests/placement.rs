@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-const OPTIONS: PlacementOptions = PlacementOptions { replication_factor: 3, metadata_voters: 3, groups_per_node: 2 };
+const OPTIONS: PlacementOptions = PlacementOptions::DEFAULT;
 
 /// A simulated cluster whose leaders and nodes eventually act on the catalog.
 struct Cluster {
@@ -118,6 +118,7 @@ impl Cluster {
                 self.created += 1;
             }
             Step::VerifyReplicas { .. } => panic!("{step:?} without corruption"),
+            Step::SplitGroup { .. } | Step::RetireGroup { .. } => panic!("{step:?} without measured shards or a wait"),
         }
     }
 
@@ -167,11 +168,15 @@ impl Cluster {
             match step {
                 Step::AddReplica { group, .. }
                 | Step::MoveReplica { group, .. }
+                | Step::SplitGroup { group }
+                | Step::RetireGroup { group }
                 | Step::PromoteReplica { group, .. }
                 | Step::RemoveReplica { group, .. } => assert!(groups.insert(*group), "one step for each: {steps:?}"),
                 Step::DemoteReplica { .. } => assert!(groups.insert(GroupId::METADATA), "{steps:?}"),
                 Step::RemoveNode { .. } | Step::SetNodeState { .. } | Step::VerifyReplicas { .. } => {}
-                Step::CreateGroup { .. } => assert_eq!(steps.len(), 1, "all else comes first: {steps:?}"),
+                Step::CreateGroup { .. } => {
+                    assert!(matches!(steps[0], Step::CreateGroup { .. }), "all else comes first: {steps:?}")
+                }
             }
         }
         steps
@@ -210,7 +215,8 @@ impl Cluster {
             }
             let before = self.joining();
             for step in steps {
-                if !self.one_in(4) {
+                // Each new group counts on those before it.
+                if matches!(step, Step::CreateGroup { .. }) || !self.one_in(4) {
                     self.propose(step);
                 }
             }
@@ -728,9 +734,9 @@ fn a_retired_replica_is_not_moved() {
     // A move within a zone never worsens the spread.
     (1..=5).for_each(|node| world.set_zone(node, "x"));
     // Node 1 holds the most, and group 7 would leave its shards and those of node 5 most alike.
-    let moved = |step: &Step| matches!(step, Step::AddReplica { group: GroupId(7), .. });
+    let moved = |step: &Step| matches!(step, Step::MoveReplica { replica, .. } if *replica == leaving);
     let steps = Cluster::new(world, 7).plan();
-    assert!(steps.contains(&Step::AddReplica { group: GroupId(1), node: NodeId(5) }), "{steps:?}");
+    assert!(steps.iter().any(|step| matches!(step, Step::MoveReplica { node: NodeId(5), .. })), "{steps:?}");
     assert!(!steps.iter().any(moved), "{steps:?}");
 }
 
@@ -750,7 +756,7 @@ proptest! {
                 let (members, able) = (group.members().count(), map.active_nodes(NodeRole::of_group(group.id)).count());
                 prop_assert!(able == 0 || cluster.kept(group) == members, "{group:?}");
                 prop_assert!(able == 0 || members_wanted(&map, &OPTIONS, group) == members, "{group:?}");
-                prop_assert!(able < 3 || members == 3, "{group:?}");
+                prop_assert!(able < 3 || members == 3 || (group.id == GroupId::METADATA && members == 5), "{group:?}");
             }
         }
     }

@@ -222,7 +222,7 @@ fn a_group_becomes_busy_far_above_the_mean_and_stays_so_until_it_is_near() {
     let is_busy = |world: &World, first: GroupUsage, capacity: u64| {
         let second = GroupUsage { bytes: 10 << 30, traffic: 10 << 20 };
         let groups = [(GroupId(1), first), (GroupId(2), second)].into();
-        let usage = Usage { groups, capacities: [(NodeId(1), capacity)].into(), is_steady: true };
+        let usage = Usage { groups, capacities: [(NodeId(1), capacity)].into(), ..Usage::default() };
         busy_groups(&world.catalog.shard_map(), &usage).contains(&GroupId(1))
     };
     let verdicts = |world: &World| {

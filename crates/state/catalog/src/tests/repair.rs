@@ -102,6 +102,9 @@ impl Cluster {
                 assert!(!self.is_dead(node), "{step:?}");
                 self.world.apply(AddReplica { group, node }).expect("planned from this map");
             }
+            Step::MoveReplica { group, replica, node } => {
+                self.world.apply(MoveReplica { group, replica, node }).expect("planned from this map");
+            }
             Step::PromoteReplica { group, replica } => {
                 self.world.apply(PromoteReplica { group, replica }).expect("planned from this map");
             }

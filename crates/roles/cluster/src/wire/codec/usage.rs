@@ -2,16 +2,31 @@
 
 use super::{CodecError, error_in, error_out, needed};
 use crate::error::NodeError;
-use crate::roles::reports::{NodeUsage, ReplicaUsage};
+use crate::roles::reports::{NodeUsage, ReplicaUsage, UsageDetail};
+use anabranch_catalog::{GroupUsage, ShardUsage};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::usage_reply::Outcome;
-use anabranch_types::{GroupId, StreamUid};
+use anabranch_types::{GroupId, ShardId, StreamUid};
+
+pub(in crate::wire) fn usage_out(detail: UsageDetail) -> proto::UsageRequest {
+    proto::UsageRequest { with_streams: detail == UsageDetail::Streams, with_shards: detail == UsageDetail::Shards }
+}
+
+pub(in crate::wire) fn usage_in(request: proto::UsageRequest) -> UsageDetail {
+    match request {
+        proto::UsageRequest { with_shards: true, .. } => UsageDetail::Shards,
+        proto::UsageRequest { with_streams: true, .. } => UsageDetail::Streams,
+        _ => UsageDetail::Groups,
+    }
+}
 
 pub(in crate::wire) fn usage_reply_out(reply: Result<NodeUsage, NodeError>) -> proto::UsageReply {
     let outcome = match reply {
-        Ok(NodeUsage { free_bytes, replicas }) => {
-            Outcome::Usage(proto::NodeUsage { free_bytes, replicas: replicas.into_iter().map(replica_out).collect() })
-        }
+        Ok(NodeUsage { free_bytes, replicas, shards }) => Outcome::Usage(proto::NodeUsage {
+            free_bytes,
+            replicas: replicas.into_iter().map(replica_out).collect(),
+            shards: shards.into_iter().map(shard_out).collect(),
+        }),
         Err(error) => Outcome::Error(error_out(error)),
     };
     proto::UsageReply { outcome: Some(outcome) }
@@ -19,9 +34,11 @@ pub(in crate::wire) fn usage_reply_out(reply: Result<NodeUsage, NodeError>) -> p
 
 pub(in crate::wire) fn usage_reply_in(reply: proto::UsageReply) -> Result<Result<NodeUsage, NodeError>, CodecError> {
     Ok(match needed(reply.outcome, "outcome")? {
-        Outcome::Usage(proto::NodeUsage { free_bytes, replicas }) => {
-            Ok(NodeUsage { free_bytes, replicas: replicas.into_iter().map(replica_in).collect() })
-        }
+        Outcome::Usage(proto::NodeUsage { free_bytes, replicas, shards }) => Ok(NodeUsage {
+            free_bytes,
+            replicas: replicas.into_iter().map(replica_in).collect(),
+            shards: shards.into_iter().map(shard_in).collect(),
+        }),
         Outcome::Error(error) => Err(error_in(error)?),
     })
 }
@@ -38,6 +55,15 @@ fn replica_in(replica: proto::ReplicaUsage) -> ReplicaUsage {
     ReplicaUsage { group: GroupId(group), disk_bytes, traffic_bytes_per_second, streams }
 }
 
+fn shard_out(ShardUsage { stream, shard, usage }: ShardUsage) -> proto::ShardUsage {
+    proto::ShardUsage { stream: stream.0, shard: shard.0, bytes: usage.bytes, traffic_bytes_per_second: usage.traffic }
+}
+
+fn shard_in(shard: proto::ShardUsage) -> ShardUsage {
+    let usage = GroupUsage { bytes: shard.bytes, traffic: shard.traffic_bytes_per_second };
+    ShardUsage { stream: StreamUid(shard.stream), shard: ShardId(shard.shard), usage }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -46,8 +72,12 @@ mod tests {
     fn a_usage_report_reads_back() {
         let streams = vec![(StreamUid(7), 1), (StreamUid(u64::MAX), 2)];
         let replica = ReplicaUsage { group: GroupId(3), disk_bytes: 4, traffic_bytes_per_second: 5, streams };
+        let shard = ShardUsage { stream: StreamUid(7), shard: ShardId(8), usage: GroupUsage { bytes: 9, traffic: 10 } };
+        for detail in [UsageDetail::Groups, UsageDetail::Streams, UsageDetail::Shards] {
+            assert_eq!(usage_in(usage_out(detail)), detail);
+        }
         for free_bytes in [None, Some(0), Some(6)] {
-            let usage = NodeUsage { free_bytes, replicas: vec![replica.clone()] };
+            let usage = NodeUsage { free_bytes, replicas: vec![replica.clone()], shards: vec![shard] };
             assert_eq!(usage_reply_in(usage_reply_out(Ok(usage.clone()))).unwrap().unwrap(), usage);
         }
         assert!(usage_reply_in(proto::UsageReply { outcome: None }).is_err());

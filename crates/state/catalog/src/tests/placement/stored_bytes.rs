@@ -10,7 +10,9 @@ impl Cluster {
         let groups = (1..).map(GroupId).zip(sizes.iter().map(|size| GroupUsage { bytes: size * GIB, traffic: 0 }));
         let capacities = capacities.iter().map(|capacity| capacity * GIB).chain([u64::MAX; 8]);
         let capacities = (1..).map(NodeId).zip(capacities).collect();
-        self.usage = Usage { groups: groups.collect(), capacities, is_steady: true };
+        let mut all: BTreeMap<_, _> = self.map().data_groups().map(|group| (group.id, GroupUsage::default())).collect();
+        all.extend(groups);
+        self.usage = Usage { groups: all, capacities, ..Usage::default() };
     }
 
     /// The usage with an error of up to 3% in each group, which changes with every random event.
@@ -19,7 +21,7 @@ impl Cluster {
         for (id, group) in &mut usage.groups {
             group.bytes = group.bytes / 100 * (97 + self.chance.rotate_left(7 * id.0) % 7);
         }
-        usage
+        Usage { weights: usage.groups.clone(), ..usage }
     }
 
     /// The true GiB of each node.
@@ -38,12 +40,18 @@ impl Cluster {
 
     /// Settles under many different measurements. Returns the number of replicas that were copied.
     fn settle_repeatedly(&mut self) -> usize {
-        let copy = |_| {
+        let mut balancer = Balancer::new(PlacementOptions { groups_per_node: 0, groups_min: u32::MAX, ..OPTIONS });
+        let leaders = self.map().data_groups().map(|group| (group.id, NodeId(1))).collect();
+        self.added = 0;
+        for round in 0..120 {
             self.one_in(2);
-            self.settle();
-            self.added
-        };
-        (0..12).map(copy).sum()
+            let time = PlanTime { monotonic: Duration::from_secs(300 * round), wall: START };
+            let steps =
+                balancer.plan(&self.map(), &BTreeMap::new(), &self.measured(), &Diagnosis::default(), &leaders, time);
+            steps.into_iter().for_each(|step| self.propose(step));
+            self.reports().into_iter().for_each(|(group, replica)| self.report(group.id, replica));
+        }
+        self.added
     }
 }
 
@@ -60,7 +68,7 @@ fn skewed(large: u64, small: u64, capacities: &[u64]) -> Cluster {
 fn replicas_are_swapped_until_the_bytes_are_even() {
     let mut cluster = skewed(100, 1, &[]);
     assert_eq!(cluster.stored(), [204, 204, 204, 6]);
-    assert_eq!(cluster.settle_repeatedly(), 2, "one swap");
+    assert!(cluster.settle_repeatedly() <= 3, "one large replica moves, and small ones even out the counts");
     cluster.assert_balanced();
     assert_eq!(cluster.stored()[3], 105);
 }
@@ -71,9 +79,9 @@ fn large_replicas_do_not_move_for_a_small_gain() {
 }
 
 #[test]
-fn no_bytes_move_while_the_capacities_are_in_doubt() {
-    let mut cluster = skewed(100, 1, &[]);
-    cluster.usage.is_steady = false;
+fn a_node_sheds_nothing_while_its_capacity_is_in_doubt() {
+    let mut cluster = skewed(100, 100, &[620]);
+    cluster.usage.unsteady.insert(NodeId(1));
     assert_eq!(cluster.plan(), []);
 }
 

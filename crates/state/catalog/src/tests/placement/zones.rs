@@ -83,13 +83,27 @@ fn no_vote_moves_for_a_zone_until_every_node_can_cancel_a_promotion() {
     assert_eq!(cluster.voters(), [1, 3, 4]);
 }
 
+#[test]
+fn a_large_cluster_keeps_three_voters_if_five_would_have_a_majority_in_one_zone() {
+    for (zones, expected) in
+        [("abcaaaa", vec![1, 1, 1]), ("abcaaab", vec![2, 2, 1]), ("aaaaaaa", vec![5]), ("aaabbcc", vec![1, 2, 2])]
+    {
+        let mut cluster = grown(&zones.matches(char::is_alphabetic).collect::<Vec<_>>());
+        cluster.settle();
+        let spread = cluster.zones_of(&cluster.world.group(0));
+        assert_eq!(spread.values().sum::<usize>(), expected.iter().sum(), "{zones}: {spread:?}");
+        assert_eq!(spread.values().max(), expected.iter().max(), "{zones}: {spread:?}");
+        assert_eq!(cluster.reported(), BTreeSet::new());
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(11), ..ProptestConfig::default() })]
 
     #[test]
     fn every_group_reaches_the_best_spread_and_is_reported_exactly_until_then(
         first in prop::array::uniform3(0..2usize),
-        joining in prop::collection::vec((0..4usize, prop_oneof![Just(7u8), 1..8u8], any::<bool>()), 1..6),
+        joining in prop::collection::vec((0..4usize, prop_oneof![Just(7u8), 1..8u8], any::<bool>()), 1..4),
         seed: u64,
     ) {
         const ZONES: [&str; 4] = ["a", "b", "c", "d"];

@@ -1,0 +1,27 @@
+//! Chooses the number of the catalog's voters.
+
+use super::{PlacementOptions, group_size, has_splits};
+use crate::cluster::roles::NodeRole;
+use crate::shard_map::ShardMap;
+use std::collections::BTreeMap;
+
+/// From this many nodes on, two failures at once are likely enough to plan for. Gateways do not count.
+const LARGE_NODES_MIN: usize = 7;
+const LARGE_VOTERS: usize = 5;
+
+/// Five in a large cluster, unless that would give one zone a majority that three voters avoid.
+pub(super) fn voters_wanted(map: &ShardMap, options: &PlacementOptions) -> usize {
+    let least = group_size(options.metadata_voters);
+    let staying = || map.nodes().filter(|node| node.state.keeps_replicas() && !node.roles.is_gateway_only());
+    // An older leader would demote the added voters again.
+    if staying().count() < LARGE_NODES_MIN || !has_splits(map) {
+        return least;
+    }
+    let mut domains: BTreeMap<_, usize> = BTreeMap::new();
+    for node in staying().filter(|node| node.roles.has(NodeRole::Metadata)) {
+        *domains.entry((&node.zone, node.zone.is_empty().then_some(node.id))).or_default() += 1;
+    }
+    let survives_zone = |voters: usize| domains.values().map(|nodes| (voters / 2).min(*nodes)).sum::<usize>() >= voters;
+    let has_nodes = domains.values().sum::<usize>() >= LARGE_VOTERS;
+    if has_nodes && (survives_zone(LARGE_VOTERS) || !survives_zone(least)) { least.max(LARGE_VOTERS) } else { least }
+}
