@@ -231,6 +231,7 @@ impl DevArgs {
             access: Access::Anyone,
             allowed_origins: self.allowed_origins,
             console: !self.no_console,
+            require_tls: false,
             users_file: None,
             feature_level: self.feature_level.unwrap_or(FEATURE_LEVEL),
             upgrade_wait: std::time::Duration::ZERO,

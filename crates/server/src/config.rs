@@ -143,12 +143,14 @@ pub struct NodeConfig {
     pub allowed_origins: Vec<String>,
     /// Whether the node serves the web console.
     pub console: bool,
+    /// Whether the plain port serves only the health probes and metrics, and `/status` needs credentials.
+    pub require_tls: bool,
     /// The feature level that the node reports. Tests set it below the build's level to simulate a mixed-version
     /// cluster (D15).
     pub feature_level: u16,
     /// How long all nodes must run a newer build before the cluster raises its feature level.
     pub upgrade_wait: Duration,
-    /// The number of data groups at bootstrap, from 1 to [`GROUPS_MAX`]. Ignored afterwards.
+    /// The number of data groups at bootstrap, from 1 to [`GROUPS_MAX`]. Empty groups retire down to this number.
     pub groups: u32,
     /// Streams that are created at start where they do not exist.
     pub streams: Vec<StreamSpec>,
@@ -343,6 +345,7 @@ impl NodeConfig {
             ("tls", self.tls.is_none() || self.tls_listen.is_some(), "needs tls_listen"),
             ("tls_names", self.tls_names.is_empty() || self.tls_listen.is_some(), "needs tls_listen"),
             ("tls_names", self.tls_names.is_empty() || self.tls.is_none(), "cannot be used with a [tls] table"),
+            ("require_tls", !self.require_tls || self.tls_listen.is_some(), "needs tls_listen"),
             ("tls_listen", !self.shares_a_port(), "must not be the same as listen"),
             ("credentials", self.has_callers(), NO_CREDENTIALS),
             (

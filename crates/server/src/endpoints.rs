@@ -95,7 +95,7 @@ impl Endpoints {
     /// Returns the admin API's routes for the HTTP server.
     pub fn calls(&self) -> AdminRoutes {
         let endpoints = self.clone();
-        AdminRoutes::new(move |path| admin::find(&endpoints, path))
+        AdminRoutes::new(move |path| admin::find(&endpoints, path)).describing_backups(BackupService::describe_call)
     }
 
     /// Returns the GET routes for the HTTP server.

@@ -42,6 +42,7 @@ use crate::health::{Health, Phase};
 use crate::listeners::Bound;
 use crate::run::shut_down_in_order;
 use admin::Reporter;
+use anabranch_catalog::PlacementOptions;
 use anabranch_cluster::{Epochs, ViewWatch, Writable};
 use anabranch_gateway::{Gateway, GatewayOptions};
 use anabranch_kms::Kms;
@@ -178,6 +179,7 @@ impl Node {
         let metadata = Metadata::new(group, view.clone(), self.writable.clone(), work.clone());
         let metadata =
             metadata.with_shards_max(config.quotas.shards).with_replace_down_after(config.replace_down_after);
+        let metadata = metadata.with_placement(PlacementOptions { groups_min: config.groups, ..Default::default() });
         let metadata = &*self.metadata.insert(metadata.with_vitals(Arc::clone(&net.options.vitals)));
         disk_watch::start(&work, directory.path(), log, &self.writable);
         bootstrap_founder(config, &identity, metadata, bound).await?;
@@ -214,9 +216,9 @@ impl Node {
         frontends.set_operations(roles.operations(metadata, &upgrade, &work));
         let metadata = metadata.clone();
         let reporter = Reporter { identity, bound, metadata, storage, router, health, down, repairs, upgrade, env };
-        VitalsWatch::start(&reporter, log, &memory.requests);
-        let kms = keys::open(config, directory, &view.load(), &work);
-        let gateway = gateway(config, view, &roles, (memory, Arc::clone(&kms), metrics), &work);
+        VitalsWatch::start(&reporter, log, &memory.requests, frontends.users_file(config));
+        let kms = Arc::clone(net.options.kms.get_or_init(|| keys::open(config, directory, &view.load(), &work)));
+        let gateway = gateway(config, view, &roles, net, (memory, Arc::clone(&kms), metrics), &work);
         frontends.serve_calls((gateway, kms), (config, &roles), reporter, &work);
         membership_watch::check_secret_at_start(net, &roles.metadata, &self.health).await;
         Ok(bound)
@@ -307,6 +309,7 @@ fn storage_options(config: &NodeConfig, stores: &Stores, memory: &MemoryShares) 
     let mut options = StorageOptions { limits, flush_after_bytes, memory, ..StorageOptions::default() };
     options.policy.bucket_bytes = config.storage.bucket_bytes;
     options.set_memory_budget(config.memory.budget_bytes);
+    options.set_scans(crate::workers::own_cores(), config.memory.budget_bytes);
     options.scrub = stores.scrub_options(config);
     options
 }
@@ -315,6 +318,7 @@ fn gateway(
     config: &NodeConfig,
     view: ViewWatch,
     roles: &Roles,
+    net: &PeerNet,
     (memory, kms, metrics): (&MemoryShares, Arc<dyn Kms>, Arc<MetricStore>),
     env: &Env,
 ) -> Gateway {
@@ -331,6 +335,7 @@ fn gateway(
         calls_per_second: config.calls_per_second.clone(),
         channel_buckets: config.channels.buckets.clone(),
         kms,
+        peers: Some(net.links.clone()),
         metrics,
         memory: memory.requests.clone(),
         encryption_memory: memory.encryption.clone(),

@@ -58,6 +58,10 @@ spec:
         - --roles={{ .component }}
         {{- end }}
       env:
+        {{- if $root.Values.config.require_tls }}
+        - name: ANABRANCH_ENDPOINT
+          value: https://localhost:4568
+        {{- end }}
         {{- include "anabranch.operatorEnv" $root | nindent 8 }}
         - name: ANABRANCH_SERVER_ACCESS_KEY
           value: $(AWS_ACCESS_KEY_ID)
@@ -116,6 +120,9 @@ spec:
         - {name: config, mountPath: /etc/anabranch/config, readOnly: true}
         - {name: secrets, mountPath: /etc/anabranch/secrets, readOnly: true}
         - {name: tls, mountPath: /etc/anabranch/tls, readOnly: true}
+        {{- if $root.Values.config.require_tls }}
+        - {name: authority, mountPath: /etc/anabranch/authority, readOnly: true}
+        {{- end }}
         {{- if $root.Values.usersSecret }}
         - {name: users, mountPath: /etc/anabranch/users, readOnly: true}
         {{- end }}
@@ -136,6 +143,9 @@ spec:
         items:
           - {key: cluster-secret, path: cluster-secret}
           - {key: master-keys, path: master-keys}
+    {{- if $root.Values.config.require_tls }}
+    {{- include "anabranch.authorityVolume" $root | nindent 4 }}
+    {{- end }}
     - name: tls
       secret:
         secretName: {{ include "anabranch.tlsSecretName" $root | quote }}

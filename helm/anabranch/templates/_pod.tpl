@@ -43,10 +43,20 @@ securityContext: {{- toYaml $security | nindent 2 }}
   valueFrom: {secretKeyRef: {name: {{ include "anabranch.secretName" . | quote }}, key: access-key}}
 - name: AWS_SECRET_ACCESS_KEY
   valueFrom: {secretKeyRef: {name: {{ include "anabranch.secretName" . | quote }}, key: secret-key}}
+{{- if .Values.config.require_tls }}
+- name: ANABRANCH_CA_FILE
+  value: /etc/anabranch/authority/ca.crt
+{{- end }}
 {{- with .Values.config.region }}
 - name: AWS_REGION
   value: {{ quote . }}
 {{- end }}
+{{- end -}}
+
+{{/* With `config.require_tls`, commands verify the nodes with this volume. A hook can run before its Secret exists. */}}
+{{- define "anabranch.authorityVolume" -}}
+- name: authority
+  secret: {secretName: {{ include "anabranch.tlsSecretName" . | quote }}, optional: true, items: [{key: ca.crt, path: ca.crt}]}
 {{- end -}}
 
 {{/* Takes the root and the pod's selector, which no value overrides. */}}
@@ -83,9 +93,19 @@ spec:
       {{- include "anabranch.containerDefaults" .root | nindent 6 }}
       env:
         - name: ANABRANCH_ENDPOINT
+          {{- if .root.Values.config.require_tls }}
+          {{- /* The certificate names the Service, but no pod. */}}
+          value: https://{{ include "anabranch.serviceHost" .root }}:4568
+          {{- else }}
           value: {{ .endpoint | default (printf "http://%s:4567" (include "anabranch.plaintextHost" .root)) }}
+          {{- end }}
         {{- include "anabranch.operatorEnv" .root | nindent 8 }}
       resources: {{ .resources | default (fromYaml "{requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}") | toJson }}
+  {{- if .root.Values.config.require_tls }}
+      volumeMounts:
+        - {name: authority, mountPath: /etc/anabranch/authority, readOnly: true}
+  volumes: {{- include "anabranch.authorityVolume" .root | nindent 4 }}
+  {{- end }}
 {{- end -}}
 
 {{/* Takes the root and the text of a pod template, and merges the value `podTemplate` into it. */}}

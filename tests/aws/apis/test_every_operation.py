@@ -122,6 +122,9 @@ def _channel(client):
     assert client.list_channels()["ChannelSummaries"] == []
 
 
+PARTS = (_records, _settings, _tags_and_policy, _on_demand, _queue, _channel)
+
+
 def all_57_operations_work_through_boto3(start_node):
     with Store() as store:
         node = start_node(environment=store.variables)
@@ -135,7 +138,7 @@ def all_57_operations_work_through_boto3(start_node):
         client.meta.events.register("after-call", observe)
         client.create_stream(**STREAM, ShardCount=1)
         wait_active(client, "orders")
-        for part in (_records, _settings, _tags_and_policy, _on_demand, _queue, _channel):
+        for part in PARTS:
             part(client)
         client.delete_stream(**STREAM)
         wait_until(lambda: not client.list_streams()["StreamNames"], "the deletion")

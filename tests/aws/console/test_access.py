@@ -106,12 +106,12 @@ def a_read_only_user_sees_what_its_policy_allows_and_changes_nothing(_server, ne
     tab.open("streams/orders/records")
     tab.log_in(*VIEWER)
     expect(tab.column("preview")).to_have_text(["in orders"])
-    tab.submit("Delete orders", {"to confirm": "orders"})
+    tab.press_disabled("Delete orders")
     tab.sees("not authorized to perform: kinesis:DeleteStream")
     tab.open("streams/salaries/records")
     tab.sees("not authorized to perform: kinesis:GetRecords")
     tab.open("consumers/group/billing?stream=orders")
-    tab.submit("Reset", {"to confirm": "billing"})
+    tab.press_disabled("Reset")
     tab.sees("not authorized to perform: kinesis:ResetConsumerGroup")
     tab.open(f"channels/{'0' * 32}")
     tab.sees("not authorized to perform: kinesis:DescribeChannel")
@@ -131,6 +131,14 @@ def plain_http_on_another_host_leads_to_the_tls_port(_server, browser):
     page.keyboard.press("Enter")
     expect(page.get_by_text("Create your first stream")).to_be_visible()
     page.close()
+
+
+@pytest.mark.parametrize("_server", [{"ANABRANCH_SERVER_REQUIRE_TLS": "true"}], indirect=True)
+def the_cluster_page_works_when_the_status_needs_credentials(_server, new_tab):
+    tab = new_tab(_server.tls, ignore_https_errors=True)
+    tab.open("cluster")
+    tab.log_in(*VIEWER)
+    tab.sees("Replication groups")
 
 
 @pytest.mark.parametrize("_server", [{"ANABRANCH_SERVER_CONSOLE": "false"}], indirect=True)

@@ -253,14 +253,15 @@ def a_rollback_needs_the_cluster_only_if_it_removes_pods(node, tmp_path):
         assert done.stdout == "0 nodes have left the cluster\n" and "DNS" not in done.stderr
 
 
-def the_hooks_before_the_first_sync_of_argo_cd_need_no_other_object(tmp_path):
-    objects = _render(EVERYTHING | {"serviceAccount": {"create": True}}, live=None).values()
+@pytest.mark.parametrize(("scheme", "values"), [("http", {}), ("https", {"config": {"require_tls": True}})])
+def the_hooks_before_the_first_sync_of_argo_cd_need_no_other_object(tmp_path, scheme, values):
+    objects = _render(EVERYTHING | values | {"serviceAccount": {"create": True}}, live=None).values()
     phase = ("argocd.argoproj.io/hook", "PreSync")
     jobs = [each for each in objects if phase in each["metadata"].get("annotations", {}).items()]
     assert [job["metadata"]["labels"]["app.kubernetes.io/component"] for job in jobs] == ["config-check", "scale-check"]
     for job in jobs:
         assert "serviceAccountName" not in job["spec"]["template"]["spec"]
-        done = _run(job, {}, tmp_path)
+        done = _run(job, {}, tmp_path / job["metadata"]["name"], f"{scheme}://{clusters.free_address()}")
         assert done.returncode == 0, done.stderr
 
 
@@ -402,6 +403,19 @@ def peers_and_the_hooks_before_a_change_reach_unready_nodes():
     for key in ("Job/anabranch-scale-in", "Job/anabranch-scale-check"):
         [container] = _pods(objects)[key]["spec"]["containers"]
         assert container["env"][0]["value"].count(".anabranch-nodes.ns.svc.cluster.local:4567") == 3
+
+
+def with_require_tls_every_container_reaches_the_tls_port_and_has_its_authority():
+    objects = _render(EVERYTHING | OWN_SECRETS | {"config": {"require_tls": True}})
+    assert tomllib.loads(objects["ConfigMap/anabranch"]["data"]["node.toml"])["require_tls"] is True
+    for key, pod in _pods(objects).items():
+        volumes = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
+        for container in pod["spec"]["containers"] + pod["spec"].get("initContainers", []):
+            variables = {variable["name"]: variable.get("value") for variable in container["env"]}
+            hosts = ["localhost", "anabranch.ns.svc.cluster.local"]
+            assert variables["ANABRANCH_ENDPOINT"] in [f"https://{host}:4568" for host in hosts], key
+            mounts = {f"{mount['mountPath']}/ca.crt": mount["name"] for mount in container["volumeMounts"]}
+            assert volumes[mounts[variables["ANABRANCH_CA_FILE"]]]["secret"]["secretName"] == "own-tls", key
 
 
 def commands_reach_a_gateway_when_the_service_has_no_plaintext_port():

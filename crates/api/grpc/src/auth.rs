@@ -14,7 +14,7 @@ use std::sync::Arc;
 const REGION_DEFAULT: &str = "us-east-1";
 
 pub(crate) struct Authenticator {
-    verifier: Verifier,
+    pub verifier: Verifier,
     /// For callers without a signature.
     region: Region,
 }
@@ -49,7 +49,7 @@ impl Authenticator {
         now: Timestamp,
     ) -> Result<Caller, ApiError> {
         let caller = |access_key: Arc<str>, auth_method, region| Caller {
-            principal: Principal { access_key, auth_method, origin, session: None },
+            principal: Principal { access_key, auth_method, origin, session: None, key: None },
             region,
         };
         if let Some(principal) = self.verifier.verify_basic(parts, origin, now)? {
@@ -63,9 +63,8 @@ impl Authenticator {
             }
             Some(_) | None => {
                 let signer = self.verifier.verify_unsigned_payload(parts, now)?;
-                let mut signed = caller(signer.access_key.into(), self.verifier.auth_method(), signer.region);
-                signed.principal.session = signer.session;
-                Ok(signed)
+                let (principal, region) = signer.into_caller(origin);
+                Ok(Caller { principal, region })
             }
         }
     }

@@ -172,7 +172,11 @@ impl GrpcApi {
         let to_status = |error: ApiError| CallError::from(error).to_status();
         let backend = connection.resolve(&self.backend).map_err(to_status)?;
         let (client, now) = (connection.client_name.as_ref(), self.env.clock.wall());
-        let caller = self.authenticator.identify(&parts, client, connection.origin, now).map_err(to_status)?;
+        let caller = self.authenticator.identify(&parts, client, connection.origin, now).map_err(|error| {
+            let action = format!("grpc:{}", method_of(parts.uri.path()));
+            self.authenticator.verifier.audit_rejection(&parts, id, connection.origin, &action, error.code.name());
+            to_status(error)
+        })?;
         connection.set_authenticated();
         let granted = parts.headers.get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
         let call = Call {

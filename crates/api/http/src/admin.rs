@@ -1,20 +1,24 @@
 //! Admin routes: `POST` requests from operators. The server crate supplies their handlers.
 //!
 //! A request must be signed with credentials that no policy restricts. If signatures are not verified,
-//! it must come from this host. Requests from browsers are always rejected.
+//! it must come from this host. Requests from browsers are always rejected. This module writes the audit log
+//! for all routes.
 
 use crate::body::{BodyError, Collected};
 use crate::connection::ConnectionState;
 use crate::endpoints::{EndpointFuture, EndpointResponse};
+use crate::request::random_ids;
 use crate::response::ResponseBody;
 use crate::server::HttpServer;
 use crate::sigv4::OWN_SIGNING_NAME;
 use crate::unauthenticated::head_bytes;
-use anabranch_api::{ApiError, ErrorCode};
+use anabranch_api::audit::{Entry, Outcome};
+use anabranch_api::{ApiError, ErrorCode, Principal};
+use anabranch_types::RequestId;
 use bytes::Bytes;
 use http::header::ORIGIN;
 use http::request::Parts;
-use http::{Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode};
 use hyper::body::Body;
 use std::fmt;
 use std::sync::Arc;
@@ -31,12 +35,30 @@ type Find = dyn Fn(&str) -> Option<AdminHandler> + Send + Sync;
 
 /// Maps the path of a `POST` request to an admin handler. Cheap to clone.
 #[derive(Clone)]
-pub struct AdminRoutes(Arc<Find>);
+pub struct AdminRoutes {
+    find: Arc<Find>,
+    describe_backup: fn(&Bytes) -> Option<String>,
+}
 
 impl AdminRoutes {
     /// Uses `find` to look up a path.
     pub fn new(find: impl Fn(&str) -> Option<AdminHandler> + Send + Sync + 'static) -> Self {
-        AdminRoutes(Arc::new(find))
+        AdminRoutes { find: Arc::new(find), describe_backup: |_| Some("*".to_owned()) }
+    }
+
+    /// Sets how the audit log names a request to [`BACKUP_PATH`], whose body has records. `None` omits the request.
+    #[must_use]
+    pub fn describing_backups(self, describe_backup: fn(&Bytes) -> Option<String>) -> Self {
+        AdminRoutes { describe_backup, ..self }
+    }
+
+    /// The resource of a request in the audit log.
+    fn describe(&self, path: &str, body: &Bytes) -> Option<String> {
+        if path == BACKUP_PATH {
+            (self.describe_backup)(body)
+        } else {
+            Some(String::from_utf8_lossy(body).into_owned())
+        }
     }
 
     /// Matches no path.
@@ -45,7 +67,7 @@ impl AdminRoutes {
     }
 
     pub(crate) fn find(&self, path: &str) -> Option<AdminHandler> {
-        (self.0)(path)
+        (self.find)(path)
     }
 }
 
@@ -69,45 +91,72 @@ impl HttpServer {
         body: &mut B,
         connection: &ConnectionState,
     ) -> Response<ResponseBody> {
-        match self.authorize_admin(head, body, connection).await {
+        let (uuid, _) = random_ids(&self.env);
+        let id = RequestId(uuid.as_u128());
+        let path = head.uri.path();
+        let action = format!("admin:{}", path.trim_start_matches("/admin/v1/"));
+        let mut response = match self.authorize_admin(head, body, connection, id, &action).await {
             // The body stays charged until the handler is done.
-            Ok(collected) => handler(collected.bytes.clone()).await.into_http(),
+            Ok((caller, collected)) => {
+                let resource = self.options.admin_routes.describe(path, &collected.bytes);
+                let entry = resource.map(|resource| Entry::of_principal(id, &caller, &action, resource));
+                let response = handler(collected.bytes.clone()).await;
+                if let Some(entry) = entry {
+                    entry.finish(outcome(response.status));
+                }
+                response.into_http()
+            }
             Err(error) => {
                 let body = self.hold_if_unauthenticated(error.body, head, connection).await;
                 EndpointResponse { body, ..error }.into_http()
             }
-        }
+        };
+        let uuid = HeaderValue::try_from(uuid.to_string()).expect("a UUID is ASCII");
+        response.headers_mut().insert("x-amzn-requestid", uuid);
+        response
     }
 
-    /// Returns the body of an authorized request.
+    /// Returns the caller and the body of an authorized request. Writes a denial to the audit log.
     async fn authorize_admin<B: Body<Data = Bytes> + Unpin>(
         &self,
         head: &Parts,
         body: &mut B,
         connection: &ConnectionState,
-    ) -> Result<Collected, EndpointResponse> {
+        id: RequestId,
+        action: &str,
+    ) -> Result<(Principal, Collected), EndpointResponse> {
+        let audit = |code: ErrorCode| self.verifier.audit_rejection(head, id, connection.origin, action, code.name());
+        let unauthenticated = |error: ApiError| {
+            audit(error.code);
+            signature_error(&error)
+        };
         if head_bytes(head) > self.options.limits.header_bytes_max as usize {
             let message = "The path and headers of the request are too large.";
             return Err(admin_error(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE, "HeadTooLarge", message));
         }
         if head.headers.contains_key(ORIGIN) {
+            audit(ErrorCode::AccessDenied);
             return Err(access_denied("Admin routes do not accept requests from browsers."));
         }
         let needs_signature = !self.verifier.accepts_anyone();
         if !needs_signature && !connection.is_loopback() {
+            audit(ErrorCode::AccessDenied);
             return Err(access_denied("This node has no credentials, so only this machine may call its admin routes."));
         }
         // Checked before the body is read, so that a client without credentials takes no memory. Admin routes
         // belong to no region.
         let claim =
             needs_signature.then(|| self.verifier.check_head_in(None, head, OWN_SIGNING_NAME, self.env.clock.wall()));
-        let claim = claim.transpose().map_err(|error| signature_error(&error))?;
+        let claim = claim.transpose().map_err(unauthenticated)?;
         let collected = self.reader.collect(body).await.map_err(unreadable)?;
+        let mut caller = Principal::anonymous(connection.origin);
         if let Some(claim) = claim {
-            let signer =
-                self.verifier.verify_claim(head, claim, &collected.hash).map_err(|error| signature_error(&error))?;
-            if !self.verifier.is_operator(&signer) {
-                return Err(access_denied(match signer.session {
+            let signer = self.verifier.verify_claim(head, claim, &collected.hash).map_err(unauthenticated)?;
+            caller = signer.into_caller(connection.origin).0;
+            if !self.verifier.is_operator(&caller, head) {
+                Entry::of_principal(id, &caller, action, "*".to_owned())
+                    .finish(Outcome::Denied(ErrorCode::AccessDenied.name()));
+                return Err(access_denied(match caller.session {
                     Some(_) => "Admin routes need a role with operator = true, and no session policy.",
                     None => "Only credentials without policies may call admin routes.",
                 }));
@@ -118,7 +167,16 @@ impl HttpServer {
             return Err(admin_error(StatusCode::PAYLOAD_TOO_LARGE, "BodyTooLarge", &message));
         }
         connection.authenticated.set();
-        Ok(collected)
+        Ok((caller, collected))
+    }
+}
+
+fn outcome(status: StatusCode) -> Outcome<'static> {
+    let reason = status.canonical_reason().unwrap_or_default();
+    match status.as_u16() {
+        ..400 => Outcome::Succeeded,
+        400..500 => Outcome::Failed(reason),
+        _ => Outcome::Unknown(reason),
     }
 }
 

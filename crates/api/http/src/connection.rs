@@ -130,6 +130,7 @@ impl HttpServer {
     ) -> Response<Either<Full<Bytes>, TrackedBody>> {
         let (head, body) = request.into_parts();
         let protocol = self.protocol.as_ref().filter(|it| head.version == Version::HTTP_2 && it.matches(&head));
+        let protocol = protocol.filter(|_| self.admits_protocol(&head, &state));
         let request = Request::from_parts(head, body);
         let Some(protocol) = protocol else {
             return self.handle_on(request, &state).await.map(|body| match body {

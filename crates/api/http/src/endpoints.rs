@@ -31,7 +31,7 @@ impl EndpointResponse {
 /// Produces an [`EndpointResponse`]. It runs on the connection's worker, so it must move slow work elsewhere.
 pub type EndpointFuture = Pin<Box<dyn Future<Output = EndpointResponse> + Send>>;
 
-/// Maps the path of a `GET` or `HEAD` request to an endpoint. The server checks nothing first, not even a signature.
+/// Maps the path of a `GET` or `HEAD` request to an endpoint. It needs no signature, unless TLS is required.
 #[derive(Clone)]
 pub struct EndpointRoutes(Arc<Find>);
 

@@ -27,6 +27,7 @@ mod options;
 mod pages;
 mod protocol;
 mod request;
+mod require_tls;
 mod response;
 mod server;
 mod service;

@@ -23,6 +23,8 @@ pub struct HttpOptions {
     /// The browser origins (`http://HOST:PORT`) that may call a node that accepts any credentials. Origins on this
     /// host always may. A node that verifies signatures allows all origins.
     pub allowed_origins: Vec<String>,
+    /// Whether plaintext connections serve only the health probes and metrics, and other endpoints need credentials.
+    pub require_tls: bool,
     /// The health, status and metrics endpoints.
     pub endpoints: EndpointRoutes,
     pub admin_routes: AdminRoutes,
@@ -42,6 +44,7 @@ impl HttpOptions {
             region: None,
             verification,
             allowed_origins: Vec::new(),
+            require_tls: false,
             endpoints: EndpointRoutes::none(),
             admin_routes: AdminRoutes::none(),
             pages: None,

@@ -12,7 +12,7 @@ use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service
 use crate::sigv4::{BodyHash, Signer};
 use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates};
-use anabranch_api::{ApiError, AuthMethod, ErrorCode, Numbering, Principal, RequestContext};
+use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
 use anabranch_runtime::{Charge, Env};
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_failure};
@@ -157,7 +157,7 @@ impl HttpServer {
                 };
                 let rejection = match claim {
                     // A retry would not help this client, so report the signature error.
-                    Err(error) if body_error == BodyError::NoMemory => Rejection::Other(error),
+                    Err(error) if body_error == BodyError::NoMemory => Rejection::Other(self.audited(exchange, error)),
                     Ok(_) | Err(_) => self.body_rejection(body_error),
                 };
                 return (exchange.reject(rejection), progress);
@@ -170,7 +170,7 @@ impl HttpServer {
                 Err(error) => exchange.reject(Rejection::Other(error)),
             },
             // A compressed body would look malformed to the service, and that error could hide this one.
-            Err(error) if is_gzip(&head.headers) => exchange.reject(Rejection::Other(error)),
+            Err(error) if is_gzip(&head.headers) => exchange.reject(Rejection::Other(self.audited(exchange, error))),
             Err(error) => self.call_unauthenticated(exchange, error, bytes),
         };
         (reply, progress)
@@ -179,10 +179,9 @@ impl HttpServer {
     /// Rejects the request with `error`, unless it has no signature and its operation needs none.
     fn call_unauthenticated(&self, exchange: &Exchange<'_>, error: ApiError, body: Bytes) -> Reply {
         if error.code == ErrorCode::MissingAuthenticationToken {
-            let (auth_method, origin) = (AuthMethod::Anonymous, exchange.connection.origin);
             let context = RequestContext {
                 request_id: exchange.request_id,
-                principal: Principal { access_key: "anonymous".into(), auth_method, origin, session: None },
+                principal: Principal::anonymous(exchange.connection.origin),
                 account: self.options.account,
                 region: self.options.region.clone().unwrap_or_else(|| Region::parse("us-east-1").expect("a region")),
                 deadline: self.env.clock.monotonic() + self.options.timeouts.request,
@@ -193,7 +192,15 @@ impl HttpServer {
                 return reply;
             }
         }
-        exchange.reject(Rejection::Unauthenticated { error, body })
+        exchange.reject(Rejection::Unauthenticated { error: self.audited(exchange, error), body })
+    }
+
+    /// Writes a failed authentication to the audit log, and returns its error.
+    fn audited(&self, exchange: &Exchange<'_>, error: ApiError) -> ApiError {
+        let Exchange { service, head, connection, request_id, operation } = *exchange;
+        let action = format!("{}:{}", service.signing_name(), operation.name);
+        self.verifier.audit_rejection(head, request_id, connection.origin, &action, error.code.name());
+        error
     }
 
     /// Undoes `Content-Encoding: gzip`. The signature covers the compressed bytes and is verified first, so only
@@ -224,7 +231,7 @@ impl HttpServer {
         if exchange.head.method != Method::POST {
             return Err(Rejection::NotPost);
         }
-        self.check_origin(exchange.head).map_err(Rejection::Other)?;
+        self.check_origin(exchange.head).map_err(|error| Rejection::Other(self.audited(exchange, error)))?;
         if exchange.connection.opened_during_drain {
             return Err(Rejection::Other(backend::draining()));
         }
@@ -255,12 +262,12 @@ impl HttpServer {
         let Exchange { service, head, connection, request_id, operation } = *exchange;
         connection.authenticated.set();
         let timeout = self.options.timeouts.request;
-        let (auth_method, origin) = (self.verifier.auth_method(), connection.origin);
+        let (principal, region) = signer.into_caller(connection.origin);
         let context = RequestContext {
             request_id,
-            principal: Principal { access_key: signer.access_key.into(), auth_method, origin, session: signer.session },
+            principal,
             account: self.options.account,
-            region: signer.region,
+            region,
             deadline: self.env.clock.monotonic() + timeout,
             numbering: Numbering::None,
             stream_uid: None,
@@ -333,7 +340,7 @@ fn charge_reply(exchange: &Exchange<'_>, mut reply: Reply, mut charge: Charge) -
 }
 
 /// Returns the values of `x-amzn-RequestId` and `x-amz-id-2`.
-fn random_ids(env: &Env) -> (Uuid, HeaderValue) {
+pub(crate) fn random_ids(env: &Env) -> (Uuid, HeaderValue) {
     let mut random = [0; 16 + ID_2_BYTES];
     env.random.fill(&mut random);
     let (for_request_id, for_id_2) = random.split_at(16);

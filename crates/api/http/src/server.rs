@@ -101,14 +101,17 @@ impl HttpServer {
         let endpoint = if is_read { self.options.endpoints.find(path) } else { None };
         let admin = if head.method == Method::POST { self.options.admin_routes.find(path) } else { None };
         let page = if is_read { self.page(&head) } else { None };
-        let mut response = match (page, endpoint, admin) {
-            (Some(page), ..) => {
+        let enforced =
+            if self.options.require_tls { self.enforce_tls(&head, &mut body, connection).await } else { None };
+        let mut response = match (enforced, page, endpoint, admin) {
+            (Some(response), ..) => response,
+            (None, Some(page), ..) => {
                 let (parts, body) = page.into_parts();
                 Response::from_parts(parts, full_body(self.hold_if_unauthenticated(body, &head, connection).await))
             }
-            (None, Some(endpoint), _) => self.handle_endpoint(endpoint, &head, connection).await,
-            (None, None, Some(handler)) => self.handle_admin(handler, &head, &mut body, connection).await,
-            (None, None, None) => self.handle_aws(self.service_for(&head), &head, &mut body, connection).await,
+            (None, None, Some(endpoint), _) => self.handle_endpoint(endpoint, &head, connection).await,
+            (None, None, None, Some(handler)) => self.handle_admin(handler, &head, &mut body, connection).await,
+            (None, None, None, None) => self.handle_aws(self.service_for(&head), &head, &mut body, connection).await,
         };
         if head.method == Method::HEAD {
             // hyper omits the body only in HTTP/1.1.

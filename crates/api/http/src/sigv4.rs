@@ -18,9 +18,9 @@ pub(crate) use authorization::signing_name;
 pub use credentials::{Credentials, SecretKey, Verification};
 
 use crate::dates::format_basic;
-use anabranch_api::{ApiError, AuthMethod, Session};
+use anabranch_api::{ApiError, AuthMethod, Origin, Principal, Session, audit};
 use anabranch_sigv4::hex;
-use anabranch_types::{Region, Timestamp};
+use anabranch_types::{Region, RequestId, Timestamp};
 use authorization::{Authorization, Location};
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::hmac;
@@ -94,6 +94,17 @@ pub struct Signer {
     pub region: Region,
     /// Set if the access key is temporary.
     pub session: Option<Arc<Session>>,
+    /// `None` if any credentials are accepted.
+    key: Option<SecretKey>,
+}
+
+impl Signer {
+    /// The caller, and the region of its signature.
+    pub fn into_caller(self, origin: Origin) -> (Principal, Region) {
+        let Signer { access_key, region, session, key } = self;
+        let auth_method = if key.is_some() { AuthMethod::Signature } else { AuthMethod::Anonymous };
+        (Principal { access_key: access_key.into(), auth_method, origin, session, key }, region)
+    }
 }
 
 /// Checks signatures as strictly as its [`Verification`] specifies.
@@ -128,15 +139,33 @@ impl Verifier {
         matches!(self.verification, Verification::Full(_))
     }
 
-    /// Whether `signer` may call admin routes.
-    pub(crate) fn is_operator(&self, signer: &Signer) -> bool {
-        match &self.verification {
-            Verification::FormOnly => true,
-            Verification::Full(credentials) => match &signer.session {
-                Some(session) => session.is_operator,
-                None => credentials.is_operator(&signer.access_key),
-            },
+    /// Whether `caller` may call admin routes. Its credentials may have been revoked while the body was arriving.
+    pub(crate) fn is_operator(&self, caller: &Principal, parts: &Parts) -> bool {
+        let Verification::Full(credentials) = &self.verification else { return true };
+        let access_key = &*caller.access_key;
+        let Some(session) = &caller.session else {
+            return credentials.secret(access_key) == caller.key && credentials.is_operator(access_key);
+        };
+        let query = Query::read(parts.uri.query().unwrap_or(""));
+        session::open(&**credentials, access_key, parts, &query, session.issued).is_ok_and(|(_, now)| now.is_operator)
+    }
+
+    /// Writes a request that was not authenticated to the audit log. `code` is its error code.
+    pub fn audit_rejection(&self, parts: &Parts, id: RequestId, origin: Origin, action: &str, code: &str) {
+        let known_key = authorization::credential_part(parts, 0).filter(|access_key| match &self.verification {
+            Verification::FormOnly => false,
+            Verification::Full(credentials) => credentials.secret(access_key).is_some(),
+        });
+        audit::unauthenticated(id, origin, known_key.map(String::from), action, code);
+    }
+
+    /// Authenticates a request without a body, by its signature for any region or by its Basic credentials.
+    pub(crate) fn verify_bodiless(&self, parts: &Parts, origin: Origin, now: Timestamp) -> Result<(), ApiError> {
+        if self.verify_basic(parts, origin, now)?.is_some() {
+            return Ok(());
         }
+        let empty: BodyHash = digest(&SHA256, b"").as_ref().try_into().expect("SHA-256 has 32 bytes");
+        self.verify_claim(parts, self.check_head_in(None, parts, OWN_SIGNING_NAME, now)?, &empty).map(drop)
     }
 
     /// Authenticates a streaming call by its head. Its `x-amz-content-sha256` must be `UNSIGNED-PAYLOAD`.
@@ -192,7 +221,12 @@ impl Verifier {
         if let Some(secret) = &claim.secret {
             self.check_signature(parts, &claim, secret, payload)?;
         }
-        Ok(Signer { access_key: claim.scope.access_key, region: claim.scope.region, session: claim.session })
+        Ok(Signer {
+            access_key: claim.scope.access_key,
+            region: claim.scope.region,
+            session: claim.session,
+            key: claim.secret,
+        })
     }
 
     fn check_signature(

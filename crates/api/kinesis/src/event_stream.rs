@@ -96,6 +96,8 @@ impl Events {
                 let charged = charged(encoded, &self.memory, &self.connection).await;
                 charged.map(|message| (message, stage))
             }
+            // A caller that has lost its right must not hold the subscription any longer.
+            Err(error) if error.code.is_denial() => return Some((exception(self.encoding, &error), Stage::Over)),
             Err(error) => Some((exception(self.encoding, &error), Stage::Over)),
         };
         if matches!(message, None | Some((_, Stage::Over))) {

@@ -31,3 +31,7 @@ pub const SPAN_KIND: &str = "otel.kind";
 pub const RECORDS: &str = "records";
 /// A number of bytes.
 pub const BYTES: &str = "bytes";
+/// The target of the audit log.
+pub const AUDIT_TARGET: &str = "anabranch_audit";
+/// The name of the audit events that the rate limit never suppresses.
+pub const AUDIT_CHANGE: &str = "audited change";

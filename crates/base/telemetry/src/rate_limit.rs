@@ -19,12 +19,14 @@ use tracing_subscriber::layer::{Context, Filter};
 
 /// The period of both limits and of the summaries.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The warnings or errors that one statement writes about one subject in an interval.
+/// The warnings, errors or audited rejections that one statement writes about one subject in an interval.
 const SUBJECT_LINES_MAX: usize = 20;
 /// The lines that one statement writes in an interval. It exceeds the largest number of groups.
 const STATEMENT_LINES_MAX: usize = 2_000;
 const EXAMPLE_CHARS_MAX: usize = 500;
 const SUBJECT_FIELDS: [&str; 6] = ["message", fields::GROUP, fields::NODE, fields::STREAM, fields::SHARD, "file"];
+/// One caller's denials must not hide those of another.
+const AUDIT_SUBJECT_FIELDS: [&str; 3] = ["caller", "address", "action"];
 /// The target of the summaries.
 pub(crate) const TARGET: &str = module_path!();
 /// `processor` relays the log of a user's program, which must stay complete.
@@ -99,6 +101,9 @@ impl RateLimit {
         for Summary { statement, lines, example } in summaries {
             let source = statement.target();
             match *statement.level() {
+                _ if source == fields::AUDIT_TARGET => {
+                    tracing::info!(name: fields::AUDIT_CHANGE, target: fields::AUDIT_TARGET, lines, example, "suppressed similar log lines");
+                }
                 Level::ERROR => tracing::error!(lines, source, example, "suppressed similar log lines"),
                 Level::WARN => tracing::warn!(lines, source, example, "suppressed similar log lines"),
                 _ => tracing::info!(lines, source, example, "suppressed similar log lines"),
@@ -108,12 +113,12 @@ impl RateLimit {
 }
 
 impl Statement {
-    fn admit(&mut self, subject: u64, level: Level) -> bool {
+    fn admit(&mut self, subject: u64, statement: &Metadata<'_>) -> bool {
         let is_full = self.subjects.len() >= STATEMENT_LINES_MAX && !self.subjects.contains_key(&subject);
         if self.written >= STATEMENT_LINES_MAX || is_full {
             return false;
         }
-        if level != Level::INFO {
+        if *statement.level() != Level::INFO || statement.target() == fields::AUDIT_TARGET {
             let subject = self.subjects.entry(subject).or_default();
             if subject.written >= SUBJECT_LINES_MAX {
                 subject.is_flooding = true;
@@ -150,14 +155,15 @@ impl<S> Filter<S> for RateLimit {
 
     fn event_enabled(&self, event: &Event<'_>, _: &Context<'_, S>) -> bool {
         let metadata = event.metadata();
-        if *metadata.level() > Level::INFO || UNLIMITED_TARGETS.contains(&metadata.target()) {
+        let is_unlimited = UNLIMITED_TARGETS.contains(&metadata.target()) || metadata.name() == fields::AUDIT_CHANGE;
+        if *metadata.level() > Level::INFO || is_unlimited {
             return true;
         }
         // Format before locking, because a field's `Debug` may log or panic.
         let (subject, text) = describe(event);
         let State { statements, suppressed_total } = &mut *self.0.lock();
         let statement = statements.entry(metadata.callsite()).or_default();
-        let is_admitted = statement.admit(subject, *metadata.level());
+        let is_admitted = statement.admit(subject, metadata);
         if !is_admitted {
             *suppressed_total += 1;
             let first = || {
@@ -173,13 +179,15 @@ impl<S> Filter<S> for RateLimit {
 /// Returns the hash of the event's subject, and its fields as text.
 fn describe(event: &Event<'_>) -> (u64, String) {
     let (mut subject, mut text) = (DefaultHasher::new(), String::new());
+    let is_audit = event.metadata().target() == fields::AUDIT_TARGET;
+    let subject_fields: &[&str] = if is_audit { &AUDIT_SUBJECT_FIELDS } else { &SUBJECT_FIELDS };
     event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
         let start = text.len();
         let _incomplete = match field.name() {
             "message" => write!(text, "{value:?} "),
             name => write!(text, "{name}={value:?} "),
         };
-        if SUBJECT_FIELDS.contains(&field.name()) {
+        if subject_fields.contains(&field.name()) {
             text[start..].hash(&mut subject);
         }
     });

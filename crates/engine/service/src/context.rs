@@ -1,6 +1,6 @@
 //! The caller and the parameters that accompany every request.
 
-use crate::Session;
+use crate::{SecretKey, Session};
 use anabranch_types::{AccountId, RecordId, Region, RequestId, StreamUid, WriterId};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,6 +16,8 @@ pub struct Principal {
     pub origin: Origin,
     /// Set if the access key is temporary.
     pub session: Option<Arc<Session>>,
+    /// The secret that the caller proved to have. Its open calls end once the access key has another.
+    pub key: Option<SecretKey>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +46,13 @@ impl Principal {
             auth_method: AuthMethod::Signature,
             origin: Origin::default(),
             session: None,
+            key: None,
         }
+    }
+
+    /// A caller without credentials.
+    pub fn anonymous(origin: Origin) -> Self {
+        Principal { auth_method: AuthMethod::Anonymous, origin, ..Principal::of_access_key("anonymous") }
     }
 }
 

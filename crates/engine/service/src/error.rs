@@ -34,6 +34,8 @@ error_codes! {
     /// No replica can read the next records of a shard. AWS has no such code. It is a client error, because SDKs retry
     /// server errors and may hide their message, and KCL moves its position after some of the codes that it knows.
     CorruptRecords = ("CorruptRecordsException", 400);
+    /// A dry run passed its checks.
+    DryRunOperation = ("DryRunOperationException", 400);
     /// The iterator is older than five minutes.
     ExpiredIterator = ("ExpiredIteratorException", 400);
     /// The page token is older than five minutes.
@@ -83,6 +85,13 @@ error_codes! {
     UnknownOperation = ("UnknownOperationException", 400);
     /// A value breaks a constraint of the API model.
     Validation = ("ValidationException", 400);
+}
+
+impl ErrorCode {
+    /// Whether the caller lacks a right, or its credentials are no longer valid.
+    pub const fn is_denial(self) -> bool {
+        matches!(self, ErrorCode::AccessDenied | ErrorCode::ExpiredToken | ErrorCode::UnrecognizedClient)
+    }
 }
 
 /// A rejected or failed call. Messages never contain record data or secrets.

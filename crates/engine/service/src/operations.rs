@@ -285,6 +285,21 @@ macro_rules! operation_enum {
 kinesis_operations!(operation_enum);
 
 impl Operation {
+    /// Whether it changes a resource, and so appears in the audit log. A write does unless it only handles records.
+    pub const fn is_change(self) -> bool {
+        let handles_records = matches!(
+            self,
+            Operation::PutRecord
+                | Operation::PutRecords
+                | Operation::AcknowledgeQueueRecords
+                | Operation::AcknowledgeDeadLetterQueueRecords
+                | Operation::RestoreDeadLetterQueueRecords
+                | Operation::UpdateQueueRecordsVisibility
+                | Operation::UpdateDeadLetterQueueRecordsVisibility
+        );
+        !self.is_read() && !handles_records
+    }
+
     /// Whether each stream has its own call rate. Other rates apply to the account. Source: AWS API reference.
     pub const fn has_rate_per_stream(self) -> bool {
         matches!(

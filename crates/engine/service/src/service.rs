@@ -1,7 +1,7 @@
 //! The service trait, derived from the table of operations.
 
 use crate::*;
-use anabranch_types::Tags;
+use anabranch_types::{StreamUid, Tags};
 use futures::future::BoxFuture;
 use std::sync::Arc;
 
@@ -52,6 +52,21 @@ macro_rules! service_trait {
                 context: &'a RequestContext,
                 request: GetRecords,
             ) -> Call<'a, GetRecordsOutput<ReadRecords>>;
+
+            /// Checks a request without carrying it out. It uses none of a shard's limits.
+            fn dry_run<'a>(&'a self, context: &'a RequestContext, request: DryRun) -> Call<'a, ()>;
+
+            /// Identifies the stream for a series of puts. The caller needs only the right to put.
+            fn open_puts<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, StreamUid>;
+
+            /// Resolves with the denial once the caller may no longer put records into `stream`.
+            fn puts_revoked<'a>(
+                &'a self,
+                _context: &'a RequestContext,
+                _stream: &'a StreamSelector,
+            ) -> BoxFuture<'a, ApiError> {
+                Box::pin(std::future::pending())
+            }
 
             /// `None` if this implementation has no consumer groups.
             fn consumer_groups(&self) -> Option<&dyn ConsumerGroups> {

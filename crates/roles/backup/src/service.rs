@@ -68,6 +68,25 @@ impl BackupService {
         Box::pin(self.dispatch(message))
     }
 
+    /// Names an encoded call for the audit log. `None` for the many calls that only copy data.
+    pub fn describe_call(message: &Bytes) -> Option<String> {
+        let (mut call, payload) = unpack::<Call>(message).ok()?;
+        if let Call::During(_) = call {
+            call = unpack::<Call>(&payload).ok()?.0;
+        }
+        match call {
+            Call::ExportChunks(..)
+            | Call::ExportCoordination { .. }
+            | Call::ExportQueue(..)
+            | Call::ExportReadable(..)
+            | Call::ExportStream(_)
+            | Call::ImportChunks(..)
+            | Call::ImportCoordination
+            | Call::ImportQueue(..) => None,
+            call => Some(format!("{call:?}")),
+        }
+    }
+
     async fn dispatch(&self, message: &Bytes) -> Result<Bytes, CallFailed> {
         let level = self.view.load().feature_level;
         if level < BACKUP_LEVEL {
@@ -117,12 +136,12 @@ impl BackupService {
         called.await
     }
 
-    async fn call_queue(&self, group: GroupId, message: Bytes) -> Result<Bytes, CallFailed> {
+    async fn call_queue(&self, group: GroupId, message: Bytes) -> Result<Bytes, NodeError> {
         let called = self.router.call_long_poll(group, self.deadline(), PAGE_TIME, move |node, _| {
             let message = message.clone();
             async move { node.queue(group, message, false).await }
         });
-        Ok(called.await?)
+        called.await
     }
 
     async fn describe(&self) -> Result<Bytes, CallFailed> {

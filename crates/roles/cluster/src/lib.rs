@@ -29,7 +29,7 @@ pub use call_deadline::call_within;
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
 pub use collect::metrics::collect_metrics;
 pub use collect::reports::{collect_reports, confirmed_leader, leaders_of};
-pub use collect::usage::collect_usage;
+pub use collect::usage::{collect_usage, combine_usage};
 pub use epochs::{EPOCHS_FILE, EpochError, Epochs};
 pub use error::NodeError;
 pub use lineage::lineage;
@@ -39,7 +39,8 @@ pub use rate_window::RateWindow;
 pub use roles::backup::{BackupCall, ChunkPage, ReadablePage, pack, unpack};
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
-pub use roles::reports::{GroupReport, MemberReport, NodeUsage, ReplicaUsage, StreamLoad, WallTimes};
+pub use roles::reports::{GroupReport, MemberReport, NodeUsage, ReplicaUsage, StreamLoad, UsageDetail, WallTimes};
+pub use roles::split::{SplitCall, SplitVerdict};
 pub use roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest,
     ReadStart, RecordResult, RoutedBy, ShardKey, StateHash, StorageNode, SubscriptionRead,
@@ -49,7 +50,7 @@ pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};
 pub use timekeeper::{CONFIRM_CLOCK_ADVICE, ClockFile, keep_time};
 pub use view::{ClusterView, ViewWatch};
-pub use vitals::{NodeCondition, NodeVitals, PeerPath, Vitals};
+pub use vitals::{NodeCondition, NodeVitals, PeerPath, SurveySummary, UsersFileState, Vitals};
 pub use wire::{
     JoinFailed, KnownPeers, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions, PeerServer, PeerServices,
     PeerStream, Peers, RejectedField, Rejection, RemoteMetadata, RemoteStorage, Replicas, Role, SecretTooShort,

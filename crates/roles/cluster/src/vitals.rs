@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// A round trip is the median of this many probes.
 const ROUND_TRIPS_KEPT: usize = 5;
+/// A survey and the pause after it take less.
+const SUMMARY_VALID: Duration = Duration::from_secs(5);
 
 /// A node's evaluation of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,6 +24,19 @@ pub struct NodeCondition {
     pub is_memory_exhausted: bool,
     /// The groups that it leads, and whose entries are not being committed.
     pub stalled_groups: BTreeSet<GroupId>,
+    /// `None` for an older version, and for a node that needs no users file.
+    pub users_file: Option<UsersFileState>,
+}
+
+/// The users file that a node applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UsersFileState {
+    /// Equal on nodes whose files have the same entries, and 0 without a file. It depends on secrets, so never show it.
+    pub digest: u64,
+    /// How long the node has applied it.
+    pub age: Duration,
+    /// Whether the file on disk is a later, invalid version.
+    pub is_rejected: bool,
 }
 
 /// How one node reaches another.
@@ -45,17 +60,31 @@ impl PeerPath {
     }
 }
 
+/// The result of one node's survey of all nodes, in which every group had a leader.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SurveySummary {
+    /// The nodes that did not respond.
+    pub down: BTreeSet<NodeId>,
+    pub groups_under_replicated: u64,
+    pub replica_lag_entries: u64,
+    /// One sentence each.
+    pub repairs: Vec<String>,
+}
+
 /// A node's response to a probe.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeVitals {
     pub condition: NodeCondition,
     pub paths: BTreeMap<NodeId, PeerPath>,
+    pub survey: Option<SurveySummary>,
 }
 
 /// The latest vitals of this node and its peers. All times are monotonic.
 #[derive(Debug, Default)]
 pub struct Vitals {
     own: Mutex<NodeCondition>,
+    /// With the time at which it expires.
+    survey: Mutex<Option<(SurveySummary, Duration)>>,
     peers: Mutex<BTreeMap<NodeId, Probed>>,
 }
 
@@ -101,9 +130,15 @@ impl Vitals {
         *self.own.lock() = condition;
     }
 
+    /// Offers the result of this node's survey to its peers, or withdraws it.
+    pub fn publish_survey(&self, summary: Option<SurveySummary>, now: Duration) {
+        *self.survey.lock() = summary.map(|summary| (summary, now + SUMMARY_VALID));
+    }
+
     pub fn own(&self, now: Duration) -> NodeVitals {
         let paths = self.peers.lock().iter().map(|(node, probed)| (*node, probed.path(now))).collect();
-        NodeVitals { condition: self.own.lock().clone(), paths }
+        let survey = self.survey.lock().clone().filter(|(_, expires)| now < *expires).map(|(summary, _)| summary);
+        NodeVitals { condition: self.own.lock().clone(), paths, survey }
     }
 
     /// The vitals of `this` node, and of the peers that responded to their last probe.
@@ -168,6 +203,14 @@ mod tests {
         vitals.record(TARGET, at(5), None);
         assert_eq!(vitals.own(at(7)).paths[&TARGET], PeerPath { round_trip: None, lasted: at(4), relay: None });
         assert!(!vitals.all(NodeId(1), at(7)).contains_key(&TARGET));
+    }
+
+    #[test]
+    fn a_survey_that_is_not_repeated_is_no_longer_offered() {
+        let vitals = Vitals::default();
+        vitals.publish_survey(Some(SurveySummary::default()), Duration::ZERO);
+        assert!(vitals.own(SUMMARY_VALID / 2).survey.is_some());
+        assert_eq!(vitals.own(SUMMARY_VALID).survey, None);
     }
 
     #[test]

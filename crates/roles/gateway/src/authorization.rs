@@ -1,4 +1,4 @@
-//! Authorizes each call once, before it runs, for both API frontends.
+//! Authorizes each call before it runs, and again while it stays open.
 //!
 //! `anabranch-policy` evaluates policies. This module identifies the caller and the resource, and selects the policies
 //! that apply.
@@ -10,7 +10,10 @@ mod cloudwatch;
 mod coordination;
 mod identity;
 mod policy_cache;
+mod probe;
+mod revocation;
 mod service;
+mod tables;
 
 pub use actions::served_actions;
 pub use authorized_gateway::AuthorizedGateway;

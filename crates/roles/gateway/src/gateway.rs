@@ -14,7 +14,7 @@ use crate::resolve::{node_failed, read_failed};
 use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
 use anabranch_catalog::{Command, CommandKind, ScalingRules, TokenKeys};
 use anabranch_channel::PermittedBucket;
-use anabranch_cluster::{ClusterView, MetadataNode, Router, ViewWatch};
+use anabranch_cluster::{ClusterView, MetadataNode, PeerLinks, Router, ViewWatch};
 use anabranch_kms::{Kms, NoKeys};
 use anabranch_metric_store::{MetricStore, Minute};
 use anabranch_runtime::{Env, MemoryBudget};
@@ -60,6 +60,8 @@ pub struct GatewayOptions {
     pub event_bytes_max: u64,
     /// The key service that holds the master keys.
     pub kms: Arc<dyn Kms>,
+    /// Reaches the other gateways, to check that they have a master key.
+    pub peers: Option<PeerLinks>,
     /// Where channels may write.
     pub channel_buckets: Vec<PermittedBucket>,
     /// The budget for decrypted records (D16).
@@ -90,6 +92,7 @@ impl Default for GatewayOptions {
             subscription_idle: Duration::from_secs(5),
             event_bytes_max: 512 * 1024,
             kms: Arc::new(NoKeys),
+            peers: None,
             channel_buckets: Vec::new(),
             memory: MemoryBudget::unbounded(),
             encryption_memory: MemoryBudget::unbounded(),

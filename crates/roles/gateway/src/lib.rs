@@ -7,6 +7,7 @@
 
 mod account;
 mod attachments;
+mod audit;
 mod authorization;
 mod browse;
 mod call_rates;
@@ -14,6 +15,7 @@ mod consumers;
 mod convert;
 mod coordination;
 mod delivery;
+mod dry_run;
 mod encryption;
 mod gateway;
 mod groups;
@@ -24,6 +26,7 @@ mod records;
 mod refresh;
 mod resolve;
 mod service;
+mod shard_calls;
 mod streams;
 mod tags;
 mod target;

@@ -1,10 +1,11 @@
-//! Implements the service trait for [`Gateway`]: each operation checks its call rate, then runs its handler.
+//! Implements the service trait for [`Gateway`]: each operation checks its call rate, then runs its handler. Every
+//! operation that the table marks as a change is written to the audit log here.
 
 use crate::gateway::Gateway;
 use crate::records;
 use crate::target::Target;
 use anabranch_api::*;
-use anabranch_types::Tags;
+use anabranch_types::{StreamUid, Tags};
 use std::sync::Arc;
 
 /// Runs `$check` unless the operation is one that AWS lacks.
@@ -12,6 +13,32 @@ macro_rules! if_aws {
     (As, $check:expr) => {};
     ($access:ident, $check:expr) => {
         $check?
+    };
+}
+
+/// Whether a row is a change. One that borrows the action of another operation is a change if that one is.
+macro_rules! is_change {
+    ($action:ident $($own:ident)?) => {
+        const { Operation::$action.is_change() }
+    };
+}
+
+/// Starts the audit line of a change. A new queue, channel or consumer has no ARN yet, so its stream is the resource.
+macro_rules! audit_entry {
+    ($gateway:ident $context:ident CreateQueue($request:ident) $target:expr) => {
+        $gateway.audit($context, "kinesis:CreateQueue", Target::Stream(&$request.stream)).about(&$request.name)
+    };
+    ($gateway:ident $context:ident CreateChannel($request:ident) $target:expr) => {
+        $gateway.audit($context, "kinesis:CreateChannel", Target::Stream(&$request.stream)).about(&$request.name)
+    };
+    ($gateway:ident $context:ident RegisterStreamConsumer($request:ident) $target:expr) => {
+        $gateway.audit($context, "kinesis:RegisterStreamConsumer", $target).about(&$request.name)
+    };
+    ($gateway:ident $context:ident $name:ident $request:tt $target:expr) => {
+        $gateway.audit($context, concat!("kinesis:", stringify!($name)), $target)
+    };
+    ($gateway:ident $context:ident $name:ident $request:tt) => {
+        audit_entry!($gateway $context $name $request Target::Account)
     };
 }
 
@@ -23,13 +50,19 @@ macro_rules! delegate {
     )*) => {
         $(
             fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
-                Box::pin(async move {
+                let entry = is_change!($($action)? $name)
+                    .then(|| audit_entry!(self context $name($($request)?) $(Target::$target$((&$resource))?)?));
+                let call = Box::pin(async move {
                     $(if_aws!(
                         $access,
                         self.check_call_rate(Operation::$name, context, Target::$target$((&$resource))?.stream_name())
                     );)?
                     crate::$subject::$method(self, context, $($request)?).await
-                })
+                });
+                match entry {
+                    Some(entry) => Box::pin(async move { entry.finish_with(call.await) }),
+                    None => call,
+                }
             }
         )*
     };
@@ -47,6 +80,14 @@ impl Kinesis for Gateway {
             let position = records::get_records::decrypt_iterator(self, &request)?;
             records::get_records::read(self, context, &request, position).await
         })
+    }
+
+    fn dry_run<'a>(&'a self, context: &'a RequestContext, request: DryRun) -> Call<'a, ()> {
+        Box::pin(crate::dry_run::check(self, context, request))
+    }
+
+    fn open_puts<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, StreamUid> {
+        Box::pin(async move { Ok(self.describe_stream_summary(context, DescribeStreamSummary { stream }).await?.uid) })
     }
 
     fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {

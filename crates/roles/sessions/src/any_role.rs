@@ -14,6 +14,6 @@ impl RoleService for AnyRole {
         claims.set_lifetime(request.duration_seconds, SESSION_SECONDS_MAX)?;
         // This node recognises a resend by the access key, so a refresh must not change it.
         let access_key = access_key_of(digest(&SHA256, claims.role.as_bytes()).as_ref());
-        Ok(Grant { access_key, ..SessionKey::new("dev").issue(claims)? })
+        Ok(Grant { access_key, ..SessionKey::new("dev").issue(claims, 0)? })
     }
 }

@@ -4,7 +4,7 @@ use crate::issuer::Issuer;
 use crate::jwt;
 use crate::token::{Claims, SessionKey};
 use anabranch_api::{AssumeError, AssumeRole, Grant, RequestContext};
-use anabranch_policy::{Assumption, Policy, Request, Resource, Session, Source, decide_trust};
+use anabranch_policy::{Assumption, Details, Policy, Request, Resource, Session, Source, decide_trust};
 use futures::future::join_all;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -27,9 +27,28 @@ pub struct Directory {
     pub issuers: Vec<Issuer>,
     /// The first signs new tokens, and all verify.
     pub keys: Vec<SessionKey>,
+    /// Maps each valid [`Session::source`] to that of the same access key under the first session key.
+    sources: HashMap<u128, u128>,
 }
 
 impl Directory {
+    pub fn new(roles: HashMap<Arc<str>, Role>, issuers: Vec<Issuer>, keys: Vec<SessionKey>) -> Self {
+        let sources = keys.iter().map(|key| (key.keyless_source(), keys[0].keyless_source())).collect();
+        Directory { roles, issuers, keys, sources }
+    }
+
+    /// Accepts the sessions that this access key has created with this secret.
+    pub fn add_access_key(&mut self, access_key: &str, secret: &[u8]) {
+        for key in &self.keys {
+            self.sources.insert(key.source_of(access_key, secret), self.keys[0].source_of(access_key, secret));
+        }
+    }
+
+    /// The name and the role of `session`, unless the role, its session key or the access key that created it is gone.
+    pub fn role_of(&self, session: &Session) -> Option<(&Arc<str>, &Role)> {
+        self.roles.get_key_value(session.role.as_str()).filter(|_| self.sources.contains_key(&session.source))
+    }
+
     /// Starts a session for the web identity in `request`, or else for the caller with this name and these policies.
     ///
     /// # Errors
@@ -61,6 +80,7 @@ impl Directory {
             source: Source { address: origin.address, is_tls: origin.is_tls },
             now: request.now,
             tags: None,
+            details: Details::default(),
         };
         let trusts =
             |role: &&Role| role.trust.as_ref().is_some_and(|trust| decide_trust(policies, trust, &call).is_ok());
@@ -79,14 +99,18 @@ impl Directory {
         } else {
             (claims.subject, claims.provider) = (user.to_owned(), web.as_ref().map(|web| web.provider.clone()));
         }
-        tracing::debug!(role = claims.role, session = claims.name, subject = claims.subject, "granting a role");
-        Ok(Grant { web_identity: web, ..key.issue(claims)? })
+        let source = match (parent, &context.principal.key) {
+            (Some(parent), _) => self.sources.get(&parent.source).copied().unwrap_or(parent.source),
+            (None, Some(secret)) if web.is_none() => key.source_of(&context.principal.access_key, secret.as_bytes()),
+            (None, _) => key.keyless_source(),
+        };
+        Ok(Grant { web_identity: web, ..key.issue(claims, source)? })
     }
 
-    /// Returns the secret key and the session of a genuine token whose role still exists. It may have expired.
+    /// Returns the secret key and the session of a genuine token that has not been revoked. It may have expired.
     pub fn open(&self, access_key: &str, token: &[u8]) -> Option<(String, Session)> {
         let (secret, mut session) = self.keys.iter().find_map(|key| key.open(access_key, token))?;
-        session.is_operator = self.roles.get(session.role.as_str())?.policies.is_none() && session.policy.is_none();
+        session.is_operator = self.role_of(&session)?.1.policies.is_none() && session.policy.is_none();
         Some((secret, session))
     }
 

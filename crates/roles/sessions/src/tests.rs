@@ -32,7 +32,8 @@ fn a_session_token_opens_only_unchanged_and_with_its_own_keys() {
     let (key, other) = (SessionKey::new("one"), SessionKey::new("other"));
     for seed in 0..1000_u64 {
         let expires = Timestamp::from_millis(SeededRandom::new(seed).u64());
-        let grant = key.issue(Claims { role: seed.to_string(), expires, ..Claims::default() }).expect("valid");
+        let grant =
+            key.issue(Claims { role: seed.to_string(), expires, ..Claims::default() }, seed.into()).expect("valid");
         let token = grant.token.as_bytes();
         assert_eq!(key.open(&grant.access_key, mutated(&grant.token, seed).as_bytes()), None, "{seed}");
         assert_eq!(key.open("ASIA0000000000000000", token), None);

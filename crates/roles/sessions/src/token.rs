@@ -1,4 +1,6 @@
 //! Session tokens. A token holds its claims and their HMAC, and the secret key is a second HMAC of them.
+//!
+//! The claims are followed by [`Session::source`]. Older builds ignore it, and their own tokens lack it.
 
 use anabranch_api::{AssumeError, AssumeRole, Grant};
 use anabranch_policy::{InvalidPolicy, Policy, Session, is_role_name, parse_role_arn};
@@ -59,10 +61,10 @@ impl Claims {
         Ok(())
     }
 
-    fn into_session(self) -> Result<Session, InvalidPolicy> {
+    fn into_session(self, source: u128) -> Result<Session, InvalidPolicy> {
         let Claims { role, name, subject, provider, issued, expires, policy } = self;
         let policy = policy.as_deref().map(Policy::parse_identity).transpose()?;
-        Ok(Session { role, name, subject, provider, issued, expires, policy, is_operator: false })
+        Ok(Session { role, name, subject, provider, issued, expires, policy, is_operator: false, source })
     }
 }
 
@@ -71,24 +73,41 @@ impl Claims {
 pub struct SessionKey {
     for_tags: Key,
     for_secrets: Key,
+    for_sources: Key,
 }
 
 impl SessionKey {
     pub fn new(secret: &str) -> Self {
         let root = Key::new(HMAC_SHA256, secret.as_bytes());
         let derive = |label: &str| Key::new(HMAC_SHA256, hmac::sign(&root, label.as_bytes()).as_ref());
-        SessionKey { for_tags: derive("anabranch session tag 1"), for_secrets: derive("anabranch session secret 1") }
+        SessionKey {
+            for_tags: derive("anabranch session tag 1"),
+            for_secrets: derive("anabranch session secret 1"),
+            for_sources: derive("anabranch session source 1"),
+        }
     }
 
-    pub(crate) fn issue(&self, claims: Claims) -> Result<Grant, AssumeError> {
-        let payload = postcard::to_allocvec(&claims).expect("strings and numbers always serialize");
+    /// The source of the sessions that an access key creates. It is keyed, because a token's holder can read it.
+    pub(crate) fn source_of(&self, access_key: &str, secret: &[u8]) -> u128 {
+        let tag = hmac::sign(&self.for_sources, &[access_key.as_bytes(), b"/", secret].concat());
+        u128::from_be_bytes(*tag.as_ref().first_chunk().expect("a tag has 32 bytes"))
+    }
+
+    /// The source of the sessions that depend on no access key.
+    pub(crate) fn keyless_source(&self) -> u128 {
+        self.source_of("", b"")
+    }
+
+    pub(crate) fn issue(&self, claims: Claims, source: u128) -> Result<Grant, AssumeError> {
+        let mut payload = postcard::to_allocvec(&claims).expect("strings and numbers always serialize");
+        payload.extend(source.to_be_bytes());
         let signed = hmac::sign(&self.for_tags, &payload);
         let tag: &[u8] = signed.as_ref();
         Ok(Grant {
             access_key: access_key_of(tag),
             secret_key: self.secret_of(tag),
             token: URL_SAFE_NO_PAD.encode_to_string([payload.as_slice(), tag].concat()),
-            session: claims.into_session().map_err(|error| AssumeError::InvalidPolicy(error.to_string()))?,
+            session: claims.into_session(source).map_err(|error| AssumeError::InvalidPolicy(error.to_string()))?,
             web_identity: None,
         })
     }
@@ -100,7 +119,9 @@ impl SessionKey {
         if access_key != access_key_of(tag) || hmac::verify(&self.for_tags, payload, tag).is_err() {
             return None;
         }
-        Some((self.secret_of(tag), postcard::from_bytes::<Claims>(payload).ok()?.into_session().ok()?))
+        let (claims, rest) = postcard::take_from_bytes::<Claims>(payload).ok()?;
+        let source = rest.first_chunk().map_or_else(|| self.keyless_source(), |bytes| u128::from_be_bytes(*bytes));
+        Some((self.secret_of(tag), claims.into_session(source).ok()?))
     }
 
     fn secret_of(&self, tag: &[u8]) -> String {
@@ -111,4 +132,23 @@ impl SessionKey {
 /// An access key with the prefix and the length of AWS's temporary keys.
 pub(crate) fn access_key_of(hash: &[u8]) -> String {
     format!("ASIA{}", hex(&hash[..8]).to_ascii_uppercase())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tokens_with_and_without_a_source_open_in_both_kinds_of_build() {
+        let key = SessionKey::new("one");
+        let claims = Claims { role: "reader".to_owned(), ..Claims::default() };
+        let new = URL_SAFE_NO_PAD.decode_to_vec(key.issue(claims.clone(), 7).unwrap().token).unwrap();
+        assert_eq!(postcard::from_bytes::<Claims>(&new[..new.len() - TAG_BYTES]).unwrap(), claims);
+
+        let payload = postcard::to_allocvec(&claims).unwrap();
+        let tag = hmac::sign(&key.for_tags, &payload);
+        let old = URL_SAFE_NO_PAD.encode_to_string([&payload, tag.as_ref()].concat());
+        let (_, session) = key.open(&access_key_of(tag.as_ref()), old.as_bytes()).unwrap();
+        assert_eq!(session.source, key.keyless_source());
+    }
 }

@@ -20,6 +20,8 @@ listen = "127.0.0.1:4567"
 tls_listen = "127.0.0.1:4568"
 # More host names or IP addresses for the self-signed certificate.
 # tls_names = ["kinesis.example"]
+# Leave only the health checks and metrics on `listen`, and require credentials for /status.
+# require_tls = true
 
 # Whether these addresses also serve the web console, under /console/.
 console = true
@@ -41,7 +43,7 @@ limits = "aws"
 # Defaults to the value of limits.
 call_limits = "aws"
 
-# The number of data replication groups to create at bootstrap. Ignored afterwards.
+# The number of data replication groups to create at bootstrap. Empty groups do not retire below it.
 groups = 4
 
 # How long a stopping node may take to finish its work. A quarter of it, at most 5 seconds, is

@@ -57,6 +57,8 @@ struct FileConfig {
     drain_timeout_seconds: u32,
     console: Option<bool>,
     #[serde(default)]
+    require_tls: bool,
+    #[serde(default)]
     credentials: Vec<Credential>,
     credentials_file: Option<PathBuf>,
     users_file: Option<PathBuf>,
@@ -214,13 +216,14 @@ impl FileConfig {
             access: Access::Credentials(self.credentials),
             allowed_origins: Vec::new(),
             console: self.console.unwrap_or(true),
+            require_tls: self.require_tls,
             users_file: self.users_file,
             feature_level: FEATURE_LEVEL,
             groups: self.groups,
             streams: Vec::new(),
             log: self.log,
             storage: self.storage,
-            memory: self.memory.resolve(roles, overrides.environment.memory_limit_bytes)?,
+            memory: self.memory.resolve_in(roles, &overrides.environment)?,
             telemetry: TelemetryConfig {
                 log_filter: self.telemetry.log_filter.unwrap_or(defaults.log_filter),
                 log_format: self.telemetry.log_format.unwrap_or(defaults.log_format),

@@ -3,6 +3,7 @@
 //! It is separate from the configuration because the node reloads it while running. If a new version is invalid, the
 //! node keeps the last valid one.
 
+mod digest;
 mod roles;
 
 use super::typed_files::read_text;
@@ -35,6 +36,8 @@ pub struct User {
 pub struct UsersAndRoles {
     pub users: Vec<User>,
     pub directory: Directory,
+    /// Equal for files with the same entries. It depends on the secrets, so never show it.
+    pub digest: u64,
 }
 
 /// The file as it is deserialized.
@@ -89,13 +92,14 @@ impl UsersFile {
         })
     }
 
-    /// Describes each action and resource that no request in `account` can match, in the version of the file that
+    /// Describes each doubtful secret and policy of a cluster with `account`, in the version of the file that
     /// [`UsersFile::poll`] last returned. Each warning is one line.
     pub fn warnings(&self, account: AccountId) -> Vec<String> {
         let Some(Ok(text)) = self.seen.current() else { return Vec::new() };
         let Ok(raw) = toml::from_str::<RawUsersFile>(text) else { return Vec::new() };
         let (path, served) = (self.path.display(), served_actions());
-        let mut lines = Vec::new();
+        let keys = raw.users.iter().flat_map(|user| &user.keys).filter_map(Credential::warning);
+        let mut lines: Vec<_> = keys.map(|warning| format!("{path}: {warning}")).collect();
         for (name, policy) in &raw.policies {
             let warnings = identity_warnings(policy, account, &served);
             lines.extend(warnings.iter().map(|warning| format!("{path}: policy {name:?}: {warning}")));
@@ -144,7 +148,7 @@ fn users(path: &Path, text: &str, own: &[Credential]) -> Result<UsersAndRoles, C
         users.push(User { name: user.name.as_str().into(), policies: policies.transpose()?, keys: user.keys.clone() });
     }
     let directory = roles::directory(&raw, &policies).map_err(to_error)?;
-    Ok(UsersAndRoles { users, directory })
+    Ok(UsersAndRoles { users, directory, digest: digest::of(text) })
 }
 
 /// The user names and access keys that are already in use.

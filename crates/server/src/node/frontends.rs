@@ -8,6 +8,7 @@ mod certificate;
 use super::admin::{NodeOperations, Reporter};
 use super::error::StartError;
 use super::roles::Roles;
+use super::vitals::UsersFileProbe;
 use crate::config::{Access, NodeConfig};
 use crate::data_dir::DataDir;
 use crate::endpoints::{Endpoints, Render};
@@ -17,6 +18,7 @@ use crate::open_files;
 use anabranch_aws_api::KinesisService;
 use anabranch_catalog::NodeRole;
 use anabranch_cloudwatch_api::{CloudWatchService, StsService};
+use anabranch_cluster::UsersFileState;
 use anabranch_console::{ConsoleService, Settings};
 use anabranch_dynamodb_api::DynamoDbService;
 use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
@@ -24,7 +26,7 @@ use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::{HttpOptions, HttpServer, TlsIdentity, TlsName, Verification};
 use anabranch_kms::Kms;
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
-use auth::AuthConfig;
+use auth::{AuthConfig, Callers};
 use backends::Backends;
 use certificate::Certificate;
 use std::os::fd::AsFd;
@@ -93,6 +95,8 @@ pub(super) struct Frontends {
     backends: Backends,
     endpoints: Endpoints,
     identities: Arc<dyn Identities>,
+    /// Set if the node has a users file.
+    callers: Option<Arc<Callers>>,
 }
 
 impl Frontends {
@@ -123,12 +127,13 @@ impl Frontends {
         }
         let server = Arc::new(server.with_protocol(grpc));
         env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&server).serve_tcp(listener, None));
+        let callers = watched_users.as_ref().map(|(callers, _)| Arc::clone(callers));
         if let Some((callers, file)) = watched_users {
             env.tasks.spawn("issuer_keys", OnFailure::ShutDown, Arc::clone(&callers).refresh_issuers(env.clone()));
             env.tasks.spawn("users_file", OnFailure::ShutDown, callers.watch(file, env.clone()));
         }
         tracing::info!(%address, "serving health endpoints; API requests are rejected until the node has started");
-        Ok(Frontends { env, server, backends, endpoints, identities })
+        Ok(Frontends { env, server, backends, endpoints, identities, callers })
     }
 
     /// Starts accepting on the TLS port. May generate a self-signed certificate in the data directory.
@@ -157,6 +162,16 @@ impl Frontends {
             Arc::clone(&self.server).serve_tcp(listener, Some(identity)),
         );
         Ok(())
+    }
+
+    /// Reports the users file. A gateway without one differs from the nodes that have one, but other roles need none.
+    pub(super) fn users_file(&self, config: &NodeConfig) -> UsersFileProbe {
+        let callers = self.callers.clone();
+        let is_gateway = config.roles.has(NodeRole::Gateway);
+        Box::new(move |now| match &callers {
+            Some(callers) => Some(callers.file_state(now)),
+            None => is_gateway.then_some(UsersFileState { digest: 0, age: now, is_rejected: false }),
+        })
     }
 
     /// Enables the admin API.
@@ -223,6 +238,7 @@ fn http_options(
     let mut options = HttpOptions::new(config.account, verification);
     options.region = config.region.clone();
     options.allowed_origins = config.allowed_origins.clone();
+    options.require_tls = config.require_tls;
     options.endpoints = endpoints.local();
     options.admin_routes = endpoints.calls();
     options.limits.connections_max = open_files::connections_max(config, options.limits.connections_max);

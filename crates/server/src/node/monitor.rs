@@ -1,18 +1,22 @@
 //! Watches the cluster from this node: its gauges, its warnings, and this node's readiness after a start.
 //!
-//! Every node asks every other, so all of this works without a quorum.
+//! The catalog's voters survey all nodes. Another node does so only while it starts or has no usable [`summary`], so
+//! all of this works without a quorum.
 
 mod diagnosis;
 mod outage;
 mod readiness;
 mod repairs;
+mod summary;
 mod survey;
+mod users_files;
 
 pub(super) use diagnosis::Diagnosis;
 pub(super) use survey::{Survey, Surveyor};
 
 use crate::health::Health;
-use anabranch_cluster::KnownPeers;
+use anabranch_catalog::ShardMap;
+use anabranch_cluster::{KnownPeers, Vitals};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{GroupId, NodeId};
 use parking_lot::Mutex;
@@ -37,7 +41,9 @@ pub(super) type DownNodes = Arc<Mutex<BTreeSet<NodeId>>>;
 pub(super) type Repairs = Arc<Mutex<Vec<String>>>;
 
 pub(super) struct Monitor {
+    pub this: NodeId,
     pub surveyor: Surveyor,
+    pub vitals: Arc<Vitals>,
     pub readiness: Readiness,
     pub peers: Arc<KnownPeers>,
     pub health: Health,
@@ -58,37 +64,35 @@ impl Monitor {
     }
 
     async fn run(&mut self, mut is_ready: bool, env: &Env) {
-        let (mut silent, mut leaderless) = (Lasting::<NodeId>::new(), Lasting::<GroupId>::new());
+        let mut silent = Lasting::<NodeId>::new();
+        let mut leaderless = Lasting::<GroupId>::new();
         let mut level = None;
         loop {
             self.publish_feature_level(&mut level);
-            let (mut survey, now) = (self.surveyor.survey().await, env.clock.monotonic());
             // A node that is still starting does not warn of others that are starting too.
             let warns = is_ready;
-            is_ready = is_ready || self.assess(&survey, now);
-            for (node, is_down) in silent.update(std::mem::take(&mut survey.down), now) {
-                let Some(known) = survey.map.node(node) else { continue };
-                let (name, peer) = (known.name.as_str(), known.addresses.peer());
-                match is_down {
-                    true if warns && !survey.map.is_disposable(known) => {
-                        tracing::warn!(%node, name, peer, "node is down")
-                    }
-                    true => tracing::info!(%node, name, peer, "node does not respond"),
-                    false => tracing::info!(%node, name, peer, "node responds again"),
+            let map = Arc::clone(&self.surveyor.view.load().map);
+            let now = env.clock.monotonic();
+            if is_ready && let Some(shared) = summary::usable(self.this, &map, self.vitals.all(self.this, now)) {
+                self.publish_nodes(&map, silent.update(shared.down.clone(), now), warns);
+                log_groups(leaderless.update(BTreeSet::new(), now), warns);
+                crate::metrics::cluster(&summary::health(&shared, &map, &silent.reported), 0);
+                self.publish_repairs(shared.repairs);
+            } else {
+                crate::metrics::survey();
+                let mut survey = self.surveyor.survey().await;
+                let now = env.clock.monotonic();
+                is_ready = is_ready || self.assess(&survey, now);
+                if map.votes_on_catalog(self.this) {
+                    self.vitals.publish_survey(survey.summary(), now);
                 }
+                self.publish_nodes(&survey.map, silent.update(std::mem::take(&mut survey.down), now), warns);
+                survey.down.clone_from(&silent.reported);
+                log_groups(leaderless.update(survey.groups_without_leader().collect(), now), warns);
+                crate::metrics::cluster(&survey.health(), leaderless.reported.len());
+                self.publish_repairs(survey.repairs());
             }
-            survey.down.clone_from(&silent.reported);
-            self.down.lock().clone_from(&silent.reported);
-            for (group, has_none) in leaderless.update(survey.groups_without_leader().collect(), now) {
-                match has_none {
-                    true if warns => tracing::warn!(%group, "group has no leader: it needs a majority of its nodes"),
-                    true => tracing::info!(%group, "group has no leader yet"),
-                    false => tracing::info!(%group, "group has a leader again"),
-                }
-            }
-            self.publish_repairs(survey.repairs());
-            crate::metrics::cluster(&survey.health(), leaderless.reported.len());
-            survey.map.last_backup().into_iter().for_each(crate::metrics::last_backup);
+            map.last_backup().into_iter().for_each(crate::metrics::last_backup);
             env.sleep(if is_ready { INTERVAL } else { STARTING_INTERVAL }).await;
         }
     }
@@ -99,6 +103,25 @@ impl Monitor {
         if published.replace(level) != Some(level) {
             crate::metrics::cluster_feature_level(level);
             tracing::info!(cluster_feature_level = level, "the cluster rejects builds below its feature level");
+        }
+    }
+
+    /// Publishes and logs the nodes that are newly down (true) or up (false).
+    fn publish_nodes(&self, map: &ShardMap, changes: Vec<(NodeId, bool)>, warns: bool) {
+        for (node, is_down) in changes {
+            if is_down {
+                self.down.lock().insert(node);
+            } else {
+                self.down.lock().remove(&node);
+            }
+            let Some(known) = map.node(node) else { continue };
+            let name = known.name.as_str();
+            let peer = known.addresses.peer();
+            match is_down {
+                true if warns && !map.is_disposable(known) => tracing::warn!(%node, name, peer, "node is down"),
+                true => tracing::info!(%node, name, peer, "node does not respond"),
+                false => tracing::info!(%node, name, peer, "node responds again"),
+            }
         }
     }
 
@@ -119,6 +142,16 @@ impl Monitor {
             None => self.health.ready(PART),
         }
         waiting.is_none()
+    }
+}
+
+fn log_groups(changes: Vec<(GroupId, bool)>, warns: bool) {
+    for (group, has_no_leader) in changes {
+        match has_no_leader {
+            true if warns => tracing::warn!(%group, "group has no leader: it needs a majority of its nodes"),
+            true => tracing::info!(%group, "group has no leader yet"),
+            false => tracing::info!(%group, "group has a leader again"),
+        }
     }
 }
 

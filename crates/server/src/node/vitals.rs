@@ -8,7 +8,7 @@ use super::admin::Reporter;
 use super::monitor::Diagnosis;
 use crate::health::Health;
 use anabranch_catalog::ShardMap;
-use anabranch_cluster::NodeCondition;
+use anabranch_cluster::{NodeCondition, UsersFileState};
 use anabranch_metadata::Metadata;
 use anabranch_runtime::{Env, MemoryBudget, OnFailure};
 use anabranch_storage::Storage;
@@ -26,6 +26,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const PART: &str = "network";
 const CUT_OFF: &str = "this node is cut off: it reaches a majority of no group. Check the other nodes and the network";
 
+/// Returns the state of the users file at a monotonic time.
+pub(super) type UsersFileProbe = Box<dyn Fn(Duration) -> Option<UsersFileState> + Send + Sync>;
+
 pub(super) struct VitalsWatch {
     this: NodeId,
     log: Walog,
@@ -33,11 +36,12 @@ pub(super) struct VitalsWatch {
     metadata: Metadata,
     storage: Arc<Storage>,
     health: Health,
+    users_file: UsersFileProbe,
 }
 
 impl VitalsWatch {
     /// Watches `node` until it stops.
-    pub fn start(node: &Reporter, log: &Walog, memory: &MemoryBudget) {
+    pub fn start(node: &Reporter, log: &Walog, memory: &MemoryBudget, users_file: UsersFileProbe) {
         let watch = VitalsWatch {
             this: node.identity.node,
             log: log.clone(),
@@ -45,6 +49,7 @@ impl VitalsWatch {
             metadata: node.metadata.clone(),
             storage: Arc::clone(&node.storage),
             health: node.health.clone(),
+            users_file,
         };
         let env = node.env.clone();
         node.env.tasks.spawn("vitals", OnFailure::ShutDown, async move {
@@ -69,6 +74,7 @@ impl VitalsWatch {
                 is_disk_slow: disk.is_slow(),
                 is_memory_exhausted: memory.observe(self.memory.usage(), now),
                 stalled_groups: stalls.observe(positions, now),
+                users_file: (self.users_file)(now),
             };
             let broken_paths = diagnosis.broken_paths().count();
             crate::metrics::vitals(condition.is_disk_slow, diagnosis.stalled_groups().count(), broken_paths);

@@ -19,6 +19,8 @@ pub struct Session {
     pub policy: Option<Policy>,
     /// Whether the session may call admin routes.
     pub is_operator: bool,
+    /// Identifies the session key, and the access key that assumed the first role. The session ends with either.
+    pub source: u128,
 }
 
 impl Session {

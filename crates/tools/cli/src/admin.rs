@@ -1,6 +1,7 @@
 //! The admin commands. They use a node's admin API and its `/status` endpoint.
 
 mod backup;
+mod balance;
 mod client;
 mod group;
 mod health;
@@ -36,9 +37,12 @@ pub enum AdminCommand {
     /// List, drain or decommission the nodes of a cluster.
     #[command(subcommand)]
     Node(node::NodeCommand),
-    /// List or verify replication groups, or move a replica.
+    /// List, verify or split replication groups, or move a replica.
     #[command(subcommand)]
     Group(group::GroupCommand),
+    /// Pause or resume the balancing of replicas and leaders.
+    #[command(subcommand)]
+    Balance(balance::BalanceCommand),
     /// Find overloaded shards.
     #[command(subcommand)]
     Shard(ShardCommand),
@@ -59,13 +63,19 @@ pub enum ShardCommand {
 pub(crate) async fn run(command: AdminCommand) -> anyhow::Result<()> {
     match command {
         AdminCommand::Status(args) => {
-            // `/status` needs no credentials, so invalid ones must not fail the command.
-            let status = args.client_with(ClientConfig::new(args.urls()))?.status().await?;
+            // `/status` usually needs no credentials, so invalid ones must not fail the command.
+            let status = match args.client_with(ClientConfig::new(args.urls()))?.status().await {
+                Err(client::CallError::Rejected { code, .. }) if code == "MissingAuthenticationTokenException" => {
+                    args.client()?.signed_status().await?
+                }
+                status => status?,
+            };
             args.print(&status, &text::status_to_text(&status))
         }
         AdminCommand::Health(args) => health::run(args).await,
         AdminCommand::Node(command) => node::run(command).await,
         AdminCommand::Group(command) => group::run(command).await,
+        AdminCommand::Balance(command) => balance::run(command).await,
         AdminCommand::Shard(ShardCommand::Hot(args)) => {
             let report: HotShards = args.client()?.call(SHARD_HOT, &Empty {}).await?;
             args.print(&report, &text::hot_shards_to_text(&report))

@@ -4,6 +4,7 @@ use super::WITH_WEB_IDENTITY;
 use crate::fault::Fault;
 use crate::input::Input;
 use crate::value::Value;
+use anabranch_api::audit::{Entry, Outcome};
 use anabranch_api::{AssumeError, AssumeRole, Grant, RequestContext, RoleService, Session};
 use anabranch_types::Timestamp;
 use http::StatusCode;
@@ -29,8 +30,7 @@ pub(super) fn serve(
         web_identity_token: (action == WITH_WEB_IDENTITY).then(|| input.get("WebIdentityToken").text()).transpose()?,
         now,
     };
-    let Grant { access_key, secret_key, token, session, web_identity } =
-        roles.assume_role(context, &request).map_err(|error| fault(action, error))?;
+    let Grant { access_key, secret_key, token, session, web_identity } = assume(roles, action, &request, context)?;
     let credentials = Value::map([
         ("AccessKeyId", access_key.as_str().into()),
         ("SecretAccessKey", secret_key.as_str().into()),
@@ -45,6 +45,35 @@ pub(super) fn serve(
         ("Audience", web.map(|web| web.audience.clone()).into()),
         ("Provider", web.map(|web| web.provider.clone()).into()),
     ]))
+}
+
+/// Starts the session, and writes the outcome to the audit log.
+fn assume(
+    roles: &dyn RoleService,
+    action: &str,
+    request: &AssumeRole<'_>,
+    context: &RequestContext,
+) -> Result<Grant, Fault> {
+    let name = format!("sts:{action}");
+    let mut entry = Entry::new(context, &name, request.role_arn.splitn(6, ':').nth(5).unwrap_or("*"));
+    match roles.assume_role(context, request) {
+        Ok(grant) => {
+            entry.caller = grant.web_identity.as_ref().map(|web| web.subject.clone());
+            let detail = format!("session {} with access key {}", grant.session.name, grant.access_key);
+            entry.about(detail).finish(Outcome::Succeeded);
+            Ok(grant)
+        }
+        Err(error) => {
+            let outcome = match error {
+                AssumeError::Denied(_) => Outcome::Denied,
+                AssumeError::InvalidToken(_) | AssumeError::ExpiredToken => Outcome::Unauthenticated,
+                _ => Outcome::Failed,
+            };
+            let fault = fault(action, error);
+            entry.finish(outcome(fault.code));
+            Err(fault)
+        }
+    }
 }
 
 pub(super) fn user_id(session: &Session) -> Value {

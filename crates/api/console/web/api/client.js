@@ -7,6 +7,9 @@ import { scopeOf, sign } from './sigv4.js';
 const TIMEOUT_MILLIS = 40_000;
 const OVERDUE_MILLIS = 5000;
 
+/** The node's root, which a proxy may have moved under a prefix. The proxy removes that, so it is not signed. */
+export const ROOT = new URL('..', location.href);
+
 /** What all calls share. `onRejected` runs when the node no longer accepts the session. */
 export const connection = {
   region: 'us-east-1',
@@ -47,6 +50,9 @@ export async function fetchJson(path, options) {
   if (response.ok) return body;
   const message = body.message || body.Message || body.reasons?.join(', ');
   const name = body.__type?.split('#').pop() ?? 'Error';
+  if (body.isHostChanged) {
+    throw failure('HostChanged', `A proxy changed the Host header, which is signed. It must pass on ${location.host}.`);
+  }
   if (name.startsWith('InvalidArgument') && message?.includes('timestampInMillis')) {
     throw failure(name, `That time is in the future. Choose one up to ${dateTime(now())}.`);
   }
@@ -60,7 +66,7 @@ async function post(service, target, input, session = connection.session) {
   try {
     if (time > session.expires) throw failure('ExpiredTokenException', 'The login has expired.');
     const signed = await sign({ target, body, time, scope: scopeOf(time, connection.region, service) }, session);
-    return await fetchJson('/', { method: 'POST', body, headers: { ...signed, 'content-type': type } });
+    return await fetchJson(ROOT.href, { method: 'POST', body, headers: { ...signed, 'content-type': type } });
   } catch (error) {
     const { name } = /** @type {Error} */ (error);
     if (session === connection.session && /^(ExpiredToken|UnrecognizedClient)/.test(name)) connection.onRejected();
@@ -83,5 +89,13 @@ export const kinesis = (operation, input) => post('kinesis', `Kinesis_20131202.$
 /** @param {string} operation @param {object} input */
 export const dynamodb = (operation, input) => post('dynamodb', `DynamoDB_20120810.${operation}`, input);
 
-/** @returns {Promise<Status>} */
-export const getStatus = () => fetchJson('/status');
+/**
+ * Only a node with `require_tls` checks the signature.
+ * @returns {Promise<Status>}
+ */
+export async function getStatus() {
+  const time = now();
+  const scope = scopeOf(time, connection.region, 'kinesis');
+  const request = { method: 'GET', path: '/status', target: 'Status', body: '', time, scope };
+  return fetchJson(`${ROOT}status`, { headers: await sign(request, connection.session) });
+}

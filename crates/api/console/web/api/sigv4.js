@@ -1,4 +1,4 @@
-// AWS Signature Version 4 for `POST /`, with WebCrypto.
+// AWS Signature Version 4, with WebCrypto.
 
 /** @param {string} text */
 const utf8 = text => new TextEncoder().encode(text);
@@ -25,10 +25,10 @@ export async function signingKey(secret, scope) {
 
 /**
  * Returns the headers of a signed request.
- * @param {{ target: string, body: string, time: number, scope: string }} request
+ * @param {{ method?: string, path?: string, target: string, body: string, time: number, scope: string }} request
  * @param {Session} session Without keys, the signature only has the right form, which is enough for `anabranch dev`.
  */
-export async function sign({ target, body, time, scope }, { accessKey, token, keys }) {
+export async function sign({ method = 'POST', path = '/', target, body, time, scope }, { accessKey, token, keys }) {
   const date = basicDate(time);
   const headers = { 'x-amz-date': date, ...(token && { 'x-amz-security-token': token }), 'x-amz-target': target };
   const signed = Object.entries({ host: location.host, ...headers });
@@ -36,7 +36,7 @@ export async function sign({ target, body, time, scope }, { accessKey, token, ke
   let signature = '0'.repeat(64);
   if (keys[scope]) {
     const lines = signed.map(([name, value]) => `${name}:${value}`);
-    const canonical = ['POST', '/', '', ...lines, '', names, await sha256(body)].join('\n');
+    const canonical = [method, path, '', ...lines, '', names, await sha256(body)].join('\n');
     signature = hex(await hmac(keys[scope], ['AWS4-HMAC-SHA256', date, scope, await sha256(canonical)].join('\n')));
   }
   const authorization = `AWS4-HMAC-SHA256 Credential=${accessKey}/${scope}, SignedHeaders=${names}, Signature=`;

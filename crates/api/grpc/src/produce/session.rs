@@ -12,9 +12,7 @@ use crate::charged_body::no_memory;
 use crate::errors::CallError;
 use crate::streaming::{draining, expired, while_open};
 use crate::wire;
-use anabranch_api::{
-    ApiError, DescribeStreamSummary, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages,
-};
+use anabranch_api::{ApiError, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages};
 use anabranch_http::transfer_grace;
 use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
@@ -34,6 +32,9 @@ const FAILURE_BYTES: usize = 256;
 /// How long to wait for the backend past its deadline.
 const DEADLINE_GRACE: Duration = Duration::from_secs(5);
 
+/// How long a stream that has lost its right stays open for the results of its last records.
+const REVOKED_GRACE: Duration = Duration::from_secs(1);
+
 /// Serves a Produce stream to its end. Dropping the future cancels its calls and leaves their outcome unknown.
 ///
 /// # Errors
@@ -52,6 +53,7 @@ pub(crate) async fn run(
     let Opened { stream, uid, record_timeout, writer, is_packed } = opened?;
     call.bytes.set_data_stream(stream.stream_name().cloned());
     let limits = &call.shared.options.limits;
+    let revoked = revocation(call.clone(), stream.clone()).boxed();
     let mut session = Session {
         stream,
         uid,
@@ -64,6 +66,7 @@ pub(crate) async fn run(
         last_record: None,
         in_flight: FuturesUnordered::new(),
         is_reading: true,
+        revoked,
         failures: call.bytes.open_charge(),
         call,
     };
@@ -75,6 +78,10 @@ pub(crate) async fn run(
         End::Status(status) => status,
         End::Error(error) => to_status(error),
     })
+}
+
+async fn revocation(call: Call, stream: StreamSelector) -> Status {
+    CallError::from(call.service.puts_revoked(&call.context(), &stream).await).to_status()
 }
 
 /// The checked fields of the open message.
@@ -101,11 +108,10 @@ async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Op
         let record_timeout = record_timeout_in(call, record_timeout)?;
         let writer = (!writer_id.is_empty()).then(|| writer_in(&call.caller.principal, &writer_id, "open.writer_id"));
         let writer = writer.transpose()?.map(|id| CallWriter { id, has_unique_numbers: unique_numbers });
-        let input = DescribeStreamSummary { stream: stream.clone() };
         let mut context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
         context.stream_uid = (stream_uid != 0).then_some(StreamUid(stream_uid));
         loop {
-            match call.service.describe_stream_summary(&context, input.clone()).await {
+            match call.service.open_puts(&context, stream.clone()).await {
                 // Many clients reconnect at once after a node fails, so wait out the rate limit.
                 Err(ApiError { code: ErrorCode::LimitExceeded, retry_after: Some(wait), .. })
                     if call.env.clock.monotonic() + wait < context.deadline =>
@@ -114,7 +120,7 @@ async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Op
                 }
                 result => {
                     return result
-                        .map(|found| Opened { stream, uid: found.uid, record_timeout, writer, is_packed: packed })
+                        .map(|uid| Opened { stream, uid, record_timeout, writer, is_packed: packed })
                         .map_err(CallError::from);
                 }
             }
@@ -168,6 +174,8 @@ struct Session {
     is_reading: bool,
     /// The charge for unacknowledged failures.
     failures: Charge,
+    /// Resolves to the final status once the caller may no longer write. Without it, an idle stream would stay open.
+    revoked: BoxFuture<'static, Status>,
 }
 
 impl Session {
@@ -179,9 +187,8 @@ impl Session {
     ) -> Result<(), End> {
         let (clock, stopping) = (Arc::clone(&self.call.env.clock), self.call.env.tasks.stopping());
         let drain = self.call.shared.options.timeouts.produce_drain;
-        let close = |status: fn() -> Status| Some((clock.monotonic() + drain, status));
         // Set when the server stops reading: the deadline for pending results, and the final status.
-        let mut closing: Option<(Duration, fn() -> Status)> = None;
+        let mut closing: Option<(Duration, Status)> = None;
         // Set while results wait for a client that does not read. It makes the request's bytes evictable.
         let mut client_wait = None;
         loop {
@@ -190,10 +197,10 @@ impl Session {
             // No credits are granted after reading has stopped.
             let has_output = self.sequencer.has_results() || (self.is_reading && self.credits.owes());
             if self.sequencer.is_idle() && !self.sequencer.has_results() && !self.is_reading {
-                return closing.map_or(Ok(()), |(_, status)| Err(End::Status(status())));
+                return closing.map_or(Ok(()), |(_, status)| Err(End::Status(status)));
             }
             let now = clock.monotonic();
-            let closes_at = closing.map_or(Duration::MAX, |(at, _)| at);
+            let closes_at = closing.as_ref().map_or(Duration::MAX, |(at, _)| *at);
             let ends_at = self.call.ends_at.unwrap_or(Duration::MAX).min(closes_at);
             let wakes_at = self.sequencer.wakes_at().unwrap_or(Duration::MAX).min(ends_at);
             if self.sequencer.has_results() && responses.capacity() == 0 {
@@ -205,10 +212,7 @@ impl Session {
                     Ok(Some(message)) => self.take(message)?,
                     Ok(None) => self.is_reading = false,
                     // The stream cannot wait for memory any longer. Finish the earlier ones first.
-                    Err(status) if status.code() == Code::Unavailable => {
-                        self.stop_reading();
-                        closing = close(no_memory);
-                    }
+                    Err(status) if status.code() == Code::Unavailable => closing = Some(self.close(drain, no_memory())),
                     Err(status) => return Err(End::Status(status)),
                 },
                 Some(()) = self.call.body.skip(), if closing.is_some() => {}
@@ -229,27 +233,23 @@ impl Session {
                     if clock.monotonic() >= ends_at {
                         return Err(End::Status(closing.map_or_else(
                             || Status::deadline_exceeded("The stream has reached the client's deadline."),
-                            |(_, status)| status(),
+                            |(_, status)| status,
                         )));
                     }
                 }
-                () = stopping.cancelled(), if closing.is_none() => {
-                    self.stop_reading();
-                    closing = close(draining);
-                }
-                () = self.call.session_expiry(), if closing.is_none() => {
-                    self.stop_reading();
-                    closing = close(expired);
-                }
+                () = stopping.cancelled(), if closing.is_none() => closing = Some(self.close(drain, draining())),
+                () = self.call.session_expiry(), if closing.is_none() => closing = Some(self.close(drain, expired())),
+                status = &mut self.revoked, if closing.is_none() => closing = Some(self.close(REVOKED_GRACE, status)),
             }
         }
     }
 
     /// Stops processing the client's messages. The accepted records are no longer evictable, because a client that
-    /// loses their results would resend all of them.
-    fn stop_reading(&mut self) {
+    /// loses their results would resend all of them. Returns their deadline, and `status`.
+    fn close(&mut self, grace: Duration, status: Status) -> (Duration, Status) {
         self.is_reading = false;
         self.call.bytes.complete();
+        (self.call.env.clock.monotonic() + grace, status)
     }
 
     fn take(&mut self, message: ProduceRequest) -> Result<(), End> {

@@ -111,14 +111,16 @@ impl Authorization {
 
 /// The unverified service name in a request's credential scope, if there is one.
 pub(crate) fn signing_name(parts: &Parts) -> Option<Cow<'_, str>> {
-    fn service_of(credential: &str) -> Option<&str> {
-        credential.split('/').nth(3)
-    }
+    credential_part(parts, 3)
+}
+
+/// One of the slash-separated parts of the signature's credential, unverified. The first is the access key.
+pub(super) fn credential_part(parts: &Parts, index: usize) -> Option<Cow<'_, str>> {
     if let Some(header) = parts.headers.get(AUTHORIZATION) {
-        return service_of(header_field(header.to_str().ok()?, "Credential")?).map(Cow::Borrowed);
+        return header_field(header.to_str().ok()?, "Credential")?.split('/').nth(index).map(Cow::Borrowed);
     }
     let credential = parameter(&Query::read(parts.uri.query()?), "X-Amz-Credential").ok()??;
-    service_of(&credential).map(|name| Cow::Owned(name.to_owned()))
+    credential.split('/').nth(index).map(|part| Cow::Owned(part.to_owned()))
 }
 
 /// The first non-empty value of `name=value` in an `Authorization` header.

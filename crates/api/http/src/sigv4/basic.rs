@@ -34,6 +34,7 @@ impl Verifier {
         let keys = text.split_once(':').filter(|(access_key, _)| !access_key.is_empty());
         let (access_key, secret) = keys.ok_or_else(|| ApiError::new(ErrorCode::IncompleteSignature, MALFORMED))?;
         let mut session = None;
+        let mut key = None;
         if let Verification::Full(credentials) = &self.verification {
             let mut expected = credentials.secret(access_key);
             // Without the check of the prefix, the error would reveal which static keys exist.
@@ -49,8 +50,9 @@ impl Verifier {
             if compared.is_err() || expected.is_none() {
                 return Err(ApiError::new(ErrorCode::UnrecognizedClient, WRONG));
             }
+            key = expected;
         }
-        Ok(Some(Principal { access_key: access_key.into(), auth_method: self.auth_method(), origin, session }))
+        Ok(Some(Principal { access_key: access_key.into(), auth_method: self.auth_method(), origin, session, key }))
     }
 }
 

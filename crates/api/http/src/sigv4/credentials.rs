@@ -1,28 +1,9 @@
 //! The credentials that signatures are checked against.
 
+pub use anabranch_api::SecretKey;
 use anabranch_api::Session;
 use std::fmt;
 use std::sync::Arc;
-
-/// A secret access key. Its `Debug` output hides the value.
-#[derive(Clone, PartialEq, Eq)]
-pub struct SecretKey(Arc<str>);
-
-impl SecretKey {
-    pub fn new(text: impl Into<Arc<str>>) -> Self {
-        SecretKey(text.into())
-    }
-
-    pub(super) fn as_bytes(&self) -> &[u8] {
-        self.0.as_bytes()
-    }
-}
-
-impl fmt::Debug for SecretKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SecretKey(..)")
-    }
-}
 
 /// The known access keys. It is queried for every request, so it must not block.
 pub trait Credentials: Send + Sync {

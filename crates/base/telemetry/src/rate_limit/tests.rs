@@ -110,3 +110,19 @@ fn a_log_whose_every_line_causes_warnings_comes_to_rest() {
         assert!(matches!(&log.take()[..], [summary] if summary.contains("lines=2 ")), "the rest is reported on exit");
     });
 }
+
+#[test]
+fn audited_changes_are_never_suppressed_and_denials_are_counted_per_caller() {
+    with_limit(|limit, log| {
+        for _ in 0..=STATEMENT_LINES_MAX {
+            tracing::info!(name: fields::AUDIT_CHANGE, target: fields::AUDIT_TARGET, caller = "a", "audit");
+        }
+        assert_eq!(log.take().len(), STATEMENT_LINES_MAX + 1);
+        for caller in ["a"; 100].into_iter().chain(["b"]) {
+            tracing::info!(target: fields::AUDIT_TARGET, caller, "audit");
+        }
+        assert_eq!(log.take()[SUBJECT_LINES_MAX..], [r#"INFO audit caller="b""#]);
+        limit.end_interval();
+        assert!(matches!(&log.take()[..], [summary] if summary.contains("lines=80")));
+    });
+}

@@ -1,7 +1,7 @@
 //! Messages about encryption and keys.
 
 use crate::{ApiError, ErrorCode};
-use anabranch_types::KmsKeyId;
+use anabranch_types::{KmsKeyId, NodeId};
 
 /// The encryption type is not KMS. The text is ours. Source of the rule: AWS API reference.
 pub fn encryption_type_not_kms() -> ApiError {
@@ -11,6 +11,14 @@ pub fn encryption_type_not_kms() -> ApiError {
 /// No key has this name.
 pub fn kms_key_not_found(key: &KmsKeyId) -> ApiError {
     ApiError::new(ErrorCode::KmsNotFound, format!("Key '{key}' does not exist"))
+}
+
+/// StartStreamEncryption names a key that other gateways cannot use. The text is ours.
+pub fn kms_key_missing_on(key: &KmsKeyId, nodes: &[NodeId]) -> ApiError {
+    let nodes: Vec<_> = nodes.iter().map(|node| format!("node {node}")).collect();
+    let remedy = "Copy the key file to every gateway, then retry";
+    let message = format!("Key '{key}' is missing, disabled or different on {}. {remedy}.", nodes.join(", "));
+    ApiError::new(ErrorCode::KmsNotFound, message)
 }
 
 /// A read or write needs a disabled key.

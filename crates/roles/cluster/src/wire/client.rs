@@ -13,6 +13,7 @@ mod epochs;
 mod failure;
 mod introductions;
 mod join;
+mod key_check;
 mod lane;
 mod link;
 mod link_lane;
@@ -67,7 +68,7 @@ struct Common {
     awake_at: watch::Sender<Option<Timestamp>>,
 }
 
-/// The connections to one node.
+/// The connections to one node. [`PeerOptions::CONNECTIONS_PER_MEMBER`] counts them.
 struct PeerLink {
     append_link: Arc<LinkLane>,
     message_link: Arc<LinkLane>,

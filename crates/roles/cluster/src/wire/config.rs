@@ -6,8 +6,9 @@ use crate::wire::network::{PeerNetwork, TcpNetwork};
 use crate::wire::rejection::Rejection;
 use crate::wire::secret::SharedSecret;
 use crate::wire::sources::SourceAddresses;
+use anabranch_kms::Kms;
 use anabranch_runtime::{BackoffLimits, MemoryBudget};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::SetOnce;
 
@@ -36,6 +37,8 @@ pub struct PeerOptions {
     pub sources: Arc<SourceAddresses>,
     /// The results of the probes. The links fill it and the server reads it. Clones share it.
     pub vitals: Arc<Vitals>,
+    /// This node's master keys, for the key checks of its peers. Set once the node has started.
+    pub kms: Arc<OnceLock<Arc<dyn Kms>>>,
     /// The budget that incoming calls and replies are charged to (D16). Replication has its own limits, because it must
     /// continue when clients have exhausted this budget.
     pub memory: MemoryBudget,
@@ -68,8 +71,8 @@ pub struct PeerOptions {
     /// Maximum concurrent calls per connection; further calls wait. It exceeds the long polls that clients can hold:
     /// 4,096 gRPC streams, and one subscription on each of 10,000 connections.
     pub streams_max: u32,
-    /// Maximum authenticated connections; each node opens up to eight. The same number may be unauthenticated, and beyond that
-    /// a new connection evicts the oldest.
+    /// Maximum authenticated connections, in addition to [`PeerOptions::CONNECTIONS_PER_MEMBER`] for each member. The
+    /// same number may be unauthenticated, and beyond that a new connection evicts the oldest.
     pub connections_max: usize,
     /// The HTTP/2 flow-control window of a stream.
     pub stream_window_bytes: u32,
@@ -79,6 +82,9 @@ pub struct PeerOptions {
 }
 
 impl PeerOptions {
+    /// The most connections that one node opens to another: one for each kind of traffic.
+    pub const CONNECTIONS_PER_MEMBER: usize = 10;
+
     /// A connection that shows no sign of life for this long is dead.
     pub(super) fn silence_max(&self) -> Duration {
         self.ping_every + self.ping_timeout
@@ -95,6 +101,7 @@ impl Default for PeerOptions {
             epoch_every: Duration::from_secs(2),
             epoch_check_max: Duration::from_secs(1),
             sources: Arc::default(),
+            kms: Arc::default(),
             vitals: Arc::default(),
             memory: MemoryBudget::unbounded(),
             network: Arc::new(TcpNetwork),

@@ -2,11 +2,12 @@
 
 use super::identity::{Identities, Identity};
 use super::policy_cache::PolicyCache;
+use crate::audit;
 use crate::gateway::Gateway;
 use crate::target::{Found, Target};
+use anabranch_api::audit::Outcome;
 use anabranch_api::{ApiError, ErrorCode, Operation, RequestContext, messages};
-use anabranch_catalog::ResourcePolicy;
-use anabranch_policy::{Denial, Request, Resource, Source, decide};
+use anabranch_policy::{Denial, Details, Request, Resource, Source, decide};
 use std::sync::Arc;
 
 /// Passes a call to its gateway if policies allow it.
@@ -15,12 +16,18 @@ pub struct AuthorizedGateway {
     pub(super) gateway: Gateway,
     pub(super) identities: Arc<dyn Identities>,
     policies: Arc<PolicyCache>,
+    audits_denials: bool,
 }
 
 impl AuthorizedGateway {
     /// Wraps `gateway`, and looks up callers in `identities`.
     pub fn new(gateway: Gateway, identities: Arc<dyn Identities>) -> Self {
-        AuthorizedGateway { gateway, identities, policies: Arc::default() }
+        AuthorizedGateway { gateway, identities, policies: Arc::default(), audits_denials: true }
+    }
+
+    /// The same gateway for probes of rights, whose denials reject no call and so stay out of the audit log.
+    pub(super) fn quiet(&self) -> Self {
+        AuthorizedGateway { audits_denials: false, ..self.clone() }
     }
 
     /// An account's quotas of open shards and of on-demand streams.
@@ -42,7 +49,7 @@ impl AuthorizedGateway {
         operation: Operation,
         target: Target<'_>,
     ) -> Result<(), ApiError> {
-        self.authorize_named(context, operation.name(), target).await
+        self.authorize_with(context, operation.name(), target, Details::default()).await
     }
 
     /// Authorizes the action `kinesis:OPERATION`, like [`Self::authorize`].
@@ -52,7 +59,20 @@ impl AuthorizedGateway {
         operation: &str,
         target: Target<'_>,
     ) -> Result<(), ApiError> {
-        let identity = self.identify(context)?;
+        self.authorize_with(context, operation, target, Details::default()).await
+    }
+
+    /// Like [`Self::authorize_named`], for a call with parameters that conditions can test.
+    pub(super) async fn authorize_with(
+        &self,
+        context: &RequestContext,
+        operation: &str,
+        target: Target<'_>,
+        details: Details<'_>,
+    ) -> Result<(), ApiError> {
+        let identity = self.identify(context).inspect_err(|error| {
+            self.gateway.audit(context, &format!("kinesis:{operation}"), target).finish(Outcome::of_error(error));
+        })?;
         if let (Some(served), Some(arn)) = (&self.gateway.options.region, target.stream_arn())
             && arn.region != *served
         {
@@ -63,11 +83,11 @@ impl AuthorizedGateway {
         {
             return Err(messages::arn_of_other_region(arn, &arn.region, served));
         }
-        if let Some(result) = self.evaluate_in_view(context, operation, &identity, target, false) {
+        if let Some(result) = self.evaluate_in_view(context, operation, &identity, target, details, false) {
             return result;
         }
         self.gateway.refresh().await?;
-        self.evaluate_in_view(context, operation, &identity, target, true)
+        self.evaluate_in_view(context, operation, &identity, target, details, true)
             .expect("a fresh view always yields a decision")
     }
 
@@ -77,7 +97,13 @@ impl AuthorizedGateway {
     /// # Errors
     /// `AccessDenied` with AWS's text.
     pub fn authorize_action(&self, context: &RequestContext, action: &str, path: Option<&str>) -> Result<(), ApiError> {
-        self.evaluate(context, action, &self.identify(context)?, &path.map_or(Found::Account, Found::Other), None)
+        self.evaluate(
+            context,
+            action,
+            &self.identify(context)?,
+            &path.map_or(Found::Account, Found::Other),
+            Details::default(),
+        )
     }
 
     /// Applies an explicit `Deny` of GetRecords on a stream to its queues. A queue's ARN does not name its stream, so
@@ -90,9 +116,9 @@ impl AuthorizedGateway {
             return Ok(());
         };
         let stream = Found::Stream { name: map.stream.name.clone(), map: Some(map) };
-        match self.denial(context, "kinesis:GetRecords", &identity, &stream, stream.policy())? {
+        match self.denial(context, "kinesis:GetRecords", &identity, &stream, Details::default())? {
             None | Some((Denial::NotAllowed | Denial::NotAllowedBySession, _)) => Ok(()),
-            Some((_, error)) => Err(error),
+            Some((_, error)) => audit::entry(context, "kinesis:GetRecords", &stream).finish_with(Err(error)),
         }
     }
 
@@ -107,6 +133,7 @@ impl AuthorizedGateway {
         operation: &str,
         identity: &Identity,
         target: Target<'_>,
+        details: Details<'_>,
         is_fresh: bool,
     ) -> Option<Result<(), ApiError>> {
         let view = self.gateway.view.load();
@@ -117,33 +144,39 @@ impl AuthorizedGateway {
         };
         Some(match found.policy() {
             None if identity.policies.is_none() && context.principal.session.is_none() => Ok(()),
-            policy => self.evaluate(context, &format!("kinesis:{operation}"), identity, &found, policy),
+            _ => self.evaluate(context, &format!("kinesis:{operation}"), identity, &found, details),
         })
     }
 
-    fn evaluate(
+    pub(super) fn evaluate(
         &self,
         context: &RequestContext,
         action: &str,
         identity: &Identity,
         found: &Found<'_>,
-        policy: Option<&ResourcePolicy>,
+        details: Details<'_>,
     ) -> Result<(), ApiError> {
-        self.denial(context, action, identity, found, policy)?.map_or(Ok(()), |(_, error)| Err(error))
+        let Some((_, error)) = self.denial(context, action, identity, found, details)? else { return Ok(()) };
+        if self.audits_denials {
+            let entry = audit::entry(context, action, found);
+            let entry = if let Some(group) = details.consumer_group { entry.about(group) } else { entry };
+            entry.finish(Outcome::of_error(&error));
+        }
+        Err(error)
     }
 
     /// Returns `None` if the action is allowed.
-    fn denial(
+    pub(super) fn denial(
         &self,
         context: &RequestContext,
         action: &str,
         identity: &Identity,
         found: &Found<'_>,
-        policy: Option<&ResourcePolicy>,
+        details: Details<'_>,
     ) -> Result<Option<(Denial, ApiError)>, ApiError> {
         debug_assert!(super::served_actions().iter().any(|served| served == action), "{action} is not listed");
         let (account, region, path) = (context.account, &context.region, found.path());
-        let policy = policy.map(|policy| self.policies.get(policy)).transpose().map_err(|error| {
+        let policy = found.policy().map(|policy| self.policies.get(policy)).transpose().map_err(|error| {
             tracing::error!(%error, "cannot parse a resource policy: upgrade this node");
             ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
         })?;
@@ -159,6 +192,7 @@ impl AuthorizedGateway {
             source: Source { address: origin.address, is_tls: origin.is_tls },
             now: self.gateway.now(),
             tags: found.tags(),
+            details,
         };
         Ok(decide(identity.policies.as_deref(), policy.as_deref(), &request).err().map(|rejection| {
             let partition = region.partition();

@@ -13,21 +13,29 @@ const TABLES_PER_PAGE: u32 = 100;
 const LEASES_EXAMINED: u32 = 100;
 
 impl BrowseService for AuthorizedGateway {
+    fn denial_of<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        action: String,
+        target: ActionTarget,
+    ) -> Call<'a, Option<String>> {
+        Box::pin(async move {
+            match self.quiet().probe(context, &action, &target).await {
+                Err(error) if error.code == ErrorCode::AccessDenied => Ok(Some(error.message.into_owned())),
+                result => result.map(|()| None),
+            }
+        })
+    }
+
     fn streams<'a>(&'a self, context: &'a RequestContext, only: Option<StreamName>) -> Call<'a, Vec<StreamOverview>> {
         Box::pin(async move {
             if let Some(stream) = only.map(StreamSelector::by_name) {
                 self.authorize(context, Operation::DescribeStreamSummary, Target::Stream(&stream)).await?;
                 return Ok(vec![browse::overview(&*resolve::stream(&self.gateway, context, &stream).await?, true)]);
             }
-            self.authorize(context, Operation::ListStreams, Target::Account).await?;
-            let maps = self.gateway.view.load().map.streams_after(context.account, None, usize::MAX).streams;
-            let mut streams = Vec::with_capacity(maps.len());
-            for map in maps {
-                let target = Target::StreamName(&map.stream.name);
-                let may_describe = self.authorize(context, Operation::DescribeStreamSummary, target).await.is_ok();
-                streams.push(browse::overview(&map, may_describe));
-            }
-            Ok(streams)
+            self.quiet().visible_streams(context).or_else(|denial| {
+                self.gateway.audit(context, "kinesis:ListStreams", Target::Account).finish_with(Err(denial))
+            })
         })
     }
 
@@ -51,7 +59,7 @@ impl BrowseService for AuthorizedGateway {
                 let Some(map) = self.gateway.view.load().map.stream(key.stream).cloned() else { continue };
                 let target = Target::StreamName(&map.stream.name);
                 if map.stream.account == context.account
-                    && self.authorize_named(context, "ListConsumerGroups", target).await.is_ok()
+                    && self.quiet().authorize_named(context, "ListConsumerGroups", target).await.is_ok()
                 {
                     let stream = Some(map.stream.name.clone());
                     applications.push(Application { name: key.name, is_kcl: false, stream });
@@ -65,7 +73,7 @@ impl BrowseService for AuthorizedGateway {
     fn kcl_stream<'a>(&'a self, context: &'a RequestContext, table: String) -> Call<'a, Option<StreamName>> {
         Box::pin(async move {
             self.authorize(context, Operation::ListStreams, Target::Account).await?;
-            self.kcl_caller(context, &table)?.kcl_stream(&table).await
+            self.kcl_caller(context, &table).await?.kcl_stream(&table).await
         })
     }
 
@@ -123,7 +131,7 @@ impl AuthorizedGateway {
         context: &RequestContext,
         query: TableQuery,
     ) -> Result<Option<Response>, ApiError> {
-        match TableService::query(self, context, query).await {
+        match TableService::query(&self.quiet(), context, query).await {
             Err(error) if error.code == ErrorCode::AccessDenied => Ok(None),
             result => Ok(result?.ok()),
         }

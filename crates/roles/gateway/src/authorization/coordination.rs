@@ -2,18 +2,18 @@
 
 use super::authorized_gateway::AuthorizedGateway;
 use crate::target::Target;
-use crate::{coordination, groups};
+use crate::{audit, coordination, groups};
+use anabranch_api::audit::Entry;
 use anabranch_api::*;
 use anabranch_coordination::{Command, Query, Reply};
+use anabranch_policy::Details;
 use anabranch_table::Access;
 use anabranch_types::GroupId;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::{StreamExt, TryStreamExt};
-use std::sync::Arc;
 
 /// What every call of a worker needs. With GetRecords among them, a policy that denies reading also ends running workers.
-const WORKER_ACTIONS: &[&str] = &["JoinConsumerGroup", "GetRecords"];
+pub(super) const WORKER_ACTIONS: &[&str] = &["JoinConsumerGroup", "GetRecords"];
 
 impl AuthorizedGateway {
     /// Keeps [`crate::Gateway::lag_metrics`] current while `leads` is true of the coordination group, and samples the
@@ -45,34 +45,31 @@ impl AuthorizedGateway {
         Err(messages::not_yet(format!("a backup is being restored; if that has stopped, {remedy}")))
     }
 
-    async fn authorize_on_stream(
+    pub(super) async fn authorize_on_group(
         &self,
         context: &RequestContext,
         actions: &[&str],
-        stream: &StreamSelector,
+        group: &GroupSelector,
     ) -> Result<(), ApiError> {
+        let details = Details::of_group(group.name.as_str());
         for action in actions {
-            self.authorize_named(context, action, Target::Stream(stream)).await?;
+            self.authorize_with(context, action, Target::Stream(&group.stream), details).await?;
         }
         Ok(())
     }
 
-    pub(super) fn kcl_caller<'a>(
+    fn audit_group<'a>(&self, context: &'a RequestContext, action: &'a str, group: &GroupSelector) -> Entry<'a> {
+        self.gateway.audit(context, action, Target::Stream(&group.stream)).about(&group.name)
+    }
+
+    pub(super) async fn kcl_caller<'a>(
         &'a self,
         context: &'a RequestContext,
         table: &str,
     ) -> Result<groups::KclCaller<'a>, ApiError> {
-        self.authorize_on_tables(context, &[Access { action: "Scan", table: Some(table), index: None }])?;
+        self.authorize_on_tables(context, &[Access { action: "Scan", table: Some(table), index: None }]).await?;
         self.check_not_restoring()?;
         Ok(groups::KclCaller { gateway: &self.gateway, context, records: self, tables: self })
-    }
-
-    fn authorize_on_tables(&self, context: &RequestContext, accesses: &[Access<'_>]) -> Result<(), ApiError> {
-        accesses.iter().try_for_each(|access| {
-            let index = access.index.map(|index| format!("/index/{index}")).unwrap_or_default();
-            let path = access.table.map(|table| format!("table/{table}{index}"));
-            self.authorize_action(context, &format!("dynamodb:{}", access.action), path.as_deref())
-        })
     }
 }
 
@@ -87,15 +84,23 @@ impl TableService for AuthorizedGateway {
         command: anabranch_table::Command,
     ) -> BoxFuture<'a, TableResult> {
         Box::pin(async move {
-            self.authorize_on_tables(context, &command.accesses())?;
+            self.authorize_command(context, &command).await?;
             self.check_not_restoring()?;
-            table_result(coordination::execute(&self.gateway, context, Command::Table(command)).await?)
+            let action = audit::table_change(&command);
+            let entry =
+                action.as_ref().map(|action| Entry::new(context, action, format!("table/{}", command.first_table())));
+            let result =
+                coordination::execute(&self.gateway, context, Command::Table(command)).await.and_then(table_result);
+            if let Some(entry) = entry {
+                entry.finish(audit::table_outcome(&result));
+            }
+            result
         })
     }
 
     fn query<'a>(&'a self, context: &'a RequestContext, query: anabranch_table::Query) -> BoxFuture<'a, TableResult> {
         Box::pin(async move {
-            self.authorize_on_tables(context, &query.accesses())?;
+            self.authorize_on_tables(context, &query.accesses()).await?;
             self.check_not_restoring()?;
             table_result(coordination::query(&self.gateway, context, Query::Table(query.into())).await?)
         })
@@ -105,20 +110,12 @@ impl TableService for AuthorizedGateway {
 impl ConsumerGroups for AuthorizedGateway {
     fn consume<'a>(&'a self, context: &'a RequestContext, request: Consume) -> Call<'a, GroupEvents> {
         Box::pin(async move {
-            self.authorize_on_stream(context, WORKER_ACTIONS, &request.group.stream).await?;
-            let caller = Arc::new((self.clone(), context.clone(), request.group.stream.clone()));
-            let events = groups::consume(&self.gateway, context, request).await?;
-            // A lease can last an hour, so every batch is authorized again.
-            let authorized = events.and_then(move |event| {
-                let caller = Arc::clone(&caller);
-                async move {
-                    if let (GroupEvent::Records { .. }, (gateway, context, stream)) = (&event, &*caller) {
-                        gateway.authorize_on_stream(context, WORKER_ACTIONS, stream).await?;
-                    }
-                    Ok(event)
-                }
-            });
-            Ok(authorized.boxed())
+            self.authorize_on_group(context, WORKER_ACTIONS, &request.group).await?;
+            let group = request.group.clone();
+            // Joining can create the group, change its lease time and replace a worker.
+            let entry = self.audit_group(context, "kinesis:JoinConsumerGroup", &group);
+            let events = entry.finish_with(groups::consume(&self.gateway, context, request).await)?;
+            Ok(self.revocable_events(context, group, events))
         })
     }
 
@@ -129,21 +126,27 @@ impl ConsumerGroups for AuthorizedGateway {
                 GroupUpdate::Reset(_) => &["ResetConsumerGroup"],
                 GroupUpdate::Delete => &["DeleteConsumerGroup"],
             };
-            self.authorize_on_stream(context, actions, &group.stream).await?;
-            groups::update(&self.gateway, context, &group, update).await
+            self.authorize_on_group(context, actions, &group).await?;
+            let call = groups::update(&self.gateway, context, &group, update);
+            if actions == WORKER_ACTIONS {
+                return call.await;
+            }
+            let action = format!("kinesis:{}", actions[0]);
+            let entry = self.audit_group(context, &action, &group);
+            entry.finish_with(call.await)
         })
     }
 
     fn list<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, Vec<GroupSummary>> {
         Box::pin(async move {
-            self.authorize_on_stream(context, &["ListConsumerGroups"], &stream).await?;
+            self.authorize_named(context, "ListConsumerGroups", Target::Stream(&stream)).await?;
             groups::list(&self.gateway, context, &stream).await
         })
     }
 
     fn describe<'a>(&'a self, context: &'a RequestContext, group: GroupSelector) -> Call<'a, GroupDescription> {
         Box::pin(async move {
-            self.authorize_on_stream(context, &["DescribeConsumerGroup"], &group.stream).await?;
+            self.authorize_on_group(context, &["DescribeConsumerGroup"], &group).await?;
             groups::describe(&self.gateway, context, &group).await
         })
     }
@@ -155,8 +158,9 @@ impl ConsumerGroups for AuthorizedGateway {
         table: String,
     ) -> Call<'a, GroupDescription> {
         Box::pin(async move {
-            self.authorize_on_stream(context, &["DescribeConsumerGroup"], &stream).await?;
-            self.authorize_on_tables(context, &[Access { action: "Scan", table: Some(&table), index: None }])?;
+            self.authorize_with(context, "DescribeConsumerGroup", Target::Stream(&stream), Details::of_group(&table))
+                .await?;
+            self.authorize_on_tables(context, &[Access { action: "Scan", table: Some(&table), index: None }]).await?;
             groups::describe_kcl(&self.gateway, context, &stream, table).await
         })
     }
@@ -169,10 +173,14 @@ impl ConsumerGroups for AuthorizedGateway {
         start: GroupStart,
     ) -> Call<'a, ()> {
         Box::pin(async move {
-            self.authorize_on_stream(context, &["ListShards"], &stream).await?;
+            self.authorize(context, Operation::ListShards, Target::Stream(&stream)).await?;
             // The writes are authorized again, but a caller should not wait for its rejection.
-            self.authorize_on_tables(context, &[Access { action: "PutItem", table: Some(&table), index: None }])?;
-            self.kcl_caller(context, &table)?.reset_kcl(&stream, &table, start).await
+            self.authorize_on_tables(context, &[Access { action: "PutItem", table: Some(&table), index: None }])
+                .await?;
+            let caller = self.kcl_caller(context, &table).await?;
+            let entry =
+                self.gateway.audit(context, "kinesis:ResetKclApplication", Target::Stream(&stream)).about(&table);
+            entry.finish_with(caller.reset_kcl(&stream, &table, start).await)
         })
     }
 }

@@ -1,20 +1,42 @@
 //! Implements the service trait for [`AuthorizedGateway`]. The table of operations gives each action and its resource.
-//! A subscription is authorized once, when it starts.
+//! A call that streams or waits must also end with its right, through `revocation.rs`.
 //!
 //! Source: AWS service authorization reference, actions defined by Amazon Kinesis Data Streams.
 
 use super::authorized_gateway::AuthorizedGateway;
+use super::revocation::{RevocableSubscription, Right};
 use crate::gateway::token_keys;
 use crate::records::get_records;
-use crate::target::Target;
+use crate::target::{Found, Target};
 use crate::tokens::page::{self, Cursor};
 use anabranch_api::*;
-use anabranch_policy::resource_warnings;
-use anabranch_types::Tags;
+use anabranch_policy::{Details, resource_warnings};
+use anabranch_types::{StreamUid, Tags};
+use futures::future::BoxFuture;
+use std::pin::pin;
 use std::sync::Arc;
 
 /// The most warnings that one PutResourcePolicy call logs.
 const POLICY_WARNINGS_MAX: usize = 10;
+
+/// The parameters of a request that conditions can test.
+macro_rules! details {
+    (AddTagsToStream $request:ident) => {
+        Details::adding(&$request.tags)
+    };
+    (TagResource $request:ident) => {
+        Details::adding(&$request.tags)
+    };
+    (RemoveTagsFromStream $request:ident) => {
+        Details::removing(&$request.keys)
+    };
+    (UntagResource $request:ident) => {
+        Details::removing(&$request.keys)
+    };
+    ($($other:tt)*) => {
+        Details::default()
+    };
+}
 
 /// Defines one method that authorizes the call and passes it to the gateway.
 macro_rules! authorized_method {
@@ -28,12 +50,13 @@ macro_rules! authorized_method {
     (ReceiveDeadLetterQueueRecords $($row:tt)*) => {};
     (ReceiveQueueRecords $($row:tt)*) => {};
     (RegisterStreamConsumer $($row:tt)*) => {};
+    (SubscribeToShard $($row:tt)*) => {};
     (UpdateStreamLimits $($row:tt)*) => {};
     // The action is the one that the row names, or else the operation's own.
     ($name:ident [$action:ident $($own:ident)?] $method:ident($($request:ident)?) -> $output:ty, $target:expr) => {
         fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
             Box::pin(async move {
-                self.authorize(context, Operation::$action, $target).await?;
+                self.authorize_with(context, Operation::$action.name(), $target, details!($name $($request)?)).await?;
                 self.gateway.$method(context, $($request)?).await
             })
         }
@@ -55,8 +78,10 @@ macro_rules! authorized_methods {
 impl AuthorizedGateway {
     /// A new queue or channel has no id yet, so `path` ends in a literal `*`.
     fn authorize_new(&self, context: &RequestContext, action: &str, path: &str, tags: &Tags) -> Result<(), ApiError> {
-        self.authorize_action(context, action, Some(path))?;
-        if tags.is_empty() { Ok(()) } else { self.authorize_action(context, "kinesis:TagResource", Some(path)) }
+        let identity = self.identify(context)?;
+        let authorize = |action| self.evaluate(context, action, &identity, &Found::Other(path), Details::adding(tags));
+        authorize(action)?;
+        if tags.is_empty() { Ok(()) } else { authorize("kinesis:TagResource") }
     }
 }
 
@@ -66,9 +91,10 @@ impl Kinesis for AuthorizedGateway {
     /// Creating a stream with tags also requires permission to add tags.
     fn create_stream<'a>(&'a self, context: &'a RequestContext, request: CreateStream) -> Call<'a, ()> {
         Box::pin(async move {
-            self.authorize(context, Operation::CreateStream, Target::StreamName(&request.name)).await?;
+            let details = Details::adding(&request.tags);
+            self.authorize_with(context, "CreateStream", Target::StreamName(&request.name), details).await?;
             if !request.tags.is_empty() {
-                self.authorize(context, Operation::AddTagsToStream, Target::StreamName(&request.name)).await?;
+                self.authorize_with(context, "AddTagsToStream", Target::StreamName(&request.name), details).await?;
             }
             self.gateway.create_stream(context, request).await
         })
@@ -89,9 +115,10 @@ impl Kinesis for AuthorizedGateway {
         request: ReceiveQueueRecords,
     ) -> Call<'a, Vec<QueueRecord>> {
         Box::pin(async move {
-            self.authorize(context, Operation::ReceiveQueueRecords, Target::Attachment(&request.queue)).await?;
-            self.check_read_not_denied(context, Target::Attachment(&request.queue))?;
-            self.gateway.receive_queue_records(context, request).await
+            let queue = request.queue.clone();
+            let right = Right::Receive(Operation::ReceiveQueueRecords, &queue);
+            self.authorize_right(context, right).await?;
+            self.until_revoked(context, right, self.gateway.receive_queue_records(context, request)).await
         })
     }
 
@@ -101,10 +128,10 @@ impl Kinesis for AuthorizedGateway {
         request: ReceiveDeadLetterQueueRecords,
     ) -> Call<'a, Vec<QueueRecord>> {
         Box::pin(async move {
-            self.authorize(context, Operation::ReceiveDeadLetterQueueRecords, Target::Attachment(&request.queue))
-                .await?;
-            self.check_read_not_denied(context, Target::Attachment(&request.queue))?;
-            self.gateway.receive_dead_letter_queue_records(context, request).await
+            let queue = request.queue.clone();
+            let right = Right::Receive(Operation::ReceiveDeadLetterQueueRecords, &queue);
+            self.authorize_right(context, right).await?;
+            self.until_revoked(context, right, self.gateway.receive_dead_letter_queue_records(context, request)).await
         })
     }
 
@@ -131,8 +158,31 @@ impl Kinesis for AuthorizedGateway {
         Box::pin(async move {
             let position = get_records::decrypt_iterator(&self.gateway, &request)?;
             self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
-            get_records::read(&self.gateway, context, &request, position).await
+            let long_poll = (!request.wait_max.is_zero()).then(|| position.name.clone());
+            let read = pin!(get_records::read(&self.gateway, context, &request, position));
+            match long_poll {
+                Some(stream) => self.until_revoked(context, Right::Read(&stream), read).await,
+                None => read.await,
+            }
         })
+    }
+
+    fn subscribe_to_shard<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: SubscribeToShard,
+    ) -> Call<'a, Box<dyn Subscription>> {
+        Box::pin(async move {
+            let consumer = request.consumer.clone();
+            self.authorize_right(context, Right::Subscribe(&consumer)).await?;
+            let events = self.gateway.subscribe_to_shard(context, request).await?;
+            Ok(Box::new(RevocableSubscription { gateway: self.clone(), context: context.clone(), consumer, events })
+                as _)
+        })
+    }
+
+    fn puts_revoked<'a>(&'a self, context: &'a RequestContext, stream: &'a StreamSelector) -> BoxFuture<'a, ApiError> {
+        self.revoked(context, Right::Put(stream))
     }
 
     /// Logs the principals that no caller can match. AWS rejects most of them, but a user may be added later.
@@ -162,11 +212,12 @@ impl Kinesis for AuthorizedGateway {
         request: RegisterStreamConsumer,
     ) -> Call<'a, Consumer> {
         Box::pin(async move {
-            self.authorize(context, Operation::RegisterStreamConsumer, Target::StreamArn(&request.stream)).await?;
+            let details = Details::adding(&request.tags);
+            self.authorize_with(context, "RegisterStreamConsumer", Target::StreamArn(&request.stream), details).await?;
             if !request.tags.is_empty() {
                 let (stream, name) = (Some(request.stream.clone()), Some(request.name.clone()));
                 let consumer = ConsumerSelector { arn: None, stream, name };
-                self.authorize(context, Operation::TagResource, Target::Consumer(&consumer)).await?;
+                self.authorize_with(context, "TagResource", Target::Consumer(&consumer), details).await?;
             }
             self.gateway.register_stream_consumer(context, request).await
         })
@@ -190,6 +241,31 @@ impl Kinesis for AuthorizedGateway {
         })
     }
 
+    fn dry_run<'a>(&'a self, context: &'a RequestContext, request: DryRun) -> Call<'a, ()> {
+        Box::pin(async move {
+            let position;
+            let (operation, target) = match &request {
+                DryRun::GetRecords(read) => {
+                    position = get_records::decrypt_iterator(&self.gateway, read)?;
+                    (Operation::GetRecords, Target::StreamName(&position.name))
+                }
+                DryRun::GetShardIterator(get) => (Operation::GetShardIterator, Target::Stream(&get.stream)),
+                DryRun::PutRecord(put) => (Operation::PutRecord, Target::Stream(&put.stream)),
+                DryRun::PutRecords(put) => (Operation::PutRecords, Target::Stream(&put.stream)),
+                DryRun::SubscribeToShard(read) => (Operation::SubscribeToShard, Target::ConsumerArn(&read.consumer)),
+            };
+            self.authorize(context, operation, target).await?;
+            self.gateway.dry_run(context, request).await
+        })
+    }
+
+    fn open_puts<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, StreamUid> {
+        Box::pin(async move {
+            self.authorize(context, Operation::PutRecords, Target::Stream(&stream)).await?;
+            self.gateway.open_puts(context, stream).await
+        })
+    }
+
     /// Not authorized here: the frontends reveal the limit only to clients that write.
     fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {
         self.gateway.record_bytes_max(context, stream)
@@ -206,7 +282,8 @@ impl Kinesis for AuthorizedGateway {
             let identity = self.identify(context)?;
             let is_limited_session = context.principal.session.as_ref().is_some_and(|session| !session.is_operator);
             if identity.policies.is_some() || is_limited_session {
-                return Err(messages::not_an_operator(&identity.user, "UpdateStreamLimits"));
+                let entry = self.gateway.audit(context, "kinesis:UpdateStreamLimits", Target::Stream(&request.stream));
+                return entry.finish_with(Err(messages::not_an_operator(&identity.user, "UpdateStreamLimits")));
             }
             self.authorize(context, Operation::UpdateShardCount, Target::Stream(&request.stream)).await?;
             self.gateway.update_stream_limits(context, request).await

@@ -6,8 +6,12 @@ use crate::gateway::Gateway;
 use crate::resolve::{self};
 use crate::streams::retention::wait_until_applied;
 use anabranch_api::{ApiError, RequestContext, StartStreamEncryption, messages};
-use anabranch_catalog::{CommandKind, StartStreamEncryption as Command, StartStreamEncryptionError as CommandError};
+use anabranch_catalog::{
+    CommandKind, NodeRole, StartStreamEncryption as Command, StartStreamEncryptionError as CommandError,
+};
 use anabranch_kms::KmsError;
+use anabranch_types::{NodeId, StreamUid, WrappedKey};
+use futures::future::join_all;
 
 pub(crate) async fn start_stream_encryption(
     gateway: &Gateway,
@@ -28,6 +32,10 @@ pub(crate) async fn start_stream_encryption(
             }
         }
     })?;
+    let lacking = gateways_without(gateway, &wrapped, uid).await;
+    if !lacking.is_empty() {
+        return Err(messages::kms_key_missing_on(&request.key, &lacking));
+    }
     let command = Command { uid, master: request.key, wrapped, now: gateway.now(), request: context.request_id };
     let outcome = gateway.propose(&command).await?;
     let (stream, account) = (&map.stream.name, context.account);
@@ -44,4 +52,13 @@ pub(crate) async fn start_stream_encryption(
     // Once the stream is active again, every group rejects plaintext.
     wait_until_applied(gateway, context, uid, recorded.version).await;
     Ok(())
+}
+
+/// The running gateways that cannot unwrap `key`. They would fail every put and read of the stream.
+async fn gateways_without(gateway: &Gateway, key: &WrappedKey, stream: StreamUid) -> Vec<NodeId> {
+    let Some(peers) = &gateway.options.peers else { return Vec::new() };
+    let nodes: Vec<_> =
+        gateway.view.load().map.nodes().filter(|node| node.roles.has(NodeRole::Gateway)).map(|node| node.id).collect();
+    let checks = nodes.into_iter().map(|node| async move { peers.lacks_key(node, key, stream).await.then_some(node) });
+    join_all(checks).await.into_iter().flatten().collect()
 }

@@ -55,7 +55,7 @@ pub(super) fn directory(raw: &RawUsersFile, policies: &BTreeMap<&String, Policy>
             return Err(violation("roles.name", element, rule));
         }
     }
-    Ok(Directory { roles, issuers, keys: raw.session_keys.iter().map(|key| SessionKey::new(key.expose())).collect() })
+    Ok(Directory::new(roles, issuers, raw.session_keys.iter().map(|key| SessionKey::new(key.expose())).collect()))
 }
 
 impl RawRole {

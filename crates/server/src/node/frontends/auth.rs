@@ -5,6 +5,7 @@ use crate::config::{Access, ConfigError, Credential, NodeConfig, User, UsersAndR
 use crate::file_watch;
 use crate::metrics;
 use anabranch_api::{AssumeError, AssumeRole, AuthMethod, Grant, Principal, RequestContext, RoleService, Session};
+use anabranch_cluster::UsersFileState;
 use anabranch_gateway::{AllowAll, Identities, Identity};
 use anabranch_http::{Credentials, SecretKey, Verification};
 use anabranch_runtime::Env;
@@ -13,6 +14,7 @@ use anabranch_types::AccountId;
 use arc_swap::ArcSwap;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// How often the node looks for issuers whose keys are due.
@@ -23,6 +25,8 @@ pub(super) struct Callers {
     /// The credentials in the configuration. They have full access.
     own: HashMap<String, SecretKey>,
     users: ArcSwap<Users>,
+    /// Whether the latest version of the users file is invalid.
+    is_file_rejected: AtomicBool,
     account: AccountId,
     /// Whether clients can authenticate with a certificate.
     accepts_certificates: bool,
@@ -36,16 +40,28 @@ struct Users {
     by_name: HashMap<Arc<str>, Identity>,
     keys: HashMap<String, (SecretKey, Identity)>,
     directory: Directory,
+    digest: u64,
+    /// When this version took effect, on the monotonic clock.
+    applied: Duration,
 }
 
 impl Users {
-    fn new(UsersAndRoles { users, directory }: UsersAndRoles) -> Self {
-        let mut known = Users { has_file: true, directory, ..Users::default() };
+    fn new(
+        UsersAndRoles { users, directory, digest }: UsersAndRoles,
+        own: &HashMap<String, SecretKey>,
+        now: Duration,
+    ) -> Self {
+        let mut known = Users { has_file: true, directory, digest, applied: now, ..Users::default() };
         for User { name, policies, keys } in users {
             let identity = Identity { user: Arc::clone(&name), policies };
-            let key = |key: Credential| (key.access_key, (SecretKey::new(key.secret_key.expose()), identity.clone()));
+            let key = |key: Credential| {
+                (key.access_key, (SecretKey::of_user(key.secret_key.expose(), Arc::clone(&name)), identity.clone()))
+            };
             known.keys.extend(keys.into_iter().map(key));
             known.by_name.insert(name, identity);
+        }
+        for (access_key, secret) in known.keys.iter().map(|(access_key, (secret, _))| (access_key, secret)).chain(own) {
+            known.directory.add_access_key(access_key, secret.as_bytes());
         }
         known
     }
@@ -75,10 +91,11 @@ impl AuthConfig {
         let mut file = config.users_file.as_deref().map(|path| UsersFile::new(path, own));
         let account = config.account;
         let users = file.as_mut().and_then(|file| poll_and_warn(file, account)).transpose()?;
-        let users = ArcSwap::from_pointee(users.map(Users::new).unwrap_or_default());
         let own = own.iter().map(|one| (one.access_key.clone(), SecretKey::new(one.secret_key.expose()))).collect();
+        let users = ArcSwap::from_pointee(users.map(|file| Users::new(file, &own, Duration::ZERO)).unwrap_or_default());
         let accepts_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_authority.is_some());
-        let callers = Arc::new(Callers { own, users, account, accepts_certificates });
+        let callers =
+            Arc::new(Callers { own, users, is_file_rejected: AtomicBool::new(false), account, accepts_certificates });
         Ok(AuthConfig {
             verification: Verification::Full(Arc::clone(&callers) as _),
             identities: Arc::clone(&callers) as _,
@@ -102,7 +119,8 @@ impl Callers {
     pub async fn watch(self: Arc<Self>, file: UsersFile, env: Env) {
         metrics::users_file_rejected(false);
         let poll = |(file, account): &mut (UsersFile, AccountId)| poll_and_warn(file, *account);
-        file_watch::watch((file, self.account), poll, |users| self.apply(users), env).await;
+        file_watch::watch((file, self.account), poll, |users| self.apply(users, env.clock.monotonic()), env.clone())
+            .await;
     }
 
     /// Keeps the issuers' keys current until the node stops.
@@ -118,13 +136,21 @@ impl Callers {
         }
     }
 
-    fn apply(&self, users: Result<UsersAndRoles, ConfigError>) {
+    /// The version of the users file that is in effect.
+    pub fn file_state(&self, now: Duration) -> UsersFileState {
+        let users = self.users.load();
+        let is_rejected = self.is_file_rejected.load(Ordering::Relaxed);
+        UsersFileState { digest: users.digest, age: now.saturating_sub(users.applied), is_rejected }
+    }
+
+    fn apply(&self, users: Result<UsersAndRoles, ConfigError>, now: Duration) {
+        self.is_file_rejected.store(users.is_err(), Ordering::Relaxed);
         metrics::users_file_rejected(users.is_err());
         match users {
             Ok(mut file) => {
                 file.directory.inherit_keys(&self.users.load().directory);
                 tracing::info!(users = file.users.len(), roles = file.directory.roles.len(), "reloaded the users file");
-                self.users.store(Arc::new(Users::new(file)));
+                self.users.store(Arc::new(Users::new(file, &self.own, now)));
             }
             Err(error) => tracing::error!(%error, "the users file is invalid; keeping the previous users"),
         }
@@ -159,13 +185,16 @@ impl Identities for Callers {
     fn identify(&self, principal: &Principal) -> Option<Identity> {
         let (name, users) = (&principal.access_key, self.users.load());
         if let Some(session) = &principal.session {
-            let (name, role) = users.directory.roles.get_key_value(session.role.as_str())?;
+            let (name, role) = users.directory.role_of(session)?;
             return Some(Identity { user: Arc::clone(name), policies: role.policies.clone() });
         }
         let unrestricted = || Identity { user: Arc::clone(name), policies: None };
         match principal.auth_method {
             AuthMethod::Signature if self.own.contains_key(&**name) => Some(unrestricted()),
-            AuthMethod::Signature => users.keys.get(&**name).map(|(_, identity)| identity.clone()),
+            AuthMethod::Signature => {
+                let (secret, identity) = users.keys.get(&**name)?;
+                principal.key.as_ref().is_none_or(|proven| proven == secret).then(|| identity.clone())
+            }
             AuthMethod::Certificate if users.has_file => users.by_name.get(name).cloned(),
             AuthMethod::Certificate => Some(unrestricted()),
             AuthMethod::Anonymous => None,
@@ -238,7 +267,7 @@ mod tests {
         let path = scratch.path().join("users.toml");
         std::fs::write(&path, USERS).expect("written");
         let (callers, mut file) = auth_config(Some(&path)).watched_users.expect("a file");
-        let mut poll = || (0..2).filter_map(|_| file.poll()).for_each(|users| callers.apply(users));
+        let mut poll = || (0..2).filter_map(|_| file.poll()).for_each(|users| callers.apply(users, Duration::ZERO));
         std::fs::write(&path, "users = [").expect("written");
         poll();
         assert!(callers.secret("A1").is_some());

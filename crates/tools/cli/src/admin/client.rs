@@ -131,6 +131,11 @@ impl AdminClient {
         self.send(request, |endpoint, body| parse(endpoint, &body)).await
     }
 
+    /// The status of a node with `require_tls`.
+    pub async fn signed_status(&self) -> Result<NodeStatus, CallError> {
+        self.send(post("/status", "application/json", Bytes::new()), |endpoint, body| parse(endpoint, &body)).await
+    }
+
     pub async fn call<O: DeserializeOwned>(&self, path: &str, input: &impl Serialize) -> Result<O, CallError> {
         self.call_and(path, input, Ok).await
     }

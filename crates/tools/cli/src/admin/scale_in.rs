@@ -2,6 +2,7 @@
 
 use super::ClientArgs;
 use super::client::{AdminClient, CallError};
+use super::node::warn_if_crowded;
 use super::pods::{Pods, resolve};
 use super::waiting::{Progress, wait_at_most};
 use crate::output::note;
@@ -33,7 +34,12 @@ pub struct ScaleInArgs {
 }
 
 pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
-    let client = args.client.client()?;
+    let client = args.client.client();
+    // Before the first install, the chart's hook has no CA file.
+    if client.is_err() && args.pods.check_all_stay(&args.prefix, 0, resolve).await.is_ok() {
+        return args.client.print(&serde_json::json!({ "removed": [] }), "no pod exists yet");
+    }
+    let client = client?;
     let mut removed = BTreeSet::new();
     let mut may_skip = args.pods.pod_domain.is_some();
     let poll = async || {
@@ -43,12 +49,16 @@ pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
         }
         let read = |NodeList { nodes, .. }| Ok(select(&nodes, &args.prefix, args.keep)?.into_iter().cloned().collect());
         let leaving: Vec<NodeEntry> = client.call_and(NODE_LIST, &Empty {}, read).await?;
+        let known = removed.len();
         for node in &leaving {
             removed.insert(node.id);
             if matches!(node.state, NodeState::Active | NodeState::Draining) {
                 let Empty {} =
                     client.call(NODE_STATE, &SetNodeState { node: node.id, state: NodeState::Decommissioning }).await?;
             }
+        }
+        if removed.len() > known {
+            warn_if_crowded(&client, &Vec::from_iter(removed.iter().copied())).await;
         }
         let left = leaving.iter().map(|node| format!("{} has {} replicas left", node.name, node.replicas.unwrap_or(0)));
         let left = left.collect::<Vec<_>>().join(", ");

@@ -1,6 +1,6 @@
 //! The response to a probe.
 
-use crate::vitals::{NodeCondition, NodeVitals, PeerPath};
+use crate::vitals::{NodeCondition, NodeVitals, PeerPath, SurveySummary, UsersFileState};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{GroupId, NodeId};
 use std::time::Duration;
@@ -10,19 +10,31 @@ fn micros(time: Duration) -> u64 {
 }
 
 impl From<NodeVitals> for proto::ProbeReply {
-    fn from(NodeVitals { condition, paths }: NodeVitals) -> Self {
+    fn from(NodeVitals { condition, paths, survey }: NodeVitals) -> Self {
         let paths = paths.into_iter().map(|(node, path)| proto::PeerPath {
             node: node.0,
             round_trip_micros: path.round_trip.map(micros),
             lasted_micros: micros(path.lasted),
             relay: path.relay.map(|relay| relay.0),
         });
+        let survey = survey.map(|summary| proto::SurveySummary {
+            down: summary.down.into_iter().map(|node| node.0).collect(),
+            groups_under_replicated: summary.groups_under_replicated,
+            replica_lag_entries: summary.replica_lag_entries,
+            repairs: summary.repairs,
+        });
         proto::ProbeReply {
+            survey,
             paths: paths.collect(),
             sync_micros: condition.sync_latency.map(micros),
             is_disk_slow: condition.is_disk_slow,
             is_memory_exhausted: condition.is_memory_exhausted,
             stalled_groups: condition.stalled_groups.into_iter().map(|group| group.0).collect(),
+            users_file: condition.users_file.map(|UsersFileState { digest, age, is_rejected }| proto::UsersFileState {
+                digest,
+                age_micros: micros(age),
+                is_rejected,
+            }),
         }
     }
 }
@@ -39,8 +51,17 @@ impl From<proto::ProbeReply> for NodeVitals {
             is_disk_slow: reply.is_disk_slow,
             is_memory_exhausted: reply.is_memory_exhausted,
             stalled_groups: reply.stalled_groups.into_iter().map(GroupId).collect(),
+            users_file: reply.users_file.map(|proto::UsersFileState { digest, age_micros, is_rejected }| {
+                UsersFileState { digest, age: Duration::from_micros(age_micros), is_rejected }
+            }),
         };
-        NodeVitals { condition, paths: paths.collect() }
+        let survey = reply.survey.map(|summary| SurveySummary {
+            down: summary.down.into_iter().map(NodeId).collect(),
+            groups_under_replicated: summary.groups_under_replicated,
+            replica_lag_entries: summary.replica_lag_entries,
+            repairs: summary.repairs,
+        });
+        NodeVitals { condition, paths: paths.collect(), survey }
     }
 }
 
@@ -61,13 +82,23 @@ mod tests {
             is_disk_slow: bool,
             is_memory_exhausted: bool,
             stalled: BTreeSet<u32>,
+            survey: Option<(BTreeSet<u64>, u64, u64, Vec<String>)>,
+            users: Option<(u64, u64, bool)>,
         ) {
             let paths = paths.into_iter().map(|(node, (round_trip_micros, lasted_micros, relay))| {
                 proto::PeerPath { node, round_trip_micros, lasted_micros, relay }
             });
             let paths = paths.collect();
             let stalled_groups = stalled.into_iter().collect();
-            let reply = proto::ProbeReply { paths, sync_micros, is_disk_slow, is_memory_exhausted, stalled_groups };
+            let users_file =
+                users.map(|(digest, age_micros, is_rejected)| proto::UsersFileState { digest, age_micros, is_rejected });
+            let survey = survey.map(|(down, groups_under_replicated, replica_lag_entries, repairs)| {
+                let down = down.into_iter().collect();
+                proto::SurveySummary { down, groups_under_replicated, replica_lag_entries, repairs }
+            });
+            let reply = proto::ProbeReply {
+                paths, sync_micros, is_disk_slow, is_memory_exhausted, stalled_groups, users_file, survey,
+            };
             prop_assert_eq!(proto::ProbeReply::from(NodeVitals::from(reply.clone())), reply);
         }
     }

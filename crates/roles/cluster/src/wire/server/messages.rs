@@ -8,11 +8,15 @@ use crate::wire::codec::CodecError;
 use crate::wire::config::PeerOptions;
 use crate::wire::sources::SourceAddresses;
 use anabranch_consensus::MessageKind;
+use anabranch_kms::Kms;
 use anabranch_proto::peer::v1::ask_reply::Outcome;
 use anabranch_proto::peer::v1::replica_messages_server::ReplicaMessages;
-use anabranch_proto::peer::v1::{AskReply, AskRequest, Empty, EpochReply, EpochRequest, IntroduceReply, ProbeReply};
+use anabranch_proto::peer::v1::{
+    AskReply, AskRequest, CheckKeyReply, CheckKeyRequest, Empty, EpochReply, EpochRequest, IntroduceReply, ProbeReply,
+};
 use anabranch_runtime::Clock;
-use std::sync::Arc;
+use anabranch_types::{KmsKeyId, StreamUid, WrappedKey};
+use std::sync::{Arc, OnceLock};
 use tonic::{Request, Response, Status};
 
 pub(super) struct Messages {
@@ -20,13 +24,21 @@ pub(super) struct Messages {
     sources: Arc<SourceAddresses>,
     epochs: Option<Arc<Epochs>>,
     vitals: Arc<Vitals>,
+    kms: Arc<OnceLock<Arc<dyn Kms>>>,
     clock: Arc<dyn Clock>,
 }
 
 impl Messages {
     pub fn new(replicas: Replicas, options: &PeerOptions, clock: Arc<dyn Clock>) -> Self {
         let vitals = Arc::clone(&options.vitals);
-        Messages { replicas, sources: Arc::clone(&options.sources), epochs: options.epochs.clone(), vitals, clock }
+        Messages {
+            replicas,
+            sources: Arc::clone(&options.sources),
+            epochs: options.epochs.clone(),
+            vitals,
+            kms: Arc::clone(&options.kms),
+            clock,
+        }
     }
 
     async fn handle(&self, request: AskRequest, kind: MessageKind) -> Outcome {
@@ -59,6 +71,14 @@ impl ReplicaMessages for Messages {
 
     async fn probe(&self, _: Request<Empty>) -> Result<Response<ProbeReply>, Status> {
         Ok(Response::new(self.vitals.own(self.clock.monotonic()).into()))
+    }
+
+    async fn check_key(&self, request: Request<CheckKeyRequest>) -> Result<Response<CheckKeyReply>, Status> {
+        let CheckKeyRequest { master, wrapped, stream } = request.into_inner();
+        let kms = self.kms.get().ok_or_else(|| Status::unavailable("the node is starting"))?;
+        let master = KmsKeyId::new(&master).map_err(|_| Status::invalid_argument("the master key's id is invalid"))?;
+        let wrapped = WrappedKey { master, bytes: wrapped.into() };
+        Ok(Response::new(CheckKeyReply { is_usable: kms.unwrap_data_key(&wrapped, StreamUid(stream)).await.is_ok() }))
     }
 
     async fn exchange_epoch(&self, request: Request<EpochRequest>) -> Result<Response<EpochReply>, Status> {

@@ -1,0 +1,77 @@
+//! Enforces [`HttpOptions::require_tls`](crate::HttpOptions::require_tls).
+
+use crate::connection::ConnectionState;
+use crate::request::random_ids;
+use crate::response::{ResponseBody, buffered, full_body};
+use crate::server::HttpServer;
+use anabranch_api::{ApiError, ErrorCode};
+use anabranch_types::RequestId;
+use bytes::Bytes;
+use http::request::Parts;
+use http::{HeaderValue, Method, Response, StatusCode};
+use hyper::body::Body;
+
+const USE_TLS: &str = "This port serves only health probes and metrics, because require_tls is set. Use the TLS port.";
+/// Source: gRPC status codes.
+const PERMISSION_DENIED: HeaderValue = HeaderValue::from_static("7");
+
+impl HttpServer {
+    /// Whether a gRPC call may use this connection.
+    pub(crate) fn admits_protocol(&self, head: &Parts, connection: &ConnectionState) -> bool {
+        !self.options.require_tls || connection.origin.is_tls || head.uri.path().starts_with("/grpc.health.v1.Health/")
+    }
+
+    /// Responds to a request that the setting affects. Returns `None` if the usual routes apply.
+    pub(crate) async fn enforce_tls<B: Body<Data = Bytes> + Unpin>(
+        &self,
+        head: &Parts,
+        body: &mut B,
+        connection: &ConnectionState,
+    ) -> Option<Response<ResponseBody>> {
+        let path = head.uri.path();
+        let endpoint = self.options.endpoints.find(path);
+        let is_read = head.method == Method::GET || head.method == Method::HEAD;
+        if is_read && endpoint.is_some() && (path == "/metrics" || path.starts_with("/health/")) {
+            return None;
+        }
+        if !connection.origin.is_tls {
+            // A client that is still sending would see a reset instead of the error.
+            if head.version < http::Version::HTTP_2 && !body.is_end_stream() {
+                self.discard(head, body, connection).await;
+            }
+            let error = ApiError::new(ErrorCode::AccessDenied, USE_TLS);
+            return Some(self.forbid(head, connection, "http:plaintext", &error).await);
+        }
+        // Any method is accepted, because the client library can sign only a POST.
+        let endpoint = endpoint?;
+        Some(match self.verifier.verify_bodiless(head, connection.origin, self.env.clock.wall()) {
+            Ok(()) => self.handle_endpoint(endpoint, head, connection).await,
+            Err(error) => self.forbid(head, connection, &format!("http:{path}"), &error).await,
+        })
+    }
+
+    /// A rejection that AWS SDKs, gRPC clients and the admin commands all understand.
+    async fn forbid(
+        &self,
+        head: &Parts,
+        connection: &ConnectionState,
+        action: &str,
+        error: &ApiError,
+    ) -> Response<ResponseBody> {
+        let code = error.code.name();
+        // `anabranch status` learns from this error that it must sign.
+        if error.code != ErrorCode::MissingAuthenticationToken {
+            let id = RequestId(random_ids(&self.env).0.as_u128());
+            self.verifier.audit_rejection(head, id, connection.origin, action, code);
+        }
+        if !connection.origin.is_tls && self.protocol.as_ref().is_some_and(|protocol| protocol.matches(head)) {
+            let mut response = buffered(StatusCode::OK, "application/grpc", Bytes::new());
+            response.headers_mut().insert("grpc-status", PERMISSION_DENIED);
+            response.headers_mut().insert("grpc-message", HeaderValue::from_static(USE_TLS));
+            return response.map(full_body);
+        }
+        let body = serde_json::json!({ "__type": code, "error": code, "message": error.message }).to_string();
+        let body = self.hold_if_unauthenticated(body.into(), head, connection).await;
+        buffered(StatusCode::FORBIDDEN, "application/json", body).map(full_body)
+    }
+}
