@@ -23,12 +23,15 @@ def numbers(records: Records) -> list[int]:
 
 
 class Queue:
-    def __init__(self, api: str, stream: str = "jobs") -> None:
-        """Creates only the stream."""
+    def __init__(self, api: str, stream: str = "jobs", shards: int = 0) -> None:
+        """Creates only the stream, by default with the shards of a new on-demand stream."""
         self.connect(api)
         self.stream = stream
-        self.kinesis.create_stream(StreamName=stream, StreamModeDetails={"StreamMode": "ON_DEMAND"})
+        on_demand = {"StreamModeDetails": {"StreamMode": "ON_DEMAND"}}
+        self.kinesis.create_stream(StreamName=stream, **({"ShardCount": shards} if shards else on_demand))
         self.stream_arn = self.summary()["StreamARN"]
+        if shards:
+            self.kinesis.update_stream_mode(StreamARN=self.stream_arn, **on_demand)
 
     def connect(self, api: str) -> None:
         self.api = api

@@ -6,6 +6,7 @@
 mod checkpoints;
 mod holes;
 mod lost_files;
+mod ranking;
 mod records;
 mod report;
 mod restored;

@@ -1,5 +1,7 @@
 //! The newest state of the catalog that this node has seen.
 
+mod moves;
+
 use anabranch_catalog::{ShardMap, TokenKeys};
 use anabranch_types::{StreamLimits, StreamUid};
 use arc_swap::ArcSwap;

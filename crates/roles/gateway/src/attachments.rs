@@ -4,7 +4,7 @@ mod change;
 mod channels;
 mod list;
 mod queues;
-mod starts;
+pub(crate) mod starts;
 
 pub(crate) use change::update;
 pub(crate) use channels::{create_channel, delete_channel, describe_channel, update_channel};

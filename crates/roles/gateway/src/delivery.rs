@@ -109,7 +109,7 @@ impl ChannelHandle {
     pub async fn probe(&self, shard: &Shard, from: Counter) -> Result<ReadGrant, ApiError> {
         let read = self.request(shard, from);
         let call =
-            self.gateway.router.call(shard.group, self.deadline(), |node| async move { node.grant_read(read).await });
+            self.gateway.call_shard(read, self.deadline(), |node, read| async move { node.grant_read(read).await });
         call.await.map_err(|error| read_failed(&error))?.ok_or_else(messages::cluster_below_level)
     }
 
@@ -117,7 +117,7 @@ impl ChannelHandle {
     /// on every replica, or, with `may_skip`, that cannot be decrypted and are about to expire.
     pub async fn read(&self, shard: &Shard, from: Counter, may_skip: bool) -> Result<(ChannelRead, Counter), ApiError> {
         let (router, read) = (&self.gateway.router, self.request(shard, from));
-        let reply = router.call(shard.group, self.deadline(), |node| router.read(node, read)).await;
+        let reply = self.gateway.call_shard(read, self.deadline(), |node, read| router.read(node, read)).await;
         let mut reply = match reply {
             Ok(reply) => reply,
             Err(error) => {

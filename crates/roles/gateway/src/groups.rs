@@ -11,6 +11,7 @@ pub(crate) use kcl::{Caller as KclCaller, describe_kcl, kcl_streams};
 pub(crate) use lag_metrics::{LagMetrics, measure_lag};
 pub(crate) use reader::read_budget;
 
+use crate::attachments::starts::first_counters;
 use crate::coordination::{self, unexpected_reply};
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
@@ -23,7 +24,6 @@ use anabranch_catalog::StreamMap;
 use anabranch_coordination::{Command, Query, Reply};
 use anabranch_lease::{Command as LeaseCommand, GroupKey, LeaseError, Start};
 use anabranch_types::MapVersion;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A group name resolved against the catalog. The group itself may not exist.
@@ -86,12 +86,9 @@ impl Resolved {
                 Start::Timestamp(time)
             }
             GroupStart::Latest => {
-                // The shards of one replication group share their counter.
-                let mut tips = BTreeMap::new();
-                for (group, shard) in map.open_shards().map(|shard| (shard.group, shard)).collect::<BTreeMap<_, _>>() {
-                    tips.insert(group, first_counter(gateway, context, map, shard, IteratorStart::Latest).await?);
-                }
-                Start::Latest(map.open_shards().map(|shard| (shard.id, tips[&shard.group])).collect())
+                let open: Vec<_> = map.open_shards().copied().collect();
+                let tips = first_counters(gateway, context, map, &open, IteratorStart::Latest).await?;
+                Start::Latest(tips.into_iter().collect())
             }
         };
         Ok((start, view.map.version()))

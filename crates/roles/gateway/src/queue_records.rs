@@ -1,7 +1,7 @@
 //! The operations on a queue's records (docs/internals/adr/0024-queues.md).
 
 mod counts;
-mod handles;
+pub(crate) mod handles;
 mod receive;
 mod settle;
 mod watch;
@@ -36,6 +36,11 @@ impl Queue {
     async fn find(gateway: &Gateway, context: &RequestContext, arn: &AttachmentArn) -> Result<Self, ApiError> {
         let (map, attachment) = crate::attachments::find(gateway, context, arn).await?;
         Ok(Queue { map, attachment })
+    }
+
+    /// The same queue with the groups of the newest view.
+    fn current(&self, gateway: &Gateway) -> Queue {
+        Queue { map: gateway.current_map(&self.map), attachment: Arc::clone(&self.attachment) }
     }
 
     fn key(&self) -> QueueKey {

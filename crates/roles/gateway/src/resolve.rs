@@ -118,6 +118,7 @@ pub(crate) async fn with_shard(
 pub(crate) fn node_failed(error: &NodeError) -> ApiError {
     match error {
         NodeError::Unavailable { reason } => messages::not_yet(reason),
+        NodeError::Moved { .. } => messages::not_yet(error),
         // The call had no effect, except that a stream may be recorded whose shards are yet to be created.
         NodeError::NotLeader { group, .. } => {
             tracing::warn!(%error, "no leader was found for a call");

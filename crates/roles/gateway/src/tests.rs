@@ -6,6 +6,7 @@ mod clocks;
 mod consumers;
 mod encryption;
 mod failed_reads;
+mod group_splits;
 mod idempotence;
 mod leader;
 mod monitoring;

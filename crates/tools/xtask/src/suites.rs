@@ -58,7 +58,10 @@ impl<'a> Suites<'a> {
 
     pub fn clients(&self) -> anyhow::Result<()> {
         prerequisites::ensure(self.workspace, Purpose::Browse)?;
-        self.pytest(Profile::Optimised, &["tests/clients", "--numprocesses", &slow_processes(), "--dist", "loadgroup"])
+        let processes = slow_processes();
+        let parallel = ["tests/clients", "-m", "not alone", "--numprocesses", &processes, "--dist", "loadgroup"];
+        let result = self.pytest(Profile::Optimised, &parallel);
+        result.and(self.pytest(Profile::Optimised, &["tests/clients", "-m", "alone"]))
     }
 
     fn slow_aws(&self, options: &[&str]) -> anyhow::Result<()> {

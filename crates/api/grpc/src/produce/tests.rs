@@ -6,7 +6,8 @@ use super::sequencer::Sequencer;
 use crate::errors::CallError;
 use anabranch_api::{ApiError, ErrorCode, PutEntry, PutRecordOutput, PutResult, Route, Routes};
 use anabranch_types::{
-    Counter, GroupId, HashKey, HashKeyRange, PartitionKey, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp,
+    Counter, GroupId, HashKey, HashKeyRange, MapVersion, PartitionKey, SequenceNumber, ShardEpoch, ShardId, StreamUid,
+    Timestamp,
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -44,8 +45,8 @@ struct Shards {
 }
 
 impl Routes for Shards {
-    fn version(&self) -> (StreamUid, ShardId) {
-        (StreamUid(1), ShardId(self.version))
+    fn version(&self) -> (StreamUid, MapVersion) {
+        (StreamUid(1), MapVersion(self.version.into()))
     }
 
     fn route(&self, key: HashKey) -> Route {
@@ -141,6 +142,18 @@ fn after_a_reshard_only_the_children_wait_for_the_call_to_their_parent() {
     assert_eq!((take(&mut sequencer, START), sequencer.wakes_at()), (None, None));
     sequencer.settle(GroupId(1), Err(throttled(0)), START);
     assert_eq!(take(&mut sequencer, START), Some((3, vec![1, 2, 3])));
+}
+
+#[test]
+fn a_shard_that_changes_its_group_waits_for_its_call_to_the_old_one() {
+    let mut sequencer = with_shards(&[1, 1]);
+    sequencer.push(record(1, 7));
+    take(&mut sequencer, START).expect("a call");
+    sequencer.set_routes(Arc::new(Shards { version: 1, groups: vec![1, 2] }));
+    sequencer.push(record(2, 7));
+    assert_eq!(take(&mut sequencer, START), None);
+    sequencer.settle(GroupId(1), Err(throttled(0)), START);
+    assert_eq!(take(&mut sequencer, START), Some((2, vec![1, 2])));
 }
 
 #[test]

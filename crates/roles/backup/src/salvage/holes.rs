@@ -43,6 +43,11 @@ impl Losses {
                 self.leave_out_tables();
                 break;
             }
+            if contents.state(|state| state.frozen_for().is_some()) {
+                // The hole may hold the verdict, which decides whether later puts were accepted.
+                self.left_out.insert("records of a group that was being split".to_owned());
+                break;
+            }
             contents.state(|state| {
                 let start = |index| Counter::new(state.generation(), index, 0);
                 for shard in state.shards().filter(|shard| shard.state == ShardState::Open) {
@@ -80,6 +85,10 @@ impl Losses {
     /// A conditional write could have another outcome than the one that its client saw.
     fn leave_out_tables(&mut self) {
         self.left_out.insert("changes of tables and consumer groups".to_owned());
+    }
+
+    pub fn has_holes(&self) -> bool {
+        !self.holes.is_empty()
     }
 
     pub fn describe(&self) -> Option<String> {

@@ -1,5 +1,6 @@
 //! Adds the survivors' records to those of the newest backup.
 
+use super::ranking::{self, ShardCopy};
 use super::report::{ShardEnd, Source};
 use super::streams::StreamMaps;
 use super::survivors::{Replica, blocking};
@@ -37,10 +38,18 @@ impl<'a> Reader<'a> {
     /// The replicas that have the shard, newest first, each with its row.
     pub fn replicas(&self, uid: StreamUid, id: ShardId) -> impl Iterator<Item = (&'a Replica, anabranch_shard::Shard)> {
         let epoch = self.streams.get(&uid).and_then(|stream| stream.shard(id)).map(Shard::epoch);
-        self.survivors.replicas.iter().filter_map(move |replica| {
+        let copies = self.survivors.replicas.iter().filter_map(move |replica| {
             let row = replica.contents.state(|state| state.shard(uid, id).cloned());
             Some((replica, row.filter(|row| Some(row.epoch) == epoch)?))
-        })
+        });
+        let mut copies: Vec<_> = copies.collect();
+        ranking::sort(&mut copies, |(replica, row)| ShardCopy {
+            group: replica.group,
+            end: replica.end,
+            newest: row.newest.map(|newest| newest.last),
+            has_holes: replica.losses.has_holes(),
+        });
+        copies.into_iter()
     }
 
     /// Reads from the newest replica. The others only fill its gaps, because their last entries may be outdated.
@@ -161,7 +170,8 @@ impl Upload<'_> {
         let known = self.streams.entry(uid).or_default().shards.get(&shard).copied();
         let Some((replica, row)) = reader.replicas(uid, shard).next() else {
             // The log of a replica can end before the shard's creation.
-            return Ok(match reader.survivors.replicas.iter().find(|replica| replica.group == group) {
+            let newest = reader.survivors.replicas.iter().find(|replica| replica.group == group);
+            return Ok(match newest.filter(|replica| !replica.contents.state(|state| state.has_moved(uid, shard))) {
                 None if earlier.is_none() => Source::NoSurvivor,
                 Some(replica) if earlier <= Some(replica.end) && known.is_none() => {
                     origin.replicas.insert((uid, shard), replica.end);
@@ -173,7 +183,8 @@ impl Upload<'_> {
         if let Some(known) = known
             && !reader.has(uid, shard, known.last, known.arrival).await?
         {
-            if earlier.is_none_or(|earlier| earlier >= replica.end) {
+            // A group that the shard has left cannot overwrite its later records, whatever its term.
+            if earlier.is_none_or(|earlier| earlier >= replica.end) || replica.group < group {
                 // Later records without the backup's last one mean a directory that was restored from an old copy.
                 let has_later = row.newest.is_some_and(|newest| newest.arrival > known.arrival);
                 return Ok(if has_later && earlier.is_none() { Source::Diverged } else { Source::Backup });

@@ -11,7 +11,7 @@ use anabranch_catalog::ShardMap;
 use anabranch_consensus::{Machine, MachineError};
 use anabranch_coordination::Entry;
 use anabranch_metadata::CatalogMachine;
-use anabranch_shard::GroupState;
+use anabranch_shard::{GroupState, SplitStage};
 use anabranch_storage::{Contents, ShardMachine};
 use anabranch_store::{Family, RocksStore, SharedOptions, SharedResources, StateDirs, Store, StoreOptions};
 use anabranch_types::{ClusterId, GroupId, Timestamp};
@@ -121,9 +121,15 @@ impl Survivors {
         let logged: BTreeSet<GroupId> = log.iter().flat_map(Walog::groups).collect();
         let mut groups = logged.clone();
         let names = std::fs::read_dir(&stores).into_iter().flatten().flatten().map(|entry| entry.file_name());
+        // An interrupted split can leave a partial copy of a store.
+        let names = names.filter(|name| !name.as_encoded_bytes().ends_with(b".tmp"));
         groups.extend(names.filter_map(|name| name.to_str()?.split('.').next()?.parse().ok()).map(GroupId));
-        let (first, mut catalog) = (self.replicas.len(), None);
+        let first = self.replicas.len();
+        let mut catalog: Option<(LogEnd, Arc<ShardMap>)> = None;
         for group in groups {
+            if catalog.as_ref().is_some_and(|(_, map)| is_spare(map, &self.replicas[first..], group, &logged)) {
+                continue;
+            }
             job.progress(|| format!("{name}: applying the log of group {group}"));
             let files = Files {
                 dirs: StateDirs::new(&stores, &format!("{:05}", group.0)),
@@ -304,6 +310,16 @@ impl Files {
         });
         (replica, faults)
     }
+}
+
+/// Whether a node's files of `group` hold nothing of their own, and may be incomplete without a fault. `loaded` has
+/// the node's replicas of lower groups.
+fn is_spare(catalog: &ShardMap, loaded: &[Replica], group: GroupId, logged: &BTreeSet<GroupId>) -> bool {
+    let split = catalog.splits().find(|split| split.child.id == group && !logged.contains(&group));
+    let parent = split.and_then(|split| loaded.iter().find(|replica| replica.group == split.parent));
+    let stage = parent.map(|parent| parent.contents.state(|state| state.split_stage(group)));
+    stage.is_some_and(|stage| stage != Some(SplitStage::Finished))
+        || catalog.retired_groups().any(|retired| retired.id == group)
 }
 
 /// One line per place, however many groups it affects.

@@ -3,12 +3,14 @@
 use super::{BackupService, CallFailed, rejected};
 use crate::call::best_page;
 use anabranch_catalog::{Image, RESTORE_REMEDY, RoundStage, ShardMap, StreamMap, StreamStatus};
-use anabranch_cluster::{BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, pack, unpack};
+use anabranch_cluster::{
+    BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, ShardKey, pack, unpack,
+};
 use anabranch_coordination::{Snapshot, encode};
 use anabranch_queue::{Call as QueueCall, QueueKey, ShardProgress};
 use anabranch_types::{Counter, GroupId, NodeId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
-use futures::future::{Either, join_all, select};
+use futures::future::{Either, select, try_join_all};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +58,9 @@ impl BackupService {
         let Some(group) = self.find(move |map| group_of(map, uid, shard)).await? else {
             return Ok(Ok(pack(&gone, &[])));
         };
-        let exported = self.call_group(group, BackupCall::ExportChunks(uid, shard, from), &[]).await;
+        let export = |group| self.call_group(group, BackupCall::ExportChunks(uid, shard, from), &[]);
+        let key = ShardKey { stream: uid, shard };
+        let exported = self.view.follow_shard(&self.env, key, group, self.deadline(), export).await;
         if matches!(exported, Err(NodeError::NoSuchShard { .. })) {
             let map = self.newest_map().await?;
             if group_of(&map, uid, shard).is_none() {
@@ -67,10 +71,15 @@ impl BackupService {
     }
 
     pub(super) async fn export_queue(&self, key: QueueKey, shard: ShardId) -> Result<Bytes, CallFailed> {
-        match self.find(move |map| group_of(map, key.stream, shard)).await? {
-            Some(group) => self.call_queue(group, QueueCall::Export(shard).encode(key)).await,
-            None => Ok(anabranch_queue::encode(&None::<ShardProgress>).into()),
+        if let Some(group) = self.find(move |map| group_of(map, key.stream, shard)).await? {
+            let export = move |group| self.call_queue(group, QueueCall::Export(shard).encode(key));
+            let shard = ShardKey { stream: key.stream, shard };
+            match self.view.follow_shard(&self.env, shard, group, self.deadline(), export).await {
+                Err(NodeError::NoSuchShard { .. }) if self.view.group_of(shard).is_none() => {}
+                exported => return Ok(exported?),
+            }
         }
+        Ok(anabranch_queue::encode(&None::<ShardProgress>).into())
     }
 
     /// If the leader finds corruption, this queries every member. They may be corrupt in different places.
@@ -92,7 +101,7 @@ impl BackupService {
         let (id, call) = (group.id, BackupCall::ExportReadable(uid, shard, from));
         let nodes: Vec<NodeId> = group.members().map(|member| member.node).collect();
         let calls: Vec<_> = nodes.into_iter().map(|node| self.read_replica(node, id, call)).collect();
-        let pages: Vec<_> = join_all(calls).await.into_iter().flatten().collect();
+        let pages: Vec<_> = try_join_all(calls).await?.into_iter().flatten().collect();
         // The leader has the highest tip, which is above every acknowledged record.
         let tip = pages.iter().map(|(read, _)| read.page.tip).max().unwrap_or(from);
         let (mut read, chunks) = best_page(from, pages).ok_or(corruption)?;
@@ -100,12 +109,19 @@ impl BackupService {
         Ok(pack(&read, &chunks))
     }
 
-    /// Returns `None` if the node is down, busy or of an older build.
-    async fn read_replica(&self, node: NodeId, group: GroupId, call: BackupCall) -> Option<(ReadablePage, Bytes)> {
-        let node = self.router.node(node)?;
+    /// Returns `None` if the node is down, busy or of an older build. Fails if the shard has just moved, so that the
+    /// caller retries instead of recording a gap.
+    async fn read_replica(
+        &self,
+        node: NodeId,
+        group: GroupId,
+        call: BackupCall,
+    ) -> Result<Option<(ReadablePage, Bytes)>, NodeError> {
+        let Some(node) = self.router.node(node) else { return Ok(None) };
         match select(node.backup(group, pack(&call, &[])), pin!(self.env.sleep(REPLICA_TIMEOUT))).await {
-            Either::Left((reply, _)) => unpack(&reply.ok()?).ok(),
-            Either::Right(_) => None,
+            Either::Left((Ok(reply), _)) => Ok(unpack(&reply).ok()),
+            Either::Left((Err(error @ NodeError::Moved { .. }), _)) => Err(error),
+            _ => Ok(None),
         }
     }
 }

@@ -214,7 +214,7 @@ impl BackupService {
         Ok(pack(&(deleting(&map, generation).len() as u64), &[]))
     }
 
-    /// A stream that is being restored, and the restore's generation.
+    /// A stream that is being restored, and the restore's generation. No split moves its shards.
     async fn hidden_stream(&self, uid: StreamUid) -> Result<(Arc<StreamMap>, u8), CallFailed> {
         let look = move |map: &ShardMap| Some((Arc::clone(map.hidden_stream(uid)?), map.restore()?.generation));
         self.find(look).await?.ok_or_else(|| rejected(format!("stream {uid} is not being restored")))
@@ -257,7 +257,8 @@ impl BackupService {
         let group = known.ok_or_else(|| rejected(format!("stream {} lacks the queue or {shard}", key.stream)))?.group;
         let progress = anabranch_queue::decode(progress).map_err(rejected)?;
         let call = QueueCall::Import(self.view.load().map.version(), shard, progress);
-        self.call_queue(group, call.encode(key)).await.map(drop)
+        self.call_queue(group, call.encode(key)).await?;
+        Ok(())
     }
 
     async fn seal_shards(&self, uid: StreamUid) -> Result<(), CallFailed> {

@@ -252,6 +252,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                 }
                 NodeError::Unavailable { .. } => return Err(final_error(error, attempt)),
                 NodeError::NoSuchShard { .. }
+                | NodeError::Moved { .. }
                 | NodeError::Throttled { .. }
                 | NodeError::SubscriptionInUse { .. }
                 | NodeError::SubscriptionTakenOver

@@ -1,4 +1,4 @@
-//! Finds where a new queue or channel starts in each shard.
+//! Finds where a new queue, channel or consumer group starts in each shard.
 
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::first_counter;
@@ -18,18 +18,29 @@ pub(super) async fn starts(
     map: &StreamMap,
     settings: &AttachmentSettings,
 ) -> Result<BTreeMap<ShardId, Counter>, ApiError> {
-    let mut starts = BTreeMap::new();
     let start = match settings {
         AttachmentSettings::Channel { .. } => IteratorStart::Latest,
         AttachmentSettings::Queue { settings, .. } => match settings.position {
             QueuePosition::Latest => IteratorStart::Latest,
-            QueuePosition::TrimHorizon => return Ok(starts),
+            QueuePosition::TrimHorizon => return Ok(BTreeMap::new()),
             // The stream's creation and its records are dated by different clocks.
-            QueuePosition::AtTimestamp if settings.start <= map.stream.created => return Ok(starts),
+            QueuePosition::AtTimestamp if settings.start <= map.stream.created => return Ok(BTreeMap::new()),
             QueuePosition::AtTimestamp => IteratorStart::AtTimestamp(settings.start),
         },
     };
-    for shards in map.shards().chunks(SEARCHES_MAX) {
+    first_counters(gateway, context, map, map.shards(), start).await
+}
+
+/// Queries each shard. The tip of one does not hold for the others of its group, which a split may have taken away.
+pub(crate) async fn first_counters(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    shards: &[Shard],
+    start: IteratorStart,
+) -> Result<BTreeMap<ShardId, Counter>, ApiError> {
+    let mut starts = BTreeMap::new();
+    for shards in shards.chunks(SEARCHES_MAX) {
         let searches: Vec<_> = shards.iter().map(|shard| search(gateway, context, map, shard, start)).collect();
         starts.extend(try_join_all(searches).await?);
     }

@@ -58,7 +58,7 @@ impl ShardReader<'_> {
             attempt,
         };
         let deadline = gateway.deadline(context, gateway.options.read_timeout);
-        match gateway.router.call(shard.group, deadline, |node| async move { node.read(read).await }).await {
+        match gateway.read_on_leader(read, deadline).await {
             Ok(reply) => Ok(reply),
             Err(NodeError::Throttled { .. }) => {
                 Ok(ReadReply { records: Default::default(), next: from, millis_behind_latest: 1, ended: false })

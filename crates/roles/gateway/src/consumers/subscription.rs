@@ -1,8 +1,8 @@
 //! A consumer's subscription to a shard.
 //!
 //! Reads wait for new records on the shard's leader, so nothing polls. The leader decides which subscription holds the
-//! consumer's slot. A subscription survives leader changes, because the next read depends only on what was already
-//! delivered (I5).
+//! consumer's slot. A subscription survives leader changes and group splits, because the next read depends only on
+//! what was already delivered (I5).
 
 use crate::encryption;
 use crate::gateway::Gateway;
@@ -163,9 +163,12 @@ impl ShardSubscription {
             Err(error @ (NodeError::Corrupt { .. } | NodeError::CorruptRecords { .. })) => {
                 Err(shard_read_failed(&error, &self.target.arn.stream.name, &self.target.shard, self.next))
             }
-            Err(error @ (NodeError::NotLeader { .. } | NodeError::Unknown { .. } | NodeError::Unavailable { .. })) => {
-                self.retry_later(gateway, &error).await
-            }
+            Err(
+                error @ (NodeError::NotLeader { .. }
+                | NodeError::Moved { .. }
+                | NodeError::Unknown { .. }
+                | NodeError::Unavailable { .. }),
+            ) => self.retry_later(gateway, &error).await,
         }
     }
 
@@ -177,10 +180,10 @@ impl ShardSubscription {
         begins: bool,
     ) -> Result<ReadReply, NodeError> {
         let SubscriptionTarget { consumer, stream, shard, .. } = &self.target;
-        let (group, waits_until) = (shard.group, gateway.env.clock.monotonic() + wait);
+        let waits_until = gateway.env.clock.monotonic() + wait;
         let subscription = SubscriptionRead { consumer: *consumer, subscription: self.id, begun: self.started, begins };
         let read = ReadRequest {
-            group,
+            group: shard.group,
             shard: ShardKey { stream: *stream, shard: shard.id },
             from: self.next,
             records_max: limits::GET_RECORDS_COUNT_MAX,
@@ -189,10 +192,10 @@ impl ShardSubscription {
             subscription: Some(subscription),
             attempt: Attempt::First,
         };
-        let call = gateway.router.call_long_poll(group, deadline, wait, |node, attempt| {
+        let call = gateway.call_shard(read, deadline, |node, read| {
             // A retry waits only for the remaining time.
             let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
-            gateway.router.read(node, ReadRequest { wait_max: left.max(WAIT_MIN), attempt, ..read })
+            gateway.router.read(node, ReadRequest { wait_max: left.max(WAIT_MIN), ..read })
         });
         call.await
     }

@@ -89,8 +89,7 @@ impl ChannelHandle {
             Stage::Uploading(range) => Some(range.arrival),
             Stage::Reading => {
                 let read = ReadRequest { records_max: 1, bytes_max: 1, ..self.request(shard, cursor.next) };
-                match self.gateway.router.call(shard.group, deadline, |node| async move { node.read(read).await }).await
-                {
+                match self.gateway.read_on_leader(read, deadline).await {
                     Ok(reply) if !reply.records.is_empty() || reply.millis_behind_latest == 0 => {
                         reply.records.first().map(|record| record.arrival)
                     }

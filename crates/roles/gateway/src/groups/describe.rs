@@ -82,7 +82,7 @@ async fn lag(
         attempt: Attempt::Retry,
     };
     let deadline = gateway.deadline(context, gateway.options.read_timeout);
-    let reply = gateway.router.call(shard.group, deadline, |node| async move { node.read(read).await }).await.ok()?;
+    let reply = gateway.read_on_leader(read, deadline).await.ok()?;
     let age = reply.records.first().map_or(0, |record| gateway.now().millis_since(record.arrival).max(1));
     Some(Duration::from_millis(age))
 }

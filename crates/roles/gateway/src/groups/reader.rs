@@ -150,7 +150,7 @@ impl Reader {
     async fn read(&mut self, not_before: Timestamp) -> Result<Option<GroupEvent>, ApiError> {
         let Shared { gateway, context, group, batch_bytes_max, .. } = &*self.shared;
         let stream = group.key.stream;
-        let map = gateway.view.load().map.stream(stream).map_or_else(|| Arc::clone(&group.map), Arc::clone);
+        let map = gateway.current_map(&group.map);
         let (map, shard) = known_shard(gateway, context, map, self.lease.shard).await?;
         let from = next_counter(gateway, context, &map, &shard, self.position).await?;
         let read = ReadRequest {
@@ -164,10 +164,7 @@ impl Reader {
             attempt: Attempt::First,
         };
         let deadline = gateway.deadline(context, READ_WAIT + gateway.options.read_timeout);
-        let call = gateway.router.call_long_poll(shard.group, deadline, READ_WAIT, |node, attempt| {
-            gateway.router.read(node, ReadRequest { attempt, ..read })
-        });
-        let reply = call.await;
+        let reply = gateway.call_shard(read, deadline, |node, read| gateway.router.read(node, read)).await;
         // Throttling only paces a group. Its workers never see that as an error.
         if !matches!(reply, Err(NodeError::Throttled { .. })) {
             record_read(gateway, &map, shard.id, &reply, None);

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const MEASURE_EVERY: Duration = Duration::from_secs(15);
+const SPLIT_UNKNOWN: &str = "a group of the stream is being split, and the catalog does not respond";
 
 pub(crate) async fn count_queue_records(
     gateway: &Gateway,
@@ -25,6 +26,22 @@ pub(crate) async fn count_queue_records(
 }
 
 async fn count(gateway: &Gateway, queue: &Queue, deadline: Duration) -> Result<QueueCounts, NodeError> {
+    let attempt = || async {
+        let counted = queue.current(gateway);
+        let sum = sum_of_groups(gateway, &counted, deadline).await?;
+        // A leader that has seen the end of a split before this node omits the shards that have left.
+        if gateway.view.load().map.is_splitting(queue.map.stream.uid) {
+            gateway.refresh().await.map_err(|_| NodeError::Unavailable { reason: SPLIT_UNKNOWN.to_owned() })?;
+        }
+        let current = gateway.current_map(&queue.map);
+        let moved =
+            counted.map.shards().iter().find(|old| current.shard(old.id).is_some_and(|new| new.group != old.group));
+        moved.map_or(Ok(sum), |shard| Err(NodeError::Moved { group: shard.group }))
+    };
+    gateway.view.follow_moves(&gateway.env, deadline, attempt).await
+}
+
+async fn sum_of_groups(gateway: &Gateway, queue: &Queue, deadline: Duration) -> Result<QueueCounts, NodeError> {
     let calls = queue.groups().into_iter().map(|group| queue.call::<Counts>(gateway, group, Call::Count, deadline));
     let calls: Vec<_> = calls.collect();
     let mut sum = QueueCounts::default();

@@ -18,13 +18,13 @@ const BODY_BYTES: usize = 22;
 const TAG_BYTES: usize = 14;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Handle {
+pub(crate) struct Handle {
     pub kind: Kind,
     pub record: RecordKey,
     pub delivery: u64,
 }
 
-pub(super) struct HandleKey(hmac::Key);
+pub(crate) struct HandleKey(hmac::Key);
 
 impl HandleKey {
     pub fn new(secret: &TokenSecret) -> Self {

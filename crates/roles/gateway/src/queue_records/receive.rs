@@ -2,14 +2,13 @@
 
 use super::handles::{Handle, HandleKey};
 use super::watch::Watch;
-use super::{Queue, millis};
+use super::{Queue, millis, settle};
 use crate::gateway::Gateway;
 use crate::{encryption, resolve};
 use anabranch_api::{ApiError, ErrorCode, QueueRecord, ReceiveQueueRecords, Record, RequestContext, messages};
 use anabranch_cluster::ClusterView;
 use anabranch_metric_store::KinesisMetric as Metric;
-use anabranch_queue::{Call, Delivered, Kind, Receive, Settled};
-use anabranch_types::GroupId;
+use anabranch_queue::{Call, Delivered, Kind, Receive};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -83,7 +82,7 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
             watch.reset(group);
         }
         if !delivered.is_empty() {
-            match respond(gateway, context, &queue, (group, kind), &delivered).await {
+            match respond(gateway, context, &queue, kind, &delivered).await {
                 Ok(records) => return Ok(records),
                 Err(error) => unreadable = Some(error),
             }
@@ -97,7 +96,7 @@ async fn respond(
     gateway: &Gateway,
     context: &RequestContext,
     queue: &Queue,
-    (group, kind): (GroupId, Kind),
+    kind: Kind,
     delivered: &[Delivered],
 ) -> Received {
     let mut plain = Vec::with_capacity(delivered.len());
@@ -116,7 +115,7 @@ async fn respond(
     if let Some(error) = failure {
         queue.record(gateway, &[(Metric::QueueUnreadable, (delivered.len() - plain.len()) as u64)]);
         let deadline = gateway.deadline(context, CLAIM_TIMEOUT);
-        let _left_to_their_timeout = queue.call::<Vec<Settled>>(gateway, group, Call::Settle(undone), deadline).await;
+        let _left_to_their_timeout = settle::send(gateway, queue, &undone, deadline).await;
         if plain.is_empty() {
             return Err(error);
         }

@@ -7,9 +7,11 @@ use crate::resolve;
 use anabranch_api::{
     AcknowledgeQueueRecords, ApiError, ErrorCode, HandleResults, RequestContext, UpdateQueueRecordsVisibility,
 };
+use anabranch_cluster::NodeError;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::{Action, Call, Kind, Settled, Settlement};
 use anabranch_types::{AttachmentArn, GroupId};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -80,35 +82,61 @@ async fn settle(
     if let Some(newest) = newest {
         queue.map = resolve::with_shard(gateway, queue.map, newest).await?;
     }
-    let (mut results, mut parts) = (Vec::new(), BTreeMap::<GroupId, (Vec<usize>, Vec<Settlement>)>::new());
-    for (place, settlement) in verified.into_iter().enumerate() {
-        results.push(settlement.and_then(|settlement| {
-            if let Some(shard) = queue.map.shard(settlement.record.0) {
-                parts.entry(shard.group).or_default().extend([(place, settlement)]);
-            }
-            // This result stays only if the whole shard has expired.
-            result_of(if settlement.action == Action::Acknowledge { Settled::Done } else { Settled::Gone })
-        }));
-    }
-    let (queue, deadline, mut calls) = (&queue, gateway.deadline(context, gateway.options.put_timeout), Vec::new());
-    for (group, (places, part)) in parts {
-        calls.push(
-            async move { (places, queue.call::<Vec<Settled>>(gateway, group, Call::Settle(part), deadline).await) },
-        );
-    }
-    for (places, reply) in futures::future::join_all(calls).await {
-        let own: Vec<_> = match reply {
-            Ok(settled) => settled.into_iter().map(result_of).collect(),
-            Err(error) => {
-                vec![Err(ApiError { code: ErrorCode::InternalFailure, ..resolve::node_failed(&error) }); places.len()]
-            }
-        };
-        places.into_iter().zip(own).for_each(|(place, result)| results[place] = result);
+    let valid: Vec<Settlement> = verified.iter().flatten().copied().collect();
+    let deadline = gateway.deadline(context, gateway.options.put_timeout);
+    let mut replies = send(gateway, &queue, &valid, deadline).await.into_iter();
+    let mut results = Vec::new();
+    for settlement in verified {
+        results.push(settlement.and_then(|_| replies.next().expect("each settlement has a result")));
     }
     if let Some(metric) = entries.first().and_then(|(_, action)| metric_of(kind, *action)) {
         queue.record(gateway, &[(metric, results.iter().flatten().count() as u64)]);
     }
     Ok(entries.into_iter().map(|(handle, _)| handle).zip(results).collect())
+}
+
+/// Sends each settlement to the group of its shard, and returns the results in the same order.
+pub(super) async fn send(
+    gateway: &Gateway,
+    queue: &Queue,
+    settlements: &[Settlement],
+    deadline: Duration,
+) -> Vec<Result<(), ApiError>> {
+    let results = Mutex::new(vec![None; settlements.len()]);
+    let send_part = async |group: GroupId, places: Vec<usize>| {
+        let call = Call::Settle(places.iter().map(|place| settlements[*place]).collect());
+        let own: Vec<_> = match queue.call::<Vec<Settled>>(gateway, group, call, deadline).await {
+            Ok(settled) => settled.into_iter().map(result_of).collect(),
+            // Nothing of this part was settled.
+            Err(error @ NodeError::Moved { .. }) => return Err(error),
+            Err(error) => vec![Err(failed(&error)); places.len()],
+        };
+        places.into_iter().zip(own).for_each(|(place, result)| results.lock()[place] = Some(result));
+        Ok(())
+    };
+    let send_rest = || {
+        let map = gateway.current_map(&queue.map);
+        let mut parts = BTreeMap::<GroupId, Vec<usize>>::new();
+        for (place, settlement) in settlements.iter().enumerate() {
+            if let Some(shard) = map.shard(settlement.record.0).filter(|_| results.lock()[place].is_none()) {
+                parts.entry(shard.group).or_default().push(place);
+            }
+        }
+        let calls: Vec<_> = parts.into_iter().map(|(group, places)| send_part(group, places)).collect();
+        async { futures::future::join_all(calls).await.into_iter().collect::<Result<(), NodeError>>() }
+    };
+    let sent = gateway.view.follow_moves(&gateway.env, deadline, send_rest).await;
+    let unsent = |settlement: &Settlement| match &sent {
+        Err(error) => Err(failed(error)),
+        // The whole shard has expired.
+        Ok(()) => result_of(if settlement.action == Action::Acknowledge { Settled::Done } else { Settled::Gone }),
+    };
+    let results = std::mem::take(&mut *results.lock());
+    results.into_iter().zip(settlements).map(|(result, own)| result.unwrap_or_else(|| unsent(own))).collect()
+}
+
+fn failed(error: &NodeError) -> ApiError {
+    ApiError { code: ErrorCode::InternalFailure, ..resolve::node_failed(error) }
 }
 
 fn verify(queue: &Queue, kind: Kind, entries: &[(String, Action)]) -> Vec<Result<Settlement, ApiError>> {

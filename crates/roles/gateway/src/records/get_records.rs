@@ -1,5 +1,6 @@
 //! GetRecords.
 
+use super::get_shard_iterator::known_shard;
 use super::parking;
 use super::read_ahead::batch_bytes;
 use crate::encryption;
@@ -14,7 +15,6 @@ use anabranch_api::{
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
 use anabranch_types::{ShardId, StreamArn, limits};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +30,13 @@ pub(crate) async fn get_records(
 ) -> Result<GetRecordsOutput, ApiError> {
     let output = read(gateway, context, &request, decrypt_iterator(gateway, &request)?).await?;
     Ok(output.map_records(ReadRecords::unpack))
+}
+
+/// Checks that the iterator is valid, and that its shard still exists.
+pub(crate) async fn check(gateway: &Gateway, context: &RequestContext, request: &GetRecords) -> Result<(), ApiError> {
+    let position = decrypt_iterator(gateway, request)?;
+    let map = stream_of(gateway, context, request, &position).await?;
+    known_shard(gateway, context, map, position.shard).await.map(drop)
 }
 
 /// Reads from `position`, the decrypted iterator of `request`.
@@ -58,12 +65,13 @@ pub(crate) async fn read(
     let started = gateway.env.clock.monotonic();
     let waits_until = started.saturating_add(request.wait_max);
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
-    let reply = gateway.router.call_long_poll(shard.group, deadline, request.wait_max, |node, attempt| {
+    let reply = gateway.call_shard(read, deadline, |node, read| {
         // A retry waits only for the remaining time, and leaves `timeout` for the response.
         let left = deadline.saturating_sub(gateway.env.clock.monotonic()).saturating_sub(timeout);
         let wait_max = read.wait_max.min(left.max(WAIT_MIN));
-        let bytes_max = if attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(RETRY_BYTES_MAX) };
-        gateway.router.read(node, ReadRequest { bytes_max, wait_max, attempt, ..read })
+        let bytes_max =
+            if read.attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(RETRY_BYTES_MAX) };
+        gateway.router.read(node, ReadRequest { bytes_max, wait_max, ..read })
     });
     let reply = reply.await;
     record_read(gateway, &map, position.shard, &reply, request.wait_max.is_zero().then_some(started));
@@ -82,10 +90,10 @@ pub(crate) async fn read(
 /// Whether readers should see the shard as ended. A shard is sealed before its children open, and until then it reads
 /// like an idle open shard. A long poll spends its remaining time waiting for the children.
 async fn is_over(gateway: &Gateway, position: &Position, records: &ReadRecords, waits_until: Duration) -> bool {
-    let shards = BTreeSet::from([position.shard]);
     let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
     let timeout = if records.last().is_none() { left } else { Duration::ZERO };
-    let closed = parking::wait(&gateway.view, position.stream, &shards, timeout).await;
+    let is_closed = |map: &StreamMap| !map.shard(position.shard).is_some_and(|shard| shard.is_open());
+    let closed = parking::wait(&gateway.view, position.stream, timeout, is_closed).await;
     closed.is_some() || gateway.view.load().map.stream(position.stream).is_none()
 }
 

@@ -126,10 +126,10 @@ pub(super) async fn locate(
     start: ReadStart,
 ) -> Result<Counter, ApiError> {
     let key = ShardKey { stream: map.stream.uid, shard: shard.id };
-    let group = shard.group;
     let deadline = gateway.deadline(context, gateway.options.read_timeout);
-    let located =
-        gateway.router.call(group, deadline, |node| async move { node.locate(group, key, start).await }).await;
+    let in_group =
+        |group| gateway.router.call(group, deadline, move |node| async move { node.locate(group, key, start).await });
+    let located = gateway.view.follow_shard(&gateway.env, key, shard.group, deadline, in_group).await;
     located.map_err(|error| match error {
         NodeError::NoSuchShard { .. } => messages::shard_absent(shard.id, &map.stream.name, context.account),
         error => resolve::read_failed(&error),

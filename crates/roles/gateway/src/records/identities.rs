@@ -12,7 +12,7 @@ use crate::gateway::Gateway;
 use anabranch_api::{Numbering, RequestContext};
 use anabranch_catalog::{IDEMPOTENCE_LEVEL, Shard, StreamMap};
 use anabranch_cluster::{
-    Attempt, NodeError, PutChunks, PutItem, PutRequest, RecordResult, RoutedBy, ShardKey, StorageNode,
+    Attempt, NodeError, PutChunks, PutItem, PutRequest, RecordResult, RoutedBy, ShardKey, StorageNode, ViewWatch,
 };
 use anabranch_types::{GroupId, HashKey, IDEMPOTENCE_WINDOW_MAX, RecordId, RequestId, ShardId, Timestamp, WriterId};
 use std::collections::BTreeMap;
@@ -88,11 +88,15 @@ pub(super) async fn find_stored(
         }
         Ok::<_, NodeError>(found)
     };
-    let mut lookups = Vec::new();
-    for lookup in plan(map, records, former, now) {
-        lookups.push(look_up(lookup));
-    }
-    let mut found: Vec<Found> = Box::pin(futures::future::try_join_all(lookups)).await?.into_iter().flatten().collect();
+    let look_up_all = || {
+        let mut lookups = Vec::new();
+        for lookup in plan(&gateway.view, map, records, former, now) {
+            lookups.push(look_up(lookup));
+        }
+        futures::future::try_join_all(lookups)
+    };
+    let found = Box::pin(gateway.view.follow_moves(&gateway.env, deadline, look_up_all)).await?;
+    let mut found: Vec<Found> = found.into_iter().flatten().collect();
     // One ancestor may report a record as settled while another has its location. The last result counts.
     found.sort_by_key(|(_, _, result)| *result != RecordResult::Settled);
     Ok(found)
@@ -114,8 +118,10 @@ fn has_recent_parents(shard: &Shard, now: Timestamp) -> bool {
     shard.parents.parent().is_some() && shard.opened.plus(IDEMPOTENCE_WINDOW_MAX) >= now
 }
 
-/// Follows each record from its open shard through the parents that covered its hash key.
+/// Follows each record from its open shard through the parents that covered its hash key. Only their groups come
+/// from `view`.
 fn plan(
+    view: &ViewWatch,
     map: &StreamMap,
     records: &[IndexedRecord],
     former: &[HashKey],
@@ -146,11 +152,12 @@ fn plan(
         positions.sort_unstable();
         positions.dedup();
         if !positions.is_empty() {
-            let (count, shards) = filling.entry(shard.group).or_default();
+            let group = view.group_of(ShardKey { stream: map.stream.uid, shard: id }).unwrap_or(shard.group);
+            let (count, shards) = filling.entry(group).or_default();
             *count += positions.len();
             shards.push((id, positions));
             if *count >= LOOKUP_RECORDS {
-                full.extend(filling.remove_entry(&shard.group));
+                full.extend(filling.remove_entry(&group));
             }
         }
     }

@@ -1,5 +1,5 @@
-//! Parks calls that hit a sealed shard until its children appear in the map (D7), and puts with stale routing until
-//! the map changes.
+//! Parks calls that hit a sealed shard until its children appear in the map (D7). Puts also wait here until the map
+//! shows the new group of a moved shard, or replaces their stale routing.
 //!
 //! A parked put keeps its records and its backlog permit, which bounds the parked bytes. Parked calls resume
 //! concurrently and in no order. docs/internals/adr/0010-resharding.md explains why.
@@ -7,7 +7,7 @@
 use super::route::Part;
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{NodeError, PutReply, RecordResult, ViewWatch};
-use anabranch_types::{ShardId, StreamUid};
+use anabranch_types::{GroupId, ShardId, StreamUid};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use std::time::Duration;
 #[derive(Default)]
 pub(super) struct Unrouted {
     pub positions: BTreeSet<usize>,
-    closed: BTreeSet<ShardId>,
+    /// Each with the group that reported it.
+    closed: BTreeSet<(ShardId, GroupId)>,
 }
 
 impl Unrouted {
@@ -27,7 +28,7 @@ impl Unrouted {
         let Ok(reply) = reply else { return };
         for ((item, positions), results) in part.request.items.iter().zip(&part.positions).zip(&reply.results) {
             for (position, _) in positions.iter().zip(results).filter(|(_, result)| **result == RecordResult::Closed) {
-                self.closed.insert(item.shard.shard);
+                self.closed.insert((item.shard.shard, part.request.group));
                 self.positions.insert(*position);
             }
         }
@@ -40,28 +41,21 @@ impl Unrouted {
         }
         let (stream, records) = (&map.stream, self.positions.len());
         tracing::debug!(stream = %stream.name, records, shards = ?self.closed, "records wait for a newer shard map");
-        if !self.closed.is_empty() {
-            return wait(view, stream.uid, &self.closed, timeout).await;
-        }
-        let changed = view.wait_within(timeout, |view| {
-            view.map.stream(stream.uid).is_none_or(|next| next.stream.version > stream.version)
-        });
-        changed.await?.map.stream(stream.uid).cloned()
+        let is_rerouted = |next: &StreamMap| {
+            let is_open_in = |id, group| next.shard(id).is_some_and(|shard| shard.is_open() && shard.group == group);
+            next.stream.version > stream.version && !self.closed.iter().any(|&(id, group)| is_open_in(id, group))
+        };
+        wait(view, stream.uid, timeout, is_rerouted).await
     }
 }
 
-/// Waits until all of `shards` are closed, and returns the stream's map. Returns `None` on timeout or if the stream is
-/// gone.
+/// Waits for a map of the stream that `is_wanted`. Returns `None` on timeout or if the stream is gone.
 pub(crate) async fn wait(
     view: &ViewWatch,
     stream: StreamUid,
-    shards: &BTreeSet<ShardId>,
     timeout: Duration,
+    is_wanted: impl Fn(&StreamMap) -> bool,
 ) -> Option<Arc<StreamMap>> {
-    let is_open = |map: &StreamMap, shard: &ShardId| map.shard(*shard).is_some_and(|shard| shard.is_open());
-    let moved = view.wait_within(timeout, |view| match view.map.stream(stream) {
-        Some(map) => !shards.iter().any(|shard| is_open(map, shard)),
-        None => true,
-    });
-    moved.await?.map.stream(stream).cloned()
+    let changed = view.wait_within(timeout, |view| view.map.stream(stream).is_none_or(|map| is_wanted(map)));
+    changed.await?.map.stream(stream).cloned()
 }

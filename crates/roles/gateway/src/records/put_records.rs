@@ -35,6 +35,22 @@ pub(crate) async fn put_records(
     Ok(PutRecordsOutput { results: results? })
 }
 
+/// Fails as [`put`] does if a partition key is missing or the stream's master key is unavailable.
+pub(crate) async fn check_keys(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &Arc<StreamMap>,
+    operation: Operation,
+    entries: Vec<PutEntry>,
+) -> Result<(), ApiError> {
+    let deadline = gateway.deadline(context, gateway.options.put_timeout);
+    let map = distribution::map_for(gateway, map, &entries).await?;
+    let (keys, records) = distribution::records(&map, entries);
+    let mut records = encryption::encrypt_records(gateway, &map, records, deadline).await?;
+    let rejected = distribution::reject_keyless(&map, operation, &keys, &mut records);
+    rejected.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+}
+
 /// Writes `entries` independently and returns their results in order. Records are routed again if their shard or the
 /// record distribution changes meanwhile.
 ///
@@ -111,8 +127,8 @@ pub(crate) async fn put(
             (None, None) => break,
         };
         drop(parked);
-        // Use a new request id. The child may be in the parent's group, which would deduplicate the old id and report
-        // the shard closed again.
+        // Use a new request id. The next group may be the same one or a copy of it, which would deduplicate the old id
+        // and report the shard closed again.
         request_id = RequestId(gateway.env.random.u128());
     }
     Ok(results.into_iter().map(|result| result.expect("every record was routed to one part")).collect())
@@ -329,6 +345,7 @@ fn not_acknowledged(error: &NodeError) -> ApiError {
         }
         NodeError::Unknown { .. }
         | NodeError::NoSuchShard { .. }
+        | NodeError::Moved { .. }
         | NodeError::Throttled { .. }
         | NodeError::SubscriptionInUse { .. }
         | NodeError::SubscriptionTakenOver
@@ -352,7 +369,7 @@ fn internal_failure() -> ApiError {
 ///
 /// # Errors
 /// `Validation` for one record, `InvalidArgument` for the total. Either fails the whole call.
-fn check_sizes(map: &StreamMap, entries: &[PutEntry]) -> Result<(), ApiError> {
+pub(crate) fn check_sizes(map: &StreamMap, entries: &[PutEntry]) -> Result<(), ApiError> {
     let limit = map.stream.max_record_bytes;
     let mut total = 0;
     for (index, entry) in entries.iter().enumerate() {

@@ -4,7 +4,7 @@ use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{RequestContext, Route, Routes, StreamSelector};
 use anabranch_catalog::{StreamMap, StreamStatus};
-use anabranch_types::{HashKey, RecordDistribution, ShardId, StreamMode, StreamUid};
+use anabranch_types::{HashKey, MapVersion, RecordDistribution, StreamMode, StreamUid};
 use std::sync::Arc;
 
 /// The stream's routes, if this node's view shows it as writable.
@@ -20,8 +20,8 @@ pub(crate) fn routes(gateway: &Gateway, context: &RequestContext, stream: &Strea
 struct MapRoutes(Arc<StreamMap>);
 
 impl Routes for MapRoutes {
-    fn version(&self) -> (StreamUid, ShardId) {
-        (self.0.stream.uid, self.0.shards().last().map_or(ShardId(0), |newest| newest.id))
+    fn version(&self) -> (StreamUid, MapVersion) {
+        (self.0.stream.uid, self.0.stream.version)
     }
 
     fn route(&self, key: HashKey) -> Route {

@@ -15,6 +15,7 @@ use anabranch_cluster::{
     StorageNode, ViewWatch, WallTimes,
 };
 use anabranch_limiter::Bucket;
+use anabranch_queue::{Call, Counts, QueueKey, Settled, decode, encode};
 use anabranch_runtime::Env;
 use anabranch_types::*;
 use bytes::Bytes;
@@ -190,6 +191,10 @@ impl World {
 #[derive(Default)]
 pub struct FakeStorage {
     pub closed: Mutex<BTreeSet<ShardId>>,
+    /// The shards that have left each group.
+    pub moved: Mutex<BTreeSet<(GroupId, ShardId)>>,
+    /// Where each record of a queue was settled.
+    pub settled: Mutex<Vec<(GroupId, ShardId)>>,
     /// Puts to this group never complete.
     pub silent: Mutex<Option<GroupId>>,
     /// The leader's time. If set, puts issued more than ten seconds after it are rejected.
@@ -209,6 +214,10 @@ pub struct FakeStorage {
 }
 
 impl FakeStorage {
+    fn check_present(&self, group: GroupId, shard: ShardId) -> Result<(), NodeError> {
+        if self.moved.lock().contains(&(group, shard)) { Err(NodeError::Moved { group }) } else { Ok(()) }
+    }
+
     fn look_up(&self, request: &PutRequest) -> PutReply {
         self.lookups.lock().extend(request.items.iter().map(|item| item.shard.shard));
         let found = RecordResult::Repeated { counter: Counter::new(0, 1, 0), arrival: START, is_encrypted: false };
@@ -240,7 +249,8 @@ impl StorageNode for FakeStorage {
             return Box::pin(pending());
         }
         if request.is_lookup() {
-            return Box::pin(ready(Ok(self.look_up(&request))));
+            let present = request.items.iter().try_for_each(|item| self.check_present(request.group, item.shard.shard));
+            return Box::pin(ready(present.map(|()| self.look_up(&request))));
         }
         let has_plaintext = request.items.iter().any(|item| item.records.has_plaintext());
         if has_plaintext && *self.plaintext_rejections.lock() > 0 {
@@ -259,7 +269,9 @@ impl StorageNode for FakeStorage {
             // Copy the data as a log would, so that the call's memory is released when it returns.
             let data = item.records.records().map(|record| Bytes::copy_from_slice(record.data)).collect();
             self.puts.lock().push((request.request_id, item.shard.shard, data));
-            if self.closed.lock().contains(&item.shard.shard) {
+            if self.closed.lock().contains(&item.shard.shard)
+                || self.check_present(request.group, item.shard.shard).is_err()
+            {
                 results.fill(RecordResult::Closed);
             } else {
                 self.keep(item, request.issued);
@@ -275,11 +287,11 @@ impl StorageNode for FakeStorage {
         records.retain(|record| record.counter >= request.from);
         let next = records.last().map_or(request.from, |last| last.counter.next());
         let reply = ReadReply { records: records.into_iter().collect(), next, millis_behind_latest: 0, ended };
-        Box::pin(ready(Ok(reply)))
+        Box::pin(ready(self.check_present(request.group, request.shard.shard).map(|()| reply)))
     }
 
-    fn locate(&self, _: GroupId, _: ShardKey, _: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {
-        Box::pin(ready(Ok(Counter::ZERO)))
+    fn locate(&self, group: GroupId, key: ShardKey, _: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {
+        Box::pin(ready(self.check_present(group, key.shard).map(|()| Counter::ZERO)))
     }
 
     fn create_shards(&self, _: GroupId, _: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>> {
@@ -308,6 +320,29 @@ impl StorageNode for FakeStorage {
 
     fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>> {
         Box::pin(ready(Ok(Vec::new())))
+    }
+
+    /// Each group counts one visible record.
+    fn queue(&self, group: GroupId, call: Bytes, _: bool) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        Box::pin(async move {
+            match decode::<(QueueKey, Call)>(&call).expect("a call").1 {
+                Call::Count => Ok(encode(&Counts {
+                    visible: 1,
+                    has_more_visible: false,
+                    in_flight: 0,
+                    dead_letters: 0,
+                    dead_letters_in_flight: 0,
+                    oldest_arrival: None,
+                })
+                .into()),
+                Call::Settle(all) => {
+                    all.iter().try_for_each(|one| self.check_present(group, one.record.0))?;
+                    self.settled.lock().extend(all.iter().map(|one| (group, one.record.0)));
+                    Ok(encode(&vec![Settled::Done; all.len()]).into())
+                }
+                _ => pending().await,
+            }
+        })
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {

@@ -1,0 +1,40 @@
+//! Calls the leader of a shard, in whichever group the shard is by then.
+
+use crate::gateway::Gateway;
+use anabranch_catalog::StreamMap;
+use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, StorageNode};
+use std::sync::Arc;
+use std::time::Duration;
+
+impl Gateway {
+    /// Passes `read` to `operation` with the shard's current group. The leader may hold it for `read.wait_max`.
+    pub(crate) async fn call_shard<T, F, Fut>(
+        &self,
+        read: ReadRequest,
+        deadline: Duration,
+        operation: F,
+    ) -> Result<T, NodeError>
+    where
+        F: Fn(Arc<dyn StorageNode>, ReadRequest) -> Fut,
+        Fut: Future<Output = Result<T, NodeError>>,
+    {
+        let operation = &operation;
+        let in_group = move |group| {
+            self.router.call_long_poll(group, deadline, read.wait_max, move |node, attempt| {
+                let attempt = if attempt == Attempt::First { read.attempt } else { attempt };
+                operation(node, ReadRequest { group, attempt, ..read })
+            })
+        };
+        self.view.follow_shard(&self.env, read.shard, read.group, deadline, in_group).await
+    }
+
+    /// Reads without the help of this node's follower.
+    pub(crate) async fn read_on_leader(&self, read: ReadRequest, deadline: Duration) -> Result<ReadReply, NodeError> {
+        self.call_shard(read, deadline, |node, read| async move { node.read(read).await }).await
+    }
+
+    /// The stream in the newest view, or `known` if it was deleted.
+    pub(crate) fn current_map(&self, known: &Arc<StreamMap>) -> Arc<StreamMap> {
+        Arc::clone(self.view.load().map.stream(known.stream.uid).unwrap_or(known))
+    }
+}
