@@ -33,6 +33,7 @@ type Start = 'oldest' | 'newest' | { time: number } | { sequence: string } | { c
 type Cursor = { shard: number; start: Start; part?: number };
 type StreamRecord = {
   shard: number; sequence: string; part: number | null; time: number; key: string; size: number; data: string;
+  gzip?: 'whole' | 'cut';
 };
 type Slice = {
   cursor: Cursor; records: StreamRecord[]; scanned: number; matched: number; until: number | null;
@@ -57,7 +58,9 @@ type Channel = Attachment & {
   bucket: string; keyTemplate: string; format: string; compression: string; storageClass: string;
   freshnessSeconds: number; deadLetterUrl: string; counts: ChannelCounts | null; problem: string | null;
 };
+type Need = { action: string; stream?: string | null; group?: string; arn?: string; table?: string };
 type Operations = {
+  CheckAccess: (string | null)[];
   DescribeChannel: Channel; DescribeQueue: Queue; GetLimits: Limits; ListChannels: Listed<Channel>[];
   ListQueues: Listed<Queue>[];
   DeleteGroup: true; DescribeApplication: Progress; GetCallerIdentity: string; GetLoad: Load[]; GetTraffic: Traffic;
@@ -89,9 +92,14 @@ type Group = { id: number; replicas: Replica[]; leader: number | null; failure: 
 type Upgrade = {
   feature_level: number; remaining_seconds: number; older_nodes: number[]; down_nodes: number[]; warnings: string[];
 };
+type Balancing = {
+  paused: boolean; splits: { group: number; child: number; shards: number }[]; cancelled_splits: string[];
+  moves: { group: number; from: number | null; to: number; bytes: number | null }[];
+  moves_waiting: number; bytes_left: number;
+};
 type Status = {
   version: string; node: number; ready: boolean; reasons: string[]; uptime_seconds: number; nodes: ClusterNode[];
   groups: Group[]; repairs: string[]; faults?: string[]; slow?: string[]; shards: { group: number }[];
-  upgrade?: Upgrade | null;
+  upgrade?: Upgrade | null; balancing?: Balancing;
   streams: { name: string; open_shards: number; stored_bytes: number | null }[];
 };

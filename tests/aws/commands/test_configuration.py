@@ -89,7 +89,9 @@ def the_example_creates_a_cluster_only_on_request(run, member, tmp_path):
     assert refused.returncode == 1 and "use --bootstrap" in refused.stderr
     member("server", "--config", "node.toml", "--bootstrap", **ports).start()
     checked = run("config", "check", "--config", "node.toml")
-    assert (checked.returncode, checked.stderr) == (0, "") and "(node 1 of cluster " in checked.stdout
+    (warning,) = checked.stderr.splitlines()
+    assert "is an example from the manual" in warning
+    assert checked.returncode == 0 and "(node 1 of cluster " in checked.stdout
 
 
 def config_check_lists_the_memory_allowances_of_the_roles(run):

@@ -75,6 +75,10 @@ class Tab:
     def click(self, button: str) -> None:
         self.page.get_by_role("button", name=button, exact=True).click()
 
+    def press_disabled(self, button: str) -> None:
+        self.page.get_by_role("button", name=button, exact=True, disabled=True).press("Enter")
+        expect(self.page.get_by_role("dialog")).to_be_hidden()
+
     def link(self, name: str) -> Locator:
         return self.page.get_by_role("main").get_by_role("link", name=name).first
 

@@ -1,5 +1,6 @@
 //! The operations of the console's service, one file per subject.
 
+pub(crate) mod access;
 pub(crate) mod applications;
 pub(crate) mod attachments;
 pub(crate) mod load;

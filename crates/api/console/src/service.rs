@@ -2,17 +2,19 @@
 //! `X-Amz-Target: Console.OPERATION`.
 
 use crate::input::{BODY_BYTES_MAX, parse};
-use crate::operations::{applications, attachments, load, records, streams, traffic};
+use crate::operations::{access, applications, attachments, load, records, streams, traffic};
 use anabranch_api::{ApiError, BrowseService, ErrorCode, IdentityService, Kinesis, MetricService};
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 use anabranch_types::{AttachmentKind, RequestId};
 use bytes::Bytes;
+use http::header::{HOST, ORIGIN};
 use http::request::Parts;
 use serde::Serialize;
 use serde_json::json;
 
 const CONTENT_TYPE: &str = "application/json";
-const READS: [&str; 14] = [
+const READS: [&str; 15] = [
+    "Console.CheckAccess",
     "Console.DescribeApplication",
     "Console.DescribeChannel",
     "Console.DescribeQueue",
@@ -48,6 +50,7 @@ impl ConsoleService {
     async fn serve(&self, call: &Call<'_>) -> Result<Bytes, ApiError> {
         let (backend, context, body) = (&**self.backend.get()?, &call.context, &call.body);
         Ok(match self.operation(call.head).name {
+            "Console.CheckAccess" => encode(access::check(backend, context, parse(body)?).await?),
             "Console.DeleteGroup" => encode(applications::delete(backend, context, parse(body)?).await?),
             "Console.DescribeApplication" => encode(applications::describe(backend, context, parse(body)?).await?),
             "Console.DescribeChannel" => encode(attachments::channel(backend, context, parse(body)?).await?),
@@ -106,10 +109,20 @@ impl Service for ConsoleService {
         })
     }
 
-    fn reject(&self, _: &Parts, _: RequestId, rejection: Rejection) -> Reply {
-        let body = encode(json!({ "__type": rejection.code(), "message": rejection.message() }));
+    fn reject(&self, head: &Parts, _: RequestId, rejection: Rejection) -> Reply {
+        let is_host_changed = rejection.code() == ErrorCode::InvalidSignature.name() && is_host_changed(head);
+        let body = encode(
+            json!({ "__type": rejection.code(), "message": rejection.message(), "isHostChanged": is_host_changed }),
+        );
         Reply::error(rejection.status(), rejection.code(), CONTENT_TYPE, body)
     }
+}
+
+/// The page signs the host of its origin, so no signature can match if a proxy has replaced it.
+fn is_host_changed(head: &Parts) -> bool {
+    let header = |name| head.headers.get(name)?.to_str().ok();
+    let received = header(HOST).or(head.uri.authority().map(|authority| authority.as_str()));
+    header(ORIGIN).and_then(|origin| origin.split_once("://")).is_some_and(|(_, signed)| Some(signed) != received)
 }
 
 fn encode(output: impl Serialize) -> Bytes {

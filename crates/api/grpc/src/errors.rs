@@ -121,6 +121,7 @@ pub(crate) const fn status_code(code: ErrorCode) -> Code {
         | ErrorCode::KmsInvalidState
         | ErrorCode::KmsNotFound
         | ErrorCode::KmsOptInRequired
+        | ErrorCode::DryRunOperation
         | ErrorCode::NumberSettled
         | ErrorCode::ResourceInUse => Code::FailedPrecondition,
         ErrorCode::CorruptRecords => Code::DataLoss,

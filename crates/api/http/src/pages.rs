@@ -45,7 +45,8 @@ impl Pages {
         let path = head.uri.path();
         if path == self.root.trim_end_matches('/') || (path == "/" && is_navigation(head)) {
             let mut response = buffered(StatusCode::FOUND, "text/plain", Bytes::new());
-            response.headers_mut().insert(LOCATION, HeaderValue::from_static(self.root));
+            // A relative target keeps the path prefix of a proxy.
+            response.headers_mut().insert(LOCATION, HeaderValue::from_static(self.root.trim_start_matches('/')));
             return Some(response);
         }
         let name = Some(path.strip_prefix(self.root)?).filter(|name| !name.is_empty()).unwrap_or("index.html");

@@ -7,6 +7,7 @@
 mod account;
 mod attachments;
 mod consumers;
+mod dry_run;
 mod encryption;
 mod get_records;
 mod get_shard_iterator;

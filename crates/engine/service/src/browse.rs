@@ -5,7 +5,8 @@ use crate::{
     StreamStatus,
 };
 use anabranch_types::{
-    ConsumerName, Counter, GroupId, HashKeyRange, ShardId, StreamLimits, StreamMode, StreamName, Timestamp,
+    AttachmentArn, ConsumerName, Counter, GroupId, HashKeyRange, ShardId, StreamLimits, StreamMode, StreamName,
+    Timestamp,
 };
 use std::time::Duration;
 
@@ -76,9 +77,28 @@ pub struct Browsed {
     pub children: Vec<ShardId>,
 }
 
+/// The resource of an action that the console offers.
+#[derive(Debug, Clone)]
+pub enum ActionTarget {
+    /// The user has yet to name it.
+    Unnamed,
+    Stream(StreamName),
+    Group(StreamName, String),
+    Attachment(AttachmentArn),
+    Table(String),
+}
+
 /// Every method authorizes the caller first. None counts against a call rate or appears in a stream's metrics.
 pub trait BrowseService: Send + Sync + 'static {
-    /// All streams by name, or `only` that one.
+    /// The reason why policies deny `action`, such as `kinesis:DeleteStream`, if they do.
+    fn denial_of<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        action: String,
+        target: ActionTarget,
+    ) -> Call<'a, Option<String>>;
+
+    /// The streams that the caller may list or use, by name, or `only` that one.
     fn streams<'a>(&'a self, context: &'a RequestContext, only: Option<StreamName>) -> Call<'a, Vec<StreamOverview>>;
 
     /// The open and closed shards of a stream.

@@ -2,8 +2,8 @@
 
 use crate::*;
 use anabranch_types::{
-    AttachmentArn, AttachmentId, AttachmentKind, ConsumerName, QueuePosition, QueueSettings, S3Bucket, StreamArn, Tags,
-    Timestamp,
+    AttachmentArn, AttachmentId, AttachmentKind, ConsumerName, QueuePosition, QueueSettings, S3Bucket, StreamArn,
+    StreamUid, Tags, Timestamp,
 };
 use futures::future::{pending, ready};
 use parking_lot::Mutex;
@@ -77,6 +77,7 @@ macro_rules! fake_kinesis {
         #[derive(Default)]
         pub struct FakeKinesis {
             $(pub $method: Handler<fake_kinesis!(@request $name $($request)?), $output>,)*
+            pub dry_run: Handler<DryRun, ()>,
             /// The record size limit of every stream. Zero means that it is unknown.
             pub record_bytes_max: Arc<AtomicU64>,
             received: Mutex<Vec<Received>>,
@@ -91,6 +92,15 @@ macro_rules! fake_kinesis {
 
             fn record_bytes_max(&self, _: &RequestContext, _: &StreamSelector) -> Option<u64> {
                 Some(self.record_bytes_max.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+            }
+
+            fn dry_run<'a>(&'a self, context: &'a RequestContext, request: DryRun) -> Call<'a, ()> {
+                Box::pin(self.call("DryRun", &self.dry_run, context, request))
+            }
+
+            fn open_puts<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, StreamUid> {
+                let request = DescribeStreamSummary { stream };
+                Box::pin(async move { Ok(self.describe_stream_summary(context, request).await?.uid) })
             }
 
             fn get_chunks<'a>(

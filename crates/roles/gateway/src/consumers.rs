@@ -8,7 +8,7 @@ mod subscription;
 
 pub(crate) use list_stream_consumers::list_stream_consumers;
 pub(crate) use register_stream_consumer::register_stream_consumer;
-pub(crate) use subscribe_to_shard::subscribe_to_shard;
+pub(crate) use subscribe_to_shard::{check_subscription, subscribe_to_shard};
 
 use crate::convert;
 use crate::gateway::Gateway;

@@ -10,7 +10,7 @@ mod identities;
 pub(crate) mod pacing;
 pub(crate) mod parking;
 mod plaintext;
-mod put_record;
+pub(crate) mod put_record;
 pub(crate) mod put_records;
 pub(crate) mod read_ahead;
 pub(crate) mod route;

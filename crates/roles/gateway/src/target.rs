@@ -37,6 +37,11 @@ pub(crate) enum Found<'a> {
         arn: &'a AttachmentArn,
         found: Option<(&'a Arc<StreamMap>, &'a Arc<Attachment>)>,
     },
+    /// A table or one of its indexes, with the table's tags.
+    Table {
+        path: &'a str,
+        tags: &'a Tags,
+    },
     /// Another kind of resource. Holds the part of its ARN after the account.
     Other(&'a str),
 }
@@ -132,6 +137,7 @@ impl Found<'_> {
             Found::Stream { map, .. } => map.map(|map| map.tags()),
             Found::Consumer { arn, map } => consumer_of(arn, *map).map(|consumer| &consumer.tags),
             Found::Attachment { found, .. } => found.map(|(_, attachment)| &attachment.tags),
+            Found::Table { tags, .. } => Some(tags),
             Found::Account | Found::Other(_) => None,
         }
     }
@@ -142,7 +148,7 @@ impl Found<'_> {
             Found::Stream { map, .. } => map.is_some(),
             Found::Consumer { arn, map } => consumer_of(arn, *map).is_some(),
             Found::Attachment { found, .. } => found.is_some(),
-            Found::Account | Found::Other(_) => true,
+            Found::Account | Found::Table { .. } | Found::Other(_) => true,
         }
     }
 
@@ -151,7 +157,7 @@ impl Found<'_> {
             Found::Stream { map, .. } => (*map)?.policy(None),
             Found::Consumer { arn, map } => (*map)?.policy(Some(consumer_of(arn, *map)?.id)),
             Found::Attachment { found, .. } => found.and_then(|(map, attachment)| map.policy(Some(attachment.version))),
-            Found::Account | Found::Other(_) => None,
+            Found::Account | Found::Table { .. } | Found::Other(_) => None,
         }
     }
 
@@ -164,7 +170,7 @@ impl Found<'_> {
                 Some(format!("stream/{}/consumer/{}:{}", arn.stream.name, arn.name, arn.created_s))
             }
             Found::Attachment { arn, .. } => Some(format!("{}/{}", arn.kind, arn.id)),
-            Found::Other(path) => Some((*path).to_owned()),
+            Found::Table { path, .. } | Found::Other(path) => Some((*path).to_owned()),
         }
     }
 }

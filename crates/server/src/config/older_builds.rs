@@ -5,6 +5,8 @@
 
 use super::NodeConfig;
 use super::typed_files::read_text;
+use anabranch_catalog::POLICY_LANGUAGE_LEVEL;
+use anabranch_policy::is_extended;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
@@ -111,6 +113,10 @@ fn level_of(keys: &Keys, table: &str, name: &str) -> Option<u16> {
 
 /// Describes a value that a build of `level` rejects, although it knows the key.
 fn rejected_value(path: &str, value: &Value, level: u16) -> Option<&'static str> {
+    let is_policy = path.starts_with("policies.") || path == "roles.trust_policy";
+    if is_policy && level < POLICY_LANGUAGE_LEVEL && value.as_str().is_some_and(is_extended) {
+        return Some("a policy's variable, condition key or condition operator");
+    }
     let text = value.as_str().filter(|_| level < LENIENT_VALUES_LEVEL)?;
     if path == "cluster.nodes" {
         return Some("an entry of cluster.nodes without an id");
@@ -135,6 +141,15 @@ mod tests {
         assert_eq!(check(text, CONFIGURATION_KEYS, 11), all[1..]);
         assert_eq!(check(text, CONFIGURATION_KEYS, 16), all[1..2]);
         assert!(check(text, CONFIGURATION_KEYS, 17).is_empty());
+    }
+
+    #[test]
+    fn a_new_condition_prevents_a_rollback_even_in_a_skipped_statement() {
+        let text = r#"policies.a = '''{"Statement": {"Effect": "Allow", "Action": "kms:*", "Resource": "*",
+            "Condition": {"StringEquals": {"kms:ViaService": "a"}}}}'''"#;
+        assert_eq!(check(text, USERS_KEYS, 16).len(), 1);
+        assert!(check(text, USERS_KEYS, POLICY_LANGUAGE_LEVEL).is_empty());
+        assert!(check(&text.replace("kms:ViaService", "aws:username"), USERS_KEYS, 16).is_empty());
     }
 
     #[test]

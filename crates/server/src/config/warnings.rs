@@ -8,6 +8,8 @@ use anabranch_kms::MasterKeys;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+const EXAMPLE_SECRET_PREFIX: &str = "replace-this";
+
 impl NodeConfig {
     /// Returns one line for each doubtful setting. None of them stops a start.
     pub fn warnings(&self, environment: &Environment) -> Vec<String> {
@@ -80,9 +82,16 @@ impl NodeConfig {
 }
 
 impl Credential {
-    /// White space around a pasted secret makes every signature fail.
+    /// Anyone can use an example secret. White space around a pasted secret makes every signature fail.
     pub(super) fn warning(&self) -> Option<String> {
         let secret = self.secret_key.expose();
+        if secret.trim().starts_with(EXAMPLE_SECRET_PREFIX) || secret == "SECRET" {
+            let key = &self.access_key;
+            return Some(format!(
+                "the secret key of {key} is an example from the manual: replace it with the output of \
+                 `openssl rand -hex 32`"
+            ));
+        }
         (secret != secret.trim())
             .then(|| format!("the secret key of {} starts or ends with white space", self.access_key))
     }

@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 18;
+pub const FEATURE_LEVEL: u16 = 19;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -94,3 +94,9 @@ pub const FUTURE_RECORDS_LEVEL: u16 = 18;
 pub(crate) const WHOLE_CALLS_LEVEL: u16 = 18;
 /// A group that has lost its majority can continue from a survivor.
 pub(crate) const RECOVERY_LEVEL: u16 = 18;
+
+/// Data groups can be split and retired, and balancing can be paused.
+pub const SPLITS_LEVEL: u16 = 19;
+
+/// Policies can have variables, `ForAllValues`, `ForAnyValue`, and conditions on request tags and consumer groups.
+pub const POLICY_LANGUAGE_LEVEL: u16 = 20;

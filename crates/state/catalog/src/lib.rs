@@ -18,6 +18,7 @@ mod command;
 mod commands;
 mod edit;
 mod feature_level;
+mod group_changes;
 mod image;
 pub mod limits;
 mod outage;
@@ -47,13 +48,16 @@ pub use command::{COMMAND_VERSION, Command, UnknownCommand, check_level, kind_of
 pub use commands::*;
 pub use feature_level::{
     BACKUP_LEVEL, CHANNELS_LEVEL, CONTINUATION_LEVEL, DISTRIBUTION_LEVEL, EXTENTS_LEVEL, FEATURE_LEVEL,
-    FUTURE_RECORDS_LEVEL, IDEMPOTENCE_LEVEL, QUEUES_LEVEL, REPAIR_LEVEL, STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL,
-    TABLE_WORK_LEVEL, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL,
+    FUTURE_RECORDS_LEVEL, IDEMPOTENCE_LEVEL, POLICY_LANGUAGE_LEVEL, QUEUES_LEVEL, REPAIR_LEVEL, SPLITS_LEVEL,
+    STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL,
 };
+pub use group_changes::{CancelledSplits, GroupSplit};
 pub use image::Image;
+pub use placement::{Balancer, LeaderBalancer, REPLICAS_PER_NODE_MAX, ShardUsage, Thresholds};
 pub use placement::{Diagnosis, ReplicaCondition, avoidable_zone_majorities};
-pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves, traffic_moves};
-pub use placement::{LeaderMove, PlacementOptions, ReplicaFault, Step, leader_moves, members_wanted, plan};
+pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves};
+pub use placement::{LeaderMove, PlacementOptions, ReplicaFault, Step, members_wanted, plan};
+pub use placement::{PlanTime, remaining_moves, shards_to_split};
 pub use recorded::Recorded;
 pub use recovery::{GroupRecovery, LogEnd, RecoveryStage};
 pub use restore::{RESTORE_REMEDY, Restore, RestoreStage};

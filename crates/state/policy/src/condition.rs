@@ -1,14 +1,16 @@
 //! Parses and evaluates one key of a statement's `Condition`.
 
 use crate::arn::{ArnPattern, in_common_partition};
-use crate::document::Kind;
+use crate::document::{Effect, Kind};
 use crate::error::InvalidPolicy;
 use crate::glob::Glob;
 use crate::key::Key;
 use crate::network::Network;
-use crate::operator::{Comparison, Operator, Order};
+use crate::operator::{Comparison, Operator, Order, Quantifier};
 use crate::request::Request;
 use crate::time;
+use crate::variable::Alternatives;
+use std::borrow::Cow;
 use std::net::IpAddr;
 
 /// Holds if the value of `key` matches any operand or, if negated, none.
@@ -16,7 +18,7 @@ use std::net::IpAddr;
 pub(crate) struct Condition {
     pub key: Key,
     operator: Operator,
-    operand: Vec<Operand>,
+    operands: Alternatives<Operand>,
 }
 
 /// A value from a policy, parsed for its operator.
@@ -42,20 +44,26 @@ impl Condition {
         let operator = Operator::parse(name).ok_or_else(|| InvalidPolicy::Operator(name.to_owned()))?;
         let of_trust = || Key::parse_trust(key).filter(|_| kind == Kind::Trust);
         let key = Key::parse(key).or_else(of_trust).ok_or_else(|| InvalidPolicy::Key(key.to_owned()))?;
-        let parse = |value: String| {
-            if value.contains("${") {
-                return Err(InvalidPolicy::Variable(value));
-            }
-            let compared = if matches!(key, Key::PrincipalArn | Key::FederatedProvider) {
-                in_common_partition(&value)
-            } else {
-                value.clone()
-            };
-            let operand = Operand::parse(operator.comparison, &compared);
-            operand.ok_or_else(|| InvalidPolicy::Value { operator: name.to_owned(), value })
-        };
-        let operand = values.into_iter().map(parse).collect::<Result<_, _>>()?;
-        Ok(Condition { key, operator, operand })
+        let parse = |text: &str| Operand::parse(operator.comparison, &key, text);
+        let invalid = |value| InvalidPolicy::Value { operator: name.to_owned(), value };
+        let operands = Alternatives::new(values, operator.is_negated, parse, invalid)?;
+        Ok(Condition { key, operator, operands })
+    }
+
+    pub fn has_variables(&self) -> bool {
+        self.operands.has_variables()
+    }
+
+    /// Whether release 0.2.0 rejects it.
+    pub fn is_extended(&self) -> bool {
+        self.has_variables()
+            || self.operator.quantifier.is_some()
+            || matches!(self.key, Key::RequestTag(_) | Key::TagKeys | Key::ConsumerGroup | Key::PassedToService)
+    }
+
+    /// Whether an operand is a pattern that matches `text`.
+    pub fn has_pattern_for(&self, text: &str) -> bool {
+        self.operands.fixed.iter().any(|operand| matches!(operand, Operand::Pattern(_)) && operand.matches(text))
     }
 
     /// Whether it holds only for listed values or patterns of `key`.
@@ -63,20 +71,31 @@ impl Condition {
         self.key == *key && !self.operator.is_negated && self.operator.comparison != Comparison::Null
     }
 
-    pub fn holds(&self, request: &Request<'_>) -> bool {
-        let value = self.key.value(request);
-        if self.operator.comparison == Comparison::Null {
-            return self.operand.contains(&Operand::Null(value.is_none()));
+    /// `effect` is that of the statement.
+    pub fn holds(&self, request: &Request<'_>, effect: Effect) -> bool {
+        let Operator { quantifier, comparison, is_negated, if_exists } = self.operator;
+        let mut values = self.key.values(request).peekable();
+        let is_absent = values.peek().is_none();
+        if comparison == Comparison::Null {
+            return self.operands.fixed.contains(&Operand::Null(is_absent));
         }
-        match value {
-            Some(value) => self.operand.iter().any(|operand| operand.matches(&value)) != self.operator.is_negated,
-            None => self.operator.if_exists || self.operator.is_negated,
+        if is_absent {
+            return if_exists || quantifier.map_or(is_negated, |quantifier| quantifier == Quantifier::All);
+        }
+        let parse = |text: &str| Operand::parse(comparison, &self.key, text);
+        let matches = |value: Cow<'_, str>| self.operands.has(request, effect, parse, |one| one.matches(&value));
+        // Without a quantifier, a further value must not help a caller past the condition.
+        match (quantifier, effect) {
+            (Some(Quantifier::All), _) | (None, Effect::Allow) => values.all(matches),
+            (Some(Quantifier::Any), _) | (None, Effect::Deny) => values.any(matches),
         }
     }
 }
 
 impl Operand {
-    fn parse(comparison: Comparison, text: &str) -> Option<Self> {
+    fn parse(comparison: Comparison, key: &Key, text: &str) -> Option<Self> {
+        let moved = matches!(key, Key::PrincipalArn | Key::FederatedProvider).then(|| in_common_partition(text));
+        let text = moved.as_deref().unwrap_or(text);
         Some(match comparison {
             Comparison::Text => Operand::Text(text.to_owned()),
             Comparison::TextIgnoreCase => Operand::TextIgnoreCase(text.to_owned()),

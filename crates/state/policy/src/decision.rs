@@ -58,3 +58,11 @@ pub fn decide<P: Borrow<Policy>>(
 pub fn decide_trust(identity: Option<&[Policy]>, trust: &Policy, request: &Request<'_>) -> Result<(), Denial> {
     if trust.admits(request) { decide(identity, Some(trust), request) } else { Err(Denial::NotAllowed) }
 }
+
+/// False only if the identity policies and the session policy allow `action` on no resource at all.
+pub fn is_ever_allowed(identity: Option<&[Policy]>, session: Option<&Policy>, action: &str) -> bool {
+    let allow = |policies: &[Policy]| {
+        policies.iter().any(|one| one.can_allow(action)) && !policies.iter().any(|one| one.always_denies(action))
+    };
+    identity.is_none_or(allow) && session.map(std::slice::from_ref).is_none_or(allow)
+}

@@ -6,6 +6,7 @@
 use crate::condition::Condition;
 use crate::error::InvalidPolicy;
 use crate::json::{Node, Position};
+use crate::relevance::is_relevant_resource;
 use anabranch_types::without_bom;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +35,8 @@ pub(crate) struct RawStatement {
     pub actions: Names,
     pub resources: Names,
     pub conditions: Vec<Condition>,
+    /// Why it cannot be evaluated. Only identity policies get this far with a fault.
+    pub fault: Option<InvalidPolicy>,
 }
 
 /// A list of names, or its complement.
@@ -79,6 +82,7 @@ pub(crate) fn parse(text: &str, kind: Kind) -> Result<Vec<RawStatement>, Invalid
     if let Some(unknown) = fields.names().find(|name| !["Version", "Id", "Statement"].contains(name)) {
         return Err(InvalidPolicy::UnknownField(unknown.to_owned()));
     }
+    let has_variables = fields.get("Version").and_then(Node::text).as_deref() == Some(VERSIONS[0]);
     let statements = fields.required("Statement")?;
     if let Some(several) = statements.items() {
         if several.is_empty() {
@@ -86,13 +90,19 @@ pub(crate) fn parse(text: &str, kind: Kind) -> Result<Vec<RawStatement>, Invalid
         }
         return several
             .into_iter()
-            .map(|statement| read_statement(statement, statement.position_before(), kind))
+            .map(|statement| read_statement(statement, statement.position_before(), kind, has_variables))
             .collect();
     }
-    Ok(vec![read_statement(statements, statements.position_after(), kind)?])
+    Ok(vec![read_statement(statements, statements.position_after(), kind, has_variables)?])
 }
 
-fn read_statement(statement: Node<'_>, at: Position, kind: Kind) -> Result<RawStatement, InvalidPolicy> {
+/// `has_variables` is whether the document's version has policy variables.
+fn read_statement(
+    statement: Node<'_>,
+    at: Position,
+    kind: Kind,
+    has_variables: bool,
+) -> Result<RawStatement, InvalidPolicy> {
     let fields = Fields(statement.members().ok_or(InvalidPolicy::Statement)?);
     for (name, value) in &fields.0 {
         if kind.prohibits(name) {
@@ -127,8 +137,27 @@ fn read_statement(statement: Node<'_>, at: Position, kind: Kind) -> Result<RawSt
     if kind == Kind::Identity && resources.names.is_empty() {
         return Err(InvalidPolicy::NoResources);
     }
-    let conditions = fields.get("Condition").map(|value| conditions(value, kind)).transpose()?.unwrap_or_default();
-    Ok(RawStatement { at, sid, effect, principals, actions, resources, conditions })
+    let mut raw = RawStatement { at, sid, effect, principals, actions, resources, conditions: Vec::new(), fault: None };
+    if let Some(value) = fields.get("Condition") {
+        read_conditions(value, kind, &mut raw)?;
+    }
+    let is_template = |name: &String| name.contains("${") && is_relevant_resource(name);
+    if !has_variables
+        && (raw.conditions.iter().any(Condition::has_variables) || raw.resources.names.iter().any(is_template))
+    {
+        raw.add_fault(InvalidPolicy::VariableVersion, kind)?;
+    }
+    Ok(raw)
+}
+
+impl RawStatement {
+    fn add_fault(&mut self, fault: InvalidPolicy, kind: Kind) -> Result<(), InvalidPolicy> {
+        if kind != Kind::Identity {
+            return Err(fault);
+        }
+        self.fault.get_or_insert(fault);
+        Ok(())
+    }
 }
 
 fn principals(value: Node<'_>) -> Result<Vec<(String, Vec<String>)>, InvalidPolicy> {
@@ -139,8 +168,7 @@ fn principals(value: Node<'_>) -> Result<Vec<(String, Vec<String>)>, InvalidPoli
     kinds.into_iter().map(|(kind, names)| Ok((kind, texts(names)?))).collect()
 }
 
-fn conditions(value: Node<'_>, kind: Kind) -> Result<Vec<Condition>, InvalidPolicy> {
-    let mut conditions = Vec::new();
+fn read_conditions(value: Node<'_>, kind: Kind, raw: &mut RawStatement) -> Result<(), InvalidPolicy> {
     for (operator, keys) in value.members().ok_or_else(|| InvalidPolicy::Syntax(value.position_after()))? {
         for (key, operand) in keys.members().ok_or_else(|| InvalidPolicy::Syntax(keys.position_after()))? {
             let operands = operand.items().unwrap_or_else(|| vec![operand]);
@@ -149,10 +177,13 @@ fn conditions(value: Node<'_>, kind: Kind) -> Result<Vec<Condition>, InvalidPoli
             }
             let parse = |value: Node<'_>| value.scalar().ok_or_else(|| InvalidPolicy::Syntax(value.position_after()));
             let values = operands.into_iter().map(parse).collect::<Result<_, _>>()?;
-            conditions.push(Condition::new(&operator, &key, values, kind)?);
+            match Condition::new(&operator, &key, values, kind) {
+                Ok(condition) => raw.conditions.push(condition),
+                Err(fault) => raw.add_fault(fault, kind)?,
+            }
         }
     }
-    Ok(conditions)
+    Ok(())
 }
 
 fn text(value: Node<'_>) -> Result<String, InvalidPolicy> {

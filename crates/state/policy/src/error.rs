@@ -6,7 +6,7 @@ use std::fmt;
 /// The text is not a valid policy.
 ///
 /// Source of the texts: responses of Amazon Kinesis to PutResourcePolicy, as recorded by public conformance tests.
-/// Those of `Key`, `Value`, `Variable`, `Resource` and the errors about providers are ours.
+/// Those of `Key`, `Value`, `Resource` and the errors about variables and providers are ours.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidPolicy {
     /// The text is empty or too long.
@@ -52,8 +52,11 @@ pub enum InvalidPolicy {
     /// A value that cannot be compared by its operator.
     #[error("{value:?} is not a valid value for {operator}")]
     Value { operator: String, value: String },
-    #[error("Policy variables are not supported: {0}")]
+    #[error("Policy variables other than aws:username and aws:PrincipalAccount are not supported: {0}")]
     Variable(String),
+    /// In an older version, IAM reads a variable as plain text.
+    #[error("Policy variables need \"Version\": \"2012-10-17\"")]
+    VariableVersion,
     #[error("Resource {0} is neither * nor an ARN of six parts")]
     Resource(String),
     /// A principal is missing or malformed.

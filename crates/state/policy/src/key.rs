@@ -22,6 +22,11 @@ pub(crate) enum Key {
     RequestedRegion,
     ResourceAccount,
     ResourceTag(TagKey),
+    RequestTag(TagKey),
+    TagKeys,
+    /// AWS has no such key.
+    ConsumerGroup,
+    PassedToService,
     /// Whether an AWS service makes the call. Always false.
     ByService,
     TokenIssueTime,
@@ -37,7 +42,10 @@ pub(crate) enum Key {
 }
 
 /// Keys with a fixed name, in lower case.
-const NAMED: [(&str, Key); 14] = [
+const NAMED: [(&str, Key); 17] = [
+    ("aws:tagkeys", Key::TagKeys),
+    ("kinesis:consumergroup", Key::ConsumerGroup),
+    ("iam:passedtoservice", Key::PassedToService),
     ("aws:tokenissuetime", Key::TokenIssueTime),
     ("aws:federatedprovider", Key::FederatedProvider),
     ("aws:principalarn", Key::PrincipalArn),
@@ -82,6 +90,9 @@ impl Key {
             let (_, tag) = text.split_once('/')?;
             return TagKey::new(tag).ok().map(Key::ResourceTag);
         }
+        if let Some(tag) = name.strip_prefix("aws:requesttag/").filter(|tag| !tag.contains("${")) {
+            return TagKey::new(tag).ok().map(Key::RequestTag);
+        }
         ABSENT.into_iter().any(|absent| name.starts_with(absent)).then_some(Key::Absent)
     }
 
@@ -97,6 +108,18 @@ impl Key {
         }
     }
 
+    /// A request can have several tags whose keys differ only in case.
+    pub fn values<'a>(&'a self, request: &'a Request<'_>) -> impl Iterator<Item = Cow<'a, str>> {
+        let added = request.details.added_tags.into_iter().flatten().filter_map(move |(key, value)| match self {
+            Key::TagKeys => Some(key.as_str()),
+            Key::RequestTag(tag) if tag.as_str().eq_ignore_ascii_case(key.as_str()) => Some(value.as_str()),
+            _ => None,
+        });
+        let removed = request.details.removed_tags.filter(|_| *self == Key::TagKeys).into_iter().flatten();
+        added.chain(removed.map(TagKey::as_str)).map(Cow::Borrowed).chain(self.value(request))
+    }
+
+    /// The value of a key that has at most one.
     pub fn value<'a>(&self, request: &'a Request<'_>) -> Option<Cow<'a, str>> {
         let (account, web) = (request.account, request.web_identity());
         let has_role = request.session.is_some();
@@ -133,7 +156,9 @@ impl Key {
             Key::RoleSessionName => request.assumption?.session_name.into(),
             Key::Subject(provider) => web.filter(|web| web.provider == *provider)?.subject.as_str().into(),
             Key::Audience(provider) => web.filter(|web| web.provider == *provider)?.audience.as_str().into(),
-            Key::Absent => return None,
+            Key::ConsumerGroup => request.details.consumer_group?.into(),
+            Key::PassedToService => (request.action == "iam:PassRole").then_some("kinesis.amazonaws.com")?.into(),
+            Key::Absent | Key::RequestTag(_) | Key::TagKeys => return None,
         })
     }
 }

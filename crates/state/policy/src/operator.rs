@@ -1,7 +1,6 @@
 //! Condition operators.
 //!
-//! Source: IAM user guide, condition operators. `BinaryEquals`, `ForAllValues` and `ForAnyValue` are unsupported,
-//! because no supported key is binary or multi-valued.
+//! Source: IAM user guide, condition operators. `BinaryEquals` is unsupported, because no supported key is binary.
 
 /// How a request's value is compared with the operands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,9 +40,17 @@ impl Order {
     }
 }
 
+/// How many of a key's values must match.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Quantifier {
+    All,
+    Any,
+}
+
 /// An operator of the `Condition` element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Operator {
+    pub quantifier: Option<Quantifier>,
     pub comparison: Comparison,
     /// Whether it holds when no operand matches.
     pub is_negated: bool,
@@ -81,14 +88,20 @@ const OPERATORS: [(&str, Comparison, bool); 26] = [
 ];
 
 impl Operator {
-    /// Parses an operator name with an optional `IfExists` suffix.
+    /// Parses an operator name with an optional quantifier and `IfExists` suffix.
     pub fn parse(text: &str) -> Option<Self> {
+        let (quantifier, text) = match text.split_once(':') {
+            None => (None, text),
+            Some((prefix, rest)) if prefix.eq_ignore_ascii_case("ForAllValues") => (Some(Quantifier::All), rest),
+            Some((prefix, rest)) if prefix.eq_ignore_ascii_case("ForAnyValue") => (Some(Quantifier::Any), rest),
+            Some(_) => return None,
+        };
         let name = text.strip_suffix("IfExists").unwrap_or(text);
         let if_exists = name.len() < text.len();
         let found = OPERATORS.into_iter().find(|(known, ..)| known.eq_ignore_ascii_case(name));
         let (_, comparison, is_negated) = found?;
         // `Null` already tests for existence.
-        let makes_sense = !(if_exists && comparison == Comparison::Null);
-        makes_sense.then_some(Operator { comparison, is_negated, if_exists })
+        let makes_sense = comparison != Comparison::Null || (!if_exists && quantifier.is_none());
+        makes_sense.then_some(Operator { quantifier, comparison, is_negated, if_exists })
     }
 }

@@ -5,15 +5,20 @@ use crate::condition::Condition;
 use crate::document::{self, Effect, Kind, Names, RawStatement};
 use crate::error::InvalidPolicy;
 use crate::glob::Glob;
+use crate::key::Key;
 use crate::principal::Principal;
+use crate::relevance::{is_relevant, is_relevant_resource};
 use crate::request::Request;
 use crate::resource_rules::{self, RESOURCE_POLICY_BYTES_MAX};
 use crate::trust_rules;
+use crate::variable::Alternatives;
 
 /// A parsed policy. The order of its statements is irrelevant.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Policy {
     statements: Vec<Statement>,
+    /// The number of each relevant `Allow` that is omitted, from 1, and the reason.
+    pub(crate) omitted: Vec<(usize, InvalidPolicy)>,
 }
 
 // The numbers in conditions are finite.
@@ -25,17 +30,17 @@ struct Statement {
     effect: Effect,
     /// `None` in an identity policy, which applies to its holder.
     principals: Option<Vec<Principal>>,
-    actions: PatternSet<Glob>,
+    actions: Actions,
     /// `None` in a resource policy, which applies to its resource.
-    resources: Option<PatternSet<ResourcePattern>>,
+    resources: Option<Alternatives<ResourcePattern>>,
     conditions: Vec<Condition>,
 }
 
 /// Matches if any pattern does or, if negated, none.
 #[derive(Debug, Clone, PartialEq)]
-struct PatternSet<P> {
+struct Actions {
     is_negated: bool,
-    patterns: Vec<P>,
+    patterns: Vec<Glob>,
 }
 
 /// The result of evaluating one policy.
@@ -50,13 +55,24 @@ pub(crate) enum Verdict {
 }
 
 impl Policy {
-    /// Parses an identity policy.
+    /// Parses an identity policy. It omits the statements of other services, and each `Allow` with an unsupported
+    /// condition key or variable.
     ///
     /// # Errors
-    /// [`InvalidPolicy`] if any part is malformed or unsupported.
+    /// [`InvalidPolicy`] if any other part is malformed or unsupported.
     pub fn parse_identity(text: &str) -> Result<Self, InvalidPolicy> {
-        let statements = document::parse(text, Kind::Identity)?;
-        Ok(Policy { statements: statements.into_iter().map(Statement::from_identity).collect::<Result<_, _>>()? })
+        let mut policy = Policy { statements: Vec::new(), omitted: Vec::new() };
+        for (number, raw) in (1..).zip(document::parse(text, Kind::Identity)?).filter(|(_, raw)| is_relevant(raw)) {
+            let effect = raw.effect;
+            match Statement::from_identity(raw) {
+                Ok(statement) => policy.statements.push(statement),
+                Err(fault @ (InvalidPolicy::Key(_) | InvalidPolicy::Variable(_))) if effect == Effect::Allow => {
+                    policy.omitted.push((number, fault));
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(policy)
     }
 
     /// Parses and validates a new policy for the resource `arn`. `actions` are those that the resource can share.
@@ -91,7 +107,27 @@ impl Policy {
             let RawStatement { effect, actions, conditions, .. } = raw;
             statements.push(Statement { effect, principals, actions: globs(&actions), resources: None, conditions });
         }
-        Ok(Policy { statements })
+        Ok(Policy { statements, omitted: Vec::new() })
+    }
+
+    /// Whether the decision on `action` can depend on the resource's tags.
+    pub fn tests_resource_tags(&self, action: &str) -> bool {
+        self.naming(action).flat_map(|one| &one.conditions).any(|one| matches!(one.key, Key::ResourceTag(_)))
+    }
+
+    pub(crate) fn can_allow(&self, action: &str) -> bool {
+        self.naming(action).any(|one| one.effect == Effect::Allow)
+    }
+
+    pub(crate) fn always_denies(&self, action: &str) -> bool {
+        let is_all = |set: &Alternatives<_>| !set.is_negated && set.fixed.contains(&ResourcePattern::Everything);
+        self.naming(action).any(|one| {
+            one.effect == Effect::Deny && one.conditions.is_empty() && one.resources.as_ref().is_some_and(is_all)
+        })
+    }
+
+    fn naming(&self, action: &str) -> impl Iterator<Item = &Statement> {
+        self.statements.iter().filter(move |one| one.actions.has(action))
     }
 
     /// Whether an `Allow` applies to the caller or to its whole account.
@@ -100,7 +136,8 @@ impl Policy {
     }
 
     fn of_statements(statements: Vec<RawStatement>) -> Result<Self, InvalidPolicy> {
-        Ok(Policy { statements: statements.into_iter().map(Statement::from_resource).collect::<Result<_, _>>()? })
+        let statements = statements.into_iter().map(Statement::from_resource).collect::<Result<_, _>>()?;
+        Ok(Policy { statements, omitted: Vec::new() })
     }
 
     pub(crate) fn evaluate(&self, request: &Request<'_>) -> Verdict {
@@ -115,17 +152,27 @@ impl Policy {
     }
 }
 
+/// Whether a valid policy of any kind has a feature that release 0.2.0 rejects.
+pub fn is_extended(text: &str) -> bool {
+    let is_new = |name: &String| name.contains("${") || ResourcePattern::parse(name).is_none();
+    let parsed =
+        [Kind::Identity, Kind::Resource, Kind::Trust].into_iter().find_map(|kind| document::parse(text, kind).ok());
+    parsed.unwrap_or_default().iter().any(|raw| {
+        raw.fault.is_some()
+            || raw.conditions.iter().any(Condition::is_extended)
+            || raw.resources.names.iter().any(is_new)
+    })
+}
+
 impl Statement {
     fn from_identity(raw: RawStatement) -> Result<Self, InvalidPolicy> {
-        let RawStatement { effect, actions, resources, conditions, .. } = raw;
-        let pattern = |name: &String| {
-            if name.contains("${") {
-                return Err(InvalidPolicy::Variable(name.clone()));
-            }
-            ResourcePattern::parse(name).ok_or_else(|| InvalidPolicy::Resource(name.clone()))
-        };
-        let patterns = resources.names.iter().map(pattern).collect::<Result<_, _>>()?;
-        let resources = Some(PatternSet { is_negated: resources.is_negated, patterns });
+        let RawStatement { effect, actions, resources, conditions, fault, .. } = raw;
+        if let Some(fault) = fault {
+            return Err(fault);
+        }
+        let names = resources.names.into_iter().filter(|name| is_relevant_resource(name));
+        let resources =
+            Some(Alternatives::new(names, resources.is_negated, ResourcePattern::parse, InvalidPolicy::Resource)?);
         Ok(Statement { effect, principals: None, actions: globs(&actions), resources, conditions })
     }
 
@@ -145,22 +192,20 @@ impl Statement {
         let applies_to_caller = |principals: &Vec<Principal>| {
             principals.iter().any(|principal| principal.applies_to_caller(effect, request))
         };
-        self.actions.has(|action| action.matches_ignore_case(request.action))
-            && self
-                .resources
-                .as_ref()
-                .is_none_or(|set| set.has(|pattern| pattern.matches(request.service(), &request.resource)))
+        let matches = |pattern: &ResourcePattern| pattern.matches(request.service(), &request.resource);
+        self.actions.has(request.action)
+            && self.resources.as_ref().is_none_or(|set| set.has(request, self.effect, ResourcePattern::parse, matches))
             && self.principals.as_ref().is_none_or(applies_to_caller)
-            && self.conditions.iter().all(|condition| condition.holds(request))
+            && self.conditions.iter().all(|condition| condition.holds(request, self.effect))
     }
 }
 
-fn globs(actions: &Names) -> PatternSet<Glob> {
-    PatternSet { is_negated: actions.is_negated, patterns: actions.names.iter().map(|name| Glob::new(name)).collect() }
+fn globs(actions: &Names) -> Actions {
+    Actions { is_negated: actions.is_negated, patterns: actions.names.iter().map(|name| Glob::new(name)).collect() }
 }
 
-impl<P> PatternSet<P> {
-    fn has(&self, matches: impl Fn(&P) -> bool) -> bool {
-        self.patterns.iter().any(matches) != self.is_negated
+impl Actions {
+    fn has(&self, action: &str) -> bool {
+        self.patterns.iter().any(|pattern| pattern.matches_ignore_case(action)) != self.is_negated
     }
 }

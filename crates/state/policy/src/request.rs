@@ -2,6 +2,7 @@
 
 use crate::session::{Assumption, Session, WebIdentity};
 use anabranch_types::{AccountId, Region, TagKey, TagValue, Tags, Timestamp};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 /// A call to authorize.
@@ -24,6 +25,29 @@ pub struct Request<'a> {
     pub now: Timestamp,
     /// The resource's tags, if the resource exists.
     pub tags: Option<&'a Tags>,
+    pub details: Details<'a>,
+}
+
+/// The parameters of a call that conditions can test.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Details<'a> {
+    pub added_tags: Option<&'a Tags>,
+    pub removed_tags: Option<&'a BTreeSet<TagKey>>,
+    pub consumer_group: Option<&'a str>,
+}
+
+impl<'a> Details<'a> {
+    pub fn adding(tags: &'a Tags) -> Self {
+        Details { added_tags: Some(tags), ..Details::default() }
+    }
+
+    pub fn removing(keys: &'a BTreeSet<TagKey>) -> Self {
+        Details { removed_tags: Some(keys), ..Details::default() }
+    }
+
+    pub fn of_group(name: &'a str) -> Self {
+        Details { consumer_group: Some(name), ..Details::default() }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

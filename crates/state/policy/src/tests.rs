@@ -2,6 +2,7 @@
 
 mod conditions;
 mod evaluation;
+mod from_aws;
 mod partitions;
 mod properties;
 mod resource_policies;
@@ -60,6 +61,7 @@ impl Call {
             source: self.source,
             now: NOW,
             tags: Some(&self.tags),
+            details: Details::default(),
         }
     }
 

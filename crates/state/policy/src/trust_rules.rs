@@ -4,6 +4,10 @@ use crate::document::{Effect, RawStatement};
 use crate::error::InvalidPolicy;
 use crate::key::Key;
 use crate::principal::Principal;
+use std::collections::BTreeSet;
+
+/// Subjects that no policy means to admit: an arbitrary one, and one each in the forms of Kubernetes, GitHub and GitLab.
+const UNRELATED_SUBJECTS: [&str; 4] = ["~~~~", "system:serviceaccount:~:~", "repo:~/~:~", "project_path:~/~:~"];
 
 /// Checks a statement, and returns its principals. `providers` are the configured issuers.
 pub(crate) fn principals(statement: &RawStatement, providers: &[&str]) -> Result<Vec<Principal>, InvalidPolicy> {
@@ -38,4 +42,17 @@ pub(crate) fn principals(statement: &RawStatement, providers: &[&str]) -> Result
         }
     }
     if principals.is_empty() { Err(InvalidPolicy::Principal) } else { Ok(principals) }
+}
+
+/// The issuers for which the statement's conditions on the subject exclude no one.
+pub(crate) fn open_providers(statement: &RawStatement) -> BTreeSet<&String> {
+    let is_open = |key: &Key| {
+        let limits = || statement.conditions.iter().filter(|one| one.requires(key));
+        UNRELATED_SUBJECTS.into_iter().any(|subject| limits().all(|one| one.has_pattern_for(subject)))
+    };
+    let providers = statement.conditions.iter().filter_map(|one| match &one.key {
+        Key::Subject(provider) if statement.effect == Effect::Allow && is_open(&one.key) => Some(provider),
+        _ => None,
+    });
+    providers.collect()
 }

@@ -1,12 +1,17 @@
-//! Finds the actions, resources and principals of a valid policy that no request can match.
+//! Finds the actions, resources and principals of a valid policy that no request can match, and trust policies that
+//! admit everyone.
 //!
 //! They are not errors, because IAM accepts them and a policy may also cover other services. But a `Deny` with a
 //! misspelled name denies nothing.
 
 use crate::arn::ResourcePattern;
 use crate::document::{self, Kind, RawStatement};
+use crate::error::InvalidPolicy;
 use crate::glob::Glob;
+use crate::policy::Policy;
 use crate::principal::Principal;
+use crate::trust_rules::open_providers;
+use crate::variable::Template;
 use anabranch_types::AccountId;
 
 /// The service and the form of every kind of resource, as [`Glob::can_match`] reads it.
@@ -21,7 +26,7 @@ const RESOURCE_FORMS: [(&str, &str); 7] = [
     ("dynamodb", "table/N/index/N"),
 ];
 
-/// A name in a policy that no request can match. The message quotes and escapes it.
+/// A probable mistake in a policy. The message escapes the text of the policy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Warning {
     /// No served operation needs the action.
@@ -42,12 +47,18 @@ pub enum Warning {
     Role(String),
     #[error("principal {0:?} matches nothing: there is no such user")]
     User(String),
+    /// An `Allow` with this number cannot be evaluated.
+    #[error("statement {} is skipped and allows nothing: {}", .0, .1.to_string().escape_debug())]
+    Omitted(usize, InvalidPolicy),
+    #[error("the trust policy admits any subject of {0:?}: narrow the pattern in its condition on sub")]
+    AnySubject(String),
 }
 
 /// Checks an identity policy of `account`. `served` lists every action that a request can need. An invalid policy has
 /// no warnings.
 pub fn identity_warnings(text: &str, account: AccountId, served: &[String]) -> Vec<Warning> {
-    let mut warnings = Vec::new();
+    let omitted = Policy::parse_identity(text).map(|policy| policy.omitted).unwrap_or_default();
+    let mut warnings: Vec<_> = omitted.into_iter().map(|(number, fault)| Warning::Omitted(number, fault)).collect();
     for statement in document::parse(text, Kind::Identity).unwrap_or_default() {
         for name in statement.actions.names {
             let pattern = Glob::new(&name);
@@ -61,7 +72,8 @@ pub fn identity_warnings(text: &str, account: AccountId, served: &[String]) -> V
 }
 
 fn resource_warning(name: String, own: AccountId) -> Option<Warning> {
-    let ResourcePattern::Named { service, account, resource } = ResourcePattern::parse(&name)? else { return None };
+    let outline = Template::parse(&name).ok()?.outline();
+    let ResourcePattern::Named { service, account, resource } = ResourcePattern::parse(&outline)? else { return None };
     if !RESOURCE_FORMS.into_iter().any(|(served, form)| service.matches(served) && resource.can_match(form)) {
         return Some(Warning::Resource(name));
     }
@@ -91,6 +103,7 @@ pub fn trust_warnings(
     let actions = statements.iter().flat_map(|statement| &statement.actions.names);
     let unknown = actions.filter(|name| !served.iter().any(|action| Glob::new(name).matches_ignore_case(action)));
     let mut warnings: Vec<_> = unknown.cloned().map(Warning::Action).collect();
+    warnings.extend(statements.iter().flat_map(open_providers).cloned().map(Warning::AnySubject));
     warnings.extend(principal_warnings(statements, own, is_user, is_role));
     warnings
 }

@@ -19,6 +19,7 @@ mod profile;
 mod put;
 mod queue;
 mod read;
+mod rights;
 mod service;
 mod stream;
 mod temporary;

@@ -3,6 +3,7 @@
 use crate::args::LogArgs;
 use crate::process::raise_open_file_limit;
 use crate::profile::Profile;
+use crate::rights::with_statement;
 use crate::service::Service;
 use crate::temporary::outlast;
 use anabranch_multilang::{Config, Daemon};
@@ -58,7 +59,8 @@ pub(crate) fn run(args: MultilangArgs) -> anyhow::Result<()> {
 }
 
 async fn work(config: Config, service: Service) -> anyhow::Result<()> {
-    let Some(daemon) = outlast(&service.stop, || Daemon::join(config.clone())).await? else { return Ok(()) };
+    let joined = outlast(&service.stop, || Daemon::join(config.clone())).await;
+    let Some(daemon) = joined.map_err(|error| with_statement(error, config.group()))? else { return Ok(()) };
     service.report_ready();
     Ok(daemon.run(service.stop.cancelled()).await?)
 }

@@ -6,9 +6,11 @@ mod turns;
 
 use crate::lines::Lines;
 use crate::output::{counted, note, progress};
+use crate::rights::if_allowed;
 use crate::{Connection, Interrupted, stop_on_signal};
 use anabranch_client::proto::RecordDistributionStrategy;
-use anabranch_client::{ErrorKind, Producer, ProducerConfig, Receipt, UserRecord};
+use anabranch_client::{Client, ErrorKind, Producer, ProducerConfig, Receipt, UserRecord};
+use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{InvalidPartitionKey, PartitionKey};
 use anyhow::{Context, anyhow, bail};
 use clap::{Args, ValueEnum};
@@ -214,13 +216,24 @@ fn check_files(files: &[PathBuf]) -> anyhow::Result<Option<u64>> {
     Ok(files.iter().map(size).collect::<anyhow::Result<Vec<_>>>()?.into_iter().sum())
 }
 
+async fn can_aggregate(client: &Client, stream: &str) -> anyhow::Result<bool> {
+    let shards = if_allowed(client.list_shards(stream).await)?;
+    if shards.is_none() {
+        note("--aggregate needs kinesis:ListShards, so the records are not aggregated");
+    }
+    Ok(shards.is_some())
+}
+
 pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
     let PutArgs { stream, files, input: format, key, key_field, aggregate, connection } = args;
     let size = check_files(&files)?;
     let client = connection.open().await?;
-    let summary = client.describe_stream(&stream).await?;
-    let bytes_max = summary.max_record_bytes as usize;
-    let is_auto = summary.record_distribution_strategy() == RecordDistributionStrategy::Auto;
+    // Without the right to describe the stream, only the server checks sizes and missing keys.
+    let summary = if_allowed(client.describe_stream(&stream).await)?;
+    let bytes_max = summary.as_ref().map_or(RECORD_BYTES_MAX as usize, |summary| summary.max_record_bytes as usize);
+    let strategy = summary.map(|summary| summary.record_distribution_strategy());
+    let is_auto = strategy.map_or(format == Format::Json, |strategy| strategy == RecordDistributionStrategy::Auto);
+    let aggregate = aggregate && can_aggregate(&client, &stream).await?;
     let has_one_key = key.is_some() && (aggregate || !is_auto);
     let options = pace::Options { stream: &stream, is_aggregated: aggregate, has_one_key };
     let keys = match key.map(Keys::Fixed).or(key_field.map(Keys::Field)) {
@@ -228,7 +241,13 @@ pub(crate) async fn run(args: PutArgs) -> anyhow::Result<()> {
         // Only records with keys can be aggregated.
         None if is_auto && (format == Format::Json || !aggregate) => Keys::Optional,
         None if format == Format::Json => Keys::Own,
-        None => Keys::InTurn(Turns::new(&client, &stream).await?),
+        None => match if_allowed(client.list_shards(&stream).await)? {
+            Some(shards) => Keys::InTurn(Turns::new(&shards)?),
+            None => {
+                note("all records get the same key. To spread them, allow kinesis:ListShards or use --key-field");
+                Keys::Fixed("0".to_owned())
+            }
+        },
     };
     let turns = if let Keys::InTurn(turns) = &keys { Some(turns.clone()) } else { None };
     let bar = match size {

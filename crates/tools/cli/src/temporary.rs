@@ -36,7 +36,7 @@ pub(crate) fn is_key_unavailable(error: &Error) -> bool {
     !error.is_retryable() && error.code().is_some_and(|code| code.starts_with("KMS"))
 }
 
-fn cause(error: &anyhow::Error) -> Option<&Error> {
+pub(crate) fn cause(error: &anyhow::Error) -> Option<&Error> {
     match error.downcast_ref::<DaemonError>() {
         Some(DaemonError::Group(cause)) => Some(cause),
         _ => error.chain().find_map(|cause| cause.downcast_ref::<Error>()),

@@ -2,6 +2,7 @@
 
 use crate::args::{Connection, LogArgs, connect};
 use crate::process::raise_open_file_limit;
+use crate::rights::with_statement;
 use crate::service::Service;
 use crate::temporary::outlast;
 use crate::times::{self, FROM, StartArg, start};
@@ -161,9 +162,10 @@ pub(crate) fn run(args: TriggerArgs) -> anyhow::Result<()> {
 
 async fn work(args: TriggerArgs, service: Service) -> anyhow::Result<()> {
     let stop = &service.stop;
+    let advise = |error| with_statement(error, &args.group);
     let prepared = stop.run_until_cancelled(outlast(stop, || args.clone().prepare())).await;
-    let Some(trigger) = prepared.transpose()?.flatten() else { return Ok(()) };
-    let Some(consumer) = outlast(stop, || trigger.join()).await? else { return Ok(()) };
+    let Some(trigger) = prepared.transpose().map_err(advise)?.flatten() else { return Ok(()) };
+    let Some(consumer) = outlast(stop, || trigger.join()).await.map_err(advise)? else { return Ok(()) };
     service.report_ready();
     Ok(trigger.run(consumer, stop.cancelled()).await?)
 }

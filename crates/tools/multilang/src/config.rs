@@ -70,6 +70,11 @@ impl Config {
         self.processor.is_output_raw = true;
     }
 
+    /// The consumer group that `applicationName` names.
+    pub fn group(&self) -> &str {
+        &self.consumer.group
+    }
+
     /// Names the keys that have no effect.
     pub fn warnings(&self) -> &[String] {
         &self.warnings

@@ -6,7 +6,8 @@ use crate::event::Names;
 use crate::expiry::Source;
 use crate::handler::Handler;
 use crate::{Config, metrics, shard};
-use anabranch_client::{Client, Consumer, ConsumerConfig, Error};
+use anabranch_client::proto::{ProduceOpen, ProduceRequest, produce_request::Step};
+use anabranch_client::{Client, Consumer, ConsumerConfig, Error, stream_ref};
 use anabranch_worker::{WorkerError, process_leases};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -49,10 +50,11 @@ impl Trigger {
         metrics::register();
         let summary = client.describe_stream(&consumer.stream).await?;
         let names = Names::new(&summary.arn, &consumer.group);
-        if let Some(stream) = &config.on_failure_stream
-            && client.describe_stream(stream).await.map_err(StartError::FailureStream)?.arn == names.stream_arn
-        {
-            return Err(StartError::Loop);
+        if let Some(stream) = &config.on_failure_stream {
+            if client.describe_stream(stream).await.map_err(StartError::FailureStream)?.arn == names.stream_arn {
+                return Err(StartError::Loop);
+            }
+            check_writable(&client, stream).await.map_err(StartError::FailureStream)?;
         }
         let now = match client.server_time(&consumer.stream).await {
             Err(_) if config.record_age_max.is_none() => SystemTime::now(),
@@ -99,4 +101,15 @@ impl Trigger {
         };
         process_leases(consumer, grace, stop, |lease| shard::process(lease, Arc::clone(&self.delivery))).await
     }
+}
+
+/// Opens a Produce call without records. A missing right would otherwise show only at the first failed batch.
+async fn check_writable(client: &Client, stream: &str) -> Result<(), Error> {
+    let open = ProduceOpen { stream: stream_ref(stream), ..ProduceOpen::default() };
+    let opened = client.call(ProduceRequest { step: Some(Step::Open(open)) }, |connection, request| async move {
+        let mut response = connection.records().produce(futures::stream::iter([request])).await?;
+        response.get_mut().message().await?;
+        Ok(response.map(drop))
+    });
+    opened.await
 }

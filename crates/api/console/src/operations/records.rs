@@ -2,6 +2,8 @@
 //!
 //! A browser opens at most six connections to a host, so one call covers many shards. The page merges them by time.
 
+mod gzip;
+
 use crate::input::{Stream, invalid};
 use crate::service::ConsoleBackend;
 use anabranch_api::{ApiError, Browse, BrowseStart, Browsed, ErrorCode, IteratorStart, Record, RequestContext};
@@ -20,6 +22,8 @@ const CONCURRENT_READS: usize = 8;
 const RECORD_OVERHEAD_BYTES: usize = 2 << 10;
 /// A larger aggregate stays packed, because unpacking can take fifty times its size.
 const AGGREGATE_BYTES_MAX: usize = 1 << 20;
+/// How much a search decompresses in one call. Each shard gets a share, and at least one record.
+const SEARCHED_CONTENT_BYTES: usize = 32 << 20;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -39,6 +43,9 @@ pub(crate) struct ReadRecords {
     /// Bytes that the data must contain.
     #[serde(default)]
     text: String,
+    /// Whether to search and return the content of gzip records, instead of their stored bytes.
+    #[serde(default)]
+    gunzip: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -87,6 +94,9 @@ struct RecordOut {
     size: usize,
     /// The first bytes, in base64.
     data: String,
+    /// `whole` or `cut`, if `data` is decompressed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gzip: Option<&'static str>,
 }
 
 /// A record as its producer wrote it.
@@ -114,7 +124,11 @@ impl ReadRecords {
             )));
         }
         // The data is in memory twice, in base64.
-        Ok(bytes * 3)
+        Ok(bytes * 3 + if self.gunzip { 2 * gzip::CONTENT_BYTES_MAX } else { 0 })
+    }
+
+    fn content(&self, user: &UserRecord, bytes_max: usize) -> Option<gzip::Content> {
+        self.gunzip.then(|| gzip::content(&user.data, bytes_max))?
     }
 }
 
@@ -170,13 +184,20 @@ fn select(request: &ReadRecords, mut slice: Slice, browsed: &Browsed) -> Slice {
         users.filter(move |user| user.part.is_none_or(|part| part >= first_part)).map(move |user| (record, user))
     });
     let (mut kept, mut stop) = (VecDeque::new(), None);
+    let mut content_bytes_left = SEARCHED_CONTENT_BYTES / request.cursors.len();
     for (record, user) in users {
-        if kept.len() == request.limit && !request.keep_last {
+        if (kept.len() == request.limit && !request.keep_last) || content_bytes_left == 0 {
             stop = Some(cursor(record.sequence_number.counter, user.part.unwrap_or(0)));
             break;
         }
         (slice.scanned, slice.until) = (slice.scanned + 1, Some(record.arrival.as_millis()));
-        if (request.key.is_empty() || *user.key == *request.key) && text.find(&user.data).is_some() {
+        if !request.key.is_empty() && *user.key != *request.key {
+            continue;
+        }
+        let content = if request.text.is_empty() { None } else { request.content(&user, usize::MAX) };
+        let content = content.as_ref().map(|content| &content.data[..]);
+        content_bytes_left = content_bytes_left.saturating_sub(content.map_or(0, <[u8]>::len));
+        if text.find(content.unwrap_or(&user.data)).is_some() {
             slice.matched += 1;
             if kept.len() == request.limit {
                 kept.pop_front();
@@ -184,14 +205,19 @@ fn select(request: &ReadRecords, mut slice: Slice, browsed: &Browsed) -> Slice {
             kept.push_back((record, user));
         }
     }
-    let out = |(record, user): (&Record, UserRecord)| RecordOut {
-        shard,
-        sequence: record.sequence_number.to_string(),
-        part: user.part,
-        time: record.arrival.as_millis(),
-        key: user.key.to_string(),
-        size: user.data.len(),
-        data: base64_simd::STANDARD.encode_to_string(&user.data[..user.data.len().min(request.data_bytes)]),
+    let out = |(record, user): (&Record, UserRecord)| {
+        let content = request.content(&user, request.data_bytes);
+        let data = content.as_ref().map_or(&user.data[..], |content| &content.data[..]);
+        RecordOut {
+            shard,
+            sequence: record.sequence_number.to_string(),
+            part: user.part,
+            time: record.arrival.as_millis(),
+            key: user.key.to_string(),
+            size: user.data.len(),
+            data: base64_simd::STANDARD.encode_to_string(&data[..data.len().min(request.data_bytes)]),
+            gzip: content.map(|content| if content.is_whole { "whole" } else { "cut" }),
+        }
     };
     slice.records = kept.into_iter().map(out).collect();
     if let Some(cursor) = stop {

@@ -1,6 +1,6 @@
 // The login. The browser keeps only signing keys that expire with their day, and never the secret.
 
-import { SERVICES, call, connection, now } from './client.js';
+import { ROOT, SERVICES, call, connection, now } from './client.js';
 import { scopeOf, signingKey } from './sigv4.js';
 
 const SESSION_MILLIS = 12 * 3_600_000;
@@ -15,7 +15,8 @@ logouts.onmessage = () => location.reload();
  */
 function stored(request) {
   return new Promise((resolve, reject) => {
-    const open = indexedDB.open('anabranch-console');
+    // One proxy can serve several clusters.
+    const open = indexedDB.open(`anabranch-console${ROOT.pathname.slice(0, -1)}`);
     open.onupgradeneeded = () => open.result.createObjectStore('login');
     open.onerror = reject;
     open.onsuccess = () => {

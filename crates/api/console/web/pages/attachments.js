@@ -1,5 +1,6 @@
 // What the pages of queues and channels share: the list, and the frame of one's own page.
 
+import { needs } from '../api/access.js';
 import { describeAll } from '../api/attachments.js';
 import { call, kinesis } from '../api/client.js';
 import { plural } from '../format.js';
@@ -47,7 +48,8 @@ function Delete({ kind, one, loss }) {
     location.assign(href(`${kind.toLowerCase()}s`));
     return `Deleted ${one.name}.`;
   }
-  return html`<${Action} name="Delete" icon="delete" title="Delete ${one.name}" isDestructive run=${run}>
+  return html`<${Action} name="Delete" icon="delete" title="Delete ${one.name}" isDestructive run=${run}
+    needs=${needs({ arn: one.arn }, `Delete${kind}`)}>
     <p>${loss}</p><${ConfirmName} name=${one.name} />
   <//>`;
 }

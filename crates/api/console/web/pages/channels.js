@@ -1,5 +1,6 @@
 // The list of channels, and the page of one channel.
 
+import { needs } from '../api/access.js';
 import { kinesis } from '../api/client.js';
 import { bytes, count, dateTime, duration, label, plural } from '../format.js';
 import { channelState } from '../health.js';
@@ -39,7 +40,8 @@ function Edit({ one }) {
     await kinesis('UpdateChannel', { ChannelARN: one.arn, S3DestinationConfiguration });
     return `Updated ${one.name}.`;
   }
-  return html`<${Action} name="Freshness" icon="clock" title="Change ${one.name}" verb="Save" run=${run}>
+  return html`<${Action} name="Freshness" icon="clock" title="Change ${one.name}" verb="Save" run=${run}
+    needs=${needs({ arn: one.arn }, 'UpdateChannel')}>
     <${Field} title="Freshness in seconds" hint="The longest time that a record waits for its object: 10 to 900.">
       <input name="seconds" type="number" min="10" max="900" defaultValue=${one.freshnessSeconds} required />
     <//>

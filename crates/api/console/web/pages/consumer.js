@@ -1,5 +1,6 @@
 // One consumer group or KCL application: the owner and lag of each shard.
 
+import { needs } from '../api/access.js';
 import { call, dynamodb, now } from '../api/client.js';
 import { knownLag, lagOf } from '../api/consumers.js';
 import { count, duration, localTime } from '../format.js';
@@ -36,7 +37,10 @@ function Reset({ group }) {
     await call(group.isKcl ? 'ResetKclApplication' : 'ResetGroup', { group, start });
     return `Reset ${group.name}.`;
   }
-  return html`<${Action} name="Reset" icon="reset" title="Reset ${group.name}" isDestructive run=${run}>
+  const rights = group.isKcl
+    ? [...needs({ table: group.name }, 'PutItem', 'Scan'), ...needs({ stream: group.stream }, 'ListShards')]
+    : needs({ stream: group.stream, group: group.name }, 'ResetConsumerGroup');
+  return html`<${Action} name="Reset" needs=${rights} icon="reset" title="Reset ${group.name}" isDestructive run=${run}>
     <p>This discards its checkpoints in stream <b>${group.stream}</b>. Its workers repeat or skip records.</p>
     ${group.isKcl && html`<p>Stop the workers first, and keep this tab open. If a lease has an owner, the reset
       watches it for 12 seconds.</p>`}
@@ -61,7 +65,10 @@ function Delete({ application }) {
     location.assign(href('consumers'));
     return `Deleted ${name}.`;
   }
-  return html`<${Action} name="Delete" icon="delete" title="Delete ${name}" isDestructive run=${run}>
+  const rights = isKcl
+    ? needs({ table: name }, 'DeleteTable', 'DescribeTable')
+    : needs(stream ? { stream, group: name } : {}, 'DeleteConsumerGroup');
+  return html`<${Action} name="Delete" needs=${rights} icon="delete" title="Delete ${name}" isDestructive run=${run}>
     <p>${isKcl
       ? 'This permanently deletes the lease table, with the checkpoints of all its streams. Stop the workers first. '
         + 'They start again at their initial position.'

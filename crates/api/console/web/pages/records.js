@@ -17,7 +17,7 @@ import { html, useMemo, useState } from '../view.js';
 function Row({ record, href }) {
   return useMemo(() => {
     const data = decode(record.data);
-    const text = textOf(data, data.length < record.size);
+    const text = textOf(data, record.gzip ? record.gzip === 'cut' : data.length < record.size);
     const isOld = now() - record.time > 12 * 3_600_000;
     const day = isOld && html`<span class="dated">${dateTime(record.time).slice(5, 11)}</span>`;
     return html`<tr>
@@ -25,6 +25,7 @@ function Row({ record, href }) {
       <td class="key">${record.key || html`<i class="muted">No key</i>`}</td>
       <td class="preview">
         ${record.part !== null && badge('info', `Part ${record.part}`)}${text === null && badge('plain', 'Binary')}
+        ${record.gzip && badge('plain', 'gzip')}
         ${record.size ? text ?? hexOf(data.subarray(0, 48)) : badge('plain', 'Empty')}
       </td>
       <td class="number wide">${record.shard}</td>

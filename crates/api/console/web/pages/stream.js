@@ -33,9 +33,10 @@ export function StreamPage({ name, tab = '', params }) {
   const isAuto = summary?.RecordDistributionStrategy === 'AUTO';
   const badges = summary && mode && html`${statusBadge(summary.StreamStatus)}${badge('plain', label(mode))}
     ${isAuto && badge('plain', 'Auto distribution')}`;
-  const actions = summary && html`<${PutRecord} stream=${name} isAuto=${isAuto} />
+  const actions = (summary || polled.error?.name.startsWith('AccessDenied')) && html`
+    <${PutRecord} stream=${name} isAuto=${isAuto} />
     ${mode === 'PROVISIONED' && html`<${ScaleStream} summary=${summary} />`}
-    <${ChangeRetention} summary=${summary} /><${DeleteStream} stream=${name} />`;
+    ${summary && html`<${ChangeRetention} summary=${summary} />`}<${DeleteStream} stream=${name} />`;
   return html`<${Page} key=${incarnation} title=${name} parent="streams" badges=${badges} actions=${actions}>
     <nav class="tabs" aria-label="Views of the stream">${TABS.map(([path, title, icon]) => html`
       <a href=${href(`streams/${name}${path && '/'}${path}`)} aria-current=${path === tab && 'page'}>

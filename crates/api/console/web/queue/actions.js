@@ -1,5 +1,6 @@
 // The forms that create and change a queue.
 
+import { needs } from '../api/access.js';
 import { kinesis } from '../api/client.js';
 import { href } from '../router.js';
 import { Action, Field } from '../ui/dialog.js';
@@ -31,7 +32,8 @@ export function CreateQueue() {
     location.assign(href(`queues/${QueueDescription.QueueARN.split('/').pop()}`));
     return `Created ${queue}.`;
   }
-  return html`<${Action} name="Create queue" icon="add" style="primary" title="Create a queue" verb="Create" run=${run}>
+  return html`<${Action} name="Create queue" icon="add" style="primary" title="Create a queue" verb="Create" run=${run}
+    needs=${needs({}, 'CreateQueue')}>
     <${Field} title="Name" hint="Up to 128 letters, digits, hyphens, underscores and dots.">
       <input name="queue" required pattern=${'[\\w.\\-]{1,128}'} autocomplete="off" autocapitalize="off" />
     <//>
@@ -53,7 +55,8 @@ export function EditQueue({ one }) {
     await kinesis('UpdateQueue', { QueueARN: one.arn, QueueAttributes: attributes(values) });
     return `Updated ${one.name}.`;
   }
-  return html`<${Action} name="Change" icon="clock" title="Change ${one.name}" verb="Save" run=${run}>
+  return html`<${Action} name="Change" icon="clock" title="Change ${one.name}" verb="Save" run=${run}
+    needs=${needs({ arn: one.arn }, 'UpdateQueue')}>
     <p>Records in flight keep their deadlines.</p>
     <${AttributeFields} seconds=${one.visibilitySeconds} deliveries=${one.maxReceiveCount ?? 0} />
   <//>`;

@@ -1,9 +1,10 @@
 // A sample of a queue's dead letters. Receiving them outdates other clients' handles, so it happens only on request.
 
+import { needs } from '../api/access.js';
 import { kinesis } from '../api/client.js';
 import { dateTime } from '../format.js';
 import { decode, hexOf, textOf } from '../records/data.js';
-import { Action, ConfirmName, useSubmit } from '../ui/dialog.js';
+import { Action, ConfirmName, useDenial, useSubmit } from '../ui/dialog.js';
 import { Card } from '../ui/parts.js';
 import { Notice } from '../ui/states.js';
 import { table } from '../ui/table.js';
@@ -45,6 +46,7 @@ async function sample({ arn: QueueARN, counts }) {
 export function DeadLetters({ queue }) {
   const [letters, setLetters] = useState(/** @type {Letter[]} */ ([]));
   const { isBusy, error, submit } = useSubmit(async () => setLetters(await sample(queue)));
+  const denial = useDenial(needs({ arn: queue.arn }, 'ReceiveDeadLetterQueueRecords'));
   /** @param {Letter} letter @param {string} verb @param {string} done */
   const settle = (letter, verb, done) => async () => {
     const request = { QueueARN: queue.arn, Entries: [{ ReceiptHandle: letter.handle }] };
@@ -56,11 +58,13 @@ export function DeadLetters({ queue }) {
   /** @param {Letter} letter */
   const actions = letter => html`
     <${Action} name="Restore" icon="reset" style="quiet square" title="Restore this dead letter"
-      run=${settle(letter, 'Restore', 'Restored')}>
+      run=${settle(letter, 'Restore', 'Restored')}
+      needs=${needs({ arn: queue.arn }, 'RestoreDeadLetterQueueRecords')}>
       <p>The workers get this record again, with a receive count of 0.</p><pre>${letter.preview}</pre>
     <//>
     <${Action} name="Discard" icon="delete" style="quiet square" title="Discard this dead letter" isDestructive
-      run=${settle(letter, 'Acknowledge', 'Discarded')}>
+      run=${settle(letter, 'Acknowledge', 'Discarded')}
+      needs=${needs({ arn: queue.arn }, 'AcknowledgeDeadLetterQueueRecords')}>
       <p>This permanently removes the record from the queue.</p><pre>${letter.preview}</pre>
       <${ConfirmName} name=${queue.name} />
     <//>`;
@@ -72,7 +76,9 @@ export function DeadLetters({ queue }) {
     { title: 'Actions', style: 'actions whole', cell: actions },
   ];
   return html`<${Card} title="Dead letters" note="Inspect, restore or discard up to ${SAMPLE_RECORDS} at a time"
-    actions=${html`<form onSubmit=${submit}><button aria-disabled=${Boolean(isBusy)}>Load a sample</button></form>`}>
+    actions=${html`<form onSubmit=${submit}>
+      <button aria-disabled=${Boolean(isBusy)} ...${denial}>Load a sample</button>
+    </form>`}>
     ${error && html`<${Notice} tone="bad">${error.message}<//>`}
     ${letters.length > 0 && table(columns, letters, letter => letter.id)}
     <footer><p>To restore all, run <code>anabranch queue dead restore ${queue.name} --all</code></p></footer>

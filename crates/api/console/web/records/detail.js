@@ -17,19 +17,19 @@ const SHOWN_BYTES = 64 * 1024;
 /** The sequence number, and after a dot the index within an aggregate. @param {StreamRecord} record */
 export const recordId = ({ sequence, part }) => (part === null ? sequence : `${sequence}.${part}`);
 
-/** @param {string} stream @param {string} id @param {number} dataBytes */
-async function getRecord(stream, id, dataBytes) {
+/** @param {string} stream @param {string} id @param {number} dataBytes @param {boolean} gunzip */
+async function getRecord(stream, id, dataBytes, gunzip) {
   if (!/^\d+(\.\d+)?$/.test(id)) throw new Error('The address has no valid sequence number.');
   const [sequence, part = 0] = id.split('.');
   const cursors = [{ shard: shardOf(sequence), start: { sequence }, part: Number(part) }];
-  const [{ records: [record], error }] = await call('ReadRecords', { stream, cursors, limit: 1, dataBytes });
+  const [{ records: [record], error }] = await call('ReadRecords', { stream, cursors, limit: 1, dataBytes, gunzip });
   if (record?.sequence !== sequence) throw new Error(error ?? 'This record has expired or never existed.');
   return record;
 }
 
 /** @param {{ stream: string, record: StreamRecord, format?: string }} props */
 function Content({ stream, record, format }) {
-  const isCut = record.size > SHOWN_BYTES;
+  const isCut = record.gzip ? record.gzip === 'cut' : record.size > SHOWN_BYTES;
   const { formats, shown, content } = useMemo(() => {
     const data = decode(record.data);
     const text = textOf(data, isCut);
@@ -38,10 +38,12 @@ function Content({ stream, record, format }) {
     if (shown === 'Hex') return { formats, shown, content: hexDump(data, innerWidth < 700 ? 8 : 16) };
     return { formats, shown, content: shown === 'JSON' ? prettyJson(text ?? '') : new TextDecoder().decode(data) };
   }, [record, format]);
+  const shownSize = bytes(atob(record.data).length);
   const download = useSubmit(async () => {
-    const { data } = isCut ? await getRecord(stream, recordId(record), record.size) : record;
+    const { data } = isCut || record.gzip ? await getRecord(stream, recordId(record), record.size, false) : record;
     const url = URL.createObjectURL(new Blob([decode(data)], { type: 'application/octet-stream' }));
-    Object.assign(document.createElement('a'), { href: url, download: `${recordId(record)}.bin` }).click();
+    const name = `${recordId(record)}.${record.gzip ? 'gz' : 'bin'}`;
+    Object.assign(document.createElement('a'), { href: url, download: name }).click();
     URL.revokeObjectURL(url);
   });
   return html`<${Facts} items=${{
@@ -51,19 +53,20 @@ function Content({ stream, record, format }) {
       'Sequence number': html`<code>${record.sequence}</code>`,
       Aggregate: record.part !== null && `Sub-sequence number ${record.part}`,
       Size: bytes(record.size),
+      Compression: record.gzip && 'gzip, shown decompressed',
     }} />
     <form class="row apart" onSubmit=${download.submit}>
       <${Segments} name="format" value=${shown.toLowerCase()} options=${formats.map(one => [one.toLowerCase(), one])} />
       <button aria-disabled=${Boolean(download.isBusy)}><${Icon} name="download" />Download</button>
     </form>
     ${download.error && html`<${Notice} tone="bad">${download.error.message}<//>`}
-    ${isCut && html`<${Notice} tone="info">This is the first ${bytes(SHOWN_BYTES)}. The download has all of it.<//>`}
+    ${isCut && html`<${Notice} tone="info">This is the first ${shownSize}. The download has all of it.<//>`}
     <pre class="data" tabindex="0" role="region" aria-label="Data">${content}</pre>`;
 }
 
 /** @param {{ stream: string, id: string, format?: string }} props */
 export function RecordDrawer({ stream, id, format }) {
-  const record = usePoll(() => getRecord(stream, id, SHOWN_BYTES), [id], 3_600_000);
+  const record = usePoll(() => getRecord(stream, id, SHOWN_BYTES, true), [id], 3_600_000);
   return html`<${Dialog} title="Record" style="drawer" onClose=${() => location.assign(changed({ record: '' }))}>
     ${when(record, data => html`<${Content} stream=${stream} record=${data} format=${format} />`)}
   <//>`;

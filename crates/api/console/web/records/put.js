@@ -1,5 +1,6 @@
 // The form that puts one record.
 
+import { needs } from '../api/access.js';
 import { kinesis } from '../api/client.js';
 import { Action, Field } from '../ui/dialog.js';
 import { html } from '../view.js';
@@ -14,7 +15,8 @@ export function PutRecord({ stream, isAuto }) {
     return `Stored the record in shard ${Number(ShardId.split('-')[1])}.`;
   }
   const hint = isAuto ? 'Optional. This stream spreads records evenly.' : 'Records with the same key stay in order.';
-  return html`<${Action} name="Put record" icon="add" style="primary" title="Put a record" verb="Put" run=${run}>
+  return html`<${Action} name="Put record" icon="add" style="primary" title="Put a record" verb="Put" run=${run}
+    needs=${needs({ stream }, 'PutRecord')}>
     <${Field} title="Partition key" hint=${hint}>
       <input name="key" required=${!isAuto} autocomplete="off" autocapitalize="off" />
     <//>

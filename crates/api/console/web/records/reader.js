@@ -69,7 +69,8 @@ export class Reader {
     const due = lanes.filter(lane => lane.state !== 'ended' && !lane.held.length)
       .sort((a, b) => a.turn - b.turn).slice(0, SHARDS_PER_CALL);
     const limit = Math.min(100, Math.max(4, Math.ceil(RECORDS_PER_CALL / due.length)));
-    const slices = await call('ReadRecords', { ...this.#request, limit, cursors: due.map(lane => lane.cursor) });
+    const cursors = due.map(lane => lane.cursor);
+    const slices = await call('ReadRecords', { ...this.#request, limit, cursors, gunzip: true });
     this.#turn++;
     slices.forEach(({ cursor, records, until, isAtTip, children, error, scanned, matched }, index) => {
       const lane = due[index];

@@ -1,5 +1,6 @@
 // The forms that create, change and delete a stream.
 
+import { needs } from '../api/access.js';
 import { kinesis } from '../api/client.js';
 import { keyRange, plural, shardId } from '../format.js';
 import { href } from '../router.js';
@@ -28,7 +29,8 @@ export function CreateStream() {
     return `Created ${stream}.`;
   }
   return html`<${Action} name="Create stream" icon="add" style="primary" title="Create a stream" verb="Create"
-    run=${run}>
+    run=${run}
+    needs=${needs({}, 'CreateStream')}>
     <${Field} title="Name" hint="Up to 128 letters, digits, hyphens, underscores and dots.">
       <input name="stream" required pattern=${'[\\w.\\-]{1,128}'} autocomplete="off" autocapitalize="off" />
     <//>
@@ -52,7 +54,8 @@ export function DeleteStream({ stream, isIcon }) {
     return `Deleted ${stream}.`;
   }
   return html`<${Action} name="Delete" icon="delete" style=${isIcon ? 'quiet square' : 'square'}
-    title="Delete ${stream}" isDestructive onOpen=${remember} run=${run}>
+    title="Delete ${stream}" isDestructive onOpen=${remember} run=${run}
+    needs=${needs({ stream }, 'DeleteStream', 'DescribeStreamSummary')}>
     <p>This permanently deletes the stream with all its records, consumer groups and registered consumers.</p>
     <${ConfirmName} name=${stream} />
   <//>`;
@@ -65,7 +68,8 @@ export function ScaleStream({ summary: { StreamName, OpenShardCount: open } }) {
     await kinesis('UpdateShardCount', { StreamName, TargetShardCount: Number(shards), ScalingType: 'UNIFORM_SCALING' });
     return `Scaling ${StreamName} to ${plural(Number(shards), 'shard')}.`;
   }
-  return html`<${Action} name="Scale" icon="scale" title="Scale ${StreamName}" run=${run}>
+  return html`<${Action} name="Scale" icon="scale" title="Scale ${StreamName}" run=${run}
+    needs=${needs({ stream: StreamName }, 'UpdateShardCount')}>
     <p>The stream has ${plural(open, 'open shard')}. Scaling divides the hash keys evenly, while puts continue.</p>
     <${Field} title="Shards"><input name="shards" type="number" min="1" defaultValue=${open * 2} required /><//>
   <//>`;
@@ -91,7 +95,9 @@ export function ChangeRetention({ summary: { StreamName, RetentionPeriodHours: c
     await kinesis(operation, { StreamName, RetentionPeriodHours: Number(hours) });
     return `${StreamName} keeps records for ${hours} hours.`;
   }
-  return html`<${Action} name="Retention" icon="clock" title="Change the retention" verb="Save" run=${run}>
+  return html`<${Action} name="Retention" icon="clock" title="Change the retention" verb="Save" run=${run}
+    needs=${needs({ stream: StreamName }, 'IncreaseStreamRetentionPeriod', 'DecreaseStreamRetentionPeriod')}
+    isOneEnough>
     <${RetentionFields} stream=${StreamName} current=${current} />
   <//>`;
 }
@@ -105,7 +111,8 @@ export function SplitShard({ stream, shard, load }) {
   }
   const suggested = load?.splitAt ?? String((BigInt(shard.start) + BigInt(shard.end) + 1n) / 2n);
   const hint = `The suggested key ${load?.splitAt ? 'divides the current load most evenly' : 'halves the range'}.`;
-  return html`<${Action} name="Split" icon="split" title="Split shard ${shard.id}" run=${run}>
+  return html`<${Action} name="Split" icon="split" title="Split shard ${shard.id}" run=${run}
+    needs=${needs({ stream }, 'SplitShard')}>
     <p>Two new shards take over the hash keys ${keyRange(shard)}. Records stay in order for each key.</p>
     <${Field} title="First hash key of the second shard" hint=${hint}>
       <input class="mono" name="key" required pattern="[0-9]{1,39}" defaultValue=${suggested} />
@@ -121,7 +128,8 @@ export function MergeShards({ stream, shard, neighbours }) {
     await kinesis('MergeShards', { StreamName: stream, ShardToMerge: shardId(shard.id), AdjacentShardToMerge });
     return `Merging shards ${shard.id} and ${other}.`;
   }
-  return html`<${Action} name="Merge" icon="merge" title="Merge shard ${shard.id}" run=${run}>
+  return html`<${Action} name="Merge" icon="merge" title="Merge shard ${shard.id}" run=${run}
+    needs=${needs({ stream }, 'MergeShards')}>
     <p>One new shard takes over the hash keys of both, with the capacity of one.</p>
     <${Field} title="Adjacent shard">
       <select name="other">

@@ -1,13 +1,15 @@
 // What an empty cluster shows.
 
-import { connection } from '../api/client.js';
+import { ROOT, connection } from '../api/client.js';
 import { html } from '../view.js';
 import { CreateStream } from './actions.js';
 
 export function Welcome() {
   const keys = connection.session.user ? '\nexport AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…' : '';
+  // Other clients cannot use a path prefix.
+  const endpoint = ROOT.pathname === '/' ? location.origin : 'NODE_URL';
   const steps = [
-    ['Point the commands at this node', `export ANABRANCH_ENDPOINT=${location.origin}${keys}`],
+    ['Point the commands at this node', `export ANABRANCH_ENDPOINT=${endpoint}${keys}`],
     ['Create a stream', 'anabranch stream create greetings --shards 1'],
     ['Put a record', 'echo hello | anabranch put greetings'],
   ];
@@ -25,7 +27,7 @@ export function Welcome() {
     <div>
       <h3>Or start in a terminal</h3>
       <ol>${steps.map(([title, command]) => html`<li>${title}<pre>${command}</pre></li>`)}</ol>
-      <p class="muted">AWS SDKs and the AWS CLI work too, with <code>${location.origin}</code> as their endpoint.</p>
+      <p class="muted">AWS SDKs and the AWS CLI work too, with <code>${endpoint}</code> as their endpoint.</p>
     </div>
   </section>`;
 }

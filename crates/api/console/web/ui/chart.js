@@ -6,7 +6,7 @@ import { byteRate, clock, rate } from '../format.js';
 import { html, useState } from '../view.js';
 import { usePoll, useWidth } from './hooks.js';
 import { Card, Segments } from './parts.js';
-import { Failure, when } from './states.js';
+import { Failure, Notice, when } from './states.js';
 
 const WINDOWS = [['15', '15 min'], ['60', '1 h'], ['180', '3 h']];
 const [HEIGHT, TOP, BOTTOM, LEFT, RIGHT] = [190, 10, 166, 68, 8];
@@ -95,6 +95,9 @@ function Chart({ traffic: { now, started, total, minutes }, lines, isBytes }) {
 
 /** @param {{ traffic: ReturnType<typeof useTraffic>, params: Params }} props */
 export function TrafficCharts({ traffic, params }) {
+  if (traffic.error?.name.startsWith('AccessDenied')) {
+    return html`<${Notice} tone="info">Traffic is not shown. ${traffic.error.message}<//>`;
+  }
   if (traffic.error && !traffic.data) return html`<${Card} title="Traffic"><${Failure} error=${traffic.error} /><//>`;
   const throughput = [['bytesIn', 'In', 'in'], ['bytesOut', 'Out', 'out']];
   const throttling = [['throttledWrites', 'Records', 'hot'], ['throttledReads', 'Reads', 'out']];

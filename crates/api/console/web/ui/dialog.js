@@ -1,7 +1,8 @@
 // Dialogs, and the forms in them that change something.
 
+import { denialOf } from '../api/access.js';
 import { html, useId, useLayoutEffect, useRef, useState } from '../view.js';
-import { refresh } from './hooks.js';
+import { refresh, usePoll } from './hooks.js';
 import { Icon } from './icon.js';
 import { Notice } from './states.js';
 
@@ -57,6 +58,8 @@ export function useSubmit(run) {
  * @property {string} icon
  * @property {string} [style] The classes of the button. With `square`, it shows only the icon.
  * @property {string} title
+ * @property {Need[]} needs The rights without which the button is disabled.
+ * @property {boolean} [isOneEnough] Whether any one of `needs` is enough.
  * @property {string} [verb] The text of the form's button, if it is not `name`.
  * @property {boolean} [isDestructive]
  * @property {() => void} [onOpen]
@@ -98,16 +101,27 @@ function ActionForm({ name, title, verb = name, isDestructive, run, onClose, chi
   <//>`;
 }
 
+/**
+ * Returns the attributes that disable a button if policies deny its action. It keeps the focus and shows the reason
+ * when pressed, because a keyboard or a touch screen shows no tooltip.
+ * @param {Need[]} needs @param {boolean} [isOneEnough]
+ */
+export function useDenial(needs, isOneEnough) {
+  const { data: reason } = usePoll(() => denialOf(needs, isOneEnough), [JSON.stringify(needs)], 30_000);
+  return reason ? { type: 'button', 'aria-disabled': true, title: reason, onClick: () => toast('bad', reason) } : {};
+}
+
 /** A button that opens a form. The form keeps its first props, so a poll cannot change its target. */
 export function Action(/** @type {ActionProps} */ props) {
   const [opened, setOpened] = useState(/** @type {ActionProps | null} */ (null));
   const { name, icon, style, title } = props;
   const isIcon = style?.includes('square');
+  const denial = useDenial(props.needs, props.isOneEnough);
   function open() {
     props.onOpen?.();
     setOpened(props);
   }
-  return html`<button class=${style} aria-label=${isIcon ? title : undefined} onClick=${open}>
+  return html`<button class=${style} aria-label=${isIcon ? title : undefined} onClick=${open} ...${denial}>
       <${Icon} name=${icon} />${!isIcon && name}
     </button>
     ${opened && html`<${ActionForm} ...${opened} onClose=${() => setOpened(null)} />`}`;

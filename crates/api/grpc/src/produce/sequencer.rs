@@ -316,6 +316,7 @@ fn pause(error: &ApiError) -> Option<Duration> {
         | ErrorCode::LeaseLost
         | ErrorCode::LimitExceeded
         | ErrorCode::MissingAuthenticationToken
+        | ErrorCode::DryRunOperation
         | ErrorCode::NumberSettled
         | ErrorCode::RequestEntityTooLarge
         | ErrorCode::ResourceInUse

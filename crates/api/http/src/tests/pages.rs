@@ -20,8 +20,8 @@ async fn get(server: &HttpServer, path: &str, headers: &[(&str, &str)]) -> Respo
 #[tokio::test]
 async fn only_a_navigation_to_the_root_leads_to_the_pages() {
     let server = with_pages(options().verification);
-    assert_eq!(get(&server, "/", &[HTML]).await.headers()["location"], "/app/");
-    assert_eq!(get(&server, "/app", &[]).await.headers()["location"], "/app/");
+    assert_eq!(get(&server, "/", &[HTML]).await.headers()["location"], "app/");
+    assert_eq!(get(&server, "/app", &[]).await.headers()["location"], "app/");
     assert_eq!(get(&server, "/", &[("accept", "*/*")]).await.status(), 403);
     assert_eq!(get(&server, "/", &[HTML, ("authorization", "AWS4-HMAC-SHA256")]).await.status(), 403);
     assert_eq!(get(&server, "/?Action=ListMetrics", &[HTML]).await.status(), 403);

@@ -3,15 +3,18 @@
 pub(super) mod cbor;
 pub(super) mod json;
 
-use super::Call;
 use super::input::{count, stream_arn};
+use super::{Call, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_api::{ApiError, GetRecords, ShardIterator};
+use anabranch_api::{ApiError, DryRun, GetRecords, ShardIterator};
 use bytes::Bytes;
 use std::time::Duration;
 
 pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    if dry_run::is_requested(&fields) {
+        return dry_run::serve(call.service, call.context, DryRun::GetRecords(read(fields)?)).await;
+    }
     let slice = call.service.get_records(call.context, read(fields)?).await?;
     let response = match call.encoding {
         Encoding::Json => json::encode(slice),

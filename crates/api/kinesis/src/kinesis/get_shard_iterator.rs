@@ -1,16 +1,19 @@
 //! GetShardIterator.
 
-use super::Call;
 use super::input::{name_of, stream};
 use super::output;
+use super::{Call, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_api::{ApiError, GetShardIterator, IteratorStart, RequestContext, ShardIterator, messages};
+use anabranch_api::{ApiError, DryRun, GetShardIterator, IteratorStart, RequestContext, ShardIterator, messages};
 use anabranch_types::{AccountId, SequenceNumber, ShardId, StreamName, Timestamp};
 use bytes::Bytes;
 use serde::Serialize;
 
 pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+    if dry_run::is_requested(&fields) {
+        return dry_run::serve(call.service, call.context, DryRun::GetShardIterator(read(call.context, fields)?)).await;
+    }
     let iterator = call.service.get_shard_iterator(call.context, read(call.context, fields)?).await?;
     Ok(encode(iterator, call.encoding))
 }

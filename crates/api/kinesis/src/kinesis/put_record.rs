@@ -1,11 +1,12 @@
 //! PutRecord.
 
-use super::Operation;
 use super::input::{checked, name_of, stream};
 use super::output;
 use super::record::{Data, FastEntry, Text, decode_fast, entry, object, stream_fast};
+use super::{Operation, dry_run};
 use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, Kinesis, PutRecord, PutRecordOutput, RequestContext, messages};
+use crate::model::Fields;
+use anabranch_api::{ApiError, DryRun, Kinesis, PutRecord, PutRecordOutput, RequestContext, messages};
 use anabranch_types::{SequenceNumber, ShardId};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,13 @@ use serde::{Deserialize, Serialize};
 pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: Encoded) -> Result<Bytes, ApiError> {
     let request = match read_fast(&body) {
         Some(request) => request,
-        None => read_checked(context, &body)?,
+        None => {
+            let fields = checked(Operation::PutRecord, &body)?;
+            if dry_run::is_requested(&fields) {
+                return dry_run::serve(service, context, DryRun::PutRecord(read_checked(context, fields)?)).await;
+            }
+            read_checked(context, fields)?
+        }
     };
     let encoding = body.encoding;
     // The data is decoded, so a JSON body can be freed before the write.
@@ -56,8 +63,7 @@ pub(super) fn read_fast(body: &Encoded) -> Option<PutRecord> {
 }
 
 /// The checked path, which follows the model.
-pub(super) fn read_checked(context: &RequestContext, body: &Encoded) -> Result<PutRecord, ApiError> {
-    let mut fields = checked(Operation::PutRecord, body)?;
+pub(super) fn read_checked(context: &RequestContext, mut fields: Fields) -> Result<PutRecord, ApiError> {
     let stream = stream(&mut fields)?;
     let number = |text: String| {
         SequenceNumber::parse_minimum(&text)

@@ -1,12 +1,13 @@
 //! PutRecords. `record.rs` explains the fast and the checked path. The call continues in the gateway's
 //! `records/put_records.rs`.
 
-use super::Operation;
 use super::input::{checked, stream};
 use super::output;
 use super::record::{FastEntry, Object, Text, decode_fast, entry, object, stream_fast};
+use super::{Operation, dry_run};
 use crate::encoding::{Encoded, Encoding};
-use anabranch_api::{ApiError, ErrorCode, Kinesis, PutRecords, PutRecordsOutput, PutResult, RequestContext};
+use crate::model::Fields;
+use anabranch_api::{ApiError, DryRun, ErrorCode, Kinesis, PutRecords, PutRecordsOutput, PutResult, RequestContext};
 use anabranch_types::{SequenceNumber, ShardId, limits};
 use bytes::Bytes;
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
@@ -17,7 +18,13 @@ use std::fmt;
 pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body: Encoded) -> Result<Bytes, ApiError> {
     let request = match read_fast(&body) {
         Some(request) => request,
-        None => read_checked(&body)?,
+        None => {
+            let fields = checked(Operation::PutRecords, &body)?;
+            if dry_run::is_requested(&fields) {
+                return dry_run::serve(service, context, DryRun::PutRecords(read_checked(fields)?)).await;
+            }
+            read_checked(fields)?
+        }
     };
     let encoding = body.encoding;
     // The data is decoded, so a JSON body can be freed before the write.
@@ -76,8 +83,7 @@ pub(super) fn read_fast(body: &Encoded) -> Option<PutRecords> {
 }
 
 /// The checked path, which follows the model.
-pub(super) fn read_checked(body: &Encoded) -> Result<PutRecords, ApiError> {
-    let mut fields = checked(Operation::PutRecords, body)?;
+pub(super) fn read_checked(mut fields: Fields) -> Result<PutRecords, ApiError> {
     let stream = stream(&mut fields)?;
     let mut records = fields.structures("Records").expect("the model requires it");
     let entries = records.iter_mut().map(entry).collect::<Result<_, ApiError>>()?;

@@ -1,16 +1,19 @@
 //! SubscribeToShard: the request, and the encoding of its events.
 
-use super::Call;
 use super::consumers::consumer_arn;
 use super::get_records::{cbor, json};
 use super::get_shard_iterator::{Start, start_of};
 use super::output;
+use super::{Call, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
-use anabranch_api::{ApiError, RequestContext, SubscribeToShard, SubscribeToShardEvent, Subscription};
+use anabranch_api::{ApiError, DryRun, RequestContext, SubscribeToShard, SubscribeToShardEvent, Subscription};
 use serde::Serialize;
 
 pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Box<dyn Subscription>, ApiError> {
+    if dry_run::is_requested(&fields) {
+        return dry_run::serve(call.service, call.context, DryRun::SubscribeToShard(read(call.context, fields)?)).await;
+    }
     call.service.subscribe_to_shard(call.context, read(call.context, fields)?).await
 }
 

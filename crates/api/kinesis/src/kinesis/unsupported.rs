@@ -1,39 +1,26 @@
 //! Request members that this server does not support. They are rejected by name, never ignored.
 
-use crate::model::{Document, Fields};
+use crate::model::Fields;
 use anabranch_api::{ApiError, messages};
 
 struct Unsupported {
     /// A top-level member. It means the same in every operation that has it.
     member: &'static str,
-    /// Whether a value requests the unsupported feature.
-    rejected: fn(&Document) -> bool,
     text: &'static str,
 }
 
 const TABLE: &[Unsupported] = &[
     Unsupported {
         member: "StreamId",
-        rejected: always,
         text: "StreamId is not supported; name the stream with StreamName or StreamARN.",
     },
     Unsupported {
         member: "S3TablesDestinationConfiguration",
-        rejected: always,
         text: "S3TablesDestinationConfiguration (Iceberg tables) is not supported; use S3DestinationConfiguration.",
-    },
-    Unsupported {
-        member: "DryRun",
-        rejected: |value| *value == Document::Boolean(true),
-        text: "DryRun is not supported.",
     },
 ];
 
-fn always(_: &Document) -> bool {
-    true
-}
-
-/// Whether some values of `member` are rejected as unsupported.
+/// Whether `member` is rejected as unsupported.
 #[cfg(any(test, feature = "bad-inputs"))]
 pub(super) fn rejects(member: &str) -> bool {
     TABLE.iter().any(|row| row.member == member)
@@ -44,7 +31,7 @@ pub(super) fn rejects(member: &str) -> bool {
 /// # Errors
 /// InvalidArgumentException that names the member.
 pub(super) fn check(fields: &Fields) -> Result<(), ApiError> {
-    match TABLE.iter().find(|row| fields.get(row.member).is_some_and(row.rejected)) {
+    match TABLE.iter().find(|row| fields.get(row.member).is_some()) {
         Some(row) => Err(messages::not_supported(row.text)),
         None => Ok(()),
     }

@@ -19,3 +19,19 @@ pub fn served_actions() -> Vec<String> {
     let cloudwatch = CLOUDWATCH_ACTIONS.map(|name| format!("cloudwatch:{name}"));
     kinesis.chain(dynamodb).chain(cloudwatch).chain(OTHER_ACTIONS.map(str::to_owned)).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use anabranch_policy::Policy;
+
+    #[test]
+    fn no_served_action_is_mistaken_for_one_of_another_service() {
+        for action in super::served_actions() {
+            let text = format!(
+                r#"{{"Statement": {{"Effect": "Deny", "Action": "{action}", "Resource": "*",
+                    "Condition": {{"Bool": {{"unknown:Key": true}}}}}}}}"#
+            );
+            assert!(Policy::parse_identity(&text).is_err(), "{action}");
+        }
+    }
+}

@@ -6,12 +6,27 @@ use crate::gateway::Gateway;
 use crate::monitoring::PutMeter;
 use crate::resolve;
 use anabranch_api::{ApiError, Operation, PutRecord, PutRecordOutput, RequestContext, messages};
+use anabranch_catalog::StreamMap;
+use std::sync::Arc;
 
 pub(crate) async fn put_record(
     gateway: &Gateway,
     context: &RequestContext,
     request: PutRecord,
 ) -> Result<PutRecordOutput, ApiError> {
+    let map = checked_stream(gateway, context, &request).await?;
+    let mut meter = PutMeter::start(gateway, 1);
+    let results = put(gateway, context, &map, Operation::PutRecord, vec![request.entry], &mut meter).await;
+    meter.finish(gateway, &map, Operation::PutRecord);
+    results?.pop().expect("one result per entry")
+}
+
+/// Finds the stream, and checks the request against it.
+pub(crate) async fn checked_stream(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: &PutRecord,
+) -> Result<Arc<StreamMap>, ApiError> {
     let map = resolve::served_stream(gateway, context, &request.stream).await?;
     let limit = map.stream.max_record_bytes;
     if !request.entry.fits(limit) {
@@ -24,8 +39,5 @@ pub(crate) async fn put_record(
     {
         return Err(messages::invalid_minimum_sequence_number(&above.to_string(), &map.stream.name, context.account));
     }
-    let mut meter = PutMeter::start(gateway, 1);
-    let results = put(gateway, context, &map, Operation::PutRecord, vec![request.entry], &mut meter).await;
-    meter.finish(gateway, &map, Operation::PutRecord);
-    results?.pop().expect("one result per entry")
+    Ok(map)
 }

@@ -3,6 +3,7 @@
 use super::leader::{Harness, call};
 use super::world::named;
 use anabranch_api::*;
+use anabranch_catalog::{FEATURE_LEVEL, POLICY_LANGUAGE_LEVEL};
 use anabranch_types::{AccountId, ConsumerName, Tags};
 
 const STREAM: &str = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders";
@@ -57,6 +58,18 @@ async fn a_policy_is_returned_verbatim_until_it_is_deleted() {
     assert_eq!((harness.policy(STREAM).await, harness.policy(&consumer).await), (Ok(own), Ok(other.clone())));
     harness.delete_policy(4, STREAM).await.expect("it has one");
     assert_eq!((harness.policy(STREAM).await.as_deref(), harness.policy(&consumer).await), (Ok("{}"), Ok(other)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_condition_that_older_nodes_cannot_parse_waits_for_the_end_of_the_upgrade() {
+    let plain = policy(STREAM, "kinesis:PutRecord");
+    let extended = plain.replace("}]", r#", "Condition": {"ForAnyValue:StringLike": {"aws:username": "a*"}}}]"#);
+    for level in [16, FEATURE_LEVEL] {
+        let harness = Harness::at_level(level);
+        harness.create("orders").await;
+        harness.put(1, STREAM, &plain).await.expect("a policy");
+        assert_eq!(harness.put(2, STREAM, &extended).await.is_ok(), level >= POLICY_LANGUAGE_LEVEL);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -26,13 +26,18 @@ fn the_example_has_users_of_every_kind() {
 }
 
 #[test]
-fn a_misspelled_action_is_a_warning_and_the_example_has_none() {
+fn example_secrets_and_a_misspelled_action_are_warnings() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let path = scratch.path().join("users.toml");
     let node = NodeConfig::from_toml(Path::new("node.toml"), crate::config::EXAMPLE).expect("the example");
     let config = NodeConfig { users_file: Some(path.clone()), ..node };
     let example = PAGE.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("an example");
     std::fs::write(&path, example).expect("written");
+    let warnings = users_file_warnings(&config).expect("valid");
+    assert_eq!(warnings.iter().filter(|line| line.contains("example from the manual")).count(), 3);
+    assert!(!warnings.concat().contains("replace-this"));
+    let example = example.replace("replace-this", "9f2c");
+    std::fs::write(&path, &example).expect("written");
     assert_eq!(users_file_warnings(&config).expect("valid"), Vec::<String>::new());
     std::fs::write(&path, example.replace("kinesis:Put*", "kinesys:Put*")).expect("written");
     let warnings = users_file_warnings(&config).expect("still valid");

@@ -121,11 +121,14 @@ fn unsupported_conditions_are_rejected_instead_of_ignored() {
     for (condition, text) in [
         (r#""StringIs": {"aws:username": "a"}"#, "Invalid Condition type : StringIs"),
         (r#""BinaryEquals": {"aws:username": "YQ=="}"#, "Invalid Condition type : BinaryEquals"),
-        (r#""ForAllValues:StringEquals": {"aws:TagKeys": "a"}"#, "Invalid Condition type : ForAllValues:StringEquals"),
+        (r#""ForAllValues:Null": {"aws:TagKeys": "a"}"#, "Invalid Condition type : ForAllValues:Null"),
         (r#""NullIfExists": {"aws:username": "true"}"#, "Invalid Condition type : NullIfExists"),
         (r#""StringEquals": {"aws:UserAgent": "a"}"#, "Condition key aws:UserAgent is not supported"),
-        (r#""StringEquals": {"aws:RequestTag/team": "a"}"#, "Condition key aws:RequestTag/team is not supported"),
-        (r#""StringEquals": {"aws:username": "${aws:userid}"}"#, "Policy variables are not supported: ${aws:userid}"),
+        (r#""StringEquals": {"kms:ViaService": "a"}"#, "Condition key kms:ViaService is not supported"),
+        (
+            r#""StringEquals": {"aws:username": "${aws:userid}"}"#,
+            "Policy variables other than aws:username and aws:PrincipalAccount are not supported: ${aws:userid}",
+        ),
         (r#""IpAddress": {"aws:SourceIp": "10.0.0.0/33"}"#, "\"10.0.0.0/33\" is not a valid value for IpAddress"),
         (r#""Bool": {"aws:SecureTransport": "yes"}"#, "\"yes\" is not a valid value for Bool"),
         (r#""DateLessThan": {"aws:CurrentTime": "soon"}"#, "\"soon\" is not a valid value for DateLessThan"),

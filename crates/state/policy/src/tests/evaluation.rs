@@ -124,6 +124,6 @@ fn invalid_identity_policies_are_rejected() {
     assert_eq!(of(r#""Effect": "Allow", "Action": "PutRecords", "Resource": "*""#), "Could not parse vendor in action");
     let over_a_colon = r#""Effect": "Deny", "Action": "*", "Resource": "arn:aws:*:stream/orders""#;
     assert_eq!(of(over_a_colon), "Resource arn:aws:*:stream/orders is neither * nor an ARN of six parts");
-    let variable = r#""Effect": "Deny", "Action": "*", "Resource": "arn:aws:kinesis:*:*:stream/${aws:username}""#;
-    assert!(of(variable).starts_with("Policy variables are not supported: "));
+    let variable = r#""Effect": "Deny", "Action": "*", "Resource": "arn:aws:kinesis:*:*:stream/${aws:userid}""#;
+    assert!(of(variable).starts_with("Policy variables other than "));
 }

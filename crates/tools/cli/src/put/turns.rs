@@ -20,8 +20,8 @@ pub(super) struct Turns {
 }
 
 impl Turns {
-    pub async fn new(client: &Client, stream: &str) -> anyhow::Result<Self> {
-        let keys = keys_for(&client.list_shards(stream).await?, &[])?;
+    pub fn new(shards: &[Shard]) -> anyhow::Result<Self> {
+        let keys = keys_for(shards, &[])?;
         Ok(Turns { keys: watch::Sender::new(keys), next: 0 })
     }
 

@@ -1,7 +1,7 @@
 //! Policies, as clients and operators write them.
 
 use crate::input::Input;
-use anabranch_policy::{CONSUMER_ACTIONS, Policy, Request, Resource, STREAM_ACTIONS, Source, decide};
+use anabranch_policy::{CONSUMER_ACTIONS, Details, Policy, Request, Resource, STREAM_ACTIONS, Source, decide};
 use anabranch_types::{AccountId, Region, Tags, Timestamp};
 
 const ARN: &str = "arn:aws:kinesis:us-east-1:000000000000:stream/a";
@@ -27,6 +27,7 @@ pub fn policies(bytes: &[u8]) {
         source: Source { address: Some([10, 0, 0, bytes.len() as u8].into()), is_tls: chosen > 127 },
         now: Timestamp::from_millis(millis),
         tags: Some(&tags).filter(|_| chosen % 2 == 0),
+        details: Details::adding(&tags),
     };
     let kept = Policy::parse_resource(text);
     for actions in [STREAM_ACTIONS, CONSUMER_ACTIONS] {

@@ -117,3 +117,21 @@ fn a_response_may_hold_the_largest_record_and_no_more() {
     assert!(!is_allowed(0, 1));
     assert!(!is_allowed(usize::MAX, usize::MAX));
 }
+
+#[test]
+fn a_search_decompresses_a_bounded_amount_and_continues_where_it_stopped() {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    let content = [&b"early"[..], &vec![b' '; gzip::CONTENT_BYTES_MAX], b"late"].concat();
+    std::io::Write::write_all(&mut encoder, &content).unwrap();
+    let packed = Bytes::from(encoder.finish().unwrap());
+    let mut browsed = browse(0);
+    browsed.records.iter_mut().for_each(|record| record.data = packed.clone());
+    for (text, matched) in [("early", 2), ("late", 0)] {
+        let mut request = request(json!({"limit": 9, "dataBytes": 5, "text": text, "gunzip": true}));
+        request.cursors = vec![request.cursors[0].clone(); 16];
+        let slice = slice_of(&request, &request.cursors[0], &browsed);
+        assert_eq!((slice.matched, position(&slice.cursor), slice.is_at_tip), (matched, 2, false));
+        assert!(slice.records.iter().all(|record| record.data == "ZWFybHk=" && record.gzip == Some("cut")));
+    }
+    assert!(gzip::content(&packed[..5], 100).is_none());
+}

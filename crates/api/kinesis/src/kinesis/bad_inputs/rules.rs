@@ -139,14 +139,11 @@ fn of_records(account: &str) -> Vec<Row> {
 
 /// Each unsupported member, in every operation that has it.
 pub(super) fn rejected_as_unsupported() -> Vec<BadInput> {
-    let members = [
-        (
-            "StreamId",
-            json!("abcdefghijabcdefghij-abc"),
-            "StreamId is not supported; name the stream with StreamName or StreamARN.",
-        ),
-        ("DryRun", json!(true), "DryRun is not supported."),
-    ];
+    let members = [(
+        "StreamId",
+        json!("abcdefghijabcdefghij-abc"),
+        "StreamId is not supported; name the stream with StreamName or StreamARN.",
+    )];
     let mut inputs = Vec::new();
     for (operation, shape) in MODEL.inputs() {
         let Kind::Structure(structure) = &shape.kind else { continue };

@@ -13,13 +13,16 @@ type Outcome = (Option<String>, Result<String, ApiError>);
 
 /// The results of the fast and the checked path for `body`.
 fn read(operation: Operation, body: &Encoded) -> Outcome {
+    let fields = crate::kinesis::input::checked(operation, body);
     match operation {
         Operation::PutRecord => {
-            let checked = put_record::read_checked(&context(), body).map(|request| format!("{request:?}"));
+            let checked = fields
+                .and_then(|fields| put_record::read_checked(&context(), fields))
+                .map(|request| format!("{request:?}"));
             (put_record::read_fast(body).map(|request| format!("{request:?}")), checked)
         }
         _ => {
-            let checked = put_records::read_checked(body).map(|request| format!("{request:?}"));
+            let checked = fields.and_then(put_records::read_checked).map(|request| format!("{request:?}"));
             (put_records::read_fast(body).map(|request| format!("{request:?}")), checked)
         }
     }
