@@ -4,8 +4,8 @@
 //! starts a change. Clients poll to follow its progress.
 
 use anabranch_admin_api::{
-    ClusterHealth, Comparison, GroupStatus, HotShards, NodeList, NodeState, RecoverGroups, RecoveryStatus,
-    UpgradeFinished,
+    ClusterHealth, Comparison, GroupStatus, HotShards, NodeList, NodeState, RecoverGroups, RecoveryStatus, Split,
+    SplitGroup, SplitState, UpgradeFinished,
 };
 use anabranch_types::{GroupId, NodeId, Timestamp};
 use std::future::Future;
@@ -66,6 +66,15 @@ pub trait Operations: Send + Sync {
 
     /// Plans the recovery of the groups that have lost their majority, and begins it if the plan is confirmed.
     fn recover_groups(&self, request: RecoverGroups) -> OperationFuture<'_, RecoveryStatus>;
+
+    /// Starts a split of a data group, or returns the one that is pending.
+    fn split_group(&self, request: SplitGroup) -> OperationFuture<'_, Split>;
+
+    /// Waits a few seconds for the end of a split.
+    fn split_state(&self, split: Split) -> OperationFuture<'_, SplitState>;
+
+    /// Pauses or resumes balancing. Returns once the change is committed.
+    fn set_balancing(&self, is_paused: bool) -> OperationFuture<'_, ()>;
 
     /// Starts a replica move. Returns once this node's catalog shows it.
     ///

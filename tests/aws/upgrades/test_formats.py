@@ -160,6 +160,17 @@ def a_directory_of_feature_level_18_keeps_its_settings_clock_and_recovered_group
         assert client.list_tags_for_stream(StreamName=mode)["Tags"] == [{"Key": "team", "Value": "billing"}]
 
 
+def a_directory_of_feature_level_19_keeps_its_split_groups_and_its_pause(start_node, tmp_path):
+    """Group 1 was split into group 2 before a flush. A cancelled split, and the split into group 4, are in the log."""
+    node = start_node(data_dir=_unpack(19, tmp_path))
+    for stream in ("orders", "other"):
+        _put_part(node, stream, "new")
+    _check_records(node, ["flushed", "logged", "split", "new"])
+    status = Commands(node.api).json("status")
+    assert {shard["group"] for shard in status["shards"]} == {1, 2, 4}
+    assert status["balancing"]["paused"]
+
+
 @pytest.mark.parametrize("level", [8, 11])
 def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
     cluster = make_cluster(groups=1)

@@ -153,4 +153,7 @@ pub struct ClusterHealth {
     /// One sentence per slow path or disk. The cluster is healthy despite them.
     #[serde(default)]
     pub slow: Vec<String>,
+    /// One sentence for each group whose latest split was recently cancelled. The cluster is healthy despite them.
+    #[serde(default)]
+    pub cancelled_splits: Vec<String>,
 }

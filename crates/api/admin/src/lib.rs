@@ -11,6 +11,9 @@
 //! POST /admin/v1/group/list   {}                                    {"groups": [group, …]}
 //! POST /admin/v1/group/verify {}                                    {"groups": [comparison, …]}
 //! POST /admin/v1/group/move   {"group": 4, "from": 1, "to": 3}      {}
+//! POST /admin/v1/group/split  {"group": 4, "newest_group": 6}       {"group": 4, "child": 7}
+//! POST /admin/v1/group/split-state {"group": 4, "child": 7}         {"state": "finished"}
+//! POST /admin/v1/balance/state {"paused": true}                     {}
 //! POST /admin/v1/group/recover {"lost_nodes": [4, 5]}               {"plan": {…}, …}
 //! POST /admin/v1/shard/hot    {}                                    {"shards": [hot shard, …], "unknown": 0}
 //! POST /admin/v1/upgrade/finish {}                                  {"cluster_feature_level": 18}
@@ -19,10 +22,12 @@
 //! Nodes and groups have the same form as in `/status`. An error is `{"error": code, "message": text}`, with 400
 //! BadRequest, 404 NotFound, 409 Refused, 501 NotServed or 503 Unavailable. The HTTP server authenticates the caller.
 
+mod balancing;
 mod calls;
 mod recovery;
 mod status;
 
+pub use balancing::*;
 pub use calls::*;
 pub use recovery::*;
 pub use status::*;

@@ -2,6 +2,7 @@
 //!
 //! 128-bit IDs are strings, because they do not fit in JSON numbers.
 
+use crate::Balancing;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -29,6 +30,8 @@ pub struct NodeStatus {
     /// What the cluster is repairing, or needs to, in one sentence per group.
     #[serde(default)]
     pub repairs: Vec<String>,
+    #[serde(default)]
+    pub balancing: Balancing,
     /// Broken paths, groups that commit nothing and exhausted memory, in one sentence each.
     #[serde(default)]
     pub faults: Vec<String>,

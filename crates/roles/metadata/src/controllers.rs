@@ -10,5 +10,6 @@ pub(crate) mod reconcile;
 pub(crate) mod repair;
 pub(crate) mod reshard;
 pub(crate) mod scrub;
+pub(crate) mod splits;
 pub(crate) mod token_keys;
 pub(crate) mod usage;

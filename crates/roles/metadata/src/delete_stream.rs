@@ -69,6 +69,7 @@ pub(crate) async fn finish_delete(
             service.router.call(group, deadline, move |node| async move { node.drop_stream(group, uid).await });
         tokio::select! {
             biased;
+            _ = service.metadata.view.wait(|view| view.map.group(group).is_none()) => Ok(None),
             _ = service.metadata.view.wait(|view| !view.map.is_available(group)) => Ok(Some(group)),
             dropped = dropped => dropped.map(|()| None),
         }

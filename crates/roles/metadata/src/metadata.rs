@@ -2,13 +2,15 @@
 
 use crate::controllers::repair::Observations;
 use crate::controllers::{
-    expired_shards, flush, leaders, on_demand, outages, placement, reconcile, reshard, scrub, token_keys, usage,
+    expired_shards, flush, leaders, on_demand, outages, placement, reconcile, reshard, scrub, splits, token_keys, usage,
 };
 use crate::error::GroupStopped;
 use crate::machine::CatalogStore;
 use crate::propose::{check_gate, check_leader, not_leader, propose_encoded};
 use crate::{create_stream, delete_stream, set_retention};
-use anabranch_catalog::{CommandKind, CreateAutoStream, CreateOnDemandStream, CreateStreamWithSettings, Usage};
+use anabranch_catalog::{
+    CommandKind, CreateAutoStream, CreateOnDemandStream, CreateStreamWithSettings, PlacementOptions, Usage,
+};
 use anabranch_cluster::{CreateStreamReply, GroupReport, MetadataNode, NodeError, Router, ViewWatch, Vitals, Writable};
 use anabranch_consensus::{BarrierError, Group};
 use anabranch_runtime::{Env, OnFailure};
@@ -28,8 +30,9 @@ pub struct Metadata {
     pub(crate) writable: Writable,
     /// The limit of open shards per account.
     pub(crate) shards_max: u32,
-    /// The latest measurements. Empty unless this replica leads.
-    pub(crate) usage: watch::Sender<Usage>,
+    /// The latest measurements. `None` until this replica leads and has collected them.
+    pub(crate) usage: watch::Sender<Option<Arc<Usage>>>,
+    pub(crate) placement: PlacementOptions,
     /// What the nodes have reported about their replicas.
     pub(crate) observations: watch::Sender<Observations>,
     /// How long a node may be down before its replicas are replaced. `None` never replaces them.
@@ -41,10 +44,21 @@ pub struct Metadata {
 impl Metadata {
     /// Wraps a started replica. `view` must be its machine's view. `writable` is the node's write switch.
     pub fn new(group: Group, view: ViewWatch, writable: Writable, env: Env) -> Self {
-        let usage = watch::Sender::new(Usage::default());
+        let usage = watch::Sender::new(None);
         let (shards_max, observations) = (limits::SHARDS_PER_ACCOUNT_MAX, watch::Sender::new(Observations::default()));
         let vitals = Arc::default();
-        Metadata { group, view, writable, shards_max, usage, observations, replace_down_after: None, vitals, env }
+        Metadata {
+            group,
+            view,
+            writable,
+            shards_max,
+            usage,
+            placement: PlacementOptions::default(),
+            observations,
+            replace_down_after: None,
+            vitals,
+            env,
+        }
     }
 
     /// Sets the limit of open shards per account.
@@ -55,6 +69,11 @@ impl Metadata {
     /// Sets how long a node may be down before its replicas are replaced. By default they never are.
     pub fn with_replace_down_after(self, replace_down_after: Option<Duration>) -> Self {
         Metadata { replace_down_after, ..self }
+    }
+
+    /// Sets the targets and thresholds of placement.
+    pub fn with_placement(self, placement: PlacementOptions) -> Self {
+        Metadata { placement, ..self }
     }
 
     /// Sets where the leader controller learns of slow disks.
@@ -92,6 +111,9 @@ impl Metadata {
     /// because its groups may lack a majority until more nodes have started.
     pub fn start_controllers<'a>(&'a self, service: &'a MetadataService) -> BoxFuture<'a, ()> {
         Box::pin(async move {
+            // An unfinished retention change can wait for a split.
+            let splitting = service.clone();
+            self.env.tasks.spawn("splits", OnFailure::ShutDown, async move { splits::run(&splitting).await });
             if self.group.is_alone().await && self.view.load().map.nodes().count() == 1 {
                 reconcile::finish_all(service).await;
             }

@@ -26,6 +26,13 @@ const GROUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Every such group needs it, because a group keeps all its data for the longest retention it knows. Only the groups
 /// with current shards must respond. Otherwise an unrelated leaderless group would keep the stream UPDATING.
 pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap) -> Result<(), NodeError> {
+    let uid = map.stream.uid;
+    // Only the verdict of a split shows which group has the shards. No further split takes those of an updating stream.
+    let views = &service.metadata.view;
+    let Some(view) = views.wait_within(GROUP_TIMEOUT, |view| !view.map.is_splitting(uid)).await else {
+        return Err(NodeError::Unavailable { reason: "a group of the stream is being split".to_owned() });
+    };
+    let Some(map) = view.map.stream(uid) else { return Ok(()) };
     let stream = &map.stream;
     let Some(retention) = stream.retention_changes.pending else { return Ok(()) };
     let new = NewRetention { stream: stream.uid, retention, change: stream.retention_changes.last };
@@ -37,7 +44,9 @@ pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap)
     let others = groups_of(service, map).into_iter().filter(|group| !holders.contains(group)).map(|group| {
         let sent = send(group);
         async move {
-            if let Err(error) = sent.await {
+            if let Err(error) = sent.await
+                && views.load().map.group(group).is_some()
+            {
                 tracing::warn!(stream = %stream.name, %group, %error, "failed to send the new retention to a group");
             }
         }
@@ -82,7 +91,7 @@ fn not_begun(service: &MetadataService, begun: &mut BTreeSet<(StreamUid, MapVers
     let pending = |map: &&Arc<StreamMap>| map.stream.retention_changes.pending.is_some();
     let key = |map: &StreamMap| (map.stream.uid, map.stream.retention_changes.last);
     let (mut now, mut new) = (BTreeSet::new(), Vec::new());
-    for map in view.map.streams().filter(pending) {
+    for map in view.map.changing_streams().filter(pending) {
         now.insert(key(map));
         if !begun.contains(&key(map)) {
             new.push(Arc::clone(map));

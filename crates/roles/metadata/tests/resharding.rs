@@ -1,4 +1,4 @@
-//! Resharding, creation and deletion under failures, on a single catalog replica with scripted storage.
+//! Resharding, group splits, creation and deletion under failures, on a single catalog replica with scripted storage.
 //!
 //! A task on the test's thread drives the log, so the runtime is never idle and paused time does not jump while the
 //! disk works.
@@ -8,9 +8,9 @@
 mod world;
 
 use anabranch_catalog::{
-    AbortReshard, BeginDeleteStream, BeginDeleteStreamByUid, CommitReshard, ContinueScaling, CreateOnDemandStream,
-    CreateStream, Ending, FinishDeleteStream, ReshardStep, RetentionDirection, SealParents, SetRetention, StreamMap,
-    StreamStatus, UpdateShardCount, UpdateStreamMode, scaling_steps,
+    AbortReshard, BeginDeleteStream, BeginDeleteStreamByUid, BeginSplit, CommitReshard, ContinueScaling,
+    CreateOnDemandStream, CreateStream, Ending, FinishDeleteStream, ReshardStep, RetentionDirection, SealParents,
+    SetRetention, StreamMap, StreamStatus, UpdateShardCount, UpdateStreamMode, scaling_steps,
 };
 use anabranch_cluster::{CreateStreamReply, MetadataNode};
 use anabranch_types::{AccountId, GroupId, RequestId, StreamMode, StreamUid};
@@ -443,4 +443,44 @@ async fn a_deletion_frees_the_name_without_a_group_and_reaches_it_when_it_return
     world.stop_groups(&[]);
     let finished = world.catalog.wait_within(60 * SECOND, |view| view.map.due_drops(GroupId(1)).next().is_none());
     assert!(finished.await.is_some() && world.dropped().contains(&GroupId(1)));
+}
+
+/// Returns a new stream, and the group that is to get its first shard.
+async fn begin_group_split(world: &World) -> (StreamUid, GroupId) {
+    let uid = world.create("orders", 16).await;
+    let shard = world.stream(uid).shards()[0];
+    (uid, world.apply(BeginSplit { parent: shard.group, shards: [(uid, shard.id)].into() }).await.group)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retention_change_during_a_group_split_reaches_the_new_group() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::start(dir.path()).await;
+    let (uid, child) = begin_group_split(&world).await;
+    let direction = RetentionDirection::Increase;
+    world.apply(SetRetention { uid, retention: 48 * HOUR, direction, request: RequestId(1) }).await;
+    world.env.sleep(SECOND).await;
+    world.finish_group_splits();
+    assert_eq!(world.until(uid, is_active).await.shards()[0].group, child);
+    assert!(world.retained().contains(&child));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_does_not_wait_for_a_group_split_and_later_reaches_the_new_group() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::start(dir.path()).await;
+    let (_, child) = begin_group_split(&world).await;
+    assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
+    world.finish_group_splits();
+    world.env.sleep(20 * SECOND).await;
+    assert!(world.dropped().contains(&child));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_split_without_a_verdict_is_cancelled_through_its_parent() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::start(dir.path()).await;
+    let (uid, _) = begin_group_split(&world).await;
+    let view = world.catalog.wait_within(130 * SECOND, |view| !view.map.is_splitting(uid)).await.unwrap();
+    assert_eq!(view.map.cancelled_splits(world.stream(uid).shards()[0].group).unwrap().reason, "requested");
 }

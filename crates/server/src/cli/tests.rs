@@ -114,7 +114,7 @@ fn every_option_has_an_environment_variable_of_its_name() {
 #[test]
 fn the_admin_options_without_a_variable_are_those_that_the_manual_lists() {
     let (cli, manual) = (Cli::command(), include_str!("../../../../docs/reference/cli.md"));
-    let mut commands: Vec<_> = ["status", "health", "node", "group", "shard", "backup", "upgrade", "key"]
+    let mut commands: Vec<_> = ["status", "health", "node", "group", "balance", "shard", "backup", "upgrade", "key"]
         .map(|name| (name, cli.find_subcommand(name).expect(name)))
         .to_vec();
     while let Some((name, command)) = commands.pop() {

@@ -3,8 +3,9 @@
 use super::Endpoints;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
-    CLUSTER_HEALTH, Comparisons, ConfirmClock, Empty, GROUP_LIST, GROUP_MOVE, GROUP_RECOVER, GROUP_VERIFY, GroupList,
-    MoveReplica, NODE_CONFIRM_CLOCK, NODE_LIST, NODE_STATE, SHARD_HOT, SetNodeState, UPGRADE_FINISH,
+    BALANCE_STATE, CLUSTER_HEALTH, Comparisons, ConfirmClock, Empty, GROUP_LIST, GROUP_MOVE, GROUP_RECOVER,
+    GROUP_SPLIT, GROUP_SPLIT_STATE, GROUP_VERIFY, GroupList, MoveReplica, NODE_CONFIRM_CLOCK, NODE_LIST, NODE_STATE,
+    SHARD_HOT, SetBalancing, SetNodeState, UPGRADE_FINISH,
 };
 use anabranch_backup::CallFailed;
 use anabranch_http::{AdminHandler, BACKUP_PATH, EndpointFuture, EndpointResponse, admin_error};
@@ -40,6 +41,15 @@ pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
             let MoveReplica { group, from, to } = request;
             let replica = ReplicaMove { group: GroupId(group), from: NodeId(from), to: NodeId(to) };
             done(operations.move_replica(replica)).await
+        })),
+        GROUP_SPLIT => {
+            Some(call(endpoints, |request, operations| async move { operations.split_group(request).await }))
+        }
+        GROUP_SPLIT_STATE => {
+            Some(call(endpoints, |split, operations| async move { operations.split_state(split).await }))
+        }
+        BALANCE_STATE => Some(call(endpoints, |request: SetBalancing, operations| async move {
+            done(operations.set_balancing(request.paused)).await
         })),
         GROUP_RECOVER => {
             Some(call(endpoints, |request, operations| async move { operations.recover_groups(request).await }))

@@ -1,5 +1,6 @@
 //! Implements the admin operations on a node, mostly through the catalog.
 
+mod balancing;
 mod hot_shards;
 mod recovery;
 mod report;
@@ -12,12 +13,12 @@ use super::upgrade::Upgrade;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
     AppliedState, COMPARE_MAX, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList, NodeState,
-    RecoverGroups, RecoveryStatus, ReplicaEntry, ReplicaState, UpgradeFinished,
+    RecoverGroups, RecoveryStatus, ReplicaEntry, ReplicaState, Split, SplitGroup, SplitState, UpgradeFinished,
 };
 use anabranch_catalog::{Command, Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
 use anabranch_cluster::{
-    MetadataNode, MetadataRouter, NodeError, Router, StateHash, ViewWatch, collect_reports, collect_usage, leaders_of,
-    propose,
+    MetadataNode, MetadataRouter, NodeError, Router, StateHash, UsageDetail, ViewWatch, collect_reports, collect_usage,
+    leaders_of, propose,
 };
 use anabranch_metadata::Metadata;
 use anabranch_runtime::{Env, GAP_TOLERATED};
@@ -61,6 +62,7 @@ impl Operations for NodeOperations {
             let now = self.env.clock.monotonic();
             let mut health = Diagnosis::new(self.this, &survey.map, self.own_metadata.vitals(), now).health(&survey);
             health.problems.extend(survey.stalled_reshards(self.env.now()));
+            health.cancelled_splits = balancing::cancelled_splits(&survey.map, self.env.now());
             Ok(health)
         })
     }
@@ -69,7 +71,8 @@ impl Operations for NodeOperations {
         Box::pin(async move {
             let view = self.view.load();
             let map = &view.map;
-            let usage = collect_usage(&self.router, map.nodes().map(|node| node.id).collect(), false, REPORT_TIMEOUT);
+            let nodes = map.nodes().map(|node| node.id).collect();
+            let usage = collect_usage(&self.router, nodes, UsageDetail::Groups, REPORT_TIMEOUT);
             let (reports, usage) = tokio::join!(collect_reports(&self.router, map, REPORT_TIMEOUT), usage);
             let leaders = leaders_of(&reports);
             let leads = |node: NodeId| leaders.values().filter(|(leader, _)| *leader == node).count();
@@ -156,6 +159,18 @@ impl Operations for NodeOperations {
 
     fn recover_groups(&self, request: RecoverGroups) -> OperationFuture<'_, RecoveryStatus> {
         Box::pin(self.recover(request))
+    }
+
+    fn split_group(&self, request: SplitGroup) -> OperationFuture<'_, Split> {
+        Box::pin(self.begin_split(request))
+    }
+
+    fn split_state(&self, split: Split) -> OperationFuture<'_, SplitState> {
+        Box::pin(self.await_split(split))
+    }
+
+    fn set_balancing(&self, is_paused: bool) -> OperationFuture<'_, ()> {
+        Box::pin(self.switch_balancing(is_paused))
     }
 
     fn move_replica(&self, replica: ReplicaMove) -> OperationFuture<'_, ()> {

@@ -87,13 +87,19 @@ impl Catalog {
         self.map.nodes().find(|node| node.incarnation == incarnation).map(|node| node.id)
     }
 
+    /// Whether the group was retired, or was the child of a cancelled split. Ids are never reused.
+    pub(crate) fn has_retired(&self, group: GroupId) -> bool {
+        let is_pending = self.map.splits().any(|split| split.child.id == group);
+        group < self.counters.next_group && self.map.group(group).is_none() && !is_pending
+    }
+
     pub fn is_of(&self, cluster: ClusterId) -> bool {
         self.cluster.as_ref().is_some_and(|own| own.id == cluster)
     }
 
     /// The pending work of the controllers, by stream uid. They need no other state to resume after a crash.
     pub fn unfinished(&self) -> Vec<Unfinished> {
-        let work = self.map.streams().filter_map(|stream| match stream.stream.status {
+        let work = self.map.changing_streams().filter_map(|stream| match stream.stream.status {
             StreamStatus::Creating => Some(Unfinished::Create(Arc::clone(stream))),
             StreamStatus::Deleting => Some(Unfinished::Delete(Arc::clone(stream))),
             StreamStatus::Updating if stream.stream.retention_changes.pending.is_some() => {
@@ -175,7 +181,7 @@ impl Catalog {
         let before = before.chain(capacities).chain(monitorings).chain(accounts).chain(coordination);
         let before = before.chain(deleted).chain(self.busy_groups_row()).chain(self.restore_row());
         let before = before.chain(self.last_backup_row()).chain(self.map.outage_rows()).chain(self.limited_nodes_row());
-        before.chain(self.map.attachment_rows())
+        before.chain(self.map.attachment_rows()).chain(self.map.group_changes_row())
     }
 
     fn limited_nodes_row(&self) -> Option<(Bytes, Bytes)> {

@@ -5,6 +5,7 @@ mod capacity;
 mod cluster;
 mod consumers;
 mod encryption;
+mod group_changes;
 mod lineage;
 mod monitoring;
 mod policies;
@@ -31,6 +32,7 @@ impl Catalog {
     pub fn check(&self) -> Result<(), Violation> {
         cluster::check(self)?;
         streams::check(self)?;
+        group_changes::check(self)?;
         accounts::check(self)?;
         self.map.streams().try_for_each(|stream| {
             lineage::check(stream)?;

@@ -47,10 +47,12 @@ mod remove_shards;
 mod replica_joined;
 mod replica_left;
 mod restore;
+mod retire_group;
 mod rotate_data_key;
 mod rotate_token_key;
 mod scale_stream;
 mod seal_parents;
+mod set_balancing;
 mod set_busy_groups;
 mod set_distribution;
 mod set_node_limits;
@@ -60,6 +62,7 @@ mod set_retention;
 mod set_shard_metrics;
 mod set_stream_limits;
 mod set_unavailable_groups;
+mod split_group;
 mod start_stream_encryption;
 mod steps;
 mod stop_stream_encryption;
@@ -116,10 +119,12 @@ pub use remove_shards::*;
 pub use replica_joined::*;
 pub use replica_left::*;
 pub use restore::*;
+pub use retire_group::*;
 pub use rotate_data_key::*;
 pub use rotate_token_key::*;
 pub use scale_stream::*;
 pub use seal_parents::*;
+pub use set_balancing::*;
 pub use set_busy_groups::*;
 pub use set_distribution::*;
 pub use set_node_limits::*;
@@ -129,6 +134,7 @@ pub use set_retention::*;
 pub use set_shard_metrics::*;
 pub use set_stream_limits::*;
 pub use set_unavailable_groups::*;
+pub use split_group::*;
 pub use start_stream_encryption::*;
 pub use steps::StepsError;
 pub use stop_stream_encryption::*;
@@ -146,8 +152,8 @@ pub use update_warm_throughput::*;
 use crate::feature_level::{
     BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, DISTRIBUTION_LEVEL,
     GROUPS_LEVEL, MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, QUEUES_LEVEL, REBALANCE_LEVEL,
-    RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL,
-    WHOLE_CALLS_LEVEL,
+    RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, SPLITS_LEVEL, STREAM_LIMITS_LEVEL,
+    STREAM_RESTORE_LEVEL, TAGS_LEVEL, WHOLE_CALLS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -158,7 +164,7 @@ enum Priority {
     /// Proceeds while the disk is full. These commands keep the cluster running, free space or revoke access.
     Normal,
     /// Also uses the reserve of a full log. These commands free space, are needed to start a node and so to flush, or
-    /// end a reshard that puts wait for.
+    /// end a reshard or a split that puts wait for.
     High,
 }
 
@@ -276,6 +282,11 @@ commands! {
     BeginRecovery = 100, RECOVERY_LEVEL, High;
     SurvivorStopped = 101, RECOVERY_LEVEL, High;
     ResumeGroup = 102, RECOVERY_LEVEL, High;
+    BeginSplit = 110, SPLITS_LEVEL, Low;
+    CommitSplit = 111, SPLITS_LEVEL, High;
+    CancelSplit = 112, SPLITS_LEVEL, High;
+    RetireGroup = 113, SPLITS_LEVEL, Normal;
+    SetBalancing = 114, SPLITS_LEVEL, Normal;
 }
 
 impl CommandKind {

@@ -8,6 +8,7 @@ use crate::cluster::node::Node;
 use crate::cluster::token_key::TokenKeys;
 use crate::codec::RowValue;
 use crate::commands::NodeLimits;
+use crate::group_changes::GroupChanges;
 use crate::limits::DELETED_STREAMS_MAX;
 use crate::recorded::Recorded;
 use crate::recovery::{GroupRecovery, Recovery};
@@ -18,9 +19,7 @@ use crate::stream::deleted::DeletedStream;
 use crate::stream::encryption::EncryptionSetting;
 use crate::stream::shard::Shard;
 use crate::stream::{Stream, StreamMap, StreamStatus};
-use anabranch_types::{
-    AccountId, AttachmentId, GroupId, MapVersion, NodeId, ReplicaId, StreamName, StreamUid, Timestamp,
-};
+use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, ReplicaId, StreamName, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -117,6 +116,27 @@ impl<'a> Edit<'a> {
             self.catalog.shard_counts.open_by_group.entry(group.id).or_insert(0);
         }
         Arc::make_mut(&mut self.map().groups).insert(group.id, group);
+    }
+
+    pub fn remove_group(&mut self, group: GroupId) {
+        self.delete(RowKey::Group(group));
+        self.catalog.shard_counts.open_by_group.remove(&group);
+        Arc::make_mut(&mut self.map().groups).remove(&group);
+    }
+
+    /// Writes nothing if `change` has no effect, so that commands of lower feature levels can call it.
+    pub fn change_groups(&mut self, change: impl FnOnce(&mut GroupChanges)) {
+        let mut changes = GroupChanges::clone(&self.catalog.map.group_changes);
+        change(&mut changes);
+        if changes == *self.catalog.map.group_changes {
+            return;
+        }
+        if changes == GroupChanges::default() {
+            self.delete(RowKey::GroupChanges);
+        } else {
+            self.put(RowKey::GroupChanges, &changes);
+        }
+        self.map().group_changes = Arc::new(changes);
     }
 
     pub fn put_coordination_group(&mut self, group: Group) {
@@ -243,11 +263,8 @@ impl<'a> Edit<'a> {
             self.put(RowKey::Shard(stream.uid, shard.id), shard);
         }
         let stream = StreamMap::new(stream, shards);
-        let (uid, name) = (stream.stream.uid, (stream.stream.account, stream.stream.name.clone()));
         self.catalog.shard_counts.add(&stream);
-        let map = self.map();
-        Arc::make_mut(&mut map.names).insert(name, uid);
-        Arc::make_mut(&mut map.streams).insert(uid, Arc::new(stream));
+        self.map().streams.put(Arc::new(stream));
     }
 
     pub fn put_restore(&mut self, restore: Restore) {
@@ -286,7 +303,7 @@ impl<'a> Edit<'a> {
             self.delete(RowKey::DeletedStream(uid));
         }
         self.add_stream(restored.stream.clone(), restored.shards().to_vec());
-        let added = Arc::clone(&self.catalog.map.streams[&uid]);
+        let added = Arc::clone(self.catalog.map.stream(uid).expect("added above"));
         self.replace_stream(&added, restored);
     }
 
@@ -294,8 +311,7 @@ impl<'a> Edit<'a> {
     pub fn set_status(&mut self, current: &StreamMap, status: StreamStatus) {
         let stream = Stream { status, version: self.next_version(), ..current.stream.clone() };
         self.put(RowKey::Stream(stream.uid), &stream);
-        let (uid, changed) = (stream.uid, Arc::new(current.with_stream(stream)));
-        Arc::make_mut(&mut self.map().streams).insert(uid, changed);
+        self.map().streams.put(Arc::new(current.with_stream(stream)));
     }
 
     /// Replaces `before` with `after`. Writes the stream's row and every dependent row that differs.
@@ -328,7 +344,7 @@ impl<'a> Edit<'a> {
         self.replace_policies(before, &after);
         self.catalog.shard_counts.remove(before);
         self.catalog.shard_counts.add(&after);
-        Arc::make_mut(&mut self.map().streams).insert(uid, Arc::new(after));
+        self.map().streams.put(Arc::new(after));
     }
 
     fn replace_consumers(&mut self, before: &StreamMap, after: &StreamMap) {
@@ -348,17 +364,11 @@ impl<'a> Edit<'a> {
     fn replace_attachments(&mut self, before: &StreamMap, after: &StreamMap) {
         let uid = after.stream.uid;
         for gone in before.all_attachments().filter(|row| after.attachment(row.id).is_none()) {
-            self.remove_attachment(uid, gone.id);
+            self.delete(RowKey::Attachment(uid, gone.id));
         }
         for row in after.all_attachments().filter(|row| before.attachment(row.id) != Some(*row)) {
             self.put(RowKey::Attachment(uid, row.id), &**row);
-            Arc::make_mut(&mut self.map().attached).insert((row.id, uid));
         }
-    }
-
-    fn remove_attachment(&mut self, uid: StreamUid, id: AttachmentId) {
-        self.delete(RowKey::Attachment(uid, id));
-        Arc::make_mut(&mut self.map().attached).remove(&(id, uid));
     }
 
     fn replace_policies(&mut self, before: &StreamMap, after: &StreamMap) {
@@ -413,7 +423,7 @@ impl<'a> Edit<'a> {
             self.delete(RowKey::Consumer(uid, consumer.name.clone()));
         }
         for attachment in gone.all_attachments() {
-            self.remove_attachment(uid, attachment.id);
+            self.delete(RowKey::Attachment(uid, attachment.id));
         }
         if !gone.consumer_rows().calls.recent.is_empty() {
             self.delete(RowKey::ConsumerCalls(uid));
@@ -437,9 +447,7 @@ impl<'a> Edit<'a> {
             self.delete(RowKey::DataKey(uid, key.id));
         }
         self.catalog.shard_counts.remove(gone);
-        let map = self.map();
-        Arc::make_mut(&mut map.names).remove(&(gone.stream.account, gone.stream.name.clone()));
-        Arc::make_mut(&mut map.streams).remove(&uid);
+        self.map().streams.remove(uid);
     }
 
     /// Completes the command at `log_index`, and writes the counters row if anything changed.

@@ -10,6 +10,7 @@ use crate::account::Account;
 use crate::cluster::token_key::TokenKeys;
 use crate::cluster::{Cluster, Counters};
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
+use crate::group_changes::GroupChanges;
 use crate::recovery::Recovery;
 use crate::stream::attachment::Attachment;
 use crate::stream::consumer::ConsumerCalls;
@@ -72,6 +73,7 @@ pub(crate) enum RowKey {
     PendingDrop(StreamUid),
     LimitedNodes,
     Attachment(StreamUid, AttachmentId),
+    GroupChanges,
 }
 
 impl RowKey {
@@ -107,6 +109,7 @@ impl RowKey {
             RowKey::PendingDrop(uid) => key_of(111, uid),
             RowKey::LimitedNodes => vec![112],
             RowKey::Attachment(uid, id) => followed_by(key_of(115, uid), id),
+            RowKey::GroupChanges => vec![120],
         };
         key.into()
     }
@@ -155,6 +158,7 @@ impl RowKey {
             111 => RowKey::PendingDrop(StreamUid::read(&mut input)?),
             112 => RowKey::LimitedNodes,
             115 => RowKey::Attachment(StreamUid::read(&mut input)?, AttachmentId::read(&mut input)?),
+            120 => RowKey::GroupChanges,
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
         };
         input.end()?;
@@ -207,6 +211,7 @@ row_values! {
     PolicyRow = "policy row";
     EncryptionSetting = "encryption row";
     DeletedStream = "deleted stream row";
+    GroupChanges = "group changes row";
     Recovery = "recovery row";
     Timestamp = "last backup row";
 }

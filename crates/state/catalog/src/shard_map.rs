@@ -1,24 +1,25 @@
 //! The shard map: an immutable snapshot of the catalog, by which gateways route without locks.
 //!
-//! It holds no token keys. Taking a snapshot costs one reference count. The next change copies only the pointers of the
-//! table that it touches, and the stream that it changes.
+//! It holds no token keys. Taking a snapshot costs one reference count. The next change copies the stream that it
+//! changes and a few tree nodes, or the table of groups, nodes or accounts that it touches.
 
+mod streams;
+mod tree;
+
+use self::streams::{Streams, Total};
 use crate::account::Account;
 use crate::cluster::group::Group;
 use crate::cluster::node::{Node, NodeState};
 use crate::cluster::roles::NodeRole;
 use crate::commands::NodeLimits;
+use crate::group_changes::GroupChanges;
 use crate::recovery::Recovery;
 use crate::restore::Restore;
 use crate::stream::StreamMap;
 use crate::stream::deleted::DeletedStream;
 use crate::stream::shard::Shard;
-use anabranch_types::{
-    AccountId, AttachmentId, GroupId, HashKey, MapVersion, NodeId, RequestId, StreamMode, StreamName, StreamUid,
-    Timestamp,
-};
+use anabranch_types::{AccountId, GroupId, HashKey, MapVersion, NodeId, RequestId, StreamName, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::Arc;
 
 /// Streams, groups, nodes and accounts at one version.
@@ -26,13 +27,11 @@ use std::sync::Arc;
 pub struct ShardMap {
     pub(crate) version: MapVersion,
     pub(crate) next_node: NodeId,
-    pub(crate) streams: Arc<BTreeMap<StreamUid, Arc<StreamMap>>>,
-    pub(crate) names: Arc<BTreeMap<(AccountId, StreamName), StreamUid>>,
-    /// The index of the streams' queues and channels. It is not stored.
-    pub(crate) attached: Arc<BTreeSet<(AttachmentId, StreamUid)>>,
+    pub(crate) streams: Streams,
     /// The deleted streams with the highest uids. At most [`crate::limits::DELETED_STREAMS_MAX`].
     pub(crate) deleted: Arc<BTreeMap<StreamUid, DeletedStream>>,
     pub(crate) groups: Arc<BTreeMap<GroupId, Group>>,
+    pub(crate) group_changes: Arc<GroupChanges>,
     pub(crate) coordination_group: Option<GroupId>,
     pub(crate) busy_groups: BTreeSet<GroupId>,
     pub(crate) unavailable_groups: BTreeSet<GroupId>,
@@ -62,11 +61,10 @@ impl Default for ShardMap {
         ShardMap {
             version: MapVersion(0),
             next_node: NodeId(1),
-            streams: Arc::default(),
-            names: Arc::default(),
-            attached: Arc::default(),
+            streams: Streams::default(),
             deleted: Arc::default(),
             groups: Arc::default(),
+            group_changes: Arc::default(),
             coordination_group: None,
             busy_groups: BTreeSet::new(),
             unavailable_groups: BTreeSet::new(),
@@ -94,8 +92,7 @@ impl ShardMap {
 
     /// Finds a stream by name, in any status.
     pub fn stream_named(&self, account: AccountId, name: &StreamName) -> Option<&Arc<StreamMap>> {
-        let uid = self.names.get(&(account, name.clone()))?;
-        self.streams.get(uid)
+        self.streams.named(account, name)
     }
 
     /// The stream of this name that the call `request` created, even if it has recently been deleted.
@@ -110,33 +107,45 @@ impl ShardMap {
 
     /// Every stream, by uid.
     pub fn streams(&self) -> impl Iterator<Item = &Arc<StreamMap>> {
-        self.streams.values()
+        self.streams.all()
     }
 
     /// At most `limit` streams of `account` whose names follow `after`, in byte order.
     pub fn streams_after(&self, account: AccountId, after: Option<&StreamName>, limit: usize) -> StreamPage {
         let lowest = StreamName::new("-").expect("a hyphen is the lowest character of a stream name");
-        let from = match after {
-            Some(name) => Bound::Excluded((account, name.clone())),
-            None => Bound::Included((account, lowest)),
-        };
-        let names = self.names.range((from, Bound::Unbounded)).take_while(|((owner, _), _)| *owner == account);
-        let mut uids = names.map(|(_, uid)| uid);
-        let streams = uids.by_ref().take(limit).filter_map(|uid| self.streams.get(uid)).cloned().collect();
-        StreamPage { streams, has_more: uids.next().is_some() }
+        let from = self.streams.by_name(account, after.cloned().unwrap_or(lowest));
+        let mut following = from.skip_while(|map| Some(&map.stream.name) == after);
+        let streams = following.by_ref().take(limit).cloned().collect();
+        StreamPage { streams, has_more: following.next().is_some() }
+    }
+
+    /// The streams that are not active, by uid. Code that runs after every change must not walk all streams.
+    pub fn changing_streams(&self) -> impl Iterator<Item = &Arc<StreamMap>> {
+        self.streams.changing()
     }
 
     /// The open shards of an account's streams, in any status.
     pub fn open_shard_count(&self, account: AccountId) -> u32 {
-        let own = self.streams().filter(|stream| stream.stream.account == account);
-        own.map(|stream| stream.open_count()).sum()
+        self.streams.total(Total::OpenShardsOf(account))
+    }
+
+    /// The open shards of a group, without the children of pending rounds.
+    pub fn open_shards_in(&self, group: GroupId) -> u32 {
+        self.streams.total(Total::OpenShardsIn(group))
+    }
+
+    /// Whether the group is among the [`StreamMap::groups`] of any stream.
+    pub fn holds_shards(&self, group: GroupId) -> bool {
+        self.streams.total(Total::StreamsIn(group)) > 0
     }
 
     /// On-demand streams of an account, whatever their status.
     pub fn on_demand_count(&self, account: AccountId) -> u32 {
-        let is_one =
-            |stream: &&Arc<StreamMap>| stream.stream.account == account && stream.mode() == StreamMode::OnDemand;
-        u32::try_from(self.streams().filter(is_one).count()).expect("their limit has 32 bits")
+        self.streams.total(Total::OnDemandOf(account))
+    }
+
+    pub fn has_on_demand_streams(&self) -> bool {
+        self.streams.total(Total::OnDemand) > 0
     }
 
     /// The open shard that owns `key`, if the stream exists.
@@ -180,6 +189,10 @@ impl ShardMap {
     /// The nodes with `role` that may receive replicas, by id.
     pub fn active_nodes(&self, role: NodeRole) -> impl Iterator<Item = &Node> {
         self.nodes().filter(move |node| node.state == NodeState::Active && node.roles.has(role))
+    }
+
+    pub fn votes_on_catalog(&self, node: NodeId) -> bool {
+        self.group(GroupId::METADATA).is_some_and(|catalog| catalog.voters().any(|voter| voter.node == node))
     }
 
     /// Whether `node` is only a gateway and no group needs it. The cluster removes such a node when it stays down.

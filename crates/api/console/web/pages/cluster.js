@@ -97,6 +97,25 @@ const upgradeCard = upgrade => html`<${Card} title="Upgrade" note="You can still
   </ul>
 <//>`;
 
+/** Nothing for a cluster at rest. @param {Balancing} balancing */
+function balancingCard({ paused, splits, moves, moves_waiting: waiting, bytes_left: left, cancelled_splits: failed }) {
+  const total = moves.length + waiting;
+  const lines = [
+    paused && html`Balancing is paused until <code>anabranch balance resume</code>`,
+    ...splits.map(({ group, child, shards }) =>
+      `Group ${group} is splitting: the new group ${child} gets ${plural(shards, 'shard')}`),
+    ...moves.map(({ group, from, to, bytes: size }) => {
+      const action = from === null ? 'being copied' : `moving from node ${from}`;
+      return `Group ${group}${size === null ? '' : ` (${bytes(size)})`} is ${action} to node ${to}`;
+    }),
+    total > 0 && `About ${bytes(left)} left to copy, in ${plural(total, 'move')}`,
+    ...failed.map(text => `Warning: ${text}`),
+  ].filter(Boolean);
+  return lines.length > 0 && html`<${Card} title="Balancing">
+    <ul class="repairs">${lines.map(line => html`<li>${line}.</li>`)}</ul>
+  <//>`;
+}
+
 /** @param {{ params: Params }} props */
 export function Cluster({ params }) {
   const status = usePoll(getStatus, [], 3000);
@@ -119,6 +138,7 @@ export function Cluster({ params }) {
       ${data.repairs.length > 0 && html`<${Card} title="Repairs">
         <ul class="repairs">${data.repairs.map(text => html`<li>${text}</li>`)}</ul>
       <//>`}
+      ${data.balancing && balancingCard(data.balancing)}
       <${Groups} status=${data} params=${params} />`;
   })}<//>`;
 }

@@ -43,7 +43,7 @@ pub(crate) async fn run(service: &MetadataService) {
     loop {
         let work = async {
             // Stay idle while no stream is on demand.
-            metadata.view.wait(|view| view.map.streams().any(|map| map.min_shards().is_some())).await;
+            metadata.view.wait(|view| view.map.has_on_demand_streams()).await;
             metadata.env.sleep(POLL_INTERVAL).await;
             if metadata.group.is_leader() {
                 poll(service, &mut history).await;
@@ -111,7 +111,12 @@ impl History {
 async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[ShardChange], history: &mut History) {
     let metadata = &service.metadata;
     let (uid, stream) = (map.stream.uid, &map.stream.name);
-    let is_known = metadata.view.load().feature_level >= CommandKind::BeginReshard.level();
+    // A group reports a shard that it has just given up as idle.
+    let view = metadata.view.load();
+    if view.map.is_splitting(uid) || view.map.stream(uid).is_none_or(|now| now.groups() != map.groups()) {
+        return;
+    }
+    let is_known = view.feature_level >= CommandKind::BeginReshard.level();
     // New shards need disk space, like those that clients request.
     if !is_known || metadata.writable.check().is_err() || metadata.group.check_space().is_err() {
         return;

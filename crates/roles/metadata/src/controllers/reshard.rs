@@ -37,6 +37,8 @@ const ROUND_STEPS_MAX: usize = 64;
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a failed step is retried. Other streams use the permit meanwhile.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// The same after a parent shard has changed its group.
+const MOVED_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The same for a stalled round, which can wait for days.
 const STALLED_RETRY_DELAY: Duration = Duration::from_secs(3);
 /// How often the failed steps of one stream are logged.
@@ -53,7 +55,7 @@ pub(crate) async fn run(service: &MetadataService) {
     loop {
         if metadata.group.is_leader() {
             let view = metadata.view.load();
-            for stream in view.map.streams().filter(|map| is_resharding(map)).map(|map| &map.stream) {
+            for stream in view.map.changing_streams().filter(|map| is_resharding(map)).map(|map| &map.stream) {
                 if busy.insert(stream.uid) {
                     let (uid, name, permits) = (stream.uid, stream.name.clone(), &permits);
                     running.push(async move {
@@ -109,6 +111,11 @@ async fn reshard_stream(service: &MetadataService, uid: StreamUid, name: &Stream
         drop(permit);
         if !service.metadata.group.is_leader() {
             return;
+        }
+        if matches!(error, NodeError::Moved { .. }) {
+            // A split of a parent's group is about to be recorded, and puts may be waiting.
+            env.sleep(MOVED_RETRY_DELAY).await;
+            continue;
         }
         let now = env.clock.monotonic();
         if now >= next_log {

@@ -6,8 +6,8 @@ use anabranch_catalog::{
 };
 use anabranch_cluster::{
     Attempt, ClusterView, CreateStreamReply, GroupReport, MetadataNode, NewRetention, NewShards, NodeError, PutReply,
-    PutRequest, ReadReply, ReadRequest, ReadStart, Router, ShardKey, StateHash, StorageNode, ViewWatch, WallTimes,
-    Writable,
+    PutRequest, ReadReply, ReadRequest, ReadStart, Router, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode,
+    ViewWatch, WallTimes, Writable,
 };
 use anabranch_consensus::{Group, GroupOptions};
 use anabranch_metadata::{CatalogMachine, FirstNode, Metadata, MetadataService, announce};
@@ -207,6 +207,11 @@ impl World {
         self.groups.calls.lock().unwrap().silent.retain(|(silent, _)| *silent != uid);
     }
 
+    /// Until this call, a group split ends only if the controller cancels it.
+    pub fn finish_group_splits(&self) {
+        self.groups.calls.lock().unwrap().finishes_splits = true;
+    }
+
     /// Waits until storage has received such a call.
     pub async fn wait_for_call(&self, call: Call) {
         while !self.groups.calls.lock().unwrap().received.contains(&call) {
@@ -292,6 +297,7 @@ struct Calls {
     received: BTreeSet<Call>,
     dropped: BTreeSet<GroupId>,
     retained: BTreeSet<GroupId>,
+    finishes_splits: bool,
 }
 
 impl Groups {
@@ -358,6 +364,14 @@ impl StorageNode for Groups {
         let mut calls = self.calls.lock().unwrap();
         calls.retained.insert(group);
         if calls.silent_groups.contains(&group) { Box::pin(pending()) } else { Box::pin(ready(Ok(()))) }
+    }
+
+    fn split(&self, _: GroupId, call: SplitCall) -> BoxFuture<'_, Result<SplitVerdict, NodeError>> {
+        Box::pin(ready(Ok(match call {
+            _ if self.calls.lock().unwrap().finishes_splits => SplitVerdict::Finished,
+            SplitCall::Cancel(_) => SplitVerdict::Cancelled { reason: "requested".to_owned() },
+            _ => SplitVerdict::Pending,
+        })))
     }
 
     fn transfer_leader(&self, _: GroupId, _: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {

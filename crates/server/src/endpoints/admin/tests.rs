@@ -1,7 +1,8 @@
 use super::*;
 use crate::health::{Health, Phase};
 use anabranch_admin_api::{
-    ClusterHealth, Comparison, ErrorBody, GroupStatus, HotShards, NodeList, NodeState, UpgradeFinished,
+    ClusterHealth, Comparison, ErrorBody, GroupStatus, HotShards, NodeList, NodeState, Split, SplitGroup, SplitState,
+    UpgradeFinished,
 };
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
@@ -53,6 +54,19 @@ impl Operations for RecordingCluster {
         Box::pin(ready(Ok(Default::default())))
     }
 
+    fn split_group(&self, request: SplitGroup) -> OperationFuture<'_, Split> {
+        Box::pin(ready(Ok(Split { group: request.group, child: 7 })))
+    }
+
+    fn split_state(&self, split: Split) -> OperationFuture<'_, SplitState> {
+        Box::pin(ready(Ok(SplitState::Cancelled { reason: format!("no group {}", split.child) })))
+    }
+
+    fn set_balancing(&self, is_paused: bool) -> OperationFuture<'_, ()> {
+        self.0.lock().push(format!("paused {is_paused}"));
+        Box::pin(ready(Ok(())))
+    }
+
     fn move_replica(&self, replica: ReplicaMove) -> OperationFuture<'_, ()> {
         self.0.lock().push(format!("group {} from {} to {}", replica.group, replica.from, replica.to));
         Box::pin(ready(Err(OperationError::Rejected("a replica of group 4 is on node 3".to_owned()))))
@@ -79,7 +93,11 @@ async fn requests_reach_the_cluster() {
     let drain = r#"{"node":3,"state":"draining"}"#;
     assert_eq!(post(&endpoints, NODE_STATE, drain).await, (200, "{}".to_owned()));
     post(&endpoints, GROUP_MOVE, r#"{"group":4,"from":1,"to":3}"#).await;
-    assert_eq!(*request.0.lock(), ["node 3 draining", "group 4 from 1 to 3"]);
+    let split = r#"{"group":4,"child":7}"#;
+    assert_eq!(post(&endpoints, GROUP_SPLIT, r#"{"group":4}"#).await.1, split);
+    assert_eq!(post(&endpoints, GROUP_SPLIT_STATE, split).await.1, r#"{"state":"cancelled","reason":"no group 7"}"#);
+    post(&endpoints, BALANCE_STATE, r#"{"paused":true}"#).await;
+    assert_eq!(*request.0.lock(), ["node 3 draining", "group 4 from 1 to 3", "paused true"]);
 }
 
 #[tokio::test]

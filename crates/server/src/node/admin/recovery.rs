@@ -40,7 +40,9 @@ impl NodeOperations {
         let resumed =
             map.unavailable_groups().iter().filter(|id| map.recovery(**id).is_some() && !map.is_recovering(**id));
         let avoided = resumed.map(|group| format!("new shards still avoid group {group}"));
-        let waiting = survey.recoveries().chain(avoided).chain(leaving).collect();
+        let splits = map.splits().filter(|split| split.recovered_in > 0);
+        let splits = splits.map(|split| format!("the split of group {} has not ended", split.parent));
+        let waiting = survey.recoveries().chain(splits).chain(avoided).chain(leaving).collect();
         let silent_nodes = survey.down.difference(lost_nodes).map(|node| node.0).collect();
         Ok(RecoveryStatus {
             plan,

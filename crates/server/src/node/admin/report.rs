@@ -1,6 +1,7 @@
 //! Builds the node's `/status` report.
 
 use super::REPORT_TIMEOUT;
+use super::balancing::balancing;
 use super::usage::{gauge, render_metrics, stored_bytes, stream_entries};
 use crate::data_dir::Identity;
 use crate::health::Health;
@@ -9,7 +10,7 @@ use crate::node::monitor::{Diagnosis, DownNodes, Repairs};
 use crate::node::upgrade::Upgrade;
 use anabranch_admin_api::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState, ShardEntry};
 use anabranch_catalog::ShardMap;
-use anabranch_cluster::{GroupReport, MemberReport, NodeUsage, Router, collect_usage};
+use anabranch_cluster::{GroupReport, MemberReport, NodeUsage, Router, UsageDetail, collect_usage};
 use anabranch_metadata::Metadata;
 use anabranch_runtime::Env;
 use anabranch_storage::Storage;
@@ -39,7 +40,8 @@ impl Reporter {
         let down = self.down.lock().clone();
         let nodes =
             self.metadata.view().load().map.nodes().map(|node| node.id).filter(|id| !down.contains(id)).collect();
-        let (query, stopping) = (collect_usage(&self.router, nodes, true, REPORT_TIMEOUT), self.env.tasks.stopping());
+        let (query, stopping) =
+            (collect_usage(&self.router, nodes, UsageDetail::Streams, REPORT_TIMEOUT), self.env.tasks.stopping());
         tokio::runtime::Handle::current().block_on(stopping.run_until_cancelled(query)).unwrap_or_default()
     }
 
@@ -48,7 +50,7 @@ impl Reporter {
         let paths = self.metadata.vitals().own(self.env.clock.monotonic()).paths;
         let times = paths.iter().filter_map(|(node, path)| Some((node.to_string(), path.round_trip?.as_secs_f64())));
         let round_trips = gauge(ROUND_TRIP, "Median round trip of the recent probes of the peer.", "peer", times);
-        render_metrics(&self.metadata.view().load().map, &self.storage.measure(true)) + &round_trips
+        render_metrics(&self.metadata.view().load().map, &self.storage.measure(UsageDetail::Streams)) + &round_trips
     }
 
     /// Returns the node's current status. It waits for other nodes, so call it on the runtime's blocking pool.
@@ -96,6 +98,7 @@ impl Reporter {
             nodes: view.map.nodes().map(entry).collect(),
             groups,
             repairs: self.repairs.lock().clone(),
+            balancing: balancing(&view.map, &usage, self.env.now()),
             faults: diagnosis.faults(),
             slow: diagnosis.slow(),
             shards: shards.collect(),

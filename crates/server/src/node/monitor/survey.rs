@@ -99,7 +99,7 @@ impl Survey {
 
     /// One sentence about all reshards that make no progress.
     pub fn stalled_reshards(&self, now: Timestamp) -> Option<String> {
-        let mut stalled = self.map.streams().filter(|map| map.stalled_reshard(now).is_some());
+        let mut stalled = self.map.changing_streams().filter(|map| map.stalled_reshard(now).is_some());
         let first = &stalled.next()?.stream.name;
         let others = match stalled.count() {
             0 => String::new(),
@@ -148,7 +148,7 @@ impl Survey {
             ]
             .concat(),
             unavailable_streams: outage.streams,
-            slow: Vec::new(),
+            ..ClusterHealth::default()
         }
     }
 }

@@ -56,11 +56,17 @@ fn nodes(catalog: &Catalog, feature_level: u16) -> Result<(), Violation> {
 fn groups(catalog: &Catalog) -> Result<(), Violation> {
     let counters = &catalog.counters;
     let mut replicas = BTreeSet::new();
-    for group in catalog.map.groups() {
+    let mut ids = BTreeSet::new();
+    let children = catalog.map.splits().map(|split| &split.child);
+    for group in catalog.map.groups().chain(children).chain(catalog.map.retired_groups()) {
+        ensure(ids.insert(group.id), "group ids are unique", || format!("group {}", group.id))?;
         ensure(group.id < counters.next_group, "group ids are below their counter", || {
             format!("{} of {}", group.id, counters.next_group)
         })?;
-        ensure(group.members().next().is_some(), "a group has a member", || format!("group {}", group.id))?;
+        let needs_member = catalog.map.group(group.id).is_some();
+        ensure(!needs_member || group.members().next().is_some(), "a group has a member", || {
+            format!("group {}", group.id)
+        })?;
         let changing: Vec<_> = group.replicas.iter().filter(|replica| replica.state.is_changing()).collect();
         ensure(changing.len() <= 1, "at most one replica of a group is joining or leaving", || {
             format!("replicas {changing:?} of group {}", group.id)

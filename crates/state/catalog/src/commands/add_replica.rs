@@ -1,7 +1,7 @@
 //! Starts to add a replica to a group.
 
 use crate::cluster::group::ReplicaState;
-use crate::commands::checks::{Gated, check_active, check_settled, find_group, find_node};
+use crate::commands::checks::{Gated, check_active, check_not_splitting, check_settled, find_group, find_node};
 use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
@@ -45,6 +45,7 @@ command_errors! {
             state: ReplicaState,
         },
         7 => Changing,
+        8 => Splitting,
     }
 }
 
@@ -57,6 +58,7 @@ impl Gated for AddReplica {
         }
         check_active(node)?;
         check_settled(group)?;
+        check_not_splitting(&map, group.id)?;
         Ok(ReplicaAdded { replica: edit.add_replica(group, node.id, ReplicaState::Joining) })
     }
 }

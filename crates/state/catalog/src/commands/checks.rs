@@ -61,6 +61,10 @@ pub(crate) struct Changing {
     pub replica: ReplicaId,
 }
 
+pub(crate) struct Splitting {
+    pub group: GroupId,
+}
+
 /// A command that is rejected until the cluster is bootstrapped and every node supports it (D15).
 pub(crate) trait Gated: Command<Error: From<NotBootstrapped> + From<BelowLevel>> {
     /// The command's effect, as in [`Apply::apply`].
@@ -121,6 +125,11 @@ pub(crate) fn check_active(node: &Node) -> Result<(), NotActive> {
 /// Checks that no membership change of the group is in progress.
 pub(crate) fn check_settled(group: &Group) -> Result<(), Changing> {
     group.changing().map_or(Ok(()), |changing| Err(Changing { replica: changing.id }))
+}
+
+/// Checks that the group has no pending split, which needs a copy from each of its members.
+pub(crate) fn check_not_splitting(map: &ShardMap, group: GroupId) -> Result<(), Splitting> {
+    map.split_of(group).map_or(Ok(()), |_| Err(Splitting { group }))
 }
 
 /// A replica with its group and node.

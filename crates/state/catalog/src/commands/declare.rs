@@ -132,6 +132,17 @@ macro_rules! command_errors {
         }] $($rest)* }
     };
 
+    (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => Splitting, $($rest:tt)*) => {
+        command_errors! { @next $head [$($done)* { Splitting
+            /// A split of the group is pending.
+            $(#[$more])*
+            #[error("group {group} is being split: wait until the split has ended")]
+            $tag => Splitting {
+                group: anabranch_types::GroupId,
+            }
+        }] $($rest)* }
+    };
+
     (@next $head:tt [$($done:tt)*] $(#[$more:meta])* $tag:literal => NoStream, $($rest:tt)*) => {
         command_errors! { @next $head [$($done)* { NoStream
             /// The stream does not exist.

@@ -2,7 +2,9 @@
 
 use crate::cluster::group::{Group, Replacement, Replica, ReplicaState};
 use crate::commands::ReplicaAdded;
-use crate::commands::checks::{Gated, NoReplica, check_active, check_settled, find_group, find_node};
+use crate::commands::checks::{
+    Gated, NoReplica, check_active, check_not_splitting, check_settled, find_group, find_node,
+};
 use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
@@ -47,6 +49,7 @@ command_errors! {
             /// The number of members.
             members: u32,
         },
+        11 => Splitting,
     }
 }
 
@@ -67,6 +70,7 @@ impl Gated for MoveReplica {
         }
         check_active(node)?;
         check_settled(group)?;
+        check_not_splitting(&map, group.id)?;
         let members = u32::try_from(group.members().count()).expect("at most one on each node");
         if members.is_multiple_of(2) {
             return Err(MoveReplicaError::Even { members });

@@ -112,15 +112,27 @@ impl BeginRecovery {
             replicas.push(Replica { id: edit.take_replica_id(), node, state: ReplicaState::Member });
         }
         let halted = Group { id: group.id, replicas, replacement: None };
-        let survivors = halted.members().map(|member| (member.id, None)).collect();
+        let recovery = halted_recovery(edit, &halted, self.generation);
         edit.put_group(halted);
-        GroupRecovery {
-            generation: self.generation,
-            replica: edit.take_replica_id(),
-            stage: RecoveryStage::Halted,
-            survivors,
-            newest_arrival: None,
-        }
+        // A split stays pending, because only the best survivor knows whether it still has the shards.
+        edit.change_groups(|changes| {
+            if let Some(split) = changes.splits.get_mut(&group.id) {
+                split.recovered_in = self.generation;
+                split.child.replicas.retain(|replica| !self.lost_nodes.contains(&replica.node));
+            }
+        });
+        recovery
+    }
+}
+
+/// The first stage of a recovery from the members of `group`.
+pub(super) fn halted_recovery(edit: &mut Edit<'_>, group: &Group, generation: u8) -> GroupRecovery {
+    GroupRecovery {
+        generation,
+        replica: edit.take_replica_id(),
+        stage: RecoveryStage::Halted,
+        survivors: group.members().map(|member| (member.id, None)).collect(),
+        newest_arrival: None,
     }
 }
 

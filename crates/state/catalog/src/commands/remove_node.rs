@@ -50,7 +50,8 @@ impl Gated for RemoveNode {
         if state.keeps_replicas() {
             return Err(RemoveNodeError::NodeState { node, state });
         }
-        let held = map.groups().find_map(|group| group.replica_on(node).map(|replica| (group.id, replica.id)));
+        let mut groups = map.groups().chain(map.splits().map(|split| &split.child));
+        let held = groups.find_map(|group| group.replica_on(node).map(|replica| (group.id, replica.id)));
         if let Some((group, replica)) = held {
             return Err(RemoveNodeError::Holds { node, group, replica });
         }
@@ -58,6 +59,7 @@ impl Gated for RemoveNode {
             debug_assert!(group.replicas.iter().all(|own| own.node != node || own.state == ReplicaState::Retired));
             edit.forget_replicas(group, |kept| kept.node != node);
         }
+        edit.change_groups(|changes| changes.forget_retired(|_, replica| replica.node == node));
         edit.remove_node(node);
         // The node may have been the last one with an older build.
         edit.raise_feature_level();

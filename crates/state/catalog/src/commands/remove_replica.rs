@@ -1,7 +1,7 @@
 //! Starts to remove a replica from its group.
 
 use crate::cluster::group::ReplicaState;
-use crate::commands::checks::{Gated, check_settled, transition_replica};
+use crate::commands::checks::{Gated, check_not_splitting, check_settled, transition_replica};
 use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::recorded::Recorded;
@@ -39,12 +39,14 @@ command_errors! {
             replica: ReplicaId,
         },
         7 => Changing,
+        8 => Splitting,
     }
 }
 
 impl Gated for RemoveReplica {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RemoveReplicaError> {
         let (group, replica) = (self.group, self.replica);
+        check_not_splitting(&edit.catalog().map, group)?;
         transition_replica(edit, group, replica, |found| {
             match found.replica.state {
                 state @ (ReplicaState::Leaving | ReplicaState::Retired) => return Ok(state),

@@ -136,7 +136,9 @@ impl Gated for BeginStreamRestore {
         if has_begun(&map, &restore)? {
             return Ok(edit.recorded());
         }
-        if let Some((_, name)) = restore.streams.iter().find(|name| map.names.contains_key(*name)) {
+        if let Some((_, name)) =
+            restore.streams.iter().find(|(account, name)| map.stream_named(*account, name).is_some())
+        {
             return Err(RestoreError::Exists { name: name.clone() });
         }
         check_generation(&map, generation)?;
@@ -157,7 +159,7 @@ impl Gated for RestoreStream {
         if named == Some(header.uid) {
             return Ok(edit.recorded());
         }
-        if named.is_some() || catalog.map.stream(header.uid).is_some() {
+        if named.is_some() || catalog.map.stream(header.uid).is_some() || catalog.map.is_splitting(header.uid) {
             return Err(invalid(format!("another stream has the name or the uid of {}", header.name)));
         }
         add(edit, &stream, header.uid, self.retention_min)

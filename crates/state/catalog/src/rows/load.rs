@@ -5,6 +5,7 @@ use crate::check::Violation;
 use crate::cluster::Counters;
 use crate::codec::DecodeError;
 use crate::codec::RowValue;
+use crate::group_changes::GroupChanges;
 use crate::recovery::Recovery;
 use crate::rows::{RowKey, decode_value};
 use crate::shard_map::ShardMap;
@@ -108,10 +109,8 @@ impl Loading {
             RowKey::LastBackup => self.map.last_backup.replace(read(&key, value)?).is_some(),
             RowKey::Recovery => self.set_recovery(read_as(&key, value, |row: &Recovery| row.generation > 0)?),
             RowKey::Node(id) => self.add_node(read_as(&key, value, |node: &crate::Node| node.id == *id)?),
-            RowKey::Group(id) => {
-                let group = read_as(&key, value, |group: &crate::Group| group.id == *id)?;
-                Arc::make_mut(&mut self.map.groups).insert(*id, group).is_some()
-            }
+            RowKey::Group(id) => self.add_group(read_as(&key, value, |group: &crate::Group| group.id == *id)?),
+            RowKey::GroupChanges => self.set_changes(read_as(&key, value, |row| *row != GroupChanges::default())?),
             RowKey::CreatedFloor(account, name) => {
                 self.catalog.floors.insert((*account, name.clone()), read(&key, value)?).is_some()
             }
@@ -171,13 +170,22 @@ impl Loading {
 
     /// Returns whether the row was read before.
     fn attach(&mut self, uid: StreamUid, row: Attachment) -> bool {
-        Arc::make_mut(&mut self.map.attached).insert((row.id, uid));
         self.consumers.entry(uid).or_default().attachments.insert(row.id, Arc::new(row)).is_some()
     }
 
     /// Returns whether the row was read before.
     fn add_node(&mut self, row: crate::Node) -> bool {
         Arc::make_mut(&mut self.map.nodes).insert(row.id, row).is_some()
+    }
+
+    /// Returns whether the row was read before.
+    fn add_group(&mut self, row: crate::Group) -> bool {
+        Arc::make_mut(&mut self.map.groups).insert(row.id, row).is_some()
+    }
+
+    /// Returns whether the row was read before.
+    fn set_changes(&mut self, row: GroupChanges) -> bool {
+        *std::mem::replace(&mut self.map.group_changes, Arc::new(row)) != GroupChanges::default()
     }
 
     /// Returns whether the row was read before.
@@ -191,9 +199,7 @@ impl Loading {
 
     fn finish(mut self) -> Result<Catalog, LoadError> {
         for (uid, stream) in self.streams {
-            let name = (stream.account, stream.name.clone());
             let shards = self.shards.remove(&uid).unwrap_or_default();
-            Arc::make_mut(&mut self.map.names).insert(name, uid);
             let stream = StreamMap::new(stream, shards);
             let stream = stream.with_history(self.histories.remove(&uid)).with_round(self.rounds.remove(&uid));
             let stream = stream.with_consumers(self.consumers.remove(&uid).unwrap_or_default());
@@ -202,7 +208,7 @@ impl Loading {
             let stream = stream.with_monitoring(self.monitorings.remove(&uid));
             let stream = stream.with_policies(self.policies.remove(&uid).unwrap_or_default());
             let stream = stream.with_encryption(self.encryptions.remove(&uid).unwrap_or_default());
-            Arc::make_mut(&mut self.map.streams).insert(uid, Arc::new(stream));
+            self.map.streams.put(Arc::new(stream));
         }
         let about = self.shards.keys().chain(self.histories.keys()).chain(self.rounds.keys());
         let about = about.chain(self.consumers.keys()).chain(self.taggings.keys());

@@ -56,7 +56,7 @@ pub struct Shard {
     pub id: ShardId,
     pub range: HashKeyRange,
     pub parents: Parents,
-    /// The data group that holds its records. It never changes once the shard accepts records (D11).
+    /// The data group that holds its records. Once the shard accepts records, only a split of the group changes it.
     pub group: GroupId,
     /// The creation second in its sequence numbers. It exceeds that of its parents, and of every shard of a deleted
     /// stream of the same name, so it may be ahead of the clock.

@@ -15,6 +15,7 @@ use std::time::Duration;
 mod attachments;
 mod control_plane;
 mod encryption;
+mod group_splits;
 mod on_demand;
 mod policies;
 mod tags;

@@ -14,6 +14,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+mod group_splits;
+
 const LOGS: usize = 64;
 const ENTRIES: usize = 300;
 
@@ -295,7 +297,7 @@ impl Writer {
                 CancelRestore { generation, stage }.encode()
             }
             CommandKind::RecordBackup => RecordBackup { began: self.now() }.encode(),
-            _ => unreachable!("no recorded log has {kind:?}"),
+            _ => self.group_change(kind, map),
         }
     }
 

@@ -1,6 +1,7 @@
 //! `anabranch group`: lists and verifies replication groups, and moves replicas.
 
 use super::ClientArgs;
+use super::balance::{SplitArgs, split};
 use super::client::CallError;
 use super::recover::{RecoverArgs, recover};
 use super::text::{comparisons_to_text, groups_to_text};
@@ -26,6 +27,8 @@ pub enum GroupCommand {
     Verify(ClientArgs),
     /// Move a replica of a group from one node to another.
     Move(MoveArgs),
+    /// Give half of a data group's shards to a new group on the same nodes. Exits with 1 if the split is cancelled.
+    Split(SplitArgs),
     /// Continue the groups that have lost their majority for ever. Prints what may be lost, and asks first.
     Recover(RecoverArgs),
 }
@@ -70,6 +73,7 @@ pub(super) async fn run(command: GroupCommand) -> anyhow::Result<()> {
         }
         GroupCommand::Verify(args) => verify(&args).await,
         GroupCommand::Move(args) => move_replica(&args).await,
+        GroupCommand::Split(args) => split(&args).await,
         GroupCommand::Recover(args) => recover(&args).await,
     }
 }
@@ -128,6 +132,9 @@ async fn move_replica(args: &MoveArgs) -> anyhow::Result<()> {
 fn progress(groups: &[GroupStatus], replica: MoveReplica, begun_ago: Duration) -> Result<Progress, CallError> {
     let MoveReplica { group, from, to } = replica;
     let Some(status) = groups.iter().find(|status| status.id == group) else {
+        if begun_ago > PROPAGATION_TIMEOUT {
+            return Err(CallError::Aborted(format!("group {group} was retired, because it had no shards")));
+        }
         return Ok(Progress::At(format!("group {group} is not known yet")));
     };
     let on = |node: u64| status.replicas.iter().find(|replica| replica.node == node);
@@ -195,6 +202,7 @@ mod tests {
         let moved = progress(&group_with(&[other, (3, Voter, Some(0))]), replica, Duration::ZERO);
         assert!(matches!(moved, Ok(Progress::Finished)), "{moved:?}");
         assert!(matches!(progress(&[], replica, PROPAGATION_TIMEOUT), Ok(Progress::At(_))));
+        assert!(progress(&[], replica, 2 * PROPAGATION_TIMEOUT).is_err(), "the group was retired");
     }
 
     #[test]

@@ -49,7 +49,7 @@ pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
             text += ", and a record was put and read";
         }
     }
-    text.extend(health.slow.iter().map(|slow| format!("\nwarning: {slow}")));
+    text.extend(health.slow.iter().chain(&health.cancelled_splits).map(|warning| format!("\nwarning: {warning}")));
     args.client.print(&Outcome { healthy: is_healthy, cluster: &health }, &text)?;
     ensure!(is_healthy, "the cluster is not healthy: see docs/operations/runbook.md");
     Ok(())

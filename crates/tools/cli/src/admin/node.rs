@@ -5,9 +5,11 @@ use super::client::{AdminClient, CallError};
 use super::scale_in::{ScaleInArgs, scale_in};
 use super::text::node_list_to_text;
 use super::waiting::{Progress, wait_at_most};
+use crate::output::note;
 use anabranch_admin_api::{
     ConfirmClock, Empty, NODE_CONFIRM_CLOCK, NODE_LIST, NODE_STATE, NodeEntry, NodeList, NodeState, SetNodeState,
 };
+use anabranch_catalog::{NodeRole, PlacementOptions, REPLICAS_PER_NODE_MAX};
 use anabranch_runtime::Env;
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -87,11 +89,38 @@ async fn set_state(args: &NodeArgs, state: NodeState) -> anyhow::Result<()> {
         poll(&client, id, state).await?;
     }
     let Empty {} = client.call(NODE_STATE, &SetNodeState { node: id, state }).await?;
+    if state == NodeState::Decommissioning {
+        warn_if_crowded(&client, &[id]).await;
+    }
     if args.wait {
         wait_at_most(None, &Env::system(), async || poll(&client, id, state).await).await?;
     }
     let done = Outcome { node: id, state, finished: args.wait || state == NodeState::Active };
     args.client.print(&done, &to_text(&done))
+}
+
+/// The decommission has begun, so a failed query does not fail the command.
+pub(super) async fn warn_if_crowded(client: &AdminClient, leaving: &[u64]) {
+    let Ok(NodeList { nodes, .. }) = client.call(NODE_LIST, &Empty {}).await else { return };
+    let replicas = replicas_per_node(&nodes, leaving);
+    if replicas > REPLICAS_PER_NODE_MAX as usize {
+        note(&format!(
+            "WARNING: each remaining node will have about {replicas} replicas, but a node is sized for \
+             {REPLICAS_PER_NODE_MAX}, and groups never merge. `anabranch node undrain` cancels a decommission."
+        ));
+    }
+}
+
+/// The mean number of replicas on a storage node, apart from the catalog's, once all decommissions have ended.
+fn replicas_per_node(nodes: &[NodeEntry], leaving: &[u64]) -> usize {
+    let stays = |node: &&NodeEntry| {
+        let stores = node.roles.iter().any(|role| role == NodeRole::Storage.name());
+        stores && matches!(node.state, NodeState::Active | NodeState::Draining) && !leaving.contains(&node.id)
+    };
+    let replicas: usize = nodes.iter().filter_map(|node| node.replicas?.checked_sub(1)).map(|own| own as usize).sum();
+    // With fewer nodes, groups lose replicas.
+    let nodes_min = PlacementOptions::default().replication_factor as usize;
+    replicas.div_ceil(nodes.iter().filter(stays).count().max(nodes_min))
 }
 
 async fn poll(client: &AdminClient, id: u64, state: NodeState) -> Result<Progress, CallError> {
@@ -159,6 +188,16 @@ mod tests {
 
     fn entry(id: u64, replicas: Option<u32>, leads: Option<u32>) -> NodeEntry {
         NodeEntry { id, state: NodeState::Draining, replicas, leads, ..NodeEntry::default() }
+    }
+
+    #[test]
+    fn only_the_storage_nodes_that_stay_share_the_replicas() {
+        let storage = |id| NodeEntry { roles: vec!["storage".to_owned()], ..entry(id, Some(25), None) };
+        let mut nodes: Vec<_> = (1..=6).map(storage).chain([entry(7, Some(1), None)]).collect();
+        assert_eq!(replicas_per_node(&nodes, &[6]), 29);
+        nodes[4].state = NodeState::Decommissioning;
+        assert_eq!(replicas_per_node(&nodes, &[6]), 36);
+        assert_eq!(replicas_per_node(&nodes, &[2, 3, 4, 6]), 48, "one replica of each group");
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use crate::output::{self, cell};
 use anabranch_admin_api::{
-    Comparison, GroupStatus, HotShard, HotShards, NodeEntry, NodeList, NodeState, NodeStatus, ReplicaEntry,
-    ReplicaState, StreamEntry, UpgradeStatus,
+    Balancing, Comparison, GroupStatus, HotShard, HotShards, MoveEntry, NodeEntry, NodeList, NodeState, NodeStatus,
+    ReplicaEntry, ReplicaState, SplitEntry, StreamEntry, UpgradeStatus,
 };
 use anabranch_catalog::NodeRoles;
 
@@ -22,13 +22,36 @@ pub(super) fn status_to_text(status: &NodeStatus) -> String {
     let head = ["GROUP", "LEADER", "TERM", "APPLIED", "FLUSHED", "SHARDS", "REPLICAS", "STATE"];
     let (groups, streams) = (table(head, status.groups.iter().map(row)), streams_to_text(&status.streams));
     let repairs = status.repairs.iter().fold(String::new(), |text, repair| text + "repair: " + repair + "\n");
+    let balancing = balancing_to_text(&status.balancing);
     let level = status.cluster_feature_level.map(|level| format!(", feature level {level}")).unwrap_or_default();
     let upgrade = status.upgrade.as_ref().map(upgrade_to_text).unwrap_or_default();
     let (up, nodes) = (uptime(status.uptime_seconds), nodes_to_text(&status.nodes));
     format!(
         "cluster {cluster}{level}\nnode {node} is {state}, up {up}, version {version}\n\
-         {upgrade}{repairs}\n{nodes}\n{groups}{streams}"
+         {upgrade}{repairs}{balancing}\n{nodes}\n{groups}{streams}"
     )
+}
+
+/// Empty for a cluster at rest.
+fn balancing_to_text(balancing: &Balancing) -> String {
+    let mut lines = Vec::new();
+    if balancing.paused {
+        lines.push("paused until `anabranch balance resume`".to_owned());
+    }
+    for SplitEntry { group, child, shards } in &balancing.splits {
+        lines.push(format!("group {group} is splitting: the new group {child} gets {shards} of its shards"));
+    }
+    for MoveEntry { group, from, to, bytes } in &balancing.moves {
+        let action = from.map_or_else(|| "being copied".to_owned(), |from| format!("moving from node {from}"));
+        let bytes = bytes.map(|bytes| format!(" ({})", size(bytes))).unwrap_or_default();
+        lines.push(format!("group {group}{bytes} is {action} to node {to}"));
+    }
+    let count = balancing.moves.len() + balancing.moves_waiting;
+    if count > 0 {
+        let noun = if count == 1 { "move" } else { "moves" };
+        lines.push(format!("about {} left to copy, in {count} {noun}", size(balancing.bytes_left)));
+    }
+    lines.iter().chain(&balancing.cancelled_splits).fold(String::new(), |text, line| text + "balance: " + line + "\n")
 }
 
 fn upgrade_to_text(upgrade: &UpgradeStatus) -> String {

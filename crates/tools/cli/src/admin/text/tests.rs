@@ -51,6 +51,7 @@ fn status() -> NodeStatus {
         nodes: vec![node(1, NodeState::Active, Some(2), None)],
         groups: vec![group(0, None), group(12, Some("log poisoned"))],
         repairs: Vec::new(),
+        balancing: Balancing::default(),
         faults: Vec::new(),
         slow: Vec::new(),
         shards: vec![shard(0), shard(1)],
@@ -189,4 +190,30 @@ orders  shardId-000000000008  180%  812        98765    171%      all\\u{1b}[2J
     report.unknown = 2;
     let unknown = "\nload unknown for 2 shards: their groups do not respond, or shard limits are off\n";
     assert_eq!(hot_shards_to_text(&report), format!("{expected}{unknown}"));
+}
+
+#[test]
+fn the_status_shows_splits_moves_and_the_bytes_left() {
+    let balancing = Balancing {
+        paused: true,
+        splits: vec![SplitEntry { group: 2, child: 7, shards: 4 }],
+        moves: vec![
+            MoveEntry { group: 3, from: Some(1), to: 4, bytes: Some(1 << 30) },
+            MoveEntry { group: 5, from: None, to: 6, bytes: None },
+        ],
+        moves_waiting: 3,
+        bytes_left: 7 << 29,
+        cancelled_splits: vec!["a split was cancelled".to_owned()],
+    };
+    let text = status_to_text(&NodeStatus { balancing, ..status() });
+    let lines: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("balance: ")).collect();
+    let expected = [
+        "paused until `anabranch balance resume`",
+        "group 2 is splitting: the new group 7 gets 4 of its shards",
+        "group 3 (1.0GiB) is moving from node 1 to node 4",
+        "group 5 is being copied to node 6",
+        "about 3.5GiB left to copy, in 5 moves",
+        "a split was cancelled",
+    ];
+    assert_eq!(lines, expected);
 }
