@@ -6,7 +6,7 @@ use crate::key::Key;
 use crate::principal::Principal;
 use std::collections::BTreeSet;
 
-/// Subjects that no policy means to admit: an arbitrary one, and one each in the forms of Kubernetes, GitHub and GitLab.
+/// Subjects that no policy means to admit: an arbitrary one, and those in the forms of Kubernetes, GitHub and GitLab.
 const UNRELATED_SUBJECTS: [&str; 4] = ["~~~~", "system:serviceaccount:~:~", "repo:~/~:~", "project_path:~/~:~"];
 
 /// Checks a statement, and returns its principals. `providers` are the configured issuers.

@@ -120,6 +120,7 @@ fn run<T>(call: impl Future<Output = T>) -> T {
 fn check_result(outcome: Result<(), ApiError>, service: &FakeKinesis) -> Result<(), TestCaseError> {
     match outcome {
         Ok(()) => prop_assert_eq!(service.seen().len(), 1),
+        Err(error) if error.code == ErrorCode::DryRunOperation => prop_assert_eq!(service.count("DryRun"), 1),
         Err(error) => {
             prop_assert!(FRONTEND_ERRORS.contains(&error.code), "{}", error);
             prop_assert_eq!(service.seen().len(), 0);

@@ -47,7 +47,8 @@ pub async fn serve(service: &FakeKinesis, operation: Operation, body: &[u8]) -> 
         let other = recorder();
         let in_cbor = serve_encoded(&other, operation, encoded(operation, &request, Encoding::Cbor)).await;
         assert_same(&response, &in_cbor, &request);
-        let received = service.seen().last().filter(|_| response.is_ok()).cloned();
+        let is_served = response.as_ref().err().is_none_or(|error| error.code == ErrorCode::DryRunOperation);
+        let received = service.seen().last().filter(|_| is_served).cloned();
         assert_eq!(received, other.seen().last().cloned(), "{request}");
     }
     response.map(|response| String::from_utf8(response.bytes.to_vec()).expect("JSON is text"))
