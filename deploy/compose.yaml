@@ -25,7 +25,7 @@ x-node: &node
   security_opt: [no-new-privileges]
   mem_limit: 1g
   ulimits:
-    nofile: 16384
+    nofile: 32768
   healthcheck:
     test: [CMD, anabranch, health]
     interval: 5s

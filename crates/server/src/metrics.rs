@@ -27,6 +27,7 @@ pub(crate) fn describe() {
     describe_gauge!("anabranch_cluster_nodes_down", "nodes that do not respond to this one");
     describe_gauge!("anabranch_cluster_paths_broken", "broken paths between running nodes, one per direction");
     describe_gauge!("anabranch_cluster_replica_lag_entries", "most log entries that a voter of a data group lacks");
+    describe_counter!("anabranch_cluster_surveys_total", "periodic surveys of all nodes that this node made itself");
     describe_gauge!("anabranch_disk_available_bytes", "available space on the data directory's file system");
     describe_gauge!("anabranch_disk_puts_refused", "1 while puts are rejected because the disk is full");
     describe_gauge!("anabranch_disk_slow", "1 while the node should not lead because its disk is slow");
@@ -62,6 +63,10 @@ pub(crate) fn cluster(health: &ClusterHealth, groups_without_leader: usize) {
     gauge!("anabranch_cluster_groups_without_leader").set(groups_without_leader as f64);
     gauge!("anabranch_cluster_groups_under_replicated").set(health.groups_under_replicated as f64);
     gauge!("anabranch_cluster_replica_lag_entries").set(health.replica_lag_entries as f64);
+}
+
+pub(crate) fn survey() {
+    counter!("anabranch_cluster_surveys_total").increment(1);
 }
 
 pub(crate) fn vitals(is_disk_slow: bool, stalled_groups: usize, broken_paths: usize) {

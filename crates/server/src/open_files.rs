@@ -3,6 +3,7 @@
 
 use crate::config::NodeConfig;
 use crate::node::QUOTA_BYTES_MAX;
+use anabranch_catalog::REPLICAS_PER_NODE_MAX;
 use anabranch_cluster::PeerOptions;
 use anabranch_store::StoreOptions;
 use rustix::process::{Resource, getrlimit};
@@ -10,6 +11,8 @@ use rustix::process::{Resource, getrlimit};
 /// The data groups per node in a cluster of three or more, regardless of `groups`: two groups per node with three
 /// replicas each. Source: docs/internals/adr/0007-membership.md.
 const GROUPS_MIN: u32 = 6;
+/// The limit for clients is fixed at startup, so files are reserved for a cluster that grows to this size.
+const NODES_RESERVED: u64 = 200;
 /// A store's open files other than SSTs: its MANIFEST, its info log and files being written.
 const STORE_NON_TABLE_FILES: u64 = 16;
 /// Outgoing peer connections, snapshot transfers, listeners and the rest.
@@ -37,7 +40,14 @@ fn left_for_clients(limit: u64, config: &NodeConfig) -> usize {
     let of_peers = 2 * PeerOptions::default().connections_max as u64;
     let own = stores * of_store + of_log + of_peers + OTHER_FILES;
     let left = limit.saturating_sub(own).max(limit / CLIENT_SHARE_DIVISOR);
-    usize::try_from(left).unwrap_or(usize::MAX)
+
+    let further_stores = (REPLICAS_PER_NODE_MAX as u64 + 1).saturating_sub(stores);
+    let members = if config.peer_listen.is_some() { NODES_RESERVED } else { 0 };
+    let in_and_out = 2 * PeerOptions::CONNECTIONS_PER_MEMBER as u64;
+    let for_growth = further_stores * of_store + members * in_and_out;
+    // Growth may never come, so it does not take the last connections of a node with a low limit.
+    let spare = left.saturating_sub(CONNECTIONS_FEW as u64);
+    usize::try_from(left - for_growth.min(spare)).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]
@@ -50,7 +60,9 @@ mod tests {
     fn clients_get_the_files_that_the_node_does_not_need() {
         let config = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
         let left = [1_024, 4_096, 65_536].map(|limit| left_for_clients(limit, &config));
-        assert_eq!(left, [128, 1_552, 62_992]);
+        assert_eq!(left, [128, 1_000, 59_248]);
+        let member = NodeConfig { peer_listen: Some(config.listen), ..config.clone() };
+        assert_eq!([16_384, 32_768].map(|limit| left_for_clients(limit, &member)), [6_096, 22_480]);
         let of_many_groups = left_for_clients(65_536, &NodeConfig { groups: 106, ..config });
         assert_eq!(of_many_groups, 62_992 - 100 * 144);
     }

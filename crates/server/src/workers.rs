@@ -1,7 +1,7 @@
-//! Sizes the node's async runtime.
+//! Sizes the node's async runtime, and its other threads.
 
 use std::io;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 
 /// Overrides the thread count. Tokio reads it.
 pub const VARIABLE: &str = "TOKIO_WORKER_THREADS";
@@ -17,6 +17,19 @@ pub fn per_node(nodes: usize) -> Option<usize> {
 /// write blocks the other.
 fn share(cores: usize, nodes: usize) -> usize {
     (cores / nodes).max(2)
+}
+
+/// The cores that this node may use, which is less than the machine has if nodes share it.
+///
+/// # Panics
+/// Outside the node's runtime.
+pub(crate) fn own_cores() -> usize {
+    Handle::current().metrics().num_workers()
+}
+
+/// Compactions get a quarter of the cores. More than eight would compete with the log for the single disk.
+pub(crate) fn compaction_threads(cores: usize) -> u16 {
+    (cores / 4).clamp(1, 8) as u16
 }
 
 /// Builds a node's runtime. With `None`, tokio picks the thread count.
@@ -38,6 +51,13 @@ mod tests {
     #[test]
     fn nodes_share_the_cores_of_the_machine() {
         assert_eq!([(2, 3), (8, 3), (8, 1)].map(|(cores, nodes)| share(cores, nodes)), [2, 2, 8]);
+    }
+
+    #[test]
+    fn compactions_follow_the_share_of_the_node() {
+        let node = runtime(Some(share(24, 3))).expect("threads");
+        assert_eq!(node.block_on(async { compaction_threads(own_cores()) }), 2);
+        assert_eq!([2, 128].map(compaction_threads), [1, 8]);
     }
 
     #[test]

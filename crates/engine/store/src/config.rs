@@ -43,6 +43,8 @@ pub struct SharedOptions {
     pub memtable_bytes_max: usize,
     /// The number of concurrent memtable flushes, across all stores. Default 2.
     pub flush_threads: u16,
+    /// The number of concurrent compactions, across all stores. Each store runs one at a time. Default 1.
+    pub compaction_threads: u16,
     /// The write rate limit for flushes and compactions, across all stores. Default none.
     pub write_bytes_per_second: Option<u32>,
 }
@@ -53,6 +55,7 @@ impl Default for SharedOptions {
             block_cache_bytes: 64 << 20,
             memtable_bytes_max: 256 << 20,
             flush_threads: 2,
+            compaction_threads: 1,
             write_bytes_per_second: None,
         }
     }

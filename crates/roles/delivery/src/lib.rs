@@ -54,12 +54,13 @@ impl Delivery {
         let slots = Arc::new(slots::Slots::new());
         let (view, mut started) = (self.gateway.view(), BTreeSet::new());
         loop {
-            view.wait(|view| channels(&view.map) != started).await;
-            let current = channels(&view.load().map);
+            let map = Arc::clone(&view.load().map);
+            let current = channels(&map);
             for key in current.difference(&started) {
                 self.spawn("channel", worker::run(Arc::clone(&self), Arc::clone(&slots), *key));
             }
             started = current;
+            view.wait(|view| !view.map.shares_attachments_of(&map)).await;
         }
     }
 

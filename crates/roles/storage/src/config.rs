@@ -2,6 +2,7 @@
 
 use crate::queues::memory::QueueMemory;
 use crate::scrub::ScrubOptions;
+use crate::usage::ShardTraffic;
 use anabranch_cluster::ViewWatch;
 use anabranch_limiter::ShardLimits;
 use anabranch_metric_store::MetricStore;
@@ -11,8 +12,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// More concurrent scans do not help: a scan either uses a CPU or waits for the single disk.
-const SCANS_MAX: usize = 8;
+/// The concurrent scans of a small node.
+const SCANS_MIN: usize = 8;
+/// A scan either uses a CPU or waits for the disk.
+const SCANS_PER_CORE: usize = 2;
+/// Each scan pins a block in the untracked share of the budget. The default budget allows [`SCANS_MIN`].
+const BUDGET_BYTES_PER_SCAN: u64 = 48 << 20;
 /// A node holds as many receipts as this number of full groups.
 pub(crate) const FULL_RECEIPT_GROUPS_MAX: u64 = 2;
 
@@ -67,6 +72,8 @@ pub struct StorageOptions {
     pub follower_read_bytes_min: u64,
     /// The single permit to rewrite a bucket, shared by all groups. It bounds the disk traffic and the extra space.
     pub rewrites: Arc<Semaphore>,
+    /// The traffic of each shard, shared by all groups.
+    pub shard_traffic: Arc<ShardTraffic>,
     /// The node's CloudWatch metrics. Its gateway writes them, and all gateways read them through this role.
     pub metrics: Arc<MetricStore>,
     /// The node's view of the catalog, by which a leader rejects plaintext for encrypted streams. `None` accepts it.
@@ -76,10 +83,19 @@ pub struct StorageOptions {
 }
 
 impl StorageOptions {
-    /// Scales the receipt tables and the queues to the node's memory budget.
+    /// Scales the receipt tables, the queues and the CloudWatch metrics to the node's memory budget.
     pub fn set_memory_budget(&mut self, budget_bytes: u64) {
         self.receipts = ReceiptLimits::of_budget(budget_bytes);
         self.queues = Arc::new(QueueMemory::of_budget(budget_bytes));
+        self.metrics = Arc::new(MetricStore::of_budget(budget_bytes));
+    }
+
+    /// Scales the concurrent scans to the node's cores, as far as its memory budget allows.
+    pub fn set_scans(&mut self, cores: usize, budget_bytes: u64) {
+        let affordable = (budget_bytes / BUDGET_BYTES_PER_SCAN) as usize;
+        let scans = (cores * SCANS_PER_CORE).min(affordable).max(SCANS_MIN);
+        self.scans = Arc::new(Semaphore::new(scans));
+        self.tip_scans = Arc::new(Semaphore::new(scans));
     }
 }
 
@@ -96,12 +112,28 @@ impl Default for StorageOptions {
             receipts: ReceiptLimits::default(),
             queues: Arc::new(QueueMemory::of_budget(u64::MAX)),
             memory: MemoryBudget::unbounded(),
-            scans: Arc::new(Semaphore::new(SCANS_MAX)),
-            tip_scans: Arc::new(Semaphore::new(SCANS_MAX)),
+            scans: Arc::new(Semaphore::new(SCANS_MIN)),
+            tip_scans: Arc::new(Semaphore::new(SCANS_MIN)),
             follower_read_bytes_min: 128 << 10,
             rewrites: Arc::new(Semaphore::new(1)),
+            shard_traffic: Arc::default(),
             metrics: Arc::default(),
             view: None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_scans_need_both_cores_and_memory() {
+        let scans = [(2, 4_096), (32, 176), (32, 960), (32, 4_096)].map(|(cores, budget_mib)| {
+            let mut options = StorageOptions::default();
+            options.set_scans(cores, budget_mib << 20);
+            options.scans.available_permits()
+        });
+        assert_eq!(scans, [8, 8, 20, 64]);
     }
 }

@@ -5,12 +5,13 @@
 //! its group has other members.
 
 use crate::error::HostError;
-use crate::hosted_group::HostParts;
+use crate::hosted_group::{HostParts, HostedGroup};
+use crate::split::is_pending_child;
 use crate::storage::Storage;
 use anabranch_catalog::{ForgetReplica, Group as GroupRow, Replica, ReplicaState, ShardMap};
 use anabranch_cluster::{MetadataNode, Replicas, Router, ViewWatch, propose, reconcile_members};
 use anabranch_runtime::{Env, OnFailure};
-use anabranch_store::ProviderError;
+use anabranch_store::{ProviderError, Store};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::GroupLog;
 use futures::future::BoxFuture;
@@ -25,6 +26,9 @@ const RETRY_EVERY: Duration = Duration::from_secs(2);
 pub trait ReplicaFiles: Send + Sync + 'static {
     /// Opens the log and state of replica `own`, creating them if the replica is new.
     fn open(&self, group: &GroupRow, own: Replica, map: &ShardMap) -> BoxFuture<'_, Result<HostParts, FilesError>>;
+
+    /// Durably creates the state of `child` as a fork of `parent`. Fails if `child` has any state.
+    fn fork(&self, parent: Arc<dyn Store>, child: GroupId) -> BoxFuture<'_, Result<(), FilesError>>;
 
     /// Permanently deletes the data of `group`. Idempotent.
     fn delete(&self, group: GroupId) -> BoxFuture<'_, Result<(), FilesError>>;
@@ -52,7 +56,7 @@ pub fn initial_members(
     map: &ShardMap,
     log: &GroupLog,
 ) -> Result<Vec<(ReplicaId, NodeId)>, ReplicaLost> {
-    if map.is_halted(group.id) {
+    if map.is_halted(group.id) || is_pending_child(map, group.id) {
         return Ok(Vec::new());
     }
     let mut members: Vec<_> = group.members().map(|replica| (replica.id, replica.node)).collect();
@@ -62,7 +66,7 @@ pub fn initial_members(
     // The state of a quarantined log is unreliable, and the replica's start reports the quarantine.
     let is_quarantined = log.quarantine().is_some_and(|quarantine| quarantine.group.is_some());
     let is_new = !is_quarantined && log.state().last.is_none() && log.state().purged.is_none();
-    let holds_shards = map.streams().any(|stream| stream.groups().contains(&group.id));
+    let holds_shards = map.holds_shards(group.id);
     let is_lost = is_new && own.state == ReplicaState::Member && (members.is_empty() || holds_shards);
     #[cfg(feature = "planted-bugs")]
     let is_lost = is_lost && !anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::ReusesReplica);
@@ -154,6 +158,7 @@ impl Hosting {
         let own_in = |group: GroupId| view.map.group(group).and_then(|row| row.replica_on(self.node)).map(|own| own.id);
         self.storage.stopped.retain(|group, replica| own_in(group) == Some(replica));
         self.recover(&view.map).await;
+        self.start_seeds(&view.map);
         for (row, own) in self.missing(&view.map) {
             match self.start(&row, own, &view.map).await {
                 Ok(()) if self.storage.stopped.contains(own.id) => {}
@@ -178,6 +183,7 @@ impl Hosting {
         let placed = hosted_groups(map).filter_map(|row| Some((row.clone(), *row.replica_on(self.node)?)));
         placed
             .filter(|(row, _)| !map.is_halted(row.id))
+            .filter(|(row, _)| !self.storage.seeds.is_running(row.id))
             .filter(|(row, own)| self.storage.hosted(row.id).is_none() && !self.storage.stopped.contains(own.id))
             .collect()
     }
@@ -187,7 +193,8 @@ impl Hosting {
             let retired = |replica: &&Replica| replica.node == self.node && replica.state == ReplicaState::Retired;
             row.replicas.iter().find(retired).map(|own| (row.id, *own))
         };
-        hosted_groups(map).filter_map(of).collect()
+        let rows = hosted_groups(map).chain(map.retired_groups());
+        rows.filter(|row| !self.storage.seeds.is_running(row.id)).filter_map(of).collect()
     }
 
     /// Starts the replica, or records that it is corrupt if the group has another member or is being recovered.
@@ -207,11 +214,16 @@ impl Hosting {
         if map.coordination_group() == Some(row.id) {
             crate::coordination::start(&host, self.view.clone(), self.router.clone());
         }
+        self.connect(&host);
+        Ok(())
+    }
+
+    /// Makes a running replica reachable, and has it follow the catalog's members.
+    pub(crate) fn connect(&self, host: &HostedGroup) {
         self.replicas.insert(Arc::new(host.group().clone()));
         let (view, metadata, env) = (self.view.clone(), Arc::clone(&self.metadata), host.env().clone());
         let members = reconcile_members(host.group().clone(), view, metadata, env);
         host.env().tasks.spawn("membership", OnFailure::ShutDown, members);
-        Ok(())
     }
 
     async fn delete(&self, group: GroupId, own: Replica) -> Result<(), FilesError> {

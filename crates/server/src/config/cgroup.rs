@@ -1,4 +1,4 @@
-//! Reads the memory limit of the process's control group. Source: cgroups(7).
+//! Reads the memory limit of the process's control group, and the machine's memory. Source: cgroups(7), proc(5).
 
 use std::fs;
 use std::path::Path;
@@ -27,6 +27,12 @@ pub(super) fn memory_limit(root: &Path) -> Option<u64> {
     groups.lines().filter_map(limit_of).min().filter(|limit: &u64| *limit < UNLIMITED_FROM)
 }
 
+pub(super) fn machine_memory(root: &Path) -> Option<u64> {
+    let text = fs::read_to_string(root.join("proc/meminfo")).ok()?;
+    let kib = text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.strip_suffix("kB"))?;
+    kib.trim().parse::<u64>().ok()?.checked_mul(1_024)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -49,6 +55,15 @@ mod tests {
         assert_eq!(limit("0::/\n", &[("memory.max", "max\n")]), None);
         let nested = [("a/memory.max", "500\n"), ("a/b/memory.max", "max\n"), ("a/b/c/memory.max", "700\n")];
         assert_eq!(limit("0::/a/b/c\n", &nested), Some(500));
+    }
+
+    #[test]
+    fn the_memory_of_the_machine_is_its_total() {
+        let root = tempfile::tempdir().expect("a temporary directory");
+        assert_eq!(machine_memory(root.path()), None);
+        fs::create_dir(root.path().join("proc")).expect("created");
+        fs::write(root.path().join("proc/meminfo"), "MemTotal:    2048 kB\nMemFree:   7 kB\n").expect("written");
+        assert_eq!(machine_memory(root.path()), Some(2 << 20));
     }
 
     #[test]

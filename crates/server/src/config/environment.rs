@@ -15,6 +15,8 @@ pub struct Environment {
     pub host_name: String,
     /// The memory limit of the process's cgroup, if it has one.
     pub memory_limit_bytes: Option<u64>,
+    /// The memory of the machine, if it is known.
+    pub machine_memory_bytes: Option<u64>,
 }
 
 impl Environment {
@@ -24,6 +26,7 @@ impl Environment {
             variables: variables.filter(|(name, _)| name.starts_with("ANABRANCH_")).collect(),
             host_name: rustix::system::uname().nodename().to_string_lossy().into_owned(),
             memory_limit_bytes: cgroup::memory_limit(Path::new("/")),
+            machine_memory_bytes: cgroup::machine_memory(Path::new("/")),
         }
     }
 

@@ -1,6 +1,7 @@
-//! The `[memory]` table. A budget that is not set is the largest with which all allowances fit the memory limit.
+//! The `[memory]` table. A budget that is not set is the largest with which all allowances fit the memory limit,
+//! or else a share of the machine.
 
-use super::{MIB, MemoryConfig, Violation};
+use super::{Environment, MIB, MemoryConfig, Violation};
 use anabranch_catalog::{NodeRole, NodeRoles};
 use anabranch_storage::StorageAllowances;
 use serde::Deserialize;
@@ -9,6 +10,8 @@ use serde::Deserialize;
 pub(super) const BUDGET_BYTES_MIN: u64 = 176 * MIB;
 /// The largest budget that is derived from a limit. The rest serves better as page cache.
 const DERIVED_BUDGET_BYTES_MAX: u64 = 4_096 * MIB;
+/// A node without a memory limit may share its machine, so it leaves space for this many like itself.
+const NODES_PER_MACHINE: u64 = 4;
 /// The binary, its threads and the catalog. It is an estimate, which nothing enforces.
 const PROGRAM_BYTES: u64 = 64 * MIB;
 /// A limit fails the start only if it lacks this much in addition to the budget and the block cache. A larger one can
@@ -31,11 +34,24 @@ struct Allowance {
 }
 
 impl MemoryFile {
+    /// Fills in the omitted keys. The size of the machine can only raise the default budget.
+    ///
+    /// # Errors
+    /// As [`MemoryFile::resolve`].
+    pub(super) fn resolve_in(&self, roles: NodeRoles, environment: &Environment) -> Result<MemoryConfig, Violation> {
+        let memory = self.resolve(roles, environment.memory_limit_bytes)?;
+        if environment.memory_limit_bytes.is_some() {
+            return Ok(memory);
+        }
+        let of_machine = self.fitted(roles, environment.machine_memory_bytes.map(|bytes| bytes / NODES_PER_MACHINE));
+        Ok(if of_machine.budget_bytes > memory.budget_bytes { of_machine } else { memory })
+    }
+
     /// Fills in the omitted keys for a process that may use `limit` bytes.
     ///
     /// # Errors
     /// The budget is omitted, and `limit` is far too small for the smallest one.
-    pub(super) fn resolve(&self, roles: NodeRoles, limit: Option<u64>) -> Result<MemoryConfig, Violation> {
+    fn resolve(&self, roles: NodeRoles, limit: Option<u64>) -> Result<MemoryConfig, Violation> {
         let memory = self.fitted(roles, limit);
         let start_bytes = memory.budget_bytes.saturating_add(memory.block_cache_bytes).saturating_add(START_BYTES_MIN);
         let is_far_too_small = limit.is_some_and(|limit| limit < start_bytes);
@@ -86,7 +102,10 @@ impl MemoryConfig {
             Allowance { name: "budget", bytes: self.budget_bytes },
             Allowance { name: "block cache", bytes: self.block_cache_bytes },
             Allowance { name: "program", bytes: PROGRAM_BYTES },
-            Allowance { name: "CloudWatch metrics", bytes: anabranch_metric_store::limits::MEMORY_BYTES as u64 },
+            Allowance {
+                name: "CloudWatch metrics",
+                bytes: anabranch_metric_store::limits::memory_bytes(self.budget_bytes),
+            },
         ];
         if roles.has(NodeRole::Storage) {
             let storage = StorageAllowances::of_budget(self.budget_bytes);

@@ -11,7 +11,7 @@ const WITHOUT_CREDENTIALS: &str = "data_dir = \"d\"\nlisten = \"[::1]:1\"\n";
 /// Loads `file` with these `ANABRANCH_SERVER_` variables on the host `host_name`.
 fn load_on(host_name: &str, file: Option<&str>, variables: &[(&str, &str)]) -> Result<NodeConfig, String> {
     let variables = variables.iter().map(|(name, value)| (format!("ANABRANCH_SERVER_{name}"), value.into())).collect();
-    let environment = Environment { variables, host_name: host_name.to_owned(), memory_limit_bytes: None };
+    let environment = Environment { variables, host_name: host_name.to_owned(), ..Environment::default() };
     let overrides = ConfigOverrides { environment, ..ConfigOverrides::default() };
     let file = file.map(|text| (Path::new("node.toml"), text));
     NodeConfig::from_sources(file, overrides).map_err(|error| error.to_string())

@@ -45,6 +45,7 @@ impl Stores {
         let shared = SharedOptions {
             block_cache_bytes: bytes(config.memory.block_cache_bytes),
             memtable_bytes_max: bytes(memory.memtable_bytes),
+            compaction_threads: crate::workers::compaction_threads(crate::workers::own_cores()),
             ..SharedOptions::default()
         };
         // The rest is for what is in flight to disk meanwhile.
@@ -197,6 +198,21 @@ impl ReplicaFiles for NodeFiles {
             let (store, home) = self.stores.open(id, &self.log).await?;
             let (home, writable) = (Some(home), self.writable.clone());
             Ok(HostParts { group: id, initial_members, replica: own.id, log, store, home, writable })
+        })
+    }
+
+    fn fork(&self, parent: Arc<dyn Store>, child: GroupId) -> BoxFuture<'_, Result<(), FilesError>> {
+        let place = self.stores.place(child);
+        let fork = move || -> Result<(), FilesError> {
+            let dir = place.open()?;
+            if dir.exists() {
+                return Err("the node restarted during the split".into());
+            }
+            Ok(parent.fork(&dir)?)
+        };
+        Box::pin(async move {
+            self.lift_quarantine_if_new(child).await?;
+            tokio::task::spawn_blocking(fork).await?
         })
     }
 

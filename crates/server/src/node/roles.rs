@@ -142,9 +142,20 @@ impl Roles {
         let listed = config.listed_peers.iter().map(|peer| peer.as_str().to_owned()).collect();
         let (readiness, down) = (Readiness::new(self.identity.node, listed), DownNodes::default());
         let (peers, health, repairs) = (Arc::clone(&net.known), health.clone(), Repairs::default());
-        Monitor { surveyor, readiness, peers, health, down: Arc::clone(&down), repairs: Arc::clone(&repairs) }
-            .start(env)
-            .await;
+        let this = self.identity.node;
+        let vitals = Arc::clone(&net.options.vitals);
+        Monitor {
+            this,
+            surveyor,
+            vitals,
+            readiness,
+            peers,
+            health,
+            down: Arc::clone(&down),
+            repairs: Arc::clone(&repairs),
+        }
+        .start(env)
+        .await;
         (down, repairs)
     }
 

@@ -6,6 +6,10 @@ use crate::edit::Edit;
 use crate::rows::RowMutation;
 use bytes::Bytes;
 
+/// A build with assertions checks a catalog of up to this size after each command. The check walks every stream, so a
+/// larger catalog is checked only when it is loaded.
+const CHECKED_STREAMS_MAX: usize = 64;
+
 /// A command's effect. It validates against the catalog alone, then changes it through `edit`. A rejected command
 /// changes nothing.
 pub(crate) trait Apply: Command {
@@ -36,7 +40,9 @@ impl Catalog {
         assert!(log_index > changed_at, "entry {log_index} applied to a catalog that entry {changed_at} changed");
         let (kind, fields) = command::open(command)?;
         let outcome = kind.handler()(self, log_index, fields, rows)?;
-        debug_assert_eq!(self.check(), Ok(()), "after entry {log_index}");
+        if self.map.streams.len() <= CHECKED_STREAMS_MAX {
+            debug_assert_eq!(self.check(), Ok(()), "after entry {log_index}");
+        }
         Ok(outcome)
     }
 

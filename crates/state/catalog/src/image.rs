@@ -10,7 +10,6 @@ use crate::stream::attachment::{Attachment, AttachmentSettings};
 use crate::stream::reshard::ReshardHistory;
 use crate::stream::{StreamMap, StreamStatus};
 use bytes::Bytes;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The stored rows of one stream, or of the accounts. Each row carries its version, so later builds can read an image.
@@ -32,7 +31,7 @@ impl Image {
         let mut history = map.history().cloned();
         history.iter_mut().for_each(ReshardHistory::end_scaling);
         let settled = map.with_stream(stream).with_round(None).with_history(history);
-        let streams = Arc::new(BTreeMap::from([(map.stream.uid, Arc::new(settled))]));
+        let streams = std::iter::once(Arc::new(settled)).collect();
         Image::of(ShardMap { streams, ..ShardMap::default() }).with_secrets(|| TokenSecret::new([0; 32]))
     }
 

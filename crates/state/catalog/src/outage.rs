@@ -35,7 +35,7 @@ impl ShardMap {
 
     /// Whether [`crate::SetUnavailableGroups`] would move a shard.
     pub fn has_stranded_shards(&self) -> bool {
-        !self.unavailable_groups.is_empty() && self.streams().any(|stream| self.is_stranded(stream))
+        !self.unavailable_groups.is_empty() && self.changing_streams().any(|stream| self.is_stranded(stream))
     }
 
     /// Whether the stream waits to create a shard in an unavailable group, although another group could take it.

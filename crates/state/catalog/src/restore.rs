@@ -88,8 +88,7 @@ impl Catalog {
         let (mut map, mut hidden) = (ShardMap::clone(&self.map), BTreeMap::new());
         for stream in self.map.reserved_streams() {
             let header = &stream.stream;
-            Arc::make_mut(&mut map.streams).remove(&header.uid);
-            Arc::make_mut(&mut map.names).remove(&(header.account, header.name.clone()));
+            map.streams.remove(header.uid);
             hidden.insert(header.uid, Arc::clone(stream));
         }
         Arc::new(ShardMap { hidden: Arc::new(hidden), ..map })
@@ -145,6 +144,6 @@ impl ShardMap {
     }
 
     pub(crate) fn without_streams(&self) -> ShardMap {
-        ShardMap { streams: Arc::default(), names: Arc::default(), ..self.clone() }
+        ShardMap { streams: Default::default(), ..self.clone() }
     }
 }

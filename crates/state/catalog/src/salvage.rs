@@ -21,7 +21,8 @@ impl Image {
 impl ShardMap {
     /// Whether the stream exists or was deleted. If not, it was created after this map.
     pub fn has_had(&self, uid: StreamUid) -> bool {
-        let newest = [self.streams.keys().last(), self.hidden.keys().last(), self.deleted.keys().last()];
+        let live = self.streams().last().map(|map| &map.stream.uid);
+        let newest = [live, self.hidden.keys().last(), self.deleted.keys().last()];
         newest.into_iter().flatten().any(|newest| uid <= *newest)
     }
 }

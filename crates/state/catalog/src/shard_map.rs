@@ -191,6 +191,13 @@ impl ShardMap {
         self.nodes().filter(move |node| node.state == NodeState::Active && node.roles.has(role))
     }
 
+    /// Whether no node, group or split has changed since `earlier`. It can be false without such a change.
+    pub fn shares_layout_of(&self, earlier: &ShardMap) -> bool {
+        Arc::ptr_eq(&self.nodes, &earlier.nodes)
+            && Arc::ptr_eq(&self.groups, &earlier.groups)
+            && Arc::ptr_eq(&self.group_changes, &earlier.group_changes)
+    }
+
     pub fn votes_on_catalog(&self, node: NodeId) -> bool {
         self.group(GroupId::METADATA).is_some_and(|catalog| catalog.voters().any(|voter| voter.node == node))
     }

@@ -21,7 +21,7 @@ pub struct Coordinator {
 struct Deadlines {
     workers: BTreeMap<WorkerId, Duration>,
     handovers: BTreeMap<(ShardId, Epoch), Duration>,
-    /// The group revision and catalog version that were last found to need no plan.
+    /// The group revision and stream version that were last found to need no plan.
     settled: Option<(u64, MapVersion)>,
 }
 
@@ -34,10 +34,12 @@ impl Coordinator {
     }
 
     /// The commands to propose now. `shards` lists a stream's shards at `map_version`, or `None` if it is deleted.
+    /// `changed_at` returns a version that differs after each change of the stream, including its deletion.
     pub fn plan(
         &mut self,
         leases: &Leases,
         map_version: MapVersion,
+        changed_at: impl Fn(StreamUid) -> MapVersion,
         shards: impl Fn(StreamUid) -> Option<Vec<ShardInfo>>,
         now: Duration,
     ) -> Vec<(GroupKey, Command)> {
@@ -45,7 +47,8 @@ impl Coordinator {
         let mut commands = Vec::new();
         for (key, group) in &leases.groups {
             let deadlines = self.groups.entry(group.id).or_insert(earlier.remove(&group.id).unwrap_or_default());
-            let is_settled = deadlines.settled == Some((group.revision, map_version));
+            let inputs = (group.revision, changed_at(key.stream));
+            let is_settled = deadlines.settled == Some(inputs);
             if !is_settled {
                 deadlines.track(group, now);
             }
@@ -57,7 +60,7 @@ impl Coordinator {
                 };
                 changes.extend(group.obsolete(&shards).into_iter().map(Change::Forget));
                 changes.extend(balance(group, &group.readable(&shards)));
-                deadlines.settled = changes.is_empty().then_some((group.revision, map_version));
+                deadlines.settled = changes.is_empty().then_some(inputs);
             }
             if !changes.is_empty() {
                 commands.push((key.clone(), Command::Adjust { plan: group.plan, map_version, changes }));

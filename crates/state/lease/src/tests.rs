@@ -47,7 +47,8 @@ impl World {
 
     fn plan(&mut self) -> Option<Command> {
         let shards = |_| Some(self.shards.clone());
-        self.coordinator.plan(&self.leases, MapVersion(self.version), shards, self.now).pop().map(|(_, plan)| plan)
+        let version = MapVersion(self.version);
+        self.coordinator.plan(&self.leases, version, |_| version, shards, self.now).pop().map(|(_, plan)| plan)
     }
 
     fn settle(&mut self) {
@@ -233,10 +234,20 @@ fn a_reset_fences_the_owners_and_rejects_plans_of_the_old_generation() {
 }
 
 #[test]
+fn a_change_of_another_stream_does_not_replan_a_group() {
+    let mut world = World::with_shards(3);
+    world.join("a");
+    let own = MapVersion(world.version);
+    let shards = |_| panic!("the group was planned again");
+    assert!(world.coordinator.plan(&world.leases, MapVersion(own.0 + 1), |_| own, shards, world.now).is_empty());
+}
+
+#[test]
 fn the_groups_of_a_deleted_stream_are_deleted_with_all_their_rows() {
     let mut world = World::with_shards(3);
     world.join("a");
-    let (_, command) = world.coordinator.plan(&world.leases, MapVersion(1), |_| None, world.now).remove(0);
+    let (_, command) =
+        world.coordinator.plan(&world.leases, MapVersion(1), |_| MapVersion(1), |_| None, world.now).remove(0);
     world.apply(command).unwrap();
     assert_eq!((world.leases.list(None), world.stored.len()), (Vec::new(), 1));
 }

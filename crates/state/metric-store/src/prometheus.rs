@@ -1,9 +1,9 @@
 //! Renders the store as Prometheus text. Metric names are fixed, and client text appears only in label values.
 
 use crate::kinesis::{KinesisMetric, Scope, Source};
-use crate::limits::{EXPORT_BYTES_MAX, SERIES_MAX};
+use crate::limits::EXPORT_BYTES_MAX;
 use crate::metric::{Metric, Minute, Unit};
-use crate::store::{MetricStore, current};
+use crate::store::MetricStore;
 use crate::table::Summary;
 
 const CLIENT: [&str; 2] = ["anabranch_client_metric", "anabranch_client_metric_max"];
@@ -16,11 +16,12 @@ const DROPPED: &str = "anabranch_cloudwatch_dropped_samples_total";
 impl MetricStore {
     /// Renders the client and stream metrics, and the size of each table.
     pub fn render(&self, now: Minute) -> String {
+        self.sweep(now);
         let mut text = String::new();
-        let clients = current(&self.clients, now).summaries(now);
+        let clients = self.clients.lock().summaries(now);
         let clients = clients.into_iter().map(|(metric, unit, summary)| (client_labels(&metric, unit), summary));
         let clients_omitted = push_series(&mut text, CLIENT, "Samples that clients sent with PutMetricData.", clients);
-        let kinesis = current(&self.streams, now).summaries(now);
+        let kinesis = self.streams.lock().summaries(now);
         let (queues, streams): (Vec<_>, Vec<_>) =
             kinesis.into_iter().partition(|(source, ..)| matches!(source, Source::Queue(..)));
         let [queues, streams] = [queues, streams].map(|series| series.into_iter().map(kinesis_series));
@@ -28,18 +29,18 @@ impl MetricStore {
             + push_series(&mut text, QUEUE, "Samples of a queue's AWS/Kinesis metrics.", queues);
 
         let [streams, shards] = [&self.streams, &self.shards].map(|table| {
-            let table = current(table, now);
-            (table.free(), table.dropped)
+            let table = table.lock();
+            (table.len, table.dropped)
         });
-        let clients = current(&self.clients, now);
-        let tables = [(clients.free(), clients.dropped), streams, shards];
+        let clients = self.clients.lock();
+        let tables = [(clients.len, clients.dropped), streams, shards];
         let mut push = |name: &str, kind: &str, help: &str, values: &[u64]| {
             text += &header(name, kind, help);
             for (table, value) in ["clients", "streams", "shards"].iter().zip(values) {
                 text += &format!("{name}{{table=\"{table}\"}} {value}\n");
             }
         };
-        push(SERIES, "gauge", "Series in memory.", &tables.map(|(free, _)| (SERIES_MAX - free) as u64));
+        push(SERIES, "gauge", "Series in memory.", &tables.map(|(series, _)| series as u64));
         push(DROPPED, "counter", "Samples that a full table did not store.", &tables.map(|(_, dropped)| dropped));
         push(OMITTED, "gauge", "Series left out of this response for its size.", &[clients_omitted, streams_omitted]);
         text
@@ -65,7 +66,7 @@ fn push_series(
     text: &mut String,
     [name, max_name]: [&str; 2],
     help: &str,
-    mut series: impl Iterator<Item = (String, Summary)>,
+    mut series: impl ExactSizeIterator<Item = (String, Summary)>,
 ) -> u64 {
     let (mut totals, mut maxima) = (String::new(), String::new());
     while totals.len() + maxima.len() < EXPORT_BYTES_MAX
@@ -80,7 +81,7 @@ fn push_series(
     if !maxima.is_empty() {
         text.extend([header(max_name, "gauge", "The largest sample of the last one to two minutes."), maxima]);
     }
-    series.count() as u64
+    series.len() as u64
 }
 
 /// The separators of `dimensions` are percent-encoded within names and values, so that no two series share their labels.

@@ -1,24 +1,29 @@
 //! The store: three tables with separate limits and locks.
 
 use crate::kinesis::{KinesisMetric, Scope, Source};
-use crate::limits::{IDLE_MINUTES, SERIES_MAX};
+use crate::limits::{
+    CLIENT_TABLE_BYTES, IDLE_MINUTES, KINESIS_TABLE_BYTES, SERIES_MAX, STREAM_SERIES, stream_table_bytes,
+};
 use crate::metric::{Datum, Metric, Minute, Statistics, Unit};
 use crate::query::{Filter, Points, Query, Reply, Selection};
-use crate::table::{Key, Table};
+use crate::table::Table;
 use anabranch_types::{AttachmentId, ConsumerName, StreamName};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The metrics that one node has received or measured.
 ///
 /// Client metrics cannot displace those of `AWS/Kinesis`, and shard metrics cannot displace stream metrics.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct MetricStore {
     pub(crate) clients: Mutex<Table<Arc<Metric>, Unit>>,
     /// Also holds the metrics of consumers and queues.
     pub(crate) streams: Mutex<Table<Source, KinesisMetric>>,
     pub(crate) shards: Mutex<Table<Source, KinesisMetric>>,
+    /// The [`Minute`] of the last sweep.
+    swept_at: AtomicU32,
 }
 
 /// The table of client metrics is full.
@@ -34,23 +39,42 @@ pub struct TooManySeries {
     pub free: usize,
 }
 
-/// Locks `table` and drops its expired series.
-pub(crate) fn current<K: Key, M: Copy + PartialEq>(
-    table: &Mutex<Table<K, M>>,
-    now: Minute,
-) -> MutexGuard<'_, Table<K, M>> {
-    let mut table = table.lock();
-    table.expire(now);
-    table
+impl Default for MetricStore {
+    /// The smallest store.
+    fn default() -> Self {
+        MetricStore::of_budget(0)
+    }
 }
 
 impl MetricStore {
+    /// The store of a node with this memory budget.
+    pub fn of_budget(budget_bytes: u64) -> Self {
+        let stream_bytes = stream_table_bytes(budget_bytes);
+        let stream_series = STREAM_SERIES.saturating_mul(stream_bytes) / KINESIS_TABLE_BYTES;
+        MetricStore {
+            clients: Mutex::new(Table::new(SERIES_MAX, CLIENT_TABLE_BYTES)),
+            streams: Mutex::new(Table::new(stream_series, stream_bytes)),
+            shards: Mutex::new(Table::new(SERIES_MAX, KINESIS_TABLE_BYTES)),
+            swept_at: AtomicU32::new(0),
+        }
+    }
+
+    /// Sweeps all tables once a minute. The streams keep more points in the memory that the other tables do not need.
+    pub(crate) fn sweep(&self, now: Minute) {
+        if self.swept_at.swap(now.0, Ordering::Relaxed) != now.0 {
+            let of_clients = self.clients.lock().sweep(0, now);
+            let of_shards = self.shards.lock().sweep(0, now);
+            self.streams.lock().sweep(of_clients + of_shards, now);
+        }
+    }
+
     /// Stores all of a client's data or none. The caller keeps clients out of the `AWS/` namespaces.
     ///
     /// # Errors
     /// [`TooManySeries`] if the new series do not fit, even without the idle ones.
     pub fn put(&self, data: Vec<Datum>, now: Minute) -> Result<(), TooManySeries> {
-        let mut table = current(&self.clients, now);
+        self.sweep(now);
+        let mut table = self.clients.lock();
         let needed = |table: &Table<Arc<Metric>, Unit>| {
             let is_new = |datum: &&Datum| table.row(&datum.metric).iter().all(|(unit, _)| *unit != datum.unit);
             data.iter().filter(is_new).map(|datum| (&datum.metric, datum.unit)).collect::<BTreeSet<_>>().len()
@@ -71,7 +95,7 @@ impl MetricStore {
     }
 
     /// Records one call's samples in `AWS/Kinesis`. This takes one lock and one lookup. It allocates only for a new
-    /// series, and five times while a series grows to its full length.
+    /// series, and every ten minutes while a series grows to its full length.
     pub fn record(
         &self,
         stream: &StreamName,
@@ -95,11 +119,13 @@ impl MetricStore {
 
     fn add(&self, source: Source, samples: impl IntoIterator<Item = (KinesisMetric, f64)>, now: Minute) {
         let samples = samples.into_iter().map(|(metric, value)| (metric, Statistics::of(value, 1.0)));
-        current(self.table_of(&source), now).add(source, samples, now, now);
+        self.sweep(now);
+        self.table_of(&source).lock().add(source, samples, now, now);
     }
 
     /// Evaluates `query` on this node's metrics.
     pub fn query(&self, query: &Query, now: Minute) -> Reply {
+        self.sweep(now);
         match query {
             Query::List(filter) => self.list(filter, now),
             Query::Read(selections) => {
@@ -113,8 +139,8 @@ impl MetricStore {
     }
 
     fn list(&self, filter: &Filter, now: Minute) -> Reply {
-        let clients = current(&self.clients, now).summaries(now);
-        let kinesis = [&self.streams, &self.shards].map(|table| current(table, now).summaries(now));
+        let clients = self.clients.lock().summaries(now);
+        let kinesis = [&self.streams, &self.shards].map(|table| table.lock().summaries(now));
         let clients = clients.into_iter().map(|(metric, ..)| Arc::unwrap_or_clone(metric));
         let kinesis = kinesis.into_iter().flatten().map(|(source, metric, _)| source.metric(metric));
         let mut reply = Reply::default();
@@ -125,12 +151,12 @@ impl MetricStore {
     fn read(&self, selection: &Selection, now: Minute) -> Points {
         let mut points = Points::new();
         if let Some(source) = Source::of(&selection.metric) {
-            let table = current(self.table_of(&source), now);
+            let table = self.table_of(&source).lock();
             for (metric, series) in table.row(&source).iter().filter(|(one, _)| one.name() == selection.metric.name) {
                 selection.collect(metric.unit(), series.points(now), &mut points);
             }
         } else {
-            for (unit, series) in current(&self.clients, now).row(&selection.metric) {
+            for (unit, series) in self.clients.lock().row(&selection.metric) {
                 selection.collect(*unit, series.points(now), &mut points);
             }
         }

@@ -1,7 +1,7 @@
 //! A bounded set of series.
 
 use crate::kinesis::Source;
-use crate::limits::{CLIENT_TABLE_BYTES, IDLE_MINUTES, KINESIS_TABLE_BYTES, RETENTION_MINUTES, SERIES_MAX};
+use crate::limits::{IDLE_MINUTES, RETENTION_MINUTES};
 use crate::metric::{Metric, Minute, Statistics};
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, VecDeque};
@@ -9,22 +9,17 @@ use std::sync::Arc;
 
 const POINTS_MAX: usize = RETENTION_MINUTES as usize;
 /// A series grows by this many points at a time. Doubling would overshoot [`POINTS_MAX`].
-const POINTS_STEP: usize = 30;
+const POINTS_STEP: usize = 10;
 /// The memory of a point, with the allocator's rounding.
 const POINT_BYTES: usize = size_of::<(Minute, Statistics)>() * 8 / 7;
 
 /// The key of a table's rows.
 pub(crate) trait Key: Ord + Clone {
-    /// The memory of a table with this key.
-    const TABLE_BYTES: usize;
-
     /// The memory of the key and of its slot in the table.
     fn memory_bytes(&self) -> usize;
 }
 
 impl Key for Arc<Metric> {
-    const TABLE_BYTES: usize = CLIENT_TABLE_BYTES;
-
     fn memory_bytes(&self) -> usize {
         let texts = self.dimensions().chain([(self.namespace(), self.name())]);
         128 + texts.map(|(a, b)| 64 + a.len() + b.len()).sum::<usize>()
@@ -32,8 +27,6 @@ impl Key for Arc<Metric> {
 }
 
 impl Key for Source {
-    const TABLE_BYTES: usize = KINESIS_TABLE_BYTES;
-
     /// Assumes the longest names of a stream and a consumer.
     fn memory_bytes(&self) -> usize {
         448
@@ -94,35 +87,35 @@ impl Series {
 #[derive(Debug)]
 pub(crate) struct Table<K, M> {
     rows: BTreeMap<K, Vec<(M, Series)>>,
-    len: usize,
+    pub len: usize,
+    series_max: usize,
+    bytes_max: usize,
     /// The points of a series that fit the table's memory, as of the last sweep.
     points_max: usize,
     /// Samples that were dropped because the table was full.
     pub dropped: u64,
-    /// Each kind of sweep runs at most once a minute.
-    expired_at: Minute,
+    /// Eviction runs at most once a minute.
     evicted_at: Minute,
 }
 
-impl<K, M> Default for Table<K, M> {
-    fn default() -> Self {
+impl<K: Key, M: Copy + PartialEq> Table<K, M> {
+    pub fn new(series_max: usize, bytes_max: usize) -> Self {
         Table {
             rows: BTreeMap::new(),
             len: 0,
+            series_max,
+            bytes_max,
             points_max: POINTS_MAX,
             dropped: 0,
-            expired_at: Minute(0),
             evicted_at: Minute(0),
         }
     }
-}
 
-impl<K: Key, M: Copy + PartialEq> Table<K, M> {
-    /// Drops expired series. Call it before any other method.
-    pub fn expire(&mut self, now: Minute) {
-        if std::mem::replace(&mut self.expired_at, now) != now {
-            self.drop_idle(RETENTION_MINUTES, now);
-        }
+    /// Drops expired series, and fits the others into the table's memory plus `borrowed_bytes`. Returns the bytes that
+    /// they would not need even at full length.
+    pub fn sweep(&mut self, borrowed_bytes: usize, now: Minute) -> usize {
+        self.drop_idle(RETENTION_MINUTES, now);
+        self.fit_memory(self.bytes_max + borrowed_bytes)
     }
 
     /// Drops idle series to free space.
@@ -139,23 +132,24 @@ impl<K: Key, M: Copy + PartialEq> Table<K, M> {
             !row.is_empty()
         });
         self.len = self.rows.values().map(Vec::len).sum();
-        self.fit_memory();
     }
 
-    /// Shortens all series alike if they would not fit at full length.
-    fn fit_memory(&mut self) {
+    /// Shortens all series alike if they would not fit at full length. Returns the spare bytes.
+    fn fit_memory(&mut self, bytes: usize) -> usize {
         let rows = self.rows.iter().map(|(key, row)| key.memory_bytes() + row.capacity() * size_of::<(M, Series)>());
-        let points = K::TABLE_BYTES.saturating_sub(rows.sum()) / POINT_BYTES / self.len.max(1);
+        let for_points = bytes.saturating_sub(rows.sum());
+        let points = for_points / POINT_BYTES / self.len.max(1);
         self.points_max = (points - points % POINTS_STEP).clamp(POINTS_STEP, POINTS_MAX);
         for (_, series) in self.rows.values_mut().flatten() {
             series.points.drain(..series.points.len().saturating_sub(self.points_max));
             series.points.shrink_to(self.points_max);
         }
+        for_points.saturating_sub(self.len * POINTS_MAX * POINT_BYTES)
     }
 
     /// How many more series fit.
     pub fn free(&self) -> usize {
-        SERIES_MAX - self.len
+        self.series_max - self.len
     }
 
     /// Adds samples to the series of `key`. Drops those that need a new series while the table is full.
@@ -165,13 +159,13 @@ impl<K: Key, M: Copy + PartialEq> Table<K, M> {
         }
         let row = match self.rows.get_mut(&key) {
             Some(row) => row,
-            None if self.len < SERIES_MAX => self.rows.entry(key).or_default(),
+            None if self.len < self.series_max => self.rows.entry(key).or_default(),
             None => return self.dropped += samples.into_iter().count() as u64,
         };
         for (member, statistics) in samples {
             match row.iter_mut().find(|(known, _)| *known == member) {
                 Some((_, series)) => series.add(minute, statistics, now, self.points_max),
-                None if self.len < SERIES_MAX => {
+                None if self.len < self.series_max => {
                     let mut series = Series::default();
                     series.add(minute, statistics, now, self.points_max);
                     row.push((member, series));

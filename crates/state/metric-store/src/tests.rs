@@ -85,7 +85,7 @@ fn a_table_that_would_exceed_its_memory_keeps_fewer_points() {
     fill(&store, SERIES_MAX - 1);
     store.put(vec![datum(metric("old"), after(1), 2.0)], after(1)).unwrap();
     let kept = sums(&store, metric("old"), after(1));
-    assert_eq!((kept.len(), kept.last()), (120, Some(&2.0)));
+    assert_eq!((kept.len(), kept.last()), (130, Some(&2.0)));
 }
 
 #[test]
@@ -97,6 +97,40 @@ fn clients_and_shards_cannot_crowd_out_a_stream() {
     let incoming = Metric::new("AWS/Kinesis", "IncomingBytes", &[("StreamName", "orders")]).unwrap();
     assert_eq!(sums(&store, incoming, NOW), [7.0]);
     assert!(store.render(NOW).contains("\nanabranch_cloudwatch_dropped_samples_total{table=\"shards\"} 1\n"));
+}
+
+/// Records five series for each of `consumers`.
+fn record_consumers(store: &MetricStore, consumers: usize, now: Minute) {
+    use KinesisMetric::*;
+    let stream = StreamName::new("other").unwrap();
+    let metrics = [SubscribeSuccess, EventBytes, EventRecords, EventMillisBehindLatest, EventSuccess];
+    for nth in 0..consumers {
+        let scope = Scope::Consumer(ConsumerName::new(&nth.to_string()).unwrap());
+        store.record(&stream, scope, metrics.map(|metric| (metric, 1.0)), now);
+    }
+}
+
+#[test]
+fn the_series_of_streams_grow_with_the_budget() {
+    let kept = [176, 384, 768].map(|budget_mib| {
+        let store = MetricStore::of_budget(budget_mib << 20);
+        record_consumers(&store, 10_001, NOW);
+        store.streams.lock().len
+    });
+    assert_eq!(kept, [25_000, 25_000, 50_000]);
+}
+
+#[test]
+fn streams_keep_more_points_until_the_other_tables_need_their_memory() {
+    let store = MetricStore::default();
+    let incoming = Metric::new("AWS/Kinesis", "IncomingBytes", &[("StreamName", "orders")]).unwrap();
+    (0..100).for_each(|minute| record(&store, Scope::Stream, after(minute)));
+    record_consumers(&store, 5_000, after(99));
+    assert_eq!(sums(&store, incoming.clone(), after(100)).len(), 50);
+
+    fill(&store, SERIES_MAX);
+    (0..SERIES_MAX as u32).for_each(|shard| record(&store, Scope::Shard(ShardId(shard)), after(100)));
+    assert_eq!(sums(&store, incoming, after(101)).len(), 10);
 }
 
 #[test]

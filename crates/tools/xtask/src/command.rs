@@ -17,7 +17,7 @@ usage: cargo xtask <command>
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
-  bench catalog         compare the CPU time of CreateStream at 100 and 10,000 streams (1 minute)
+  bench catalog         compare the CPU time of CreateStream at 100 and 10,000 streams (up to 5 minutes)
   bench mirror          measure the rate, memory and lag of a mirror (2 minutes)
   bench scale           measure a stream on 3, 6 and 12 nodes (12 minutes); takes --server and --megabits
   show [NAME]           run one long-running test, or list them

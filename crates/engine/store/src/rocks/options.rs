@@ -50,7 +50,7 @@ impl SharedResources {
         let to_open_error = |error: rocksdb::Error| OpenError::SharedResources { reason: error.into_string() };
         let mut env = Env::new().map_err(to_open_error)?;
         env.set_high_priority_background_threads(i32::from(options.flush_threads.max(1)));
-        env.set_low_priority_background_threads(1);
+        env.set_low_priority_background_threads(i32::from(options.compaction_threads.max(1)));
         let mut base = Options::default().get_options_from_string(UNWRAPPED_SETTINGS).map_err(to_open_error)?;
         base.set_env(&env);
         if let Some(bytes_per_second) = options.write_bytes_per_second {

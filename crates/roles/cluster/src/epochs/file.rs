@@ -18,7 +18,7 @@ pub(super) const COPY_BYTES: usize = 8 << 10;
 const CHECKSUM_BYTES: usize = 4;
 const HEADER_BYTES: usize = CHECKSUM_BYTES + 1 + 16 + 8 + 8 + 2;
 const PEER_BYTES: usize = 3 * 8;
-/// Further peers get no epochs. A node has connections for far fewer.
+/// Further peers get no epochs.
 pub(super) const PEERS_MAX: usize = (COPY_BYTES - HEADER_BYTES) / PEER_BYTES;
 
 /// The epochs between this node and one peer.

@@ -27,6 +27,11 @@ pub trait Peers: Send + Sync + 'static {
     /// ids increase and are never reused.
     fn may_be_new(&self, node: NodeId) -> bool;
 
+    /// The number of nodes in this node's catalog. Each raises the limit of connections.
+    fn member_count(&self) -> usize {
+        0
+    }
+
     /// Records the address that an authenticated caller announced.
     fn record_address(&self, _node: NodeId, _at: PeerAddress) {}
 
@@ -49,6 +54,10 @@ impl Peers for ViewWatch {
 
     fn may_be_new(&self, node: NodeId) -> bool {
         node >= self.load().map.next_node()
+    }
+
+    fn member_count(&self) -> usize {
+        self.load().map.nodes().count()
     }
 }
 
@@ -96,6 +105,10 @@ impl Peers for KnownPeers {
 
     fn may_be_new(&self, node: NodeId) -> bool {
         self.view.may_be_new(node)
+    }
+
+    fn member_count(&self) -> usize {
+        self.view.member_count()
     }
 
     fn record_address(&self, node: NodeId, at: PeerAddress) {

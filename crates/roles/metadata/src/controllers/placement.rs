@@ -18,7 +18,7 @@ use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How often to plan when the catalog has not changed.
+/// How often to plan when no node or group has changed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A node that has not responded to the catalog's leader for this long gets no new replicas.
 const DOWN_AFTER: Duration = Duration::from_secs(5);
@@ -34,7 +34,7 @@ pub(crate) type Downtimes = BTreeMap<NodeId, (Duration, Duration)>;
 pub(crate) async fn run(service: &MetadataService) {
     let metadata = &service.metadata;
     let stopping = metadata.env.tasks.stopping();
-    let mut changes = metadata.view.changes();
+    let mut seen = map_of(service);
     let mut led_since: Option<Duration> = None;
     let (mut seen_down, mut seen_leaving) = (BTreeMap::new(), BTreeMap::new());
     let mut outages = Outages::default();
@@ -46,9 +46,11 @@ pub(crate) async fn run(service: &MetadataService) {
         tokio::select! {
             () = stopping.cancelled() => return,
             () = metadata.env.sleep(POLL_INTERVAL) => {}
-            Ok(()) = changes.changed() => {}
+            // A plan can weigh every shard, so a change of a stream waits for the interval.
+            _ = metadata.view.wait(|view| !view.map.shares_layout_of(&seen)) => {}
             Ok(()) = measurements.changed() => {}
         }
+        seen = map_of(service);
         let now = metadata.env.clock.monotonic();
         if !metadata.group.is_leader() {
             led_since = None;

@@ -48,7 +48,7 @@ pub(crate) async fn finish_all(service: &MetadataService) {
 
 /// The streams that are being created or deleted, or whose retention changes.
 fn unfinished(service: &MetadataService) -> Vec<Arc<StreamMap>> {
-    service.metadata.view.load().map.streams().filter(|map| is_unfinished(map)).cloned().collect()
+    service.metadata.view.load().map.changing_streams().filter(|map| is_unfinished(map)).cloned().collect()
 }
 
 fn is_unfinished(map: &StreamMap) -> bool {

@@ -9,13 +9,13 @@ use anabranch_types::Timestamp;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How late a lease can expire.
+/// How late a lease can expire, or follow a change of its stream.
 const LEASE_CHECK_EVERY: Duration = Duration::from_millis(200);
 const ITEM_CHECK_EVERY: Duration = Duration::from_secs(2);
 
-/// Plans after every change of a group or of the catalog, and when a deadline passes.
+/// Plans after every change of a group, and at intervals. A plan visits every group, so a change of the catalog does
+/// not start one.
 pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
-    let mut catalog_changes = view.changes();
     loop {
         let shared = host.current.load();
         let mut revisions = shared.coordination.lease_revisions();
@@ -27,7 +27,6 @@ pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
         tokio::select! {
             () = host.env.tick(LEASE_CHECK_EVERY) => {}
             Ok(()) = revisions.changed() => {}
-            Ok(()) = catalog_changes.changed() => {}
         }
     }
 }
@@ -39,9 +38,12 @@ async fn plan(host: &HostedGroup, view: &ViewWatch) -> Result<(), NodeError> {
         // Older commands import a group before its stream, and a plan would delete it.
         return Ok(());
     }
-    let shards = |stream| map.stream(stream).or_else(|| map.hidden_stream(stream)).map(|stream| lineage(stream));
+    let find = |stream| map.stream(stream).or_else(|| map.hidden_stream(stream));
+    let changed_at = |stream| find(stream).map_or(map.version(), |found| found.stream.version);
+    let shards = |stream| find(stream).map(|found| lineage(found));
     let plans =
-        with_coordinator(host, |coordinator, leases| coordinator.plan(leases, map.version(), shards, now)).await?;
+        with_coordinator(host, |coordinator, leases| coordinator.plan(leases, map.version(), changed_at, shards, now))
+            .await?;
     let proposals = plans.into_iter().map(|(key, command)| async move {
         submit(host, Command::Lease(key.clone(), command.clone())).await.map(|()| log(&key, &command))
     });

@@ -29,6 +29,19 @@ fn an_omitted_budget_follows_the_limit() {
 }
 
 #[test]
+fn without_a_limit_an_omitted_budget_follows_the_machine() {
+    let budget = |file: &MemoryFile, machine_gib: u64, memory_limit_bytes| {
+        let machine_memory_bytes = Some(machine_gib * GIB);
+        let environment = Environment { memory_limit_bytes, machine_memory_bytes, ..Environment::default() };
+        file.resolve_in(NodeRoles::ALL, &environment).ok().unwrap().budget_bytes / MIB
+    };
+    let file = MemoryFile::default();
+    assert_eq!([1, 4, 8, 16, 256].map(|gib| budget(&file, gib, None)), [384, 384, 960, 1_984, 4_096]);
+    assert_eq!(budget(&file, 256, Some(GIB)), 384);
+    assert_eq!(budget(&MemoryFile { budget_bytes: Some(200 * MIB), ..file }, 256, None), 200);
+}
+
+#[test]
 fn a_small_limit_is_an_error_unless_the_budget_is_set() {
     let error = resolved(&MemoryFile::default(), 431).expect_err("too small");
     assert!(error.contains("is 431 MiB, but the node needs 712 MiB (budget 176, block cache 64, "), "{error}");

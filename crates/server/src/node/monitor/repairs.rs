@@ -26,7 +26,7 @@ impl Survey {
             None if corrupt.is_some() => "waiting for a verified copy and a node for its replacement".to_owned(),
             None => return None,
         };
-        let holds_shards = || self.map.streams().any(|stream| stream.groups().contains(&group.id));
+        let holds_shards = || self.map.holds_shards(group.id);
         let fault = match (corrupt, down) {
             (Some(corrupt), _) => format!("a corrupt replica on node {}", corrupt.node),
             (None, Some(down)) => format!("a replica on node {}, which is down", down.node),

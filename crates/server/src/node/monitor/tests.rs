@@ -211,3 +211,29 @@ fn a_growing_group_is_a_repair_only_if_it_holds_shards() {
     let no_leader = "group 1 has a replica on node 2, which is down: waiting for the group to have a leader";
     assert_eq!(of_group([Some(9), None, None]), no_leader);
 }
+
+#[test]
+fn a_node_without_a_vote_uses_the_survey_of_a_voter_that_reaches_the_same_nodes() {
+    let survey = survey(&catalog(1), [Some(9), Some(9), None]);
+    let offered = survey.summary().expect("every group has a leader");
+    let used = |this: u64, from: u64, reached: &[u64]| {
+        let vitals = reached.iter().map(|node| {
+            let survey = (*node == from).then(|| offered.clone());
+            (NodeId(*node), anabranch_cluster::NodeVitals { survey, ..Default::default() })
+        });
+        summary::usable(NodeId(this), &survey.map, vitals.collect())
+    };
+    assert_eq!(used(2, 1, &[1, 2]).as_ref(), Some(&offered));
+    assert_eq!(used(2, 1, &[1, 2, 3]), None, "it reaches a node that the voter does not");
+    assert_eq!(used(2, 2, &[1, 2]), None, "no voter offers one, as in an older version");
+    assert_eq!(used(1, 1, &[1, 2]), None, "a voter surveys for itself");
+
+    let mut counts = survey.health();
+    counts.problems.clear();
+    assert_eq!(summary::health(&offered, &survey.map, &survey.down), counts);
+}
+
+#[test]
+fn a_survey_that_finds_a_group_without_a_leader_is_not_shared() {
+    assert_eq!(survey(&catalog(3), [Some(9), None, None]).summary(), None);
+}

@@ -44,7 +44,8 @@ pub fn server(folder: &Path, data_dir: &Path) -> Command {
     let text = format!(
         "data_dir = {data_dir:?}\nlisten = \"127.0.0.1:0\"\ntls_listen = \"127.0.0.1:0\"\nlimits = \"off\"\n\
          credentials = [{{ access_key = \"{ACCESS_KEY}\", secret_key = \"{SECRET_KEY}\" }}]\n\
-         [cluster]\nbootstrap = true\n[log]\nsegment_bytes = 67108864\n[memory]\nmemtable_bytes = 16777216\n"
+         [cluster]\nbootstrap = true\n[log]\nsegment_bytes = 67108864\n\
+         [memory]\nbudget_bytes = 402653184\nmemtable_bytes = 16777216\n"
     );
     fs::write(&config, text).expect("the folder can be written");
     let mut command = command();

@@ -8,9 +8,7 @@ use anabranch_types::HashKey;
 use anabranch_types::limits::TAGS_PER_STREAM_MAX;
 
 pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
-    for (uid, stream) in catalog.map.streams.iter() {
-        let header = &stream.stream;
-        ensure(header.uid == *uid, "a stream is found under its uid", || format!("{} under {uid}", header.uid))?;
+    for stream in catalog.map.streams() {
         identity(catalog, stream)?;
         shards(catalog, stream)?;
         tiling(stream)?;
@@ -18,8 +16,6 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), Violation> {
     }
     let floor = catalog.floors.iter().find(|(_, floor)| floor.created_s > CREATED_SECONDS_MAX);
     ensure(floor.is_none(), "creation seconds of deleted streams fit a sequence number", || format!("{floor:?}"))?;
-    let (names, streams) = (catalog.map.names.len(), catalog.map.streams.len());
-    ensure(names == streams, "each name has its own stream", || format!("{names} names, {streams} streams"))?;
     deleted(catalog)?;
     let counted = ShardCounts::of(&catalog.map);
     ensure(counted == catalog.shard_counts, "the shard counts match the map", || {
@@ -31,7 +27,7 @@ fn deleted(catalog: &Catalog) -> Result<(), Violation> {
     let (deleted, next) = (&catalog.map.deleted, catalog.counters.next_stream);
     let count = deleted.len();
     ensure(count <= DELETED_STREAMS_MAX, "the records of deleted streams are bounded", || format!("{count} records"))?;
-    let wrong = deleted.keys().find(|uid| **uid >= next || catalog.map.streams.contains_key(uid));
+    let wrong = deleted.keys().find(|uid| **uid >= next || catalog.map.stream(**uid).is_some());
     ensure(wrong.is_none(), "a deleted stream once existed and is gone", || format!("stream {wrong:?}"))
 }
 
@@ -39,8 +35,8 @@ fn identity(catalog: &Catalog, stream: &StreamMap) -> Result<(), Violation> {
     let (header, next) = (&stream.stream, catalog.counters.next_stream);
     let (uid, name) = (header.uid, &header.name);
     ensure(uid.0 > 0 && uid < next, "stream uids are below their counter", || format!("{uid} of {next}"))?;
-    let named = catalog.map.names.get(&(header.account, name.clone()));
-    ensure(named == Some(&uid), "a stream is found under its name", || format!("{name} gives {named:?}, not {uid}"))?;
+    let named = catalog.map.stream_named(header.account, name).map(|named| named.stream.uid);
+    ensure(named == Some(uid), "a stream is found under its name", || format!("{name} gives {named:?}, not {uid}"))?;
     let (version, latest) = (header.version, catalog.map.version);
     ensure(version <= latest, "a stream's version is at most the map's", || {
         format!("stream {uid} has {version}, the map {latest}")

@@ -39,7 +39,7 @@ impl Gated for SetUnavailableGroups {
             edit.put_unavailable_groups(self.groups);
         }
         let map = edit.catalog().shard_map();
-        for stream in map.streams().filter(|stream| map.is_stranded(stream)) {
+        for stream in map.changing_streams().filter(|stream| map.is_stranded(stream)) {
             relocate(edit, stream);
         }
         Ok(edit.recorded())

@@ -125,16 +125,20 @@ impl StreamMap {
 impl ShardMap {
     /// Finds a queue or channel of any account.
     pub fn attachment(&self, id: AttachmentId) -> Option<(&Arc<StreamMap>, &Arc<Attachment>)> {
-        self.attached.range((id, StreamUid(0))..=(id, StreamUid(u64::MAX))).find_map(|entry| self.indexed(*entry))
+        self.indexed(self.streams.attached(id).next().filter(|(found, _)| *found == id)?)
     }
 
     /// The queues or the channels of all accounts, by id.
     pub fn attachments(&self, kind: AttachmentKind) -> impl Iterator<Item = (&Arc<StreamMap>, &Arc<Attachment>)> {
-        let all = self.attached.iter().filter_map(|entry| self.indexed(*entry));
+        let all = self.streams.attached(AttachmentId(0)).filter_map(|entry| self.indexed(entry));
         all.filter(move |(_, attachment)| attachment.kind() == kind)
     }
 
-    /// `None` if a restore hides the stream.
+    /// Whether no stream with a queue or channel has changed since `earlier`. It can be false without such a change.
+    pub fn shares_attachments_of(&self, earlier: &ShardMap) -> bool {
+        self.streams.shares_attachments_of(&earlier.streams)
+    }
+
     fn indexed(&self, (id, uid): (AttachmentId, StreamUid)) -> Option<(&Arc<StreamMap>, &Arc<Attachment>)> {
         let stream = self.stream(uid)?;
         Some((stream, stream.attachment(id)?))

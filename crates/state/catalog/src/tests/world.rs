@@ -47,6 +47,7 @@ impl World {
         assert_eq!(self.catalog.check(), Ok(()));
         assert!(self.catalog.rows().eq(self.stored.clone()), "the store has the catalog's rows");
         let map = self.catalog.shard_map();
+        assert_indexes_match(&map);
         let same_map = crate::ShardMap { version, ..(*map).clone() } == *before.shard_map();
         let grown = map.version().0 - version.0;
         let grown = if map.pending_restore().is_some() { grown.min(1) } else { grown };
@@ -181,5 +182,17 @@ impl World {
         let group = GroupId(group);
         self.apply(RemoveReplica { group, replica }).expect("not the last member");
         self.apply(ReplicaLeft { group, replica }).expect("it was leaving");
+    }
+}
+
+/// Compares the map's indexes with a walk over all streams.
+fn assert_indexes_match(map: &crate::ShardMap) {
+    assert_eq!(map.streams, map.streams().cloned().collect());
+    assert!(map.changing_streams().eq(map.streams().filter(|own| own.stream.status != crate::StreamStatus::Active)));
+    assert_eq!(map.has_on_demand_streams(), map.streams().any(|own| own.min_shards().is_some()));
+    for group in map.groups().map(|group| group.id) {
+        let open = map.streams().flat_map(|own| own.open_shards()).filter(|shard| shard.group == group);
+        assert_eq!(map.open_shards_in(group) as usize, open.count());
+        assert_eq!(map.holds_shards(group), map.streams().any(|own| own.groups().contains(&group)));
     }
 }

@@ -4,14 +4,19 @@ use super::PeerLinks;
 use super::failure::CallFailure;
 use crate::epochs::{EpochError, Epochs};
 use crate::view::ViewWatch;
+use anabranch_catalog::ShardMap;
 use anabranch_proto::peer::v1::EpochRequest;
 use anabranch_proto::peer::v1::replica_messages_client::ReplicaMessagesClient;
 use anabranch_runtime::OnFailure;
 use anabranch_types::NodeId;
 use futures::future::BoxFuture;
 use futures::future::{join, join_all};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The members that a round includes in addition to the [`partners`]. They are only further witnesses of a restore.
+const OTHERS_PER_ROUND: usize = 4;
 
 impl PeerLinks {
     /// Gives every member in `view` the chance to object to this node's epoch. Call it once the catalog has replayed
@@ -67,18 +72,33 @@ impl PeerLinks {
     /// Syncs and announces the raised epochs, until the disk fails.
     async fn keep_exchanging(&self, epochs: &Arc<Epochs>, view: &ViewWatch) -> EpochError {
         let (options, env) = (&self.common.options, &self.common.env);
+        let mut round = 0;
         loop {
             if let Err(error) = epochs.save().await {
                 return error;
             }
-            join(self.exchange_with_members(epochs, view, options.connect_max), env.sleep(options.epoch_every)).await;
+            let map = Arc::clone(&view.load().map);
+            let partners = partners(&map, self.common.identification.this.node);
+            let due = due_in(round, self.track_members(epochs, &map), &partners);
+            join(self.exchange_with(epochs, due, options.connect_max), env.sleep(options.epoch_every)).await;
+            round += 1;
         }
     }
 
     pub(super) async fn exchange_with_members(&self, epochs: &Epochs, view: &ViewWatch, within: Duration) {
-        let (map, this) = (Arc::clone(&view.load().map), self.common.identification.this.node);
+        let peers = self.track_members(epochs, &view.load().map);
+        self.exchange_with(epochs, peers, within).await;
+    }
+
+    /// Gives each other member an epoch, and returns them.
+    fn track_members(&self, epochs: &Epochs, map: &ShardMap) -> Vec<NodeId> {
+        let this = self.common.identification.this.node;
         let peers: Vec<NodeId> = map.nodes().map(|node| node.id).filter(|node| *node != this).collect();
         epochs.track(&peers, map.next_node());
+        peers
+    }
+
+    async fn exchange_with(&self, epochs: &Epochs, peers: Vec<NodeId>, within: Duration) {
         let exchanges = peers.into_iter().map(|node| async move {
             if let Err(failure) = self.exchange(epochs, node, within).await {
                 tracing::debug!(%node, %failure, "the exchange of epochs failed");
@@ -107,5 +127,46 @@ impl PeerLinks {
             return Err(CallFailure::NotSent("this node was restored from an old copy".to_owned()));
         }
         Ok(())
+    }
+}
+
+/// The nodes that can exchange Raft messages with `this` one, and so rely on its votes and its log.
+fn partners(map: &ShardMap, this: NodeId) -> BTreeSet<NodeId> {
+    let mut partners = BTreeSet::new();
+    for group in map.groups() {
+        if group.voters().any(|voter| voter.node == this) {
+            partners.extend(group.replicas.iter().map(|replica| replica.node));
+        } else if group.replica_on(this).is_some() {
+            partners.extend(group.voters().map(|voter| voter.node));
+        }
+    }
+    partners
+}
+
+/// All `partners` among `peers`, and the others in turn.
+fn due_in(round: usize, peers: Vec<NodeId>, partners: &BTreeSet<NodeId>) -> Vec<NodeId> {
+    let (mut due, others): (Vec<_>, Vec<_>) = peers.into_iter().partition(|peer| partners.contains(peer));
+    let mut turns = others.chunks(OTHERS_PER_ROUND);
+    let turn = round % turns.len().max(1);
+    due.extend(turns.nth(turn).unwrap_or_default());
+    due
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_round_has_the_partners_and_the_other_members_take_turns() {
+        let peers: Vec<NodeId> = (1..=200).map(NodeId).collect();
+        let partners = BTreeSet::from([7, 80, 199].map(NodeId));
+        let mut called = BTreeSet::new();
+        for round in 30..80 {
+            let due = BTreeSet::from_iter(due_in(round, peers.clone(), &partners));
+            assert!(due.is_superset(&partners) && due.len() <= partners.len() + OTHERS_PER_ROUND);
+            called.extend(due);
+        }
+        assert_eq!(Vec::from_iter(called), peers);
+        assert_eq!(due_in(3, Vec::new(), &partners), []);
     }
 }

@@ -99,7 +99,8 @@ impl PeerServer {
             }
         };
         let is_first_call = !slot.is_authenticated();
-        let caller = match checked.and_then(|caller| self.slots.authenticate(slot).map(|()| caller)) {
+        let members = || self.peers.member_count();
+        let caller = match checked.and_then(|caller| self.slots.authenticate(slot, members).map(|()| caller)) {
             Ok(caller) => caller,
             Err(rejection) => {
                 if rejection.field == RejectedField::Cluster {

@@ -1,14 +1,14 @@
 //! Limits connections so that unauthenticated clients cannot lock out nodes.
 //!
 //! A connection is pending until one of its calls is authenticated. Pending and authenticated connections have separate
-//! limits of the same size. At the limit, a new pending connection evicts the oldest.
+//! limits, and only the latter grows with the cluster. At the limit, a new pending connection evicts the oldest.
 
+use crate::wire::config::PeerOptions;
 use crate::wire::rejection::{RejectedField, Rejection};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 /// A pending connection is closed after this many unauthenticated calls, because unread responses hold memory.
@@ -16,7 +16,8 @@ const UNAUTHENTICATED_CALLS_MAX: u32 = 64;
 
 pub(super) struct Slots {
     max: usize,
-    authenticated: Arc<Semaphore>,
+    /// Each authenticated connection holds a clone.
+    authenticated: Mutex<Arc<()>>,
     /// Oldest first. May include connections that have since closed or authenticated.
     pending: Mutex<VecDeque<Weak<Slot>>>,
 }
@@ -24,7 +25,7 @@ pub(super) struct Slots {
 /// One connection's slot, freed on drop.
 #[derive(Default)]
 pub(super) struct Slot {
-    permit: OnceLock<OwnedSemaphorePermit>,
+    permit: OnceLock<Arc<()>>,
     /// Whether the caller has proved in a greeting that it knows the secret.
     greeted: AtomicBool,
     /// Calls that failed authentication.
@@ -58,9 +59,9 @@ impl Slot {
 }
 
 impl Slots {
-    /// Allows `max` authenticated and `max` pending connections.
+    /// Allows `max` pending connections, and `max` authenticated ones in addition to the members' own.
     pub fn new(max: usize) -> Self {
-        Slots { max, authenticated: Arc::new(Semaphore::new(max)), pending: Mutex::default() }
+        Slots { max, authenticated: Mutex::default(), pending: Mutex::default() }
     }
 
     /// The slot of a newly accepted connection.
@@ -81,16 +82,18 @@ impl Slots {
     ///
     /// # Errors
     /// A rejection if the limit of authenticated connections is reached.
-    pub fn authenticate(&self, slot: &Slot) -> Result<(), Rejection> {
+    pub fn authenticate(&self, slot: &Slot, members: impl FnOnce() -> usize) -> Result<(), Rejection> {
         if slot.is_authenticated() {
             return Ok(());
         }
-        let Ok(permit) = Arc::clone(&self.authenticated).try_acquire_owned() else {
-            let text = format!("the limit of {} peer connections is reached", self.max);
+        let limit = self.max + members() * PeerOptions::CONNECTIONS_PER_MEMBER;
+        let authenticated = self.authenticated.lock();
+        if Arc::strong_count(&authenticated) > limit {
+            let text = format!("the limit of {limit} peer connections is reached");
             return Err(Rejection::new(RejectedField::Connection, text));
-        };
+        }
         // If two first calls race, the second permit is released.
-        drop(slot.permit.set(permit));
+        drop(slot.permit.set(Arc::clone(&authenticated)));
         Ok(())
     }
 }
@@ -103,7 +106,7 @@ mod tests {
     fn a_new_connection_evicts_the_oldest_pending_one_and_never_an_authenticated_one() {
         let slots = Slots::new(2);
         let (node, oldest) = (slots.for_new_connection(), slots.for_new_connection());
-        slots.authenticate(&node).expect("a slot is free");
+        slots.authenticate(&node, || 0).expect("a slot is free");
         let newer = slots.for_new_connection();
         assert!(!oldest.evicted.is_cancelled(), "two pending connections fit");
         let newest = slots.for_new_connection();
@@ -112,13 +115,26 @@ mod tests {
     }
 
     #[test]
+    fn the_limit_grows_with_the_members() {
+        let slots = Slots::new(1);
+        let connect =
+            |members| Some(slots.for_new_connection()).filter(|slot| slots.authenticate(slot, || members).is_ok());
+        let open: Vec<_> = (0..3_000).filter_map(|_| connect(200)).collect();
+        assert_eq!(open.len(), 2_001);
+        assert!(connect(201).is_some());
+    }
+
+    #[test]
     fn authenticated_connections_are_limited() {
         let slots = Slots::new(1);
         let (one, other) = (slots.for_new_connection(), slots.for_new_connection());
-        slots.authenticate(&one).expect("a slot is free");
-        slots.authenticate(&one).expect("it keeps its slot");
-        assert_eq!(slots.authenticate(&other).expect_err("there is only one slot").field, RejectedField::Connection);
+        slots.authenticate(&one, || 0).expect("a slot is free");
+        slots.authenticate(&one, || 0).expect("it keeps its slot");
+        assert_eq!(
+            slots.authenticate(&other, || 0).expect_err("there is only one slot").field,
+            RejectedField::Connection
+        );
         drop(one);
-        slots.authenticate(&other).expect("the slot is free again");
+        slots.authenticate(&other, || 0).expect("the slot is free again");
     }
 }
