@@ -60,10 +60,16 @@ pub enum Bug {
     DropsLateHeartbeats,
     /// A recovered group keeps its generation, so new records get the numbers of lost ones.
     ReusesSequenceNumbers,
+    /// A split finishes once the leader has its seed, without those of the other members.
+    FinishesWithOneSeed,
+    /// The entries that a frozen group rejects raise the position that reads return.
+    FrozenGroupAdvances,
+    /// A put to a shard that has moved is rejected without a look at the recorded requests.
+    TombstoneBeforeLookup,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 26] = [
+    pub const ALL: [Bug; 29] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -90,6 +96,9 @@ impl Bug {
         Bug::AppendTimesOutBySize,
         Bug::DropsLateHeartbeats,
         Bug::ReusesSequenceNumbers,
+        Bug::FinishesWithOneSeed,
+        Bug::FrozenGroupAdvances,
+        Bug::TombstoneBeforeLookup,
     ];
 }
 

@@ -6,6 +6,7 @@
 mod barrier;
 pub(crate) mod config;
 pub(crate) mod confirmations;
+pub(crate) mod fork;
 mod members;
 mod pacer;
 pub(crate) mod start_guard;
@@ -54,6 +55,8 @@ pub struct Group {
     replica: ReplicaId,
     raft: Raft<RaftTypes, MachineAdapter>,
     log: GroupLog,
+    /// See [`LogStorage::forked_at`].
+    forked: Option<LogId>,
     in_flight: InFlight,
     guard: StartGuard,
     confirmations: Confirmations,
@@ -94,7 +97,7 @@ impl Group {
         machine: Box<dyn Machine>,
         options: &GroupOptions,
     ) -> BoxFuture<'_, Result<Self, StartError>> {
-        Box::pin(Self::start_raft(id, replica, log, machine, options))
+        Box::pin(Self::start_raft(id, replica, log, machine, options, None))
     }
 
     async fn start_raft(
@@ -103,12 +106,15 @@ impl Group {
         log: GroupLog,
         machine: Box<dyn Machine>,
         options: &GroupOptions,
+        forked: Option<LogId>,
     ) -> Result<Self, StartError> {
-        let config = options.raft_config(&format!("group-{id}"))?;
+        let mut config = options.raft_config(&format!("group-{id}"))?;
+        Arc::make_mut(&mut config).enable_elect = forked.is_none();
+        Arc::make_mut(&mut config).enable_leader_restore = Some(forked.is_some());
         let unreadable = |reason: String| StartError::Unreadable { group: id, reason };
         let flushed = machine.applied().last;
         check_log(&log, flushed).await.map_err(unreadable)?;
-        let has_voted = log.state().vote.is_some();
+        let has_voted = log.state().vote.is_some() && forked.is_none();
         let guard = if has_voted { StartGuard::after_restart(options.election_max) } else { StartGuard::none() };
         let machine = MachineAdapter::new(machine);
         let (mut outgoing, mut incoming) = (None, None);
@@ -139,7 +145,7 @@ impl Group {
             pending_purge: pending_purge.clone(),
             outgoing: outgoing.clone(),
         };
-        let storage = LogStorage::new(log.clone(), stopped.clone(), Arc::clone(&vote_syncs));
+        let storage = LogStorage::new(log.clone(), stopped.clone(), Arc::clone(&vote_syncs)).forked_at(forked);
         let raft = Raft::new(replica.0, config, network, storage, machine.with_outgoing(outgoing.clone()));
         let raft = raft.await.map_err(|error| unreadable(error.to_string()))?;
         vote_syncs.set_metrics(raft.server_metrics());
@@ -153,6 +159,7 @@ impl Group {
             replica,
             raft,
             log,
+            forked,
             in_flight: options.in_flight.clone(),
             guard,
             confirmations,
@@ -313,7 +320,7 @@ impl Group {
         if let Some(incoming) = &self.incoming {
             incoming.remove_passed(status.applied_index).await;
         }
-        let (purged, is_long) = (self.log.state().purged.map(|id| id.index), self.log.is_long());
+        let (purged, is_long) = (self.log.state().purged.max(self.forked).map(|id| id.index), self.log.is_long());
         let first = purged.map_or(0, |purged| purged + 1);
         let purgeable = match &self.retention {
             Some(retention) => retention.purgeable(&status, first, is_long, |next| self.log.can_keep(next)),

@@ -3,6 +3,7 @@
 //! ```text
 //! <name>             the first one
 //! <name>.<number>    snapshots received from other replicas, numbered from 1
+//! <name>.tmp         the first one, while a fork of another store creates it
 //! <name>.state       names the current one; if missing, the first one is current
 //! <name>.state.new   temporary file for replacing it
 //! ```
@@ -131,7 +132,8 @@ impl StateDirs {
     /// # Errors
     /// [`StateDirsError`]. A retry removes the rest.
     pub fn remove(&self) -> Result<(), StateDirsError> {
-        for dir in self.directories()? {
+        let unfinished = Some(self.parent.join(format!("{}.tmp", self.name))).filter(|dir| dir.is_dir());
+        for dir in self.directories()?.into_iter().chain(unfinished) {
             fs::remove_dir_all(&dir).map_err(|source| failed("remove", &dir, source))?;
         }
         let pointer = self.pointer();

@@ -20,6 +20,9 @@ pub enum NodeError {
     /// The stream or shard does not exist.
     #[error("no such shard in group {group}")]
     NoSuchShard { group: GroupId },
+    /// Not executed: a split has moved the shard out of `group`. A newer view of the catalog has its new group.
+    #[error("the shard is moving from group {group} to another group")]
+    Moved { group: GroupId },
     /// A shard's read budget is exhausted, or its leader's disk is saturated.
     #[error("rate exceeded ({bucket}), retry after {retry_after:?}")]
     Throttled {

@@ -4,5 +4,6 @@ pub(crate) mod backup;
 pub(crate) mod joining;
 pub(crate) mod metadata;
 pub(crate) mod reports;
+pub(crate) mod split;
 pub(crate) mod storage;
 pub(crate) mod upgrade;

@@ -5,7 +5,7 @@ mod export;
 
 use crate::coordination;
 use crate::hosted_group::HostedGroup;
-use anabranch_cluster::{BackupCall, NodeError, pack, unpack};
+use anabranch_cluster::{BackupCall, NodeError, ShardKey, pack, unpack};
 use anabranch_shard::{ImportChunks, Outcome, PrepareImport, Rejection, StoredChunk};
 use anabranch_types::{Counter, ShardId, StreamUid};
 use bytes::Bytes;
@@ -23,21 +23,23 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
     match call {
         BackupCall::ExportChunks(stream, shard, from) => {
             host.read_barrier().await?;
-            Export::run(host, (stream, shard, from), Export::whole).await
+            host.unless_moved(ShardKey { stream, shard }, Export::run(host, (stream, shard, from), Export::whole).await)
         }
         BackupCall::ExportReadable(stream, shard, from) => {
             let read = |export: &Export| {
                 let (page, chunks) = export.readable();
                 Ok(pack(&page, &chunks))
             };
-            Export::run(host, (stream, shard, from), read).await
+            host.unless_moved(ShardKey { stream, shard }, Export::run(host, (stream, shard, from), read).await)
         }
         BackupCall::ExportCoordination { snapshot, offset } => coordination::export(host, snapshot, offset).await,
         BackupCall::PrepareImport(stream, generation) => {
             let prepare = PrepareImport { stream, generation: generation.min(Counter::GENERATION_MAX) };
             propose(host, prepare.encode()).await.map(|()| Bytes::new())
         }
-        BackupCall::ImportChunks(stream, shard) => import(host, stream, shard, &payload).await,
+        BackupCall::ImportChunks(stream, shard) => {
+            host.unless_moved(ShardKey { stream, shard }, import(host, stream, shard, &payload).await)
+        }
     }
 }
 
@@ -57,10 +59,9 @@ async fn import(host: &HostedGroup, stream: StreamUid, shard: ShardId, list: &By
     Ok(pack(&newest, &[]))
 }
 
-/// Unlike [`HostedGroup::propose`], it leaves the reserve of a full log alone.
 async fn propose(host: &HostedGroup, command: Bytes) -> Result<(), NodeError> {
     host.check_writable()?;
-    let proposed = host.group.propose(command).await.map_err(|error| host.propose_failed(error))?;
+    let proposed = host.propose_unreserved(command).await?;
     match Outcome::decode(&proposed.outcome).map_err(corrupt)? {
         Outcome::Rejected(Rejection::NotInitialized) => {
             Err(NodeError::Unavailable { reason: format!("group {} is still starting", host.id()) })

@@ -8,10 +8,7 @@ use anabranch_types::StreamUid;
 pub(crate) async fn drop_stream(host: &HostedGroup, stream: StreamUid) -> Result<(), NodeError> {
     match host.propose(DropStream { stream }.encode()).await? {
         Outcome::Dropped { .. } => {
-            let shared = host.current.load();
-            let state = shared.state.read();
-            host.budgets.retain(|no| state.shard_by_no(no).is_some());
-            host.subscriptions.retain(|no| state.shard_by_no(no).is_some());
+            host.forget_absent_shards();
             Ok(())
         }
         other => Err(NodeError::Unavailable { reason: format!("failed to drop stream: {other:?}") }),

@@ -15,6 +15,7 @@ use crate::queues::LedQueues;
 use crate::read::barrier::LastBarrier;
 use crate::read::tip::Tip;
 use crate::shared_state::{CurrentState, SharedState};
+use crate::split::Splits;
 use crate::usage::Traffic;
 
 use anabranch_catalog::ReplicaCondition;
@@ -54,6 +55,7 @@ pub struct HostedGroup {
     /// Set only in the coordination group.
     pub(crate) coordination: OnceLock<Coordination>,
     pub(crate) queues: LedQueues,
+    pub(crate) splits: Splits,
     pub(crate) writable: Writable,
     /// Reaches the other replicas. It is weak, because the router holds this node's storage role.
     pub(crate) router: Weak<Router>,
@@ -109,31 +111,44 @@ impl HostedGroup {
         if group.is_alone().await {
             group.wait_ready(READY_TIMEOUT).await?;
         }
-        let (loads, batches, log_hangs) = (Loads::default(), PutBatches::default(), AtomicBool::new(false));
-        let host = HostedGroup {
+        let host = HostedGroup { tip, ..HostedGroup::new(group, current, writable, router, env, options) };
+        host.init().await?;
+        Ok(host)
+    }
+
+    /// `group` must apply its entries to `current`.
+    pub(crate) fn new(
+        group: Group,
+        current: Arc<CurrentState>,
+        writable: Writable,
+        router: Weak<Router>,
+        env: Env,
+        options: StorageOptions,
+    ) -> Self {
+        let tip = Tip::new(current.load().published());
+        HostedGroup {
             group,
             current,
             tip,
             last_barrier: LastBarrier::default(),
             follower_reads_from: Mutex::default(),
             budgets: Arc::default(),
-            loads,
+            loads: Loads::default(),
             traffic: Traffic::default(),
             subscriptions: Subscriptions::default(),
-            batches,
+            batches: PutBatches::default(),
             plaintext: PlaintextFence::default(),
             routing: RoutingFences::default(),
             coordination: OnceLock::new(),
             queues: LedQueues::default(),
+            splits: Splits::default(),
             writable,
             router,
-            log_hangs,
+            log_hangs: AtomicBool::new(false),
             receipt_bytes_max: AtomicU64::new(options.receipts.bytes_max),
             env,
             options,
-        };
-        host.init().await?;
-        Ok(host)
+        }
     }
 
     /// Proposes `Init`, unless the group already has a policy.
@@ -227,9 +242,17 @@ impl HostedGroup {
         read.await
     }
 
+    /// Frees the budgets and subscriptions of the shards that were dropped or have moved.
+    pub(crate) fn forget_absent_shards(&self) {
+        let shared = self.current.load();
+        let state = shared.state.read();
+        self.budgets.retain(|no| state.shard_by_no(no).is_some());
+        self.subscriptions.retain(|no| state.shard_by_no(no).is_some());
+    }
+
     /// Proposes a command other than Put. It must either free space or have passed `check_writable`.
     pub(crate) async fn propose(&self, command: Bytes) -> Result<Outcome, NodeError> {
-        let proposed = self.group.propose_freeing(command).await.map_err(|error| self.propose_failed(error))?;
+        let proposed = self.when_thawed(|| self.group.propose_freeing(command.clone())).await?;
         Outcome::decode(&proposed.outcome).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
     }
 

@@ -29,6 +29,7 @@ mod seal;
 mod set_retention;
 mod shared_state;
 mod snapshot;
+mod split;
 mod stopped;
 mod storage;
 mod usage;

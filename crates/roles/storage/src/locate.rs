@@ -12,6 +12,10 @@ use std::time::Duration;
 const NEVER: Timestamp = Timestamp::from_millis((1 << 48) - 1);
 
 pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
+    host.unless_moved(shard, find(host, shard, start).await)
+}
+
+async fn find(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
     let no_such_shard = || NodeError::NoSuchShard { group: host.id() };
     // LATEST must lie after everything acknowledged before this call.
     host.read_barrier().await?;

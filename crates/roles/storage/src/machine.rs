@@ -63,12 +63,15 @@ impl ShardMachine {
     }
 }
 
+/// How much of the log `store` covers, including unflushed writes.
+pub(crate) fn applied_in(store: &dyn Store) -> Result<AppliedState, OpenError> {
+    let row = store.get(Family::Meta, AppliedState::ROW_KEY)?;
+    Ok(row.map(AppliedState::from_row).transpose()?.unwrap_or_default())
+}
+
 /// Reads the state in `store`, and what it covers.
 pub(crate) fn load(store: Arc<dyn Store>) -> Result<(SharedState, AppliedState), OpenError> {
-    let applied = match store.get(Family::Meta, AppliedState::ROW_KEY)? {
-        Some(row) => AppliedState::from_row(row)?,
-        None => AppliedState::default(),
-    };
+    let applied = applied_in(&*store)?;
     let mut rows = Vec::new();
     store.scan(Family::Meta, ROWS_FROM, ROWS_TO, Direction::Ascending, &mut |key, value| {
         rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
@@ -99,7 +102,7 @@ impl Machine for ShardMachine {
         let mut outcomes = Vec::with_capacity(entries.len());
         let shared = self.current.load();
         let (mut effects, mut batch, mut applied) = (Effects::new(), Batch::new(), self.applied.clone());
-        let has_raft_entry = entries.iter().any(|entry| !matches!(entry.payload, Payload::Command(_)));
+        let mut wakes_all = entries.iter().any(|entry| !matches!(entry.payload, Payload::Command(_)));
         let (mut pins, mut unshared_bytes) = (false, 0);
         let latest = {
             // Async threads read the shards' state, so its lock is not held during table work.
@@ -119,7 +122,7 @@ impl Machine for ShardMachine {
                     Payload::Command(command) if anabranch_queue::is_entry(&command) => {
                         state = None;
                         unshared_bytes += command.len();
-                        queues::apply(&mut shared.queues.write(), entry.id.index, &command, &mut batch)?
+                        queues::apply(&shared, entry.id.index, &command, &mut batch)?
                     }
                     Payload::Command(command) => {
                         let index = entry.id.index;
@@ -127,6 +130,10 @@ impl Machine for ShardMachine {
                         let index = planted::index_of(planted::Bug::AppliesByLocalCount, index);
                         let outcome =
                             state.get_or_insert_with(|| shared.state.write()).apply(index, &command, &mut effects);
+                        if !effects.departed.is_empty() {
+                            wakes_all = true;
+                            queues::remove_shards(&shared, &std::mem::take(&mut effects.departed), &mut batch);
+                        }
                         if write_mutations(std::mem::take(&mut effects.mutations), command.len(), &mut batch) {
                             pins = true;
                         } else {
@@ -139,17 +146,20 @@ impl Machine for ShardMachine {
             }
             state.map_or_else(|| shared.state.read().latest(), |state| state.latest())
         };
+        #[cfg(feature = "planted-bugs")]
+        let latest = planted::position(&shared.state.read(), &applied).unwrap_or(latest);
         if pins {
             // A follower's commands are slices of one message, so a pinned command also pins its neighbours.
             batch.count_pinned(unshared_bytes);
         }
-        let changes = Changes::of(&effects, has_raft_entry);
+        let changes = Changes::of(&effects, wakes_all);
         write_mutations(effects.take_mutations(), 0, &mut batch);
         batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
         shared.store.write(batch).map_err(|error| MachineError(error.to_string()))?;
         // Advance only after the write: a flush reports this position, and the log is purged up to it.
         self.applied = applied;
         shared.publish(latest, changes);
+        shared.count_departed(effects.departed_bytes);
         Ok(outcomes)
     }
 
@@ -213,6 +223,12 @@ mod planted {
     pub use anabranch_runtime::planted::{Bug, index_of, is_planted};
     use anabranch_store::{Batch, Direction, Family, Store, StoreError};
     use std::ops::ControlFlow;
+
+    /// A position that counts the entries that a frozen group has rejected.
+    pub fn position(state: &super::GroupState, applied: &super::AppliedState) -> Option<super::Counter> {
+        let last = applied.last.filter(|_| is_planted(Bug::FrozenGroupAdvances) && state.frozen_for().is_some())?;
+        Some(super::Counter::new(state.generation(), last.index + 1, 0))
+    }
 
     /// Removes data from a snapshot, as the planted bugs require.
     pub fn spoil(store: &dyn Store) -> Result<(), StoreError> {

@@ -43,6 +43,7 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
         host.tip.advance(host.current.load().published(), now);
         host.traffic.update(now);
         crate::queues::maintain(&host);
+        crate::split::cancel_abandoned(&host);
         metrics::unflushed(host.id(), flush_largest::unflushed_bytes(&host));
         // Compare indexes, not bytes: an entry that writes no bytes still pins the log.
         let status = host.group.status();
@@ -52,7 +53,9 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
             host.group.request_flush().await;
             flushed_at = now;
         }
-        host.group.reclaim_log_space().await;
+        if !host.splits.needs_log() || host.group.log_is_under_pressure() {
+            host.group.reclaim_log_space().await;
+        }
         hand_over_after_failed_checkpoint(&host).await;
     }
 }

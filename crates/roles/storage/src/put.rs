@@ -44,6 +44,13 @@ async fn write(
     attempt: Attempt,
 ) -> Result<Vec<Vec<RecordResult>>, NodeError> {
     host.check_leader()?;
+    #[cfg(feature = "planted-bugs")]
+    if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::TombstoneBeforeLookup)
+        && request.items.iter().any(|item| host.unless_moved(item.shard, Ok(())).is_err())
+        && host.current.load().state.read().recorded(request.request_id).is_some()
+    {
+        return Ok(request.items.iter().map(|item| vec![RecordResult::Closed; item.records.len()]).collect());
+    }
     // Deduplicate before any check can reject: a written record must not be reported as rejected.
     let recorded = host.current.load().state.read().recorded(request.request_id);
     if let Some(outcome) = recorded {
@@ -83,7 +90,7 @@ async fn write(
 /// Checks that the group can accept `request` now, and loads the budgets of its shards.
 async fn prepare(host: &HostedGroup, request: &PutRequest, attempt: Attempt) -> Result<(), NodeError> {
     host.check_writable()?;
-    host.traffic.add_put(request);
+    host.count_put(request);
     batches::check_backlog(host, attempt)?;
     let shards: Vec<_> = request.items.iter().map(|item| item.shard).collect();
     host.ensure_budgets(&shards).await?;

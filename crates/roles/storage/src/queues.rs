@@ -12,7 +12,7 @@ mod round;
 mod state;
 mod unreadable;
 
-pub(crate) use state::{apply, load};
+pub(crate) use state::{apply, load, remove_shards};
 
 use crate::hosted_group::HostedGroup;
 use anabranch_catalog::{Attachment, ShardMap, StreamMap};
@@ -79,17 +79,24 @@ impl Definition {
 pub(crate) async fn serve(host: &Arc<HostedGroup>, message: &[u8]) -> Result<Bytes, NodeError> {
     host.check_leader()?;
     let (key, call): (QueueKey, Call) = decode(message).map_err(malformed)?;
+    if let Call::Settle(settlements) = &call {
+        // Apply rejects those that pass this check too early, and their retry fails here.
+        check_not_moved(host, key, settlements.iter().map(|settlement| settlement.record.0))?;
+    }
     let reply = match call {
         Call::Receive(_) | Call::Settle(_) | Call::Wait(..) => return dispatch(host, key, call).await,
         Call::Count => encode(&backlog::count(host, key).await?),
         Call::Export(shard) => {
             host.read_barrier().await?;
-            encode(&with_queue(host, key, |queue| queue.export(shard)))
+            let progress = with_queue(host, key, |queue| queue.export(shard));
+            check_not_moved(host, key, [shard])?;
+            encode(&progress)
         }
         Call::Import(version, shard, progress) => {
             host.check_writable()?;
             let entry = Entry::Import(version, shard, progress).encode(key);
-            host.group.propose(entry).await.map_err(|error| host.propose_failed(error))?;
+            host.propose_unreserved(entry).await?;
+            check_not_moved(host, key, [shard])?;
             encode(&())
         }
     };
@@ -124,8 +131,7 @@ fn dispatcher_of(host: &Arc<HostedGroup>, key: QueueKey) -> mpsc::Sender<(Call, 
 async fn run(host: &HostedGroup, key: QueueKey, calls: &mut mpsc::Receiver<(Call, Reply)>) -> Result<(), NodeError> {
     let view = host.options.view.as_ref().ok_or_else(|| retry(host))?;
     if with_queue(host, key, |queue| is_deleted(&view.load().map, key, queue)) {
-        let dropped = host.group.propose_freeing(Entry::Drop.encode(key)).await;
-        return dropped.map(drop).map_err(|error| host.propose_failed(error));
+        return host.when_thawed(|| host.group.propose_freeing(Entry::Drop.encode(key))).await.map(drop);
     }
     Dispatcher::start(host, key).await?.run(calls, view).await
 }
@@ -165,6 +171,17 @@ fn record_metric(host: &HostedGroup, queue: &Attachment, metric: KinesisMetric, 
 
 fn with_queue<T>(host: &HostedGroup, key: QueueKey, read: impl FnOnce(&Queue) -> T) -> T {
     read(host.current.load().queues.read().get(key))
+}
+
+fn check_not_moved(
+    host: &HostedGroup,
+    key: QueueKey,
+    shards: impl IntoIterator<Item = ShardId>,
+) -> Result<(), NodeError> {
+    let shared = host.current.load();
+    let state = shared.state.read();
+    let has_moved = shards.into_iter().any(|shard| state.has_moved(key.stream, shard));
+    if has_moved { Err(NodeError::Moved { group: host.id() }) } else { Ok(()) }
 }
 
 fn retry(host: &HostedGroup) -> NodeError {

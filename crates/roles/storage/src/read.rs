@@ -36,6 +36,10 @@ const SCAN_MAX: Duration = Duration::from_millis(500);
 
 #[tracing::instrument(name = "storage.read", skip_all, fields(group = %host.id(), shard = %request.shard.shard))]
 pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
+    host.unless_moved(request.shard, read_as_leader(host, request).await)
+}
+
+async fn read_as_leader(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
     let (shared, no, budget) = begin(host, &request).await?;
     let from =
         if request.wait_max.is_zero() { request.from } else { wait_for_more(host, &shared, no, &request).await? };
@@ -47,7 +51,7 @@ pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<Rea
     let reply = replicas::or_other_copy(host, request, own).await?;
     let bytes = reply.records.counted_bytes();
     budget.charge(host, no, bytes)?;
-    host.traffic.add(bytes);
+    host.count_read(request.shard, bytes);
     metrics::read_served(reply.records.len(), bytes);
     Ok(reply)
 }
@@ -72,19 +76,20 @@ async fn begin(
 
 fn shard_no(host: &HostedGroup, shared: &SharedState, request: &ReadRequest) -> Result<ShardNo, NodeError> {
     let no = shared.state.read().shard(request.shard.stream, request.shard.shard).map(|shard| shard.no);
-    no.ok_or(NodeError::NoSuchShard { group: host.id() })
+    no.map_or_else(|| host.unless_moved(request.shard, Err(NodeError::NoSuchShard { group: host.id() })), Ok)
 }
 
 /// Reads what this replica has applied, without a barrier or a budget.
 pub(crate) async fn read_replica(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
     let shared = host.current.load();
     let no = shard_no(host, &shared, &request)?;
-    read_own_copy(host, &shared, no, request, &ReadBudget::LongPoll).await
+    host.unless_moved(request.shard, read_own_copy(host, &shared, no, request, &ReadBudget::LongPoll).await)
 }
 
 /// Like [`read_replica`], on the leader and from any replica that has the records.
 pub(crate) async fn read_any_copy(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
-    replicas::or_other_copy(host, request, read_replica(host, request).await).await
+    let reply = replicas::or_other_copy(host, request, read_replica(host, request).await).await;
+    host.unless_moved(request.shard, reply)
 }
 
 async fn read_own_copy(

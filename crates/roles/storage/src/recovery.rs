@@ -2,16 +2,17 @@
 
 mod resend;
 
-use crate::error::{HostError, OpenError};
+use crate::error::HostError;
 use crate::hosted_group::HostParts;
 use crate::hosting::{Hosting, HostingError};
+use crate::machine::applied_in;
+use crate::split::is_overruled;
 use crate::stopped;
 use anabranch_catalog::{
     Command, Group as GroupRow, GroupRecovery, LogEnd, RecoveryError, Replica, ResumeGroup, ShardMap, SurvivorStopped,
 };
 use anabranch_cluster::propose;
-use anabranch_consensus::{AppliedState, force_membership};
-use anabranch_store::Family;
+use anabranch_consensus::{discard_overruled, force_membership};
 use anabranch_types::{GroupId, Timestamp};
 use anabranch_walog::LogId;
 use std::sync::Arc;
@@ -24,7 +25,9 @@ impl Hosting {
     /// Takes this node's next step for each group that is being recovered.
     pub(crate) async fn recover(&self, map: &ShardMap) {
         for row in map.groups() {
-            let Some(recovery) = map.recovery(row.id) else { continue };
+            let Some(recovery) = map.recovery(row.id).filter(|_| !self.storage.seeds.is_running(row.id)) else {
+                continue;
+            };
             if let Some(running) = self.storage.hosted(row.id).map(|host| host.group.replica_id())
                 && running < recovery.replica
             {
@@ -88,6 +91,9 @@ impl Hosting {
         let group = parts.group;
         let GroupRecovery { generation, replica, .. } = *recovery;
         let term = u64::from(generation) * TERMS_PER_GENERATION;
+        discard_overruled(&parts.log, flushed, |command| is_overruled(map, command))
+            .await
+            .map_err(|error| failed(group, error))?;
         force_membership(&parts.log, flushed, term, (replica, self.node))
             .await
             .map_err(|error| failed(group, error))?;
@@ -116,10 +122,7 @@ enum Report {
 async fn check(parts: &HostParts) -> Result<Option<LogId>, HostError> {
     let group = parts.group;
     let store = Arc::clone(&parts.store);
-    let read = anabranch_runtime::blocking(move || -> Result<_, OpenError> {
-        let row = store.get(Family::Meta, AppliedState::ROW_KEY)?;
-        Ok(row.map(AppliedState::from_row).transpose()?.and_then(|applied| applied.last))
-    });
+    let read = anabranch_runtime::blocking(move || applied_in(&*store).map(|applied| applied.last));
     let flushed =
         read.await.map_err(|error| failed(group, error))?.map_err(|source| HostError::Open { group, source })?;
     anabranch_consensus::check_log(&parts.log, flushed).await.map_err(|reason| failed(group, reason))?;

@@ -2,7 +2,7 @@
 
 use crate::hosted_group::HostedGroup;
 use anabranch_catalog::Ending;
-use anabranch_cluster::NodeError;
+use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_shard::{Outcome, Seal};
 use anabranch_types::{ShardId, StreamUid};
 
@@ -19,7 +19,10 @@ pub(crate) async fn seal(host: &HostedGroup, stream: StreamUid, shards: &[ShardI
                 tracing::info!(group = %host.id(), stream_uid = %stream, %shard, "shard is sealed");
                 Ok(Ending { epoch, closed })
             }
-            other => Err(NodeError::Unavailable { reason: format!("failed to seal {shard}: {other:?}") }),
+            other => {
+                let reason = format!("failed to seal {shard}: {other:?}");
+                host.unless_moved(ShardKey { stream, shard: *shard }, Err(NodeError::Unavailable { reason }))
+            }
         }
     });
     futures::future::try_join_all(seals).await

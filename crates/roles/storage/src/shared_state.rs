@@ -44,6 +44,8 @@ pub(crate) struct SharedState {
     /// The bits of a counter.
     published: AtomicU64,
     pub waiters: Waiters,
+    /// The disk space that pending rewrites will free.
+    pub garbage_bytes: AtomicU64,
     faults: ArcSwap<Faults>,
     /// The error of a failed checkpoint, until maintenance has handed over leadership.
     pub checkpoint_error: Mutex<Option<StoreError>>,
@@ -72,9 +74,26 @@ impl SharedState {
             store,
             published,
             waiters: Waiters::default(),
+            garbage_bytes: AtomicU64::new(0),
             faults,
             checkpoint_error: Mutex::default(),
         }
+    }
+
+    /// The size of the store without its garbage, which is what a new replica receives.
+    pub fn live_disk_bytes(&self) -> u64 {
+        self.store.disk_bytes().saturating_sub(self.garbage_bytes.load(Ordering::Relaxed))
+    }
+
+    /// Estimates the garbage of a split, until it is measured. Otherwise each half would seem as large as the whole.
+    pub fn count_departed(&self, extent_bytes: u64) {
+        if extent_bytes == 0 {
+            return;
+        }
+        let kept: u128 = self.state.read().stream_bytes().iter().map(|(_, bytes)| u128::from(*bytes)).sum();
+        let departed = u128::from(extent_bytes);
+        let garbage = u128::from(self.live_disk_bytes()) * departed / (departed + kept);
+        self.garbage_bytes.fetch_add(garbage as u64, Ordering::Relaxed);
     }
 
     pub fn faults(&self) -> Arc<Faults> {

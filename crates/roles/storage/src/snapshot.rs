@@ -9,12 +9,11 @@ mod import;
 mod wire;
 
 use crate::error::OpenError;
-use crate::machine::load;
 use crate::shared_state::{CurrentState, SharedState};
 use crate::snapshot::import::Importer;
 use crate::snapshot::wire::{Malformed, Summary};
-use anabranch_consensus::{AppliedState, Export, Import, MachineError, Pages};
-use anabranch_store::{ProviderError, Store, StoreError, StoreProvider};
+use anabranch_consensus::{Export, Import, MachineError, Pages};
+use anabranch_store::{ProviderError, StoreError, StoreProvider};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::fmt::Display;
@@ -97,12 +96,10 @@ impl Pages for ShardPages {
     }
 }
 
-/// Describes the complete state in `store`.
-fn summarise(store: &Arc<dyn Store>) -> Result<(Summary, AppliedState), OpenError> {
-    let (shared, applied) = load(Arc::clone(store))?;
+fn summarise(shared: &SharedState) -> Summary {
     let state = shared.state.read();
     let buckets = state.buckets().map(|bucket| (bucket.id.0, bucket.chunk_bytes)).collect();
-    Ok((Summary { latest: state.latest().bits(), table_bytes: store.stats().table_bytes, buckets }, applied))
+    Summary { latest: state.latest().bits(), table_bytes: shared.store.stats().table_bytes, buckets }
 }
 
 fn failed(error: impl Display) -> MachineError {

@@ -7,12 +7,15 @@ use crate::hosted_group::{HostParts, HostedGroup};
 use crate::limits::loads;
 use crate::maintenance::{flush_largest, receipts};
 use crate::scrub::verification::Verifications;
+use crate::split::seed::{Seed, Seeds};
 use crate::stopped::{self, StoppedReplicas};
+use crate::usage::ShardTraffic;
 use crate::{create_shards, drop_stream, locate, maintenance, metrics, put, read, scrub, seal, set_retention};
 use anabranch_catalog::{Ending, ReplicaCondition};
 use anabranch_cluster::{
     Attempt, GroupReport, NewRetention, NewShards, NodeError, NodeUsage, PutReply, PutRequest, ReadGrant, ReadReply,
-    ReadRequest, ReadStart, Router, ShardKey, StateHash, StorageNode, StreamLoad, WallTimes,
+    ReadRequest, ReadStart, Router, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode, StreamLoad, UsageDetail,
+    WallTimes,
 };
 use anabranch_consensus::GroupOptions;
 use anabranch_metric_store::{Minute, decode, encode};
@@ -39,7 +42,8 @@ pub struct Storage {
     pub(crate) stopped: Arc<StoppedReplicas>,
     verifications: Arc<Verifications>,
     options: StorageOptions,
-    group_options: GroupOptions,
+    pub(crate) group_options: GroupOptions,
+    pub(crate) seeds: Seeds,
     /// Set once leadership has been handed over for shutdown.
     is_stopping: AtomicBool,
     env: Env,
@@ -55,7 +59,16 @@ impl Storage {
         let receipts = receipts::run(Arc::clone(&groups), env.clone(), options.clone());
         env.tasks.spawn("receipts", OnFailure::ShutDown, receipts);
         let (stopped, verifications) = (Arc::default(), Arc::default());
-        Storage { groups, stopped, verifications, options, group_options, is_stopping: AtomicBool::new(false), env }
+        Storage {
+            groups,
+            stopped,
+            verifications,
+            options,
+            group_options,
+            seeds: Seeds::default(),
+            is_stopping: AtomicBool::new(false),
+            env,
+        }
     }
 
     /// Opens and starts a replica, and begins serving it. `router` is used to query other nodes' clocks and replicas.
@@ -67,9 +80,8 @@ impl Storage {
         let env = self.env.in_group("replica");
         let (log, store) = (parts.log.clone(), Arc::clone(&parts.store));
         let has_other_members = parts.initial_members.is_empty();
-        let (shared_router, options) = (Arc::new(router.clone()), self.options.clone());
-        let started =
-            HostedGroup::start(parts, Arc::downgrade(&shared_router), env.clone(), options, &self.group_options);
+        let (shared_router, options) = (Arc::new(router), self.options.clone());
+        let started = HostedGroup::start(parts, Arc::downgrade(&shared_router), env, options, &self.group_options);
         let host = match started.await {
             Ok(host) => Arc::new(host),
             Err(error) if stopped::is_corrupt(&log, &*store) => {
@@ -80,17 +92,40 @@ impl Storage {
             }
             Err(error) => return Err(error),
         };
-        env.tasks.spawn("flush", OnFailure::ShutDown, maintenance::flush(Arc::clone(&host)));
-        env.tasks.spawn("tick", OnFailure::ShutDown, maintenance::tick(Arc::clone(&host), router));
-        env.tasks.spawn("indexing", OnFailure::ShutDown, maintenance::indexing::run(Arc::clone(&host)));
-        env.tasks.spawn("reclaim", OnFailure::ShutDown, maintenance::reclaim::run(Arc::clone(&host)));
-        self.groups.write().insert(host.id(), Arc::clone(&host));
-        let (watched, groups, stopped) = (Arc::clone(&host), Arc::clone(&self.groups), Arc::clone(&self.stopped));
+        self.serve(&host, log, shared_router);
+        Ok(host)
+    }
+
+    /// Like [`Storage::host`] for the child of a split, which is already running.
+    pub(crate) fn host_seed(&self, seed: Seed, router: Router) -> Arc<HostedGroup> {
+        let Seed { group, current, parts } = seed;
+        let router = Arc::new(router);
+        let env = self.env.in_group("replica");
+        let host = Arc::new(HostedGroup::new(
+            group,
+            current,
+            parts.writable,
+            Arc::downgrade(&router),
+            env,
+            self.options.clone(),
+        ));
+        self.serve(&host, parts.log, router);
+        host
+    }
+
+    fn serve(&self, host: &Arc<HostedGroup>, log: GroupLog, shared_router: Arc<Router>) {
+        let env = &host.env;
+        let router = Router::clone(&shared_router);
+        env.tasks.spawn("flush", OnFailure::ShutDown, maintenance::flush(Arc::clone(host)));
+        env.tasks.spawn("tick", OnFailure::ShutDown, maintenance::tick(Arc::clone(host), router));
+        env.tasks.spawn("indexing", OnFailure::ShutDown, maintenance::indexing::run(Arc::clone(host)));
+        env.tasks.spawn("reclaim", OnFailure::ShutDown, maintenance::reclaim::run(Arc::clone(host)));
+        self.groups.write().insert(host.id(), Arc::clone(host));
+        let (watched, groups, stopped) = (Arc::clone(host), Arc::clone(&self.groups), Arc::clone(&self.stopped));
         env.tasks.spawn("group", OnFailure::ShutDown, async move {
             let _router = shared_router;
             watch(&watched, &log, &groups, &stopped).await
         });
-        Ok(host)
     }
 
     /// Starts the scrub, if it is enabled. Call it once, after the node's replicas have started.
@@ -149,9 +184,9 @@ impl Storage {
         reports
     }
 
-    /// Measures the node's free space and its replicas. With `with_streams`, call it on a blocking thread.
-    pub fn measure(&self, with_streams: bool) -> NodeUsage {
-        measure(&self.groups, &self.env, with_streams)
+    /// Measures the node's free space and its replicas. Call it on a blocking thread.
+    pub fn measure(&self, detail: UsageDetail) -> NodeUsage {
+        measure(&self.groups, &self.options.shard_traffic, &self.env, detail)
     }
 
     /// Flushes every group and stops it.
@@ -179,10 +214,12 @@ impl Storage {
     }
 }
 
-fn measure(groups: &Groups, env: &Env, with_streams: bool) -> NodeUsage {
+fn measure(groups: &Groups, traffic: &ShardTraffic, env: &Env, detail: UsageDetail) -> NodeUsage {
     let hosts: Vec<_> = groups.read().values().cloned().collect();
-    let replicas = hosts.iter().map(|host| host.usage(with_streams)).collect();
-    NodeUsage { free_bytes: env.disk_space.free_for_puts(), replicas }
+    let replicas = hosts.iter().map(|host| host.usage(detail == UsageDetail::Streams)).collect();
+    let shards =
+        if detail == UsageDetail::Shards { traffic.measure(&hosts, env.clock.monotonic()) } else { Vec::new() };
+    NodeUsage { free_bytes: env.disk_space.free_for_puts(), replicas, shards }
 }
 
 /// Handles a replica that stops by itself, which means that its log or state failed.
@@ -296,6 +333,10 @@ impl StorageNode for Storage {
         Box::pin(async move { crate::queues::serve(&self.host_of(group)?, &call).await })
     }
 
+    fn split(&self, group: GroupId, call: SplitCall) -> BoxFuture<'_, Result<SplitVerdict, NodeError>> {
+        Box::pin(async move { crate::split::serve(&self.host_of(group)?, call).await })
+    }
+
     fn query_metrics(&self, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
         let (store, now) = (Arc::clone(&self.options.metrics), Minute::of(self.env.now()));
         Box::pin(async move {
@@ -324,10 +365,11 @@ impl StorageNode for Storage {
         Box::pin(std::future::ready(if is_stopping { Err(stopping()) } else { Ok(self.reports()) }))
     }
 
-    fn usage(&self, with_streams: bool) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
+    fn usage(&self, detail: UsageDetail) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
+        let traffic = Arc::clone(&self.options.shard_traffic);
         let (groups, env) = (Arc::clone(&self.groups), self.env.clone());
         Box::pin(async move {
-            let measured = anabranch_runtime::blocking(move || measure(&groups, &env, with_streams));
+            let measured = anabranch_runtime::blocking(move || measure(&groups, &traffic, &env, detail));
             measured.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
         })
     }

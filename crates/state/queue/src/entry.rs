@@ -26,6 +26,18 @@ pub enum Entry {
 }
 
 impl Entry {
+    /// Whether it delivers, settles or imports a record of a shard that `matches`.
+    pub(crate) fn names_shard(&self, matches: impl Fn(ShardId) -> bool) -> bool {
+        match self {
+            Entry::Batch(_, batch) => {
+                let claimed = batch.claims.iter().map(|claim| claim.record.0);
+                claimed.chain(batch.settlements.iter().map(|settlement| settlement.record.0)).any(matches)
+            }
+            Entry::Import(_, shard, _) => matches(*shard),
+            Entry::Drop => false,
+        }
+    }
+
     pub fn encode(&self, queue: QueueKey) -> Bytes {
         [ENTRY_KIND, &encode(&(queue, self))].concat().into()
     }

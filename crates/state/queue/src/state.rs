@@ -42,16 +42,24 @@ impl Queues {
         self.queues.values().map(|queue| queue.pending.records().len()).sum()
     }
 
-    /// Applies an encoded [`Entry`], adds its rows to `changes`, and returns its encoded outcome.
+    /// Applies an encoded [`Entry`], adds its rows to `changes`, and returns its encoded outcome. An entry for a shard that
+    /// `has_moved` is stale, because it would report an acknowledgement that the shard's new group never gets.
     ///
     /// # Errors
     /// [`Malformed`]. Nothing has changed, and the replica must stop (D15).
-    pub fn apply(&mut self, log_index: u64, entry: &[u8], changes: &mut Vec<RowChange>) -> Result<Vec<u8>, Malformed> {
+    pub fn apply(
+        &mut self,
+        log_index: u64,
+        entry: &[u8],
+        has_moved: impl Fn(StreamUid, ShardId) -> bool,
+        changes: &mut Vec<RowChange>,
+    ) -> Result<Vec<u8>, Malformed> {
         let (key, entry): (QueueKey, Entry) = decode(entry.strip_prefix(ENTRY_KIND).ok_or(Malformed::Layout)?)?;
         self.applied = log_index;
         changes.push(applied_row(log_index));
         let mut outcome: Option<Outcome> = None;
         match entry {
+            _ if entry.names_shard(|shard| has_moved(key.stream, shard)) => {}
             Entry::Batch(_, batch) if batch.after != self.get(key).applied => {}
             Entry::Batch(version, batch) => {
                 let shards = batch.claims.iter().map(|claim| claim.record.0).collect();
@@ -66,6 +74,18 @@ impl Queues {
             }
         }
         Ok(encode(&outcome))
+    }
+
+    /// Removes the progress of the shards that a split has left to the other group.
+    pub fn remove_shards(&mut self, shards: &BTreeSet<(StreamUid, ShardId)>, changes: &mut Vec<RowChange>) {
+        for (key, queue) in &mut self.queues {
+            for (shard, _) in queue.cursors.extract_if(.., |shard, _| shards.contains(&(key.stream, *shard))) {
+                let records: Vec<_> = queue.pending.of_shard(shard).map(|(record, _)| *record).collect();
+                records.into_iter().for_each(|record| queue.pending.set(record, None));
+                let pages = std::mem::take(&mut queue.pending.changed).into_iter().map(Part::Page);
+                changes.extend(pages.chain([Part::Cursor(shard)]).map(|part| (part.key(*key), None)));
+            }
+        }
     }
 
     /// `edit` may move the cursors of `shards`.

@@ -14,6 +14,7 @@ struct Replica {
     state: Queues,
     rows: BTreeMap<Vec<u8>, Vec<u8>>,
     clock_ms: u64,
+    moved: BTreeSet<(StreamUid, ShardId)>,
 }
 
 fn record(nth: u16) -> RecordKey {
@@ -21,17 +22,23 @@ fn record(nth: u16) -> RecordKey {
 }
 
 impl Replica {
-    /// Also checks that a restart would find the same state.
     fn apply(&mut self, entry: &[u8]) -> Option<Outcome> {
-        let (mut changes, mut loaded) = (Vec::new(), Queues::default());
-        let outcome = self.state.apply(self.state.applied() + 1, entry, &mut changes).unwrap();
+        let mut changes = Vec::new();
+        let has_moved = |stream, shard| self.moved.contains(&(stream, shard));
+        let outcome = self.state.apply(self.state.applied() + 1, entry, has_moved, &mut changes).unwrap();
+        self.write(changes);
+        decode(&outcome).unwrap()
+    }
+
+    /// Also checks that a restart would find the same state.
+    fn write(&mut self, changes: Vec<RowChange>) {
+        let mut loaded = Queues::default();
         for (key, value) in changes {
             self.rows.remove(&key);
             self.rows.extend(value.map(|value| (key, value)));
         }
         self.rows.iter().for_each(|(key, value)| loaded.load_row(key, value).unwrap());
         assert_eq!((&loaded, loaded.hash()), (&self.state, self.state.hash()));
-        decode(&outcome).unwrap()
     }
 
     fn commit(&mut self, batch: Batch) -> Outcome {
@@ -90,6 +97,29 @@ fn a_batch_that_missed_an_entry_does_not_move_the_clock() {
 }
 
 #[test]
+fn a_shard_that_has_moved_leaves_no_rows_and_acknowledges_nothing() {
+    let mut replica = Replica::default();
+    let delivery =
+        (0..9).filter_map(|nth| replica.claim(nth, Kind::Ordinary)).max_by_key(|delivery| delivery.id).unwrap().id;
+    let staying =
+        Claim { record: (ShardId(4), Counter::ZERO), arrival: Timestamp::EPOCH, kind: Kind::Ordinary, timeout_ms: 1 };
+    replica.commit(Batch { claims: vec![staying], ..Batch::default() });
+    replica.moved = [(KEY.stream, SHARD), (StreamUid(8), ShardId(4))].into();
+    let mut changes = Vec::new();
+    replica.state.remove_shards(&replica.moved, &mut changes);
+    replica.write(changes);
+
+    let next = Batch { after: replica.queue().applied(), ..Batch::default() };
+    let settlements =
+        vec![Settlement { record: record(8), delivery, kind: Kind::Ordinary, action: Action::Acknowledge }];
+    let claims = vec![Claim { record: record(9), ..staying }];
+    for batch in [Batch { settlements, ..next.clone() }, Batch { claims, ..next }] {
+        assert_eq!(replica.apply(&Entry::Batch(MapVersion(1), batch).encode(KEY)), None);
+    }
+    assert_eq!((replica.queue().cursor(SHARD), replica.state.pending_count()), (None, 1));
+}
+
+#[test]
 fn expiry_removes_dead_letters_and_records_in_flight() {
     let mut replica = Replica::default();
     replica.fail_twice(0);
@@ -111,7 +141,7 @@ fn version_1_of_an_entry_and_its_rows_is_unchanged() {
     ];
     assert_eq!(replica.rows, BTreeMap::from(rows));
     assert_eq!(encode(&replica.queue().export(SHARD)), [1, 1, 34, 1, 33, 40, 1, 50, 1, 0, 1, 30]);
-    assert_eq!(replica.state.apply(2, b"Q\x02", &mut Vec::new()), Err(Malformed::Version(2)));
+    assert_eq!(replica.state.apply(2, b"Q\x02", |_, _| false, &mut Vec::new()), Err(Malformed::Version(2)));
 }
 
 proptest! {
@@ -183,7 +213,7 @@ proptest! {
     #[test]
     fn arbitrary_entries_and_rows_cause_no_panic(bytes in prop::collection::vec(0..3_u8, 0..24)) {
         let (mut state, entry) = (Queues::default(), [&b"Q\x01"[..], &bytes[..]].concat());
-        if state.apply(1, &entry, &mut Vec::new()).is_err() {
+        if state.apply(1, &entry, |_, _| false, &mut Vec::new()).is_err() {
             prop_assert_eq!(&state, &Queues::default());
         }
         let _either = state.load_row(&entry, &bytes);

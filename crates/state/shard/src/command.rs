@@ -16,6 +16,7 @@ pub(crate) mod put_chunks;
 pub(crate) mod put_outcome;
 pub(crate) mod seal;
 pub(crate) mod set_retention;
+pub(crate) mod split;
 pub(crate) mod tick;
 
 use self::create_shards::CreateShards;
@@ -27,6 +28,7 @@ use self::init::Init;
 use self::put::Put;
 use self::seal::Seal;
 use self::set_retention::SetRetention;
+use self::split::Split;
 use self::tick::Tick;
 use crate::codec::{Malformed, Reader};
 use bytes::{BufMut, Bytes};
@@ -42,7 +44,8 @@ pub(crate) const ENABLE_EXTENTS: u8 = 8;
 pub(crate) const INDEX_BUCKET: u8 = 9;
 pub(crate) const PREPARE_IMPORT: u8 = 10;
 pub(crate) const IMPORT_CHUNKS: u8 = 11;
-const KIND_MAX: u8 = IMPORT_CHUNKS;
+pub(crate) const SPLIT: u8 = 12;
+const KIND_MAX: u8 = SPLIT;
 
 /// The base version of every command.
 pub(crate) const VERSION: u8 = 1;
@@ -114,6 +117,8 @@ pub enum Command {
     PrepareImport(PrepareImport),
     /// Appends chunks of a backup.
     ImportChunks(ImportChunks),
+    /// Moves shards to a new group.
+    Split(Split),
 }
 
 /// The entry cannot be applied, so the node must stop. Nothing was changed.
@@ -172,6 +177,7 @@ impl Command {
             INDEX_BUCKET => IndexBucket::read(reader).map(Command::IndexBucket),
             PREPARE_IMPORT => PrepareImport::read(reader).map(Command::PrepareImport),
             IMPORT_CHUNKS => ImportChunks::read(reader).map(Command::ImportChunks),
+            SPLIT => Split::read(reader).map(Command::Split),
             _ => Err(reader.malformed("command kind")),
         }
     }

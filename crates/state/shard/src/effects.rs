@@ -4,6 +4,7 @@ use crate::chunk_key::{CHUNK_KEY_BYTES, ShardNo};
 use crate::group_state::bucket::BucketId;
 use crate::group_state::extent::Extent;
 use crate::group_state::row_key::RowKey;
+use crate::group_state::split::ShardSet;
 use anabranch_types::{Counter, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -61,6 +62,10 @@ pub struct Effects {
     pub appended: Vec<Appended>,
     pub sealed: Vec<ShardNo>,
     pub dropped: Vec<StreamUid>,
+    /// The shards that a split has left to the other group.
+    pub departed: ShardSet,
+    /// The bytes of their extents.
+    pub departed_bytes: u64,
     /// The latest value of each changed extent, so that a batch writes its row once. `None` deletes the row.
     extents: BTreeMap<(ShardNo, BucketId), Option<Extent>>,
     /// The group row after the latest command. Each command replaces it.

@@ -14,6 +14,7 @@ pub(crate) mod receipts;
 pub(crate) mod requests;
 pub(crate) mod row_key;
 pub(crate) mod shard;
+pub(crate) mod split;
 pub(crate) mod stream;
 mod trim;
 
@@ -24,10 +25,12 @@ use self::policy::Policy;
 use self::receipts::{Recalled, ReceiptLimits, ReceiptTable};
 use self::requests::RequestTable;
 use self::shard::Shard;
+use self::split::LatestSplit;
 use self::stream::Stream;
 use crate::chunk_key::ShardNo;
 use crate::codec::Reader;
 use crate::command::drop_stream::DroppedStreams;
+use crate::command::outcome::FROZEN_OUTCOME;
 use crate::command::put_outcome::RequestOutcome;
 use crate::command::{ApplyError, Command};
 use crate::effects::Effects;
@@ -52,6 +55,9 @@ pub struct GroupState {
     pub(crate) streams: BTreeMap<StreamUid, Stream>,
     pub(crate) shards: BTreeMap<ShardNo, Shard>,
     pub(crate) numbers: BTreeMap<(StreamUid, ShardId), ShardNo>,
+    /// The shards that have moved to other groups. None of them is in `numbers`.
+    pub(crate) tombstones: BTreeMap<(StreamUid, ShardId), ShardNo>,
+    pub(crate) split: Option<LatestSplit>,
     pub(crate) buckets: Buckets,
     pub(crate) requests: RequestTable,
     pub(crate) receipts: ReceiptTable,
@@ -77,6 +83,10 @@ impl GroupState {
     pub fn apply(&mut self, log_index: u64, command: &Bytes, effects: &mut Effects) -> Result<Bytes, ApplyError> {
         let command = Command::decode(log_index, command)?;
         assert!(log_index > self.applied, "entry {log_index} comes after entry {}", self.applied);
+        if self.frozen_for().is_some_and(|child| !matches!(&command, Command::Split(step) if step.thaws(child))) {
+            // Not even `applied` changes. Reads return it as their position, which must stay below the child's records.
+            return Ok(Bytes::from_static(FROZEN_OUTCOME));
+        }
         self.applied = log_index;
         let response = match command {
             Command::Put(put) => put.apply(self, log_index, effects),
@@ -91,6 +101,7 @@ impl GroupState {
             Command::IndexBucket(index) => index.apply(self, effects).encode(),
             Command::PrepareImport(prepare) => prepare.apply(self, log_index, effects).encode(),
             Command::ImportChunks(import) => import.apply(self, log_index, effects).encode(),
+            Command::Split(step) => step.apply(self, effects).encode(),
         };
         effects.group_row = Some(self.group_row());
         Ok(response)

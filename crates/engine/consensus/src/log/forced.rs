@@ -1,9 +1,11 @@
 //! Gives a stopped replica a membership that no majority has agreed on.
 
-use crate::log::codec::{encode_entry, encode_vote, to_raft_log_id};
+use crate::log::codec::{decode_entry, encode_entry, encode_vote, to_raft_log_id};
+use crate::machine::replay::BATCH_BYTES;
 use crate::raft_types::{Member, RaftEntry, RaftMembership, RaftVote};
 use anabranch_types::{NodeId, ReplicaId};
 use anabranch_walog::{Done, GroupLog, LogId};
+use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 use std::collections::BTreeMap;
@@ -41,6 +43,37 @@ pub async fn force_membership(
     let id = LogId { term, index: last.map_or(0, |last| last.index + 1) };
     let entry = encode_entry(RaftEntry::new(to_raft_log_id(id), EntryPayload::Membership(membership)));
     durable(log, |log, done| log.append_reserved(vec![entry], done)).await
+}
+
+/// Cuts the log before the first command that `is_overruled`, among those that are not known to be committed. Call it
+/// before [`force_membership`], which would commit that command.
+///
+/// # Errors
+/// The log is unreadable, full or has failed.
+pub async fn discard_overruled(
+    log: &GroupLog,
+    flushed: Option<LogId>,
+    is_overruled: impl Fn(&Bytes) -> bool,
+) -> io::Result<()> {
+    let state = log.state();
+    let mut kept = flushed.max(state.committed).max(state.purged);
+    while kept < state.last {
+        let source = log.clone();
+        let next = kept.map_or(0, |kept| kept.index + 1);
+        let entries = anabranch_runtime::blocking(move || source.read(next..u64::MAX, BATCH_BYTES)).await;
+        let entries = entries.map_err(io::Error::other)?.map_err(io::Error::other)?;
+        if entries.is_empty() {
+            break;
+        }
+        for entry in entries {
+            let id = entry.id;
+            if matches!(decode_entry(entry)?.payload, EntryPayload::Normal(command) if is_overruled(&command.bytes)) {
+                return durable(log, move |log, done| log.truncate_after(kept, done)).await;
+            }
+            kept = Some(id);
+        }
+    }
+    Ok(())
 }
 
 async fn durable(log: &GroupLog, request: impl FnOnce(&GroupLog, Done) + Send + 'static) -> io::Result<()> {

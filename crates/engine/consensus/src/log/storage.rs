@@ -4,7 +4,7 @@ use crate::log::codec::{decode_entry, decode_vote, encode_entry, encode_vote, fr
 use crate::log::in_flight::Admission;
 use crate::raft_types::{RaftEntry, RaftLogId, RaftTypes, RaftVote};
 use crate::slow_disk::VoteSyncs;
-use anabranch_walog::{Done, Entry, GroupLog, LogError};
+use anabranch_walog::{Done, Entry, GroupLog, LogError, LogId};
 use futures::Stream;
 use openraft::alias::LogIdOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -30,6 +30,7 @@ pub(crate) struct LogStorage {
     /// Becomes true when the group is stopping, which ends all waits for space.
     stopping: watch::Receiver<bool>,
     vote_syncs: Arc<VoteSyncs>,
+    forked: Option<LogId>,
 }
 
 /// When a request to the log returns.
@@ -42,7 +43,13 @@ enum Until {
 
 impl LogStorage {
     pub(crate) fn new(log: GroupLog, stopping: watch::Receiver<bool>, vote_syncs: Arc<VoteSyncs>) -> Self {
-        LogStorage { log, stopping, vote_syncs }
+        LogStorage { log, stopping, vote_syncs, forked: None }
+    }
+
+    /// Reports the entries up to `forked` as purged. Every member of a fork has them, but its first leader would send them
+    /// again while it searches for their positions. They stay on disk until a later flush allows a real purge.
+    pub(crate) fn forked_at(self, forked: Option<LogId>) -> Self {
+        LogStorage { forked, ..self }
     }
 
     /// Waits before a retry on a full log. Returns true if the group is stopping.
@@ -181,7 +188,7 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
 
     async fn get_log_state(&mut self) -> Result<LogState<RaftTypes>, io::Error> {
         let state = self.log.state();
-        let last_purged_log_id = state.purged.map(to_raft_log_id);
+        let last_purged_log_id = state.purged.max(self.forked).map(to_raft_log_id);
         Ok(LogState { last_purged_log_id, last_log_id: state.last.map(to_raft_log_id).or(last_purged_log_id) })
     }
 

@@ -6,8 +6,9 @@ use crate::machine::{Committed, Machine, Payload};
 use anabranch_walog::{Entry, GroupLog, Hole};
 use bytes::Bytes;
 use openraft::EntryPayload;
+use std::ops::Range;
 
-const BATCH_BYTES: u64 = 4 << 20;
+pub(crate) const BATCH_BYTES: u64 = 4 << 20;
 const BATCH_ENTRIES: u64 = 256;
 
 /// Applies every entry of `log` that `machine` lacks, committed or not. The stored commit mark lags, so stopping there
@@ -31,16 +32,26 @@ pub fn replay(
         // The node stopped after it had installed a snapshot, and before it had purged these entries.
         return Ok(None);
     }
-    let mut next = applied.map_or(0, |applied| applied.index + 1);
+    let next = applied.map_or(0, |applied| applied.index + 1);
     let hole = log.holes().into_iter().find(|hole| hole.id.index >= next);
     let end = hole.as_ref().map_or(last.index + 1, |hole| hole.id.index);
+    apply_range(log, machine, next..end, is_wanted).map(|()| hole)
+}
+
+pub(crate) fn apply_range(
+    log: &GroupLog,
+    machine: &mut dyn Machine,
+    indexes: Range<u64>,
+    is_wanted: &mut dyn FnMut(&Bytes) -> bool,
+) -> Result<(), MachineError> {
+    let Range { start: mut next, end } = indexes;
     while next < end {
         let entries = log.read(next..end.min(next + BATCH_ENTRIES), BATCH_BYTES);
         let entries = entries.map_err(|error| MachineError(error.to_string()))?;
         next = entries.last().ok_or_else(|| MachineError(format!("log entry {next} is missing")))?.id.index + 1;
         machine.apply(entries.into_iter().map(|entry| committed(entry, is_wanted)).collect::<Result<_, _>>()?)?;
     }
-    Ok(hole)
+    Ok(())
 }
 
 fn committed(entry: Entry, is_wanted: &mut dyn FnMut(&Bytes) -> bool) -> Result<Committed, MachineError> {

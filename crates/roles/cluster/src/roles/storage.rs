@@ -1,7 +1,8 @@
 //! The interface of the storage role.
 
 use crate::error::NodeError;
-use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, WallTimes};
+use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, UsageDetail, WallTimes};
+use crate::roles::split::{SplitCall, SplitVerdict};
 use anabranch_catalog::{Ending, Shard, StreamMap};
 use anabranch_limiter::Bucket;
 use anabranch_shard::{PutChunks, PutRecordRef};
@@ -136,7 +137,7 @@ pub enum RecordResult {
         /// How long until the record would be admitted.
         retry_after: Duration,
     },
-    /// Not written: the shard is closed, so the sender's map is stale.
+    /// Not written: the shard is closed or has moved to another group, so the sender's map is stale.
     Closed,
     /// Not written: the shard is not in this group, or the key not in the shard's range.
     Misrouted,
@@ -344,6 +345,11 @@ pub trait StorageNode: Send + Sync + 'static {
         Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
     }
 
+    /// Serves a call about a split of `group`. Needs feature level 19.
+    fn split(&self, group: GroupId, _call: SplitCall) -> BoxFuture<'_, Result<SplitVerdict, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
+    }
+
     /// Transfers leadership of `group` to replica `to` and waits until it leads. Concurrent calls are redirected to the
     /// new leader.
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>>;
@@ -365,9 +371,8 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Reports this node's replicas of data groups. A stopping node fails this call, so that it is given no leadership.
     fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>>;
 
-    /// This node's stored bytes, free space and traffic. The bytes of each stream are included only if `with_streams`
-    /// is set, because there may be thousands.
-    fn usage(&self, _with_streams: bool) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
+    /// This node's stored bytes, free space and traffic.
+    fn usage(&self, _detail: UsageDetail) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
         let unsupported = NodeError::Unavailable { reason: "this node does not report its usage".to_owned() };
         Box::pin(std::future::ready(Err(unsupported)))
     }

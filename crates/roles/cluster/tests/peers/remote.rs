@@ -46,6 +46,7 @@ fn errors() -> Vec<NodeError> {
         NodeError::NoSuchShard { group: GROUP },
         NodeError::SubscriptionInUse { retry_after },
         NodeError::SubscriptionTakenOver,
+        NodeError::Moved { group: GroupId(3) },
         NodeError::Corrupt { reason: reason() },
     ]);
     errors

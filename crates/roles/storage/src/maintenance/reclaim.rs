@@ -13,6 +13,7 @@ use anabranch_cluster::NodeError;
 use anabranch_shard::{BucketId, ChunkKey, ShardNo};
 use anabranch_store::{KeyRange, Rewrite, Store, StoreError};
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -76,7 +77,8 @@ async fn reclaim_all(host: &HostedGroup) {
     }
 }
 
-/// Rewrites the bucket that needs the least free space. Returns whether there was one.
+/// Rewrites the oldest bucket whose copy fits. The halves of a split share its files until both have rewritten it, so they
+/// must take the same order. Returns whether there was one.
 async fn reclaim_one(
     host: &HostedGroup,
     shared: &Arc<SharedState>,
@@ -85,7 +87,9 @@ async fn reclaim_one(
     measure_changed(host, shared, usages).await?;
     let garbage_bytes: u64 = usages.values().map(|usage| usage.garbage_bytes).sum();
     metrics::buckets(host.id(), shared.state.read().buckets().count(), garbage_bytes);
-    let due = usages.iter_mut().filter(|(_, usage)| usage.garbage_bytes > 0).min_by_key(|(_, usage)| usage.kept_bytes);
+    publish(shared, usages);
+    let due = usages.iter_mut().filter(|(_, usage)| usage.garbage_bytes > 0);
+    let due = due.min_by_key(|(bucket, usage)| (check_space(host, **bucket, usage.kept_bytes).is_err(), **bucket));
     let Some((bucket, usage)) = due else { return Ok(false) };
     let rewritten = rewrite(host, shared, *bucket, usage).await;
     if rewritten == Ok(true) {
@@ -96,7 +100,16 @@ async fn reclaim_one(
     if matches!(rewritten, Ok(true) | Err(StoreError::Corrupt { .. })) {
         usage.garbage_bytes = 0;
     }
+    publish(shared, usages);
     rewritten
+}
+
+/// Records the measured garbage, unless a split or a deletion has outdated it.
+fn publish(shared: &SharedState, usages: &BTreeMap<BucketId, Usage>) {
+    let state = shared.state.read();
+    if usages.iter().map(|(bucket, usage)| (*bucket, usage.live_bytes)).eq(state.buckets_with_garbage()) {
+        shared.garbage_bytes.store(usages.values().map(|usage| usage.garbage_bytes).sum(), Ordering::Relaxed);
+    }
 }
 
 /// Brings `usages` up to date with a state that is flushed.

@@ -110,6 +110,7 @@ pub(crate) fn shards_of(state: &GroupState, request: &PutRequest) -> Vec<OpenSha
     let find = |item: &PutItem| match state.shard(item.shard.stream, item.shard.shard) {
         Some(Shard { state: ShardState::Open, no, range, .. }) => Ok((*no, *range)),
         Some(Shard { state: ShardState::Sealed { .. }, .. }) => Err(RecordResult::Closed),
+        None if state.has_moved(item.shard.stream, item.shard.shard) => Err(RecordResult::Closed),
         None => Err(RecordResult::Misrouted),
     };
     request.items.iter().map(find).collect()

@@ -16,7 +16,7 @@ use crate::put::{plaintext, routing};
 use anabranch_cluster::{Attempt, NodeError};
 use anabranch_consensus::Admission;
 use anabranch_runtime::OnFailure;
-use anabranch_shard::{PUT_RECORDS_MAX, RequestOutcome, decode_put_outcome};
+use anabranch_shard::{FROZEN_OUTCOME, PUT_RECORDS_MAX, RequestOutcome, decode_put_outcome};
 use anabranch_types::RequestId;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -252,6 +252,7 @@ impl State {
 
 /// Reserves in-flight capacity in the group, proposes one entry and sends each caller its result.
 async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
+    host.wait_thawed().await;
     // Before the reservation, because a fence needs one too while it holds this lock.
     let _fences = host.routing.read().await;
     let bytes_max = queued.iter().map(|put| put.command_bytes_max).sum();
@@ -306,6 +307,10 @@ async fn propose_entry(
     let proposed = host.group.propose_admitted(command, reservation, term).await;
     host.batches.state.lock().last_progress = host.env.clock.monotonic();
     let proposed = proposed.map_err(|error| host.propose_failed(error))?;
+    if proposed.outcome == FROZEN_OUTCOME {
+        // A freeze has overtaken the entry. The callers retry, and are held until the verdict.
+        return Err(NodeError::NotLeader { group: host.id(), leader: None });
+    }
     metrics::entry_applied(bytes);
     let corrupt = |reason: String| NodeError::Corrupt { reason };
     let outcomes = decode_put_outcome(&proposed.outcome).map_err(|malformed| corrupt(malformed.to_string()))?;

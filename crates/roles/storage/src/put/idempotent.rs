@@ -79,6 +79,8 @@ pub(super) async fn look_up(host: &HostedGroup, request: &PutRequest) -> Result<
         }
     }
     let known = recall(&host.current.load().state.read(), request);
+    // The shard's new group may have later receipts.
+    request.items.iter().try_for_each(|item| host.unless_moved(item.shard, Ok(())))?;
     let or_closed = |result: Option<RecordResult>| result.unwrap_or(RecordResult::Closed);
     Ok(known.into_iter().map(|item| item.into_iter().map(or_closed).collect()).collect())
 }
@@ -91,10 +93,10 @@ fn recall(state: &GroupState, request: &PutRequest) -> Known {
         Recalled::Settled => RecordResult::Settled,
     };
     let of_item = |item: &PutItem| {
-        let Some(shard) = state.shard(item.shard.stream, item.shard.shard) else { return vec![None; item.ids.len()] };
-        let recalled = state.recall(shard.no, &item.ids);
+        let Some(no) = state.number_of(item.shard.stream, item.shard.shard) else { return vec![None; item.ids.len()] };
+        let recalled = state.recall(no, &item.ids);
         #[cfg(feature = "planted-bugs")]
-        let recalled = planted::by_highest_number(state, shard.no, &item.ids).unwrap_or(recalled);
+        let recalled = planted::by_highest_number(state, no, &item.ids).unwrap_or(recalled);
         (0..item.ids.len()).map(|at| recalled.get(at).copied().flatten().map(result)).collect()
     };
     request.items.iter().map(of_item).collect()

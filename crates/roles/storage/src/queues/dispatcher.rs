@@ -12,6 +12,7 @@ use crate::read::waiters::Signal;
 use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_queue::limits::{DEAD_LETTERS_MAX, ENTRY_RECORDS_MAX, RESERVED_RECORDS, UNACKNOWLEDGED_MAX};
 use anabranch_queue::{Batch, Call, Entry, Kind, Outcome, Queue, QueueKey, RecordKey, decode, encode};
+use anabranch_shard::FROZEN_OUTCOME;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::collections::BTreeSet;
@@ -82,6 +83,8 @@ impl<'h> Dispatcher<'h> {
         let (host, mut catalog_changes) = (self.host, view.changes());
         let (mut calls, mut called_at) = (Vec::new(), host.env.clock.monotonic());
         loop {
+            // A batch must not wait with its clock, or the pause would shorten its visibility timeouts.
+            host.wait_thawed().await;
             self.refresh()?;
             self.serve(std::mem::take(&mut calls)).await?;
             let signals = self.end_waits().await;
@@ -182,7 +185,7 @@ impl<'h> Dispatcher<'h> {
             Ok(outcome) => {
                 self.applied = outcome.applied;
                 expired.report(self.host, &self.definition.attachment);
-                let settlements = round.reply(self.host, outcome);
+                let settlements = round.reply(self.host, self.key.stream, outcome);
                 if !settlements.is_empty() {
                     self.applied = self.commit(Batch { settlements, ..Batch::default() }).await?.applied;
                 }
@@ -215,6 +218,9 @@ impl<'h> Dispatcher<'h> {
         };
         let entry = Entry::Batch(self.definition.version, batch).encode(self.key);
         let proposed = host.group.propose(entry).await.map_err(|error| host.propose_failed(error))?;
+        if proposed.outcome == FROZEN_OUTCOME {
+            return Err(retry(host));
+        }
         decode::<Option<Outcome>>(&proposed.outcome).map_err(malformed)?.ok_or_else(|| retry(host))
     }
 

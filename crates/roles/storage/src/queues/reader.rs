@@ -197,6 +197,7 @@ impl<'h> Reader<'h> {
                 metrics::queue_skipped_range();
                 Some(skipped_to(next))
             }
+            Err(NodeError::Moved { .. }) => None,
             Err(error) => {
                 tracing::warn!(%queue, %shard, %error, "a queue cannot read a shard, and will retry");
                 self.paused_until.insert(shard, self.host.env.clock.monotonic() + PAUSE);

@@ -7,6 +7,10 @@ use anabranch_shard::ShardState;
 
 /// Admits `request` like a read, and describes the shard instead of scanning it.
 pub(crate) async fn grant(host: &HostedGroup, request: ReadRequest) -> Result<ReadGrant, NodeError> {
+    host.unless_moved(request.shard, describe(host, request).await)
+}
+
+async fn describe(host: &HostedGroup, request: ReadRequest) -> Result<ReadGrant, NodeError> {
     let (shared, no, budget) = begin(host, &request).await?;
     if request.attempt == Attempt::First {
         budget.admit(host, no)?;

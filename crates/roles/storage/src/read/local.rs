@@ -34,12 +34,13 @@ pub(crate) async fn read(
     // The grant has admitted the read, so the leader must not throttle or count it again.
     let request = ReadRequest { attempt: Attempt::Retry, ..request };
     let Some(local) = scan(host, request, &grant).await else { return leader.read(request).await };
+    let local = host.unless_moved(request.shard, Ok(local))?;
     let Some(last) = local.records.last() else { return leader.read(request).await };
     let bytes = local.records.counted_bytes();
     if grant.is_metered {
         leader.charge_read(request, bytes).await?;
     }
-    host.traffic.add(bytes);
+    host.count_read(request.shard, bytes);
     metrics::follower_read_served(local.records.len(), bytes);
     // Only the records count. The follower's own position and end describe the follower.
     let (records, next) = (local.records, last.counter.next());

@@ -24,12 +24,13 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    /// `has_raft_entry` is whether the batch starts a term or changes the membership. Either can end a leadership.
-    pub fn of(effects: &Effects, has_raft_entry: bool) -> Self {
+    /// `wakes_all` is whether the batch starts a term, changes the membership or moves shards. Each can send a reader
+    /// elsewhere.
+    pub fn of(effects: &Effects, wakes_all: bool) -> Self {
         let appended = effects.appended.iter().map(|appended| appended.shard);
         Changes {
             shards: appended.chain(effects.sealed.iter().copied()).collect(),
-            concerns_all: has_raft_entry || !effects.dropped.is_empty(),
+            concerns_all: wakes_all || !effects.dropped.is_empty(),
         }
     }
 }

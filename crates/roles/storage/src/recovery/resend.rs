@@ -2,10 +2,13 @@
 
 use crate::codec;
 use crate::hosted_group::HostedGroup;
-use anabranch_catalog::{RoundStage, Shard, ShardMap, StreamMap, StreamStatus};
+use crate::split;
+use anabranch_catalog::{RoundStage, SPLITS_LEVEL, Shard, ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{NewShards, NodeError};
 use anabranch_coordination::{Command, Entry, EntryVersion, Request, encode};
-use anabranch_shard::{DropStream, GroupState, Outcome, PrepareImport, Seal, SetRetention, ShardState};
+use anabranch_shard::{
+    DropStream, GroupState, Outcome, PrepareImport, Seal, SetRetention, ShardSet, ShardState, Split,
+};
 use anabranch_types::{StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -25,6 +28,7 @@ pub(super) async fn resend(host: &HostedGroup, map: &ShardMap, generation: u8) -
         bug if anabranch_runtime::planted::is_planted(bug) => 0,
         _ => generation,
     };
+    settle_splits(host, map).await?;
     // No stream has this uid, so the command only raises the generation.
     propose_each(host, &[PrepareImport { stream: StreamUid(0), generation }.encode()]).await?;
     let by_stream = commands(host, &host.current.load().state.read(), map);
@@ -32,6 +36,23 @@ pub(super) async fn resend(host: &HostedGroup, map: &ShardMap, generation: u8) -
         try_join_all(streams.iter().map(|commands| propose_each(host, commands))).await?;
     }
     Ok(())
+}
+
+/// Leaves each shard to one group. A split stands if the catalog has committed it or this replica has its `Finish`.
+async fn settle_splits(host: &HostedGroup, map: &ShardMap) -> Result<(), NodeError> {
+    let pending = map.split_of(host.id()).map(|split| split.child.id);
+    for child in host.frozen_for().into_iter().chain(pending) {
+        split::log(host, &Split::Cancel { child }).await?;
+        tracing::info!(group = %host.id(), %child, "the recovery settled a split");
+    }
+    let mut shards: ShardSet =
+        host.current.load().state.read().shards().map(|own| (own.stream, own.epoch.shard)).collect();
+    shards.retain(|(stream, id)| {
+        map.stream(*stream).and_then(|stream| stream.shard(*id)).is_some_and(|shard| shard.group != host.id())
+    });
+    // Below the level of splits, another group has a shard only if this replica missed a deletion and a restore.
+    let knows_splits = host.options.view.as_ref().is_some_and(|view| view.load().feature_level >= SPLITS_LEVEL);
+    if shards.is_empty() || !knows_splits { Ok(()) } else { split::log(host, &Split::Release { shards }).await }
 }
 
 async fn propose_each(host: &HostedGroup, commands: &[Bytes]) -> Result<(), NodeError> {
@@ -55,8 +76,8 @@ fn commands(host: &HostedGroup, state: &GroupState, map: &ShardMap) -> Vec<Vec<B
 fn stream_commands(host: &HostedGroup, state: &GroupState, map: &StreamMap) -> Vec<Bytes> {
     let stream = map.stream.uid;
     let children = map.round().into_iter().flat_map(|round| &round.children);
-    let shards: Vec<Shard> =
-        map.shards().iter().chain(children).filter(|own| own.group == host.id()).copied().collect();
+    let is_here = |shard: &&Shard| shard.group == host.id() && !state.has_moved(stream, shard.id);
+    let shards: Vec<Shard> = map.shards().iter().chain(children).filter(is_here).copied().collect();
     if shards.is_empty() {
         return Vec::new();
     }

@@ -4,12 +4,14 @@
 
 use super::wire::{PageWriter, Request};
 use super::{KEYS_END, SCAN_BYTES_MAX, SnapshotError, failed, summarise};
+use crate::machine::load;
 use crate::shared_state::SharedState;
 use anabranch_consensus::{Export, MachineError};
-use anabranch_shard::{CHUNK_KEY_BYTES, ChunkKey};
-use anabranch_store::{Direction, Family, Store, StoreError, StoreProvider};
+use anabranch_shard::{CHUNK_KEY_BYTES, ChunkKey, GroupState};
+use anabranch_store::{Direction, Family, KeyRange, Store, StoreError, StoreProvider};
 use anabranch_types::Counter;
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::sync::Arc;
@@ -26,21 +28,31 @@ pub(super) fn create(shared: Arc<SharedState>, home: &dyn StoreProvider, dir: &P
     }
     let open = || -> Result<_, SnapshotError> {
         shared.store.fork(dir)?;
-        let copy = home.open_copy(dir)?;
-        Ok((summarise(&copy)?, copy))
+        Ok(load(home.open_copy(dir)?)?)
     };
-    let ((summary, applied), copy) = open().map_err(|error| match error {
+    let (copy, applied) = open().map_err(|error| match error {
         SnapshotError::Store(error) => hand_over(&shared, error),
         other => hand_over(&shared, StoreError::Engine { operation: "checkpoint", reason: other.to_string() }),
     })?;
+    let mut summary = summarise(&copy);
+    summary.table_bytes = summary.table_bytes.min(shared.live_disk_bytes());
+    let live = live_ranges(&copy.state.read());
+    let copy = copy.store;
     let read_page = Box::new(move |request: Bytes| -> Result<Bytes, MachineError> {
-        read_page(&*copy, Request::decode(request).map_err(failed)?).map_err(|error| match error {
+        read_page(&*copy, &live, Request::decode(request).map_err(failed)?).map_err(|error| match error {
             // The request is at fault.
             StoreError::UnknownBucket { .. } => failed(error),
             _ => hand_over(&shared, error),
         })
     });
     Ok(Export { applied, summary: summary.encode(), total_bytes: summary.total_bytes(), read_page })
+}
+
+/// The keys to send of each bucket that has garbage, such as the other half of a split.
+type LiveRanges = BTreeMap<u32, Vec<KeyRange>>;
+
+fn live_ranges(state: &GroupState) -> LiveRanges {
+    state.buckets_with_garbage().into_keys().filter_map(|id| Some((id.0, state.live_ranges(id)?))).collect()
 }
 
 /// Records `error`, so that another replica takes the lead and sends its state.
@@ -50,11 +62,12 @@ fn hand_over(shared: &SharedState, error: StoreError) -> MachineError {
     reported
 }
 
-fn read_page(copy: &dyn Store, request: Request) -> Result<Bytes, StoreError> {
+fn read_page(copy: &dyn Store, live: &LiveRanges, request: Request) -> Result<Bytes, StoreError> {
     let (family, counters, from) = match request {
         Request::Metadata { from } => (Family::Meta, None, from),
         Request::Chunks { bucket, since, until, from } => (Family::Bucket(bucket), Some(since..until), from),
     };
+    let live = if let Family::Bucket(bucket) = family { live.get(&bucket) } else { None };
     let (mut page, mut scanned_bytes, mut is_full) = (PageWriter::default(), 0, false);
     let mut next = Some(from.to_vec());
     while !is_full && let Some(from) = next.take() {
@@ -66,7 +79,9 @@ fn read_page(copy: &dyn Store, request: Request) -> Result<Bytes, StoreError> {
                 return ControlFlow::Break(());
             }
             scanned_bytes += key.len() + value.len();
-            let Some(wanted) = counters.as_ref().and_then(|counters| next_wanted(key, counters)) else {
+            let wanted = counters.as_ref().and_then(|counters| next_wanted(key, counters));
+            let after_garbage = live.and_then(|ranges| next_live(key, ranges));
+            let Some(wanted) = after_garbage.or(wanted.as_ref().map(|key| &key[..])) else {
                 page.push(key, value);
                 skipped_bytes = 0;
                 return ControlFlow::Continue(());
@@ -80,6 +95,12 @@ fn read_page(copy: &dyn Store, request: Request) -> Result<Bytes, StoreError> {
         })?;
     }
     Ok(page.finish(next.as_deref()))
+}
+
+/// Returns the key to continue at if `key` is outside `ranges`.
+fn next_live<'a>(key: &[u8], ranges: &'a [KeyRange]) -> Option<&'a [u8]> {
+    let next = ranges.get(ranges.partition_point(|range| range.end.as_slice() <= key));
+    Some(next.map_or(KEYS_END, |range| &range.start)).filter(|start| key < *start)
 }
 
 /// Returns the key to continue at if the chunk at `key` is outside `counters`. A key that does not decode is sent,

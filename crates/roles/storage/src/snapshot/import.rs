@@ -14,6 +14,7 @@
 
 use super::wire::{Malformed, Page, Request, Summary};
 use super::{KEYS_END, LastImport, SCAN_BYTES_MAX, SnapshotError, failed, summarise};
+use crate::machine::load;
 use anabranch_consensus::{AppliedState, Import, ImportProgress, ImportStep, MachineError};
 use anabranch_store::{Batch, Direction, Family, Store, StoreError};
 use bytes::{Buf, BufMut, Bytes};
@@ -280,7 +281,7 @@ impl Import for Importer {
 fn held_buckets(store: &Arc<dyn Store>, last_import: &LastImport) -> Result<BTreeMap<u32, Held>, SnapshotError> {
     if let Some(applied_row) = store.get(Family::Meta, AppliedState::ROW_KEY)? {
         let is_unverified = last_import.lock().as_ref() != Some(&applied_row);
-        let (own, _) = summarise(store)?;
+        let own = summarise(&load(Arc::clone(store))?.0);
         let held = |bytes| Held { is_unverified, bytes, below: own.latest, pass: None };
         return Ok(own.buckets.iter().map(|(id, bytes)| (*id, held(*bytes))).collect());
     }

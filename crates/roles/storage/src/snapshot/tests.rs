@@ -3,8 +3,8 @@
 use crate::machine::ShardMachine;
 use anabranch_consensus::{Committed, Export, ImportStep, Machine, Payload};
 use anabranch_shard::{
-    ChunkKey, CreateShards, ImportChunks, Init, NewShard, Parents, Policy, PrepareImport, PutBuilder, ShardNo,
-    StoredChunk,
+    ChunkKey, CreateShards, EnableExtents, ImportChunks, Init, NewShard, Parents, Policy, PrepareImport, PutBuilder,
+    ShardNo, Split, StoredChunk,
 };
 use anabranch_store::{
     Batch, Direction, Family, MemoryProvider, MemoryStore, RocksProvider, SharedOptions, SharedResources, StateDirs,
@@ -232,6 +232,21 @@ fn a_replica_that_is_known_to_be_corrupt_reuses_nothing() {
     follower.machine.current().load().faults().corruption.set("a bad chunk".to_owned()).expect("it was intact");
     assert_eq!(follower.pull(&leader.export(), u64::MAX), 45);
     follower.assert_same_as(&leader);
+}
+
+#[test]
+fn a_snapshot_leaves_out_the_other_half_of_a_split() {
+    for stream in [StreamUid(1), StreamUid(2)] {
+        let apply = |mut replica: Replica, index, command| {
+            let entry = Committed { id: LogId { term: 1, index }, payload: Payload::Command(command) };
+            replica.machine.apply(vec![entry]).expect("applied");
+            replica
+        };
+        // The first record stays in an unindexed bucket. The 80 after it fill three buckets.
+        let sender = apply(Replica::in_memory(1), SETUP + 2, EnableExtents.encode()).with(82);
+        let mut sender = apply(sender, SETUP + 83, Split::Release { shards: [(stream, ShardId(0))].into() }.encode());
+        assert_eq!(Replica::in_memory(0).pull(&sender.export(), u64::MAX), 41);
+    }
 }
 
 #[test]

@@ -15,4 +15,5 @@ mod retention;
 mod routing;
 mod seals;
 mod space;
+mod splits;
 mod world;

@@ -25,6 +25,10 @@ pub fn apply(catalog: &mut Catalog, command: &impl Command) -> ClusterView {
 
 /// Creates [`STREAM`] in an empty catalog.
 pub fn create_stream(catalog: &mut Catalog) -> ClusterView {
+    create_stream_of(catalog, NonZeroU32::MIN)
+}
+
+pub fn create_stream_of(catalog: &mut Catalog, shard_count: NonZeroU32) -> ClusterView {
     let (uid, now) = (STREAM, START);
     let bootstrap = Bootstrap {
         cluster: ClusterId(7),
@@ -39,7 +43,7 @@ pub fn create_stream(catalog: &mut Catalog) -> ClusterView {
     apply(catalog, &bootstrap);
     for number in 1..=uid.0 {
         let (account, name) = (AccountId::DEFAULT, StreamName::new(&format!("stream-{number}")).unwrap());
-        let (shard_count, request) = (NonZeroU32::MIN, RequestId(number.into()));
+        let request = RequestId(number.into());
         apply(catalog, &CreateStream { account, name, shard_count, now, shard_limit: 100, request });
     }
     apply(catalog, &ActivateStream { uid })

@@ -85,7 +85,10 @@ impl CreateShards {
             // The group may have missed the change, if its shards of the stream had already expired.
             SetRetention { stream, retention, change }.retain(state, effects);
         }
-        if !state.streams.contains_key(&self.stream) {
+        // A late repetition must not bring back a stream that a split has moved away.
+        let has_moved = |shard: &NewShard| state.has_moved(self.stream, shard.epoch.shard);
+        let has_left = !self.shards.is_empty() && self.shards.iter().all(has_moved);
+        if !has_left && !state.streams.contains_key(&self.stream) {
             let stream = Stream {
                 uid: self.stream,
                 name: self.name,
@@ -100,7 +103,7 @@ impl CreateShards {
         }
         let (mut new, mut existing) = (0, 0);
         for shard in self.shards {
-            if state.numbers.contains_key(&(self.stream, shard.epoch.shard)) {
+            if state.number_of(self.stream, shard.epoch.shard).is_some() {
                 existing += 1;
             } else {
                 add(state, self.stream, shard, effects);

@@ -21,7 +21,7 @@ pub(crate) const DROPPED_ROW_VERSION: u8 = 1;
 /// How many dropped streams are tracked. Apply depends on this value, so changing it needs a new command version.
 pub(crate) const DROPPED_MAX: usize = 4_096;
 
-/// Removes one incarnation of a stream. Nothing else ever removes shards (D8).
+/// Removes one incarnation of a stream. Nothing else ever deletes shards (D8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DropStream {
     pub stream: StreamUid,
@@ -40,6 +40,7 @@ impl DropStream {
 
     pub(crate) fn apply(self, state: &mut GroupState, log_index: u64, effects: &mut Effects) -> Outcome {
         state.dropped.record(log_index, self.stream, effects);
+        state.remove_tombstones(|stream| stream == self.stream, effects);
         if state.streams.remove(&self.stream).is_none() {
             return Outcome::Dropped { shards: 0 };
         }

@@ -55,6 +55,7 @@ impl PrepareImport {
             return rejected;
         }
         state.dropped.forget(self.stream, effects);
+        state.remove_tombstones(|stream| stream == self.stream, effects);
         state.generation = state.generation.max(self.generation);
         Outcome::Initialized { generation: state.generation }
     }

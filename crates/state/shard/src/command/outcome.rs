@@ -9,8 +9,10 @@
 //! 5 ticked         trim clock ms u48 | dropped buckets u32
 //! 6 retention set  retention ms u48
 //! 7 indexed        from bucket u32
+//! 8 split step
 //! 16 not initialized    17 generation or policy differs    18 stream or shard not found
 //! 19 stream was dropped 20 shard differs: shard u32        21 retention too long: most ms u48
+//! 22 frozen
 //! ```
 
 use crate::codec::{Malformed, Reader, Writer};
@@ -21,6 +23,9 @@ use bytes::{BufMut, Bytes};
 use std::time::Duration;
 
 const OUTCOME_VERSION: u8 = 1;
+
+/// The outcome of every entry that a frozen group rejects. No outcome of a Put or of a queue has these bytes.
+pub const FROZEN_OUTCOME: &[u8] = &[OUTCOME_VERSION, 22];
 
 /// A command's outcome, the same on every replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +62,8 @@ pub enum Outcome {
         /// Extents describe the buckets from this id on.
         from: BucketId,
     },
+    /// A step of a split was applied, or came too late.
+    SplitStep,
     /// The command changed nothing.
     Rejected(Rejection),
 }
@@ -83,6 +90,8 @@ pub enum Rejection {
         /// The longest retention of the group.
         most: Duration,
     },
+    #[error("the group is frozen for a split")]
+    Frozen,
 }
 
 impl Outcome {
@@ -126,6 +135,7 @@ impl Outcome {
                 out.put_u8(7);
                 out.put_u32(from.0);
             }
+            Outcome::SplitStep => out.put_u8(8),
             Outcome::Rejected(rejection) => rejection.write(&mut out),
         }
         out.into()
@@ -156,6 +166,7 @@ impl Outcome {
             },
             6 => Outcome::RetentionSet { retention: read_span(&mut reader, "retention")? },
             7 => Outcome::Indexed { from: BucketId(reader.u32("bucket")?) },
+            8 => Outcome::SplitStep,
             tag => Outcome::Rejected(Rejection::read(tag, &mut reader)?),
         };
         reader.end("outcome")?;
@@ -178,6 +189,7 @@ impl Rejection {
                 out.put_u8(21);
                 write_span(out, most);
             }
+            Rejection::Frozen => out.put_u8(22),
         }
     }
 
@@ -189,6 +201,7 @@ impl Rejection {
             19 => Ok(Rejection::StreamDropped),
             20 => Ok(Rejection::ShardDiffers(ShardId(reader.u32("shard")?))),
             21 => Ok(Rejection::RetentionTooLong { most: read_span(reader, "longest retention")? }),
+            22 => Ok(Rejection::Frozen),
             _ => Err(reader.malformed("outcome")),
         }
     }

@@ -161,7 +161,8 @@ impl PutItem {
     fn apply(self, state: &mut GroupState, entry: &mut Entry, effects: &mut Effects) -> ItemOutcome {
         let start = Counter::new(state.generation, entry.log_index, 0);
         let Some(shard) = state.shards.get_mut(&self.shard) else {
-            return ItemOutcome::NotFound;
+            let has_moved = state.tombstones.values().any(|no| *no == self.shard);
+            return if has_moved { ItemOutcome::Closed } else { ItemOutcome::NotFound };
         };
         match shard.state {
             ShardState::Open => {}

@@ -35,8 +35,7 @@ pub enum ItemOutcome {
         records: u32,
         arrival: Timestamp,
     },
-    /// The shard is sealed. Nothing was written: send them to its children, under a new
-    /// request id.
+    /// The shard is sealed or has moved. Nothing was written: route them again, under a new request id.
     Closed,
     /// The group has no such shard. Nothing was written.
     NotFound,

@@ -16,6 +16,7 @@ use crate::group_state::buckets::{CLASS_MAX, OpenBucket};
 use crate::group_state::digest::Digest;
 use crate::group_state::policy::{read_span, write_span};
 use crate::group_state::row_key::RowKey;
+use crate::group_state::split::tombstone_row;
 use anabranch_types::Counter;
 use bytes::{BufMut, Bytes};
 
@@ -119,6 +120,13 @@ impl GroupState {
         for (log_index, stream) in self.dropped.iter() {
             digest.add(&log_index.to_be_bytes());
             digest.add(&stream.0.to_be_bytes());
+        }
+        if let Some(split) = &self.split {
+            digest.add(&split.encode());
+        }
+        for (key, no) in &self.tombstones {
+            digest.add(&no.0.to_be_bytes());
+            digest.add(&tombstone_row(*key));
         }
         digest.0
     }

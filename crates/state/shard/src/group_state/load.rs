@@ -15,6 +15,7 @@ use crate::group_state::receipt::RECEIPT_ROW_VERSION;
 use crate::group_state::requests::REQUESTS_ROW_VERSION;
 use crate::group_state::row_key::RowKey;
 use crate::group_state::shard::{SHARD_ROW_VERSION, Shard};
+use crate::group_state::split::{LatestSplit, SPLIT_ROW_VERSION, read_key};
 use crate::group_state::stream::{STREAM_ROW_VERSION, Stream};
 use anabranch_types::Counter;
 use bytes::Bytes;
@@ -133,6 +134,16 @@ impl GroupState {
                 self.receipts.evicted_to = reader.timestamp("evicted to")?;
                 reader.end("eviction row")?;
             }
+            RowKey::Split => {
+                self.split = Some(LatestSplit::read(&mut reader)?);
+                reader.end("split row")?;
+            }
+            RowKey::Tombstone(no) => {
+                if self.tombstones.insert(read_key(&mut reader)?, no).is_some() {
+                    return Err(reader.malformed("tombstone (must be the shard's only one)"));
+                }
+                reader.end("tombstone row")?;
+            }
             RowKey::Dropped(log_index) => self.dropped.load(log_index, &row)?,
             RowKey::Extent(no, bucket) => {
                 let shard = self.shards.get_mut(&no).ok_or(reader.malformed("shard of this key"))?;
@@ -152,11 +163,14 @@ impl GroupState {
         if let Some(shard) = self.shards.values().find(|shard| !self.streams.contains_key(&shard.stream)) {
             return missing(format!("stream {} of shard number {}", shard.stream, shard.no.0));
         }
-        if let Some(no) = self.shards.keys().find(|no| no.0 >= self.next_shard) {
+        if let Some(no) = self.shards.keys().chain(self.tombstones.values()).find(|no| no.0 >= self.next_shard) {
             return contradiction(format!("shard number {} was never allocated", no.0));
         }
         if self.numbers.len() != self.shards.len() {
             return contradiction("one shard has two numbers".to_owned());
+        }
+        if self.tombstones.iter().any(|(key, no)| self.numbers.contains_key(key) || self.shards.contains_key(no)) {
+            return contradiction("a shard has moved but exists".to_owned());
         }
         if self.next_shard > NUMBERS_MAX || self.buckets.next > NUMBERS_MAX {
             return contradiction("no number for another shard or bucket is left".to_owned());
@@ -297,6 +311,7 @@ const fn known_version(key: RowKey) -> u8 {
         RowKey::Dropped(_) => DROPPED_ROW_VERSION,
         RowKey::Extent(..) => EXTENT_ROW_VERSION,
         RowKey::Receipt(_) | RowKey::Evicted => RECEIPT_ROW_VERSION,
+        RowKey::Split | RowKey::Tombstone(_) => SPLIT_ROW_VERSION,
     }
 }
 

@@ -11,6 +11,8 @@
 //! S x | shard number u32 | bucket u32   an extent
 //! S w | counter u64    a receipt
 //! S v                  the time up to which receipts were evicted
+//! S f                  the latest split
+//! S m | number u32     the tombstone of a shard that has moved
 //! ```
 //!
 //! Other users of the meta column family must not use keys that begin with `S`.
@@ -37,6 +39,8 @@ pub(crate) enum RowKey {
     Extent(ShardNo, BucketId),
     Receipt(Counter),
     Evicted,
+    Split,
+    Tombstone(ShardNo),
 }
 
 impl RowKey {
@@ -53,6 +57,8 @@ impl RowKey {
             RowKey::Dropped(log_index) => append(&mut key, b'd', &log_index.to_be_bytes()),
             RowKey::Receipt(counter) => append(&mut key, b'w', &counter.bits().to_be_bytes()),
             RowKey::Evicted => key.push(b'v'),
+            RowKey::Split => key.push(b'f'),
+            RowKey::Tombstone(no) => append(&mut key, b'm', &no.0.to_be_bytes()),
             RowKey::Extent(no, id) => {
                 append(&mut key, b'x', &no.0.to_be_bytes());
                 key.extend_from_slice(&id.0.to_be_bytes());
@@ -76,6 +82,8 @@ impl RowKey {
             b'x' => wide().map(|both| RowKey::Extent(ShardNo((both >> 32) as u32), BucketId(both as u32))),
             b'w' => wide().and_then(Counter::from_bits).map(RowKey::Receipt),
             b'v' => id.is_empty().then_some(RowKey::Evicted),
+            b'f' => id.is_empty().then_some(RowKey::Split),
+            b'm' => narrow().map(|no| RowKey::Tombstone(ShardNo(no))),
             _ => None,
         }
     }

@@ -7,4 +7,5 @@ mod extents;
 mod import;
 mod receipts;
 mod records;
+mod splits;
 mod world;

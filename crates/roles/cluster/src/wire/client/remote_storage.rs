@@ -6,7 +6,9 @@ use super::lane::Lane;
 use super::put_stream;
 use crate::call_deadline;
 use crate::error::NodeError;
-use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, WallTimes};
+use crate::roles::backup::{pack, unpack};
+use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, UsageDetail, WallTimes};
+use crate::roles::split::{SplitCall, SplitVerdict};
 use crate::roles::storage::{
     Attempt, NewRetention, NewShards, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest, ReadStart, ShardKey,
     StateHash, StorageNode,
@@ -18,8 +20,8 @@ use anabranch_proto::peer::v1::storage_calls_client::StorageCallsClient;
 use anabranch_proto::peer::v1::{
     BackupRequest, ChargeReadRequest, CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty,
     GrantReadReply, LoadsRequest, LocateRequest, MetricsRequest, PutRequest as PutMessage, QueueRequest,
-    ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest, SetRetentionRequest, StateHashRequest,
-    TransferLeaderRequest, UsageRequest, VerifyRequest,
+    ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest, SetRetentionRequest, SplitRequest,
+    StateHashRequest, TransferLeaderRequest, UsageRequest, VerifyRequest,
 };
 use anabranch_runtime::BudgetExhausted;
 use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, ShardId, StreamUid};
@@ -294,6 +296,12 @@ impl StorageNode for RemoteStorage {
         .boxed()
     }
 
+    fn split(&self, group: GroupId, call: SplitCall) -> BoxFuture<'_, Result<SplitVerdict, NodeError>> {
+        let request = SplitRequest { group: group.0, message: pack(&call, &[]) };
+        let call = |mut client: Client, request| async move { client.split(request).await };
+        self.call(group, request, call, codec::propose_reply_in).map(|reply| Ok(unpack(&reply?)?.0)).boxed()
+    }
+
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {
         async move {
             let call = |mut client: Client, request: Request<TransferLeaderRequest>| async move {
@@ -313,9 +321,9 @@ impl StorageNode for RemoteStorage {
         .boxed()
     }
 
-    fn usage(&self, with_streams: bool) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
+    fn usage(&self, detail: UsageDetail) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
         let call = |mut client: Client, request: Request<UsageRequest>| async move { client.usage(request).await };
-        self.call(GroupId::METADATA, UsageRequest { with_streams }, call, codec::usage_reply_in).boxed()
+        self.call(GroupId::METADATA, codec::usage_out(detail), call, codec::usage_reply_in).boxed()
     }
 
     fn verify(&self, group: GroupId) -> BoxFuture<'_, Result<(), NodeError>> {

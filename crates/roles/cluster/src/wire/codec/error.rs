@@ -16,6 +16,7 @@ pub(in crate::wire) fn error_out(error: NodeError) -> proto::NodeError {
         NodeError::Unknown { reason } => Kind::Unknown(reason),
         NodeError::Unavailable { reason } => Kind::Unavailable(reason),
         NodeError::NoSuchShard { group } => Kind::NoSuchShard(group.0),
+        NodeError::Moved { group } => Kind::Moved(group.0),
         NodeError::Throttled { bucket, retry_after } => Kind::Throttled(throttled_out(bucket, retry_after)),
         NodeError::SubscriptionInUse { retry_after } => Kind::SubscriptionInUse(span_out(retry_after)),
         NodeError::SubscriptionTakenOver => Kind::SubscriptionTakenOver(proto::Empty {}),
@@ -32,6 +33,7 @@ pub(in crate::wire) fn error_in(error: proto::NodeError) -> Result<NodeError, Co
         Kind::Unknown(reason) => NodeError::Unknown { reason },
         Kind::Unavailable(reason) => NodeError::Unavailable { reason },
         Kind::NoSuchShard(group) => NodeError::NoSuchShard { group: GroupId(group) },
+        Kind::Moved(group) => NodeError::Moved { group: GroupId(group) },
         Kind::Throttled(throttled) => {
             let (bucket, retry_after) = throttled_in(throttled)?;
             NodeError::Throttled { bucket, retry_after }

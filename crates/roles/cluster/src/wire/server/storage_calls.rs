@@ -1,6 +1,7 @@
 //! Calls of other nodes to this node's storage role.
 
 use super::{Role, malformed};
+use crate::roles::backup::{pack, unpack};
 use crate::roles::storage::StorageNode;
 use crate::wire::codec;
 use anabranch_proto::peer::v1 as proto;
@@ -113,6 +114,14 @@ impl StorageCalls for LocalStorage {
         Ok(Response::new(codec::propose_reply_out(self.0.get()?.queue(GroupId(group), message, waits).await)))
     }
 
+    async fn split(&self, request: Request<proto::SplitRequest>) -> Result<Response<proto::ProposeReply>, Status> {
+        let proto::SplitRequest { group, message } = request.into_inner();
+        let (call, _) =
+            unpack(&message).map_err(|_| Status::invalid_argument("the split call is malformed or too new"))?;
+        let verdict = self.0.get()?.split(GroupId(group), call).await;
+        Ok(Response::new(codec::propose_reply_out(verdict.map(|verdict| pack(&verdict, &[])))))
+    }
+
     async fn transfer_leader(
         &self,
         request: Request<proto::TransferLeaderRequest>,
@@ -127,7 +136,8 @@ impl StorageCalls for LocalStorage {
     }
 
     async fn usage(&self, request: Request<proto::UsageRequest>) -> Result<Response<proto::UsageReply>, Status> {
-        Ok(Response::new(codec::usage_reply_out(self.0.get()?.usage(request.into_inner().with_streams).await)))
+        let detail = codec::usage_in(request.into_inner());
+        Ok(Response::new(codec::usage_reply_out(self.0.get()?.usage(detail).await)))
     }
 
     async fn verify(&self, request: Request<proto::VerifyRequest>) -> Result<Response<proto::DoneReply>, Status> {
