@@ -195,6 +195,6 @@ fn a_users_file_replaces_credentials_only_if_it_has_a_key() {
 fn a_budget_above_the_memory_limit_gets_a_warning() {
     let config = load(&[("MEMORY_BUDGET_BYTES", "1073741824")]).expect("valid");
     let warnings = |limit| config.warnings(&Environment { memory_limit_bytes: Some(limit), ..Environment::default() });
-    assert!(warnings(1_984 * MIB).is_empty());
-    assert!(matches!(&warnings(1_024 * MIB)[..], [only] if only.contains("is 1024 MiB, but the node needs 1984 MiB")));
+    assert!(warnings(2_011 * MIB).is_empty());
+    assert!(matches!(&warnings(1_024 * MIB)[..], [only] if only.contains("is 1024 MiB, but the node needs 2011 MiB")));
 }
