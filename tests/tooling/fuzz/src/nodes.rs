@@ -5,7 +5,7 @@ use anabranch_catalog::Ending;
 use anabranch_cluster::{
     Attempt, CreateStreamReply, GroupReport, JoinNode, JoinReply, JoinRequest, MemberReport, MetadataNode,
     NewRetention, NewShards, NodeError, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordOut,
-    RecordResult, ShardKey, StateHash, StorageNode, StreamLoad, WallTimes, Welcome,
+    RecordResult, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode, StreamLoad, WallTimes, Welcome,
 };
 use anabranch_limiter::{Cut, HeaviestKey, LoadRate, ShardLoad};
 use anabranch_types::{
@@ -39,6 +39,8 @@ pub enum NodeCall {
     Retain(GroupId, NewRetention),
     /// `loads`.
     Loads(GroupId, Arc<[StreamUid]>),
+    /// `split`.
+    Split(GroupId, SplitCall),
     /// `transfer_leader`.
     Transfer(GroupId, ReplicaId),
     /// `state_hash`.
@@ -103,12 +105,13 @@ fn text(input: &mut Input<'_>) -> String {
 
 fn error(input: &mut Input<'_>) -> NodeError {
     let group = GroupId(input.u32());
-    match input.byte() % 6 {
+    match input.byte() % 7 {
         0 => NodeError::NotLeader { group, leader: (input.byte() & 1 != 0).then(|| NodeId(input.u64())) },
         1 => NodeError::Unknown { reason: text(input) },
         2 => NodeError::Unavailable { reason: text(input) },
         3 => NodeError::NoSuchShard { group },
         4 => NodeError::SubscriptionTakenOver,
+        6 => NodeError::Moved { group },
         _ => NodeError::Corrupt { reason: text(input) },
     }
 }
@@ -233,6 +236,14 @@ impl StorageNode for Nodes {
             shards: many(input, |input| (ShardId(input.u32()), load(input))),
         };
         self.respond(NodeCall::Loads(group, streams), |input| many(input, stream))
+    }
+
+    fn split(&self, group: GroupId, call: SplitCall) -> BoxFuture<'_, Result<SplitVerdict, NodeError>> {
+        self.respond(NodeCall::Split(group, call), |input| match input.byte() % 3 {
+            0 => SplitVerdict::Pending,
+            1 => SplitVerdict::Finished,
+            _ => SplitVerdict::Cancelled { reason: text(input) },
+        })
     }
 
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {

@@ -6,9 +6,10 @@ use crate::store::{Corruption, SimulatedStore};
 use anabranch_catalog::{Group as GroupRow, Replica, ShardMap};
 use anabranch_cluster::{EPOCHS_FILE, StateHash, Writable};
 use anabranch_consensus::AppliedState;
+use anabranch_runtime::Env;
 use anabranch_runtime::fs::Fs;
 use anabranch_runtime::planted::{Bug, is_planted};
-use anabranch_shard::{BucketId, GroupState, ROWS_FROM, ROWS_TO, Shard};
+use anabranch_shard::{BucketId, GroupState, ROWS_FROM, ROWS_TO, Shard, SplitStage};
 use anabranch_storage::{FilesError, HostParts, ReplicaFiles, initial_members};
 use anabranch_store::{Direction, Family, MemoryProvider, MemoryStore, ProviderError, Store, StoreProvider};
 use anabranch_types::{ClusterId, GroupId, Incarnation, NodeId, ReplicaId};
@@ -23,10 +24,16 @@ use std::iter;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Greater than every row key.
 const ALL_ROWS: &[u8] = &[0xff; 16];
+
+/// How long a fork may take.
+const FORK_MS_MAX: u64 = 400;
+/// Holds a fork for a moment, in the run's directory.
+const FORK_DIR: &str = "fork";
 
 /// The identity of a data directory.
 #[derive(Debug, Clone, Copy)]
@@ -216,6 +223,24 @@ impl Directory {
         state.shards().cloned().collect()
     }
 
+    /// Returns how far this replica of `parent` has applied the split into `child`.
+    pub fn split_stage(&self, parent: GroupId, child: GroupId) -> Option<SplitStage> {
+        group_state(&self.state.lock().stores.get(&parent)?.memory).split_stage(child)
+    }
+
+    /// Returns a flushed copy of `parent`.
+    fn fork(&self, parent: &dyn Store) -> Result<SimulatedStore, FilesError> {
+        let dir = Path::new(FORK_DIR);
+        parent.fork(dir)?;
+        let memory = MemoryStore::from_checkpoint(dir)?;
+        std::fs::remove_dir_all(dir)?;
+        Ok(match self.state.lock().stores.values().find(|store| std::ptr::addr_eq(Arc::as_ptr(store), parent)) {
+            Some(parent) => parent.linked(memory),
+            // A snapshot has replaced it.
+            None => SimulatedStore::of(memory),
+        })
+    }
+
     /// Returns a group's store, and creates it if needed.
     pub fn store(&self, group: GroupId) -> (Arc<dyn Store>, Arc<dyn StoreProvider>) {
         let store = Arc::clone(self.state.lock().stores.entry(group).or_default());
@@ -269,11 +294,23 @@ impl StoreProvider for Home {
     }
 }
 
-/// Opens and deletes a node's data group replicas.
+/// Opens, forks and deletes a node's data group replicas.
 pub struct NodeFiles {
     pub directory: Directory,
     pub log: Walog,
     pub writable: Writable,
+    pub env: Env,
+}
+
+impl NodeFiles {
+    /// After corruption of unknown extent, the log also quarantines the groups that never had a replica here.
+    async fn lift_unknown_quarantine(&self, group: GroupId) -> Result<(), FilesError> {
+        let is_unknown = self.log.group(group).quarantine().is_some_and(|quarantine| quarantine.group.is_none());
+        if is_unknown && !self.directory.groups().contains(&group) {
+            self.delete(group).await?;
+        }
+        Ok(())
+    }
 }
 
 impl ReplicaFiles for NodeFiles {
@@ -282,14 +319,23 @@ impl ReplicaFiles for NodeFiles {
         let initial_members = initial_members(group, own, map, &log);
         Box::pin(async move {
             let initial_members = initial_members?;
-            // After corruption of unknown extent, the log also quarantines the groups that never had a replica here.
-            let is_unknown = log.quarantine().is_some_and(|quarantine| quarantine.group.is_none());
-            if is_unknown && !self.directory.groups().contains(&id) {
-                self.delete(id).await?;
-            }
+            self.lift_unknown_quarantine(id).await?;
             let (store, home) = self.directory.store(id);
             let (home, writable) = (Some(home), self.writable.clone());
             Ok(HostParts { group: id, initial_members, replica: own.id, log, store, home, writable })
+        })
+    }
+
+    fn fork(&self, parent: Arc<dyn Store>, child: GroupId) -> BoxFuture<'_, Result<(), FilesError>> {
+        Box::pin(async move {
+            if self.directory.groups().contains(&child) {
+                return Err(format!("group {child} already has a store").into());
+            }
+            self.lift_unknown_quarantine(child).await?;
+            let store = self.directory.fork(&*parent)?;
+            self.env.sleep(Duration::from_millis(self.env.random.u64() % FORK_MS_MAX)).await;
+            self.directory.state.lock().stores.insert(child, Arc::new(store));
+            Ok(())
         })
     }
 

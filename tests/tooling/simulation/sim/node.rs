@@ -190,7 +190,8 @@ impl SimulatedNode {
         served.replicas.insert(Arc::new(group.clone()));
         let writable = Writable::new();
         let metadata = Metadata::new(group, view.clone(), writable.clone(), work.clone());
-        let metadata = metadata.with_replace_down_after(self.plan.replace_down_after);
+        let metadata =
+            metadata.with_replace_down_after(self.plan.replace_down_after).with_placement(self.plan.placement());
         self.bootstrap(&identity, &metadata).await?;
         self.wait_for_catalog(&identity, &view, env).await?;
 
@@ -209,7 +210,7 @@ impl SimulatedNode {
         work.tasks.spawn("membership", OnFailure::ShutDown, members);
         let router_of_catalog = leaders.clone();
         self.announce(&identity, &metadata, leaders, &work).await?;
-        let files = Arc::new(NodeFiles { directory: self.directory.clone(), log, writable });
+        let files = Arc::new(NodeFiles { directory: self.directory.clone(), log, writable, env: work.clone() });
         let hosting = Hosting {
             node: identity.node,
             storage: Arc::clone(&storage),
@@ -226,14 +227,13 @@ impl SimulatedNode {
         let gateway =
             || Gateway::new(view.clone(), router.clone(), Arc::clone(&catalog), work.clone(), gateway_options(env));
         let (gateway, coordination) = (gateway(), AuthorizedGateway::new(gateway(), Arc::new(AllowAll)));
-        let (env, node, catalog) = (env.clone(), identity.node, router_of_catalog);
         let serving = Serving {
-            env,
-            node,
+            env: env.clone(),
+            node: identity.node,
             gateway,
             coordination,
             metadata,
-            catalog,
+            catalog: router_of_catalog,
             router,
             storage,
             reshard_requests: Mutex::default(),

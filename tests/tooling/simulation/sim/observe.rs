@@ -132,7 +132,7 @@ impl Cluster {
             // The catalog is different: every node has a replica, and only some vote.
             let mut data_groups = map.groups().filter(|group| group.id != GroupId::METADATA);
             let all_are_members = data_groups.all(|group| group.members().count() == 3 && group.replicas.len() == 3);
-            map.nodes().count() == serving.len() && steps.is_empty() && all_are_members
+            map.nodes().count() == serving.len() && steps.is_empty() && all_are_members && map.splits().next().is_none()
         };
         let is_intact = self.staying().all(|node| !node.directory.has_corrupt_store());
         is_intact && maps.iter().all(is_healthy) && self.has_converged()
@@ -160,6 +160,10 @@ impl Cluster {
     /// Describes every replica, for a failure report.
     pub fn state(&self) -> String {
         let mut text = String::new();
+        if let Some(map) = self.newest_map() {
+            let steps = plan(&map, &PlacementOptions::default(), &BTreeMap::new());
+            let _written = writeln!(text, "planned: {steps:?}; splits: {:?}", map.splits().collect::<Vec<_>>());
+        }
         for node in &self.nodes {
             let Some(serving) = node.serving.lock().clone() else {
                 let _written = writeln!(text, "{} does not serve", crate::network::host(node.number));

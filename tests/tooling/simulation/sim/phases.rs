@@ -2,6 +2,7 @@
 
 use crate::client::{REQUEST_DEADLINE, RESPONSE_TIMEOUT, World};
 use crate::operator::DesiredStates;
+use crate::plan::Splits;
 use crate::reader::{Follower, ReadMode};
 use anabranch_catalog::StreamMap;
 use anabranch_checker::Event;
@@ -87,6 +88,9 @@ pub async fn play(
     }
     if world.plan.deletes_streams {
         clients.spawn_local(world.clone().use_scratch_streams(Arc::clone(&stop)));
+    }
+    if world.plan.splits == Splits::DuringFaults {
+        clients.spawn_local(world.clone().split_and_retire_groups(Arc::clone(&stop)));
     }
     let mut settings_clients = JoinSet::new();
     if world.plan.changes_settings {
@@ -179,23 +183,27 @@ impl World {
                 if hashes.len() >= 3 && hashes.iter().all(|hash| hash.applied == hashes[0].applied) {
                     break;
                 }
+                // It may have been retired.
+                if !self.groups().await.contains(&group) {
+                    break;
+                }
                 tokio::time::sleep(PAUSE).await;
             }
         }
     }
 
+    /// The groups of the newest catalog, except its own. A removed node has an older one.
     async fn groups(&self) -> Vec<GroupId> {
-        for port in self.ports.iter().cycle() {
-            let groups = port.call(RESPONSE_TIMEOUT, |serving| async move {
-                let view = serving.metadata.view().load();
-                view.map.groups().map(|group| group.id).filter(|id| *id != GroupId::METADATA).collect()
+        loop {
+            let maps = self.ports.iter().map(|port| {
+                port.call(RESPONSE_TIMEOUT, |serving| async move { Arc::clone(&serving.metadata.view().load().map) })
             });
-            if let Ok(groups) = groups.await {
-                return groups;
+            let maps = futures::future::join_all(maps).await;
+            if let Some(map) = maps.into_iter().flatten().max_by_key(|map| map.version()) {
+                return map.groups().map(|group| group.id).filter(|id| *id != GroupId::METADATA).collect();
             }
             tokio::time::sleep(PAUSE).await;
         }
-        Vec::new()
     }
 
     async fn hashes(&self, group: GroupId) -> Vec<StateHash> {

@@ -2,7 +2,7 @@
 
 use crate::crashes::Role;
 use crate::faults::{Fault, Kind};
-use anabranch_catalog::{EXTENTS_LEVEL, FEATURE_LEVEL};
+use anabranch_catalog::{EXTENTS_LEVEL, FEATURE_LEVEL, PlacementOptions, Thresholds};
 use anabranch_consensus::GroupOptions;
 use anabranch_types::Timestamp;
 use anabranch_types::limits::ON_DEMAND_SHARDS_INITIAL;
@@ -21,6 +21,27 @@ const SHARDS_OF_TWO_GROUPS: u32 = 5;
 const SLOW_BYTES_PER_SECOND: std::ops::RangeInclusive<u64> = 1_250_000..=2_000_000;
 /// The longest is the supported maximum.
 const SLOW_ROUND_TRIPS_MS: [u64; 5] = [20, 50, 100, 150, 150];
+
+/// The seeds below this one have no group splits. Most planted bugs are found by one of them.
+const FIRST_SEED_WITH_SPLITS: u64 = 33;
+
+/// When replication groups are split.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Splits {
+    Never,
+    /// During the planned faults. Empty groups are retired too.
+    DuringFaults,
+    /// As the placement controller decides, with thresholds below the load of a run.
+    ByLoad,
+    /// One after another, each with a fault at one of its steps, instead of the planned faults.
+    StepByStep,
+}
+
+impl Splits {
+    fn without_steps(self) -> Self {
+        if self == Splits::StepByStep { Splits::DuringFaults } else { self }
+    }
+}
 
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -70,6 +91,7 @@ pub struct Plan {
     pub reshards: bool,
     /// The maximum pause between reshards.
     pub reshards_within: Duration,
+    pub splits: Splits,
     /// Whether retention and encryption are changed.
     pub changes_settings: bool,
     /// Whether a registered consumer is subscribed to the shards.
@@ -92,6 +114,8 @@ pub struct Plan {
     pub record_bytes_max: usize,
     /// The maximum pause between a producer's requests.
     pub pause_max: Duration,
+    /// The maximum pause between a reader's requests.
+    pub read_pause_max: Duration,
     /// The length of the fault phase.
     pub safety: Duration,
     /// The time limit for each recovery step after the faults end.
@@ -145,6 +169,7 @@ impl Plan {
             shards: rng.random_range(1..=6) + if reports_limits { 3 } else { 0 },
             reshards: seed.is_multiple_of(2),
             reshards_within: Duration::from_millis(500 + seed / 2 % 16 * 250),
+            splits: Splits::Never,
             changes_settings: seed.is_multiple_of(3),
             subscribes: seed % 5 < 2,
             coordinates: matches!(seed % 4, 0 | 3),
@@ -158,6 +183,7 @@ impl Plan {
             records_max: rng.random_range(1..=10),
             record_bytes_max: rng.random_range(40..=2_000),
             pause_max: millis(&mut rng, 5..=200),
+            read_pause_max: Duration::from_millis(400),
             safety,
             liveness: Duration::from_secs(90),
             broken_per_million,
@@ -170,8 +196,44 @@ impl Plan {
         // No seed of `seeds.txt` has one of these remainders.
         match seed % 23 {
             9 | 10 => plan.with_slow_links().with_full_links(),
-            14 | 15 => plan.with_slow_links(),
-            _ => plan,
+            14 | 15 => plan.with_splits().with_slow_links(),
+            _ => plan.with_splits(),
+        }
+    }
+
+    /// Adds group splits to most seeds, and shards for them to move.
+    fn with_splits(self) -> Self {
+        let shards = self.shards + 3;
+        match self.seed % 31 {
+            _ if self.seed < FIRST_SEED_WITH_SPLITS => self,
+            // These keep the scenarios of the first seeds of `seeds.txt`.
+            0 | 6 | 11 | 15 | 18 | 19 | 21 | 28 => self,
+            7 | 12 | 17 | 24 => Plan { splits: Splits::ByLoad, shards, keys: 16, ..self },
+            2..=4 | 8 | 10 => self.with_split_steps(),
+            _ => Plan { splits: Splits::DuringFaults, shards, ..self },
+        }
+    }
+
+    /// Uses five nodes, so that some gateways have no replica of a group. There are shards for all splits, and each is
+    /// written and read often.
+    fn with_split_steps(mut self) -> Self {
+        let nodes = 5;
+        self.wall_ahead.resize(nodes, Duration::ZERO);
+        Plan {
+            splits: Splits::StepByStep,
+            nodes,
+            joiners: 0,
+            shards: 16,
+            producers: 4,
+            keys: 16,
+            record_bytes_max: 100,
+            pause_max: Duration::from_millis(200),
+            read_pause_max: Duration::from_millis(40),
+            // A split cannot begin during a reshard.
+            reshards_within: Duration::from_secs(8),
+            replace_down_after: None,
+            loses_majority: true,
+            ..self.without_faults()
         }
     }
 
@@ -214,6 +276,7 @@ impl Plan {
     pub fn without_faults(self) -> Self {
         Plan {
             faults: Vec::new(),
+            splits: self.splits.without_steps(),
             broken_per_million: 0,
             restores: false,
             has_wrong_clocks: false,
@@ -226,6 +289,7 @@ impl Plan {
     pub fn with_moves(mut self) -> Self {
         self.faults = Fault::with_moves(&mut self.random_for("moves"), self.nodes, self.safety, self.faults);
         self.fills_links = false;
+        self.splits = self.splits.without_steps();
         self.joiners = joiners(&self.faults);
         self.wall_ahead.resize(self.nodes + self.joiners, Duration::ZERO);
         self
@@ -242,6 +306,7 @@ impl Plan {
             reshards,
             reshards_within,
             crashes,
+            splits: Splits::Never,
             fills_links: false,
             deletes_streams: false,
             has_queue: false,
@@ -259,6 +324,12 @@ impl Plan {
     pub fn has_channel(&self) -> bool {
         // No seed of `seeds.txt` has one of these remainders.
         matches!(self.seed % 29, 6 | 8 | 11 | 17 | 20..=23 | 25) && !self.fills_links && self.crashes.is_none()
+    }
+
+    pub fn placement(&self) -> PlacementOptions {
+        let default = PlacementOptions::default();
+        let thresholds = Thresholds { traffic: 4 << 10, bytes: 32 << 10, lasting: Duration::from_secs(3) };
+        if self.splits == Splits::ByLoad { PlacementOptions { thresholds, ..default } } else { default }
     }
 
     /// Whether nodes run the scrub. It can find something only in a run with a corrupt store.

@@ -2,7 +2,7 @@
 
 use crate::coverage::Coverage;
 use crate::crashes::Role;
-use crate::plan::Plan;
+use crate::plan::{Plan, Splits};
 use crate::replicas::different_records_are_detected;
 use anabranch_runtime::planted::Bug;
 use anyhow::{Context, bail, ensure};
@@ -28,7 +28,7 @@ const PLANTED_SEEDS_MAX: u64 = 200;
 const FOUND_WHERE_NODES_MOVE: Bug = Bug::AddsByOldView;
 /// For each bug, a seed that is known to find it. It is tried first.
 const LIKELY_SEEDS: [u64; Bug::ALL.len()] =
-    [4, 1, 1, 1, 1, 13, 1, 12, 1, 2, 2, 30, 5, 46, 2, 3, 4, 3, 4, 2, 4, 16, 18, 9, 32, 6];
+    [4, 1, 1, 1, 1, 13, 1, 12, 1, 2, 2, 30, 5, 46, 2, 3, 4, 3, 4, 2, 4, 16, 18, 9, 32, 6, 35, 35, 35];
 /// Progress is printed after this many runs.
 const PROGRESS_RUNS: usize = 20;
 /// The trace of a complete run has more lines than this.
@@ -84,6 +84,7 @@ fn runs_are_deterministic() -> anyhow::Result<()> {
         plan.reshards && plan.changes_settings && plan.subscribes && plan.coordinates && plan.has_queue,
         "seed {DETERMINISM_SEED} lacks reshards, setting changes, subscriptions, a consumer group or a queue"
     );
+    ensure!(plan.splits != Splits::Never, "seed {DETERMINISM_SEED} lacks group splits");
     let seed = DETERMINISM_SEED.to_string();
     let traces = ["one", "other"].map(|name| PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("sim-{name}")));
     for trace in &traces {

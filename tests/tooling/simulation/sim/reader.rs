@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-const READ_EVERY_MS: std::ops::RangeInclusive<u64> = 20..=400;
+const READ_PAUSE_MIN_MS: u64 = 20;
 
 /// Whether a response reached the newest record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,7 +64,8 @@ impl World {
         let positions = known.iter().copied().map(Position::at_start).collect();
         let mut follower = Follower { reader, mode, known, positions };
         while !stop.load(Ordering::Relaxed) {
-            tokio::time::sleep(Duration::from_millis(rng.random_range(READ_EVERY_MS))).await;
+            let pause_ms = rng.random_range(READ_PAUSE_MIN_MS..=self.plan.read_pause_max.as_millis() as u64);
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
             let nth = rng.random_range(0..follower.positions.len());
             self.read_next(&mut rng, reader, &follower.mode, &mut follower.positions[nth]).await;
             follower.follow_children();

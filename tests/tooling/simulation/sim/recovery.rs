@@ -1,7 +1,8 @@
 //! Loses the majority of a group for ever, and recovers it in place (docs/internals/adr/0028-recovery.md).
 //!
 //! The survivor is down while its group acknowledges records and a split, so it lacks both. Nodes crash during the
-//! recovery, and the lost ones return together at the end.
+//! recovery, and the lost ones return together at the end. In a run with group splits, the survivor goes down at a
+//! step of one, and the others are lost either then or later.
 
 use crate::cluster::Cluster;
 use crate::disk::CrashKind;
@@ -9,9 +10,10 @@ use crate::faults::Kind;
 use crate::ledger::{Caller, Ledger, first_missing, put};
 use crate::node::Serving;
 use crate::operator::member_at;
-use crate::plan::Plan;
+use crate::plan::{Plan, Splits};
 use crate::resharder::known;
 use crate::run::{pass, until};
+use crate::split_steps::{Step, split_until};
 use anabranch_catalog::{BeginReshard, NodeState, ReshardStep, Shard, ShardMap};
 use anabranch_cluster::{MetadataNode, collect_reports, propose};
 use anabranch_metadata::RecoveryPlanner;
@@ -19,13 +21,15 @@ use anabranch_types::{GroupId, HashKey, NodeId, RequestId};
 use anyhow::{Context, ensure};
 use rand::Rng;
 use rand::rngs::StdRng;
-use rand::seq::SliceRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// More entries than a recovery adds, so that a group in its old generation would issue lower numbers again.
 const LOST_PUTS: usize = 40;
+/// About as long as a freeze, so that some survivors have stored their seed and lack the verdict.
+const FROZEN_MS_MAX: u64 = 50;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Nodes are given by their numbers.
@@ -45,12 +49,16 @@ pub fn recover_from_a_lost_majority(cluster: &mut Cluster, plan: &Plan) -> anyho
     let mut rng = plan.random_for("recovery");
     until(cluster, "the cluster is healthy", plan.liveness, Cluster::is_healthy)?;
     let map = cluster.newest_map().context("no node serves")?;
-    let Some(loss) = choose(cluster, &map, &mut rng) else { return Ok(()) };
+    let Some(loss) = choose(cluster, plan, &map, &mut rng) else { return Ok(()) };
     tracing::info!(?loss, "a majority will be lost");
     let witness = cluster.staying().find(|node| node.number != loss.third && !loss.lost.contains(&node.number));
     let caller = Caller { plan, port: witness.context("no other node stays")?.port.clone() };
     let mut replicated = caller.read_every_shard(cluster)?;
-    let acknowledged = write_without_third(cluster, &caller, &loss, &mut rng)?;
+    let mut acknowledged = caller.put_to_every_shard(cluster)?;
+    let child = if plan.splits == Splits::Never { None } else { split_partly(cluster, &caller, &loss, &mut rng)? };
+    if child.is_none() || rng.random() {
+        acknowledged.extend(write_without_third(cluster, &caller, &loss, &mut rng)?);
+    }
 
     let lost: BTreeSet<NodeId> = loss.lost.iter().filter_map(|number| Some(member_at(&map, *number)?.id)).collect();
     loss.lost.iter().for_each(|number| cluster.lose(*number));
@@ -61,7 +69,8 @@ pub fn recover_from_a_lost_majority(cluster: &mut Cluster, plan: &Plan) -> anyho
 
     let stream = cluster.stream().context("no node serves")?;
     let recovered = cluster.newest_map().context("no node serves")?;
-    let group_of = |shard| stream.shard(shard).and_then(|shard| map.group(shard.group));
+    let before_split = |group| if Some(group) == child { loss.shard.group } else { group };
+    let group_of = |shard| stream.shard(shard).and_then(|shard| map.group(before_split(shard.group)));
     replicated.retain(|number, _| {
         group_of(number.epoch.shard).is_none_or(|group| group.members().any(|member| !lost.contains(&member.node)))
     });
@@ -70,11 +79,15 @@ pub fn recover_from_a_lost_majority(cluster: &mut Cluster, plan: &Plan) -> anyho
     let later = caller.put_to_every_shard(cluster)?;
     return_together(cluster, plan, &loss)?;
     check(&replicated, &acknowledged, &later, &caller.read_every_shard(cluster)?)?;
-    tracing::info!(has_survivor = !loss.lost.contains(&loss.third), "a lost majority is recovered");
+    tracing::info!(
+        during_split = child.is_some(),
+        has_survivor = !loss.lost.contains(&loss.third),
+        "a lost majority is recovered"
+    );
     Ok(())
 }
 
-fn choose(cluster: &Cluster, map: &ShardMap, rng: &mut StdRng) -> Option<Loss> {
+fn choose(cluster: &Cluster, plan: &Plan, map: &ShardMap, rng: &mut StdRng) -> Option<Loss> {
     let numbers = |group: GroupId| -> Vec<usize> {
         let members = map.group(group).into_iter().flat_map(|group| group.members());
         members.filter_map(|member| cluster.number_of(|serving| serving.node == member.node)).collect()
@@ -82,7 +95,8 @@ fn choose(cluster: &Cluster, map: &ShardMap, rng: &mut StdRng) -> Option<Loss> {
     let voters = numbers(GroupId::METADATA);
     let active = map.nodes().filter(|node| node.state == NodeState::Active).count();
     let mut losses = Vec::new();
-    for &shard in cluster.stream()?.open_shards() {
+    let stream = cluster.stream()?;
+    for &shard in stream.open_shards() {
         let members = numbers(shard.group);
         for &third in &members {
             let pair = members.iter().copied().filter(|member| *member != third).collect();
@@ -92,7 +106,25 @@ fn choose(cluster: &Cluster, map: &ShardMap, rng: &mut StdRng) -> Option<Loss> {
     losses
         .retain(|Loss { lost, .. }| active >= lost.len() + 3 && lost.iter().filter(|n| voters.contains(n)).count() < 2);
     losses.shuffle(rng);
+    if plan.splits != Splits::Never {
+        losses.sort_by_key(|loss| stream.shards().iter().filter(|shard| shard.group == loss.shard.group).count() > 1);
+    }
     losses.pop()
+}
+
+/// Runs a split of the group up to a random step. Returns its child, unless the group has only one shard.
+fn split_partly(
+    cluster: &mut Cluster,
+    caller: &Caller,
+    loss: &Loss,
+    rng: &mut StdRng,
+) -> anyhow::Result<Option<GroupId>> {
+    let step = if rng.random() { Step::Frozen } else { *Step::ALL.choose(rng).expect("there are steps") };
+    let split = split_until(cluster, caller, Some(loss.shard.group), step)?;
+    if step == Step::Frozen {
+        pass(cluster, Duration::from_millis(rng.random_range(0..FROZEN_MS_MAX)))?;
+    }
+    Ok(split.map(|split| split.child.id))
 }
 
 fn write_without_third(
@@ -101,7 +133,7 @@ fn write_without_third(
     loss: &Loss,
     rng: &mut StdRng,
 ) -> anyhow::Result<Ledger> {
-    let mut acknowledged = caller.put_to_every_shard(cluster)?;
+    let mut acknowledged = Ledger::new();
     cluster.begin_until_healed(Kind::Crash { node: loss.third, end: CrashKind::PowerCut, calls: 0 });
     for _ in 0..LOST_PUTS {
         acknowledged.extend(caller.call_each(cluster, "a put is acknowledged", vec![loss.shard], put)?);

@@ -4,13 +4,15 @@
 use crate::cluster::Cluster;
 use crate::crashes::{check_nothing_is_left, crash_at_each_step};
 use crate::full_links::fill_links;
+use crate::leftovers::check_each_shard_has_one_group;
 use crate::node::KEY_FILE;
 use crate::outage::serve_without_one_node;
 use crate::phases::Phase;
-use crate::plan::Plan;
+use crate::plan::{Plan, Splits};
 use crate::recovery::recover_from_a_lost_majority;
 use crate::replicas::differences;
 use crate::restore::{restore_a_node, take_images};
+use crate::split_steps::disturb_splits;
 use crate::trace::Trace;
 use crate::wrong_clocks::start_with_wrong_clocks;
 use anabranch_kms::KeyFile;
@@ -83,6 +85,8 @@ fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
     cluster.set_link_failures(true);
     if let Some(role) = plan.crashes {
         crash_at_each_step(cluster, role)?;
+    } else if plan.splits == Splits::StepByStep {
+        disturb_splits(cluster, plan)?;
     } else {
         while cluster.elapsed() - begun < plan.safety {
             cluster.begin_and_end_faults(begun);
@@ -122,6 +126,9 @@ fn meet_disasters(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
     // The replacement of the survivor would begin before the loss.
     if plan.loses_majority && plan.replace_down_after.is_none() {
         recover_from_a_lost_majority(cluster, plan)?;
+    }
+    if plan.splits != Splits::Never {
+        check_each_shard_has_one_group(cluster, plan)?;
     }
     let findings = differences(cluster.staying().map(|node| (node.number, &node.directory)));
     ensure!(findings.is_empty(), "{}", findings.join("\n"));

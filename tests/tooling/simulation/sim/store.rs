@@ -41,6 +41,11 @@ impl SimulatedStore {
         SimulatedStore { memory: self.memory.crash(), condition: Mutex::new(*self.condition.lock()) }
     }
 
+    /// Returns a store with the content `memory` that shares the files of this one, and so their corruption.
+    pub fn linked(&self, memory: MemoryStore) -> Self {
+        SimulatedStore { memory, condition: Mutex::new(Condition { is_found: false, ..*self.condition.lock() }) }
+    }
+
     pub fn corrupt(&self, corruption: Corruption) {
         self.condition.lock().corruption = Some(corruption);
     }

@@ -34,7 +34,7 @@ pub fn rows(bytes: &[u8]) {
 /// The catalog stays consistent under any commands, and its stored rows always describe it completely.
 pub fn commands(bytes: &[u8]) {
     let mut input = Input::new(bytes);
-    let mut replica = if input.byte() & 1 == 0 { Replica::default() } else { Replica::seeded() };
+    let mut replica = Replica::initial(input.byte());
     replica.apply_all(&mut input);
     let loaded = Catalog::load(replica.stored.into_iter()).expect("what apply wrote can be loaded");
     assert_eq!(loaded, replica.catalog, "the stored state equals the state in memory");
@@ -76,6 +76,18 @@ struct Replica {
 }
 
 impl Replica {
+    /// The catalog is empty, seeded, or seeded up to its active stream, whose group can then be split.
+    fn initial(choice: u8) -> Self {
+        let count = match choice {
+            3 => 4,
+            _ if choice & 1 == 0 => 0,
+            _ => return Self::seeded(),
+        };
+        let mut replica = Self::default();
+        seeds().iter().take(count).for_each(|command| replica.apply(command));
+        replica
+    }
+
     /// A cluster of one node with two groups, a stream and another node that begins to join.
     fn seeded() -> Self {
         let mut replica = Self::default();
@@ -148,4 +160,18 @@ fn seeds() -> Vec<Bytes> {
         AddReplica { group: GroupId(1), node: NodeId(2) }.encode(),
         rotate.encode(),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_corpus_cancels_and_commits_a_split_and_retires_a_group() {
+        let mut input = Input::new(include_bytes!("../../corpus/catalog-commands/split"));
+        let mut replica = Replica::initial(input.byte());
+        replica.apply_all(&mut input);
+        let groups: Vec<u32> = replica.catalog.shard_map().data_groups().map(|group| group.id.0).collect();
+        assert_eq!(groups, [1, 4]);
+    }
 }

@@ -2,21 +2,27 @@
 
 use crate::input::Input;
 use anabranch_shard::{
-    ChunkKey, ChunkReader, Command, CreateShards, DropStream, Effects, GroupState, Init, Mutation, NewShard, Parents,
-    Policy, Seal, Tick,
+    ChunkKey, ChunkReader, Command, CreateShards, DropStream, Effects, EnableExtents, GroupState, Init, Mutation,
+    NewShard, Parents, Policy, Seal, Split, Tick,
 };
 use anabranch_types::{
-    AccountId, Counter, HashKey, HashKeyRange, ShardEpoch, ShardId, StreamName, StreamUid, Timestamp,
+    AccountId, Counter, GroupId, HashKey, HashKeyRange, ShardEpoch, ShardId, StreamName, StreamUid, Timestamp,
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
+/// The input bytes that select a well-formed and an arbitrary Split. The others select a command by their remainder.
+const SPLIT_STEP: u8 = 0xd0;
+const SPLIT_BYTES: u8 = 0xd1;
+/// The first input byte that selects a group that can be split.
+const WITH_EXTENTS: u8 = 0xd1;
+
 /// A group stays consistent under any commands, and what it stores always describes it completely.
 pub fn commands(bytes: &[u8]) {
     let mut input = Input::new(bytes);
-    let mut replica = if input.byte() & 1 == 0 { Replica::default() } else { Replica::seeded() };
+    let mut replica = Replica::initial(input.byte());
     replica.apply_all(&mut input);
     let loaded = replica.disk.load().expect("what apply wrote can be loaded");
     assert_eq!(loaded.hash(), replica.state.hash(), "the stored state equals the state in memory");
@@ -140,6 +146,20 @@ struct Replica {
 }
 
 impl Replica {
+    fn initial(choice: u8) -> Self {
+        match choice {
+            WITH_EXTENTS => {
+                let mut commands = seeds();
+                commands.insert(1, EnableExtents.encode());
+                let mut replica = Self::default();
+                commands.iter().for_each(|command| replica.apply(command));
+                replica
+            }
+            _ if choice & 1 == 0 => Self::default(),
+            _ => Self::seeded(),
+        }
+    }
+
     fn seeded() -> Self {
         let mut replica = Self::default();
         for command in seeds() {
@@ -151,8 +171,12 @@ impl Replica {
     /// Each command is its kind, a length and its fields.
     fn apply_all(&mut self, input: &mut Input<'_>) {
         while !input.is_empty() {
-            let kind = input.byte() % 9 + 1;
-            let command = if kind == 7 { put(input) } else { [&[kind, 1], input.short()].concat() };
+            let command = match input.byte() {
+                SPLIT_STEP => split(input).encode().into(),
+                SPLIT_BYTES => [&[12, 1], input.short()].concat(),
+                kind if kind % 9 + 1 == 7 => put(input),
+                kind => [&[kind % 9 + 1, 1], input.short()].concat(),
+            };
             self.apply(&command.into());
         }
     }
@@ -163,8 +187,13 @@ impl Replica {
             return;
         }
         let before = self.state.hash();
+        let was_frozen = self.state.frozen_for().is_some();
         let mut effects = Effects::new();
         match self.state.apply(self.index, command, &mut effects) {
+            Ok(_) if was_frozen && self.state.frozen_for().is_some() => {
+                assert!(effects == Effects::new() && before == self.state.hash(), "a frozen group does not change");
+                assert!(self.state.applied() < self.index, "a frozen group keeps its position");
+            }
             Ok(_) => assert_eq!(self.state.applied(), self.index),
             Err(_) => {
                 assert!(
@@ -184,6 +213,22 @@ impl Replica {
             let plan = self.state.read_plan(shard.no, Counter::ZERO).expect("the shard is there");
             assert!(plan.steps.windows(2).all(|pair| pair[0].start < pair[1].start), "older records are read first");
         }
+    }
+}
+
+/// Builds a step of a split, with shards that may exist.
+fn split(input: &mut Input<'_>) -> Split {
+    let step = input.byte();
+    let child = GroupId(input.byte().into());
+    let chosen = input.byte();
+    let bits = (0..8).filter(|bit| chosen >> bit & 1 == 1);
+    let shards = bits.map(|bit: u32| (StreamUid(u64::from(1 + bit / 4)), ShardId(bit % 4))).collect();
+    match step % 5 {
+        0 => Split::Freeze { child, shards },
+        1 => Split::Finish { child },
+        2 => Split::Cancel { child },
+        3 => Split::Adopt,
+        _ => Split::Release { shards },
     }
 }
 
@@ -274,6 +319,14 @@ fn seeds() -> Vec<Bytes> {
 mod tests {
     use super::*;
     use anabranch_shard::ShardNo;
+
+    #[test]
+    fn the_corpus_finishes_a_split() {
+        let mut input = Input::new(include_bytes!("../../corpus/shard-commands/split-finished"));
+        let mut replica = Replica::initial(input.byte());
+        replica.apply_all(&mut input);
+        assert!(replica.state.has_moved(StreamUid(1), ShardId(0)));
+    }
 
     #[test]
     fn the_seed_has_records_in_two_buckets() {

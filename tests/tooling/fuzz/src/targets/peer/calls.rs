@@ -1,6 +1,6 @@
 //! Arbitrary calls from a peer, as the called node decodes them.
 
-use super::world::{BothNodes, CALLEE, CALLER, caller, greeting, identity, network};
+use super::world::{BothNodes, CALLEE, CALLER, SPLIT_CALL, caller, greeting, identity, network};
 use crate::input::Input;
 use crate::nodes::{NodeCall, Nodes};
 use crate::time;
@@ -46,6 +46,7 @@ const METHODS: [&str; 21] = [
     "/anabranch.peer.v1.StorageCalls/WallTimes",
     GREET,
 ];
+const SPLIT: &str = "/anabranch.peer.v1.StorageCalls/Split";
 const GREET: &str = "/anabranch.peer.v1.Greeting/Greet";
 const JOIN: &str = "/anabranch.peer.v1.Joining/Join";
 
@@ -78,7 +79,10 @@ impl Replica for Echo {
 /// caller without the secret never reaches a role.
 pub fn calls(bytes: &[u8]) {
     let mut input = Input::new(bytes);
-    let path = METHODS[usize::from(input.byte()) % METHODS.len()];
+    let path = match input.byte() {
+        SPLIT_CALL => SPLIT,
+        method => METHODS[usize::from(method) % METHODS.len()],
+    };
     let (kind, script) = (input.byte() % 8, input.short());
     let header = if kind < 2 { Some(input.short()) } else { None };
     let body = framed(input.rest());
@@ -140,6 +144,7 @@ async fn repeat(call: &NodeCall, options: PeerOptions, env: &Env) -> Option<Stri
         NodeCall::Drop(group, stream) => shown(storage.drop_stream(group, stream).await),
         NodeCall::Retain(group, new) => shown(storage.set_retention(group, new).await),
         NodeCall::Loads(group, streams) => shown(storage.loads(group, streams).await),
+        NodeCall::Split(group, call) => shown(storage.split(group, call).await),
         NodeCall::Transfer(group, to) => shown(storage.transfer_leader(group, to).await),
         NodeCall::Hash(group) => shown(storage.state_hash(group).await),
         NodeCall::Report => shown(storage.report().await),

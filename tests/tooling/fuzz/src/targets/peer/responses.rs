@@ -1,14 +1,14 @@
 //! Arbitrary responses from a peer, as the calling node decodes them.
 #![allow(clippy::disallowed_methods, reason = "the called node's end of a connection is a task of its target")]
 
-use super::world::{BothNodes, CALLEE, CALLER, Network, answerer, greeting, identity, network};
+use super::world::{BothNodes, CALLEE, CALLER, Network, SPLIT_CALL, answerer, greeting, identity, network};
 use crate::input::Input;
 use crate::time;
 use crate::wire::framed;
 use anabranch_catalog::NodeAddresses;
 use anabranch_cluster::{
     Attempt, JoinRequest, MetadataNode, NodeIdentity, PeerLinks, PeerOptions, PutItem, PutRecordIn, PutRequest,
-    ReadRequest, ReadStart, RemoteStorage, ShardKey, SharedSecret, StorageNode, join,
+    ReadRequest, ReadStart, RemoteStorage, ShardKey, SharedSecret, SplitCall, StorageNode, join,
 };
 use anabranch_consensus::{AppendMessage, MessageKind, Peer, Transport};
 use anabranch_runtime::Env;
@@ -88,7 +88,8 @@ fn secret() -> SharedSecret {
 /// peer does not know, it is always an error.
 pub fn responses(bytes: &[u8]) {
     let mut input = Input::new(bytes);
-    let (call, flags) = (input.byte() % 15, input.byte());
+    let call = input.byte();
+    let flags = input.byte();
     let answerer = if flags & 1 == 0 { Some(answerer().into_bytes()) } else { None };
     let answerer = answerer.unwrap_or_else(|| input.short().to_vec());
     let status = if flags & 2 == 0 { Some(HeaderValue::from_static("0")) } else { text(input.short()) };
@@ -119,7 +120,8 @@ async fn make_call(call: u8, options: PeerOptions) -> bool {
     let links = PeerLinks::new(identity(CALLER), Arc::new(BothNodes), options.clone(), env.clone());
     let (storage, metadata, group) = (links.storage(CALLEE), links.metadata(CALLEE), GroupId(1));
     let shard = ShardKey { stream: StreamUid(1), shard: ShardId(1) };
-    let succeeded = match call {
+    let succeeded = match call % 15 {
+        _ if call == SPLIT_CALL => storage.split(group, SplitCall::Run(GroupId(2))).await.is_ok(),
         0 => storage.put(Arc::new(put(shard)), Attempt::First).await.is_ok(),
         1 => read(&storage, shard).await,
         2 => storage.locate(group, shard, ReadStart::Latest).await.is_ok(),
@@ -141,7 +143,7 @@ async fn make_call(call: u8, options: PeerOptions) -> bool {
             join("node:1", &request, options, &env, TIMEOUT).await.is_ok()
         }
         14 => storage.seal(group, shard.stream, Arc::new([shard.shard])).await.is_ok(),
-        _ => carry(call, &links).await,
+        call => carry(call, &links).await,
     };
     env.tasks.shutdown(TIMEOUT).await.expect("all tasks end");
     succeeded

@@ -20,6 +20,8 @@ fn address() -> SocketAddr {
 
 pub const CALLER: NodeId = NodeId(1);
 pub const CALLEE: NodeId = NodeId(2);
+/// The first input byte that selects a Split call. The others select by their remainder, on which the corpora depend.
+pub const SPLIT_CALL: u8 = 0xd0;
 
 pub fn identity(node: NodeId) -> NodeIdentity {
     NodeIdentity { cluster: ClusterId(42), node, incarnation: Incarnation(1000 + u128::from(node.0)) }
