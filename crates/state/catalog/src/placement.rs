@@ -133,11 +133,12 @@ pub fn plan_with(
     usage: &Usage,
     diagnosis: &Diagnosis,
 ) -> Vec<Step> {
-    Survey::new(map, options, down, usage, diagnosis).steps()
+    Survey::new(map, options, down, usage, diagnosis).steps(false)
 }
 
 impl Survey<'_> {
-    fn steps(&mut self) -> Vec<Step> {
+    /// Nothing is balanced while the caller `expects_nodes`.
+    fn steps(&mut self, expects_nodes: bool) -> Vec<Step> {
         let map = self.map;
         let mut steps: Vec<Step> = self.metadata_step().into_iter().collect();
         let is_fixed = |group: GroupId| map.is_halted(group) || map.split_of(group).is_some();
@@ -149,8 +150,8 @@ impl Survey<'_> {
         }
         steps.extend(self.zone_steps());
         steps.extend(self.shedding_steps());
-        // Counts are exact and such replicas are small, so they need neither a margin nor a wait.
-        let balances_counts = self.usage.is_light() && !map.is_balancing_paused();
+        // Counts are exact and such replicas are small, so they need neither a margin nor rounds.
+        let balances_counts = self.usage.is_light() && !map.is_balancing_paused() && !expects_nodes;
         if balances_counts {
             let mut shifts = self.even_layout(0);
             steps.extend(self.begin_moves(&mut shifts, &BTreeMap::new()));

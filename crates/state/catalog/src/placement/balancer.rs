@@ -92,14 +92,15 @@ impl Balancer {
         now: PlanTime,
     ) -> Vec<Step> {
         let mut survey = Survey::new(map, &self.options, down, usage, diagnosis);
-        let mut steps = survey.steps();
         let nodes: BTreeSet<NodeId> = survey.storage_nodes().collect();
         if self.nodes.as_ref().is_some_and(|known| *known != nodes) {
-            self.phase = Phase::Waiting(now.monotonic + self.options.thresholds.join_pause());
+            self.phase = Phase::Waiting(now.monotonic + self.join_pause(map, usage));
         }
         self.nodes = Some(nodes);
+        let expects_nodes = matches!(self.phase, Phase::Waiting(until) if now.monotonic < until);
+        let mut steps = survey.steps(expects_nodes);
         let retiring = self.surplus.observe(survey.surplus_groups(), self.options.thresholds.lasting, now.monotonic);
-        if map.is_balancing_paused() {
+        if expects_nodes || map.is_balancing_paused() {
             return steps;
         }
         if usage.is_light() {
@@ -113,6 +114,14 @@ impl Balancer {
         steps
     }
 
+    /// How long to wait for more nodes, and for the zone of the last one. The less there is to move twice, the shorter.
+    fn join_pause(&self, map: &ShardMap, usage: &Usage) -> Duration {
+        if map.streams().next().is_none() {
+            return Duration::ZERO;
+        }
+        self.options.thresholds.lasting / if usage.is_light() { 20 } else { 6 }
+    }
+
     fn rest(&mut self) {
         self.phase = Phase::Resting;
         self.uneven = Lasting::default();
@@ -121,11 +130,8 @@ impl Balancer {
     fn advance(&mut self, survey: &mut Survey<'_>, leaders: &BTreeMap<GroupId, NodeId>, now: PlanTime) -> Vec<Step> {
         match &mut self.phase {
             Phase::Resting => return self.watch(survey, leaders, now),
-            Phase::Waiting(until) => {
-                if now.monotonic >= *until && !survey.is_moving() {
-                    self.phase = Phase::Splitting;
-                }
-            }
+            Phase::Waiting(_) if survey.is_moving() => {}
+            Phase::Waiting(_) => self.phase = Phase::Splitting,
             Phase::Splitting => match survey.begin_splits(survey.heavy_groups(IN_ROUND.group), now.wall) {
                 Some(steps) => return steps,
                 None => self.phase = Phase::Moving(survey.even_layout(IN_ROUND.margin)),

@@ -34,11 +34,6 @@ pub struct Thresholds {
 impl Thresholds {
     pub(crate) const DEFAULT: Self =
         Thresholds { traffic: 2 << 20, bytes: 256 << 20, lasting: Duration::from_secs(60) };
-
-    /// How long after a node has joined the next one is expected.
-    pub(super) fn join_pause(&self) -> Duration {
-        self.lasting / 6
-    }
 }
 
 /// The measured load of one group, or of some of its shards.

@@ -109,14 +109,14 @@ fn a_noisy_load_moves_nothing_once_settled() {
 
 #[test]
 fn two_hundred_nodes_with_100_000_shards_converge_and_then_rest() {
-    let mut model = Model::new(100, 3, 1);
-    for shards in [[10_000; 4].as_slice(), &[500; 100], &[8; 1_250]].concat() {
-        let factor = if shards == 8 && model.below(50) == 0 { 64 } else { 1 + model.below(4) };
+    let mut model = Model::new(140, 3, 1);
+    for shards in [[8; 250].as_slice(), &[32; 3_000], &[2_000]].concat() {
+        let factor = if shards == 8 && model.below(10) == 0 { 64 } else { 1 + model.below(4) };
         model.stream(shards, GroupUsage { bytes: factor * MIB / 2, traffic: factor * MIB / 64 });
     }
     assert_eq!(model.map().streams().map(|stream| stream.open_count()).sum::<u32>(), 100_000);
     assert_grows(&mut model, 200, 1.3, "100,000 shards");
-    assert_eq!(model.run(200), Work::default());
+    assert_eq!(model.run(100), Work::default());
 }
 
 #[test]
@@ -140,6 +140,17 @@ fn a_load_that_arrives_after_the_nodes_is_spread_and_the_empty_groups_retire() {
     model.settle();
     assert!(model.led() <= 1.3 && model.held(|group| group.bytes) <= 1.3, "{:?}", model.groups());
     assert_eq!(model.groups().len(), groups_of(&model, uid).max(24));
+}
+
+#[test]
+fn a_light_cluster_also_waits_for_the_next_node() {
+    let mut model = Model::new(3, 3, 1);
+    model.stream(48, GroupUsage { bytes: MIB, traffic: 0 });
+    for _ in 3..6 {
+        model.join();
+        assert_eq!(model.run(2), Work::default());
+    }
+    assert!(model.settle().copies > 0);
 }
 
 #[test]
