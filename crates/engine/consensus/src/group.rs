@@ -310,6 +310,18 @@ impl Group {
         self.log.is_under_pressure()
     }
 
+    /// Whether the log has all entries, so that a new replica would replay them instead of getting a snapshot.
+    pub fn has_whole_log(&self) -> bool {
+        self.log.state().purged.max(self.forked).is_none()
+    }
+
+    /// Requests a purge of the first entry. It takes effect only after a flush.
+    pub async fn purge_first_entry(&self) {
+        if let Err(error) = self.raft.trigger().purge_log(0).await {
+            tracing::debug!(group = %self.id, %error, "cannot request a purge: the group has stopped");
+        }
+    }
+
     /// Purges the entries kept for followers if the log is long, except for those that a lagging voter needs and that
     /// fit. If the log is under pressure, a slow follower delays the purge only briefly and then gets a snapshot (D3).
     /// Also removes a partly pulled snapshot that replication has overtaken.

@@ -55,8 +55,21 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
         }
         if !host.splits.needs_log() || host.group.log_is_under_pressure() {
             host.group.reclaim_log_space().await;
+            prefer_snapshots_after_split(&host).await;
         }
         hand_over_after_failed_checkpoint(&host).await;
+    }
+}
+
+/// Keeps new replicas from replaying the whole log, which also has the records that a split has moved away.
+async fn prefer_snapshots_after_split(host: &HostedGroup) {
+    if !host.group.has_whole_log() || !host.current.load().state.read().has_moved_shards() {
+        return;
+    }
+    if host.group.status().flushed_index.is_some() {
+        host.group.purge_first_entry().await;
+    } else if flush_largest::flush_fits_on_disk(host) {
+        host.group.request_flush().await;
     }
 }
 

@@ -81,6 +81,11 @@ impl GroupState {
         self.has_extents() && self.unindexed_buckets().next().is_none()
     }
 
+    /// Whether a split has moved any shard to another group.
+    pub fn has_moved_shards(&self) -> bool {
+        !self.tombstones.is_empty()
+    }
+
     /// Whether a split has moved the shard to another group.
     pub fn has_moved(&self, stream: StreamUid, shard: ShardId) -> bool {
         self.tombstones.contains_key(&(stream, shard))
