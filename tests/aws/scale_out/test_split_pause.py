@@ -36,6 +36,7 @@ def all_places(tmp_path):
 @pytest.mark.parametrize(("round_trip_ms", "sync_ms"), [(0, 0), (150, 0), (0, 100), (50, 50)])
 def no_put_fails_during_a_split(all_places, make_cluster, round_trip_ms, sync_ms):
     cluster = make_cluster().start_at(all_places, f"{STREAM}:{SHARDS}", "--no-limits")
+    cluster.splits_groups = True
     api = cluster.apis()[0]
     all_places[0].proxy.shape(round_trip_ms=round_trip_ms)
     for place in all_places:

@@ -18,10 +18,10 @@ const CALLER_SILENCE_MAX: Duration = Duration::from_secs(3);
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the members may take to fork and open their stores. Writes continue meanwhile.
 const FORK_TIMEOUT: Duration = Duration::from_secs(60);
-/// A member that is slower than the majority never catches up under full load. Writes then pause this long, up to
-/// [`CATCH_UP_ROUNDS_MAX`] times.
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(500);
-const CATCH_UP_ROUNDS_MAX: usize = 30;
+/// A member that is slower than the majority never catches up under full load. Writes then wait for it, each for
+/// at most this long.
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(1_500);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(45);
 /// How long a frozen group waits for the seeds, which need one round trip and one sync.
 const FROZEN_MAX: Duration = Duration::from_secs(1);
 
@@ -140,29 +140,38 @@ async fn lead(host: &HostedGroup, child: GroupId) -> Result<(), Stop> {
 
 /// Returns once every seed is close to this replica, and the catalog's controller is waiting for the verdict.
 async fn catch_up(host: &HostedGroup, nodes: &[NodeId], child: GroupId) -> Result<(), Stop> {
-    for _ in 0..CATCH_UP_ROUNDS_MAX {
-        let call = SplitCall::AwaitIndex(child, host.group.status().applied_index.unwrap_or_default());
-        let reached = try_join_all(nodes.iter().map(|node| query(host, *node, call))).await?;
+    let until = host.env.clock.monotonic() + CATCH_UP_TIMEOUT;
+    let applied = || SplitCall::AwaitIndex(child, host.group.status().applied_index.unwrap_or_default());
+    loop {
+        let reached = try_join_all(nodes.iter().map(|node| query(host, *node, applied()))).await?;
         if host.env.clock.monotonic() > *host.splits.requested_at.lock() + CALLER_SILENCE_MAX {
             return Err(Stop::Postpone);
         }
-        if !reached.contains(&false) {
-            return Ok(());
+        let Some((&node, _)) = nodes.iter().zip(reached).find(|(_, has_reached)| !has_reached) else { return Ok(()) };
+        let mut is_close = false;
+        while !is_close {
+            if host.env.clock.monotonic() > until {
+                return Err(Stop::Cancel(format!(
+                    "node {node} cannot keep up with the writes: check its link and its disk"
+                )));
+            }
+            // The lock is fair, so the writes that have waited pass before each pause.
+            let _gate = host.splits.gate.write().await;
+            let pause = tokio::time::timeout(CATCH_UP_PAUSE, await_one(host, node, applied()));
+            is_close = pause.await.ok().transpose()?.is_some();
         }
-        let _gate = host.splits.gate.write().await;
-        host.env.sleep(CATCH_UP_PAUSE).await;
     }
-    Err(Stop::Cancel("a replica lags too far behind its leader".to_owned()))
+}
+
+async fn await_one(host: &HostedGroup, node: NodeId, call: SplitCall) -> Result<(), Stop> {
+    while !query(host, node, call).await? {}
+    Ok(())
 }
 
 async fn await_all(host: &HostedGroup, nodes: &[NodeId], call: SplitCall, within: Duration) -> Result<(), Stop> {
     let one = |node: NodeId| async move {
-        let reached = async {
-            while !query(host, node, call).await? {}
-            Ok(())
-        };
         let late = |_| Stop::Cancel(format!("node {node} did not write its copy within {within:?}"));
-        tokio::time::timeout(within, reached).await.map_err(late)?
+        tokio::time::timeout(within, await_one(host, node, call)).await.map_err(late)?
     };
     try_join_all(nodes.iter().copied().map(one)).await.map(drop)
 }
