@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of each path, and the parts of the line that it logs.
-const PATHS: [(&str, &[&str]); 24] = [
+const PATHS: [(&str, &[&str]); 25] = [
     ("catch-ups from a log that was kept", &["a lagging voter caught up from the log"]),
     ("snapshots that reused data", &["reusing data that this replica has"]),
     ("replicas that corruption stopped", &["a corrupt replica has stopped"]),
@@ -28,6 +28,7 @@ const PATHS: [(&str, &[&str]); 24] = [
     ("committed group splits", &["group split committed"]),
     ("cancelled group splits", &["group split cancelled"]),
     ("faults at a step of a group split", &["a fault hits a step of a group split"]),
+    ("group splits that a recovery settled", &["the recovery settled a split"]),
     ("majorities lost during a group split", &["a lost majority is recovered", "during_split=true"]),
     ("group splits that the cluster planned", &["placement step recorded", "SplitGroup"]),
     ("retirements that the cluster planned", &["placement step recorded", "RetireGroup"]),

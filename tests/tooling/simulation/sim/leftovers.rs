@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::plan::Plan;
 use crate::run::until;
 use anabranch_catalog::ShardMap;
+use anabranch_shard::{Parents, ShardState};
 use anabranch_types::GroupId;
 use anyhow::Context;
 
@@ -30,9 +31,12 @@ fn leftovers(cluster: &Cluster, map: &ShardMap) -> Vec<String> {
             }
             for stored in node.directory.shards(group) {
                 let id = stored.epoch.shard;
-                // The catalog does not list the children of an aborted reshard.
-                let owner = map.stream(stored.stream).map(|stream| stream.shard(id).map_or(group, |shard| shard.group));
-                if owner != Some(group) {
+                let stream = map.stream(stored.stream);
+                let owner = stream.and_then(|stream| stream.shard(id)).map(|shard| shard.group);
+                // A reshard that is aborted, or that moves a child to another group, leaves that child unused.
+                let is_unused_child =
+                    stored.parents != Parents::None && stored.state == ShardState::Open && stored.newest.is_none();
+                if stream.is_none() || (owner != Some(group) && !is_unused_child) {
                     found.push(format!("{place} has {id} of stream {}, which belongs to {owner:?}", stored.stream));
                 }
             }

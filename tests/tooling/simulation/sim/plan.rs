@@ -208,7 +208,10 @@ impl Plan {
             _ if self.seed < FIRST_SEED_WITH_SPLITS => self,
             // These keep the scenarios of the first seeds of `seeds.txt`.
             0 | 6 | 11 | 15 | 18 | 19 | 21 | 28 => self,
-            7 | 12 | 17 | 24 => Plan { splits: Splits::ByLoad, shards, keys: 16, ..self },
+            // Three nodes have nothing to balance.
+            7 | 12 | 13 | 17 | 22..=24 | 29 if self.nodes + self.joiners > 3 => {
+                Plan { splits: Splits::ByLoad, shards, keys: 16, ..self }
+            }
             2..=4 | 8 | 10 => self.with_split_steps(),
             _ => Plan { splits: Splits::DuringFaults, shards, ..self },
         }
@@ -223,6 +226,7 @@ impl Plan {
             splits: Splits::StepByStep,
             nodes,
             joiners: 0,
+            first_level: FEATURE_LEVEL,
             shards: 16,
             producers: 4,
             keys: 16,

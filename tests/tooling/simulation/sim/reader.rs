@@ -92,6 +92,17 @@ impl World {
         self.read_to_tip(reader, mode, &mut Position::at_start(shard)).await;
     }
 
+    /// Reads a shard from its oldest record, and keeps polling at its tip for `span`.
+    pub async fn poll_for(&self, reader: usize, shard: ShardId, span: Duration) {
+        let end = tokio::time::Instant::now() + span;
+        let mut rng = self.plan.random_for(&format!("reader {reader}"));
+        let mut position = Position::at_start(shard);
+        while position.children.is_none() && tokio::time::Instant::now() < end {
+            self.poll(&mut rng, reader, &mut position).await;
+            tokio::time::sleep(self.plan.read_pause_max).await;
+        }
+    }
+
     /// Reads until the tip, retrying on errors.
     async fn read_to_tip(&self, reader: usize, mode: &ReadMode, position: &mut Position) {
         // Use a fresh generator, so that repeated calls do not reuse request IDs.

@@ -1,6 +1,7 @@
 //! Injects a fault at one step of each group split, while clients write and read. Most steps are too short for the
 //! planned faults to hit them often.
 
+use crate::client::World;
 use crate::cluster::Cluster;
 use crate::disk::CrashKind;
 use crate::faults::Kind;
@@ -12,17 +13,26 @@ use anabranch_catalog::{GroupSplit, PlacementOptions};
 use anabranch_shard::SplitStage;
 use anabranch_types::{GroupId, NodeId};
 use anyhow::{Context, ensure};
+use futures::future::{join, join_all};
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::oneshot;
 
 /// Without a fault, a split reaches each step within this time.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Shorter than the time after which the controller cancels a split.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Lets clients use the new group before the next split.
+/// Puts to the moving shards start at this interval, however long the earlier ones take.
+const PUT_INTERVAL: Duration = Duration::from_millis(20);
+const PUTS: u32 = 60;
+const READS_FOR: Duration = Duration::from_secs(3);
+/// Above the numbers of all other clients.
+const FIRST_CLIENT: usize = 10_000;
+/// Lets clients use the groups before the next split.
 const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,23 +73,24 @@ struct Roles {
     gateways: Vec<usize>,
 }
 
-/// Runs one split per scenario, in random order.
+/// Runs one split per scenario.
 ///
 /// # Errors
 /// A split got no verdict or an invariant was violated. The error names the scenario.
-pub fn disturb_splits(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
+pub fn disturb_splits(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
     let mut rng = plan.random_for("split steps");
-    let mut scenarios = vec![Scenario::LostResponses, Scenario::LongFreeze];
-    scenarios.extend(Step::ALL.map(Scenario::Failure));
-    scenarios.shuffle(&mut rng);
-    scenarios.push(Scenario::LostLeaderDisk);
-    for scenario in scenarios {
+    let mut failures = Step::ALL.map(Scenario::Failure);
+    failures.shuffle(&mut rng);
+    // These need a split that finishes, and a connection that an earlier fault has broken can cancel it.
+    let first = [Scenario::LongFreeze, Scenario::LostResponses];
+    for scenario in first.into_iter().chain(failures).chain([Scenario::LostLeaderDisk]) {
         disturb(cluster, plan, scenario, &mut rng).with_context(|| format!("a group split with {scenario:?}"))?;
     }
     Ok(())
 }
 
-fn disturb(cluster: &mut Cluster, plan: &Plan, scenario: Scenario, rng: &mut StdRng) -> anyhow::Result<()> {
+fn disturb(cluster: &mut Cluster, plan: &Arc<Plan>, scenario: Scenario, rng: &mut StdRng) -> anyhow::Result<()> {
+    pass(cluster, PAUSE)?;
     until(cluster, "all nodes serve, and no replica moves", plan.liveness, |cluster| cluster.is_at_rest())?;
     let caller = Caller { plan, port: cluster.nodes[0].port.clone() };
     let step = match scenario {
@@ -88,6 +99,7 @@ fn disturb(cluster: &mut Cluster, plan: &Plan, scenario: Scenario, rng: &mut Std
         Scenario::Failure(step) => step,
     };
     let Some(split) = split_until(cluster, &caller, None, step)? else { return Ok(()) };
+    let clients = use_moving_shards(cluster, plan, &split)?;
     if let Some(roles) = cluster.roles(&split) {
         tracing::info!(?scenario, group = %split.parent, "a fault hits a step of a group split");
         faults(scenario, &roles, rng).into_iter().for_each(|kind| cluster.begin_until_healed(kind));
@@ -95,7 +107,38 @@ fn disturb(cluster: &mut Cluster, plan: &Plan, scenario: Scenario, rng: &mut Std
         cluster.heal();
     }
     until(cluster, "the split ends", VERDICT_TIMEOUT, |cluster| cluster.step_of_split(&split) == Step::Ended)?;
-    pass(cluster, PAUSE)
+    // The next fault must not end their retries.
+    if !matches!(scenario, Scenario::Failure(_)) {
+        until(cluster, "the clients of the split have ended", plan.liveness, |_| !clients.is_empty())?;
+    }
+    Ok(())
+}
+
+/// Starts puts and readers, and returns the signal of their end. A fault soon blocks all the usual clients.
+fn use_moving_shards(
+    cluster: &mut Cluster,
+    plan: &Arc<Plan>,
+    split: &GroupSplit,
+) -> anyhow::Result<oneshot::Receiver<()>> {
+    let stream = cluster.stream().context("no node serves")?;
+    let moving = stream.open_shards().filter(|shard| split.shards.contains(&(stream.stream.uid, shard.id)));
+    let moving: Vec<_> = moving.copied().collect();
+    let ports = cluster.staying().map(|node| node.port.clone()).collect();
+    let world = World { plan: Arc::clone(plan), ports, history: cluster.history().clone() };
+    let (done, ended) = oneshot::channel();
+    cluster.add_clients(&format!("split-{}", split.child.id), async move {
+        let new_client = || FIRST_CLIENT + world.history.next_op() as usize;
+        let puts = (0..PUTS).zip(moving.iter().cycle()).map(async |(nth, shard)| {
+            tokio::time::sleep(nth * PUT_INTERVAL).await;
+            let client = new_client();
+            let key = format!("moving-{client}");
+            world.put(&mut world.plan.random_for(&key), client, vec![key], Some(shard.range.start())).await
+        });
+        let reads = moving.iter().map(|shard| world.poll_for(new_client(), shard.id, READS_FOR));
+        join(join_all(puts), join_all(reads)).await;
+        let _heard = done.send(());
+    });
+    Ok(ended)
 }
 
 fn faults(scenario: Scenario, roles: &Roles, rng: &mut StdRng) -> Vec<Kind> {
@@ -105,7 +148,7 @@ fn faults(scenario: Scenario, roles: &Roles, rng: &mut StdRng) -> Vec<Kind> {
     match scenario {
         Scenario::LostResponses => roles.gateways.iter().map(|&to| Kind::OneWay { from: roles.leader, to }).collect(),
         Scenario::LongFreeze => {
-            vec![Kind::SlowDisk { node: follower, latency: Duration::from_millis(rng.random_range(50..300)) }]
+            vec![Kind::SlowDisk { node: follower, latency: Duration::from_millis(rng.random_range(100..300)) }]
         }
         Scenario::LostLeaderDisk => vec![Kind::LostDisk { node: roles.leader }],
         Scenario::Failure(_) => vec![match rng.random_range(0..8) {
