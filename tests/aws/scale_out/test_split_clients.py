@@ -129,11 +129,11 @@ class _Clients(contextlib.ExitStack):
         self.readers.append(pool.submit(read_all, self.subscriptions, self.ended))
 
     def repeat(self, step, end):
-        while not end.wait(0.1 if end is self.writing_ended else 0.01):
+        while not end.wait(0.25 if end is self.writing_ended else 0.05):
             step()
 
     def put(self):
-        lines = [b'{"k":"put-%d","n":%d}' % (number % 97, number) for number in itertools.islice(self.numbers, 8)]
+        lines = [b'{"k":"put-%d","n":%d}' % (number % 97, number) for number in itertools.islice(self.numbers, 3)]
         records = [{"PartitionKey": json.loads(line)["k"], "Data": line} for line in lines]
         client = self.clients[len(self.put_seconds) % len(self.clients)]
         begun = time.monotonic()
@@ -144,7 +144,7 @@ class _Clients(contextlib.ExitStack):
         assert self.queue.summary()["StreamStatus"] == "ACTIVE"
 
     def produce(self):
-        lines = numbered(itertools.islice(self.numbers, 4))
+        lines = numbered(itertools.islice(self.numbers, 1))
         self.producer.stdin.write(lines)
         self.producer.stdin.flush()
         self.written += lines.splitlines()

@@ -138,13 +138,17 @@ def a_node_that_crashes_at_any_step_is_salvaged_and_restarts_with_every_record(s
             node.kill()
             armed.unlink()
             assert _salvaged(start_node, tmp_path / "backups", [data]) == expected, step
+            outdated = tmp_path / "outdated"
+            subprocess.run(["cp", "-a", "--sparse=always", data, outdated], check=True)
             node.restart()
             wait_for_verdicts(node.api)
             assert stored(node.api, STREAM) == expected, step
-            _put(node.api, 200)
+            expected = _put(node.api, 200)
             print(f"a crash at step {step} leaves the groups {group_ids(node.api)}")
         finally:
             node.end()
+        assert _salvaged(start_node, tmp_path / "backups", [outdated, data]) == expected, step
+        shutil.rmtree(outdated)
         shutil.rmtree(data)
         if command.returncode == 0:
             assert step > 1

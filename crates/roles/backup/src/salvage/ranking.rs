@@ -20,7 +20,7 @@ pub(super) struct ShardCopy {
 
 /// Sorts `copies` so that the first is the one to read.
 pub(super) fn sort<T>(copies: &mut [T], describe: impl Fn(&T) -> ShardCopy) {
-    // A cancelled child can end at the index of its parent's next put. A child has the higher id.
+    // The parent, which has the lower id, wins a tie.
     copies.sort_by_key(|copy| (Reverse(describe(copy).end), describe(copy).group));
     let mut seen = BTreeSet::new();
     for place in 0..copies.len() {

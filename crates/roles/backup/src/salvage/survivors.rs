@@ -11,7 +11,7 @@ use anabranch_catalog::ShardMap;
 use anabranch_consensus::{Machine, MachineError};
 use anabranch_coordination::Entry;
 use anabranch_metadata::CatalogMachine;
-use anabranch_shard::{GroupState, SplitStage};
+use anabranch_shard::{GroupState, Split, SplitStage};
 use anabranch_storage::{Contents, ShardMachine};
 use anabranch_store::{Family, RocksStore, SharedOptions, SharedResources, StateDirs, Store, StoreOptions};
 use anabranch_types::{ClusterId, GroupId, Timestamp};
@@ -297,6 +297,14 @@ impl Files {
         Ok(Some((machine, losses, faults)))
     }
 
+    /// The parent's `Freeze`, if this is the child of a split and has no later command of its own. Such a child already
+    /// has a higher term, but the split may have been cancelled, and the parent may have continued in its old term.
+    fn frozen_end(&self, contents: &Contents) -> Option<LogEnd> {
+        let index = contents.state(GroupState::applied);
+        let entry = self.log.as_ref()?.read(index..index + 1, 0).ok()?.pop()?;
+        (entry.body == Split::Adopt.encode()).then(|| (entry.id.term, index - 1))
+    }
+
     fn replica(&self, dir: String, group: GroupId) -> (Option<Replica>, Vec<String>) {
         let (machine, losses, faults) =
             self.load_or_rebuild(group, |store| Ok(ShardMachine::open(store, None)?), Losses::replay_records);
@@ -306,6 +314,7 @@ impl Files {
             let log = self.log.as_ref().filter(|_| contents.is_coordination());
             let entries = (0..=applied).rev().map_while(|index| log?.read(index..index + 1, 0).ok()?.pop());
             let changed = entries.filter_map(|entry| Entry::time_of(&entry.body)).next().unwrap_or_default();
+            let end = self.frozen_end(&contents).map_or(end, |frozen| frozen.min(end));
             Replica { dir, group, end, contents, losses, changed }
         });
         (replica, faults)
