@@ -27,6 +27,9 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A replica within this many entries of the leader may become a voter.
 const CAUGHT_UP_ENTRIES: u64 = 256;
+/// It must also have the entries that the leader had applied one to two of these intervals ago. On a slow link, a few
+/// large entries take many seconds, and commits could soon depend on that replica.
+const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(1);
 /// How long a handover may take.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -70,6 +73,28 @@ enum StepFailed {
     Rejected(String),
 }
 
+/// The applied index at the last two samples, which are [`CAUGHT_UP_WITHIN`] apart.
+#[derive(Default)]
+struct RecentIndexes {
+    sampled_at: Duration,
+    older: Option<u64>,
+    newer: Option<u64>,
+}
+
+impl RecentIndexes {
+    fn sample(&mut self, now: Duration, applied: impl FnOnce() -> Option<u64>) {
+        if now >= self.sampled_at + CAUGHT_UP_WITHIN {
+            *self = RecentIndexes { sampled_at: now, older: self.newer, newer: applied() };
+        }
+    }
+
+    /// Removes the progress of the learners that lack the older index, so that they get no vote.
+    fn without_late_learners(&self, mut status: GroupStatus) -> GroupStatus {
+        status.progress.retain(|other| status.voters.contains(&other.replica) || other.matched_index >= self.older);
+        status
+    }
+}
+
 /// Reconciles the membership of `group` whenever this replica leads, until `env` stops.
 pub fn reconcile_members(
     group: Group,
@@ -80,16 +105,19 @@ pub fn reconcile_members(
     Box::pin(async move {
         let stopping = env.tasks.stopping();
         let mut changes = view.changes();
+        let mut recent = RecentIndexes::default();
         loop {
             tokio::select! {
                 () = stopping.cancelled() => return,
                 () = env.tick(POLL_INTERVAL) => {}
                 Ok(()) = changes.changed() => {}
             }
+            recent.sample(env.clock.monotonic(), || group.status().applied_index);
+            let status = || recent.without_late_learners(group.status());
             loop {
                 let step = tokio::select! {
                     () = stopping.cancelled() => return,
-                    step = step_now(|| group.status(), &view, || metadata.version(), || confirm_leadership(&group)) => step,
+                    step = step_now(status, &view, || metadata.version(), || confirm_leadership(&group)) => step,
                 };
                 let step = match step {
                     Ok(Some(step)) => step,
