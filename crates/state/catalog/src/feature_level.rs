@@ -99,4 +99,4 @@ pub(crate) const RECOVERY_LEVEL: u16 = 18;
 pub const SPLITS_LEVEL: u16 = 19;
 
 /// Policies can have variables, `ForAllValues`, `ForAnyValue`, and conditions on request tags and consumer groups.
-pub const POLICY_LANGUAGE_LEVEL: u16 = 20;
+pub const POLICY_LANGUAGE_LEVEL: u16 = 19;

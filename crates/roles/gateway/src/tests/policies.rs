@@ -3,7 +3,7 @@
 use super::leader::{Harness, call};
 use super::world::named;
 use anabranch_api::*;
-use anabranch_catalog::{FEATURE_LEVEL, POLICY_LANGUAGE_LEVEL};
+use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_types::{AccountId, ConsumerName, Tags};
 
 const STREAM: &str = "arn:aws:kinesis:eu-west-1:000000000000:stream/orders";
@@ -64,11 +64,11 @@ async fn a_policy_is_returned_verbatim_until_it_is_deleted() {
 async fn a_condition_that_older_nodes_cannot_parse_waits_for_the_end_of_the_upgrade() {
     let plain = policy(STREAM, "kinesis:PutRecord");
     let extended = plain.replace("}]", r#", "Condition": {"ForAnyValue:StringLike": {"aws:username": "a*"}}}]"#);
-    for level in [16, FEATURE_LEVEL] {
+    for (level, is_accepted) in [(16, false), (FEATURE_LEVEL, true)] {
         let harness = Harness::at_level(level);
         harness.create("orders").await;
         harness.put(1, STREAM, &plain).await.expect("a policy");
-        assert_eq!(harness.put(2, STREAM, &extended).await.is_ok(), level >= POLICY_LANGUAGE_LEVEL);
+        assert_eq!(harness.put(2, STREAM, &extended).await.is_ok(), is_accepted);
     }
 }
 
