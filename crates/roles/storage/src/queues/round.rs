@@ -4,11 +4,11 @@ use super::reader::Reader;
 use super::{Reply, with_queue};
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
-use anabranch_cluster::NodeError;
+use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
 use anabranch_queue::{Batch, Claim, Delivered, Kind, Outcome, Receive, RecordKey, Settlement, encode};
 use anabranch_runtime::response_cost;
-use anabranch_types::{RecordOut, ShardId, Timestamp};
+use anabranch_types::{RecordOut, ShardId, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 
 /// The scans for the new records of one receive, and those for its redeliveries.
@@ -128,7 +128,7 @@ impl Round {
 
     /// Returns the settlements that undo the deliveries whose callers have gone. Otherwise a slow disk would turn records
     /// into dead letters.
-    pub fn reply(self, host: &HostedGroup, outcome: Outcome) -> Vec<Settlement> {
+    pub fn reply(self, host: &HostedGroup, stream: StreamUid, outcome: Outcome) -> Vec<Settlement> {
         let mut undone = Vec::new();
         let (mut settled, mut deliveries) = (outcome.settled.into_iter(), outcome.deliveries.into_iter());
         for (count, reply) in self.settles {
@@ -143,7 +143,9 @@ impl Round {
                 undone.extend(list.iter().map(|one| one.undo(request.kind)));
                 continue;
             }
-            host.traffic.add(bytes);
+            for one in &list {
+                host.count_read(ShardKey { stream, shard: one.shard }, one.record.counted_bytes());
+            }
             metrics::read_served(list.len(), bytes);
             let (message, mut charge) = (Delivered::encode_list(&list), host.options.memory.open());
             // The copy replaces records that were charged, and a rejection would now waste their delivery.

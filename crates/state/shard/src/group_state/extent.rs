@@ -132,16 +132,23 @@ impl GroupState {
         Some(ranges)
     }
 
-    /// The bytes of each stream's chunks before compression, by uid. Unindexed buckets are divided evenly among the
-    /// shards that have records.
-    pub fn stream_bytes(&self) -> Vec<(StreamUid, u64)> {
+    /// The shards that have records, with the bytes of their chunks before compression. Unindexed buckets are divided
+    /// evenly among them.
+    pub fn shard_bytes(&self) -> impl Iterator<Item = (&Shard, u64)> {
         let written = || self.shards.values().filter(|shard| shard.newest.is_some());
         let unindexed = self.unindexed_buckets().map(|bucket| bucket.chunk_bytes).fold(0, u64::saturating_add);
         let share = unindexed / (written().count() as u64).max(1);
+        let bytes =
+            move |shard: &Shard| shard.extents.iter().map(|extent| extent.bytes).fold(share, u64::saturating_add);
+        written().map(move |shard| (shard, bytes(shard)))
+    }
+
+    /// [`GroupState::shard_bytes`] for each stream, by uid.
+    pub fn stream_bytes(&self) -> Vec<(StreamUid, u64)> {
         let mut streams: BTreeMap<StreamUid, u64> = self.streams.keys().map(|uid| (*uid, 0)).collect();
-        for shard in written() {
-            let bytes = streams.entry(shard.stream).or_default();
-            *bytes = shard.extents.iter().map(|extent| extent.bytes).chain([share]).fold(*bytes, u64::saturating_add);
+        for (shard, bytes) in self.shard_bytes() {
+            let sum = streams.entry(shard.stream).or_default();
+            *sum = sum.saturating_add(bytes);
         }
         streams.into_iter().collect()
     }
