@@ -413,7 +413,8 @@ class Cluster:
                 continue
             voters = {replica["node"] for replica in claim["replicas"] if replica["state"] == "voter"}
             holders = {replica["node"] for replica in claim["replicas"]}
-            if len(voters) != wanted or not holders <= expected or group != 0 and voters != holders:
+            size = 5 if group == 0 and len(expected) >= 7 else wanted
+            if len(voters) != size or not holders <= expected or group != 0 and voters != holders:
                 wrong.append(f"group {group} has replicas {claim['replicas']} of which {voters} vote")
             behind = [replica for replica in claim["replicas"] if _lag(replica, claim) > lag_entries_max]
             wrong += [f"group {group}: {replica} is behind" for replica in behind]
