@@ -13,7 +13,9 @@ const START: &str = "anabranch_";
 /// Metrics that appear only in the code or only on the page.
 pub fn findings(files: &[SourceFile]) -> Vec<String> {
     let code = production(files).into_iter().filter(|file| !file.path.starts_with("crates/tools/xtask"));
-    let used: BTreeSet<&str> = code.flat_map(|file| file.lines).flat_map(|line| names(line, '"')).collect();
+    // Log targets have the same prefix.
+    let lines = code.flat_map(|file| file.lines).filter(|line| !line.contains("_TARGET: &str"));
+    let used: BTreeSet<&str> = lines.flat_map(|line| names(line, '"')).collect();
     let page = files.iter().find(|file| file.path == Path::new(PAGE));
     let documented: BTreeSet<&str> =
         page.into_iter().flat_map(|page| page.text.lines()).flat_map(|line| names(line, '`')).collect();
