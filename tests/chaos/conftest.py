@@ -33,4 +33,4 @@ def prepared(tmp_path):
 def start_at_places(prepared, make_cluster):
     """Starts a cluster with a node at each place; answers it, and what is lacking."""
     all_places, lacking = prepared
-    return lambda stream, *options: (make_cluster().start_at(all_places, stream, *options), lacking)
+    return lambda stream, *options, **layout: (make_cluster(**layout).start_at(all_places, stream, *options), lacking)

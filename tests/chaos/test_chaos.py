@@ -179,7 +179,9 @@ def clients_see_the_same_while_groups_split(start_at_places, tmp_path):
 
 
 def _run(start_at_places, tmp_path, seconds, splits_groups):
-    cluster, lacking = start_at_places(f"{STREAM}:{SHARDS}", "--no-limits")
+    # A group with one shard cannot be split, so all shards start in one.
+    layout = {"groups": 1} if splits_groups else {}
+    cluster, lacking = start_at_places(f"{STREAM}:{SHARDS}", "--no-limits", **layout)
     print(f"\nchaos for {seconds:.0f} s, seed {SEED}", flush=True)
     groups = cluster.shard_groups(STREAM)
     groups = {int(shard.split("-")[1]): group for shard, group in groups.items()}
