@@ -49,6 +49,7 @@ mod scratch;
 mod settings;
 mod split_steps;
 mod splitter;
+mod stale_leader;
 mod store;
 mod subscriber;
 mod trace;

@@ -106,6 +106,8 @@ pub struct Plan {
     pub has_wrong_clocks: bool,
     /// Whether a group loses its majority at the end, if the cluster is large enough.
     pub loses_majority: bool,
+    /// Whether a node with a stale catalog becomes a leader at the end.
+    pub has_stale_leader: bool,
     pub producers: usize,
     /// Partition keys per producer.
     pub keys: usize,
@@ -178,6 +180,7 @@ impl Plan {
             restores,
             has_wrong_clocks: seed % 5 == 2,
             loses_majority: true,
+            has_stale_leader: false,
             producers: rng.random_range(1..=4),
             keys: rng.random_range(1..=4),
             records_max: rng.random_range(1..=10),
@@ -289,10 +292,11 @@ impl Plan {
         }
     }
 
-    /// Makes two nodes join and two others leave, and removes disk losses.
+    /// Makes two nodes join and two others leave, adds a stale leader, and removes disk losses.
     pub fn with_moves(mut self) -> Self {
         self.faults = Fault::with_moves(&mut self.random_for("moves"), self.nodes, self.safety, self.faults);
         self.fills_links = false;
+        self.has_stale_leader = true;
         self.splits = self.splits.without_steps();
         self.joiners = joiners(&self.faults);
         self.wall_ahead.resize(self.nodes + self.joiners, Duration::ZERO);

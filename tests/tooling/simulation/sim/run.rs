@@ -13,6 +13,7 @@ use crate::recovery::recover_from_a_lost_majority;
 use crate::replicas::differences;
 use crate::restore::{restore_a_node, take_images};
 use crate::split_steps::disturb_splits;
+use crate::stale_leader::lead_with_a_stale_catalog;
 use crate::trace::Trace;
 use crate::wrong_clocks::start_with_wrong_clocks;
 use anabranch_kms::KeyFile;
@@ -120,6 +121,9 @@ fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
 /// The history has ended, because these faults may lose or hide records.
 fn meet_disasters(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
     cluster.end_history();
+    if plan.has_stale_leader {
+        lead_with_a_stale_catalog(cluster, plan)?;
+    }
     if plan.has_wrong_clocks && !plan.has_clock_jumps() {
         start_with_wrong_clocks(cluster, plan)?;
     }
