@@ -1,5 +1,6 @@
 //! The log filter, validated when it is parsed.
 
+use crate::fields::AUDIT_TARGET;
 use std::fmt;
 use std::str::FromStr;
 use tracing_subscriber::EnvFilter;
@@ -44,12 +45,17 @@ impl LogFilter {
         }
     }
 
-    /// Converts the filter for the subscriber.
+    /// Converts the filter for the subscriber. The audit log stays on unless the filter names it, or is `off`.
     ///
     /// # Errors
     /// None in practice, because the filter was validated when it was parsed.
     pub(crate) fn to_directives(&self) -> Result<EnvFilter, InvalidLogFilter> {
-        directives(&self.0)
+        let filter = directives(&self.0)?;
+        let names_audit = parts(&self.0).any(|directive| directive.starts_with(AUDIT_TARGET));
+        if names_audit || filter.max_level_hint() == Some(LevelFilter::OFF) {
+            return Ok(filter);
+        }
+        Ok(filter.add_directive(format!("{AUDIT_TARGET}=info").parse().expect("a target and a level")))
     }
 }
 
@@ -111,7 +117,17 @@ mod tests {
     /// Returns the directives in effect, and the warnings.
     fn read(text: &str) -> (String, Vec<String>) {
         let filter: LogFilter = text.parse().expect(text);
-        (filter.to_directives().expect(text).to_string(), filter.warnings())
+        (directives(text).expect(text).to_string(), filter.warnings())
+    }
+
+    #[test]
+    fn the_audit_log_ends_only_on_request() {
+        let has_audit = |text: &str| {
+            let filter: LogFilter = text.parse().expect(text);
+            filter.to_directives().expect(text).to_string().contains("anabranch_audit=info")
+        };
+        assert_eq!(["warn", "anabranch=error", "anabranch_walog=debug"].map(has_audit), [true; 3]);
+        assert_eq!(["off", "info, anabranch_audit = off"].map(has_audit), [false; 2]);
     }
 
     #[test]
