@@ -448,6 +448,22 @@ tests:
               runbook: docs/operations/runbook.md#anabranchchannelrecordsexpired
       - {alertname: AnabranchChannelRecordsExpired, eval_time: 190m}
 
+  - name: a stream is reported before it reaches its cap, and until it shrinks
+    interval: 1m
+    input_series:
+      - series: anabranch_gateway_stream_cap_used_ratio{job="anabranch", instance="a", stream="orders"}
+        values: 0.8x4 0.95x4 0.2x4
+    alert_rule_test:
+      - {alertname: AnabranchStreamNearCap, eval_time: 4m}
+      - alertname: AnabranchStreamNearCap
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {job: anabranch, stream: orders, severity: warning}
+            exp_annotations:
+              summary: Stream orders stores 95% of its cap.
+              runbook: docs/operations/runbook.md#anabranchstreamnearcap
+      - {alertname: AnabranchStreamNearCap, eval_time: 11m}
+
   - name: an old backup is reported until the next one, whichever node knows of it
     interval: 1m
     input_series:

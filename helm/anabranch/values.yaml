@@ -43,6 +43,7 @@ gateway:
     limits: {memory: 1Gi}
 
 # Keys of the configuration file, such as {limits: "off", telemetry: {log_format: json}}.
+# {quotas: {stream_stored_bytes: 10737418240}} caps each stream at 10 GiB, unless it has its own cap.
 config: {}
 # Check the configuration in a Job before an upgrade replaces a pod.
 configCheck: true

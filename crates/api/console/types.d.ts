@@ -58,6 +58,8 @@ type Channel = Attachment & {
   bucket: string; keyTemplate: string; format: string; compression: string; storageClass: string;
   freshnessSeconds: number; deadLetterUrl: string; counts: ChannelCounts | null; problem: string | null;
 };
+type StreamStorage = { storedBytes: number | null; capMode: string; capBytes: number | null; isProtected: boolean };
+type ErasingNode = { id: number; isDown: boolean; obstacle: string | null };
 type Need = { action: string; stream?: string | null; group?: string; arn?: string; table?: string };
 type Operations = {
   CheckAccess: (string | null)[];
@@ -66,6 +68,8 @@ type Operations = {
   DeleteGroup: true; DescribeApplication: Progress; GetCallerIdentity: string; GetLoad: Load[]; GetTraffic: Traffic;
   ListApplications: Application[]; ListShards: Shard[]; ListStreams: Stream[]; ReadRecords: Slice[]; ResetGroup: true;
   IdentifyKclApplication: string | null; ResetKclApplication: true;
+  GetStorage: StreamStorage; SetCap: true; SetProtection: true; SetShortRetention: true;
+  TrimStream: { trim: number; shards: number }; DescribeTrim: ErasingNode[];
 };
 
 /** An application with its progress. `lag` is the highest of its shards, or null if one is unknown. */

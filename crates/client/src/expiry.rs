@@ -1,11 +1,12 @@
 //! Warns when retention overtakes the reading of a shard, because a read passes over expired records silently.
 //!
-//! Nothing remains of such records, so a gap may be empty. A reader that is less than a day behind makes no calls.
+//! Nothing remains of such records, so a gap may be empty. A reader that is less than an hour behind makes no calls.
 
 use crate::follower::Followers;
 use crate::proto::starting_position::{Here, Start as At};
 use crate::proto::{GetRecordsRequest, GetShardIteratorRequest, Record, StartingPosition};
-use crate::{Client, Error, stream_ref};
+use crate::{Client, Error, TrimGap, stream_ref};
+use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MIN};
 use anabranch_types::{Counter, SequenceNumber};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -13,8 +14,6 @@ use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-/// No stream expires a younger record.
-const RETENTION_MIN: Duration = Duration::from_secs(24 * 3600);
 /// How long a retention is trusted, and how long one warning covers a shard that keeps losing records.
 const RESULT_LIFE: Duration = Duration::from_secs(60);
 /// Probes use the shard's read limit.
@@ -77,6 +76,18 @@ impl ExpiryWatch {
         if let Some(last) = records.last() {
             self.mark = Mark::after(&last.sequence_number);
         }
+    }
+
+    /// Reports `gap`, unless the reader has had its records or never wanted them.
+    pub fn pass_trimmed(&mut self, followers: &Followers, shard: &str, gap: TrimGap) {
+        let is_missed = match self.mark {
+            Mark::Record(last) => last.counter < gap.last.counter,
+            Mark::Current(since) | Mark::Unread(since) => since <= gap.last_arrival,
+        };
+        if is_missed {
+            followers.client.monitor.trimmed(shard, &gap.last.to_string());
+        }
+        self.reset();
     }
 
     /// Notes that every record that has expired so far was read or reported.
@@ -149,7 +160,7 @@ impl Check {
         }
         let stream = timeout(CALL_TIME, self.client.describe_stream(&self.stream)).await.ok().and_then(Result::ok);
         let retention = stream.and_then(|stream| Duration::try_from(stream.retention?).ok());
-        let retention = retention.or(cached.map(|(known, _)| known)).unwrap_or(RETENTION_MIN);
+        let retention = retention.or(cached.map(|(known, _)| known)).unwrap_or(RETENTION_DEFAULT);
         *cached = Some((retention, Instant::now()));
         retention
     }

@@ -2,11 +2,13 @@
 
 use crate::client::Pauses;
 use crate::expiry::CachedRetention;
+use crate::latest::{convert, follow_response};
 use crate::poller::{Calls, Poller};
 use crate::proto::starting_position::{Here, Start as At};
 use crate::proto::{FollowRequest, FollowResponse, GetShardIteratorRequest, StartingPosition};
 use crate::read_metrics::KeyWait;
-use crate::{Client, Connection, Error, ErrorKind, chunks, stream_ref};
+use crate::{Client, Connection, Error, ErrorKind, TrimGap, chunks, stream_ref};
+use anabranch_proto::latest;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -60,6 +62,7 @@ impl Followers {
             call: None,
             waits_for_keys: true,
             key_wait: None,
+            trimmed: None,
             pauses: Pauses::default(),
         }
     }
@@ -74,12 +77,14 @@ pub(crate) struct Follower {
     position: At,
     /// Whether `position` is a time from our clock that replaces "latest".
     is_estimate: bool,
-    call: Option<Box<(Connection, Streaming<FollowResponse>)>>,
+    call: Option<Box<(Connection, Streaming<latest::FollowResponse>)>>,
     poller: Poller,
     pauses: Pauses,
     /// If not, an unavailable master key is an error.
     pub waits_for_keys: bool,
     key_wait: Option<KeyWait>,
+    /// The gap before the last message.
+    pub trimmed: Option<TrimGap>,
 }
 
 impl Follower {
@@ -127,6 +132,12 @@ impl Follower {
     }
 
     async fn receive(&mut self) -> Result<Option<FollowResponse>, Error> {
+        let Some(mut message) = self.receive_packed().await? else { return Ok(None) };
+        self.trimmed = message.trimmed.take().and_then(TrimGap::parse);
+        chunks::unpack(follow_response(message)).map(Some).inspect_err(|_| self.call = None)
+    }
+
+    async fn receive_packed(&mut self) -> Result<Option<latest::FollowResponse>, Error> {
         if self.poller.follow.is_none() {
             let position = Some(StartingPosition { start: Some(self.position.clone()) });
             let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
@@ -138,14 +149,15 @@ impl Follower {
                 let position = Some(StartingPosition { start: Some(self.position.clone()) });
                 let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
                 let connection = self.client.connect().await?;
-                let mut request = Request::new(FollowRequest { stream, shard_id, position });
+                let mut request =
+                    Request::<latest::FollowRequest>::new(convert(&FollowRequest { stream, shard_id, position }));
                 request.metadata_mut().insert("anabranch-packed", MetadataValue::from_static("1"));
-                let opened = connection.records().follow(request).await;
+                let opened = connection.latest_records().follow(request).await;
                 let messages = opened.map_err(|status| self.client.failed(&connection, status))?.into_inner();
                 self.call.insert(Box::new((connection, messages)))
             }
         };
         let received = call.1.message().await.map_err(|status| self.client.failed(&call.0, status));
-        received.and_then(|message| message.map(chunks::unpack).transpose()).inspect_err(|_| self.call = None)
+        received.inspect_err(|_| self.call = None)
     }
 }

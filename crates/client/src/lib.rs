@@ -39,8 +39,10 @@ mod read_metrics;
 mod reader;
 mod record;
 mod role;
+mod storage;
 mod streams;
 mod sts;
+mod trim;
 mod verify;
 
 /// For the web console and channels. It is not part of the stable API.
@@ -49,6 +51,7 @@ pub use aggregation::{decode as unpack_aggregate, visit as visit_aggregate, visi
 /// The generated messages and stubs, for [`Client::call`]. They keep the shape that they had in 0.2.0. For newer fields
 /// and methods, use the methods of [`Client`], or the stubs of [`anabranch_proto::latest`] over a [`Connection`].
 pub use anabranch_proto::v1 as proto;
+pub use anabranch_types::StreamCap;
 pub use client::Client;
 pub use config::{ClientConfig, node_url};
 pub use connection::Connection;
@@ -60,6 +63,8 @@ pub use read_metrics::ReadMetrics;
 pub use reader::{Reader, ReaderConfig};
 pub use record::{Batch, Position, Record, Start};
 pub use role::Role;
+pub use storage::StreamStorage;
 pub use streams::{group_ref, stream_ref};
 /// The body of a response from [`Connection::send`].
 pub use tonic::body::Body;
+pub use trim::{ErasingNode, Trim, TrimGap, TrimPoint};

@@ -1,7 +1,8 @@
 //! Reads a shard with unary calls when no streaming call is available for it.
 
-use crate::proto::{FollowResponse, GetRecordsRequest, GetRecordsResponse, GetShardIteratorRequest};
+use crate::proto::GetShardIteratorRequest;
 use crate::{Client, Error, ErrorKind};
+use anabranch_proto::latest::{FollowResponse, GetRecordsRequest, GetRecordsResponse};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +63,13 @@ impl Poller {
         while !self.has_ended {
             sleep_until(self.due).await;
             match in_turn(&self.calls.polls, read(client, start, &mut self.iterator)).await {
-                Ok(GetRecordsResponse { records, next_shard_iterator, millis_behind_latest, child_shards }) => {
+                Ok(GetRecordsResponse {
+                    records,
+                    next_shard_iterator,
+                    millis_behind_latest,
+                    child_shards,
+                    trimmed,
+                }) => {
                     (self.has_ended, self.iterator) = (next_shard_iterator.is_none(), next_shard_iterator);
                     if millis_behind_latest == 0 {
                         let shards = Arc::strong_count(&self.calls) as u32;
@@ -72,6 +79,7 @@ impl Poller {
                         records,
                         millis_behind_latest,
                         child_shards,
+                        trimmed,
                         ..Default::default()
                     }));
                 }
@@ -110,5 +118,5 @@ async fn read(
         }
     };
     let request = GetRecordsRequest { shard_iterator, limit: None, max_bytes: Some(POLL_BYTES_MAX) };
-    Ok(connection.records().get_records(request).await.map_err(failed)?.into_inner())
+    Ok(connection.latest_records().get_records(request).await.map_err(failed)?.into_inner())
 }

@@ -75,6 +75,11 @@ impl ReadMonitor {
         tracing::warn!(shard, after, "records may have expired unread; read sooner, or raise the stream's retention");
     }
 
+    pub fn trimmed(&self, shard: &str, through: &str) {
+        self.0.lock().metrics.retention_gaps += 1;
+        tracing::warn!(shard, through, "records were trimmed unread; reading continues after them");
+    }
+
     pub fn wait_for_key(&self, shard: &str, error: &Error) -> KeyWait {
         self.0.lock().metrics.shards_waiting_for_key += 1;
         tracing::error!(shard, %error, "a shard waits for its master key; restore the key before the records expire");

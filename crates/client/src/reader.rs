@@ -202,6 +202,9 @@ impl Reader {
                 None => receive(&followers, &mut follower).await,
             };
             if let Ok(message) = &received {
+                if let Some(gap) = follower.trimmed.take() {
+                    watch.pass_trimmed(&followers, &follower.shard_id, gap);
+                }
                 watch.pass(&followers, &follower.shard_id, &message.records).await;
                 if message.records.is_empty() && message.millis_behind_latest == 0 {
                     watch.reset();

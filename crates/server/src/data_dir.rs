@@ -12,6 +12,7 @@
 mod error;
 mod identity;
 mod lock;
+pub(crate) mod set_aside;
 mod wait_file;
 
 pub use error::{ClusterMismatch, DataDirError};
@@ -183,16 +184,7 @@ impl DataDir {
 
     /// Whether the directory has the state of any group but the catalog.
     pub fn holds_data_replicas(&self) -> Result<bool, DataDirError> {
-        let groups = self.path().join("groups");
-        let names = fs::read_dir(&groups).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
-        let names: Vec<std::ffi::OsString> = match names {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
-            names => names.map_err(|source| DataDirError::io("list", &groups, source))?,
-        };
-        // A group's directories start with its five-digit ID. The catalog's is 0.
-        let number =
-            |name: &std::ffi::OsString| name.to_str()?.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u32>().ok();
-        Ok(names.iter().any(|name| number(name).is_some_and(|group| group > 0)))
+        holds_data_replicas(self.path())
     }
 
     /// Deletes what the node has stored, except its keys and certificate.
@@ -246,6 +238,19 @@ impl Drop for LockedDir {
             tracing::warn!(path = %self.path.display(), %error, "cannot delete the ephemeral directory");
         }
     }
+}
+
+fn holds_data_replicas(path: &Path) -> Result<bool, DataDirError> {
+    let groups = path.join("groups");
+    let names = fs::read_dir(&groups).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
+    let names: Vec<std::ffi::OsString> = match names {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+        names => names.map_err(|source| DataDirError::io("list", &groups, source))?,
+    };
+    // A group's directories start with its five-digit ID. The catalog's is 0.
+    let number =
+        |name: &std::ffi::OsString| name.to_str()?.split(|c: char| !c.is_ascii_digit()).next()?.parse::<u32>().ok();
+    Ok(names.iter().any(|name| number(name).is_some_and(|group| group > 0)))
 }
 
 /// Reads the identity of the directory at `path` without creating, locking or changing it. Returns `None` if it is

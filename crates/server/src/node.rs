@@ -7,6 +7,7 @@ mod admin;
 mod clock;
 mod delivery;
 mod disk_watch;
+mod erasure;
 mod error;
 mod frontends;
 mod groups;
@@ -329,6 +330,7 @@ fn gateway(
         consumers_max: config.quotas.consumers_per_stream,
         shards_max: config.quotas.shards,
         on_demand_streams_max: config.quotas.on_demand_streams,
+        stream_cap_bytes: config.quotas.stream_stored_bytes.try_into().ok(),
         mode_changes_per_day: config.quotas.stream_mode_changes_per_day,
         scaling: config.quotas.scaling(),
         limits_call_rates: config.call_limits == CallLimits::Aws,

@@ -233,6 +233,14 @@ groups:
           summary: Records of stream {{ $labels.stream }} expired before channel {{ $labels.channel }} delivered them.
           runbook: docs/operations/runbook.md#anabranchchannelrecordsexpired
 
+      - alert: AnabranchStreamNearCap
+        expr: max by (job, namespace, stream) (anabranch_gateway_stream_cap_used_ratio{job="anabranch"}) > 0.9
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Stream {{ $labels.stream }} stores {{ $value | humanizePercentage }} of its cap.
+          runbook: docs/operations/runbook.md#anabranchstreamnearcap
+
       # A cluster that has never had a backup does not export the metric.
       - alert: AnabranchBackupTooOld
         expr: time() - max by (job, namespace) (anabranch_backup_last_success_timestamp_seconds{job="anabranch"}) > 26 * 3600

@@ -69,6 +69,8 @@ def a_user_sees_its_stream_and_why_an_action_is_disabled(_server, new_tab):
     for button, action in [("Scale", "UpdateShardCount"), ("Retention", "Increase"), ("Delete orders", "DeleteStream")]:
         tab.press_disabled(button)
         tab.sees(f"not authorized to perform: kinesis:{action}")
+    tab.press_disabled("Cap")
+    tab.sees("Use the credentials of an operator")
     tab.act("Put record", {"Partition key": "k", "Data": "plain"})
     for view in ["streams/orders", ""]:
         tab.open(view)

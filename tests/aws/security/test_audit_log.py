@@ -19,6 +19,10 @@ GROUP = {"stream": STREAM, "name": "billing"}
 GRPC_CHANGES = {
     "RebalanceStream": {"stream": STREAM},
     "UpdateStreamLimits": {"stream": STREAM, "limits": {"mode": "LIMITS_MODE_OFF"}},
+    "UpdateStreamCap": {"stream": STREAM, "mode": "LIMITS_MODE_OFF"},
+    "UpdateStreamProtection": {"stream": STREAM, "is_protected": False},
+    "SetShortRetention": {"stream": STREAM, "retention": {"seconds": 3600}},
+    "TrimStream": {"stream": STREAM, "time": {"seconds": 1}},
     "ResetConsumerGroup": {"group": GROUP, "start": {"oldest": True}},
     "DeleteConsumerGroup": {"group": GROUP},
     "ResetKclApplication": {"group": GROUP, "start": {"oldest": True}},

@@ -29,7 +29,7 @@ def the_commands_of_the_guide_add_a_team_and_shut_out_its_key(tmp_path):
         environment = Commands(server.api, **OPERATOR).environment
         environment["PATH"] = f"{Path(nodes.binary()).parent}:{environment['PATH']}"
         printed = subprocess.check_output(["sh", "-euc", script], cwd=tmp_path, env=environment, text=True, timeout=120)
-    assert {"denied", "revoked", "hello"} <= set(printed.splitlines())
+    assert {"denied", "protected", "revoked", "hello"} <= set(printed.splitlines())
     assert 'action="kinesis:CreateStream" resource="stream/payments.refunds" outcome="succeeded"' in printed
 
 

@@ -171,6 +171,16 @@ def a_directory_of_feature_level_19_keeps_its_split_groups_and_its_pause(start_n
     assert status["balancing"]["paused"]
 
 
+def a_directory_of_feature_level_20_keeps_its_caps_protection_retention_and_trims(start_node, tmp_path):
+    """Each stream had 20 records, and lost five by time and five by sequence number. A kill followed `logged`."""
+    run = Commands(start_node(data_dir=_unpack(20, tmp_path)).api)
+    for stream in ("flushed", "logged"):
+        assert run.output("tail", stream, "--exit-at-end").split() == [b"%d" % number for number in range(10, 20)]
+        described = run.json("stream", "describe", stream)
+        assert (described["retention_hours"], described["storage"]["cap_bytes"]) == (2, 1 << 20)
+        assert "is protected" in run.error("stream", "delete", stream)
+
+
 @pytest.mark.parametrize("level", [8, 11])
 def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
     cluster = make_cluster(groups=1)

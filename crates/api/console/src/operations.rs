@@ -5,5 +5,6 @@ pub(crate) mod applications;
 pub(crate) mod attachments;
 pub(crate) mod load;
 pub(crate) mod records;
+pub(crate) mod storage;
 pub(crate) mod streams;
 pub(crate) mod traffic;

@@ -2,7 +2,7 @@
 //! `X-Amz-Target: Console.OPERATION`.
 
 use crate::input::{BODY_BYTES_MAX, parse};
-use crate::operations::{access, applications, attachments, load, records, streams, traffic};
+use crate::operations::{access, applications, attachments, load, records, storage, streams, traffic};
 use anabranch_api::{ApiError, BrowseService, ErrorCode, IdentityService, Kinesis, MetricService};
 use anabranch_http::{Backend, Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 use anabranch_types::{AttachmentKind, RequestId};
@@ -13,14 +13,16 @@ use serde::Serialize;
 use serde_json::json;
 
 const CONTENT_TYPE: &str = "application/json";
-const READS: [&str; 15] = [
+const READS: [&str; 17] = [
     "Console.CheckAccess",
     "Console.DescribeApplication",
     "Console.DescribeChannel",
     "Console.DescribeQueue",
+    "Console.DescribeTrim",
     "Console.GetCallerIdentity",
     "Console.GetLimits",
     "Console.GetLoad",
+    "Console.GetStorage",
     "Console.GetTraffic",
     "Console.IdentifyKclApplication",
     "Console.ListApplications",
@@ -30,7 +32,15 @@ const READS: [&str; 15] = [
     "Console.ListStreams",
     "Console.ReadRecords",
 ];
-const WRITES: [&str; 3] = ["Console.DeleteGroup", "Console.ResetGroup", "Console.ResetKclApplication"];
+const WRITES: [&str; 7] = [
+    "Console.DeleteGroup",
+    "Console.ResetGroup",
+    "Console.ResetKclApplication",
+    "Console.SetCap",
+    "Console.SetProtection",
+    "Console.SetShortRetention",
+    "Console.TrimStream",
+];
 
 /// The services that the console calls. Each authorizes its caller.
 pub trait ConsoleBackend: Kinesis + BrowseService + MetricService + IdentityService {}
@@ -55,9 +65,11 @@ impl ConsoleService {
             "Console.DescribeApplication" => encode(applications::describe(backend, context, parse(body)?).await?),
             "Console.DescribeChannel" => encode(attachments::channel(backend, context, parse(body)?).await?),
             "Console.DescribeQueue" => encode(attachments::queue(backend, context, parse(body)?).await?),
+            "Console.DescribeTrim" => encode(storage::erasing_nodes(backend, context, parse(body)?).await?),
             "Console.GetCallerIdentity" => encode(backend.caller_arn(context)?),
             "Console.GetLimits" => encode(streams::limits(backend, context, parse(body)?).await?),
             "Console.GetLoad" => encode(load::measure(backend, context, parse(body)?).await?),
+            "Console.GetStorage" => encode(storage::describe(backend, context, parse(body)?).await?),
             "Console.GetTraffic" => encode(traffic::get(backend, call, parse(body)?).await?),
             "Console.IdentifyKclApplication" => encode(applications::identify(backend, context, parse(body)?).await?),
             "Console.ListApplications" => encode(applications::list(backend, context).await?),
@@ -76,6 +88,10 @@ impl ConsoleService {
             }
             "Console.ResetGroup" => encode(applications::reset(backend, context, parse(body)?).await?),
             "Console.ResetKclApplication" => encode(applications::reset_kcl(backend, context, parse(body)?).await?),
+            "Console.SetCap" => encode(storage::set_cap(backend, context, parse(body)?).await?),
+            "Console.SetProtection" => encode(storage::set_protection(backend, context, parse(body)?).await?),
+            "Console.SetShortRetention" => encode(storage::set_retention(backend, context, parse(body)?).await?),
+            "Console.TrimStream" => encode(storage::trim(backend, context, parse(body)?).await?),
             _ => return Err(ApiError::new(ErrorCode::UnknownOperation, "No such operation. Reload the page.")),
         })
     }

@@ -90,7 +90,7 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
         cursor.last = page.records.last().or(cursor.last);
         let next = page.next.clone();
         is_behind = page.millis_behind_latest > 0;
-        if is_first || page.records.last().is_some() || next.is_none() {
+        if is_first || page.records.last().is_some() || next.is_none() || page.trimmed.is_some() {
             let _wait = call.bytes.wait_for_client(held_bytes(bytes_max, limits.follow_bytes));
             let sent = send(page, limits.follow_bytes, &messages);
             if while_open(&call, &messages, sent).await? != Some(true) {

@@ -13,7 +13,9 @@ mod queues;
 mod records;
 mod resources;
 mod stream_settings;
+mod stream_storage;
 mod streams;
+mod trim;
 
 use crate::call::Call;
 use crate::streaming::{ResponseStream, StreamResult};

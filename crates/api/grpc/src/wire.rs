@@ -94,6 +94,10 @@ pub(crate) fn duration_out(span: Duration) -> Option<prost_types::Duration> {
     prost_types::Duration::try_from(span).ok()
 }
 
+pub(crate) fn gap_out(gap: anabranch_api::TrimGap) -> proto::TrimGap {
+    proto::TrimGap { last_sequence_number: gap.last.to_string(), last_arrival: time_out(gap.arrival) }
+}
+
 pub(crate) fn range_out(range: HashKeyRange) -> Option<proto::HashKeyRange> {
     Some(proto::HashKeyRange { start: range.start().to_string(), end: range.end().to_string() })
 }

@@ -23,6 +23,7 @@ mod sequence_number;
 mod shard_id;
 mod shard_limits;
 mod shard_metrics;
+mod stream_cap;
 mod stream_mode;
 mod tags;
 mod timestamp;
@@ -50,6 +51,7 @@ pub use sequence_number::{Counter, InvalidSequenceNumber, SequenceNumber, ShardE
 pub use shard_id::{InvalidShardId, ShardId};
 pub use shard_limits::{ShardLimits, StreamLimits};
 pub use shard_metrics::{ShardMetric, ShardMetrics};
+pub use stream_cap::StreamCap;
 pub use stream_mode::StreamMode;
 pub use tags::{InvalidTagKey, InvalidTagValue, TagKey, TagValue, Tags};
 pub use timestamp::Timestamp;

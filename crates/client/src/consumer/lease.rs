@@ -7,7 +7,7 @@ use crate::follower::Follower;
 use crate::proto::starting_position::Start as At;
 use crate::proto::{self, CheckpointRequest, RecordPosition, Release};
 use crate::record::{numeric, unpack};
-use crate::{Batch, Error, ErrorKind, Position, Record, Start, aggregation};
+use crate::{Batch, Error, ErrorKind, Position, Record, Start, TrimGap, aggregation};
 use anabranch_types::HashKeyRange;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -50,6 +50,7 @@ pub struct Lease {
     /// Reads the records that the session dropped, up to this sequence number.
     gap: Option<(Follower, String)>,
     expiry: Option<ExpiryWatch>,
+    trimmed: Option<TrimGap>,
     /// Dropping it tells the lease's task to hand the shard over.
     _held: oneshot::Sender<()>,
 }
@@ -83,6 +84,7 @@ impl Lease {
             received: Some((Vec::new(), 0)),
             expiry: group.config.report_expiry.then(|| ExpiryWatch::new(mark)),
             gap: None,
+            trimmed: None,
             _held: held,
         };
         (lease, shared, task)
@@ -182,11 +184,13 @@ impl Lease {
                     self.gap = None;
                     continue;
                 };
-                let is_filled =
-                    message.records.last().is_some_and(|end| numeric(&end.sequence_number) >= numeric(last));
+                let trimmed = follower.trimmed.take();
+                let is_filled = trimmed.is_some_and(|gap| numeric(&gap.last.to_string()) >= numeric(last))
+                    || message.records.last().is_some_and(|end| numeric(&end.sequence_number) >= numeric(last));
                 message.records.retain(|record| numeric(&record.sequence_number) <= numeric(last));
                 self.received = Some((message.records, message.millis_behind_latest));
                 self.gap.take_if(|_| is_filled);
+                trimmed.into_iter().for_each(|gap| self.pass_trimmed(gap));
             } else {
                 drop(self.shared.queue.subscribe().wait_for(Queue::has_items).await);
                 let mut item = None;
@@ -199,6 +203,7 @@ impl Lease {
                             last,
                         ));
                     }
+                    Some(Item::Trimmed(gap)) => self.pass_trimmed(gap),
                     Some(Item::Corrupt(error)) => return Err(error),
                     Some(Item::End) => {
                         self.check_expiry().await;
@@ -218,6 +223,18 @@ impl Lease {
             // Dropping the lease repeats a failed handover.
             _ => Ok(Event::LeaseLost),
         }
+    }
+
+    fn pass_trimmed(&mut self, gap: TrimGap) {
+        self.trimmed = Some(gap);
+        if let Some(watch) = &mut self.expiry {
+            watch.pass_trimmed(&self.shared.group.followers, &self.shard_id, gap);
+        }
+    }
+
+    /// The trimmed records that [`next`](Self::next) has passed over since the last call of this method.
+    pub fn take_trimmed(&mut self) -> Option<TrimGap> {
+        self.trimmed.take()
     }
 
     async fn check_expiry(&mut self) {

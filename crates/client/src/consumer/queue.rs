@@ -5,7 +5,7 @@
 
 use crate::proto::Record;
 use crate::read_metrics::KeyWait;
-use crate::{Error, Position};
+use crate::{Error, Position, TrimGap};
 use std::collections::VecDeque;
 
 /// The memory that a record takes in addition to its data and key.
@@ -19,6 +19,7 @@ pub(super) enum Item {
     Gap(String, String),
     /// The next records are corrupt.
     Corrupt(Error),
+    Trimmed(TrimGap),
     /// The end of a closed shard.
     End,
 }
@@ -74,7 +75,7 @@ impl Queue {
         match self.items.front()? {
             Item::End => return Some(Item::End),
             Item::Records(records, _) => self.bytes -= bytes(records),
-            Item::Gap(..) | Item::Corrupt(_) => {}
+            Item::Gap(..) | Item::Corrupt(_) | Item::Trimmed(_) => {}
         }
         self.items.pop_front()
     }

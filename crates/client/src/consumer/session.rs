@@ -5,10 +5,12 @@ use super::lease::{Lease, Shared};
 use super::queue::{Item, Stop};
 use crate::client::Pauses;
 use crate::follower::{Followers, KEY_PAUSE};
-use crate::proto::consume_response::{Event, Granted, Records, Unreadable};
+use crate::latest::{convert, records};
+use crate::proto::consume_response::{Event, Granted, Unreadable};
 use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
 use crate::streams::hash_key_range;
-use crate::{Client, Connection, Error, ErrorKind, group_ref, stream_ref};
+use crate::{Client, Connection, Error, ErrorKind, TrimGap, group_ref, stream_ref};
+use anabranch_proto::latest::{self, consume_response::Event as LatestEvent};
 use anabranch_types::HashKeyRange;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -84,11 +86,12 @@ impl Group {
             // The server rejects this duration, as it would the one that does not fit.
             lease_time: lease_time.map(|time| time.try_into().unwrap_or_default()),
         };
-        let consume = |connection: Connection, request| async move {
-            let mut request = tonic::Request::new(request);
+        let consume = |connection: Connection, request: ConsumeRequest| async move {
+            let mut request = tonic::Request::<latest::ConsumeRequest>::new(convert(&request));
             request.metadata_mut().insert("anabranch-report-start", tonic::metadata::MetadataValue::from_static("1"));
-            let mut events = connection.groups().consume(request).await?.into_inner();
-            let Some(Event::Heartbeat(first)) = events.message().await?.and_then(|message| message.event) else {
+            let mut events = connection.latest_groups().consume(request).await?.into_inner();
+            let first = events.message().await?.and_then(|message| convert::<ConsumeResponse>(&message).event);
+            let Some(Event::Heartbeat(first)) = first else {
                 return Err(Status::unavailable("the server sent no heartbeat"));
             };
             let membership = watch::Sender::new((first.worker, lease_time_of(first.lease_time)));
@@ -109,7 +112,7 @@ fn lease_time_of(time: Option<prost_types::Duration>) -> Duration {
 /// One Consume call.
 struct Call {
     connection: Connection,
-    events: Streaming<ConsumeResponse>,
+    events: Streaming<latest::ConsumeResponse>,
     /// The worker and the group's lease time, from the last heartbeat.
     membership: watch::Sender<(Option<Worker>, Duration)>,
 }
@@ -233,7 +236,7 @@ impl Session {
             let message = call.events.message().await;
             let event =
                 match message.and_then(|message| message.ok_or(Status::unavailable("the server ended the call"))) {
-                    Ok(message) => message.event,
+                    Ok(message) => self.queue_records(message).await,
                     Err(status) => return self.group.followers.client.failed(&call.connection, status),
                 };
             match event {
@@ -244,9 +247,6 @@ impl Session {
                     }
                 }
                 Some(Event::Granted(Granted { lease: Some(id), checkpoint, .. })) => self.grant(id, checkpoint),
-                Some(Event::Records(Records { lease: Some(id), records, millis_behind_latest })) => {
-                    self.push(&id, Item::Records(records, millis_behind_latest)).await;
-                }
                 Some(Event::ShardEnded(id)) => self.push(&id, Item::End).await,
                 Some(Event::Unreadable(Unreadable { lease: Some(id), error: Some(error) })) => match Error::from(error)
                 {
@@ -263,6 +263,19 @@ impl Session {
                 _ => {}
             }
         }
+    }
+
+    /// Queues records and their gaps, and returns any other event.
+    async fn queue_records(&self, message: latest::ConsumeResponse) -> Option<Event> {
+        let (lease, item) = match message.event {
+            Some(LatestEvent::Records(read)) => {
+                (read.lease?, Item::Records(records(read.records), read.millis_behind_latest))
+            }
+            Some(LatestEvent::Trimmed(trimmed)) => (trimmed.lease?, Item::Trimmed(TrimGap::parse(trimmed.gap?)?)),
+            _ => return convert::<ConsumeResponse>(&message).event,
+        };
+        self.push(&convert(&lease), item).await;
+        None
     }
 
     fn grant(&mut self, id: proto::Lease, checkpoint: Option<proto::RecordPosition>) {

@@ -349,6 +349,18 @@ impl Group {
         }
     }
 
+    /// Deletes the snapshots that this replica keeps for others, which link to the files that its store had then.
+    pub async fn discard_snapshots(&self) {
+        if let Some(outgoing) = &self.outgoing {
+            outgoing.discard().await;
+        }
+    }
+
+    /// Whether a snapshot is partly pulled, or being installed.
+    pub fn is_receiving_snapshot(&self) -> bool {
+        self.incoming.as_ref().is_some_and(|incoming| incoming.has_files())
+    }
+
     /// Admits `bytes` of entries from the leader. Unlike [`Group::admit`], it waits while the log is full, because
     /// there is no client to report that to.
     ///

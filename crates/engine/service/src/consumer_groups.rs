@@ -1,5 +1,6 @@
 //! The service behind `anabranch.v1.ConsumerGroups`. `proto/anabranch/v1/consumer_groups.proto` documents the contract.
 
+use crate::trim::TrimGap;
 use crate::{ApiError, Call, Record, RequestContext, StreamSelector};
 pub use anabranch_lease::{Checkpoint, Epoch, GroupSummary, Release, WorkerId, limits as group_limits};
 use anabranch_types::{ConsumerName, ShardId, Timestamp};
@@ -70,6 +71,8 @@ pub enum GroupEvent {
     Released(LeaseId),
     /// The next records of the shard cannot be read. The lease stays, and reading is retried.
     Unreadable(LeaseId, ApiError),
+    /// The next records of the shard were trimmed. Reading continues after them.
+    Trimmed(LeaseId, TrimGap),
 }
 
 /// A worker's events. An error is the last item. Dropping it leaves the leases to expire.

@@ -1,6 +1,7 @@
 //! Requests and responses of the operations on registered consumers (enhanced fan-out).
 
 use crate::records::{ChildShard, IteratorStart, Record};
+use crate::trim::TrimGap;
 use anabranch_types::{ConsumerArn, ConsumerName, SequenceNumber, StreamArn, StreamName, Tags, Timestamp};
 
 /// A consumer's status. Source: AWS API model, shape ConsumerStatus.
@@ -113,4 +114,6 @@ pub struct SubscribeToShardEvent {
     pub millis_behind_latest: u64,
     /// The child shards, if `continuation` is absent.
     pub child_shards: Vec<ChildShard>,
+    /// Set if the read has passed over trimmed records.
+    pub trimmed: Option<TrimGap>,
 }

@@ -29,11 +29,13 @@ mod secret_key;
 mod service;
 mod sessions;
 mod stream_selector;
+mod stream_storage;
 mod streams;
 mod tables;
 mod tags;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod trim;
 
 pub use account::*;
 pub use attachments::*;
@@ -57,6 +59,8 @@ pub use secret_key::SecretKey;
 pub use service::{Call, Kinesis, Subscription};
 pub use sessions::{AssumeError, AssumeRole, Grant, RoleService, Session, expired_token};
 pub use stream_selector::StreamSelector;
+pub use stream_storage::*;
 pub use streams::*;
 pub use tables::*;
 pub use tags::*;
+pub use trim::*;

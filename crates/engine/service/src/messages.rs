@@ -7,10 +7,12 @@ mod attachments;
 mod capacity;
 mod dates;
 mod encryption;
+mod storage;
 
 pub use attachments::*;
 pub use capacity::*;
 pub use encryption::*;
+pub use storage::*;
 
 use crate::error::{ApiError, ErrorCode};
 use anabranch_types::{

@@ -204,8 +204,8 @@ macro_rules! kinesis_operations {
 /// Invokes the macro `$derive` with the whole table: the rows of [`kinesis_operations`], and the operations that only
 /// the gRPC API and the web console offer.
 ///
-/// These have no [`Operation`], IAM action or call rate of their own. Their rows have `As Action` instead of `Read` or
-/// `Write`, which names the AWS operation whose permission the caller needs.
+/// These have no [`Operation`] or call rate of their own. Their rows have `As Action` instead of `Read` or
+/// `Write`, which names the AWS operation whose permission the caller needs, unless the row states otherwise.
 #[macro_export]
 macro_rules! all_operations {
     ($derive:ident) => {
@@ -223,6 +223,24 @@ macro_rules! all_operations {
             /// Counts a queue's unacknowledged records. It fails unless all of the queue's data groups respond.
             CountQueueRecords [As DescribeQueue, on Attachment(request.queue)]
                 queue_records::count_queue_records(request) -> QueueCounts;
+            /// Returns a stream's stored bytes, cap and protection.
+            DescribeStreamStorage [As DescribeStreamSummary, on Stream(request.stream)]
+                streams::describe_stream_storage(request) -> StreamStorage;
+            /// Sets the cap on a stream's stored bytes. It needs its own action instead, and an operator.
+            UpdateStreamCap [As UpdateShardCount, on Stream(request.stream)]
+                streams::update_stream_cap(request) -> ();
+            /// Turns a stream's protection on or off. It needs its own action instead, and an operator to turn it off.
+            UpdateStreamProtection [As DeleteStream, on Stream(request.stream)]
+                streams::update_stream_protection(request) -> ();
+            /// Sets a retention period below 24 hours. It also needs its own action.
+            SetShortRetention [As DeleteStream, on Stream(request.stream)]
+                streams::set_short_retention(request) -> ();
+            /// Removes a stream's oldest records, which are unreadable when the call returns. It also needs its own action.
+            TrimStream [As DeleteStream, on Stream(request.stream)]
+                trim::trim_stream(request) -> Trimmed;
+            /// Returns the nodes that may still hold the records of a trim. It needs the action TrimStream instead.
+            DescribeTrim [As DescribeStreamSummary, on Stream(request.stream)]
+                trim::describe_trim(request) -> Vec<ErasingNode>;
         }
     };
 }

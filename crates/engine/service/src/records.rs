@@ -2,6 +2,7 @@
 
 use crate::error::ApiError;
 use crate::stream_selector::StreamSelector;
+use crate::trim::TrimGap;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{
     AGGREGATE_MAGIC, Chunks, HashKey, HashKeyRange, PartitionKey, RecordDistribution, SequenceNumber, ShardEpoch,
@@ -57,12 +58,14 @@ pub struct GetRecordsOutput<R = Vec<Record>> {
     pub millis_behind_latest: u64,
     /// The child shards, if `next` is absent.
     pub child_shards: Vec<ChildShard>,
+    /// Set if the read has passed over trimmed records.
+    pub trimmed: Option<TrimGap>,
 }
 
 impl<R> GetRecordsOutput<R> {
     pub fn map_records<T>(self, map: impl FnOnce(R) -> T) -> GetRecordsOutput<T> {
-        let GetRecordsOutput { records, next, millis_behind_latest, child_shards } = self;
-        GetRecordsOutput { records: map(records), next, millis_behind_latest, child_shards }
+        let GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed } = self;
+        GetRecordsOutput { records: map(records), next, millis_behind_latest, child_shards, trimmed }
     }
 }
 

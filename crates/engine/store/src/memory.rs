@@ -123,6 +123,8 @@ impl Store for MemoryStore {
         for key in state.family(family)?.keys() {
             if !rewrite.left.iter().any(|range| contains(range, key)) {
                 batch.delete(family, key);
+            } else if let Some(value) = rewrite.changed.get(&key[..]) {
+                batch.put(family, key, value);
             }
         }
         state.apply(&batch);

@@ -1,6 +1,6 @@
 //! The progress of [`Store::rewrite`](crate::Store::rewrite).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,6 +20,8 @@ pub struct Rewrite {
     pub(crate) bucket: u32,
     /// The keys that remain to be copied, ascending.
     pub(crate) left: VecDeque<KeyRange>,
+    /// New values for some of those keys.
+    pub(crate) changed: BTreeMap<Vec<u8>, Bytes>,
     pub(crate) step_bytes: usize,
     /// The SST files written so far. They do not belong to the database yet.
     pub(crate) files: Vec<PathBuf>,
@@ -65,6 +67,7 @@ impl Rewrite {
         Rewrite {
             bucket,
             left: keep.into(),
+            changed: BTreeMap::new(),
             step_bytes,
             files: Vec::new(),
             written_bytes: 0,
@@ -72,6 +75,13 @@ impl Rewrite {
             supplied: None,
             tail: None,
         }
+    }
+
+    /// Gives some of the entries to keep a new value.
+    #[must_use]
+    pub fn changing(mut self, values: BTreeMap<Vec<u8>, Bytes>) -> Self {
+        self.changed = values;
+        self
     }
 
     /// Prepares to replace the entries of `bucket` without reading them. The first step copies nothing. The bucket

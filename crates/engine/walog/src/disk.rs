@@ -44,7 +44,7 @@ pub(crate) struct Bounds {
 pub(crate) enum Disposal {
     /// Keep it as a spare if one is wanted, otherwise remove it.
     Reuse,
-    /// Remove it, because the log exceeds its quota or the disk is low on space.
+    /// Remove it, because the log is being erased or exceeds its quota, or the disk is low on space.
     Remove,
     /// Keep its bytes under a `quarantined-` name.
     Quarantine,
@@ -93,6 +93,14 @@ impl Disk {
 
     pub(crate) fn spares(&self) -> usize {
         self.spares.len()
+    }
+
+    pub(crate) fn oldest_spare(&self) -> Option<u64> {
+        self.spares.first().copied()
+    }
+
+    pub(crate) fn next_spare(&self) -> u64 {
+        self.next_spare
     }
 
     fn path(&self, name: FileName) -> PathBuf {
@@ -185,6 +193,16 @@ impl Disk {
     /// Deletes a spare. The caller has already removed it from the state's count.
     pub(crate) fn remove_spare(&mut self) -> Result<(), DiskError> {
         let spare = self.spares.pop_last().expect("only a surplus spare is removed");
+        self.delete_spare(spare)
+    }
+
+    /// Like [`Disk::remove_spare`].
+    pub(crate) fn remove_oldest_spare(&mut self) -> Result<(), DiskError> {
+        let spare = self.spares.pop_first().expect("the caller has counted a spare");
+        self.delete_spare(spare)
+    }
+
+    fn delete_spare(&mut self, spare: u64) -> Result<(), DiskError> {
         self.recycled.remove(&spare);
         let name = FileName::Spare(spare);
         self.at("remove", name, self.fs.remove_file(&self.path(name)))?;

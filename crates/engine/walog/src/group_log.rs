@@ -164,9 +164,11 @@ impl GroupLog {
 
     /// Whether callers should purge the entries that they keep only for other replicas. True if the log is full, uses
     /// more than half of [`crate::Options::quota_bytes`], or has an index larger than [`crate::Options::index_bytes`].
+    /// Also true while the group has entries from before [`crate::Walog::begin_erasure`].
     #[must_use]
     pub fn is_under_pressure(&self) -> bool {
-        self.shared.state.lock().is_under_pressure()
+        let state = self.shared.state.lock();
+        state.is_under_pressure() || state.delays_erasure(self.group)
     }
 
     /// Whether callers should purge kept entries when that is cheap. True if the log exceeds
@@ -190,7 +192,7 @@ impl GroupLog {
         let options = &state.options;
         // Count whole segments as `is_under_pressure` does. A log that stayed under pressure would flush constantly.
         let pinned_bytes: u64 = state.segments.range(slot.place.segment..).map(|(_, segment)| segment.bytes).sum();
-        if pinned_bytes > options.quota_bytes / 2 {
+        if pinned_bytes > options.quota_bytes / 2 || slot.place.segment < state.erase_below {
             return false;
         }
         let bytes_max = options.lag_bytes_max;

@@ -17,6 +17,7 @@ mod config;
 mod cursor;
 mod disk;
 mod entry;
+mod erase;
 mod error;
 mod format;
 mod group;

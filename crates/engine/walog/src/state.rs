@@ -80,6 +80,10 @@ pub(crate) struct State {
     pub spares_ready: usize,
     /// The disk is low on space, so spares beyond the reserve are deleted.
     pub low_on_space: bool,
+    /// Groups must purge their entries in earlier segments.
+    pub erase_below: u64,
+    /// Earlier segments never become spares.
+    pub reuse_from: u64,
     /// The reason, while no segment can be prepared and none is ready for entries.
     pub full: Option<String>,
     pub poisoned: Option<String>,
@@ -353,7 +357,7 @@ impl State {
             return None;
         }
         let wanted = self.spares_ready < self.options.spares_wanted() || !self.low_on_space;
-        let reuse = wanted && self.disk_bytes() <= self.options.quota_bytes;
+        let reuse = wanted && *number >= self.reuse_from && self.disk_bytes() <= self.options.quota_bytes;
         let disposal = match (segment.keep, reuse) {
             (true, _) => Disposal::Quarantine,
             (false, false) => Disposal::Remove,

@@ -25,7 +25,7 @@ use crate::writer::{Driver, Step};
 /// One log on one disk, shared by all replicas there. Clones are handles to the same log.
 #[derive(Clone)]
 pub struct Walog {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     thread: Arc<Mutex<Option<JoinHandle<()>>>>,
 }
 
@@ -206,6 +206,8 @@ impl State {
             released_unconfirmed: BTreeMap::new(),
             spares_ready: recovered.spares.len(),
             low_on_space: false,
+            erase_below: 0,
+            reuse_from: 0,
             full: None,
             poisoned: None,
             is_read_only: false,

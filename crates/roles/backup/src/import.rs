@@ -103,7 +103,10 @@ impl Import<'_> {
         for (shard, chunks) in pages {
             let Some(position) = self.records.shards.get(&shard) else { continue };
             let mut list = Vec::new();
-            for chunk in chunks.iter().filter(|chunk| chunk.arrival() >= position.visible_from) {
+            let kept_from = self.stream.stream.kept_from(shard);
+            for chunk in chunks.into_iter().filter(|chunk| chunk.arrival() >= position.visible_from) {
+                // A backup shares objects with those from before a trim.
+                let Some(chunk) = chunk.starting_at(kept_from).map_err(crate::error::unreadable)? else { continue };
                 chunk.write(&mut list);
                 expiring += if chunk.arrival() < self.horizon { chunk.record_count() } else { 0 };
             }

@@ -190,7 +190,8 @@ impl<'a> Upload<'a> {
                     let from = records.shards.get(&cursor.shard).map_or(Counter::ZERO, |known| known.last.next());
                     Unread::note(&mut records.unread, stream, cursor.shard, from..page.next);
                 } else {
-                    let Some(new) = advance(records, cursor, &page, &chunks) else { return Ok(false) };
+                    let kept_from = stream.stream.kept_from(cursor.shard);
+                    let Some(new) = advance(records, cursor, &page, &chunks, kept_from) else { return Ok(false) };
                     segment.add(cursor.shard, new);
                 }
                 let until = cursor.until.unwrap_or(page.tip);
@@ -232,20 +233,24 @@ impl<'a> Upload<'a> {
 
 /// Moves the shard's position past a page, and returns the page's new chunks.
 ///
-/// A shard's first page starts with the last chunk of the last backup. Returns `None` if that chunk has not expired and
-/// is not there.
+/// A shard's first page starts with the last chunk of the last backup. Returns `None` if that chunk is missing, although
+/// it has neither expired nor been trimmed.
 fn advance<'a>(
     records: &mut Records,
     cursor: Cursor,
     page: &ChunkPage,
     mut chunks: &'a [StoredChunk],
+    kept_from: Counter,
 ) -> Option<&'a [StoredChunk]> {
     let mut visible_from = page.visible_from;
     if let Some(known) = records.shards.get_mut(&cursor.shard) {
         // A replica that lags has expired less.
         visible_from = visible_from.max(known.visible_from);
         known.visible_from = visible_from;
-        if cursor.until.is_none() && known.arrival >= page.visible_from {
+        if known.last < kept_from {
+            // The group may not have applied the trim yet.
+            chunks = &chunks[chunks.partition_point(|chunk| chunk.last() < kept_from)..];
+        } else if cursor.until.is_none() && known.arrival >= page.visible_from {
             let (first, rest) = chunks.split_first()?;
             chunks = ((first.last(), first.arrival()) == (known.last, known.arrival)).then_some(rest)?;
         }

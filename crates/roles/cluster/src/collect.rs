@@ -4,4 +4,5 @@ pub(crate) mod clocks;
 pub(crate) mod loads;
 pub(crate) mod metrics;
 pub(crate) mod reports;
+pub(crate) mod stored_bytes;
 pub(crate) mod usage;

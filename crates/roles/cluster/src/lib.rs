@@ -29,6 +29,7 @@ pub use call_deadline::call_within;
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
 pub use collect::metrics::collect_metrics;
 pub use collect::reports::{collect_reports, confirmed_leader, leaders_of};
+pub use collect::stored_bytes::{StreamSize, measure_stream};
 pub use collect::usage::{collect_usage, combine_usage};
 pub use epochs::{EPOCHS_FILE, EpochError, Epochs};
 pub use error::NodeError;
@@ -39,12 +40,15 @@ pub use rate_window::RateWindow;
 pub use roles::backup::{BackupCall, ChunkPage, ReadablePage, pack, unpack};
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
-pub use roles::reports::{GroupReport, MemberReport, NodeUsage, ReplicaUsage, StreamLoad, UsageDetail, WallTimes};
+pub use roles::reports::{
+    GroupReport, MemberReport, NodeUsage, ReplicaUsage, StoredShards, StreamLoad, UsageDetail, WallTimes,
+};
 pub use roles::split::{SplitCall, SplitVerdict};
 pub use roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest,
     ReadStart, RecordResult, RoutedBy, ShardKey, StateHash, StorageNode, SubscriptionRead,
 };
+pub use roles::trim::{TrimCall, TrimStep};
 pub use roles::upgrade::{UpgradeCall, UpgradeNode, UpgradeReport};
 pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};

@@ -6,4 +6,5 @@ pub(crate) mod metadata;
 pub(crate) mod reports;
 pub(crate) mod split;
 pub(crate) mod storage;
+pub(crate) mod trim;
 pub(crate) mod upgrade;

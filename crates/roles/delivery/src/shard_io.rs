@@ -211,6 +211,10 @@ impl Io for ShardIo<'_> {
     async fn put(&self, object: Object, from: Counter, range: Range, body: Bytes) -> Result<(), Stop> {
         self.check_stall(object)?;
         let (bucket, key) = self.locate(object, from, range).await?;
+        if self.channel.is_newly_trimmed(self.shard, from) {
+            // The next step reads the range again, and counts the loss.
+            return Err(Stop::Stale);
+        }
         let bytes = body.len() as u64;
         self.call(object, from, range, bucket.put(&key, body, self.class(object))).await?;
         let mut history = self.history.lock();

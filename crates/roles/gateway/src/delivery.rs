@@ -99,6 +99,11 @@ impl ChannelHandle {
         }
     }
 
+    /// Whether a trim since this handle's creation has removed records of `shard` from `from` on.
+    pub fn is_newly_trimmed(&self, shard: &Shard, from: Counter) -> bool {
+        self.gateway.current_map(&self.map).stream.kept_from(shard.id) > from.max(self.map.stream.kept_from(shard.id))
+    }
+
     /// Where the delivery of `shard` begins.
     pub fn first_cursor(&self, shard: &Shard) -> Cursor {
         let next = self.definition.start_in(shard.id);

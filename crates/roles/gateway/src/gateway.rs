@@ -7,6 +7,7 @@ use crate::groups::LagMetrics;
 use crate::monitoring::ShardMeters;
 use crate::queue_records::QueueWatches;
 use crate::records::backlog::Backlogs;
+use crate::records::cap::Caps;
 use crate::records::failure_log::FailureLog;
 use crate::records::pacing::Pacing;
 use crate::refresh::Refresh;
@@ -20,6 +21,7 @@ use anabranch_metric_store::{MetricStore, Minute};
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_types::{AccountId, MapVersion, Region, StreamName, Timestamp, limits};
 use futures::future::{Either, select};
+use std::num::NonZeroU64;
 use std::ops::Deref;
 use std::pin::pin;
 use std::sync::Arc;
@@ -44,6 +46,8 @@ pub struct GatewayOptions {
     pub shards_max: u32,
     /// On-demand streams per account.
     pub on_demand_streams_max: u32,
+    /// The cap of streams that have none of their own.
+    pub stream_cap_bytes: Option<NonZeroU64>,
     /// Mode changes per stream and day, at most two. 0 means unlimited.
     pub mode_changes_per_day: u32,
     /// The limits of UpdateShardCount.
@@ -84,6 +88,7 @@ impl Default for GatewayOptions {
             consumers_max: limits::CONSUMERS_PER_STREAM_MAX,
             shards_max: limits::SHARDS_PER_ACCOUNT_MAX,
             on_demand_streams_max: limits::ON_DEMAND_STREAMS_PER_ACCOUNT_MAX,
+            stream_cap_bytes: None,
             mode_changes_per_day: limits::MODE_CHANGES_PER_DAY,
             scaling: ScalingRules::AWS,
             limits_call_rates: false,
@@ -127,6 +132,7 @@ pub struct GatewayState {
     refresh: Refresh,
     pub(crate) backlogs: Backlogs,
     pub(crate) pacing: Pacing,
+    pub(crate) caps: Caps,
     pub(crate) failures: FailureLog,
     pub(crate) meters: ShardMeters,
     rates: CallRates,
@@ -159,6 +165,7 @@ impl Gateway {
             refresh,
             backlogs,
             pacing: Pacing::new(options.group_bytes_max),
+            caps: Caps::default(),
             failures,
             meters,
             rates,

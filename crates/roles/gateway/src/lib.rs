@@ -31,6 +31,7 @@ mod streams;
 mod tags;
 mod target;
 mod tokens;
+mod trim;
 
 #[cfg(test)]
 mod tests;

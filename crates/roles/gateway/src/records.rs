@@ -2,6 +2,7 @@
 
 mod arrival;
 pub(crate) mod backlog;
+pub(crate) mod cap;
 mod distribution;
 pub(crate) mod failure_log;
 pub(crate) mod get_records;

@@ -34,6 +34,19 @@ macro_rules! audit_entry {
     ($gateway:ident $context:ident RegisterStreamConsumer($request:ident) $target:expr) => {
         $gateway.audit($context, "kinesis:RegisterStreamConsumer", $target).about(&$request.name)
     };
+    ($gateway:ident $context:ident UpdateStreamCap($request:ident) $target:expr) => {
+        $gateway.audit($context, "kinesis:UpdateStreamCap", $target).about($request.cap)
+    };
+    ($gateway:ident $context:ident UpdateStreamProtection($request:ident) $target:expr) => {{
+        let state = if $request.is_protected { "on" } else { "off" };
+        $gateway.audit($context, "kinesis:UpdateStreamProtection", $target).about(state)
+    }};
+    ($gateway:ident $context:ident SetShortRetention($request:ident) $target:expr) => {
+        $gateway.audit($context, "kinesis:SetShortRetention", $target).about(format_args!("{}h", $request.hours))
+    };
+    ($gateway:ident $context:ident TrimStream($request:ident) $target:expr) => {
+        $gateway.audit($context, "kinesis:TrimStream", $target).about($request.before)
+    };
     ($gateway:ident $context:ident $name:ident $request:tt $target:expr) => {
         $gateway.audit($context, concat!("kinesis:", stringify!($name)), $target)
     };

@@ -8,6 +8,7 @@ use crate::limits::consumption;
 use crate::limits::loads::Loads;
 use crate::limits::subscriptions::Subscriptions;
 use crate::machine::ShardMachine;
+use crate::maintenance::erase::ErasureRequest;
 use crate::put::batches::PutBatches;
 use crate::put::plaintext::PlaintextFence;
 use crate::put::routing::RoutingFences;
@@ -31,7 +32,7 @@ use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 /// How long a replica may take to replay its log and find its leader.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -56,6 +57,9 @@ pub struct HostedGroup {
     pub(crate) coordination: OnceLock<Coordination>,
     pub(crate) queues: LedQueues,
     pub(crate) splits: Splits,
+    /// Wakes the tick task when the catalog has a new trim.
+    pub(crate) trim_due: Notify,
+    pub(crate) erasure: ErasureRequest,
     pub(crate) writable: Writable,
     /// Reaches the other replicas. It is weak, because the router holds this node's storage role.
     pub(crate) router: Weak<Router>,
@@ -142,6 +146,8 @@ impl HostedGroup {
             coordination: OnceLock::new(),
             queues: LedQueues::default(),
             splits: Splits::default(),
+            trim_due: Notify::new(),
+            erasure: ErasureRequest::default(),
             writable,
             router,
             log_hangs: AtomicBool::new(false),

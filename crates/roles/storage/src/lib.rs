@@ -32,6 +32,7 @@ mod snapshot;
 mod split;
 mod stopped;
 mod storage;
+mod trim;
 mod usage;
 
 pub use backup::contents::Contents;
@@ -40,6 +41,7 @@ pub use error::{HostError, OpenError};
 pub use hosted_group::{HostParts, HostedGroup};
 pub use hosting::{FilesError, Hosting, HostingError, ReplicaFiles, ReplicaLost, initial_members};
 pub use machine::ShardMachine;
+pub use maintenance::erase::ErasureProgress;
 pub use metrics::describe;
 pub use queues::memory::QueueMemory;
 pub use scrub::ScrubOptions;

@@ -1,5 +1,6 @@
 //! Background tasks of a replica: flushing, expiry, freeing space, and handing over after a failed checkpoint.
 
+pub(crate) mod erase;
 pub(crate) mod flush_largest;
 pub(crate) mod indexing;
 pub(crate) mod receipts;
@@ -100,7 +101,7 @@ async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
     let _: Result<(), NodeError> = host.read_store(&shared, move || Err(store_failed(error))).await;
 }
 
-/// Expires due records periodically, until the node stops.
+/// Logs trims and expires due records, until the node stops.
 pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
     let stopping = host.env.tasks.stopping();
     // Take the baseline for clock jump detection now, not at the first tick.
@@ -110,6 +111,10 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
         tokio::select! {
             () = stopping.cancelled() => return,
             () = host.env.sleep(host.options.tick_every) => {}
+            () = host.trim_due.notified() => {}
+        }
+        if let Some(Err(error)) = stopping.run_until_cancelled(crate::trim::catch_up(&host)).await {
+            tracing::warn!(group = %host.id(), %error, "failed to apply a trim; will retry");
         }
         expire(&host, &router, &mut agreed).await;
     }

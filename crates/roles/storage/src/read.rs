@@ -20,7 +20,7 @@ use anabranch_limiter::Bucket;
 use anabranch_runtime::{BudgetExhausted, Clock, MemoryBudget};
 use anabranch_shard::{ChunkError, ChunkKey, ReadPlan, ReadStep, Shard, ShardNo, ShardState, TimeSearch};
 use anabranch_store::{Direction, Family, Store, StoreError};
-use anabranch_types::{Chunks, Counter, StreamUid, Timestamp};
+use anabranch_types::{Chunks, Counter, RecordMark, StreamUid, Timestamp};
 
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
@@ -41,19 +41,38 @@ pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<Rea
 
 async fn read_as_leader(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
     let (shared, no, budget) = begin(host, &request).await?;
-    let from =
-        if request.wait_max.is_zero() { request.from } else { wait_for_more(host, &shared, no, &request).await? };
+    let start = request.from;
+    let waits = !request.wait_max.is_zero() && cut_from(&shared, no, start).is_none();
+    let from = if waits { wait_for_more(host, &shared, no, &request).await? } else { start };
     let request = ReadRequest { from, ..request };
     if request.attempt == Attempt::First {
         budget.admit(host, no)?;
     }
     let own = read_own_copy(host, &shared, no, request, &budget).await;
-    let reply = replicas::or_other_copy(host, request, own).await?;
+    let mut reply = replicas::or_other_copy(host, request, own).await?;
+    if let Some(cut) = cut_from(&shared, no, start) {
+        pass_over(&mut reply, cut);
+    }
     let bytes = reply.records.counted_bytes();
     budget.charge(host, no, bytes)?;
     host.count_read(request.shard, bytes);
     metrics::read_served(reply.records.len(), bytes);
     Ok(reply)
+}
+
+/// The shard's last trimmed record, unless it is below `from`.
+fn cut_from(shared: &SharedState, no: ShardNo, from: Counter) -> Option<RecordMark> {
+    shared.state.read().shard_by_no(no)?.cut.filter(|cut| from <= cut.counter)
+}
+
+/// Marks the gap. The reply can have trimmed records if its scan preceded the trim, or ran on a lagging replica.
+fn pass_over(reply: &mut ReadReply, cut: RecordMark) {
+    if reply.records.first().is_some_and(|first| first.counter <= cut.counter) {
+        let records = std::mem::take(&mut reply.records).into_records();
+        reply.records = records.filter(|record| record.counter > cut.counter).collect();
+    }
+    reply.next = reply.next.max(cut.counter.next());
+    reply.trimmed = Some(cut);
 }
 
 /// Passes the barrier, and finds the shard and its budget.
@@ -268,7 +287,7 @@ pub(crate) fn empty_reply(shared: &SharedState, no: ShardNo, from: Counter) -> O
         return None;
     }
     let (next, ended) = (from.max(published), ends_below(shard, published));
-    Some(ReadReply { records: Chunks::default(), next, millis_behind_latest: 0, ended })
+    Some(ReadReply { records: Chunks::default(), next, millis_behind_latest: 0, ended, trimmed: None })
 }
 
 /// Whether the shard is sealed and has no records at or above `published`.
@@ -376,11 +395,11 @@ fn scan(
             let behind = records.last().map_or(0, |record| now.millis_since(record.arrival));
             // A truncated reply is behind, however recent its last record is.
             let millis_behind_latest = behind.max(1);
-            Ok(Some(ReadReply { records, next, millis_behind_latest, ended: false }))
+            Ok(Some(ReadReply { records, next, millis_behind_latest, ended: false, trimmed: None }))
         }
         None => {
             let next = next.max(published);
-            Ok(Some(ReadReply { records, next, millis_behind_latest: 0, ended: sealed }))
+            Ok(Some(ReadReply { records, next, millis_behind_latest: 0, ended: sealed, trimmed: None }))
         }
     }
 }

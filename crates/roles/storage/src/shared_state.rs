@@ -46,6 +46,8 @@ pub(crate) struct SharedState {
     pub waiters: Waiters,
     /// The disk space that pending rewrites will free.
     pub garbage_bytes: AtomicU64,
+    /// The store was found to have no record of the trims up to this number.
+    pub erased_trim: AtomicU64,
     faults: ArcSwap<Faults>,
     /// The error of a failed checkpoint, until maintenance has handed over leadership.
     pub checkpoint_error: Mutex<Option<StoreError>>,
@@ -75,6 +77,7 @@ impl SharedState {
             published,
             waiters: Waiters::default(),
             garbage_bytes: AtomicU64::new(0),
+            erased_trim: AtomicU64::new(0),
             faults,
             checkpoint_error: Mutex::default(),
         }

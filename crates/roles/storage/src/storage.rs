@@ -14,13 +14,13 @@ use crate::{create_shards, drop_stream, locate, maintenance, metrics, put, read,
 use anabranch_catalog::{Ending, ReplicaCondition};
 use anabranch_cluster::{
     Attempt, GroupReport, NewRetention, NewShards, NodeError, NodeUsage, PutReply, PutRequest, ReadGrant, ReadReply,
-    ReadRequest, ReadStart, Router, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode, StreamLoad, UsageDetail,
-    WallTimes,
+    ReadRequest, ReadStart, Router, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode, StoredShards,
+    StreamLoad, TrimCall, UsageDetail, WallTimes,
 };
 use anabranch_consensus::GroupOptions;
 use anabranch_metric_store::{Minute, decode, encode};
 use anabranch_runtime::{Env, OnFailure};
-use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, ShardId, StreamUid};
+use anabranch_types::{Counter, GroupId, NodeId, RecordMark, ReplicaId, ShardId, StreamUid};
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -337,6 +337,10 @@ impl StorageNode for Storage {
         Box::pin(async move { crate::split::serve(&self.host_of(group)?, call).await })
     }
 
+    fn trim(&self, group: GroupId, call: TrimCall) -> BoxFuture<'_, Result<Option<RecordMark>, NodeError>> {
+        Box::pin(async move { crate::trim::serve(&*self.host_of(group)?, call).await })
+    }
+
     fn query_metrics(&self, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
         let (store, now) = (Arc::clone(&self.options.metrics), Minute::of(self.env.now()));
         Box::pin(async move {
@@ -372,6 +376,10 @@ impl StorageNode for Storage {
             let measured = anabranch_runtime::blocking(move || measure(&groups, &traffic, &env, detail));
             measured.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
         })
+    }
+
+    fn stored_bytes(&self, group: GroupId, stream: StreamUid) -> BoxFuture<'_, Result<StoredShards, NodeError>> {
+        Box::pin(async move { Ok(self.host_of(group)?.stored_shards(stream).await) })
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {

@@ -2,7 +2,8 @@
 
 use crate::hosted_group::HostedGroup;
 use anabranch_catalog::{GroupUsage, ShardUsage};
-use anabranch_cluster::{PutRequest, ReplicaUsage, ShardKey};
+use anabranch_cluster::{PutRequest, ReplicaUsage, ShardKey, StoredShards};
+use anabranch_types::StreamUid;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,6 +17,8 @@ const TRAFFIC_WINDOW: Duration = Duration::from_secs(30);
 const RECORD_BYTES_MIN: u64 = 1 << 10;
 /// A shard's traffic counts reads divided by this. A write crosses its leader's link three times, and a read once.
 const READ_DIVISOR: u64 = 3;
+/// A leader without a majority must still report its bytes before the caller gives up.
+const BARRIER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A moving average of the bytes per second that clients write and read through one replica.
 ///
@@ -107,6 +110,16 @@ impl HostedGroup {
         self.options.shard_traffic.add(shard, bytes / READ_DIVISOR);
     }
 
+    /// The bytes that count towards the stream's cap.
+    pub(crate) async fn stored_shards(&self, stream: StreamUid) -> StoredShards {
+        let is_current = self.check_leader().is_ok()
+            && matches!(tokio::time::timeout(BARRIER_TIMEOUT, self.read_barrier()).await, Ok(Ok(())));
+        let shared = self.current.load();
+        let state = shared.state.read();
+        let own = state.shard_bytes().filter(|(shard, _)| shard.stream == stream);
+        StoredShards { is_current, shards: own.map(|(shard, bytes)| (shard.epoch.shard, bytes)).collect() }
+    }
+
     /// With `with_streams`, this takes time proportional to the number of streams.
     pub(crate) fn usage(&self, with_streams: bool) -> ReplicaUsage {
         ReplicaUsage {
@@ -121,7 +134,7 @@ impl HostedGroup {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use anabranch_types::{ShardId, StreamUid};
+    use anabranch_types::ShardId;
 
     #[test]
     fn the_traffic_of_a_shard_approaches_its_rate_and_is_forgotten_once_it_ends() {

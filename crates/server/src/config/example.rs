@@ -121,6 +121,8 @@ shards = 20000
 consumers_per_stream = 20
 # On-demand streams.
 on_demand_streams = 50
+# The cap on the stored bytes of each stream that has none of its own. 0 means unlimited.
+# stream_stored_bytes = 0
 # Mode changes per stream per day, up to 2. 0 means unlimited.
 stream_mode_changes_per_day = 2
 # UpdateShardCount calls per stream per day, up to 10. 0 means unlimited.

@@ -18,6 +18,8 @@ pub struct QuotaConfig {
     pub consumers_per_stream: u32,
     /// On-demand streams, 1 to 1,000,000.
     pub on_demand_streams: u32,
+    /// The cap on the stored bytes of each stream that has none of its own. 0 means unlimited.
+    pub stream_stored_bytes: u64,
     /// Mode changes per stream per day, 1 or 2. 0 means unlimited.
     pub stream_mode_changes_per_day: u32,
     /// UpdateShardCount calls per stream per day, 1 to 10. 0 means unlimited.
@@ -54,6 +56,7 @@ impl QuotaConfig {
             shards: COUNT_MAX,
             consumers_per_stream: CONSUMERS_MAX,
             on_demand_streams: COUNT_MAX,
+            stream_stored_bytes: 0,
             stream_mode_changes_per_day: 0,
             shard_count_updates_per_day: rules.calls_per_day,
             shard_count_update_growth: rules.growth_max,

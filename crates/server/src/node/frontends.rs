@@ -194,8 +194,14 @@ impl Frontends {
         self.endpoints.set_status(Arc::new(move || status.status().to_json()));
         let (shard_metrics, lag_metrics) = (gateway.shard_metrics(), gateway.lag_metrics());
         let cloudwatch_metrics = gateway.cloudwatch_metrics();
+        let cap_metrics = gateway.cap_metrics();
         self.endpoints.add_metrics(Arc::new(move || {
-            shard_metrics() + &lag_metrics() + &channel_metrics() + &cloudwatch_metrics() + &reporter.usage_metrics()
+            shard_metrics()
+                + &lag_metrics()
+                + &cap_metrics()
+                + &channel_metrics()
+                + &cloudwatch_metrics()
+                + &reporter.usage_metrics()
         }));
         let (draining, receiving) = (self.calls().stopping(), gateway.clone());
         self.calls().spawn("end_receives", OnFailure::ShutDown, async move {

@@ -32,7 +32,7 @@ const CATALOG_RESERVE_BYTES: u64 = 32 << 20;
 /// Where groups keep their state, and what their stores share.
 #[derive(Clone)]
 pub(super) struct Stores {
-    data_dir: PathBuf,
+    pub data_dir: PathBuf,
     options: StoreOptions,
     shared: Arc<SharedResources>,
     group_options: GroupOptions,

@@ -1,6 +1,7 @@
 //! Connects the node's storage and metadata roles to each other and to the other nodes.
 
 use super::admin::NodeOperations;
+use super::erasure::Eraser;
 use super::error::StartError;
 use super::groups::NodeFiles;
 use super::monitor::{DownNodes, Monitor, Readiness, Repairs, Surveyor};
@@ -167,6 +168,8 @@ impl Roles {
         files: NodeFiles,
         env: &Env,
     ) -> Result<(), StartError> {
+        let log = files.log.clone();
+        let data_dir = files.stores.data_dir.clone();
         let hosting = Hosting {
             node: self.identity.node,
             storage: Arc::clone(storage),
@@ -178,6 +181,11 @@ impl Roles {
             env: env.clone(),
         };
         hosting.start_all().await?;
+        let eraser = Eraser { hosting: hosting.clone(), log, data_dir };
+        let stopping = env.tasks.stopping();
+        env.tasks.spawn("erasure", OnFailure::ShutDown, async move {
+            stopping.run_until_cancelled(eraser.run()).await;
+        });
         env.tasks.spawn("hosting", OnFailure::ShutDown, hosting.follow());
         Ok(())
     }

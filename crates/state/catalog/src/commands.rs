@@ -68,6 +68,7 @@ mod steps;
 mod stop_stream_encryption;
 mod tag_consumer;
 mod tag_stream;
+mod trim_stream;
 mod untag_stream;
 mod update_account_settings;
 mod update_attachment;
@@ -140,6 +141,7 @@ pub use steps::StepsError;
 pub use stop_stream_encryption::*;
 pub use tag_consumer::*;
 pub use tag_stream::*;
+pub use trim_stream::*;
 pub use untag_stream::*;
 pub use update_account_settings::*;
 pub use update_attachment::*;
@@ -152,8 +154,8 @@ pub use update_warm_throughput::*;
 use crate::feature_level::{
     BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, DISTRIBUTION_LEVEL,
     GROUPS_LEVEL, MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, QUEUES_LEVEL, REBALANCE_LEVEL,
-    RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, SPLITS_LEVEL, STREAM_LIMITS_LEVEL,
-    STREAM_RESTORE_LEVEL, TAGS_LEVEL, WHOLE_CALLS_LEVEL,
+    RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, SPLITS_LEVEL, STORAGE_LIMITS_LEVEL,
+    STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL, WHOLE_CALLS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -287,6 +289,10 @@ commands! {
     CancelSplit = 112, SPLITS_LEVEL, High;
     RetireGroup = 113, SPLITS_LEVEL, Normal;
     SetBalancing = 114, SPLITS_LEVEL, Normal;
+    SetStreamCap = 120, STORAGE_LIMITS_LEVEL, Normal;
+    SetStreamProtection = 121, STORAGE_LIMITS_LEVEL, High;
+    TrimStream = 122, STORAGE_LIMITS_LEVEL, High;
+    ReportErasure = 123, STORAGE_LIMITS_LEVEL, Normal;
 }
 
 impl CommandKind {

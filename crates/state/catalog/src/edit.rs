@@ -8,6 +8,7 @@ use crate::cluster::node::Node;
 use crate::cluster::token_key::TokenKeys;
 use crate::codec::RowValue;
 use crate::commands::NodeLimits;
+use crate::erasure::Erasure;
 use crate::group_changes::GroupChanges;
 use crate::limits::DELETED_STREAMS_MAX;
 use crate::recorded::Recorded;
@@ -114,8 +115,27 @@ impl<'a> Edit<'a> {
         self.put(RowKey::Group(group.id), &group);
         if self.catalog.map.is_data_group(group.id) {
             self.catalog.shard_counts.open_by_group.entry(group.id).or_insert(0);
+            self.require_erasure_of_new_replicas(&group);
         }
         Arc::make_mut(&mut self.map().groups).insert(group.id, group);
+    }
+
+    fn require_erasure_of_new_replicas(&mut self, group: &Group) {
+        let Some(before) = self.catalog.map.group(group.id) else { return };
+        let new = group.replicas.iter().filter(|replica| before.replicas.iter().all(|old| old.id != replica.id));
+        let nodes: Vec<NodeId> = new.map(|replica| replica.node).collect();
+        let version = self.next_version();
+        self.change_erasure(|erasure| nodes.into_iter().for_each(|node| erasure.add_receiver(node, version)));
+    }
+
+    /// Writes nothing if `change` has no effect, so that commands of lower feature levels can call it.
+    pub fn change_erasure(&mut self, change: impl FnOnce(&mut Erasure)) {
+        let mut erasure = self.catalog.map.erasure().clone();
+        change(&mut erasure);
+        if erasure != *self.catalog.map.erasure {
+            self.put(RowKey::Erasure, &erasure);
+            self.map().erasure = Arc::new(erasure);
+        }
     }
 
     pub fn remove_group(&mut self, group: GroupId) {
@@ -215,6 +235,7 @@ impl<'a> Edit<'a> {
 
     pub fn remove_node(&mut self, node: NodeId) {
         self.put_node_limits(node, NodeLimits::Off);
+        self.change_erasure(|erasure| drop(erasure.nodes.remove(&node)));
         self.delete(RowKey::Node(node));
         Arc::make_mut(&mut self.map().nodes).remove(&node);
     }

@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 19;
+pub const FEATURE_LEVEL: u16 = 20;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -100,3 +100,6 @@ pub const SPLITS_LEVEL: u16 = 19;
 
 /// Policies can have variables, `ForAllValues`, `ForAnyValue`, and conditions on request tags and consumer groups.
 pub const POLICY_LANGUAGE_LEVEL: u16 = 19;
+
+/// A stream can be capped, trimmed and protected, and can have a retention below 24 hours.
+pub const STORAGE_LIMITS_LEVEL: u16 = 20;

@@ -17,6 +17,7 @@ mod codec;
 mod command;
 mod commands;
 mod edit;
+mod erasure;
 mod feature_level;
 mod group_changes;
 mod image;
@@ -46,10 +47,12 @@ pub use cluster::token_key::{KeyLookup, TokenKey, TokenKeys, TokenSecret};
 pub use codec::DecodeError;
 pub use command::{COMMAND_VERSION, Command, UnknownCommand, check_level, kind_of};
 pub use commands::*;
+pub use erasure::{Erasure, PendingErasure};
 pub use feature_level::{
     BACKUP_LEVEL, CHANNELS_LEVEL, CONTINUATION_LEVEL, DISTRIBUTION_LEVEL, EXTENTS_LEVEL, FEATURE_LEVEL,
     FUTURE_RECORDS_LEVEL, IDEMPOTENCE_LEVEL, POLICY_LANGUAGE_LEVEL, QUEUES_LEVEL, REPAIR_LEVEL, SPLITS_LEVEL,
-    STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL,
+    STORAGE_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL, UPGRADE_ADVICE,
+    UPGRADE_WAIT_LEVEL,
 };
 pub use group_changes::{CancelledSplits, GroupSplit};
 pub use image::Image;

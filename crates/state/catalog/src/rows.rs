@@ -10,6 +10,7 @@ use crate::account::Account;
 use crate::cluster::token_key::TokenKeys;
 use crate::cluster::{Cluster, Counters};
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
+use crate::erasure::Erasure;
 use crate::group_changes::GroupChanges;
 use crate::recovery::Recovery;
 use crate::stream::attachment::Attachment;
@@ -74,6 +75,7 @@ pub(crate) enum RowKey {
     LimitedNodes,
     Attachment(StreamUid, AttachmentId),
     GroupChanges,
+    Erasure,
 }
 
 impl RowKey {
@@ -110,6 +112,7 @@ impl RowKey {
             RowKey::LimitedNodes => vec![112],
             RowKey::Attachment(uid, id) => followed_by(key_of(115, uid), id),
             RowKey::GroupChanges => vec![120],
+            RowKey::Erasure => vec![121],
         };
         key.into()
     }
@@ -159,6 +162,7 @@ impl RowKey {
             112 => RowKey::LimitedNodes,
             115 => RowKey::Attachment(StreamUid::read(&mut input)?, AttachmentId::read(&mut input)?),
             120 => RowKey::GroupChanges,
+            121 => RowKey::Erasure,
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
         };
         input.end()?;
@@ -212,6 +216,7 @@ row_values! {
     EncryptionSetting = "encryption row";
     DeletedStream = "deleted stream row";
     GroupChanges = "group changes row";
+    Erasure = "erasure row";
     Recovery = "recovery row";
     Timestamp = "last backup row";
 }

@@ -12,6 +12,7 @@ use crate::cluster::group::Group;
 use crate::cluster::node::{Node, NodeState};
 use crate::cluster::roles::NodeRole;
 use crate::commands::NodeLimits;
+use crate::erasure::Erasure;
 use crate::group_changes::GroupChanges;
 use crate::recovery::Recovery;
 use crate::restore::Restore;
@@ -43,6 +44,7 @@ pub struct ShardMap {
     pub(crate) accounts: Arc<BTreeMap<AccountId, Account>>,
     pub(crate) restore: Option<Restore>,
     pub(crate) recovery: Arc<Recovery>,
+    pub(crate) erasure: Arc<Erasure>,
     pub(crate) last_backup: Option<Timestamp>,
     /// The streams that [`crate::Catalog::published_map`] hides during a restore. Empty in the catalog's own map.
     pub(crate) hidden: Arc<BTreeMap<StreamUid, Arc<StreamMap>>>,
@@ -74,6 +76,7 @@ impl Default for ShardMap {
             accounts: Arc::default(),
             restore: None,
             recovery: Arc::default(),
+            erasure: Arc::default(),
             last_backup: None,
             hidden: Arc::default(),
         }

@@ -27,11 +27,12 @@ use crate::stream::reshard::{ReshardHistory, Round, Scaling};
 use crate::stream::retention::RetentionChanges;
 use crate::stream::shard::Shard;
 use crate::stream::tagging::Tagging;
+use anabranch_types::limits::RETENTION_DEFAULT;
 use anabranch_types::{
-    AccountId, ConsumerName, DataKeyId, GroupId, HashKey, MapVersion, RequestId, ShardId, ShardLimits, ShardMetrics,
-    StreamLimits, StreamMode, StreamName, StreamUid, Tags, Timestamp,
+    AccountId, ConsumerName, DataKeyId, GroupId, HashKey, MapVersion, RecordMark, RequestId, ShardId, ShardLimits,
+    ShardMetrics, StreamCap, StreamLimits, StreamMode, StreamName, StreamUid, Tags, Timestamp,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,6 +61,7 @@ fields!(ShardLimits {
 });
 
 variants!(StreamLimits { 1 => Default {}, 2 => Custom { rates }, 3 => Off {} });
+variants!(StreamCap { 1 => Default {}, 2 => Custom { bytes }, 3 => Off {} });
 
 /// A stream without its shards: one row, rewritten when anything here changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,9 +85,14 @@ pub struct Stream {
     /// The map version that last changed this stream or one of its shards.
     pub version: MapVersion,
     pub retention_changes: RetentionChanges,
-    /// The last calls about `max_record_bytes` or `limits`, oldest first; at most
+    /// The last calls about `max_record_bytes`, `limits`, `cap` or `is_protected`, oldest first; at most
     /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX).
     pub setting_calls: Vec<RequestId>,
+    pub cap: StreamCap,
+    /// Whether deletion, trimming and a shorter retention are rejected.
+    pub is_protected: bool,
+    /// The last trimmed record of each shard that has one. It only advances.
+    pub cuts: BTreeMap<ShardId, RecordMark>,
 }
 
 fields!(Stream {
@@ -101,10 +108,21 @@ fields!(Stream {
     next_shard,
     version,
     retention_changes,
-    setting_calls
+    setting_calls,
+    cap,
+    is_protected,
+    cuts
 });
 
 impl Stream {
+    /// Whether a build below [`STORAGE_LIMITS_LEVEL`](crate::STORAGE_LIMITS_LEVEL) must not read the row.
+    pub(crate) fn has_storage_limits(&self) -> bool {
+        self.cap != StreamCap::Default
+            || self.is_protected
+            || self.retention < RETENTION_DEFAULT
+            || !self.cuts.is_empty()
+    }
+
     /// The longest retention period that any of its groups may be using, including a pending increase.
     pub fn max_retention(&self) -> Duration {
         self.retention_changes.pending.map_or(self.retention, |pending| pending.max(self.retention))
@@ -118,9 +136,12 @@ impl Stream {
 
 impl RowValue for Stream {
     const WHAT: &'static str = "stream row";
-    const VERSION: u8 = 3;
+    const VERSION: u8 = 4;
 
     fn version(&self) -> u8 {
+        if self.has_storage_limits() {
+            return 4;
+        }
         if self.limits != StreamLimits::Default {
             return 3;
         }
@@ -129,6 +150,7 @@ impl RowValue for Stream {
     }
 
     /// Version 1 is version 2 without its last two fields. Version 3 is version 2 with limits other than the default.
+    /// Version 4 adds the fields from `cap` on.
     fn write_row(&self, out: &mut Vec<u8>) {
         self.uid.write(out);
         self.account.write(out);
@@ -145,10 +167,15 @@ impl RowValue for Stream {
             self.retention_changes.write(out);
             self.setting_calls.write(out);
         }
+        if RowValue::version(self) > 3 {
+            self.cap.write(out);
+            self.is_protected.write(out);
+            self.cuts.write(out);
+        }
     }
 
     fn read_row(version: u8, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        if version > 1 {
+        if version > 3 {
             return Stream::read(input);
         }
         Ok(Stream {
@@ -163,8 +190,11 @@ impl RowValue for Stream {
             request: Field::read(input)?,
             next_shard: Field::read(input)?,
             version: Field::read(input)?,
-            retention_changes: RetentionChanges::default(),
-            setting_calls: Vec::new(),
+            retention_changes: if version > 1 { Field::read(input)? } else { RetentionChanges::default() },
+            setting_calls: if version > 1 { Field::read(input)? } else { Vec::new() },
+            cap: StreamCap::Default,
+            is_protected: false,
+            cuts: BTreeMap::new(),
         })
     }
 }

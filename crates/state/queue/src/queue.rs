@@ -78,6 +78,11 @@ impl Queue {
         shards.flat_map(move |all| all.take_while(move |(_, record)| record.arrival < time)).map(|(key, _)| *key)
     }
 
+    /// The pending records of `shard` below `counter`.
+    pub fn pending_below(&self, shard: ShardId, counter: Counter) -> impl Iterator<Item = RecordKey> {
+        self.pending.of_shard(shard).map(|(key, _)| *key).take_while(move |key| key.1 < counter)
+    }
+
     /// Counts the pending records.
     pub fn counts(&self) -> Counts {
         let oldest = |shard: &ShardId| self.pending.of_shard(*shard).find(|(_, record)| record.kind == Kind::Ordinary);

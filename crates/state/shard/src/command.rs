@@ -18,6 +18,7 @@ pub(crate) mod seal;
 pub(crate) mod set_retention;
 pub(crate) mod split;
 pub(crate) mod tick;
+pub(crate) mod trim;
 
 use self::create_shards::CreateShards;
 use self::drop_stream::DropStream;
@@ -30,6 +31,7 @@ use self::seal::Seal;
 use self::set_retention::SetRetention;
 use self::split::Split;
 use self::tick::Tick;
+use self::trim::Trim;
 use crate::codec::{Malformed, Reader};
 use bytes::{BufMut, Bytes};
 
@@ -45,7 +47,8 @@ pub(crate) const INDEX_BUCKET: u8 = 9;
 pub(crate) const PREPARE_IMPORT: u8 = 10;
 pub(crate) const IMPORT_CHUNKS: u8 = 11;
 pub(crate) const SPLIT: u8 = 12;
-const KIND_MAX: u8 = SPLIT;
+pub(crate) const TRIM: u8 = 13;
+const KIND_MAX: u8 = TRIM;
 
 /// The base version of every command.
 pub(crate) const VERSION: u8 = 1;
@@ -119,6 +122,8 @@ pub enum Command {
     ImportChunks(ImportChunks),
     /// Moves shards to a new group.
     Split(Split),
+    /// Hides the oldest records of some shards.
+    Trim(Trim),
 }
 
 /// The entry cannot be applied, so the node must stop. Nothing was changed.
@@ -178,6 +183,7 @@ impl Command {
             PREPARE_IMPORT => PrepareImport::read(reader).map(Command::PrepareImport),
             IMPORT_CHUNKS => ImportChunks::read(reader).map(Command::ImportChunks),
             SPLIT => Split::read(reader).map(Command::Split),
+            TRIM => Trim::read(reader).map(Command::Trim),
             _ => Err(reader.malformed("command kind")),
         }
     }

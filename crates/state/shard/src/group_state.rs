@@ -34,7 +34,9 @@ use crate::command::outcome::FROZEN_OUTCOME;
 use crate::command::put_outcome::RequestOutcome;
 use crate::command::{ApplyError, Command};
 use crate::effects::Effects;
-use anabranch_types::{Counter, IDEMPOTENCE_WINDOW_MAX, RecordId, RequestId, ShardId, StreamUid, Timestamp};
+use anabranch_types::{
+    Counter, IDEMPOTENCE_WINDOW_MAX, RecordId, RecordMark, RequestId, ShardId, StreamUid, Timestamp,
+};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,6 +53,7 @@ pub struct GroupState {
     pub(crate) trim_clock: Timestamp,
     /// [`Shard::trimmed`] covers the records that expired after the trim clock had this value. Not stored.
     pub(crate) trims_known_from: Timestamp,
+    pub(crate) last_trim: u64,
     pub(crate) next_shard: u32,
     pub(crate) streams: BTreeMap<StreamUid, Stream>,
     pub(crate) shards: BTreeMap<ShardNo, Shard>,
@@ -102,6 +105,7 @@ impl GroupState {
             Command::PrepareImport(prepare) => prepare.apply(self, log_index, effects).encode(),
             Command::ImportChunks(import) => import.apply(self, log_index, effects).encode(),
             Command::Split(step) => step.apply(self, effects).encode(),
+            Command::Trim(trim) => trim.apply(self, effects).encode(),
         };
         effects.group_row = Some(self.group_row());
         Ok(response)
@@ -125,6 +129,17 @@ impl GroupState {
     /// The time that expiry is based on.
     pub fn trim_clock(&self) -> Timestamp {
         self.trim_clock
+    }
+
+    /// The highest number of a [`Trim`](crate::Trim); 0 before the first.
+    pub fn last_trim(&self) -> u64 {
+        self.last_trim
+    }
+
+    /// The trimmed shards of a stream, each with its last trimmed record.
+    pub fn cuts_of(&self, stream: StreamUid) -> impl Iterator<Item = (ShardId, RecordMark)> {
+        let numbers = self.numbers.range((stream, ShardId(0))..=(stream, ShardId(u32::MAX)));
+        numbers.filter_map(|((_, id), no)| Some((*id, self.shards.get(no)?.cut?)))
     }
 
     /// A stream that has or had shards here.

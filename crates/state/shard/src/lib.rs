@@ -34,6 +34,7 @@ pub use command::seal::Seal;
 pub use command::set_retention::SetRetention;
 pub use command::split::Split;
 pub use command::tick::Tick;
+pub use command::trim::{ShardCut, Trim};
 pub use command::{ApplyError, Command};
 pub use effects::{Appended, Effects, Mutation};
 pub use group_state::GroupState;

@@ -9,7 +9,7 @@ use crate::chunk::{self, ChunkError, ChunkReader};
 use crate::chunk_key::{ChunkKey, ShardNo, counter};
 use crate::codec::{Malformed, Reader, Writer};
 use anabranch_types::{Counter, Timestamp};
-use bytes::{BufMut, Bytes};
+use bytes::{BufMut, Bytes, BytesMut};
 
 /// A chunk with the counter and the arrival time of its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +31,37 @@ impl StoredChunk {
         let first = last.bits().checked_sub(u64::from(records) - 1).and_then(Counter::from_bits);
         let first = first.ok_or(Malformed { what: "chunk record count", at: 2 })?;
         Ok(StoredChunk { first, last, arrival, checksum, value })
+    }
+
+    /// Like [`StoredChunk::new`], from an entry of a bucket. Copies `value`.
+    ///
+    /// # Errors
+    /// [`Malformed`] if the entry is not a chunk.
+    pub fn of_entry(key: &[u8], value: &[u8]) -> Result<Self, Malformed> {
+        let key = ChunkKey::decode(key)?;
+        StoredChunk::new(key.last, key.arrival, Bytes::copy_from_slice(value))
+    }
+
+    /// The chunk without its records below `from`, under the same key. `None` if no record is left.
+    ///
+    /// # Errors
+    /// As [`StoredChunk::verify`], if the chunk must be divided.
+    pub fn starting_at(self, from: Counter) -> Result<Option<Self>, ChunkError> {
+        if from <= self.first || from > self.last {
+            return Ok((from <= self.first).then_some(self));
+        }
+        let mut value = BytesMut::new();
+        let mut count = 0;
+        chunk::begin(&mut value, chunk::is_encrypted(&self.value));
+        for record in self.records()? {
+            let record = record?;
+            if record.counter >= from {
+                chunk::push(&mut value, record.partition_key.as_deref(), &record.data);
+                count += 1;
+            }
+        }
+        chunk::seal(&mut value, count);
+        Ok(Some(StoredChunk::new(self.last, self.arrival, value.freeze())?))
     }
 
     pub fn first(&self) -> Counter {

@@ -9,7 +9,7 @@ mod node;
 mod pods;
 mod recover;
 mod scale_in;
-mod text;
+pub(crate) mod text;
 mod upgrade;
 mod waiting;
 

@@ -114,7 +114,7 @@ struct ReadArgs {
     /// Time between reads of a shard that has no more records, from 200ms to 1m.
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = poll_interval)]
     poll_interval: Duration,
-    /// Continue although unread records may have expired.
+    /// Continue although unread records may have expired or were trimmed.
     #[arg(long)]
     skip_expired: bool,
 }

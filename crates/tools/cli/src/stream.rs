@@ -4,12 +4,15 @@ mod describe;
 mod distribution;
 mod limits;
 mod rebalance;
+mod storage;
+mod trim;
 
 use crate::Connection;
 use crate::args::{self, Listing};
 use crate::output::{counted, print, progress};
 use anabranch_client::proto::*;
 use anabranch_client::{Client, ErrorKind, stream_ref};
+use anabranch_types::limits::RETENTION_DEFAULT;
 use anyhow::Context;
 use clap::{Args, Subcommand, value_parser};
 use std::time::Duration;
@@ -95,7 +98,7 @@ enum Command {
     Retention {
         /// Name or ARN of the stream.
         stream: String,
-        /// New retention period in whole hours, from 24h to 365d. A shorter period deletes older records at once.
+        /// New retention period in whole hours, from 1h to 365d. A shorter period deletes older records at once.
         #[arg(value_name = "DURATION", value_parser = retention_hours)]
         hours: Option<u64>,
     },
@@ -107,8 +110,18 @@ enum Command {
         #[arg(ignore_case = true)]
         strategy: Option<distribution::Strategy>,
     },
-    /// Show, set or lift the limits of each of a stream's shards. A rate that you omit keeps its value.
+    /// Show, set or lift a stream's shard limits and its cap on stored bytes. A limit that you omit keeps its value.
     Limits(limits::LimitsArgs),
+    /// Reject deletion, trimming and a shorter retention of a stream, also for operators.
+    Protect {
+        /// Name or ARN of the stream.
+        stream: String,
+        /// Remove the protection. Only an operator may do this.
+        #[arg(long)]
+        off: bool,
+    },
+    /// Permanently remove a stream's oldest records, and wait until the nodes have erased them.
+    Trim(trim::TrimArgs),
     /// Delete a stream with its records and consumer groups.
     Delete {
         /// Name or ARN of the stream.
@@ -122,8 +135,8 @@ enum Command {
 fn retention_hours(text: &str) -> Result<u64, &'static str> {
     let period = humantime::parse_duration(text).map_err(|_| "use a number with a unit, such as 48h or 7d")?;
     let hours = period.as_secs() / HOUR_SECONDS;
-    let is_valid = period == Duration::from_secs(hours * HOUR_SECONDS) && (24..=8_760).contains(&hours);
-    if is_valid { Ok(hours) } else { Err("the retention period must be whole hours, from 24h to 365d") }
+    let is_valid = period == Duration::from_secs(hours * HOUR_SECONDS) && (1..=8_760).contains(&hours);
+    if is_valid { Ok(hours) } else { Err("the retention period must be whole hours, from 1h to 365d") }
 }
 
 pub(crate) async fn run(args: StreamArgs) -> anyhow::Result<()> {
@@ -150,6 +163,8 @@ pub(crate) async fn run(args: StreamArgs) -> anyhow::Result<()> {
         Command::Retention { stream, hours } => retention(client, &stream, hours).await,
         Command::Distribution { stream, strategy } => distribution::run(client, &stream, strategy).await,
         Command::Limits(args) => limits::run(client, args).await,
+        Command::Protect { stream, off } => storage::protect(client, &stream, !off).await,
+        Command::Trim(args) => trim::run(client, args).await,
         Command::Delete { stream, force } => delete(client, &stream, force).await,
     }
 }
@@ -264,11 +279,19 @@ fn retention_of(summary: &DescribeStreamSummaryResponse) -> u64 {
     summary.retention.map_or(0, |period| period.seconds.unsigned_abs() / HOUR_SECONDS)
 }
 
+fn hours_text(hours: u64) -> String {
+    if hours == 1 { "1 hour".to_owned() } else { format!("{hours} hours") }
+}
+
 async fn retention(client: &Client, name: &str, hours: Option<u64>) -> anyhow::Result<()> {
     let mut summary = client.describe_stream(name).await?;
     if let Some(hours) = hours.filter(|hours| *hours != retention_of(&summary)) {
-        let (stream, retention) = (stream_ref(name), Duration::from_secs(hours * HOUR_SECONDS).try_into().ok());
-        if hours > retention_of(&summary) {
+        let period = Duration::from_secs(hours * HOUR_SECONDS);
+        let stream = stream_ref(name);
+        let retention = period.try_into().ok();
+        if period < RETENTION_DEFAULT {
+            client.set_short_retention(name, period).await?;
+        } else if hours > retention_of(&summary) {
             let request = IncreaseStreamRetentionPeriodRequest { stream, retention };
             client
                 .call(request, |c, request| async move { c.streams().increase_stream_retention_period(request).await })
@@ -281,7 +304,8 @@ async fn retention(client: &Client, name: &str, hours: Option<u64>) -> anyhow::R
         }
         summary = wait_until_active(client, name).await?;
     }
-    print(&format!("{} keeps records for {} hours", summary.name, retention_of(&summary)))
+    let hours = retention_of(&summary);
+    print(&format!("{} keeps records for {}", summary.name, hours_text(hours)))
 }
 
 async fn delete(client: &Client, stream: &str, force: bool) -> anyhow::Result<()> {
@@ -290,6 +314,7 @@ async fn delete(client: &Client, stream: &str, force: bool) -> anyhow::Result<()
         Err(error)
             if !force
                 && error.kind() == ErrorKind::InUse
+                && !storage::Storage::of(client, stream).await.is_some_and(|storage| storage.protected)
                 && client.describe_stream(stream).await?.consumer_count > 0 =>
         {
             anyhow::bail!("{stream} has enhanced fan-out consumers; `--force` deregisters them")

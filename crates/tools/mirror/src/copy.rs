@@ -19,7 +19,7 @@ const IDLE_SAVE_MS: u64 = 60_000;
 const CAUGHT_UP_MARGIN_MS: u64 = 3000;
 /// No node is restored from a snapshot within a shorter pause between two records.
 const ROLLBACK_MS_MIN: u64 = 10_000;
-const RETENTION_HOURS_MIN: u64 = 24;
+const RETENTION_HOURS_MIN: u64 = 1;
 const START_ANOTHER: &str =
     "Keep this copy, which has the records that the source lost. Start another with a new state and an empty target";
 
@@ -49,6 +49,7 @@ impl Mirror {
         let (until_ms, mut saved_ms) = (self.options.until.map(millis), 0);
         loop {
             let mut page = pages.next().await?;
+            self.check_trim(shard, &mut progress, page.trimmed_ms)?;
             self.check_expiry(shard, &mut progress).await?;
             if let Some(((stream, last), next)) = self.last_of_node(&progress).zip(page.records.first())
                 && next.arrival_ms > last.arrival_s * 1000 + ROLLBACK_MS_MIN
@@ -139,6 +140,30 @@ impl Mirror {
         self.journal.borrow_mut().append(Entry::Progress(shard.to_owned(), progress.clone()))
     }
 
+    /// Call it with each page's `trimmed_ms`.
+    pub(crate) fn check_trim(
+        &self,
+        shard: &str,
+        progress: &mut Progress,
+        trimmed_ms: Option<u64>,
+    ) -> anyhow::Result<()> {
+        let Some(last_ms) = trimmed_ms.filter(|last_ms| *last_ms >= progress.covered_ms) else { return Ok(()) };
+        let from = rfc3339(progress.covered_ms);
+        let until = rfc3339(last_ms);
+        if progress.source.is_none() && progress.covered_ms <= self.journal.borrow().state.header.promised_ms {
+            tracing::warn!(shard, until, "the source was trimmed, so the copy starts with its oldest remaining record");
+            return Ok(());
+        }
+        ensure!(
+            self.options.skip_expired,
+            "records that arrived between {from} and {until} were trimmed unread. To accept that gap and continue with \
+             the oldest record, add --skip-expired"
+        );
+        tracing::warn!(shard, from, until, "skipping records that were trimmed");
+        self.accept_gap(progress, last_ms.saturating_add(1));
+        Ok(())
+    }
+
     /// Call it after a read, because Kinesis passes over expired records without an error.
     pub(crate) async fn check_expiry(&self, shard: &str, progress: &mut Progress) -> anyhow::Result<()> {
         let Some(stream) = self.source.stream() else { return Ok(()) };
@@ -161,13 +186,18 @@ impl Mirror {
              with the oldest record, add --skip-expired"
         );
         tracing::warn!(shard, from, until, "skipping any records that have expired");
+        self.accept_gap(progress, horizon_ms + IDLE_SAVE_MS);
+        Ok(())
+    }
+
+    fn accept_gap(&self, progress: &mut Progress, until_ms: u64) {
         count_gaps("expired", 1);
         if self.target().is_none() {
             let from_ms = progress.expired_ms.map_or(progress.covered_ms, |(from_ms, _)| from_ms);
-            progress.expired_ms = Some((from_ms, horizon_ms + IDLE_SAVE_MS));
+            progress.expired_ms = Some((from_ms, until_ms));
         }
-        (progress.covered_ms, progress.pending) = (horizon_ms + IDLE_SAVE_MS, None);
-        Ok(())
+        progress.covered_ms = until_ms;
+        progress.pending = None;
     }
 }
 

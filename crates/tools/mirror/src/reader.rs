@@ -78,6 +78,8 @@ pub(crate) struct Page<'a> {
     pub is_tip: bool,
     /// Later pages have no record that arrived before this time. 0 if that is unknown.
     pub covered_ms: u64,
+    /// The arrival of the last trimmed record, if the read has passed over it.
+    pub trimmed_ms: Option<u64>,
     pub _memory: Option<SemaphorePermit<'a>>,
 }
 
@@ -91,6 +93,7 @@ struct Response<'a> {
     next: Option<String>,
     millis_behind_latest: Option<u64>,
     child_shards: Option<Vec<IgnoredAny>>,
+    anabranch_trimmed_through_millis: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -222,7 +225,14 @@ impl<'a> Reader<'a> {
         } else if let Some(continuation) = response.next.filter(|_| records.is_empty()) {
             self.position = Position::After(continuation);
         }
-        Ok(Page { records, is_last, is_tip, covered_ms, _memory: memory })
+        Ok(Page {
+            records,
+            is_last,
+            is_tip,
+            covered_ms,
+            trimmed_ms: response.anabranch_trimmed_through_millis,
+            _memory: memory,
+        })
     }
 
     fn pause(&self, records: &[Record], behind_ms: u64) -> Duration {

@@ -82,6 +82,7 @@ impl<'a> Twin<'a> {
         let (mut pages, mut batch) = (mirror.read(self.shard, progress), Vec::new());
         while batch.len() < pending.records {
             let page = pages.next().await?;
+            mirror.check_trim(self.shard, progress, page.trimmed_ms)?;
             batch.extend(page.records.into_iter().take(pending.records - batch.len()));
             if page.is_last || page.is_tip {
                 break;

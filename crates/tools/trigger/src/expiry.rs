@@ -4,14 +4,14 @@
 
 use crate::delivery::Delivery;
 use anabranch_client::proto::starting_position::{Here, Start as At};
-use anabranch_client::{Client, Error, Event, Lease, Position, Start, proto, stream_ref};
+use anabranch_client::{Client, Error, Event, Lease, Position, Start, TrimGap, proto, stream_ref};
 use anabranch_types::SequenceNumber;
+use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MIN};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// How often a shard without events is checked.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// No stream expires a younger record.
-const RETENTION_MIN: Duration = Duration::from_secs(24 * 3600);
 /// A gap extends this far ahead, so that a shard that keeps losing records does not write a document for each read.
 const GAP_MARGIN: Duration = Duration::from_secs(60);
 /// How long the age of the oldest record is trusted. The retention may be lowered.
@@ -22,6 +22,10 @@ pub(crate) struct Source {
     client: Client,
     stream: String,
     retention: Duration,
+    /// The shortest retention seen, in seconds. It starts at the minimum of the Kinesis API.
+    shortest_seconds: AtomicU64,
+    /// The minute since the Unix epoch in which the retention was last looked up.
+    checked_minute: AtomicU64,
     /// Since when the group may have left a shard without a checkpoint unread.
     unread_since: SystemTime,
 }
@@ -41,9 +45,17 @@ impl Source {
             Err(_) => true,
         };
         let created = stream.created.and_then(|time| SystemTime::try_from(time).ok()).unwrap_or(UNIX_EPOCH);
-        let retention = stream.retention.and_then(|time| Duration::try_from(time).ok()).unwrap_or(RETENTION_MIN);
+        let retention = stream.retention.and_then(|time| Duration::try_from(time).ok()).unwrap_or(RETENTION_DEFAULT);
         let unread_since = if exists { created } else { now };
-        Source { client: client.clone(), stream: stream.arn, retention, unread_since }
+        let shortest_seconds = AtomicU64::new(retention.min(RETENTION_DEFAULT).as_secs());
+        Source {
+            client: client.clone(),
+            shortest_seconds,
+            checked_minute: AtomicU64::new(0),
+            stream: stream.arn,
+            retention,
+            unread_since,
+        }
     }
 
     async fn current_retention(&self) -> Duration {
@@ -51,10 +63,22 @@ impl Source {
         stream.and_then(|stream| Duration::try_from(stream.retention?).ok()).unwrap_or(self.retention)
     }
 
+    /// Records that arrived later have not expired. The current retention proves nothing, because it may have been
+    /// raised after the expiry. It is looked up once a minute, while `unread_from` is old enough for it to matter.
+    async fn horizon(&self, unread_from: SystemTime, now: SystemTime) -> SystemTime {
+        let minute = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / 60;
+        if unread_from + RETENTION_MIN < now && self.checked_minute.load(Ordering::Relaxed) != minute {
+            let retention = Box::pin(self.current_retention()).await;
+            self.shortest_seconds.fetch_min(retention.as_secs(), Ordering::Relaxed);
+            self.checked_minute.store(minute, Ordering::Relaxed);
+        }
+        now - Duration::from_secs(self.shortest_seconds.load(Ordering::Relaxed))
+    }
+
     /// Where a gap would begin in a shard without a checkpoint. `None` if nothing can have expired.
     async fn overdue_start(&self, shard: &str, start: Start, now: SystemTime) -> Option<SystemTime> {
-        // The stream's retention proves nothing, because it may have been raised after the expiry.
-        let is_overdue = |time: &SystemTime| *time + RETENTION_MIN < now;
+        let horizon = self.horizon(self.unread_since, now).await;
+        let is_overdue = |time: &SystemTime| *time < horizon;
         let start = if let Start::At(time) = start { time } else { UNIX_EPOCH };
         let start = Some(start.max(self.unread_since)).filter(is_overdue)?;
         let shards = self.client.list_shards(&self.stream).await.unwrap_or_default();
@@ -110,7 +134,11 @@ impl Watch {
         shard: &str,
         event: Option<Event>,
         is_idle: bool,
+        trimmed: Option<TrimGap>,
     ) -> (Self, Option<Event>) {
+        if let Some(gap) = trimmed {
+            Box::pin(self.record_trim(delivery, shard, gap)).await;
+        }
         let idle_since = delivery.now() - CHECK_INTERVAL;
         // This precedes the search for a gap, because expiry also leaves nothing to read.
         let is_at_tip = is_idle && self.is_at_tip(&delivery.source, shard).await;
@@ -136,6 +164,15 @@ impl Watch {
         (self, event)
     }
 
+    async fn record_trim(&mut self, delivery: &Delivery, shard: &str, gap: TrimGap) {
+        let from = if self.start.is_some() { delivery.source.unread_since } else { self.read_until };
+        let is_missed = self.last.as_ref().map_or(from <= gap.last_arrival, |last| gap.is_after(&last.sequence_number));
+        while is_missed && !delivery.discards.record_gap(shard, self.last.as_ref(), from..gap.last_arrival).await {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        self.recorded_until = self.recorded_until.max(gap.last_arrival);
+    }
+
     /// The lease of an unavailable shard is as silent as that of an idle one, so only a read can distinguish them.
     async fn is_at_tip(&self, source: &Source, shard: &str) -> bool {
         let start = match &self.last {
@@ -154,7 +191,7 @@ impl Watch {
         advances: bool,
     ) -> Option<SystemTime> {
         let now = delivery.now();
-        let horizon = now - RETENTION_MIN;
+        let horizon = delivery.source.horizon(from, now).await;
         if from >= horizon || self.probe.is_some_and(|(at, oldest)| now < at + PROBE_LIFE && oldest + GAP_MARGIN < from)
         {
             return None;

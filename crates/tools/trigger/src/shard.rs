@@ -59,7 +59,7 @@ impl<'a> Shard<'a> {
         let (mut running, mut has_ended) = (FuturesUnordered::new(), false);
         // A check owns the watch while it runs. Reading waits for it, but the invocations continue.
         let (mut watch, mut checking) = (None::<Watch>, FuturesUnordered::new());
-        checking.push(Watch::new(lease, delivery.now()).check(delivery, id, None, false));
+        checking.push(Watch::new(lease, delivery.now()).check(delivery, id, None, false, None));
         let (mut check_at, mut is_idle, mut is_corrupt) = (Instant::now(), false, false);
         loop {
             if let Some(position) = self.backlog.checkpoint() {
@@ -94,7 +94,8 @@ impl<'a> Shard<'a> {
                 event = lease.next(), if is_reading => match event {
                     Ok(event @ (Event::Records(_) | Event::ShardEnded)) => {
                         is_corrupt = false;
-                        checking.extend(watch.take().map(|watch| watch.check(delivery, id, Some(event), false)));
+                        let trimmed = lease.take_trimmed();
+                        checking.extend(watch.take().map(|watch| watch.check(delivery, id, Some(event), false, trimmed)));
                     }
                     Ok(Event::HandoverRequested | Event::ShutdownRequested | Event::LeaseLost) => stop.cancel(),
                     Err(error) if error.kind() == ErrorKind::Corrupt => {
@@ -104,7 +105,7 @@ impl<'a> Shard<'a> {
                     Err(error) => return Err(error),
                 },
                 () = sleep_until(check_at), if watch.is_some() && !has_ended => {
-                    checking.extend(watch.take().map(|watch| watch.check(delivery, id, None, is_idle)));
+                    checking.extend(watch.take().map(|watch| watch.check(delivery, id, None, is_idle, lease.take_trimmed())));
                 }
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if is_active && due.is_some() => {}
             }

@@ -197,6 +197,7 @@ impl StorageNode for Nodes {
             next: counter(input).max(request.from),
             millis_behind_latest: input.u64(),
             ended: input.byte() & 1 != 0,
+            trimmed: None,
         })
     }
 

@@ -295,6 +295,7 @@ impl Script {
             next: (input.byte() & 1 != 0).then(|| ShardIterator(text(input))),
             millis_behind_latest: input.u64(),
             child_shards: many(input, child),
+            trimmed: None,
         });
         if let Ok(output) = &result {
             *self.last_output.lock() = ApiOutput::Records(output.clone());

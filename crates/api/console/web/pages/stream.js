@@ -1,11 +1,12 @@
 // One stream: its title, its actions and its tabs.
 
-import { kinesis } from '../api/client.js';
+import { call, kinesis } from '../api/client.js';
 import { label } from '../format.js';
 import { PutRecord } from '../records/put.js';
 import { href } from '../router.js';
 import { ChangeRetention, DeleteStream, ScaleStream } from '../stream/actions.js';
 import { Shards } from '../stream/shards.js';
+import { StorageCard } from '../stream/storage.js';
 import { useChanges, usePoll } from '../ui/hooks.js';
 import { Icon } from '../ui/icon.js';
 import { Page, badge, statusBadge } from '../ui/parts.js';
@@ -21,6 +22,7 @@ export function StreamPage({ name, tab = '', params }) {
   /** @type {Polled<Summary>} */
   const polled = usePoll(
     async () => (await kinesis('DescribeStreamSummary', { StreamName: name })).StreamDescriptionSummary, [name], 2000);
+  const { data: storage } = usePoll(() => call('GetStorage', { stream: name }), [name], 10_000);
   // Positions in a deleted stream mean nothing in a new one of the same name.
   const incarnation = useChanges(polled.data?.StreamCreationTimestamp);
   if (polled.error?.name === 'ResourceNotFoundException') {
@@ -31,12 +33,15 @@ export function StreamPage({ name, tab = '', params }) {
   const summary = polled.data;
   const mode = summary?.StreamModeDetails.StreamMode;
   const isAuto = summary?.RecordDistributionStrategy === 'AUTO';
+  const isAtCap = (storage?.storedBytes ?? 0) >= (storage?.capBytes ?? Infinity);
   const badges = summary && mode && html`${statusBadge(summary.StreamStatus)}${badge('plain', label(mode))}
-    ${isAuto && badge('plain', 'Auto distribution')}`;
+    ${isAuto && badge('plain', 'Auto distribution')}${storage?.isProtected && badge('plain', 'Protected')}
+    ${isAtCap && badge('warn', 'At its cap')}`;
   const actions = (summary || polled.error?.name.startsWith('AccessDenied')) && html`
     <${PutRecord} stream=${name} isAuto=${isAuto} />
     ${mode === 'PROVISIONED' && html`<${ScaleStream} summary=${summary} />`}
-    ${summary && html`<${ChangeRetention} summary=${summary} />`}<${DeleteStream} stream=${name} />`;
+    ${summary && html`<${ChangeRetention} summary=${summary} />`}
+    <${DeleteStream} stream=${name} isProtected=${storage?.isProtected} />`;
   return html`<${Page} key=${incarnation} title=${name} parent="streams" badges=${badges} actions=${actions}>
     <nav class="tabs" aria-label="Views of the stream">${TABS.map(([path, title, icon]) => html`
       <a href=${href(`streams/${name}${path && '/'}${path}`)} aria-current=${path === tab && 'page'}>
@@ -46,5 +51,6 @@ export function StreamPage({ name, tab = '', params }) {
     ${tab === 'records' ? html`<${Records} stream=${name} params=${params} />`
       : tab === 'consumers' ? html`<${ConsumerList} stream=${name} params=${params} />`
       : html`<${Shards} stream=${name} summary=${summary} params=${params} />`}
+    ${!tab && storage && html`<${StorageCard} stream=${name} storage=${storage} />`}
   <//>`;
 }

@@ -1,11 +1,13 @@
 // The forms that create, change and delete a stream.
 
 import { needs } from '../api/access.js';
-import { kinesis } from '../api/client.js';
+import { call, kinesis } from '../api/client.js';
 import { keyRange, plural, shardId } from '../format.js';
 import { href } from '../router.js';
 import { Action, ConfirmName, Field } from '../ui/dialog.js';
 import { html, useState } from '../view.js';
+
+export const PROTECTED = 'The stream is protected. An operator can remove the protection.';
 
 function CapacityFields() {
   const [isOnDemand, setOnDemand] = useState(false);
@@ -38,23 +40,32 @@ export function CreateStream() {
   <//>`;
 }
 
-/** @param {{ stream: string, isIcon?: boolean }} props */
-export function DeleteStream({ stream, isIcon }) {
+/** Keeps a form from acting on a newer stream of the same name. @param {string} stream @param {string} verb */
+export function pinStream(stream, verb) {
   const created = async () =>
     (await kinesis('DescribeStreamSummary', { StreamName: stream })).StreamDescriptionSummary.StreamCreationTimestamp;
   /** The creation time of the stream that the form was opened for. @type {Promise<number | null>} */
   let intended;
   const remember = () => (intended = created().catch(() => null));
-  async function run() {
+  async function check() {
     if (await intended !== await created()) {
-      throw new Error(`${stream} may have been re-created since this form opened. To delete it, open the form again.`);
+      throw new Error(`${stream} may have been re-created since this form opened. To ${verb} it, open the form again.`);
     }
+  }
+  return { remember, check };
+}
+
+/** @param {{ stream: string, isIcon?: boolean, isProtected?: boolean }} props */
+export function DeleteStream({ stream, isIcon, isProtected }) {
+  const { remember, check } = pinStream(stream, 'delete');
+  async function run() {
+    await check();
     await kinesis('DeleteStream', { StreamName: stream, EnforceConsumerDeletion: true });
     if (!isIcon) location.assign(href('streams'));
     return `Deleted ${stream}.`;
   }
   return html`<${Action} name="Delete" icon="delete" style=${isIcon ? 'quiet square' : 'square'}
-    title="Delete ${stream}" isDestructive onOpen=${remember} run=${run}
+    title="Delete ${stream}" isDestructive onOpen=${remember} run=${run} obstacle=${isProtected && PROTECTED}
     needs=${needs({ stream }, 'DeleteStream', 'DescribeStreamSummary')}>
     <p>This permanently deletes the stream with all its records, consumer groups and registered consumers.</p>
     <${ConfirmName} name=${stream} />
@@ -80,8 +91,8 @@ function RetentionFields({ stream, current }) {
   const [hours, setHours] = useState(current);
   /** @param {{ currentTarget: HTMLInputElement }} event */
   const change = event => setHours(event.currentTarget.valueAsNumber);
-  return html`<${Field} title="Hours" hint="From 24 hours to 8,760, which is one year.">
-      <input name="hours" type="number" min="24" max="8760" defaultValue=${current} required onInput=${change} />
+  return html`<${Field} title="Hours" hint="From 1 to 8,760 (one year). Below 24, you need the right to delete.">
+      <input name="hours" type="number" min="1" max="8760" defaultValue=${current} required onInput=${change} />
     <//>
     ${hours < current && html`<p>This permanently deletes the records that are older than ${plural(hours, 'hour')}.</p>
       <${ConfirmName} name=${stream} />`}`;
@@ -92,12 +103,13 @@ export function ChangeRetention({ summary: { StreamName, RetentionPeriodHours: c
   /** @param {Record<string, string>} values */
   async function run({ hours }) {
     const operation = `${Number(hours) < current ? 'Decrease' : 'Increase'}StreamRetentionPeriod`;
-    await kinesis(operation, { StreamName, RetentionPeriodHours: Number(hours) });
-    return `${StreamName} keeps records for ${hours} hours.`;
+    if (Number(hours) < 24) await call('SetShortRetention', { stream: StreamName, value: Number(hours) });
+    else await kinesis(operation, { StreamName, RetentionPeriodHours: Number(hours) });
+    return `${StreamName} keeps records for ${plural(Number(hours), 'hour')}.`;
   }
+  const operations = ['IncreaseStreamRetentionPeriod', 'DecreaseStreamRetentionPeriod', 'SetShortRetention'];
   return html`<${Action} name="Retention" icon="clock" title="Change the retention" verb="Save" run=${run}
-    needs=${needs({ stream: StreamName }, 'IncreaseStreamRetentionPeriod', 'DecreaseStreamRetentionPeriod')}
-    isOneEnough>
+    needs=${needs({ stream: StreamName }, ...operations)} isOneEnough>
     <${RetentionFields} stream=${StreamName} current=${current} />
   <//>`;
 }

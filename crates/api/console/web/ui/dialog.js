@@ -60,6 +60,7 @@ export function useSubmit(run) {
  * @property {string} title
  * @property {Need[]} needs The rights without which the button is disabled.
  * @property {boolean} [isOneEnough] Whether any one of `needs` is enough.
+ * @property {string | false} [obstacle] Another reason to disable the button.
  * @property {string} [verb] The text of the form's button, if it is not `name`.
  * @property {boolean} [isDestructive]
  * @property {() => void} [onOpen]
@@ -104,10 +105,11 @@ function ActionForm({ name, title, verb = name, isDestructive, run, onClose, chi
 /**
  * Returns the attributes that disable a button if policies deny its action. It keeps the focus and shows the reason
  * when pressed, because a keyboard or a touch screen shows no tooltip.
- * @param {Need[]} needs @param {boolean} [isOneEnough]
+ * @param {Need[]} needs @param {boolean} [isOneEnough] @param {string | false} [obstacle]
  */
-export function useDenial(needs, isOneEnough) {
-  const { data: reason } = usePoll(() => denialOf(needs, isOneEnough), [JSON.stringify(needs)], 30_000);
+export function useDenial(needs, isOneEnough, obstacle) {
+  const { data: denial } = usePoll(() => denialOf(needs, isOneEnough), [JSON.stringify(needs)], 30_000);
+  const reason = denial || obstacle;
   return reason ? { type: 'button', 'aria-disabled': true, title: reason, onClick: () => toast('bad', reason) } : {};
 }
 
@@ -116,7 +118,7 @@ export function Action(/** @type {ActionProps} */ props) {
   const [opened, setOpened] = useState(/** @type {ActionProps | null} */ (null));
   const { name, icon, style, title } = props;
   const isIcon = style?.includes('square');
-  const denial = useDenial(props.needs, props.isOneEnough);
+  const denial = useDenial(props.needs, props.isOneEnough, props.obstacle);
   function open() {
     props.onOpen?.();
     setOpened(props);

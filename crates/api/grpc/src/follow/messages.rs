@@ -8,7 +8,7 @@ use anabranch_types::{ChunkList, SequenceNumber, Timestamp};
 
 /// At least one message. Each holds up to `bytes_max`, or one larger record or list.
 pub(super) fn split(page: GetRecordsOutput<ReadRecords>, bytes_max: u64) -> impl Iterator<Item = Message> {
-    let GetRecordsOutput { records, millis_behind_latest, mut child_shards, .. } = page;
+    let GetRecordsOutput { records, millis_behind_latest, mut child_shards, mut trimmed, .. } = page;
     let (mut records, mut lists, base) = match records {
         ReadRecords::Unpacked(records) => (records.into_iter(), Vec::new().into_iter(), String::new()),
         ReadRecords::Packed { epoch, chunks } => {
@@ -28,6 +28,7 @@ pub(super) fn split(page: GetRecordsOutput<ReadRecords>, bytes_max: u64) -> impl
             records: records.by_ref().take(record_count).map(wire::record_out).collect(),
             millis_behind_latest,
             sequence_number_base: base.clone(),
+            trimmed: trimmed.take().map(wire::gap_out),
             ..FollowResponse::default()
         };
         match records_lag.or(lists_lag) {

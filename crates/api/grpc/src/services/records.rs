@@ -82,6 +82,7 @@ pub(super) async fn get_records(call: &Call, request: GetRecordsRequest) -> Resu
         next_shard_iterator: page.next.map(|next| next.0),
         millis_behind_latest: page.millis_behind_latest,
         child_shards: page.child_shards.into_iter().map(wire::child_out).collect(),
+        trimmed: page.trimmed.map(wire::gap_out),
     })
 }
 

@@ -1,6 +1,8 @@
 //! `anabranch.v1.Streams`. The methods that change settings are in `stream_settings.rs`.
 
 pub(super) use super::stream_settings::*;
+pub(super) use super::stream_storage::*;
+pub(super) use super::trim::*;
 
 use crate::call::Call;
 use crate::errors::CallError;

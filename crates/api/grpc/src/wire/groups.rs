@@ -7,7 +7,7 @@ use anabranch_api::{
     Checkpoint, Consume, Epoch, GroupDescription, GroupEvent, GroupSelector, GroupStart, GroupSummary, GroupUpdate,
     LeaseId, Release, ShardProgress, StreamSelector,
 };
-use anabranch_proto::latest::consume_response::{Event, Granted, Heartbeat, Records, Unreadable};
+use anabranch_proto::latest::consume_response::{Event, Granted, Heartbeat, Records, Trimmed, Unreadable};
 use anabranch_proto::latest::group_start::At;
 use anabranch_proto::latest::{self as proto, describe_consumer_group_response, list_consumer_groups_response};
 use anabranch_types::{SequenceNumber, ShardId};
@@ -120,6 +120,9 @@ pub(crate) fn event_out(
         GroupEvent::Records { lease, records, millis_behind_latest } => {
             let records = records.into_iter().map(record_out).collect();
             Event::Records(Records { lease: Some(out(lease)), records, millis_behind_latest })
+        }
+        GroupEvent::Trimmed(lease, gap) => {
+            Event::Trimmed(Trimmed { lease: Some(out(lease)), gap: Some(super::gap_out(gap)) })
         }
         GroupEvent::Revoked(lease) => Event::Revoked(out(lease)),
         GroupEvent::ShardEnded(lease) => Event::ShardEnded(out(lease)),

@@ -77,6 +77,7 @@ fn event(nth: u64) -> SubscribeToShardEvent {
         continuation: Some(number(1, nth)),
         millis_behind_latest: 7,
         child_shards: Vec::new(),
+        trimmed: None,
     }
 }
 

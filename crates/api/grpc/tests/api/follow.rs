@@ -59,6 +59,7 @@ impl Shard {
             next: (!ended).then(|| ShardIterator(next.to_string())),
             millis_behind_latest: (all.len() - next) as u64,
             child_shards: if ended { vec![child()] } else { Vec::new() },
+            trimmed: None,
         })
     }
 

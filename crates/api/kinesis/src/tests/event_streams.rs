@@ -32,6 +32,7 @@ fn event(data: &[u8]) -> SubscribeToShardEvent {
         continuation: Some(number()),
         millis_behind_latest: 7,
         child_shards: Vec::new(),
+        trimmed: None,
     }
 }
 

@@ -174,6 +174,10 @@ impl Incoming {
         let _ = outcome.wait_for(Option::is_some).await;
     }
 
+    pub(crate) fn has_files(&self) -> bool {
+        !self.staged.try_lock().is_ok_and(|staged| staged.is_none())
+    }
+
     /// Removes a partly pulled snapshot once the replica has applied everything that it covers. No leader will offer it
     /// again. Does nothing while a pull runs.
     pub(crate) async fn remove_passed(&self, applied_index: Option<u64>) {

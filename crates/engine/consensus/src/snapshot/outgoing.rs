@@ -121,6 +121,21 @@ impl Outgoing {
     /// Removes the current copies and prevents new ones.
     pub(crate) async fn stop(&self) {
         self.stopped.cancel();
+        self.withdraw().await;
+    }
+
+    /// Returns once the files of all present copies are gone. Their receivers resume with a new copy.
+    pub(crate) async fn discard(&self) {
+        let creating = self.creating.lock().await;
+        let next = self.copies.load(Ordering::Relaxed);
+        self.withdraw().await;
+        drop(creating);
+        while self.holds.lock().range(..next).next().is_some() {
+            self.snapshots.0.env.sleep(self.snapshots.0.options.offer_every).await;
+        }
+    }
+
+    async fn withdraw(&self) {
         let kept = std::mem::take(&mut *self.kept.lock());
         for copy in kept.into_values() {
             remove(Some(copy)).await;

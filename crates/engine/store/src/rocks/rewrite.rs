@@ -79,7 +79,7 @@ impl RocksStore {
                 }
                 entries += 1;
                 bytes += key.len() + value.len();
-                written = writer.put(key, value);
+                written = writer.put(key, rewrite.changed.get(key).map_or(value, |new| &new[..]));
                 if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             })?;
             written.map_err(|error| translate(OPERATION, error))?;

@@ -259,3 +259,40 @@ fn purges_and_votes_exceed_the_quota_temporarily_once_the_reserve_is_used_up() {
     assert!(walog.stats().disk_bytes <= quota_bytes, "{:?}", walog.stats());
     walog.close();
 }
+
+#[test]
+fn an_erasure_removes_purged_entries_from_all_files_once_every_group_has_purged() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("open");
+    let [busy, idle] = [1, 2].map(|group| walog.group(GroupId(group)));
+    let mut settle = || while driver.idle() == Step::Wrote {};
+    let files_with = |byte: u8| {
+        let files = std::fs::read_dir(dir.path()).expect("listed").flatten();
+        let contents = files.map(|file| std::fs::read(file.path()).expect("read"));
+        contents.filter(|bytes| bytes.windows(64).any(|window| window == [byte; 64])).count()
+    };
+    for index in 0..60 {
+        busy.append(vec![Entry { id: id(index), ..entry(200) }], Box::new(drop));
+        settle();
+    }
+    busy.purge(id(59), Box::new(drop));
+    idle.append(vec![entry(0)], Box::new(drop));
+    settle();
+    assert!(files_with(200) > 3, "the spares hold purged entries");
+
+    walog.begin_erasure().expect("begun");
+    busy.append(vec![entry(60)], Box::new(drop));
+    settle();
+    assert!(!walog.is_erased() && idle.is_under_pressure() && !idle.can_keep(0));
+    assert!(!busy.is_under_pressure() && busy.can_keep(60));
+    idle.purge(id(0), Box::new(drop));
+    settle();
+    assert!(walog.is_erased() && !idle.is_under_pressure());
+    assert_eq!(files_with(200), 0);
+    walog.close();
+
+    let walog = open(dir.path());
+    assert!(walog.quarantined().is_empty());
+    assert_eq!(walog.group(GroupId(1)).state().last, Some(id(60)));
+    walog.close();
+}

@@ -31,7 +31,8 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub fn new(survivors: &'a Survivors, streams: StreamMaps) -> Self {
+    pub fn new(survivors: &'a Survivors, mut streams: StreamMaps) -> Self {
+        super::streams::add_cuts(survivors, &mut streams);
         Reader { survivors, streams, undecryptable: RefCell::default() }
     }
 
@@ -102,7 +103,8 @@ impl<'a> Reader<'a> {
         let (read, list) = self.page(uid, shard, last).await?;
         let chunks = StoredChunk::read_list(&list).map_err(unreadable)?;
         let is_first = chunks.first().is_some_and(|first| (first.last(), first.arrival()) == (last, arrival));
-        Ok(last < read.page.tip && (is_first || read.is_gap || arrival < read.page.visible_from))
+        let is_trimmed = last < self.streams[&uid].stream.kept_from(shard);
+        Ok(last < read.page.tip && (is_first || is_trimmed || read.is_gap || arrival < read.page.visible_from))
     }
 }
 

@@ -41,6 +41,23 @@ pub(super) fn merge(catalog: &ShardMap, base: Option<&Base>, now: Timestamp) -> 
     Ok(streams)
 }
 
+/// Adds the trims that only a data group knows, because its log is ahead of the surviving catalog.
+pub(super) fn add_cuts(survivors: &Survivors, streams: &mut StreamMaps) {
+    for replica in &survivors.replicas {
+        replica.contents.state(|state| {
+            for shard in state.shards() {
+                let id = shard.epoch.shard;
+                if let Some(map) = streams.get_mut(&shard.stream)
+                    && map.shard(id).is_some_and(|known| known.epoch() == shard.epoch)
+                    && let Some(cut) = shard.cut.filter(|cut| cut.counter >= map.stream.kept_from(id))
+                {
+                    Arc::make_mut(map).stream.cuts.insert(id, cut);
+                }
+            }
+        });
+    }
+}
+
 /// Describes the streams that are older than `base` and not in it. An outdated catalog still has a deleted stream.
 pub(super) fn revived(catalog: &ShardMap, base: &Base, streams: &StreamMaps) -> Vec<String> {
     let Base { manifest, state, origin } = base;

@@ -30,6 +30,15 @@ pub struct GroupReport {
     pub refuses_writes: bool,
 }
 
+/// The bytes of one stream in one replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredShards {
+    /// Whether the replica leads, and has applied every acknowledged put.
+    pub is_current: bool,
+    /// The shards that have had records, with the bytes of their chunks before compression.
+    pub shards: Vec<(ShardId, u64)>,
+}
+
 /// One replica of a group, as another one sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MemberReport {

@@ -1,14 +1,15 @@
 //! The interface of the storage role.
 
 use crate::error::NodeError;
-use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, UsageDetail, WallTimes};
+use crate::roles::reports::{GroupReport, NodeUsage, StoredShards, StreamLoad, UsageDetail, WallTimes};
 use crate::roles::split::{SplitCall, SplitVerdict};
+use crate::roles::trim::TrimCall;
 use anabranch_catalog::{Ending, Shard, StreamMap};
 use anabranch_limiter::Bucket;
 use anabranch_shard::{PutChunks, PutRecordRef};
 use anabranch_types::{
     AccountId, Chunks, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordDistribution, RecordId,
-    ReplicaId, RequestId, ShardId, StreamName, StreamUid, Timestamp,
+    RecordMark, ReplicaId, RequestId, ShardId, StreamName, StreamUid, Timestamp,
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -202,6 +203,8 @@ pub struct ReadReply {
     pub millis_behind_latest: u64,
     /// The shard is closed and the reply reaches its end.
     pub ended: bool,
+    /// The last trimmed record, if the read has passed over it.
+    pub trimmed: Option<RecordMark>,
 }
 
 /// The leader's admission of a read that a follower serves, and the shard as the leader has it.
@@ -350,6 +353,11 @@ pub trait StorageNode: Send + Sync + 'static {
         Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
     }
 
+    /// Takes a step of a trim in one shard.
+    fn trim(&self, group: GroupId, _call: TrimCall) -> BoxFuture<'_, Result<Option<RecordMark>, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
+    }
+
     /// Transfers leadership of `group` to replica `to` and waits until it leads. Concurrent calls are redirected to the
     /// new leader.
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>>;
@@ -374,6 +382,12 @@ pub trait StorageNode: Send + Sync + 'static {
     /// This node's stored bytes, free space and traffic.
     fn usage(&self, _detail: UsageDetail) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
         let unsupported = NodeError::Unavailable { reason: "this node does not report its usage".to_owned() };
+        Box::pin(std::future::ready(Err(unsupported)))
+    }
+
+    /// The bytes of `stream` in this node's replica, which need not lead. Needs feature level 20.
+    fn stored_bytes(&self, _group: GroupId, _stream: StreamUid) -> BoxFuture<'_, Result<StoredShards, NodeError>> {
+        let unsupported = NodeError::Unavailable { reason: "this node does not measure streams".to_owned() };
         Box::pin(std::future::ready(Err(unsupported)))
     }
 

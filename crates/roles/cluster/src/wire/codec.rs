@@ -27,7 +27,9 @@ pub(super) use seal::{seal_in, seal_out, seal_reply_in, seal_reply_out};
 pub(super) use streams::{create_shards_in, create_shards_out, done_in, done_out, set_retention_in, set_retention_out};
 pub(super) use streams::{create_stream_in, create_stream_out, create_stream_reply_in, create_stream_reply_out};
 pub(super) use streams::{delete_stream_in, delete_stream_out, delete_stream_reply_in, delete_stream_reply_out};
-pub(super) use usage::{usage_in, usage_out, usage_reply_in, usage_reply_out};
+pub(super) use usage::{
+    stored_bytes_reply_in, stored_bytes_reply_out, usage_in, usage_out, usage_reply_in, usage_reply_out,
+};
 
 use crate::roles::storage::{Attempt, ShardKey};
 use anabranch_proto::peer::v1 as proto;

@@ -130,8 +130,13 @@ pub struct Script {
 
 impl Default for Script {
     fn default() -> Self {
-        let read =
-            ReadReply { records: Default::default(), next: Counter::ZERO, millis_behind_latest: 0, ended: false };
+        let read = ReadReply {
+            records: Default::default(),
+            next: Counter::ZERO,
+            millis_behind_latest: 0,
+            ended: false,
+            trimmed: None,
+        };
         Script {
             put: Mutex::new(Ok(PutReply { results: Vec::new() })),
             read: Mutex::new(Ok(read)),

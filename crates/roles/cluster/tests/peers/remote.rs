@@ -10,8 +10,8 @@ use anabranch_cluster::{
 use anabranch_limiter::Bucket;
 use anabranch_runtime::MemoryBudget;
 use anabranch_types::{
-    AccountId, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, ReplicaId, RequestId, ShardId, StreamName,
-    StreamUid, Timestamp,
+    AccountId, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordMark, ReplicaId, RequestId, ShardId,
+    StreamName, StreamUid, Timestamp,
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -106,7 +106,7 @@ fn records_of(sizes: &[usize]) -> ReadReply {
         data: Bytes::from(vec![7; *size]),
     };
     let records = sizes.iter().map(record).collect();
-    ReadReply { records, next: Counter::END, millis_behind_latest: 0, ended: false }
+    ReadReply { records, next: Counter::END, millis_behind_latest: 0, ended: false, trimmed: None }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -170,11 +170,10 @@ async fn a_remote_storage_role_returns_what_the_local_one_returns() {
             same(remote.put(put(), attempt).await, script.put(put(), attempt).await);
         }
     }
-    let reads = errors().into_iter().map(Err).chain([
-        Ok(ReadReply { records, next: Counter::END, millis_behind_latest: u64::MAX, ended: true }),
-        Ok(ReadReply { records: Default::default(), next: Counter::ZERO, millis_behind_latest: 0, ended: false }),
-    ]);
-    for reply in reads {
+    let trimmed = Some(RecordMark { counter: Counter::END, arrival: Timestamp::from_millis(7) });
+    let full = ReadReply { records, next: Counter::END, millis_behind_latest: u64::MAX, ended: true, trimmed };
+    let empty = ReadReply { next: Counter::ZERO, ..records_of(&[]) };
+    for reply in errors().into_iter().map(Err).chain([Ok(full), Ok(empty)]) {
         *script.read.lock() = reply;
         same(remote.read(read()).await, script.read(read()).await);
     }

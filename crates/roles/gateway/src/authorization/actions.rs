@@ -7,13 +7,16 @@ use anabranch_table::Access;
 const GROUP_ACTIONS: [&str; 5] =
     ["DeleteConsumerGroup", "DescribeConsumerGroup", "JoinConsumerGroup", "ListConsumerGroups", "ResetConsumerGroup"];
 
+/// The actions on streams that AWS does not have.
+const STREAM_ACTIONS: [&str; 4] = ["SetShortRetention", "TrimStream", "UpdateStreamCap", "UpdateStreamProtection"];
+
 const CLOUDWATCH_ACTIONS: [&str; 4] = ["GetMetricData", "GetMetricStatistics", "ListMetrics", "PutMetricData"];
 
 const OTHER_ACTIONS: [&str; 3] = ["iam:PassRole", "kinesis:AssociateStreamsWithQueue", "sts:AssumeRole"];
 
 /// Every action that policies are evaluated for, such as `kinesis:PutRecord`.
 pub fn served_actions() -> Vec<String> {
-    let kinesis = Operation::ALL.iter().map(|operation| operation.name()).chain(GROUP_ACTIONS);
+    let kinesis = Operation::ALL.iter().map(|operation| operation.name()).chain(GROUP_ACTIONS).chain(STREAM_ACTIONS);
     let kinesis = kinesis.map(|name| format!("kinesis:{name}"));
     let dynamodb = Access::ACTIONS.iter().map(|name| format!("dynamodb:{name}"));
     let cloudwatch = CLOUDWATCH_ACTIONS.map(|name| format!("cloudwatch:{name}"));

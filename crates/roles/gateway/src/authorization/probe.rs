@@ -69,7 +69,12 @@ impl AuthorizedGateway {
             }
         };
         let view = self.gateway.view.load();
-        self.evaluate(context, action, &identity, &target.find(context, &view.map)?, details)
+        let found = target.find(context, &view.map)?;
+        let is_protected = matches!(&found, Found::Stream { map: Some(map), .. } if map.stream.is_protected);
+        if action == "kinesis:UpdateStreamCap" || (action == "kinesis:UpdateStreamProtection" && is_protected) {
+            self.check_operator(context, action.trim_start_matches("kinesis:"))?;
+        }
+        self.evaluate(context, action, &identity, &found, details)
     }
 }
 

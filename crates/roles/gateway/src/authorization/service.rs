@@ -44,14 +44,19 @@ macro_rules! authorized_method {
     (CreateChannel $($row:tt)*) => {};
     (CreateQueue $($row:tt)*) => {};
     (CreateStream $($row:tt)*) => {};
+    (DescribeTrim $($row:tt)*) => {};
     (GetRecords $($row:tt)*) => {};
     (ListShards $($row:tt)*) => {};
     (PutResourcePolicy $($row:tt)*) => {};
     (ReceiveDeadLetterQueueRecords $($row:tt)*) => {};
     (ReceiveQueueRecords $($row:tt)*) => {};
     (RegisterStreamConsumer $($row:tt)*) => {};
+    (SetShortRetention $($row:tt)*) => {};
     (SubscribeToShard $($row:tt)*) => {};
+    (TrimStream $($row:tt)*) => {};
+    (UpdateStreamCap $($row:tt)*) => {};
     (UpdateStreamLimits $($row:tt)*) => {};
+    (UpdateStreamProtection $($row:tt)*) => {};
     // The action is the one that the row names, or else the operation's own.
     ($name:ident [$action:ident $($own:ident)?] $method:ident($($request:ident)?) -> $output:ty, $target:expr) => {
         fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
@@ -76,6 +81,27 @@ macro_rules! authorized_methods {
 }
 
 impl AuthorizedGateway {
+    pub(super) fn check_operator(&self, context: &RequestContext, operation: &str) -> Result<(), ApiError> {
+        let identity = self.identify(context)?;
+        let is_limited_session = context.principal.session.as_ref().is_some_and(|session| !session.is_operator);
+        if identity.policies.is_some() || is_limited_session {
+            return Err(messages::not_an_operator(&identity.user, operation));
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::check_operator`], and writes a denial to the audit log.
+    fn authorize_operator(
+        &self,
+        context: &RequestContext,
+        operation: &str,
+        stream: &StreamSelector,
+    ) -> Result<(), ApiError> {
+        self.check_operator(context, operation).or_else(|error| {
+            self.gateway.audit(context, &format!("kinesis:{operation}"), Target::Stream(stream)).finish_with(Err(error))
+        })
+    }
+
     /// A new queue or channel has no id yet, so `path` ends in a literal `*`.
     fn authorize_new(&self, context: &RequestContext, action: &str, path: &str, tags: &Tags) -> Result<(), ApiError> {
         let identity = self.identify(context)?;
@@ -279,14 +305,55 @@ impl Kinesis for AuthorizedGateway {
     /// Limits protect the other streams, so `kinesis:*` on a stream must not be enough to lift them.
     fn update_stream_limits<'a>(&'a self, context: &'a RequestContext, request: UpdateStreamLimits) -> Call<'a, ()> {
         Box::pin(async move {
-            let identity = self.identify(context)?;
-            let is_limited_session = context.principal.session.as_ref().is_some_and(|session| !session.is_operator);
-            if identity.policies.is_some() || is_limited_session {
-                let entry = self.gateway.audit(context, "kinesis:UpdateStreamLimits", Target::Stream(&request.stream));
-                return entry.finish_with(Err(messages::not_an_operator(&identity.user, "UpdateStreamLimits")));
-            }
+            self.authorize_operator(context, "UpdateStreamLimits", &request.stream)?;
             self.authorize(context, Operation::UpdateShardCount, Target::Stream(&request.stream)).await?;
             self.gateway.update_stream_limits(context, request).await
+        })
+    }
+
+    fn update_stream_cap<'a>(&'a self, context: &'a RequestContext, request: UpdateStreamCap) -> Call<'a, ()> {
+        Box::pin(async move {
+            self.authorize_operator(context, "UpdateStreamCap", &request.stream)?;
+            self.authorize_named(context, "UpdateStreamCap", Target::Stream(&request.stream)).await?;
+            self.gateway.update_stream_cap(context, request).await
+        })
+    }
+
+    fn update_stream_protection<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: UpdateStreamProtection,
+    ) -> Call<'a, ()> {
+        Box::pin(async move {
+            if !request.is_protected {
+                self.authorize_operator(context, "UpdateStreamProtection", &request.stream)?;
+            }
+            self.authorize_named(context, "UpdateStreamProtection", Target::Stream(&request.stream)).await?;
+            self.gateway.update_stream_protection(context, request).await
+        })
+    }
+
+    /// No retention change in AWS destroys the last day's records, so this needs the right that does.
+    fn set_short_retention<'a>(&'a self, context: &'a RequestContext, request: SetShortRetention) -> Call<'a, ()> {
+        Box::pin(async move {
+            self.authorize_named(context, "SetShortRetention", Target::Stream(&request.stream)).await?;
+            self.authorize(context, Operation::DeleteStream, Target::Stream(&request.stream)).await?;
+            self.gateway.set_short_retention(context, request).await
+        })
+    }
+
+    fn trim_stream<'a>(&'a self, context: &'a RequestContext, request: TrimStream) -> Call<'a, Trimmed> {
+        Box::pin(async move {
+            self.authorize_named(context, "TrimStream", Target::Stream(&request.stream)).await?;
+            self.authorize(context, Operation::DeleteStream, Target::Stream(&request.stream)).await?;
+            self.gateway.trim_stream(context, request).await
+        })
+    }
+
+    fn describe_trim<'a>(&'a self, context: &'a RequestContext, request: DescribeTrim) -> Call<'a, Vec<ErasingNode>> {
+        Box::pin(async move {
+            self.authorize_named(context, "TrimStream", Target::Stream(&request.stream)).await?;
+            self.gateway.describe_trim(context, request).await
         })
     }
 

@@ -60,9 +60,13 @@ impl ShardReader<'_> {
         let deadline = gateway.deadline(context, gateway.options.read_timeout);
         match gateway.read_on_leader(read, deadline).await {
             Ok(reply) => Ok(reply),
-            Err(NodeError::Throttled { .. }) => {
-                Ok(ReadReply { records: Default::default(), next: from, millis_behind_latest: 1, ended: false })
-            }
+            Err(NodeError::Throttled { .. }) => Ok(ReadReply {
+                records: Default::default(),
+                next: from,
+                millis_behind_latest: 1,
+                ended: false,
+                trimmed: None,
+            }),
             Err(error) => Err(resolve::shard_read_failed(&error, &map.stream.name, shard, from)),
         }
     }

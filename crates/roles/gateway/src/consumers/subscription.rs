@@ -11,7 +11,8 @@ use crate::records::get_records::children;
 use crate::records::read_ahead::batch_bytes;
 use crate::resolve::shard_read_failed;
 use anabranch_api::{
-    ApiError, Call, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, Subscription, messages,
+    ApiError, Call, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, Subscription, TrimGap,
+    messages,
 };
 use anabranch_catalog::{CONTINUATION_LEVEL, Shard};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadReply, ReadRequest, ShardKey, SubscriptionRead};
@@ -230,15 +231,21 @@ impl ShardSubscription {
             None => {}
         }
         (self.next, self.millis_behind_latest) = (reply.next, reply.millis_behind_latest);
+        let trimmed = reply.trimmed.map(|last| TrimGap::new(shard.epoch(), last));
         if reply.ended {
             let view = gateway.view.load();
             let child_shards = view.map.stream(self.target.stream).map(|map| children(map, shard.id));
             let child_shards = child_shards.unwrap_or_default();
             if !child_shards.is_empty() {
                 self.is_over = true;
-                return Ok(Some(SubscribeToShardEvent { continuation: None, child_shards, ..self.event(records) }));
+                return Ok(Some(SubscribeToShardEvent {
+                    continuation: None,
+                    child_shards,
+                    trimmed,
+                    ..self.event(records)
+                }));
             }
-            if records.is_empty() {
+            if records.is_empty() && trimmed.is_none() {
                 // Its children are about to open.
                 let (stream, shard) = (self.target.stream, shard.id);
                 let open = move |view: &ClusterView| {
@@ -247,7 +254,7 @@ impl ShardSubscription {
                 return self.pause(gateway, async { drop(gateway.view.wait(open).await) }).await;
             }
         }
-        Ok(Some(self.event(records)))
+        Ok(Some(SubscribeToShardEvent { trimmed, ..self.event(records) }))
     }
 
     fn event(&self, records: Vec<Record>) -> SubscribeToShardEvent {
@@ -257,6 +264,7 @@ impl ShardSubscription {
             continuation: Some(if self.continues_between_records { last.just_after() } else { last }),
             millis_behind_latest: self.millis_behind_latest,
             child_shards: Vec::new(),
+            trimmed: None,
         }
     }
 

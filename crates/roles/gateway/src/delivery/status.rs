@@ -6,7 +6,7 @@ use anabranch_catalog::Shard;
 use anabranch_channel::{Cursor, Progress, Stage, utc};
 use anabranch_cluster::ReadRequest;
 use anabranch_types::Timestamp;
-use anabranch_types::limits::RETENTION_DEFAULT;
+use anabranch_types::limits::RETENTION_MIN;
 use std::time::Duration;
 
 /// Shards that are read at the same time.
@@ -33,10 +33,13 @@ impl ChannelHandle {
         }
         // During an outage of the store, no step gets far enough to log an expiry. The retention may have been raised
         // since, so check every cursor that is older than the shortest one.
-        let (mut totals, horizon) = (progress.totals, now.minus(self.map.stream.retention.min(RETENTION_DEFAULT)));
+        let (mut totals, horizon) = (progress.totals, now.minus(RETENTION_MIN));
         for (shard, cursor) in &shards {
-            if cursor.since >= horizon || self.gateway.env.clock.monotonic() >= deadline {
+            if self.gateway.env.clock.monotonic() >= deadline {
                 break;
+            }
+            if cursor.since >= horizon && cursor.next >= self.map.stream.kept_from(shard.id) {
+                continue;
             }
             // An old cursor alone proves no loss: the cluster may have been stopped.
             let Ok(tip) = self.probe(shard, cursor.next).await else { continue };

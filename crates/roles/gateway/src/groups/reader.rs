@@ -7,7 +7,7 @@ use crate::monitoring::record_read;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::records::read_ahead::{batch_bytes, is_short};
 use crate::resolve::shard_read_failed;
-use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext};
+use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext, TrimGap};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_lease::Position;
@@ -105,7 +105,10 @@ impl Reader {
                 }
                 Err(error) => Message::Failed(error),
             };
-            let is_last = !matches!(message, Message::Read(_, GroupEvent::Records { .. } | GroupEvent::Unreadable(..)));
+            let is_last = !matches!(
+                message,
+                Message::Read(_, GroupEvent::Records { .. } | GroupEvent::Unreadable(..) | GroupEvent::Trimmed(..))
+            );
             if sender.send(message).await.is_err() || is_last {
                 return;
             }
@@ -113,6 +116,7 @@ impl Reader {
     }
 
     /// Reads ahead, and waits for a turn. If memory gets short meanwhile, it frees the batch and reads it again then.
+    /// It also reads again after a trim.
     async fn read_in_turn<'s>(
         &mut self,
         shared: &'s Shared,
@@ -120,10 +124,17 @@ impl Reader {
     ) -> Result<Option<(GroupEvent, Option<SemaphorePermit<'s>>)>, ApiError> {
         let env = &shared.gateway.env;
         let start = self.position;
+        let shard = self.lease.shard;
+        let kept_from = || shared.gateway.current_map(&shared.group.map).stream.kept_from(shard);
+        let kept_at_read = kept_from();
         let Some(event) = self.read(not_before).await? else { return Ok(None) };
         let mut waiting = pin!(shared.turns.acquire());
         loop {
             if let Either::Left((turn, _)) = select(&mut waiting, pin!(env.sleep(MEMORY_CHECK))).await {
+                if kept_from() != kept_at_read {
+                    self.position = start;
+                    return Ok(None);
+                }
                 return Ok(Some((event, turn.ok())));
             }
             if is_short(&shared.gateway.options.memory) {
@@ -181,6 +192,10 @@ impl Reader {
                 return Ok(None);
             }
         };
+        if let Some(last) = reply.trimmed {
+            self.position = Position::Counter(last.counter.next());
+            return Ok(Some(GroupEvent::Trimmed(self.lease, TrimGap::new(shard.epoch(), last))));
+        }
         let mut records = encryption::decrypt_records(gateway, stream, &shard, &mut reply).await?.unpack();
         records.retain(|record| record.arrival >= not_before);
         assert!(reply.next >= from, "I5: a group's reader went back from {from:?} to {:?}", reply.next);

@@ -42,6 +42,11 @@ impl PutMeter {
         anabranch_cluster::metrics::overload_throttled(records);
     }
 
+    /// Counts records that were throttled at the stream's cap.
+    pub fn count_capped(&mut self, records: u64) {
+        self.throttled += records;
+    }
+
     /// Counts one group's share of the call.
     pub fn count(&mut self, gateway: &Gateway, map: &StreamMap, request: &PutRequest, reply: &PutReply) {
         for (item, results) in request.items.iter().zip(&reply.results) {

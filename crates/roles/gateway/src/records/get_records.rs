@@ -10,7 +10,7 @@ use crate::resolve;
 use crate::tokens::cipher::{KeyExpired, TokenError};
 use crate::tokens::iterator::Position;
 use anabranch_api::{
-    ApiError, ChildShard, GetRecords, GetRecordsOutput, ReadRecords, RequestContext, ShardIterator, messages,
+    ApiError, ChildShard, GetRecords, GetRecordsOutput, ReadRecords, RequestContext, ShardIterator, TrimGap, messages,
 };
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
@@ -156,7 +156,8 @@ fn output(
         let following = Position { next: reply.next, issued: now, ..position };
         (Some(ShardIterator(following.encrypt(token_keys(&view)?.issuing_key(now), &*gateway.env.random))), Vec::new())
     };
-    Ok(GetRecordsOutput { records, next, millis_behind_latest: reply.millis_behind_latest, child_shards })
+    let trimmed = reply.trimmed.map(|last| TrimGap::new(shard.epoch(), last));
+    Ok(GetRecordsOutput { records, next, millis_behind_latest: reply.millis_behind_latest, child_shards, trimmed })
 }
 
 /// The shards that a reader continues with at the end of `shard`.

@@ -45,7 +45,8 @@ pub(super) fn of_call(gateway: &Gateway, context: &RequestContext, map: &StreamM
 pub(super) type Found = (usize, ShardId, RecordResult);
 
 /// Queries every ancestor of the records' shards that closed within the window. Usually there is none.
-/// `former` has a further hash key to follow for each of `records`, or is empty.
+/// `former` has a further hash key to follow for each of `records`, or is empty. `with_open` also queries their
+/// open shards, for a put that will not be sent.
 ///
 /// # Errors
 /// The first failure of a lookup. None of the records may then be written.
@@ -55,6 +56,7 @@ pub(super) async fn find_stored(
     ids: &[RecordId],
     records: &[IndexedRecord],
     former: &[HashKey],
+    with_open: bool,
     deadline: Duration,
 ) -> Result<Vec<Found>, NodeError> {
     #[cfg(feature = "planted-bugs")]
@@ -64,7 +66,7 @@ pub(super) async fn find_stored(
     let now = gateway.now();
     // Shards open in the order of their ids.
     let is_resharded = || map.shards().last().is_some_and(|newest| has_recent_parents(newest, now));
-    if ids.is_empty() || (former.is_empty() && !is_resharded()) {
+    if ids.is_empty() || (former.is_empty() && !with_open && !is_resharded()) {
         return Ok(Vec::new());
     }
     let look_up = async |(group, shards): (GroupId, Vec<Candidates>)| {
@@ -74,7 +76,8 @@ pub(super) async fn find_stored(
             ids: positions.iter().map(|position| ids[*position]).collect(),
         };
         let items = shards.iter().map(item).collect();
-        let routed_by = Some(RoutedBy::of(map));
+        // A put that will not be sent needs no fence.
+        let routed_by = (!with_open).then(|| RoutedBy::of(map));
         let request = Arc::new(PutRequest { group, request_id: RequestId(0), issued: now, items, routed_by });
         let call = |node: Arc<dyn StorageNode>| {
             let request = Arc::clone(&request);
@@ -90,7 +93,7 @@ pub(super) async fn find_stored(
     };
     let look_up_all = || {
         let mut lookups = Vec::new();
-        for lookup in plan(&gateway.view, map, records, former, now) {
+        for lookup in plan(&gateway.view, map, records, former, with_open, now) {
             lookups.push(look_up(lookup));
         }
         futures::future::try_join_all(lookups)
@@ -125,6 +128,7 @@ fn plan(
     map: &StreamMap,
     records: &[IndexedRecord],
     former: &[HashKey],
+    with_open: bool,
     now: Timestamp,
 ) -> Vec<(GroupId, Vec<Candidates>)> {
     let mut to_visit = BTreeMap::<ShardId, Vec<Trail>>::new();
@@ -146,8 +150,11 @@ fn plan(
                 to_visit.entry(parent.id).or_default().push(*record);
             }
         }
-        let mut positions: Vec<_> =
-            records.iter().filter(|trail| trail.is_former || !shard.is_open()).map(|trail| trail.position).collect();
+        let mut positions: Vec<_> = records
+            .iter()
+            .filter(|trail| with_open || trail.is_former || !shard.is_open())
+            .map(|trail| trail.position)
+            .collect();
         // Both trails of a record can lead to one ancestor.
         positions.sort_unstable();
         positions.dedup();

@@ -4,7 +4,7 @@
 
 use super::backlog::BacklogPermit;
 use super::route::{self, Part};
-use super::{distribution, identities, parking, plaintext};
+use super::{cap, distribution, identities, parking, plaintext};
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::PutMeter;
@@ -77,11 +77,13 @@ pub(crate) async fn put(
     let (keys, records) = distribution::records(&map, entries);
     // Encrypt once, so that a retry sends identical bytes to whichever shard it reaches.
     let mut records = encryption::encrypt_records(gateway, &map, records, deadline).await?;
+    let capped = cap::admit(gateway, &map).await;
     // The whole call can fail only until a record may be stored.
     let mut can_fail = true;
     loop {
         let former = distribution::apply(gateway, &map, &keys, &ids, &mut records);
-        let found = match identities::find_stored(gateway, &map, &ids, &records, &former, deadline).await {
+        let lookup = identities::find_stored(gateway, &map, &ids, &records, &former, capped.is_err(), deadline);
+        let found = match lookup.await {
             Ok(found) => found,
             Err(error) if can_fail => return Err(ancestor_failed(&error)),
             // The records keep the error of the previous iteration.
@@ -103,7 +105,13 @@ pub(crate) async fn put(
             }
             results[position] = Some(Err(error));
         }
+        if let Err(error) = &capped {
+            records.iter().for_each(|(position, _)| results[*position] = Some(Err(error.clone())));
+            meter.count_capped(records.len() as u64);
+            break;
+        }
         let mut parts = route::split(&map, &records, &ids, request_id, gateway.now());
+        capped.iter().flatten().for_each(|stream| stream.charge(parts.iter().map(Part::bytes).sum()));
         let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, deadline))).await;
         count(gateway, &map, &parts, &sent, meter);
         check_overloaded_retry(context, &ids, &sent)?;

@@ -16,7 +16,7 @@ pub(crate) async fn delete_stream(
     check_unused(gateway, context, &name, request.enforce_consumer_deletion).await?;
     let deleted = gateway.metadata.delete_stream(context.account, name.clone()).await;
     if matches!(deleted, Err(NodeError::Unavailable { .. })) {
-        // The catalog rejects the deletion if a queue or channel was created since the check.
+        // The catalog rejects the deletion if the stream got protection, a queue or a channel since the check.
         check_unused(gateway, context, &name, true).await?;
     }
     if deleted.map_err(|error| node_failed(&error))? {
@@ -26,7 +26,7 @@ pub(crate) async fn delete_stream(
     }
 }
 
-/// Checks a fresh view for queues, channels and consumers. A consumer that is added concurrently is deleted too.
+/// Checks a fresh view for protection, queues, channels and consumers. A consumer added concurrently is deleted too.
 async fn check_unused(
     gateway: &Gateway,
     context: &RequestContext,
@@ -40,6 +40,9 @@ async fn check_unused(
     gateway.refresh().await?;
     let view = gateway.view.load();
     let map = view.map.stream_named(context.account, name).filter(|map| map.stream.status != StreamStatus::Deleting);
+    if map.is_some_and(|map| map.stream.is_protected) {
+        return Err(messages::stream_protected(name, context.account));
+    }
     if let Some(attachment) = map.and_then(|map| map.all_attachments().next()) {
         return Err(messages::stream_has_attachment(name, context.account, &attachment.name));
     }

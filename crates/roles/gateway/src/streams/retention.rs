@@ -1,14 +1,17 @@
-//! IncreaseStreamRetentionPeriod and DecreaseStreamRetentionPeriod.
+//! IncreaseStreamRetentionPeriod, DecreaseStreamRetentionPeriod and SetShortRetention.
 
 use crate::convert;
 use crate::gateway::Gateway;
 use crate::resolve::{self};
 use anabranch_api::{
-    ApiError, DecreaseStreamRetentionPeriod, IncreaseStreamRetentionPeriod, RequestContext, StreamSelector, messages,
+    ApiError, DecreaseStreamRetentionPeriod, ErrorCode, IncreaseStreamRetentionPeriod, RequestContext,
+    SetShortRetention, StreamSelector, messages,
 };
-use anabranch_catalog::{AbortReshard, RetentionDirection, SetRetention, SetRetentionError, StreamMap};
+use anabranch_catalog::{
+    AbortReshard, RetentionDirection, STORAGE_LIMITS_LEVEL, SetRetention, SetRetentionError, StreamMap,
+};
 use anabranch_cluster::ClusterView;
-use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
+use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX, RETENTION_MIN};
 use anabranch_types::{MapVersion, StreamName, StreamUid};
 use futures::future::{Either, select};
 use std::pin::pin;
@@ -36,7 +39,29 @@ pub(crate) async fn decrease_stream_retention_period(
     change(gateway, context, &request.stream, RetentionDirection::Decrease, request.hours).await
 }
 
-/// Commits the change, and waits a limited time for the groups to apply it.
+pub(crate) async fn set_short_retention(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: SetShortRetention,
+) -> Result<(), ApiError> {
+    let hours = request.hours;
+    let retention = Duration::from_secs(u64::try_from(hours).unwrap_or(0).saturating_mul(HOUR_SECONDS));
+    if !(RETENTION_MIN..RETENTION_DEFAULT).contains(&retention) {
+        let message = format!(
+            "A short retention period is from 1 to 23 hours, not {hours}. For a longer one, use \
+             IncreaseStreamRetentionPeriod or DecreaseStreamRetentionPeriod."
+        );
+        return Err(ApiError::new(ErrorCode::InvalidArgument, message));
+    }
+    let map = resolve::latest_stream(gateway, context, &request.stream).await?;
+    if gateway.view.load().feature_level < STORAGE_LIMITS_LEVEL {
+        return Err(messages::cluster_below_level());
+    }
+    let direction =
+        if retention < map.stream.retention { RetentionDirection::Decrease } else { RetentionDirection::Increase };
+    commit(gateway, context, &map, direction, retention).await
+}
+
 async fn change(
     gateway: &Gateway,
     context: &RequestContext,
@@ -46,9 +71,21 @@ async fn change(
 ) -> Result<(), ApiError> {
     let retention = parse_hours(hours)?;
     let map = resolve::latest_stream(gateway, context, selector).await?;
+    commit(gateway, context, &map, direction, retention).await
+}
+
+/// Commits the change, and waits a limited time for the groups to apply it.
+async fn commit(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    direction: RetentionDirection,
+    retention: Duration,
+) -> Result<(), ApiError> {
+    let hours = in_hours(retention).cast_signed();
     let (uid, request) = (map.stream.uid, context.request_id);
     let command = SetRetention { uid, retention, direction, request };
-    cancel_stalled_reshard(gateway, &map, &command).await?;
+    cancel_stalled_reshard(gateway, map, &command).await?;
     let outcome = gateway.propose(&command).await?;
     let recorded = outcome.map_err(|rejection| to_api_error(context, &map.stream.name, hours, &rejection))?;
     wait_until_applied(gateway, context, uid, recorded.version).await;
@@ -60,7 +97,7 @@ async fn change(
 async fn cancel_stalled_reshard(gateway: &Gateway, map: &StreamMap, change: &SetRetention) -> Result<(), ApiError> {
     let is_effective = match change.direction {
         RetentionDirection::Increase => change.retention > map.stream.retention,
-        RetentionDirection::Decrease => change.retention < map.stream.retention,
+        RetentionDirection::Decrease => change.retention < map.stream.retention && !map.stream.is_protected,
     };
     let Some(request) = map.stalled_reshard(gateway.now()).filter(|_| is_effective) else { return Ok(()) };
     // A rejection means that the reshard has ended or is sealing. The outcome of `change` shows which.
@@ -97,6 +134,7 @@ fn to_api_error(context: &RequestContext, stream: &StreamName, hours: i64, rejec
             messages::retention_above_existing(hours, stream, in_hours(*current))
         }
         SetRetentionError::Bounds { min, .. } => messages::retention_too_short(hours, in_hours(*min)),
+        SetRetentionError::Protected { .. } => messages::stream_protected(stream, context.account),
         SetRetentionError::NotBootstrapped | SetRetentionError::FeatureLevel { .. } => messages::not_yet(rejection),
     }
 }

@@ -1,18 +1,19 @@
-//! The operations that change a stream's capacity mode, warm throughput, record distribution and limits.
+//! The operations that change a stream's capacity mode, warm throughput, record distribution, limits and protection.
 
 use super::reshard;
 use crate::gateway::Gateway;
 use crate::{convert, resolve};
 use anabranch_api::{
-    ApiError, RequestContext, UpdateStreamLimits, UpdateStreamMode, UpdateStreamRecordDistributionStrategy,
-    UpdateStreamWarmThroughput, UpdateStreamWarmThroughputOutput, messages,
+    ApiError, RequestContext, StreamSelector, UpdateStreamCap, UpdateStreamLimits, UpdateStreamMode,
+    UpdateStreamProtection, UpdateStreamRecordDistributionStrategy, UpdateStreamWarmThroughput,
+    UpdateStreamWarmThroughputOutput, messages,
 };
 use anabranch_catalog::{
-    CommandKind, SetDistribution, SetDistributionError, SetStreamLimits, SetStreamLimitsError,
-    UpdateStreamMode as ModeCommand, UpdateStreamModeError as ModeError, UpdateWarmThroughput,
-    UpdateWarmThroughputError as WarmError,
+    Command, CommandKind, Recorded, SetDistribution, SetDistributionError, SetStreamCap, SetStreamLimits,
+    SetStreamLimitsError, SetStreamProtection, UpdateStreamMode as ModeCommand, UpdateStreamModeError as ModeError,
+    UpdateWarmThroughput, UpdateWarmThroughputError as WarmError,
 };
-use anabranch_types::StreamMode;
+use anabranch_types::{StreamMode, StreamUid};
 
 pub(crate) async fn update_stream_mode(
     gateway: &Gateway,
@@ -107,9 +108,37 @@ pub(crate) async fn update_stream_limits(
     context: &RequestContext,
     request: UpdateStreamLimits,
 ) -> Result<(), ApiError> {
-    let map = resolve::latest_stream(gateway, context, &request.stream).await?;
-    gateway.check_level(CommandKind::SetStreamLimits)?;
-    let command = SetStreamLimits { uid: map.stream.uid, limits: request.limits, request: context.request_id };
+    let command = |uid| SetStreamLimits { uid, limits: request.limits, request: context.request_id };
+    set(gateway, context, &request.stream, command).await
+}
+
+pub(crate) async fn update_stream_cap(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: UpdateStreamCap,
+) -> Result<(), ApiError> {
+    let command = |uid| SetStreamCap { uid, cap: request.cap, request: context.request_id };
+    set(gateway, context, &request.stream, command).await
+}
+
+pub(crate) async fn update_stream_protection(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: UpdateStreamProtection,
+) -> Result<(), ApiError> {
+    let command = |uid| SetStreamProtection { uid, is_protected: request.is_protected, request: context.request_id };
+    set(gateway, context, &request.stream, command).await
+}
+
+async fn set<C: Command<Output = Recorded, Error = SetStreamLimitsError>>(
+    gateway: &Gateway,
+    context: &RequestContext,
+    stream: &StreamSelector,
+    command: impl FnOnce(StreamUid) -> C,
+) -> Result<(), ApiError> {
+    let map = resolve::latest_stream(gateway, context, stream).await?;
+    gateway.check_level(C::KIND)?;
+    let command = command(map.stream.uid);
     let recorded = gateway.propose(&command).await?.map_err(|rejection| match rejection {
         SetStreamLimitsError::NoStream { .. } => messages::stream_not_found(&map.stream.name, context.account),
         SetStreamLimitsError::Status { status } => reshard::not_active(context, &map, status),

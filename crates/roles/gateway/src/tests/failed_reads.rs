@@ -34,8 +34,13 @@ async fn a_failed_read_is_retryable_but_corruption_is_an_internal_failure() {
 #[tokio::test(start_paused = true)]
 async fn a_read_that_queues_too_long_is_retryable() {
     let late = |_, request: &ReadRequest| {
-        let reply =
-            ReadReply { records: Default::default(), next: request.from, millis_behind_latest: 0, ended: false };
+        let reply = ReadReply {
+            records: Default::default(),
+            next: request.from,
+            millis_behind_latest: 0,
+            ended: false,
+            trimmed: None,
+        };
         (Duration::from_secs(60), Ok(reply))
     };
     let mut world = World::over(FEATURE_LEVEL, ScriptedReads::scripted(late));
@@ -47,8 +52,13 @@ async fn a_read_that_queues_too_long_is_retryable() {
 #[tokio::test(start_paused = true)]
 async fn a_timed_out_read_is_retried_with_a_smaller_size_and_marked_as_a_retry() {
     let reads = ScriptedReads::scripted(|nth, request| {
-        let reply =
-            ReadReply { records: Default::default(), next: request.from, millis_behind_latest: 0, ended: false };
+        let reply = ReadReply {
+            records: Default::default(),
+            next: request.from,
+            millis_behind_latest: 0,
+            ended: false,
+            trimmed: None,
+        };
         let after = if nth == 0 { Duration::from_secs(3) } else { Duration::ZERO };
         (after, Ok(reply))
     });

@@ -93,6 +93,7 @@ async fn successful_and_throttled_reads_are_counted() {
             next: request.from,
             millis_behind_latest: 1_500,
             ended: false,
+            trimmed: None,
         };
         let throttled = NodeError::Throttled { bucket: ScriptedReads::BUCKET, retry_after: Duration::from_secs(1) };
         (Duration::ZERO, if nth == 1 { Err(throttled) } else { Ok(reply) })
@@ -120,7 +121,13 @@ async fn iterator_age_reports_the_slowest_recent_reader() {
         let millis_behind_latest = if nth == 0 { 90_000 } else { 0 };
         (
             Duration::ZERO,
-            Ok(ReadReply { records: Default::default(), next: request.from, millis_behind_latest, ended: false }),
+            Ok(ReadReply {
+                records: Default::default(),
+                next: request.from,
+                millis_behind_latest,
+                ended: false,
+                trimmed: None,
+            }),
         )
     });
     let mut world = World::over(FEATURE_LEVEL, reads);

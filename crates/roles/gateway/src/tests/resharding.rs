@@ -147,7 +147,13 @@ async fn a_parked_put_keeps_its_backlog_permit() {
 async fn a_reader_whose_shard_ends_while_it_waits_does_not_wait_a_second_time() {
     let seal_delay = Duration::from_secs(2);
     let storage = ScriptedReads::scripted(move |_, read| {
-        let reply = ReadReply { records: Default::default(), next: read.from, millis_behind_latest: 0, ended: true };
+        let reply = ReadReply {
+            records: Default::default(),
+            next: read.from,
+            millis_behind_latest: 0,
+            ended: true,
+            trimmed: None,
+        };
         (seal_delay, Ok(reply))
     });
     let mut world = World::over(FEATURE_LEVEL, storage);

@@ -73,12 +73,12 @@ fn record(index: u64) -> RecordOut {
 
 fn reply(from: u64, to: u64) -> ReadReply {
     let records = (from..to).map(record).collect();
-    ReadReply { records, next: counter(to - 1).next(), millis_behind_latest: 5, ended: false }
+    ReadReply { records, next: counter(to - 1).next(), millis_behind_latest: 5, ended: false, trimmed: None }
 }
 
 /// The reply to a read that waited and found no records.
 fn nothing(request: &ReadRequest) -> ReadReply {
-    ReadReply { records: Default::default(), next: request.from, millis_behind_latest: 0, ended: false }
+    ReadReply { records: Default::default(), next: request.from, millis_behind_latest: 0, ended: false, trimmed: None }
 }
 
 #[tokio::test(start_paused = true)]

@@ -286,7 +286,8 @@ impl StorageNode for FakeStorage {
         let mut records = self.kept.lock().clone().unwrap_or_default();
         records.retain(|record| record.counter >= request.from);
         let next = records.last().map_or(request.from, |last| last.counter.next());
-        let reply = ReadReply { records: records.into_iter().collect(), next, millis_behind_latest: 0, ended };
+        let reply =
+            ReadReply { records: records.into_iter().collect(), next, millis_behind_latest: 0, ended, trimmed: None };
         Box::pin(ready(self.check_present(request.group, request.shard.shard).map(|()| reply)))
     }
 

@@ -20,6 +20,7 @@ pub(super) struct Export {
     /// For each step of the plan, a counter above its last record.
     ends: Vec<Counter>,
     tip: Counter,
+    kept_from: Counter,
 }
 
 /// The chunks of one page, while they are read.
@@ -48,7 +49,7 @@ impl Export {
         };
         let next_starts = plan.steps.iter().skip(1).map(|step| step.start).chain([tip]);
         let ends = plan.steps.iter().zip(next_starts).map(|(step, next)| end(step).min(next)).collect();
-        Some(Export { store: Arc::clone(&shared.store), plan, ends, tip })
+        Some(Export { store: Arc::clone(&shared.store), plan, ends, tip, kept_from: shard.kept_from() })
     }
 
     /// Runs `read` on the blocking pool, unless the plan is empty.
@@ -141,13 +142,14 @@ impl Export {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Returns `None` if the chunk has expired.
+    /// Returns `None` if the chunk has expired. Leaves out its trimmed records.
     fn open(&self, key: ChunkKey, value: &[u8]) -> Result<Option<StoredChunk>, ChunkError> {
         if key.arrival < self.plan.visible_from {
             return Ok(None);
         }
         let chunk = StoredChunk::new(key.last, key.arrival, Bytes::copy_from_slice(value))?;
-        chunk.verify().map(|()| Some(chunk))
+        chunk.verify()?;
+        chunk.starting_at(self.kept_from)
     }
 
     /// Reads a step whose scan failed before its first chunk. Returns where the next page starts, and whether this one

@@ -6,7 +6,7 @@
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
 use crate::maintenance::repair::Repairs;
-use crate::maintenance::wait_flushed;
+use crate::maintenance::{erase, wait_flushed};
 use crate::metrics;
 use crate::shared_state::SharedState;
 use anabranch_cluster::NodeError;
@@ -53,11 +53,16 @@ async fn reclaim_all(host: &HostedGroup) {
     let mut pause = host.options.tick_every;
     let mut repairs = Repairs::default();
     loop {
-        host.env.sleep(pause).await;
+        tokio::select! {
+            biased;
+            () = host.env.sleep(pause) => {}
+            () = host.erasure.due.notified() => {}
+        }
         let shared = host.current.load();
-        // A store allows one rewrite at a time, so repairs share this task.
-        if repairs.run_if_due(host, &shared).await || measured.as_ptr() != Arc::as_ptr(&shared) {
-            // A repair or a snapshot has replaced the files.
+        // A store allows one rewrite at a time, so repairs and erasures share this task.
+        let is_repaired = repairs.run_if_due(host, &shared).await;
+        if erase::run_if_due(host, &shared).await || is_repaired || measured.as_ptr() != Arc::as_ptr(&shared) {
+            // The files have been replaced.
             usages.clear();
             measured = Arc::downgrade(&shared);
         }
@@ -91,7 +96,8 @@ async fn reclaim_one(
     let due = usages.iter_mut().filter(|(_, usage)| usage.garbage_bytes > 0);
     let due = due.min_by_key(|(bucket, usage)| (check_space(host, **bucket, usage.kept_bytes).is_err(), **bucket));
     let Some((bucket, usage)) = due else { return Ok(false) };
-    let rewritten = rewrite(host, shared, *bucket, usage).await;
+    let step = Rewrite::new(bucket.0, usage.keep.clone(), STEP_BYTES);
+    let rewritten = rewrite(host, shared, *bucket, step, usage.kept_bytes).await;
     if rewritten == Ok(true) {
         let (freed_bytes, left_bytes) = (usage.garbage_bytes, garbage_bytes - usage.garbage_bytes);
         tracing::info!(group = %host.id(), bucket = bucket.0, freed_bytes, left_bytes, "rewrote a bucket");
@@ -146,16 +152,16 @@ fn measure(store: &dyn Store, bucket: BucketId, live_bytes: u64, keep: Vec<KeyRa
 }
 
 /// Returns false if a snapshot replaces the store meanwhile.
-async fn rewrite(
+pub(super) async fn rewrite(
     host: &HostedGroup,
     shared: &Arc<SharedState>,
     bucket: BucketId,
-    usage: &Usage,
+    mut step: Rewrite,
+    kept_bytes: u64,
 ) -> Result<bool, StoreError> {
     let _permit = host.options.rewrites.acquire().await.expect("the semaphore is never closed");
-    let mut step = Rewrite::new(bucket.0, usage.keep.clone(), STEP_BYTES);
     while Arc::ptr_eq(shared, &host.current.load()) {
-        check_space(host, bucket, usage.kept_bytes.saturating_sub(step.written_bytes()))?;
+        check_space(host, bucket, kept_bytes.saturating_sub(step.written_bytes()))?;
         let (store, next) = (Arc::clone(&shared.store), host.env.clock.monotonic() + STEP_MIN);
         let Some(rest) = blocking(move || store.rewrite(step)).await? else { return Ok(true) };
         step = rest;

@@ -1,6 +1,6 @@
 //! Counts a queue's records. Counters have gaps, so those that were never delivered must be read to be counted.
 
-use super::reader::{SCAN_RECORDS_MAX, scan_since, visible_from};
+use super::reader::{SCAN_RECORDS_MAX, kept_from, scan_since, visible_from};
 use super::{Definition, check_not_moved, not_before, record_metric, with_queue};
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::NodeError;
@@ -37,7 +37,9 @@ pub(super) async fn count(host: &HostedGroup, key: QueueKey) -> Result<Counts, N
     let backlog = Arc::clone(host.queues.backlogs.lock().entry(key).or_default());
     let mut backlog = backlog.lock().await;
     let (mut counts, cursors) = with_queue(host, key, |queue| (queue.counts(), definition.cursors(host, queue)));
-    let (cursors, horizon) = (BTreeMap::from_iter(cursors), visible_from(host, key.stream));
+    let cursors: BTreeMap<_, _> =
+        cursors.into_iter().map(|(shard, at)| (shard, at.max(kept_from(host, key.stream, shard)))).collect();
+    let horizon = visible_from(host, key.stream);
     check_not_moved(host, key, cursors.keys().copied())?;
     backlog.0.retain(|(shard, start), span| {
         cursors.get(shard).is_some_and(|cursor| start >= cursor) && span.first_arrival.is_none_or(|at| at >= horizon)

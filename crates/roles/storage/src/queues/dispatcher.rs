@@ -4,7 +4,7 @@
 //! It ends with its term, and after any failed entry. Its successor starts from the replicated state.
 
 use super::expiry::Expired;
-use super::reader::{Reader, visible_from};
+use super::reader::{Reader, hidden_pending};
 use super::round::Round;
 use super::{CALLS_MAX, Definition, Reply, malformed, not_before, retry, with_queue};
 use crate::hosted_group::HostedGroup;
@@ -159,9 +159,7 @@ impl<'h> Dispatcher<'h> {
     async fn serve(&mut self, calls: Vec<(Call, Reply)>) -> Result<(), NodeError> {
         let now = self.host.env.clock.monotonic();
         with_queue(self.host, self.key, |queue| self.reader.unreadable.update(queue, now));
-        let horizon = visible_from(self.host, self.key.stream);
-        let expired = self.queue(|queue| queue.arrived_before(horizon).take(ENTRY_RECORDS_MAX).collect());
-        let mut round = Round::new(self.new_max(), expired);
+        let mut round = Round::new(self.new_max(), hidden_pending(self.host, self.key));
         for (call, reply) in calls {
             match call {
                 Call::Wait(kind, wait) => self.waits.push((kind, now.saturating_add(wait), reply)),

@@ -9,8 +9,8 @@ use anabranch_catalog::Attachment;
 use anabranch_cluster::NodeError;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::QueueKey;
-use anabranch_shard::{GroupState, Stream};
-use anabranch_types::{AttachmentId, AttachmentKind, Counter, ShardId, StreamUid, Timestamp};
+use anabranch_shard::{GroupState, Shard, Stream};
+use anabranch_types::{AttachmentId, AttachmentKind, Counter, RecordMark, ShardId, StreamUid, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,18 +33,18 @@ impl Expired {
         }
         tracing::warn!(
             queue = queue.name.as_str(), group = %host.id(), undelivered, unacknowledged, dead_letters, is_lower_bound,
-            "records of a queue have expired; repair or add workers, or raise the stream's retention period"
+            "records of a queue have expired or were trimmed; repair or add workers, or raise the stream's retention period"
         );
         record_metric(host, queue, Metric::QueueExpired, (undelivered + unacknowledged) as f64);
         record_metric(host, queue, Metric::DeadLettersExpired, dead_letters as f64);
     }
 }
 
-/// A shard whose records before `horizon` are about to expire.
+/// A shard that is about to lose the records that precede `horizon` in both arrival and counter.
 struct Endangered {
     stream: StreamUid,
     shard: ShardId,
-    horizon: Timestamp,
+    horizon: RecordMark,
     /// The queues that may not have delivered them all, with their cursors.
     queues: Vec<(Arc<Attachment>, Counter)>,
 }
@@ -57,6 +57,30 @@ impl Undelivered {
     /// `horizon` returns a stream's oldest visible arrival after the entry. It returns within `time`, because expiry
     /// must free the disk whatever the queues hold.
     pub async fn count(host: &HostedGroup, horizon: impl Fn(&Stream) -> Timestamp + Sync, time: Duration) -> Self {
+        let of_shard = |state: &GroupState, shard: &Shard| {
+            Some(RecordMark { counter: Counter::END, arrival: horizon(state.stream(shard.stream)?) })
+        };
+        Self::count_before(host, of_shard, time).await
+    }
+
+    /// Like [`Self::count`]. `cut` returns the last record that a shard loses.
+    pub async fn count_trimmed(
+        host: &HostedGroup,
+        cut: impl Fn(&Shard) -> Option<RecordMark> + Sync,
+        time: Duration,
+    ) -> Self {
+        let after = |last: RecordMark| RecordMark {
+            counter: last.counter.next(),
+            arrival: last.arrival.plus(Duration::from_millis(1)),
+        };
+        Self::count_before(host, |_, shard| cut(shard).map(after), time).await
+    }
+
+    async fn count_before(
+        host: &HostedGroup,
+        horizon: impl Fn(&GroupState, &Shard) -> Option<RecordMark> + Sync,
+        time: Duration,
+    ) -> Self {
         let mut found = Undelivered::default();
         if endangered(host, &horizon).is_empty() {
             return found;
@@ -90,7 +114,8 @@ impl Undelivered {
                 reply => reply?,
             };
             let records = reply.records.to_vec();
-            let expiring = &records[..records.partition_point(|record| record.arrival < of.horizon)];
+            let RecordMark { counter, arrival } = of.horizon;
+            let expiring = &records[..records.partition_point(|one| one.arrival < arrival && one.counter < counter)];
             let is_last = expiring.len() < records.len() || reply.millis_behind_latest == 0;
             let is_cut = !is_last && host.env.clock.monotonic() >= hurry_at;
             for (queue, cursor) in &of.queues {
@@ -113,14 +138,14 @@ impl Undelivered {
 }
 
 /// Takes the shards from the group, because the catalog may already have removed a closed one.
-fn endangered(host: &HostedGroup, horizon: &impl Fn(&Stream) -> Timestamp) -> Vec<Endangered> {
+fn endangered(host: &HostedGroup, horizon: &impl Fn(&GroupState, &Shard) -> Option<RecordMark>) -> Vec<Endangered> {
     let Some(view) = &host.options.view else { return Vec::new() };
     let view = view.load();
     let shared = host.current.load();
     let state = shared.state.read();
     let shards = state.shards().filter_map(|shard| {
         let stream = shard.stream;
-        let horizon = state.stream(stream).map(horizon).filter(|at| *at > state.visible_from(shard))?;
+        let horizon = horizon(&state, shard).filter(|at| at.arrival > state.visible_from(shard))?;
         let id = shard.epoch.shard;
         let queues = view.map.stream(stream)?.attachments(AttachmentKind::Queue);
         let queues = Vec::from_iter(queues.map(|queue| (Arc::clone(queue), queue.start_in(id))));
@@ -132,7 +157,7 @@ fn endangered(host: &HostedGroup, horizon: &impl Fn(&Stream) -> Timestamp) -> Ve
         queues.retain_mut(|(queue, cursor)| {
             let key = QueueKey { stream: *stream, id: queue.id.0 };
             *cursor = with_queue(host, key, |queue| queue.cursor(*shard)).unwrap_or(*cursor);
-            earliest_arrival(&shared.state.read(), *stream, *shard, *cursor).is_some_and(|at| at < *horizon)
+            earliest_arrival(&shared.state.read(), *stream, *shard, *cursor).is_some_and(|at| at < horizon.arrival)
         });
     }
     shards.retain(|shard| !shard.queues.is_empty());

@@ -8,10 +8,11 @@ use crate::metrics;
 use crate::read::waiters::Signal;
 use crate::read::{empty_reply, read_any_copy};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ReadStart, ShardKey};
+use anabranch_queue::limits::ENTRY_RECORDS_MAX;
 use anabranch_queue::{Kind, Queue, QueueKey, RecordKey};
 use anabranch_shard::ShardNo;
 use anabranch_types::{AttachmentId, Chunks, Counter, RecordOut, ShardId, StreamUid, Timestamp};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 pub(super) const SCAN_RECORDS_MAX: usize = 4_000;
@@ -48,7 +49,7 @@ pub(super) async fn scan_since(
 }
 
 fn skipped_to(next: Counter) -> ReadReply {
-    ReadReply { records: Chunks::default(), next, millis_behind_latest: 1, ended: false }
+    ReadReply { records: Chunks::default(), next, millis_behind_latest: 1, ended: false, trimmed: None }
 }
 
 /// The stream's records that arrived earlier have expired (I11).
@@ -56,6 +57,22 @@ pub(super) fn visible_from(host: &HostedGroup, stream: StreamUid) -> Timestamp {
     let shared = host.current.load();
     let state = shared.state.read();
     state.stream(stream).map_or(Timestamp::EPOCH, |stream| stream.visible_from(state.trim_clock()))
+}
+
+/// The records of the shard below this counter are trimmed.
+pub(super) fn kept_from(host: &HostedGroup, stream: StreamUid, shard: ShardId) -> Counter {
+    host.current.load().state.read().shard(stream, shard).map_or(Counter::ZERO, |shard| shard.kept_from())
+}
+
+/// The pending records that have expired or are trimmed, as many as fit in an entry.
+pub(super) fn hidden_pending(host: &HostedGroup, key: QueueKey) -> Vec<RecordKey> {
+    let horizon = visible_from(host, key.stream);
+    let cuts: Vec<_> = host.current.load().state.read().cuts_of(key.stream).collect();
+    let hidden: BTreeSet<RecordKey> = super::with_queue(host, key, |queue| {
+        let trimmed = cuts.iter().flat_map(|(shard, cut)| queue.pending_below(*shard, cut.counter.next()));
+        queue.arrived_before(horizon).chain(trimmed).take(ENTRY_RECORDS_MAX).collect()
+    });
+    hidden.into_iter().collect()
 }
 
 pub(super) struct Reader<'h> {
@@ -159,7 +176,8 @@ impl<'h> Reader<'h> {
     /// Scans the next shard in turn, unless records are left. Returns false if there is nothing to deliver.
     pub async fn fill(&mut self, wanted: usize) -> bool {
         let horizon = visible_from(self.host, self.key.stream);
-        while self.ahead.pop_front_if(|record| record.arrival < horizon).is_some() {}
+        let kept_from = kept_from(self.host, self.key.stream, self.shard);
+        while self.ahead.pop_front_if(|record| record.arrival < horizon || record.counter < kept_from).is_some() {}
         if !self.ahead.is_empty() {
             return true;
         }

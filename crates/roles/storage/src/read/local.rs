@@ -4,7 +4,7 @@
 //! happen, what has expired, and where the shard ends. Any doubt sends the read to the leader
 //! (docs/internals/adr/0021-follower-reads.md).
 
-use super::{scan_permits, scan_with_permit};
+use super::{cut_from, scan_permits, scan_with_permit};
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use crate::shared_state::SharedState;
@@ -45,7 +45,7 @@ pub(crate) async fn read(
     // Only the records count. The follower's own position and end describe the follower.
     let (records, next) = (local.records, last.counter.next());
     let millis_behind_latest = grant.now.millis_since(last.arrival).max(1);
-    let behind = ReadReply { records, next, millis_behind_latest, ended: false };
+    let behind = ReadReply { records, next, millis_behind_latest, ended: false, trimmed: None };
     Ok(if local.millis_behind_latest > 0 {
         behind
     } else if Some(last.counter) >= grant.newest {
@@ -98,7 +98,9 @@ async fn scan(host: &HostedGroup, request: ReadRequest, grant: &ReadGrant) -> Op
         Some(scan_with_permit(host, &shared, no, request, grant.now, permit).await)
     });
     match scanned.await {
-        // This replica may not know yet that its first records have expired (I11).
+        // The leader reports the gap.
+        Ok(Some(Ok(_))) if cut_from(&shared, no, request.from).is_some() => None,
+        // This replica may not know yet that its first records have expired or are trimmed (I11).
         Ok(Some(Ok(reply))) => {
             reply.filter(|reply| reply.records.first().is_some_and(|first| first.arrival >= grant.visible_from))
         }
@@ -137,6 +139,7 @@ async fn with_tip(leader: &dyn StorageNode, request: ReadRequest, behind: ReadRe
         return behind;
     }
     match leader.read(rest).await {
+        Ok(tip) if tip.trimmed.is_some() => tip,
         // A read returns its first record even if that exceeds the limit.
         Ok(tip) if !tip.records.is_empty() && tip.records.counted_bytes() <= rest.bytes_max => {
             let lists = [behind.records, tip.records].into_iter().flat_map(Chunks::into_lists);

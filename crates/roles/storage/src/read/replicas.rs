@@ -64,6 +64,10 @@ fn as_from_leader(host: &HostedGroup, request: &ReadRequest, mut reply: ReadRepl
     if reply.records.first().is_some_and(|first| first.arrival < visible_from) {
         reply.records = reply.records.into_records().filter(|record| record.arrival >= visible_from).collect();
     }
+    let cut = state.shard(request.shard.stream, request.shard.shard).and_then(|shard| shard.cut);
+    if let Some(cut) = cut.filter(|cut| request.from <= cut.counter) {
+        super::pass_over(&mut reply, cut);
+    }
     let is_behind = plan.is_some_and(|plan| !plan.steps.is_empty());
     ReadReply { millis_behind_latest: reply.millis_behind_latest.max(is_behind.into()), ..reply }
 }

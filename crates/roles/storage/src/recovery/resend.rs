@@ -35,7 +35,7 @@ pub(super) async fn resend(host: &HostedGroup, map: &ShardMap, generation: u8) -
     for streams in by_stream.chunks(STREAMS_AT_ONCE) {
         try_join_all(streams.iter().map(|commands| propose_each(host, commands))).await?;
     }
-    Ok(())
+    crate::trim::catch_up(host).await
 }
 
 /// Leaves each shard to one group. A split stands if the catalog has committed it or this replica has its `Finish`.

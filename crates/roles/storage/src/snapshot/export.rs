@@ -7,7 +7,7 @@ use super::{KEYS_END, SCAN_BYTES_MAX, SnapshotError, failed, summarise};
 use crate::machine::load;
 use crate::shared_state::SharedState;
 use anabranch_consensus::{Export, MachineError};
-use anabranch_shard::{CHUNK_KEY_BYTES, ChunkKey, GroupState};
+use anabranch_shard::{CHUNK_KEY_BYTES, ChunkKey, GroupState, ShardNo, StoredChunk};
 use anabranch_store::{Direction, Family, KeyRange, Store, StoreError, StoreProvider};
 use anabranch_types::Counter;
 use bytes::Bytes;
@@ -37,9 +37,10 @@ pub(super) fn create(shared: Arc<SharedState>, home: &dyn StoreProvider, dir: &P
     let mut summary = summarise(&copy);
     summary.table_bytes = summary.table_bytes.min(shared.live_disk_bytes());
     let live = live_ranges(&copy.state.read());
+    let cuts: Cuts = copy.state.read().shards().filter_map(|shard| Some((shard.no, shard.cut?.counter))).collect();
     let copy = copy.store;
     let read_page = Box::new(move |request: Bytes| -> Result<Bytes, MachineError> {
-        read_page(&*copy, &live, Request::decode(request).map_err(failed)?).map_err(|error| match error {
+        read_page(&*copy, &live, &cuts, Request::decode(request).map_err(failed)?).map_err(|error| match error {
             // The request is at fault.
             StoreError::UnknownBucket { .. } => failed(error),
             _ => hand_over(&shared, error),
@@ -55,6 +56,15 @@ fn live_ranges(state: &GroupState) -> LiveRanges {
     state.buckets_with_garbage().into_keys().filter_map(|id| Some((id.0, state.live_ranges(id)?))).collect()
 }
 
+/// The last trimmed record of each shard that has one.
+type Cuts = BTreeMap<ShardNo, Counter>;
+
+/// The value to send for a chunk of a trimmed shard. The receiver's node may have finished its erasure.
+fn without_trimmed(cuts: &Cuts, key: &[u8], value: &[u8]) -> Option<Bytes> {
+    let cut = cuts.get(&ChunkKey::decode(key).ok()?.shard)?;
+    StoredChunk::of_entry(key, value).ok()?.starting_at(cut.next()).ok()?.map(StoredChunk::into_value)
+}
+
 /// Records `error`, so that another replica takes the lead and sends its state.
 fn hand_over(shared: &SharedState, error: StoreError) -> MachineError {
     let reported = failed(&error);
@@ -62,7 +72,7 @@ fn hand_over(shared: &SharedState, error: StoreError) -> MachineError {
     reported
 }
 
-fn read_page(copy: &dyn Store, live: &LiveRanges, request: Request) -> Result<Bytes, StoreError> {
+fn read_page(copy: &dyn Store, live: &LiveRanges, cuts: &Cuts, request: Request) -> Result<Bytes, StoreError> {
     let (family, counters, from) = match request {
         Request::Metadata { from } => (Family::Meta, None, from),
         Request::Chunks { bucket, since, until, from } => (Family::Bucket(bucket), Some(since..until), from),
@@ -82,7 +92,7 @@ fn read_page(copy: &dyn Store, live: &LiveRanges, request: Request) -> Result<By
             let wanted = counters.as_ref().and_then(|counters| next_wanted(key, counters));
             let after_garbage = live.and_then(|ranges| next_live(key, ranges));
             let Some(wanted) = after_garbage.or(wanted.as_ref().map(|key| &key[..])) else {
-                page.push(key, value);
+                page.push(key, live.and_then(|_| without_trimmed(cuts, key, value)).as_deref().unwrap_or(value));
                 skipped_bytes = 0;
                 return ControlFlow::Continue(());
             };

@@ -4,7 +4,7 @@ use super::{Violation, ensure};
 use crate::limits::RECENT_SETTING_CALLS_MAX;
 use crate::stream::StreamMap;
 use anabranch_types::MapVersion;
-use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX, RETENTION_DEFAULT, RETENTION_MAX};
+use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RECORD_BYTES_MAX, RETENTION_MAX, RETENTION_MIN};
 
 pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     let (header, uid) = (&stream.stream, stream.stream.uid);
@@ -19,7 +19,7 @@ pub(super) fn check(stream: &StreamMap) -> Result<(), Violation> {
     ensure(few && size.contains(&header.max_record_bytes), "the maximum record size is in range", || {
         format!("stream {uid}: {} bytes by {} calls", header.max_record_bytes, header.setting_calls.len())
     })?;
-    let allowed = RETENTION_DEFAULT..=RETENTION_MAX;
+    let allowed = RETENTION_MIN..=RETENTION_MAX;
     let shown = changes.pending.is_none_or(|pending| allowed.contains(&pending) && header.retention <= pending);
     ensure(shown, "the reported retention is at most the pending one", || {
         format!("stream {uid} shows {:?}: {changes:?}", header.retention)

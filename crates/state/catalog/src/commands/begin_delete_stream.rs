@@ -32,6 +32,8 @@ encoded! {
     pub enum BeginDeleteStreamError {
         #[error("there is no stream of this name")]
         1 => NotFound,
+        #[error("the stream is protected")]
+        2 => Protected,
     }
 }
 
@@ -39,8 +41,16 @@ impl Apply for BeginDeleteStream {
     fn apply(self, edit: &mut Edit<'_>) -> Result<StreamDeleting, BeginDeleteStreamError> {
         let named = edit.catalog().map.stream_named(self.account, &self.name).cloned();
         let stream = named.ok_or(BeginDeleteStreamError::NotFound)?;
+        if is_protected(&stream) {
+            return Err(BeginDeleteStreamError::Protected);
+        }
         Ok(begin_delete(edit, &stream))
     }
+}
+
+/// A cancelled restore deletes its unpublished copies of protected streams, and that deletion must be able to finish.
+pub(super) fn is_protected(map: &StreamMap) -> bool {
+    map.stream.is_protected && map.stream.status != StreamStatus::Deleting
 }
 
 /// Marks the stream `Deleting`, unless it already is.

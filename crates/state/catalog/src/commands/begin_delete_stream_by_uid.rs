@@ -1,6 +1,6 @@
 //! Starts to delete one incarnation of a stream.
 
-use crate::commands::begin_delete_stream::{StreamDeleting, begin_delete};
+use crate::commands::begin_delete_stream::{StreamDeleting, begin_delete, is_protected};
 use crate::commands::checks::{Gated, find_stream};
 use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
@@ -25,12 +25,19 @@ command_errors! {
         4 => Attached {
             name: ConsumerName,
         },
+        #[error("the stream is protected")]
+        5 => Protected {
+            uid: StreamUid,
+        },
     }
 }
 
 impl Gated for BeginDeleteStreamByUid {
     fn change(self, edit: &mut Edit<'_>) -> Result<StreamDeleting, BeginDeleteStreamByUidError> {
         let stream = find_stream(edit.catalog(), self.uid)?;
+        if is_protected(&stream) {
+            return Err(BeginDeleteStreamByUidError::Protected { uid: self.uid });
+        }
         // The streams of a cancelled restore are already `Deleting`, with their attachments.
         if stream.stream.status != StreamStatus::Deleting
             && let Some(attachment) = stream.all_attachments().next()

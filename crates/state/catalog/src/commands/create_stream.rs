@@ -12,7 +12,7 @@ use crate::stream::shard::{Parents, Shard};
 use crate::stream::{Stream, StreamStatus};
 use anabranch_types::limits::{RECORD_BYTES_DEFAULT, RETENTION_DEFAULT};
 use anabranch_types::{
-    AccountId, HashKeyRange, MapVersion, RequestId, ShardId, StreamLimits, StreamName, StreamUid, Timestamp,
+    AccountId, HashKeyRange, MapVersion, RequestId, ShardId, StreamCap, StreamLimits, StreamName, StreamUid, Timestamp,
 };
 use std::num::NonZeroU32;
 
@@ -155,6 +155,9 @@ impl Apply for CreateStream {
             version,
             retention_changes: RetentionChanges::default(),
             setting_calls: Vec::new(),
+            cap: StreamCap::Default,
+            is_protected: false,
+            cuts: Default::default(),
         };
         edit.add_stream(stream, shards);
         Ok(StreamCreated { uid, version })

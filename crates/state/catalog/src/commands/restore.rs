@@ -5,7 +5,7 @@ use crate::commands::checks::Gated;
 use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::feature_level::{
-    DISTRIBUTION_LEVEL, QUEUES_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, UPGRADE_ADVICE,
+    DISTRIBUTION_LEVEL, QUEUES_LEVEL, STORAGE_LIMITS_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, UPGRADE_ADVICE,
 };
 use crate::image::Image;
 use crate::placement::place_stream;
@@ -230,6 +230,9 @@ fn stream_to_add(catalog: &Catalog, image: &Image) -> Result<Arc<StreamMap>, Res
     }
     if catalog.feature_level() < QUEUES_LEVEL && stream.all_attachments().next().is_some() {
         return Err(invalid(format!("stream {name} needs feature level {QUEUES_LEVEL}: {UPGRADE_ADVICE}")));
+    }
+    if catalog.feature_level() < STORAGE_LIMITS_LEVEL && stream.stream.has_storage_limits() {
+        return Err(invalid(format!("stream {name} needs feature level {STORAGE_LIMITS_LEVEL}: {UPGRADE_ADVICE}")));
     }
     Ok(Arc::clone(stream))
 }

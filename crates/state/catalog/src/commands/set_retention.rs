@@ -3,12 +3,12 @@
 use crate::commands::checks::{Gated, check_stream_active, find_stream};
 use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
-use crate::feature_level::CALLS_LEVEL;
+use crate::feature_level::{CALLS_LEVEL, STORAGE_LIMITS_LEVEL};
 use crate::recent::with_recent_call;
 use crate::recorded::Recorded;
 use crate::stream::retention::RetentionChanges;
 use crate::stream::{Stream, StreamStatus};
-use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX};
+use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MAX, RETENTION_MIN};
 use anabranch_types::{RequestId, StreamUid};
 use std::time::Duration;
 
@@ -61,13 +61,18 @@ command_errors! {
         7 => AboveCurrent {
             current: Duration,
         },
+        #[error("the stream is protected")]
+        8 => Protected {
+            uid: StreamUid,
+        },
     }
 }
 
 impl SetRetention {
-    fn validate(&self, stream: &Stream) -> Result<(), SetRetentionError> {
-        if !(RETENTION_DEFAULT..=RETENTION_MAX).contains(&self.retention) {
-            return Err(SetRetentionError::Bounds { min: RETENTION_DEFAULT, max: RETENTION_MAX });
+    fn validate(&self, stream: &Stream, level: u16) -> Result<(), SetRetentionError> {
+        let min = if level >= STORAGE_LIMITS_LEVEL { RETENTION_MIN } else { RETENTION_DEFAULT };
+        if !(min..=RETENTION_MAX).contains(&self.retention) {
+            return Err(SetRetentionError::Bounds { min, max: RETENTION_MAX });
         }
         check_stream_active(stream)?;
         let current = stream.retention;
@@ -77,6 +82,9 @@ impl SetRetention {
             }
             RetentionDirection::Decrease if self.retention > current => {
                 Err(SetRetentionError::AboveCurrent { current })
+            }
+            RetentionDirection::Decrease if self.retention < current && stream.is_protected => {
+                Err(SetRetentionError::Protected { uid: self.uid })
             }
             RetentionDirection::Increase | RetentionDirection::Decrease => Ok(()),
         }
@@ -91,7 +99,7 @@ impl Gated for SetRetention {
         if stream.retention_changes.calls.contains(&self.request) {
             return Ok(edit.recorded());
         }
-        self.validate(stream)?;
+        self.validate(stream, catalog.feature_level())?;
         if self.retention == stream.retention {
             // Record the call even if it changes nothing, so that a late retry cannot undo a newer call.
             if catalog.feature_level() >= CALLS_LEVEL {

@@ -5,6 +5,7 @@ use crate::check::Violation;
 use crate::cluster::Counters;
 use crate::codec::DecodeError;
 use crate::codec::RowValue;
+use crate::erasure::Erasure;
 use crate::group_changes::GroupChanges;
 use crate::recovery::Recovery;
 use crate::rows::{RowKey, decode_value};
@@ -108,6 +109,7 @@ impl Loading {
             RowKey::Restore => self.map.restore.replace(read(&key, value)?).is_some(),
             RowKey::LastBackup => self.map.last_backup.replace(read(&key, value)?).is_some(),
             RowKey::Recovery => self.set_recovery(read_as(&key, value, |row: &Recovery| row.generation > 0)?),
+            RowKey::Erasure => self.set_erasure(read_as(&key, value, |row: &Erasure| row.last_trim > 0)?),
             RowKey::Node(id) => self.add_node(read_as(&key, value, |node: &crate::Node| node.id == *id)?),
             RowKey::Group(id) => self.add_group(read_as(&key, value, |group: &crate::Group| group.id == *id)?),
             RowKey::GroupChanges => self.set_changes(read_as(&key, value, |row| *row != GroupChanges::default())?),
@@ -191,6 +193,11 @@ impl Loading {
     /// Returns whether the row was read before.
     fn set_recovery(&mut self, row: Recovery) -> bool {
         std::mem::replace(&mut self.map.recovery, Arc::new(row)).generation > 0
+    }
+
+    /// Returns whether the row was read before.
+    fn set_erasure(&mut self, row: Erasure) -> bool {
+        std::mem::replace(&mut self.map.erasure, Arc::new(row)).last_trim > 0
     }
 
     fn pending_drop(&mut self, uid: StreamUid) -> &mut BTreeSet<GroupId> {

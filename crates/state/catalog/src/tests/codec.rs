@@ -174,6 +174,11 @@ fn stream() -> impl Strategy<Value = Stream> {
             next_shard,
             version: MapVersion(version),
             retention_changes,
+            cap: calls.first().map_or(StreamCap::Default, |call| {
+                std::num::NonZeroU64::new(*call as u64 % 3).map_or(StreamCap::Off, |bytes| StreamCap::Custom { bytes })
+            }),
+            is_protected: calls.len() % 2 == 1,
+            cuts: Default::default(),
             setting_calls: calls.into_iter().map(RequestId).collect(),
         },
     )

@@ -83,8 +83,8 @@ fn the_wrong_direction_and_out_of_range_periods_are_rejected_with_the_bound() {
     let current = hours(48);
     assert_eq!(world.raise(uid, 2, 47), Err(SetRetentionError::BelowCurrent { current }));
     assert_eq!(world.lower(uid, 2, 49), Err(SetRetentionError::AboveCurrent { current }));
-    let bounds = SetRetentionError::Bounds { min: hours(24), max: hours(8_760) };
-    assert_eq!(world.lower(uid, 2, 23), Err(bounds.clone()));
+    let bounds = SetRetentionError::Bounds { min: hours(1), max: hours(8_760) };
+    assert_eq!(world.lower(uid, 2, 0), Err(bounds.clone()));
     assert_eq!(world.raise(uid, 2, 8_761), Err(bounds));
     let absent = StreamUid(9);
     assert_eq!(world.raise(absent, 2, 72), Err(SetRetentionError::NoStream { uid: absent }));

@@ -150,6 +150,7 @@ fn add(state: &mut GroupState, stream: StreamUid, shard: NewShard, effects: &mut
         newest: None,
         extents: Vec::new(),
         trimmed: None,
+        cut: None,
     };
     effects.put_row(RowKey::Shard(no).encode(), shard.encode());
     state.numbers.insert((stream, epoch.shard), no);

@@ -10,6 +10,7 @@
 //! 6 retention set  retention ms u48
 //! 7 indexed        from bucket u32
 //! 8 split step
+//! 9 trimmed
 //! 16 not initialized    17 generation or policy differs    18 stream or shard not found
 //! 19 stream was dropped 20 shard differs: shard u32        21 retention too long: most ms u48
 //! 22 frozen
@@ -64,6 +65,8 @@ pub enum Outcome {
     },
     /// A step of a split was applied, or came too late.
     SplitStep,
+    /// The group has applied the trim.
+    Trimmed,
     /// The command changed nothing.
     Rejected(Rejection),
 }
@@ -136,6 +139,7 @@ impl Outcome {
                 out.put_u32(from.0);
             }
             Outcome::SplitStep => out.put_u8(8),
+            Outcome::Trimmed => out.put_u8(9),
             Outcome::Rejected(rejection) => rejection.write(&mut out),
         }
         out.into()
@@ -167,6 +171,7 @@ impl Outcome {
             6 => Outcome::RetentionSet { retention: read_span(&mut reader, "retention")? },
             7 => Outcome::Indexed { from: BucketId(reader.u32("bucket")?) },
             8 => Outcome::SplitStep,
+            9 => Outcome::Trimmed,
             tag => Outcome::Rejected(Rejection::read(tag, &mut reader)?),
         };
         reader.end("outcome")?;

@@ -30,7 +30,7 @@ pub struct Extent {
     pub last: Counter,
     /// When its last record arrived.
     pub arrival: Timestamp,
-    /// Bytes of its chunks. An estimate if [`IndexBucket`](crate::IndexBucket) added the extent.
+    /// Bytes of its chunks. An estimate if [`IndexBucket`](crate::IndexBucket) added the extent, or a trim has cut it.
     pub bytes: u64,
 }
 
@@ -123,7 +123,7 @@ impl GroupState {
         self.buckets.get(id).filter(|bucket| bucket.is_closed() && self.buckets.is_indexed(id))?;
         let mut ranges: Vec<Range<Vec<u8>>> = Vec::new();
         for shard in self.shards.values().filter(|shard| shard.extents.iter().any(|extent| extent.bucket == id)) {
-            let keys = ChunkKey::range(shard.no);
+            let keys = ChunkKey::seek(shard.no, shard.kept_from()).to_vec()..ChunkKey::end_of(shard.no).to_vec();
             match ranges.last_mut() {
                 Some(previous) if previous.end == keys.start => previous.end = keys.end,
                 _ => ranges.push(keys),

@@ -121,6 +121,9 @@ impl GroupState {
             digest.add(&log_index.to_be_bytes());
             digest.add(&stream.0.to_be_bytes());
         }
+        if self.last_trim > 0 {
+            digest.add(&self.last_trim.to_be_bytes());
+        }
         if let Some(split) = &self.split {
             digest.add(&split.encode());
         }

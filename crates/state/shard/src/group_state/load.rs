@@ -5,6 +5,7 @@ use crate::codec::{Malformed, Reader};
 use crate::command::drop_stream::{DROPPED_MAX, DROPPED_ROW_VERSION};
 use crate::command::init::POLICY_ROW_VERSION;
 use crate::command::set_retention::check_retention;
+use crate::command::trim::TRIM_ROW_VERSION;
 use crate::group_state::GroupState;
 use crate::group_state::bucket::BucketId;
 use crate::group_state::bucket::{BUCKET_ROW_VERSION, Bucket, Newest};
@@ -133,6 +134,10 @@ impl GroupState {
             RowKey::Evicted => {
                 self.receipts.evicted_to = reader.timestamp("evicted to")?;
                 reader.end("eviction row")?;
+            }
+            RowKey::Trim => {
+                self.last_trim = reader.u64("trim number")?;
+                reader.end("trim row")?;
             }
             RowKey::Split => {
                 self.split = Some(LatestSplit::read(&mut reader)?);
@@ -312,6 +317,7 @@ const fn known_version(key: RowKey) -> u8 {
         RowKey::Extent(..) => EXTENT_ROW_VERSION,
         RowKey::Receipt(_) | RowKey::Evicted => RECEIPT_ROW_VERSION,
         RowKey::Split | RowKey::Tombstone(_) => SPLIT_ROW_VERSION,
+        RowKey::Trim => TRIM_ROW_VERSION,
     }
 }
 

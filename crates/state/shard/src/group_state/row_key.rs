@@ -12,6 +12,7 @@
 //! S w | counter u64    a receipt
 //! S v                  the time up to which receipts were evicted
 //! S f                  the latest split
+//! S c                  the number of the latest trim
 //! S m | number u32     the tombstone of a shard that has moved
 //! ```
 //!
@@ -40,6 +41,7 @@ pub(crate) enum RowKey {
     Receipt(Counter),
     Evicted,
     Split,
+    Trim,
     Tombstone(ShardNo),
 }
 
@@ -58,6 +60,7 @@ impl RowKey {
             RowKey::Receipt(counter) => append(&mut key, b'w', &counter.bits().to_be_bytes()),
             RowKey::Evicted => key.push(b'v'),
             RowKey::Split => key.push(b'f'),
+            RowKey::Trim => key.push(b'c'),
             RowKey::Tombstone(no) => append(&mut key, b'm', &no.0.to_be_bytes()),
             RowKey::Extent(no, id) => {
                 append(&mut key, b'x', &no.0.to_be_bytes());
@@ -83,6 +86,7 @@ impl RowKey {
             b'w' => wide().and_then(Counter::from_bits).map(RowKey::Receipt),
             b'v' => id.is_empty().then_some(RowKey::Evicted),
             b'f' => id.is_empty().then_some(RowKey::Split),
+            b'c' => id.is_empty().then_some(RowKey::Trim),
             b'm' => narrow().map(|no| RowKey::Tombstone(ShardNo(no))),
             _ => None,
         }

@@ -1,13 +1,14 @@
 //! A shard's lineage, state and newest record.
 
-use crate::chunk_key::ShardNo;
+use crate::chunk_key::{ShardNo, counter};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::group_state::bucket::Newest;
 use crate::group_state::extent::Extent;
-use anabranch_types::{Counter, HashKeyRange, ShardEpoch, ShardId, StreamUid, Timestamp};
+use anabranch_types::{Counter, HashKeyRange, RecordMark, ShardEpoch, ShardId, StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 
-pub(crate) const SHARD_ROW_VERSION: u8 = 1;
+/// Version 2 is version 1 with a cut at its end.
+pub(crate) const SHARD_ROW_VERSION: u8 = 2;
 
 /// The shards that a shard took its hash keys from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,13 +48,20 @@ pub struct Shard {
     pub newest: Option<Newest>,
     /// Its records in the indexed buckets, oldest first. Each extent has a row of its own.
     pub extents: Vec<Extent>,
+    /// The last record that a [`Trim`](crate::Trim) has hidden. Never decreases.
+    pub cut: Option<RecordMark>,
     /// The last record of the extents that this replica has removed since it was loaded. Not stored.
     pub(crate) trimmed: Option<Counter>,
 }
 
 impl Shard {
+    /// The records below this counter are trimmed.
+    pub fn kept_from(&self) -> Counter {
+        self.cut.map_or(Counter::ZERO, |cut| cut.counter.next())
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut row = vec![SHARD_ROW_VERSION];
+        let mut row = vec![if self.cut.is_some() { SHARD_ROW_VERSION } else { 1 }];
         row.put_u64(self.stream.0);
         write_shard(&mut row, self.epoch, self.range, self.parents);
         match self.state {
@@ -63,12 +71,15 @@ impl Shard {
                 row.timestamp(closed);
             }
         }
+        if let Some(cut) = self.cut {
+            write_cut(&mut row, cut);
+        }
         row
     }
 
     pub(crate) fn decode(no: ShardNo, row: &Bytes) -> Result<Self, Malformed> {
         let mut reader = Reader::new(row);
-        reader.u8("row version")?;
+        let version = reader.u8("row version")?;
         let stream = StreamUid(reader.u64("stream uid")?);
         let (epoch, range, parents) = read_shard(&mut reader)?;
         let invalid = reader.malformed("shard state");
@@ -77,15 +88,26 @@ impl Shard {
             1 => ShardState::Sealed { closed: reader.timestamp("closed")? },
             _ => return Err(invalid),
         };
+        let cut = (version > 1).then(|| read_cut(&mut reader)).transpose()?;
         reader.end("shard row")?;
-        Ok(Shard { no, stream, epoch, range, parents, state, newest: None, extents: Vec::new(), trimmed: None })
+        Ok(Shard { no, stream, epoch, range, parents, state, newest: None, extents: Vec::new(), cut, trimmed: None })
     }
 
-    /// The earliest arrival time for a new record. The trim clock is later than every dropped record, so the result is
-    /// the same after a restart.
+    /// The earliest arrival time for a new record. No dropped record is later than both the trim clock and the cut, so
+    /// the result is the same after a restart.
     pub(crate) fn earliest_arrival(&self, trim_clock: Timestamp) -> Timestamp {
-        self.newest.map_or(trim_clock, |newest| newest.arrival.max(trim_clock))
+        let dropped = self.cut.map_or(trim_clock, |cut| cut.arrival.max(trim_clock));
+        self.newest.map_or(dropped, |newest| newest.arrival.max(dropped))
     }
+}
+
+pub(crate) fn write_cut(out: &mut Vec<u8>, cut: RecordMark) {
+    out.put_u64(cut.counter.bits());
+    out.timestamp(cut.arrival);
+}
+
+pub(crate) fn read_cut(reader: &mut Reader<'_>) -> Result<RecordMark, Malformed> {
+    Ok(RecordMark { counter: counter(reader, "cut counter")?, arrival: reader.timestamp("cut arrival")? })
 }
 
 /// The largest creation second that fits in a sequence number. A truncated one could collide with another shard's.

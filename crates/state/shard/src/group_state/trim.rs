@@ -8,6 +8,7 @@ use crate::group_state::bucket::{Bucket, BucketId};
 use crate::group_state::shard::Shard;
 use anabranch_types::{Counter, Timestamp};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// An open bucket closes early once one part in this many is garbage, because replicas rewrite only closed buckets.
 const GARBAGE_PART: u64 = 10;
@@ -20,8 +21,13 @@ const BUCKETS_MAX: usize = 80;
 impl GroupState {
     /// Like [`visible_from`](Self::visible_from) for the records at or above `from`, but it does not advance while none
     /// of them expires. A reader that has been away can thus tell that it has missed nothing. Replicas may differ in it.
+    ///
+    /// If some of those records are trimmed, it is after their arrival.
     pub fn expired_before(&self, shard: &Shard, from: Counter) -> Timestamp {
         let visible_from = self.visible_from(shard);
+        if let Some(cut) = shard.cut.filter(|cut| from <= cut.counter) {
+            return visible_from.max(cut.arrival.plus(Duration::from_millis(1)));
+        }
         let is_old = |bucket| self.buckets.get(bucket).is_none_or(|bucket| bucket.first_arrival < visible_from);
         // A restore leaves out the expired records of earlier generations.
         let may_have_expired = from < Counter::new(self.generation, 0, 0)

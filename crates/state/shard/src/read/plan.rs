@@ -64,6 +64,7 @@ impl GroupState {
     pub fn read_plan(&self, shard: ShardNo, from: Counter) -> Option<ReadPlan> {
         let found = self.shard_by_no(shard)?;
         let visible_from = self.visible_from(found);
+        let from = from.max(found.kept_from());
         let steps = self
             .extents_to_read(found)
             .filter(|extent| extent.last >= from && extent.arrival >= visible_from)

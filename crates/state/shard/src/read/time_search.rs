@@ -98,6 +98,10 @@ impl GroupState {
     pub fn time_search(&self, shard: ShardNo, at: Timestamp) -> Option<TimeSearch> {
         let found = self.shard_by_no(shard)?;
         let at = at.max(self.visible_from(found));
+        if let Some(cut) = found.cut.filter(|cut| at <= cut.arrival) {
+            // A read from here starts with the oldest record, and reports the gap before it.
+            return Some(TimeSearch { shard, at, ranges: VecDeque::new(), otherwise: cut.counter });
+        }
         let extents = self.extents_to_read(found).filter(|extent| extent.arrival >= at);
         let ranges = extents.map(|extent| SearchRange::of(extent, Counter::ZERO)).collect();
         Some(TimeSearch { shard, at, ranges, otherwise: self.latest() })

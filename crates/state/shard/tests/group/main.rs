@@ -8,4 +8,5 @@ mod import;
 mod receipts;
 mod records;
 mod splits;
+mod trims;
 mod world;

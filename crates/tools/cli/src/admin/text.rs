@@ -206,7 +206,7 @@ fn replica_to_text(replica: &ReplicaEntry) -> String {
 }
 
 /// Bytes in the largest binary unit, without a space so that a cell stays one word: `512B`, `1.5GiB`.
-fn size(bytes: u64) -> String {
+pub(crate) fn size(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
     match bytes.max(1).ilog2() / 10 {
         0 => format!("{bytes}B"),

@@ -1,7 +1,8 @@
 //! `anabranch stream ls` and `anabranch stream describe`.
 
 use super::limits::Limits;
-use super::{distribution, range, retention_of};
+use super::storage::Storage;
+use super::{distribution, hours_text, range, retention_of};
 use crate::args::Listing;
 use crate::output::{self, cell, escape, table, timestamp};
 use anabranch_client::proto::{self, MeasureShardLoadRequest, StreamMode, StreamStatus};
@@ -33,6 +34,7 @@ struct Description {
     max_record_bytes: u64,
     encryption_key_id: Option<String>,
     limits: Limits,
+    storage: Option<Storage>,
     open_shard_count: u32,
     shards: Vec<Shard>,
 }
@@ -111,6 +113,7 @@ pub(super) async fn describe(client: &Client, name: &str, listing: Listing) -> a
         max_record_bytes: stream.max_record_bytes,
         encryption_key_id: stream.encryption_key_id,
         limits: Limits::of(stream.limits),
+        storage: Storage::of(client, name).await,
         open_shard_count: stream.open_shard_count,
         shards: shards.into_iter().map(shard).collect::<anyhow::Result<_>>()?,
     };
@@ -143,10 +146,12 @@ fn to_text(stream: &Description) -> String {
         ("mode", (*mode).to_owned()),
         ("distribution", stream.record_distribution.to_owned()),
         ("created", created.clone()),
-        ("retention", format!("{} hours", stream.retention_hours)),
+        ("retention", hours_text(stream.retention_hours)),
         ("max record", format!("{} KiB", stream.max_record_bytes / 1_024)),
         ("encryption", cell(stream.encryption_key_id.as_ref())),
         ("limits", stream.limits.mode.to_owned()),
+        ("stored", cell(stream.storage.as_ref().map(Storage::usage))),
+        ("protected", cell(stream.storage.as_ref().map(|storage| if storage.protected { "yes" } else { "no" }))),
         ("open shards", stream.open_shard_count.to_string()),
     ];
     let settings = settings.map(|(label, value)| format!("{label:<12} {}\n", escape(value.as_bytes()))).concat();

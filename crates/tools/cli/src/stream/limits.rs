@@ -1,16 +1,17 @@
 //! `anabranch stream limits`.
 
+use super::storage::Storage;
 use crate::args::Listing;
 use crate::output;
 use anabranch_client::proto::{LimitsMode, StreamLimits, UpdateStreamLimitsRequest};
-use anabranch_client::{Client, stream_ref};
+use anabranch_client::{Client, StreamCap, stream_ref};
 use anabranch_types::ShardLimits;
 use anabranch_types::limits::CUSTOM_BYTES_PER_SECOND_MIN;
 use clap::Args;
 use serde::Serialize;
 use std::num::NonZeroU64;
 
-const UNITS: [(&str, u64); 4] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
+const UNITS: [(&str, u64); 5] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
 
 #[derive(Debug, Args)]
 pub(super) struct LimitsArgs {
@@ -18,10 +19,13 @@ pub(super) struct LimitsArgs {
     stream: String,
     #[command(flatten)]
     rates: RateArgs,
-    /// Lift all limits of the stream.
+    /// Stored bytes of the whole stream at which its puts are throttled, such as 50GiB. Or `off`, or `default`.
+    #[arg(long, value_name = "SIZE", value_parser = parse_cap)]
+    stored_bytes: Option<StreamCap>,
+    /// Lift all shard limits of the stream. The cap on stored bytes stays.
     #[arg(long, conflicts_with_all = ["RateArgs", "reset"])]
     off: bool,
-    /// Return to the limits of the nodes' configuration.
+    /// Return to the shard limits of the nodes' configuration.
     #[arg(long, conflicts_with = "RateArgs")]
     reset: bool,
     #[command(flatten)]
@@ -61,6 +65,15 @@ fn parse_size(text: &str) -> Result<NonZeroU64, &'static str> {
     let bytes = number.trim().parse::<u64>().ok().and_then(|number| number.checked_mul(unit));
     let bytes = bytes.filter(|bytes| *bytes >= CUSTOM_BYTES_PER_SECOND_MIN).and_then(NonZeroU64::new);
     bytes.ok_or("use a whole number of bytes, KiB, MiB or GiB that is at least 64KiB, such as 10MiB")
+}
+
+fn parse_cap(text: &str) -> Result<StreamCap, &'static str> {
+    const RULE: &str = "use off, default, or a whole number of bytes, KiB, MiB, GiB or TiB that is at least 64KiB";
+    match text {
+        "default" => Ok(StreamCap::Default),
+        "off" => Ok(StreamCap::Off),
+        _ => parse_size(text).map(|bytes| StreamCap::Custom { bytes }).map_err(|_| RULE),
+    }
 }
 
 fn size(bytes: NonZeroU64) -> String {
@@ -109,10 +122,22 @@ impl Limits {
     }
 }
 
+#[derive(Serialize)]
+struct Report {
+    #[serde(flatten)]
+    limits: Limits,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    storage: Option<Storage>,
+}
+
 pub(super) async fn run(client: &Client, args: LimitsArgs) -> anyhow::Result<()> {
     let summary = client.describe_stream(&args.stream).await?;
     if Limits::of(summary.limits).rates.is_none() && args.rates.is_partial() {
         anyhow::bail!("{} has no shard limits to keep; give all five rates, or use --reset first", summary.name);
+    }
+    // The cap comes first, so that a failure does not leave the stream with higher rates and no cap.
+    if let Some(cap) = args.stored_bytes {
+        client.update_stream_cap(&args.stream, cap).await?;
     }
     let changed = requested(&args, Rates::of(summary.limits));
     if changed.is_some() {
@@ -120,7 +145,13 @@ pub(super) async fn run(client: &Client, args: LimitsArgs) -> anyhow::Result<()>
         let request = UpdateStreamLimitsRequest { stream: stream_ref(&args.stream), limits: changed };
         client.call_once(request, |c, request| async move { c.streams().update_stream_limits(request).await }).await?;
     }
-    output::list(args.listing, &Limits::of(changed.or(summary.limits)), |limits| to_text(&summary.name, limits))
+    let storage =
+        Storage::of(client, &args.stream).await.filter(|storage| storage.has_cap() || args.stored_bytes.is_some());
+    let report = Report { limits: Limits::of(changed.or(summary.limits)), storage };
+    output::list(args.listing, &report, |Report { limits, storage }| {
+        let usage = storage.as_ref().map(|storage| format!("\n{} stores {}", summary.name, storage.usage()));
+        to_text(&summary.name, limits) + &usage.unwrap_or_default()
+    })
 }
 
 /// `None` if the arguments change nothing.

@@ -3,7 +3,7 @@
 //! This does not use serde, so that up to 10 MiB of data is base64-encoded in place.
 
 use crate::kinesis::shard::WireChild;
-use anabranch_api::{ChildShard, GetRecordsOutput, Record, SubscribeToShardEvent};
+use anabranch_api::{ChildShard, GetRecordsOutput, Record, SubscribeToShardEvent, TrimGap};
 use serde::Serialize;
 use std::io::Write;
 
@@ -42,6 +42,7 @@ pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &m
     if let Some(continuation) = event.continuation {
         append(format_args!(",\"ContinuationSequenceNumber\":\"{continuation}\""), payload);
     }
+    encode_gap(event.trimmed, payload);
     encode_end(event.millis_behind_latest, event.child_shards, payload);
 }
 
@@ -52,8 +53,16 @@ pub(super) fn encode(slice: GetRecordsOutput) -> Vec<u8> {
         response.extend_from_slice(b",\"NextShardIterator\":");
         append_json(&next.0, &mut response);
     }
+    encode_gap(slice.trimmed, &mut response);
     encode_end(slice.millis_behind_latest, slice.child_shards, &mut response);
     response
+}
+
+/// AWS has no such member, and its SDKs ignore it. The mirror reads it.
+fn encode_gap(gap: Option<TrimGap>, response: &mut Vec<u8>) {
+    if let Some(gap) = gap {
+        append(format_args!(",\"AnabranchTrimmedThroughMillis\":{}", gap.arrival.as_millis()), response);
+    }
 }
 
 /// The opening brace and the records.
@@ -134,6 +143,7 @@ mod tests {
             next: Some(ShardIterator("A".repeat(512))),
             millis_behind_latest: u64::MAX,
             child_shards: Vec::new(),
+            trimmed: None,
         };
         let expected = response_bytes(&slice);
         let response = encode(slice);
@@ -148,6 +158,7 @@ mod tests {
             next: None,
             millis_behind_latest: 0,
             child_shards: Vec::new(),
+            trimmed: None,
         };
         let json: serde_json::Value = serde_json::from_slice(&encode(slice)).expect("json");
         assert_eq!(json["Records"][0]["PartitionKey"], "\"\\\n\u{1}");

@@ -213,6 +213,7 @@ fn respond_about_records(fake: &FakeKinesis) {
             next: (!ended).then(|| ShardIterator("BBBB".to_owned())),
             millis_behind_latest: 7,
             child_shards: if ended { vec![child] } else { Vec::new() },
+            trimmed: None,
         })
     });
 }

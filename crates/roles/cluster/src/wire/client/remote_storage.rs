@@ -7,12 +7,13 @@ use super::put_stream;
 use crate::call_deadline;
 use crate::error::NodeError;
 use crate::roles::backup::{pack, unpack};
-use crate::roles::reports::{GroupReport, NodeUsage, StreamLoad, UsageDetail, WallTimes};
+use crate::roles::reports::{GroupReport, NodeUsage, StoredShards, StreamLoad, UsageDetail, WallTimes};
 use crate::roles::split::{SplitCall, SplitVerdict};
 use crate::roles::storage::{
     Attempt, NewRetention, NewShards, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest, ReadStart, ShardKey,
     StateHash, StorageNode,
 };
+use crate::roles::trim::TrimCall;
 use crate::wire::charged::MessageCharge;
 use crate::wire::codec::{self, CodecError};
 use anabranch_catalog::Ending;
@@ -21,10 +22,10 @@ use anabranch_proto::peer::v1::{
     BackupRequest, ChargeReadRequest, CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty,
     GrantReadReply, LoadsRequest, LocateRequest, MetricsRequest, PutRequest as PutMessage, QueueRequest,
     ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest, SetRetentionRequest, SplitRequest,
-    StateHashRequest, TransferLeaderRequest, UsageRequest, VerifyRequest,
+    StateHashRequest, StoredBytesRequest, TransferLeaderRequest, TrimRequest, UsageRequest, VerifyRequest,
 };
 use anabranch_runtime::BudgetExhausted;
-use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, ShardId, StreamUid};
+use anabranch_types::{Counter, GroupId, NodeId, RecordMark, ReplicaId, ShardId, StreamUid};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -302,6 +303,16 @@ impl StorageNode for RemoteStorage {
         self.call(group, request, call, codec::propose_reply_in).map(|reply| Ok(unpack(&reply?)?.0)).boxed()
     }
 
+    fn trim(&self, group: GroupId, call: TrimCall) -> BoxFuture<'_, Result<Option<RecordMark>, NodeError>> {
+        let request = TrimRequest { group: group.0, message: pack(&call, &[]) };
+        let call = |mut client: Client, request| async move { client.trim(request).await };
+        async move {
+            let (found, _) = unpack::<Option<_>>(&self.call(group, request, call, codec::propose_reply_in).await?)?;
+            Ok(found.map(|(counter, arrival)| RecordMark { counter, arrival }))
+        }
+        .boxed()
+    }
+
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {
         async move {
             let call = |mut client: Client, request: Request<TransferLeaderRequest>| async move {
@@ -324,6 +335,14 @@ impl StorageNode for RemoteStorage {
     fn usage(&self, detail: UsageDetail) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
         let call = |mut client: Client, request: Request<UsageRequest>| async move { client.usage(request).await };
         self.call(GroupId::METADATA, codec::usage_out(detail), call, codec::usage_reply_in).boxed()
+    }
+
+    fn stored_bytes(&self, group: GroupId, stream: StreamUid) -> BoxFuture<'_, Result<StoredShards, NodeError>> {
+        let call = |mut client: Client, request: Request<StoredBytesRequest>| async move {
+            client.stored_bytes(request).await
+        };
+        let request = StoredBytesRequest { group: group.0, stream: stream.0 };
+        self.call(group, request, call, codec::stored_bytes_reply_in).boxed()
     }
 
     fn verify(&self, group: GroupId) -> BoxFuture<'_, Result<(), NodeError>> {

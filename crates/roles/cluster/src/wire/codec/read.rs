@@ -7,7 +7,7 @@ use super::{
 use crate::error::NodeError;
 use crate::roles::storage::{ReadGrant, ReadReply, ReadRequest, ReadStart, ShardKey, SubscriptionRead};
 use anabranch_proto::peer::v1 as proto;
-use anabranch_types::{ChunkList, Chunks, Counter, GroupId, MapVersion, RecordOut, RequestId, Timestamp};
+use anabranch_types::{ChunkList, Chunks, Counter, GroupId, MapVersion, RecordMark, RecordOut, RequestId, Timestamp};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -64,13 +64,22 @@ fn subscription_in(read: proto::SubscriptionRead) -> Result<SubscriptionRead, Co
 pub(in crate::wire) fn read_reply_out(reply: Result<ReadReply, NodeError>, accepts_chunks: bool) -> proto::ReadReply {
     use proto::read_reply::Outcome;
     let outcome = match reply {
-        Ok(ReadReply { records, next, millis_behind_latest, ended }) => {
+        Ok(ReadReply { records, next, millis_behind_latest, ended, trimmed }) => {
             let (chunks, records) = if accepts_chunks {
                 (records.into_lists().iter().map(|list| list.bytes().clone()).collect(), Vec::new())
             } else {
                 (Vec::new(), records.into_records().map(record_out).collect())
             };
-            Outcome::Records(proto::Records { records, next: next.bits(), millis_behind_latest, ended, chunks })
+            let trimmed = trimmed
+                .map(|last| proto::RecordMark { counter: last.counter.bits(), arrival_ms: last.arrival.as_millis() });
+            Outcome::Records(proto::Records {
+                records,
+                next: next.bits(),
+                millis_behind_latest,
+                ended,
+                chunks,
+                trimmed,
+            })
         }
         Err(error) => Outcome::Error(error_out(error)),
     };
@@ -85,9 +94,14 @@ pub(in crate::wire) fn read_reply_in(reply: proto::ReadReply) -> Result<Result<R
             next: counter_in(reply.next, "next")?,
             millis_behind_latest: reply.millis_behind_latest,
             ended: reply.ended,
+            trimmed: reply.trimmed.map(mark_in).transpose()?,
         })),
         Outcome::Error(error) => error_in(error).map(Err),
     }
+}
+
+fn mark_in(mark: proto::RecordMark) -> Result<RecordMark, CodecError> {
+    Ok(RecordMark { counter: counter_in(mark.counter, "counter")?, arrival: Timestamp::from_millis(mark.arrival_ms) })
 }
 
 fn records_in(lists: Vec<Bytes>, records: Vec<proto::Record>) -> Result<Chunks, CodecError> {

@@ -130,7 +130,13 @@ fn read_reply() -> impl Strategy<Value = ReadReply> {
         data,
     });
     (vec(record, 0..5).prop_map(FromIterator::from_iter), counter(), any::<u64>(), any::<bool>()).prop_map(
-        |(records, next, millis_behind_latest, ended)| ReadReply { records, next, millis_behind_latest, ended },
+        |(records, next, millis_behind_latest, ended)| ReadReply {
+            records,
+            next,
+            millis_behind_latest,
+            ended,
+            trimmed: None,
+        },
     )
 }
 

@@ -2,7 +2,7 @@
 
 use super::{CodecError, error_in, error_out, needed};
 use crate::error::NodeError;
-use crate::roles::reports::{NodeUsage, ReplicaUsage, UsageDetail};
+use crate::roles::reports::{NodeUsage, ReplicaUsage, StoredShards, UsageDetail};
 use anabranch_catalog::{GroupUsage, ShardUsage};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::usage_reply::Outcome;
@@ -39,6 +39,31 @@ pub(in crate::wire) fn usage_reply_in(reply: proto::UsageReply) -> Result<Result
             replicas: replicas.into_iter().map(replica_in).collect(),
             shards: shards.into_iter().map(shard_in).collect(),
         }),
+        Outcome::Error(error) => Err(error_in(error)?),
+    })
+}
+
+pub(in crate::wire) fn stored_bytes_reply_out(reply: Result<StoredShards, NodeError>) -> proto::StoredBytesReply {
+    use proto::stored_bytes_reply::Outcome;
+    let outcome = match reply {
+        Ok(StoredShards { is_current, shards }) => {
+            let shards = shards.into_iter().map(|(id, bytes)| proto::stored_shards::Shard { id: id.0, bytes });
+            Outcome::Stored(proto::StoredShards { is_current, shards: shards.collect() })
+        }
+        Err(error) => Outcome::Error(error_out(error)),
+    };
+    proto::StoredBytesReply { outcome: Some(outcome) }
+}
+
+pub(in crate::wire) fn stored_bytes_reply_in(
+    reply: proto::StoredBytesReply,
+) -> Result<Result<StoredShards, NodeError>, CodecError> {
+    use proto::stored_bytes_reply::Outcome;
+    Ok(match needed(reply.outcome, "outcome")? {
+        Outcome::Stored(proto::StoredShards { is_current, shards }) => {
+            let shards = shards.into_iter().map(|shard| (ShardId(shard.id), shard.bytes));
+            Ok(StoredShards { is_current, shards: shards.collect() })
+        }
         Outcome::Error(error) => Err(error_in(error)?),
     })
 }

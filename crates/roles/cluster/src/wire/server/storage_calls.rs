@@ -122,6 +122,15 @@ impl StorageCalls for LocalStorage {
         Ok(Response::new(codec::propose_reply_out(verdict.map(|verdict| pack(&verdict, &[])))))
     }
 
+    async fn trim(&self, request: Request<proto::TrimRequest>) -> Result<Response<proto::ProposeReply>, Status> {
+        let proto::TrimRequest { group, message } = request.into_inner();
+        let (call, _) =
+            unpack(&message).map_err(|_| Status::invalid_argument("the trim call is malformed or too new"))?;
+        let found = self.0.get()?.trim(GroupId(group), call).await;
+        let reply = found.map(|found| pack(&found.map(|record| (record.counter, record.arrival)), &[]));
+        Ok(Response::new(codec::propose_reply_out(reply)))
+    }
+
     async fn transfer_leader(
         &self,
         request: Request<proto::TransferLeaderRequest>,
@@ -138,6 +147,15 @@ impl StorageCalls for LocalStorage {
     async fn usage(&self, request: Request<proto::UsageRequest>) -> Result<Response<proto::UsageReply>, Status> {
         let detail = codec::usage_in(request.into_inner());
         Ok(Response::new(codec::usage_reply_out(self.0.get()?.usage(detail).await)))
+    }
+
+    async fn stored_bytes(
+        &self,
+        request: Request<proto::StoredBytesRequest>,
+    ) -> Result<Response<proto::StoredBytesReply>, Status> {
+        let proto::StoredBytesRequest { group, stream } = request.into_inner();
+        let reply = self.0.get()?.stored_bytes(GroupId(group), StreamUid(stream)).await;
+        Ok(Response::new(codec::stored_bytes_reply_out(reply)))
     }
 
     async fn verify(&self, request: Request<proto::VerifyRequest>) -> Result<Response<proto::DoneReply>, Status> {

@@ -98,12 +98,13 @@ impl ExtentCopy {
         Ok(Some(entries))
     }
 
-    /// The copy must have the extent's bytes. Only chunks that have expired on this replica too may be missing.
+    /// The copy must have the extent's bytes. Only records that this replica hides too may be missing.
     fn is_complete(&self, state: &GroupState) -> bool {
         let Some(shard) = state.shard_by_no(self.no) else { return true };
         let has_expired =
             state.buckets().any(|bucket| bucket.id == self.extent.bucket && bucket.first_arrival < self.expired_before);
         self.copied_bytes == self.extent.bytes
+            || (shard.cut.is_some() && self.extent.first <= shard.kept_from() && !self.has_gap)
             || (has_expired && !self.has_gap && self.expired_before <= state.visible_from(shard))
     }
 

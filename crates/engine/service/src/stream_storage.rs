@@ -1,0 +1,39 @@
+//! Requests about the data that a stream keeps. AWS has none of them.
+
+use crate::stream_selector::StreamSelector;
+use anabranch_types::StreamCap;
+use std::num::NonZeroU64;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DescribeStreamStorage {
+    pub stream: StreamSelector,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StreamStorage {
+    /// The bytes of one copy, before compression. `None` if no replica of some shard responded.
+    pub stored_bytes: Option<u64>,
+    pub cap: StreamCap,
+    /// The cap in force, which may be the node's default.
+    pub cap_bytes: Option<NonZeroU64>,
+    pub is_protected: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UpdateStreamCap {
+    pub stream: StreamSelector,
+    pub cap: StreamCap,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UpdateStreamProtection {
+    pub stream: StreamSelector,
+    pub is_protected: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SetShortRetention {
+    pub stream: StreamSelector,
+    /// The service checks that it is from 1 to 23.
+    pub hours: i64,
+}
