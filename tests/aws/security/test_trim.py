@@ -25,10 +25,10 @@ from teams import Server
 from triggers import Endpoint, Triggers
 
 
-def _put(api, stream, count=40):
+def _put(api, stream, count=40, **more):
     """One call, so that each shard's records share a chunk. Returns the sequence number of each payload."""
     payloads = [os.urandom(300) for _ in range(count)]
-    records = [{"PartitionKey": str(key), "Data": data} for key, data in enumerate(payloads)]
+    records = [{"PartitionKey": str(key), "Data": data, **more} for key, data in enumerate(payloads)]
     response = clients.kinesis(api, attempts=10).put_records(StreamName=stream, Records=records)
     return {data: result["SequenceNumber"] for data, result in zip(payloads, response["Records"], strict=True)}
 
@@ -39,14 +39,20 @@ def _read(api, *streams):
     return {record["Data"]: record["SequenceNumber"] for shard in shards for record in shard}
 
 
+def _written(path):
+    """A file without its runs of zeros, which are most of the log."""
+    zeros = bytes(4096)
+    with path.open("rb", buffering=1 << 20) as file:
+        return b"".join(block.rstrip(b"\0") for block in iter(lambda: file.read(len(zeros)), b"") if block != zeros)
+
+
 def _found(directory, payloads, pattern="*"):
     """The payloads of which some file has a part. Compression leaves random bytes as they are."""
-    found = set()
-    for path in directory.rglob(pattern):
-        with suppress(IsADirectoryError, FileNotFoundError):
-            content = path.read_bytes().rstrip(b"\0")
-            found |= {data for data in payloads if data[50:66] in content or data[200:216] in content}
-    return found
+    while True:
+        # A file that has vanished may have moved to where the search has already been.
+        with suppress(FileNotFoundError):
+            content = b"".join(_written(path) for path in directory.rglob(pattern) if not path.is_dir())
+            return {data for data in payloads if data[50:66] in content or data[200:216] in content}
 
 
 def _trim(api, stream, *options, number=None):
@@ -55,13 +61,14 @@ def _trim(api, stream, *options, number=None):
 
 
 def trimmed_records_leave_the_files_of_a_split_group_those_set_aside_and_a_node_that_returns(start_cluster):
-    cluster = start_cluster("--no-limits", "--stream=orders:4", "--stream=other:4", groups=1)
+    cluster = start_cluster("--no-limits", "--stream=orders:12", "--stream=other:12")
+    cluster.splits_groups = True
     first, second, third = cluster.nodes.values()
     api = first.api
     trimmed = _put(api, "orders")
-    kept = _put(api, "other", 400)
-    split(api, next(iter(groups_of(api, "orders"))))
-    assert _found(first.data, trimmed, "*.sst") == set(trimmed)
+    kept = _put(api, "other", 120)
+    child = split(api, groups_of(api, "orders").most_common(1)[0][0])
+    assert _found(first.data / f"groups/{child:05}", trimmed, "*.sst")
     trimmed |= _put(api, "orders")
     for node in cluster.nodes.values():
         wait_until(lambda node=node: _found(node.data, trimmed) == set(trimmed), "the records on each node")
@@ -281,10 +288,12 @@ def a_continuous_backup_follows_a_trim(start_node, tmp_path):
 
 
 def an_erasure_outlasts_the_loss_of_a_leader_and_a_split_that_follow_the_trim(start_cluster):
-    cluster = start_cluster("--no-limits", "--stream=orders:1", "--stream=other:3", groups=1)
-    leader = cluster.nodes[cluster.leader(1)]
+    cluster = start_cluster("--no-limits", "--stream=orders:12", "--stream=other:12")
+    cluster.splits_groups = True
+    group = min(cluster.shard_groups("orders").items())[1]
+    leader = cluster.leader(group)
     api = next(node.api for node in cluster.running() if node is not leader)
-    records = list(_put(api, "orders").items())
+    records = list(_put(api, "orders", ExplicitHashKey="0").items())
     kept = _put(api, "other") | dict(records[20:])
     # The idle coordination group must give up its part of the log too.
     Commands(api).output("consume", "other", "--group=app", "--count=1")
@@ -292,9 +301,8 @@ def an_erasure_outlasts_the_loss_of_a_leader_and_a_split_that_follow_the_trim(st
     leader.kill()
     assert _read(api, "orders", "other") == kept
     leader.start()
-    cluster.groups += 1
     cluster.wait_settled()
-    split(api, 1)
+    split(api, group)
     for node in cluster.running():
         wait_until(lambda node=node: not _found(node.data, dict(records[:20])), "the erasure")
         assert _read(node.api, "orders", "other") == kept
