@@ -81,7 +81,7 @@ class _Run(ExitStack):
         self.queue.create(receives=0)
         create_channel(self.api, WATCHED)
         self.kcl = self.enter_context(Application("kcl", self.apis[1], folder))
-        self.kcl.start(java(KCL.folder(), "Consumer", WATCHED, "kcl", "worker", "polling"))
+        self.kcl.start(java(KCL.folder(), "-DdefaultLeases=true", "Consumer", WATCHED, "kcl", "worker", "polling"))
         self.kcl_output = self.enter_context(self.kcl.output.open("rb"))
         self.processed = Counter()
         self.wait_for_kcl()
@@ -236,6 +236,7 @@ memory = {{ budget_bytes = {384 << 20} }}
         assert max(Counter(self.store.numbers(WATCHED)).values()) == 1
         repeats = self.processed.total() - len(self.processed)
         print(f"{sum(map(len, self.acknowledged.values()))} records were read back once; KCL repeated {repeats}")
+        assert repeats == 0
 
 
 @pytest.mark.alone

@@ -54,8 +54,11 @@ public class Consumer implements ShardRecordProcessor {
         leases.listShardsCacheAllowedAgeInSeconds(0);
 
         // Short timings for development. They cost more calls, and a worker that pauses for 3 s loses its leases.
-        leases.shardSyncIntervalMillis(500).failoverTimeMillis(3000).leaseAssignmentIntervalMillis(1000L);
-        leases.dynamoDbLockBasedLeaderLeaseDurationInMillis(6000).dynamoDbLockBasedLeaderHeartbeatPeriodInMillis(1500);
+        if (!Boolean.getBoolean("defaultLeases")) {
+            leases.shardSyncIntervalMillis(500).failoverTimeMillis(3000).leaseAssignmentIntervalMillis(1000L);
+            leases.dynamoDbLockBasedLeaderLeaseDurationInMillis(6000);
+            leases.dynamoDbLockBasedLeaderHeartbeatPeriodInMillis(1500);
+        }
         var coordinator = configs.coordinatorConfig()
                 .parentShardPollIntervalMillis(500)
                 .shardConsumerDispatchPollIntervalMillis(250);
