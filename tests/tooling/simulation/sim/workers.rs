@@ -151,7 +151,7 @@ impl Worker {
                 self.record_read(lease, &[]);
                 return self.checkpoint(lease, Release::Finish).await;
             }
-            GroupEvent::Released(_) | GroupEvent::Unreadable(..) => {}
+            GroupEvent::Released(_) | GroupEvent::Unreadable(..) | GroupEvent::Trimmed(..) => {}
         }
         true
     }
