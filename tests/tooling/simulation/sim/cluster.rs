@@ -39,7 +39,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct Cluster {
     sim: Sim<'static>,
-    plan: Arc<Plan>,
+    pub(crate) plan: Arc<Plan>,
     pub(crate) nodes: Vec<SimulatedNode>,
     history: History,
     has_history_ended: bool,

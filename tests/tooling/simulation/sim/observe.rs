@@ -6,7 +6,8 @@ use crate::coverage::CatchUps;
 use crate::history::History;
 use crate::node::{Serving, SimulatedNode};
 use crate::operator::member_at;
-use anabranch_catalog::{PlacementOptions, ShardMap, StreamMap, plan};
+use crate::plan::Splits;
+use anabranch_catalog::{PlacementOptions, ShardMap, Step, StreamMap, plan};
 use anabranch_checker::Event;
 use anabranch_cluster::{GroupReport, StateHash, StorageNode, leaders_of};
 use anabranch_types::{AccountId, GroupId, HashKey, NodeId, ReplicaId};
@@ -128,7 +129,9 @@ impl Cluster {
         let maps: Vec<Arc<ShardMap>> =
             serving.iter().map(|node| Arc::clone(&node.metadata.view().load().map)).collect();
         let is_healthy = |map: &Arc<ShardMap>| {
-            let steps = plan(map, &PlacementOptions::default(), &BTreeMap::new());
+            let mut steps = plan(map, &PlacementOptions::default(), &BTreeMap::new());
+            // These moves even out the counts, which a cluster that balances by load leaves uneven.
+            steps.retain(|step| self.plan.splits != Splits::ByLoad || !matches!(step, Step::MoveReplica { .. }));
             // The catalog is different: every node has a replica, and only some vote.
             let mut data_groups = map.groups().filter(|group| group.id != GroupId::METADATA);
             let all_are_members = data_groups.all(|group| group.members().count() == 3 && group.replicas.len() == 3);

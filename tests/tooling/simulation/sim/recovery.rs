@@ -74,7 +74,9 @@ pub fn recover_from_a_lost_majority(cluster: &mut Cluster, plan: &Plan) -> anyho
     replicated.retain(|number, _| {
         group_of(number.epoch.shard).is_none_or(|group| group.members().any(|member| !lost.contains(&member.node)))
     });
-    let is_unaffected = |shard| group_of(shard).is_none_or(|group| recovered.recovery(group.id).is_none());
+    // A parent can move off the lost nodes, so that only its child needs the recovery.
+    let is_recovered = |group| recovered.recovery(group).or(recovered.recovery(before_split(group))).is_some();
+    let is_unaffected = |shard| stream.shard(shard).is_none_or(|shard| !is_recovered(shard.group));
     replicated.extend(acknowledged.clone().into_iter().filter(|(number, _)| is_unaffected(number.epoch.shard)));
     let later = caller.put_to_every_shard(cluster)?;
     return_together(cluster, plan, &loss)?;

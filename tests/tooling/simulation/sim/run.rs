@@ -113,7 +113,9 @@ fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
     until(cluster, "the node that failed has caught up", plan.liveness, Cluster::is_healthy)?;
     cluster.enter(Phase::Converged);
     let all = "every shard is written to and read, and the replicas are identical";
-    until(cluster, all, plan.liveness, |cluster| cluster.progress().is_done)?;
+    // The readers fetch the backlog of full links one after another, in short sessions.
+    let within = if plan.fills_links { plan.liveness * 3 } else { plan.liveness };
+    until(cluster, all, within, |cluster| cluster.progress().is_done)?;
     // An aborted reshard may leave children behind. None is aborted in a run with only these crashes.
     if plan.crashes.is_some() { check_nothing_is_left(cluster) } else { Ok(()) }
 }
