@@ -1,5 +1,6 @@
 """A split succeeds between distant nodes and on slow disks. Run with -s to see how long the puts took."""
 
+import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -8,6 +9,7 @@ import clients
 import places
 import pytest
 import splitting
+from data_commands import Commands
 
 STREAM = "paused"
 SHARDS = 12
@@ -54,3 +56,23 @@ def no_put_fails_during_a_split(all_places, make_cluster, round_trip_ms, sync_ms
     assert len(splitting.stored(api, STREAM)) == SHARDS * len(took)
     for place in all_places:
         place.syncs.heal()
+
+
+@pytest.mark.alone
+def a_member_that_is_far_behind_pauses_the_writes_at_most_three_times(all_places, make_cluster):
+    cluster = make_cluster().start_at(all_places, f"{STREAM}:{SHARDS}", "--no-limits")
+    cluster.splits_groups = True
+    group = cluster.shard_groups(STREAM)["shardId-000000000000"]
+    leaders = cluster.leaders()
+    leader = cluster.nodes[leaders[group]]
+    slow = next(node for node in cluster.nodes if node not in (leaders[0], leader.id))
+    all_places[0].proxy.shape(leader.id, slow, mbit_per_second=2)
+    client = clients.kinesis(leader.api)
+    # The link needs a minute for these.
+    for _ in range(150):
+        client.put_record(StreamName=STREAM, PartitionKey="key", ExplicitHashKey="0", Data=os.urandom(100_000))
+
+    assert f"node {slow} cannot keep up" in Commands(leader.api).error("group", "split", group)
+    assert leader.metric("anabranch_storage_split_holds_total") == 3
+    all_places[0].proxy.heal()
+    splitting.split(leader.api, group)

@@ -22,6 +22,7 @@ const QUEUE_SKIPS: &str = "anabranch_storage_queue_skipped_ranges_total";
 const SCRUBBED_BYTES: &str = "anabranch_storage_scrubbed_bytes_total";
 const SCRUB_PASSES: &str = "anabranch_storage_scrub_passes_total";
 const SPLITS: &str = "anabranch_storage_splits_total";
+const SPLIT_HOLDS: &str = "anabranch_storage_split_holds_total";
 const SPLIT_HELD: &str = "anabranch_storage_split_held_seconds";
 const UNFLUSHED: &str = "anabranch_storage_unflushed_bytes";
 const BUCKETS: &str = "anabranch_storage_buckets";
@@ -46,7 +47,8 @@ pub fn describe() {
     describe_counter!(SCRUBBED_BYTES, Unit::Bytes, "bytes read by the scrub and by verifications for repairs");
     describe_counter!(SCRUB_PASSES, Unit::Count, "completed passes of the scrub over all replicas of this node");
     describe_counter!(SPLITS, Unit::Count, "splits of the groups that this node led, by verdict");
-    describe_gauge!(SPLIT_HELD, Unit::Seconds, "how long the latest split that this node finished held the writes");
+    describe_counter!(SPLIT_HOLDS, Unit::Count, "pauses of a group's writes for a split");
+    describe_gauge!(SPLIT_HELD, Unit::Seconds, "the length of the latest pause for a split");
     describe_gauge!(UNFLUSHED, Unit::Bytes, "memory of the applied writes that await a flush, by group");
     describe_gauge!(BUCKETS, Unit::Count, "buckets of records, by group");
     describe_gauge!(RECLAIMABLE, Unit::Bytes, "disk space that pending rewrites of buckets will free, by group");
@@ -122,6 +124,7 @@ pub(crate) fn split_ended(verdict: &'static str) {
 }
 
 pub(crate) fn split_held(held: Duration) {
+    counter!(SPLIT_HOLDS).increment(1);
     gauge!(SPLIT_HELD).set(held.as_secs_f64());
 }
 

@@ -1,15 +1,42 @@
 //! Delays a group's proposals during a split, so that callers notice only a pause.
 
 use crate::hosted_group::HostedGroup;
+use crate::metrics;
 use anabranch_cluster::NodeError;
 use anabranch_consensus::{ProposeError, Proposed, Role};
 use anabranch_shard::FROZEN_OUTCOME;
 use bytes::Bytes;
+use std::time::Duration;
+use tokio::sync::RwLockWriteGuard;
 
 /// A freeze rejects only the entries that were in flight when it began, so a third attempt needs another split.
 const ATTEMPTS_MAX: usize = 4;
 
+/// The group's writes wait until this is dropped.
+pub(super) struct Hold<'a> {
+    host: &'a HostedGroup,
+    since: Duration,
+    _gate: RwLockWriteGuard<'a, ()>,
+}
+
+impl Hold<'_> {
+    pub fn elapsed(&self) -> Duration {
+        self.host.env.clock.monotonic().saturating_sub(self.since)
+    }
+}
+
+impl Drop for Hold<'_> {
+    fn drop(&mut self) {
+        metrics::split_held(self.elapsed());
+    }
+}
+
 impl HostedGroup {
+    pub(super) async fn hold_writes(&self) -> Hold<'_> {
+        let gate = self.splits.gate.write().await;
+        Hold { host: self, since: self.env.clock.monotonic(), _gate: gate }
+    }
+
     /// Waits while this replica leads a group that is frozen, or is about to be.
     pub(crate) async fn wait_thawed(&self) {
         #[cfg(feature = "planted-bugs")]

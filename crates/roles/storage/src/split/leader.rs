@@ -1,5 +1,6 @@
 //! The steps of the parent's leader. They run in a task of their own, so that no caller can leave the group frozen.
 
+use super::hold::Hold;
 use super::is_pending_child;
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
@@ -18,10 +19,11 @@ const CALLER_SILENCE_MAX: Duration = Duration::from_secs(3);
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the members may take to fork and open their stores. Writes continue meanwhile.
 const FORK_TIMEOUT: Duration = Duration::from_secs(60);
-/// A member that is slower than the majority never catches up under full load. Writes then wait for it, each for
-/// at most this long.
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(1_500);
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(45);
+/// How long writes wait for a lagging member. The freeze follows at once, and both must fit into two seconds.
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(750);
+/// Writes flow for this long between two pauses, so that no call meets both.
+const CATCH_UP_INTERVAL: Duration = Duration::from_secs(5);
+const CATCH_UP_ATTEMPTS: u32 = 3;
 /// How long a frozen group waits for the seeds, which need one round trip and one sync.
 const FROZEN_MAX: Duration = Duration::from_secs(1);
 
@@ -120,46 +122,43 @@ async fn lead(host: &HostedGroup, child: GroupId) -> Result<(), Stop> {
         _ => nodes,
     };
     await_all(host, &nodes, SplitCall::AwaitIndex(child, 0), FORK_TIMEOUT).await?;
-    catch_up(host, &nodes, child).await?;
 
-    let _gate = host.splits.gate.write().await;
-    let held_from = host.env.clock.monotonic();
+    let hold = catch_up(host, &nodes, child).await?;
     log(host, &Split::Freeze { child, shards: split.shards.clone() }).await?;
     tracing::debug!(group = %host.id(), %child, "the group is frozen for a split");
     await_all(host, &nodes, SplitCall::AwaitSeed(child), FROZEN_MAX).await?;
     log(host, &Split::Finish { child }).await?;
     if host.split_stage(child) == Some(SplitStage::Finished) {
-        let held = host.env.clock.monotonic().saturating_sub(held_from);
-        tracing::info!(group = %host.id(), %child, ?held, "the group finished a split");
+        tracing::info!(group = %host.id(), %child, held = ?hold.elapsed(), "the group finished a split");
         metrics::split_ended("finished");
-        metrics::split_held(held);
         host.forget_absent_shards();
     }
     Ok(())
 }
 
-/// Returns once every seed is close to this replica, and the catalog's controller is waiting for the verdict.
-async fn catch_up(host: &HostedGroup, nodes: &[NodeId], child: GroupId) -> Result<(), Stop> {
-    let until = host.env.clock.monotonic() + CATCH_UP_TIMEOUT;
+/// Holds the writes once every seed is close to this replica, and the catalog's controller is waiting for the verdict.
+async fn catch_up<'a>(host: &'a HostedGroup, nodes: &[NodeId], child: GroupId) -> Result<Hold<'a>, Stop> {
     let applied = || SplitCall::AwaitIndex(child, host.group.status().applied_index.unwrap_or_default());
+    let mut attempts = 0;
     loop {
         let reached = try_join_all(nodes.iter().map(|node| query(host, *node, applied()))).await?;
         if host.env.clock.monotonic() > *host.splits.requested_at.lock() + CALLER_SILENCE_MAX {
             return Err(Stop::Postpone);
         }
-        let Some((&node, _)) = nodes.iter().zip(reached).find(|(_, has_reached)| !has_reached) else { return Ok(()) };
-        let mut is_close = false;
-        while !is_close {
-            if host.env.clock.monotonic() > until {
-                return Err(Stop::Cancel(format!(
-                    "node {node} cannot keep up with the writes: check its link and its disk"
-                )));
-            }
-            // The lock is fair, so the writes that have waited pass before each pause.
-            let _gate = host.splits.gate.write().await;
-            let pause = tokio::time::timeout(CATCH_UP_PAUSE, await_one(host, node, applied()));
-            is_close = pause.await.ok().transpose()?.is_some();
+        let lagging = nodes.iter().zip(reached).find(|(_, has_reached)| !has_reached).map(|(node, _)| *node);
+        let hold = host.hold_writes().await;
+        let Some(node) = lagging else { return Ok(hold) };
+        let all = try_join_all(nodes.iter().map(|node| await_one(host, *node, applied())));
+        if let Ok(result) = tokio::time::timeout(CATCH_UP_PAUSE, all).await {
+            return result.map(|_| hold);
         }
+        drop(hold);
+        attempts += 1;
+        if attempts == CATCH_UP_ATTEMPTS {
+            let reason = format!("node {node} cannot keep up with the writes: check its link and its disk");
+            return Err(Stop::Cancel(reason));
+        }
+        host.env.sleep(CATCH_UP_INTERVAL).await;
     }
 }
 

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// A seed writes the parent's records a second time, so it does not wait longer for the freeze.
@@ -88,6 +89,7 @@ impl Hosting {
     ) -> Result<Seed, FilesError> {
         let child = split.child.id;
         parent.check_writable()?;
+        self.check_space_for_halves(parent, map)?;
         if let Some(failure) = parent.report().failure {
             return Err(failure.into());
         }
@@ -135,6 +137,24 @@ impl Hosting {
             Group::start_fork(own.id, parts.log.clone(), Box::new(machine), &self.storage.group_options).await?;
         self.replicas.insert(Arc::new(group.clone()));
         Ok(Seed { group, current, parts })
+    }
+
+    /// A linked file is freed only when both halves have copied their part of it. Earlier splits may still owe copies.
+    fn check_space_for_halves(&self, parent: &HostedGroup, map: &ShardMap) -> Result<(), FilesError> {
+        let copied_bytes = |host: Arc<HostedGroup>| {
+            if host.id() == parent.id() || host.splits.needs_log() {
+                return host.disk_bytes();
+            }
+            host.current.load().garbage_bytes.load(Ordering::Relaxed)
+        };
+        let needed: u64 = map.data_groups().filter_map(|group| self.storage.hosted(group.id)).map(copied_bytes).sum();
+        match self.env.disk_space.free_for_puts() {
+            Some(free) if free < needed => {
+                let missing = (needed - free).div_ceil(1 << 20);
+                Err(format!("the disk lacks {missing} MiB for both halves: enlarge it, or move a replica away").into())
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Serves the child once the catalog commits the split.

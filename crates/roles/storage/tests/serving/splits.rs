@@ -110,6 +110,17 @@ async fn an_abandoned_freeze_only_delays_writes_and_its_seed_is_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_split_is_cancelled_if_its_copies_would_stop_the_puts() {
+    let (world, node) = Node::start().await;
+    world.put(1, SECOND, &[&"x".repeat(100_000)]).await;
+    world.env.disk_space.set_free_for_puts(90_000);
+    node.follow_catalog(&world).await;
+    let verdict = run_split(&world).await;
+    assert!(matches!(&verdict, SplitVerdict::Cancelled { reason } if reason.contains("lacks 1 MiB")), "{verdict:?}");
+    world.crash().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn each_half_counts_only_its_own_bytes_and_then_frees_the_others() {
     const RECORD_BYTES: u64 = 100_000;
     let (world, node) = Node::start().await;
