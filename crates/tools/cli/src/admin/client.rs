@@ -61,7 +61,7 @@ pub enum CallError {
     #[error("{endpoint} rejected the request: {message}")]
     Rejected { endpoint: String, code: String, message: String },
     /// The response came from another program or an incompatible version.
-    #[error("unexpected response from {endpoint}, which may not be an Anabranch node: {reason}")]
+    #[error("unexpected response from {endpoint}, which may be an older node or another program: {reason}")]
     NotANode { endpoint: String, reason: String },
     /// The cluster started the operation and then abandoned it.
     #[error("{0}")]
