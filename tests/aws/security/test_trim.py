@@ -6,18 +6,20 @@ import pty
 import re
 import shutil
 import subprocess
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import clients
+import disks
 import grpc
 import mirroring
 import pytest
 import reading
 from channels import archive
-from cluster import wait_until
+from cluster import Cluster, page, wait_until
 from data_commands import SECONDS_MAX, Commands, numbered
 from iam_roles import ADMIN, allow
-from node import binary
+from node import Node, binary
+from places import PROXY, places
 from policy_users import users_with
 from queue_client import Queue, numbers
 from splitting import groups_of, split
@@ -131,7 +133,93 @@ def a_directory_that_may_hold_the_only_copy_of_other_records_is_named_and_kept(s
     assert "node 1" in error and f"delete {aside}" in error
     assert _found(aside, records) == set(records)
     shutil.rmtree(aside)
-    assert "erased from all nodes" in _trim(node.api, "orders")
+    later = _put(node.api, "orders")
+    advice = re.search(r"Then run `anabranch (.*?)`", error)[1]
+    assert b"erased from all nodes" in Commands(node.api).output(*advice.split(), "--yes")
+    assert _read(node.api, "orders") == later
+
+
+def only_the_number_of_a_record_trims_its_shard(start_node):
+    streams = [f"s{n}" for n in range(6)]
+    api = start_node("--no-limits", *(f"--stream={stream}:1" for stream in streams)).api
+    by_start = {}
+    for stream in streams:
+        [shard] = clients.kinesis(api).list_shards(StreamName=stream)["Shards"]
+        by_start.setdefault(shard["SequenceNumberRange"]["StartingSequenceNumber"], []).append(stream)
+    own, other, *_ = max(by_start.values(), key=len)
+    records = _put(api, own)
+    foreign = [max(_put(api, other, 50).values()) for _ in range(5)]
+    last = max(records.values())
+    a_second_later = int(last) + (1 << 36)
+    for number in (*foreign, a_second_later):
+        error = Commands(api).error("stream", "trim", own, "--before-sequence-number", number, "--yes")
+        assert f"{own} has no record with that number" in error
+    assert _read(api, own) == records
+    _trim(api, own, "--no-wait", number=last)
+    assert list(_read(api, own).values()) == [last]
+
+
+@pytest.mark.parametrize("groups", [1, 2])
+def a_node_catches_up_by_one_snapshot_during_constant_trims(tmp_path, groups):
+    with places(tmp_path / "places", 3, [PROXY]) as (sites, lacking), ExitStack() as stack:
+        if lacking:
+            pytest.skip(lacking[PROXY])
+        cluster = Cluster(tmp_path / "cluster", groups=groups)
+        stack.callback(cluster.end)
+        first, second, third = cluster.start_at(sites, "large:1", "--no-limits").nodes.values()
+        api = first.api
+        archive.create_stream(api, "orders")
+        third.stop()
+        for _ in range(60):
+            clients.kinesis(api, attempts=10).put_record(StreamName="large", PartitionKey="k", Data=os.urandom(100_000))
+        trimmed = _put(api, "orders", 1)
+        _trim(api, "orders")
+        sites[2].proxy.shape(receiver=sites[2].name, round_trip_ms=40, mbit_per_second=3)
+        third.launch()
+
+        def is_ready_after_a_trim():
+            _put(api, "large", 1)
+            trimmed.update(_put(api, "orders", 1))
+            _trim(api, "orders", "--no-wait")
+            return page(third.api, "/health/ready") is not None
+
+        wait_until(is_ready_after_a_trim, "the readiness of the node that has returned")
+        assert "erased from all nodes" in _trim(api, "orders")
+        sent = sum(node.metric("anabranch_consensus_snapshot_sent_bytes_total") for node in (first, second))
+        assert 6_000_000 < sent < 7_000_000
+        assert not any(_found(node.data, trimmed) for node in cluster.running())
+
+
+def a_full_disk_needs_only_the_space_that_the_error_names(tmp_path):
+    if lacking := disks.lacking(tmp_path):
+        pytest.skip(lacking)
+    with disks.Disk(tmp_path / "disk", 800) as disk, ExitStack() as stack:
+        node = Node(disk.data, "--no-limits", "--groups=1", "--stream=orders:1", "--stream=other:1")
+        node.start()
+        stack.callback(node.stop)
+        client = clients.kinesis(node.api)
+        for stream in ["other"] * 5 + ["orders"] * 80:
+            client.put_record(StreamName=stream, PartitionKey="k", Data=os.urandom(1_000_000))
+
+        def leave_free(mib):
+            disk.filler.touch()
+            size = disk.filler.stat().st_size + shutil.disk_usage(disk.folder).free - mib * disks.MIB
+            with disk.filler.open("r+b") as filler:
+                filler.truncate(size)
+                os.posix_fallocate(filler.fileno(), 0, size)
+
+        # This shrinks the log, which would otherwise free space later.
+        leave_free(260)
+        run = Commands(node.api)
+        run.output("stream", "trim", "orders", "--before=1h", "--yes")
+        leave_free(10)
+        error = run.error("stream", "trim", "orders", "--before=now", "--yes")
+        needed_mib = int(re.search(r"needs (\d+) MiB of free space", error)[1])
+        assert 10 < needed_mib < 25
+        # The node's own files grow a little meanwhile.
+        leave_free(needed_mib + 1)
+        assert "erased from all nodes" in _trim(node.api, "orders")
+        assert len(_read(node.api, "orders", "other")) == 5
 
 
 def a_trim_needs_a_confirmation_and_a_position_of_its_stream(start_node):
@@ -140,6 +228,9 @@ def a_trim_needs_a_confirmation_and_a_position_of_its_stream(start_node):
     records = _put(api, "orders")
     assert "--yes" in run.error("stream", "trim", "orders", "--before", "now")
     assert "in the future" in run.error("stream", "trim", "orders", "--before", "2200-01-01T00:00Z", "--yes")
+    for time in ("0", "1M", "1h 30M"):
+        done = run.run("stream", "trim", "orders", "--before", time, "--yes")
+        assert done.returncode == 2 and b"is ambiguous" in done.stderr
     foreign = clients.kinesis(api).list_shards(StreamName="other")["Shards"][1]["SequenceNumberRange"]
     point = ["--before-sequence-number", foreign["StartingSequenceNumber"]]
     assert "no shard of orders" in run.error("stream", "trim", "orders", *point, "--yes")

@@ -332,6 +332,9 @@ impl Group {
         if let Some(incoming) = &self.incoming {
             incoming.remove_passed(status.applied_index).await;
         }
+        if let Some(outgoing) = &self.outgoing {
+            outgoing.catch_up.lock().observe(status.last_index, &status.progress);
+        }
         let (purged, is_long) = (self.log.state().purged.max(self.forked).map(|id| id.index), self.log.is_long());
         let first = purged.map_or(0, |purged| purged + 1);
         let purgeable = match &self.retention {
@@ -354,6 +357,12 @@ impl Group {
         if let Some(outgoing) = &self.outgoing {
             outgoing.discard().await;
         }
+    }
+
+    /// Whether a follower makes progress with a snapshot of this replica, or with the entries after it. Relies on
+    /// periodic calls of [`Group::reclaim_log_space`].
+    pub fn is_sending_snapshot(&self) -> bool {
+        self.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_in_use())
     }
 
     /// Whether a snapshot is partly pulled, or being installed.

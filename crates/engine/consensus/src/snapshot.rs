@@ -7,6 +7,7 @@
 //! A machine with [`crate::Pages`] pulls only the pages that it lacks (`page_pull`). Other machines, and replicas of
 //! builds without pages, pull all files of a checkpoint.
 
+mod catch_up;
 mod checkpoint;
 mod cleanup;
 mod config;

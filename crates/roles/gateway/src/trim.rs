@@ -7,7 +7,7 @@ use anabranch_api::{
 };
 use anabranch_catalog::{CommandKind, Shard, StreamMap, TrimStreamError};
 use anabranch_cluster::{NodeError, ShardKey, TrimCall, TrimStep, call_within};
-use anabranch_types::{NodeId, RecordMark, StreamUid};
+use anabranch_types::{NodeId, RecordMark, SequenceNumber, StreamUid};
 use futures::future::{join_all, try_join_all};
 use std::time::Duration;
 
@@ -28,13 +28,11 @@ pub(crate) async fn trim_stream(
     let uid = map.stream.uid;
     let name = &map.stream.name;
     let leaders = Leaders { gateway, stream: uid, deadline: gateway.deadline(context, TIMEOUT) };
-    let (shards, step) = search_for(gateway, &map, request.before)?;
+    let (shards, step) = search_for(&leaders, &map, request.before).await?;
     let mut cuts: Vec<(Shard, RecordMark)> = Vec::new();
     for some in shards.chunks(SHARDS_AT_ONCE) {
         let found = try_join_all(some.iter().map(|shard| leaders.call(shard, step))).await;
-        let found = found.map_err(|error| {
-            unavailable(format!("Nothing was trimmed, because a shard of {name} cannot be read: {error}."))
-        })?;
+        let found = found.map_err(|error| unreadable(&map, &error))?;
         cuts.extend(some.iter().zip(found).filter_map(|(shard, cut)| Some((*shard, cut?))));
     }
     let command =
@@ -50,21 +48,36 @@ pub(crate) async fn trim_stream(
     for some in cuts.chunks(SHARDS_AT_ONCE) {
         let hidden = try_join_all(some.iter().map(|(shard, cut)| leaders.wait_until_hidden(shard, *cut))).await;
         hidden.map_err(|error| {
-            unavailable(format!("The trim of {name} is recorded, but a shard has yet to apply it: {error}."))
+            unavailable(&format!("The trim of {name} is recorded, but a shard has yet to apply it"), &error)
         })?;
     }
     gateway.env.sleep(STALE_READ_TIME).await;
     Ok(Trimmed { trim: recorded.version.0, shards: cuts.len() as u32 })
 }
 
-fn unavailable(cause: String) -> ApiError {
-    ApiError::new(ErrorCode::ServiceUnavailable, format!("{cause} Repeat the call once the cluster is healthy."))
+fn unreadable(map: &StreamMap, error: &NodeError) -> ApiError {
+    unavailable(&format!("Nothing was trimmed, because a shard of {} cannot be read", map.stream.name), error)
+}
+
+fn unavailable(outcome: &str, error: &NodeError) -> ApiError {
+    let cause = match error {
+        NodeError::NotLeader { group, .. } => format!("group {group} has no leader that responds"),
+        other => other.to_string(),
+    };
+    ApiError::new(
+        ErrorCode::ServiceUnavailable,
+        format!("{outcome}: {cause}. Repeat the call once the cluster is healthy."),
+    )
 }
 
 /// The shards to trim, and how their leaders find the last record to remove.
-fn search_for(gateway: &Gateway, map: &StreamMap, before: TrimPoint) -> Result<(Vec<Shard>, TrimStep), ApiError> {
+async fn search_for(
+    leaders: &Leaders<'_>,
+    map: &StreamMap,
+    before: TrimPoint,
+) -> Result<(Vec<Shard>, TrimStep), ApiError> {
     let invalid = |cause: String| ApiError::new(ErrorCode::InvalidArgument, format!("Cannot trim {before}: {cause}."));
-    let now = gateway.now();
+    let now = leaders.gateway.now();
     match before {
         TrimPoint::Time(time) if time > now => {
             Err(invalid(format!("that is in the future. The server's time is {}", now.to_rfc3339())))
@@ -74,8 +87,19 @@ fn search_for(gateway: &Gateway, map: &StreamMap, before: TrimPoint) -> Result<(
             let shard = map.shard(number.epoch.shard).filter(|shard| shard.epoch() == number.epoch);
             let shard =
                 shard.ok_or_else(|| invalid(format!("that number belongs to no shard of {}", map.stream.name)))?;
-            let below = if number.is_between_records() { number.counter.next() } else { number.counter };
-            Ok((vec![*shard], TrimStep::FindBelow(below)))
+            let step = TrimStep::FindBelow(number.counter);
+            // Streams that were created in the same second have the same epochs.
+            let found = leaders.call(shard, TrimStep::FindBelow(number.counter.next())).await;
+            let found = found.map_err(|error| unreadable(map, &error))?;
+            if found.is_some_and(|last| SequenceNumber::of_record(number.epoch, last.counter, last.arrival) == number) {
+                return Ok((vec![*shard], step));
+            }
+            let is_trimmed = number.counter < map.stream.kept_from(shard.id);
+            let is_expired = found.is_none() && number.arrival_s <= now.minus(map.stream.retention).as_secs();
+            if is_trimmed || is_expired {
+                return Ok((Vec::new(), step));
+            }
+            Err(invalid(format!("{} has no record with that number. Check which stream it is from", map.stream.name)))
         }
     }
 }
@@ -131,4 +155,17 @@ pub(crate) async fn describe_trim(
 async fn responds(gateway: &Gateway, node: NodeId) -> bool {
     let Some(node) = gateway.router.node(node) else { return false };
     matches!(call_within(&gateway.env, NODE_TIMEOUT, node.wall_times()).await, Some(Ok(_)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_types::GroupId;
+
+    #[test]
+    fn a_lost_majority_is_not_reported_as_a_redirect() {
+        let redirect = NodeError::NotLeader { group: GroupId(1), leader: Some(NodeId(4)) };
+        let text = unavailable("Nothing was trimmed", &redirect).to_string();
+        assert!(text.contains("group 1 has no leader that responds"), "{text}");
+    }
 }

@@ -9,6 +9,7 @@ use anabranch_metric_store::MetricStore;
 use anabranch_runtime::MemoryBudget;
 use anabranch_shard::{Policy, ReceiptLimits};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
@@ -46,6 +47,8 @@ pub struct StorageOptions {
     pub limits: Option<ShardLimits>,
     /// The group with the most unflushed bytes is flushed when all groups together reach this. Bounds log replay.
     pub flush_after_bytes: u64,
+    /// The unflushed bytes of all groups at the last check.
+    pub unflushed_bytes: Arc<AtomicU64>,
     /// Maximum time between flushes of a group that has unflushed state.
     pub flush_every: Duration,
     /// Maximum time between checks of the unflushed bytes.
@@ -104,6 +107,7 @@ impl Default for StorageOptions {
         StorageOptions {
             limits: Some(ShardLimits::default()),
             flush_after_bytes: 32 << 20,
+            unflushed_bytes: Arc::default(),
             flush_every: Duration::from_secs(60),
             flush_check_interval: Duration::from_millis(250),
             tick_every: Duration::from_secs(10),

@@ -53,8 +53,7 @@ impl Storage {
     /// A role that hosts nothing yet. Its tasks end with `env`.
     pub fn new(env: Env, options: StorageOptions, group_options: GroupOptions) -> Self {
         let groups = Arc::default();
-        let (after, check_interval) = (options.flush_after_bytes, options.flush_check_interval);
-        let flusher = flush_largest::run(Arc::clone(&groups), env.clone(), after, check_interval);
+        let flusher = flush_largest::run(Arc::clone(&groups), env.clone(), options.clone());
         env.tasks.spawn("flush_largest", OnFailure::ShutDown, flusher);
         let receipts = receipts::run(Arc::clone(&groups), env.clone(), options.clone());
         env.tasks.spawn("receipts", OnFailure::ShutDown, receipts);

@@ -5,9 +5,11 @@ use crate::data_dir::set_aside::{self, SetAside};
 use anabranch_catalog::{ReplicaState, ReportErasure, ShardMap};
 use anabranch_cluster::propose;
 use anabranch_runtime::blocking;
-use anabranch_storage::{ErasureProgress, Hosting};
+use anabranch_storage::{ErasureProgress, HostedGroup, Hosting};
+use anabranch_types::GroupId;
 use anabranch_walog::Walog;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -22,6 +24,12 @@ enum Delay {
     Working,
     Waiting(String),
     Blocked(String),
+}
+
+impl Delay {
+    fn sending(group: GroupId) -> Self {
+        Delay::Waiting(format!("another node is catching up on group {group}; wait until that node is ready"))
+    }
 }
 
 #[derive(Clone)]
@@ -60,6 +68,14 @@ impl Eraser {
         let mut previous = Delay::Working;
         let mut since = env.clock.monotonic();
         loop {
+            // A repeated trim clears the obstacle, and must not get the result of an earlier attempt.
+            let is_cleared =
+                view.load().map.erasure().nodes.get(node).is_some_and(|pending| pending.obstacle.is_none());
+            if is_cleared && matches!(previous, Delay::Blocked(_)) {
+                for host in self.replicas() {
+                    host.forget_erasure_failure();
+                }
+            }
             let this = self.clone();
             let result = blocking(move || step(&this)).await;
             let Err(delay) = result.unwrap_or_else(|error| Err(Delay::Waiting(error.to_string()))) else { return };
@@ -104,6 +120,7 @@ impl Eraser {
                 None => waiting("is not running"),
                 Some(ErasureProgress::Behind) => waiting("has not received the trim"),
                 Some(ErasureProgress::Working) => Some(Delay::Working),
+                Some(ErasureProgress::Sending) => Some(Delay::sending(group)),
                 Some(ErasureProgress::Failed(reason)) => Some(Delay::Blocked(format!("group {group}: {reason}"))),
                 // The seed links to the files that its parent had.
                 Some(ErasureProgress::Done) => view.map.split_of(group).and_then(|_| waiting("is being split")),
@@ -112,7 +129,15 @@ impl Eraser {
         delays.max().map_or(Ok(()), Err)
     }
 
+    fn replicas(&self) -> Vec<Arc<HostedGroup>> {
+        self.hosting.view.load().map.groups().filter_map(|row| self.hosting.storage.hosted(row.id)).collect()
+    }
+
     fn begin_log(&self) -> Result<(), Delay> {
+        // The receiver of a snapshot needs the entries after it.
+        if let Some(host) = self.replicas().iter().find(|host| host.group().is_sending_snapshot()) {
+            return Err(Delay::sending(host.group().status().group));
+        }
         let blocked = |error| Delay::Blocked(format!("its log cannot start a new segment: {error}; free disk space"));
         self.log.begin_erasure().map_err(blocked)
     }

@@ -1,4 +1,4 @@
-//! The values of `--from` and `--until`.
+//! The values of `--from`, `--until` and `--before`.
 
 use crate::output::note;
 use anabranch_client::{Client, Start};
@@ -44,6 +44,15 @@ pub(crate) fn until(text: &str) -> Result<UntilArg, String> {
     until.at(SystemTime::now())?;
     note_reading(&until.0);
     Ok(until)
+}
+
+/// Like [`until`], but it rejects the forms that are easily misread, because a trim cannot be undone.
+pub(crate) fn before(text: &str) -> Result<UntilArg, String> {
+    match text.trim() {
+        "0" => Err("0 is ambiguous; write now to remove all records, or an age with its unit such as 15m".to_owned()),
+        text if has_capital_m(text) => Err("M is ambiguous; write m for minutes, or month".to_owned()),
+        text => until(text),
+    }
 }
 
 /// The time from which `now` and ages count. Arrival times are the server's, and our clock may differ by minutes.

@@ -4,10 +4,11 @@
 //! at most what the copy covers, and openraft purges no further. A log that cannot keep those entries is purged anyway,
 //! so the receiver may need another copy (openraft #1706).
 
+use super::catch_up::CatchUp;
 use super::checkpoint::{Checkpoint, CheckpointError};
 use super::config::Snapshots;
 use super::manifest::SnapshotId;
-use super::message::Fetch;
+use super::message::{Fetch, Part};
 use super::page_message::PageFetch;
 use crate::machine::pages::{Pages, ReadPage};
 use crate::machine::{AppliedState, CheckpointJob};
@@ -55,6 +56,7 @@ pub(crate) struct Outgoing {
     kept: Mutex<BTreeMap<Format, Arc<KeptCopy>>>,
     holds: Holds,
     copies: AtomicU64,
+    pub(crate) catch_up: Mutex<CatchUp>,
     /// Cancelled when the replica stops, which removes the copies and releases the machine.
     stopped: CancellationToken,
 }
@@ -109,6 +111,7 @@ impl Outgoing {
             kept: Mutex::default(),
             holds: Holds::default(),
             copies: AtomicU64::new(0),
+            catch_up: Mutex::default(),
             stopped: CancellationToken::new(),
         }
     }
@@ -133,6 +136,11 @@ impl Outgoing {
         while self.holds.lock().range(..next).next().is_some() {
             self.snapshots.0.env.sleep(self.snapshots.0.options.offer_every).await;
         }
+    }
+
+    pub(crate) fn is_in_use(&self) -> bool {
+        let has_copy = !self.holds.lock().is_empty();
+        has_copy && self.catch_up.lock().is_advancing()
     }
 
     async fn withdraw(&self) {
@@ -172,6 +180,7 @@ impl Outgoing {
         if let Some(kept) = kept.filter(|kept| kept.copy.id.last.index >= at_least.index) {
             return Ok(kept);
         }
+        self.catch_up.lock().begin_copy();
         let this = Arc::clone(self);
         let given_up = self.stopped.child_token();
         let _given_up_with_this = given_up.clone().drop_guard();
@@ -233,6 +242,7 @@ impl Outgoing {
         let read_page = kept.read_page.as_ref().ok_or_else(|| format!("snapshot {} has no pages", fetch.id))?;
         *kept.copy.used.lock() = Instant::now();
         let page = read_page(fetch.request).map_err(|error| error.0)?;
+        self.catch_up.lock().advance();
         metrics::snapshot_sent(page.len());
         Ok(page)
     }
@@ -241,6 +251,9 @@ impl Outgoing {
     pub(crate) fn read(&self, fetch: &Fetch) -> Result<Bytes, String> {
         let kept = self.find(fetch.id)?;
         let piece = kept.copy.read(fetch.part, fetch.offset, fetch.bytes).map_err(|error| error.to_string())?;
+        if matches!(fetch.part, Part::File(_)) {
+            self.catch_up.lock().advance();
+        }
         metrics::snapshot_sent(piece.len());
         Ok(piece)
     }

@@ -70,6 +70,7 @@ impl Client {
             total_bytes: copy.total_bytes,
         };
         let mut logged_at = Instant::now();
+        let mut pulled_bytes = None;
         while outgoing.keeps(&kept) {
             let body = offer(self.envelope(), &offered);
             let response = self.call_within(MessageKind::Offer, body, options.offer_timeout).await;
@@ -89,6 +90,9 @@ impl Client {
                 OfferResponse::Pulling { bytes } => {
                     // The receiver fetches nothing while it verifies the data of an earlier pull.
                     *copy.used.lock() = Instant::now();
+                    if pulled_bytes.replace(bytes).is_some_and(|before| before < bytes) {
+                        outgoing.catch_up.lock().advance();
+                    }
                     if logged_at.elapsed() >= options.progress_every {
                         logged_at = Instant::now();
                         let (snapshot, of) = (offered.id, offered.total_bytes);

@@ -32,6 +32,8 @@ pub enum ErasureProgress {
     /// The replica has not applied the trim.
     Behind,
     Working,
+    /// Another replica is catching up from a snapshot of this one, and would have to start again.
+    Sending,
     /// The last attempt has failed for this reason. It is repeated.
     Failed(String),
     Done,
@@ -54,11 +56,19 @@ impl HostedGroup {
             wake_if_due(self);
             return ErasureProgress::Behind;
         }
+        if self.group.is_sending_snapshot() {
+            return ErasureProgress::Sending;
+        }
         if let Some(reason) = self.erasure.failure.lock().clone() {
             return ErasureProgress::Failed(reason);
         }
         self.erasure.due.notify_one();
         ErasureProgress::Working
+    }
+
+    /// Has the next call of [`HostedGroup::erase`] start a new attempt at once.
+    pub fn forget_erasure_failure(&self) {
+        *self.erasure.failure.lock() = None;
     }
 }
 
@@ -74,17 +84,29 @@ pub(super) async fn run_if_due(host: &HostedGroup, shared: &Arc<SharedState>) ->
         let buckets = state.buckets_with_garbage().into_keys().filter_map(|id| Kept::of(&state, id));
         (state.last_trim(), state.applied(), buckets.collect())
     };
+    // A snapshot holds back the flushed index, and keeps the space of each rewritten bucket.
+    if !discard_unused_snapshots(host).await {
+        return false;
+    }
     let result = erase(host, shared, applied, buckets).await;
-    if result.is_ok() {
+    // A snapshot that was created meanwhile links to the old files.
+    if result.is_ok() && discard_unused_snapshots(host).await {
         shared.erased_trim.store(trim, Ordering::Relaxed);
     }
     *host.erasure.failure.lock() = result.err();
     true
 }
 
-async fn erase(host: &HostedGroup, shared: &Arc<SharedState>, applied: u64, buckets: Vec<Kept>) -> Result<(), String> {
-    // A snapshot holds back the flushed index, and keeps the space of each rewritten bucket.
+/// Returns false if they are in use.
+async fn discard_unused_snapshots(host: &HostedGroup) -> bool {
+    if host.group.is_sending_snapshot() {
+        return false;
+    }
     host.group.discard_snapshots().await;
+    true
+}
+
+async fn erase(host: &HostedGroup, shared: &Arc<SharedState>, applied: u64, buckets: Vec<Kept>) -> Result<(), String> {
     // This also deletes the buckets that the trim has dropped.
     if !wait_flushed(host, applied).await {
         return Err("its state cannot be flushed; check the disk's free space".to_owned());
@@ -92,7 +114,11 @@ async fn erase(host: &HostedGroup, shared: &Arc<SharedState>, applied: u64, buck
     for kept in buckets {
         let bucket = kept.bucket;
         let store = Arc::clone(&shared.store);
-        let plan = host.read_store(shared, move || kept.plan(&*store)).await.map_err(|error| error.to_string())?;
+        let plan = host.read_store(shared, move || kept.plan(&*store)).await.map_err(|error| match error {
+            // A read that finds corruption gives up the leadership.
+            NodeError::NotLeader { .. } => "its replica is corrupt; see `anabranch health`".to_owned(),
+            other => other.to_string(),
+        })?;
         let Some((step, kept_bytes)) = plan else { continue };
         match rewrite(host, shared, bucket, step, kept_bytes).await {
             Ok(_) | Err(StoreError::UnknownBucket { .. }) => {}
@@ -104,7 +130,6 @@ async fn erase(host: &HostedGroup, shared: &Arc<SharedState>, applied: u64, buck
             Err(error) => return Err(error.to_string()),
         }
     }
-    host.group.discard_snapshots().await;
     Ok(())
 }
 

@@ -3,12 +3,14 @@
 //! All stores of a node share that memory. Flushing only the largest produces a few large files instead of many small
 //! ones that need compaction (ADR 0002).
 
+use crate::config::StorageOptions;
 use crate::hosted_group::HostedGroup;
 use anabranch_runtime::Env;
 use anabranch_types::GroupId;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Upper bound of how fast state grows. There is no need to check before the threshold can be reached.
@@ -16,12 +18,8 @@ const BYTES_PER_MILLISECOND_MAX: u64 = 256 << 10;
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// Flushes the largest group whenever all groups together hold `flush_after_bytes`. Runs until the node stops.
-pub(crate) async fn run(
-    groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>,
-    env: Env,
-    flush_after_bytes: u64,
-    check_interval: Duration,
-) {
+pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>, env: Env, options: StorageOptions) {
+    let StorageOptions { flush_after_bytes, flush_check_interval: check_interval, .. } = options;
     let stopping = env.tasks.stopping();
     let mut left_bytes = flush_after_bytes;
     loop {
@@ -33,6 +31,7 @@ pub(crate) async fn run(
         let hosts: Vec<_> = groups.read().values().cloned().collect();
         let sizes = hosts.iter().map(|host| (unflushed_bytes(host), host));
         let total_bytes = sizes.clone().map(|(bytes, _)| bytes).sum();
+        options.unflushed_bytes.store(total_bytes, Ordering::Relaxed);
         left_bytes = flush_after_bytes.saturating_sub(total_bytes);
         if left_bytes > 0 {
             continue;

@@ -6,7 +6,7 @@
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
 use crate::maintenance::repair::Repairs;
-use crate::maintenance::{erase, wait_flushed};
+use crate::maintenance::{erase, flush_largest, wait_flushed};
 use crate::metrics;
 use crate::shared_state::SharedState;
 use anabranch_cluster::NodeError;
@@ -23,6 +23,8 @@ const GARBAGE_PART: u64 = 10;
 pub(super) const STEP_BYTES: usize = 32 << 20;
 /// The shortest duration of a step, which limits a node to 64 MiB per second.
 pub(super) const STEP_MIN: Duration = Duration::from_millis(500);
+/// The space for the indexes and the manifest of a copy and its flush.
+const SLACK_BYTES: u64 = 4 << 20;
 /// The pause after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
@@ -172,10 +174,16 @@ pub(super) async fn rewrite(
 
 /// Flushes must still fit after a copy, because one that meets a full disk stops the node.
 pub(super) fn check_space(host: &HostedGroup, bucket: BucketId, left_bytes: u64) -> Result<(), StoreError> {
-    if host.env.disk_space.fits_flush(left_bytes + host.options.flush_after_bytes) {
+    let unflushed_bytes =
+        host.options.unflushed_bytes.load(Ordering::Relaxed).max(flush_largest::unflushed_bytes(host));
+    // The longer a copy takes, the more arrives meanwhile.
+    let flush_bytes = (unflushed_bytes + left_bytes).min(host.options.flush_after_bytes);
+    let needed_bytes = (left_bytes + flush_bytes) / 2 * 3 + SLACK_BYTES;
+    if host.env.disk_space.fits(needed_bytes) {
         return Ok(());
     }
-    let reason = format!("no space to copy {left_bytes} bytes of bucket {}; enlarge the disk", bucket.0);
+    let needed_mib = needed_bytes.div_ceil(1 << 20);
+    let reason = format!("copying bucket {} needs {needed_mib} MiB of free space; enlarge the disk", bucket.0);
     Err(StoreError::DiskFull { operation: "rewrite", reason })
 }
 

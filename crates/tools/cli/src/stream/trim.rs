@@ -19,7 +19,7 @@ pub(super) struct TrimArgs {
     /// Name or ARN of the stream.
     stream: String,
     /// Remove the records of all shards that arrived earlier: now, an age such as 2h, or a time such as 2026-01-31T09:00Z.
-    #[arg(long, value_name = "TIME", value_parser = times::until, group = "point")]
+    #[arg(long, value_name = "TIME", value_parser = times::before, group = "point")]
     before: Option<UntilArg>,
     /// Remove the earlier records of this record's shard. The record itself stays.
     #[arg(long, value_name = "NUMBER", value_parser = sequence_number, group = "point")]
@@ -38,16 +38,23 @@ fn sequence_number(text: &str) -> Result<SequenceNumber, &'static str> {
 
 pub(super) async fn run(client: &Client, args: TrimArgs) -> anyhow::Result<()> {
     let stream = &args.stream;
-    let (point, records) = point_of(client, &args).await?;
+    let Target { point, option, records } = target_of(client, &args).await?;
     if !args.yes {
         confirm(&records).await?;
     }
-    let trim = client.trim_stream(stream, point).await?;
+    // Repeating `now` or an age would remove newer records.
+    let repeat = format!("run `anabranch stream trim {stream} {option}` against the same cluster");
+    let trim = client.trim_stream(stream, point).await.inspect_err(|error| {
+        if error.is_retryable() {
+            note(&format!("note: to repeat this trim, {repeat}"));
+        }
+    })?;
     print(&format!("trimmed {}: {records} are unreadable", counted(trim.shard_count.into(), "shard")))?;
     if args.no_wait {
         return Ok(());
     }
-    let left = wait(client, stream, trim.id).await.context("cannot follow the erasure, which continues")?;
+    let left = wait(client, stream, trim.id).await;
+    let left = left.with_context(|| format!("cannot follow the erasure, which continues; to check it, {repeat}"))?;
     let mut obstacles = Vec::new();
     for node in &left {
         match node.obstacle.as_ref().filter(|_| !node.is_down) {
@@ -58,21 +65,30 @@ pub(super) async fn run(client: &Client, args: TrimArgs) -> anyhow::Result<()> {
             ))?,
         }
     }
-    ensure!(obstacles.is_empty(), "{}. Then run this command again", obstacles.join(". "));
+    ensure!(obstacles.is_empty(), "{}. Then {repeat}", obstacles.join(". "));
     print(if left.is_empty() { "erased from all nodes" } else { "erased from all running nodes" })
 }
 
-/// Also describes the records before that point.
-async fn point_of(client: &Client, args: &TrimArgs) -> anyhow::Result<(TrimPoint, String)> {
+struct Target {
+    point: TrimPoint,
+    /// The option that selects the same point at any later time.
+    option: String,
+    /// Describes the records before the point.
+    records: String,
+}
+
+async fn target_of(client: &Client, args: &TrimArgs) -> anyhow::Result<Target> {
     let stream = &args.stream;
     if let Some(number) = args.before_sequence_number {
         let records = format!("the records of {stream} in {} before {number}", number.epoch.shard);
-        return Ok((TrimPoint::SequenceNumber(number.to_string()), records));
+        let option = format!("--before-sequence-number {number}");
+        return Ok(Target { point: TrimPoint::SequenceNumber(number.to_string()), option, records });
     }
     let now = times::now(client, stream).await?;
     let time = args.before.as_ref().context("specify --before")?.at(now).map_err(anyhow::Error::msg)?;
     ensure!(time <= now, "--before {} is in the future; to remove all records, use --before now", timestamp(time));
-    Ok((TrimPoint::Time(time), format!("the records of {stream} from before {}", timestamp(time))))
+    let records = format!("the records of {stream} from before {}", timestamp(time));
+    Ok(Target { point: TrimPoint::Time(time), option: format!("--before {}", timestamp(time)), records })
 }
 
 async fn confirm(records: &str) -> anyhow::Result<()> {
