@@ -1,6 +1,6 @@
 """`cargo xtask bench consumers`: how fast coordination is on three nodes. It prints figures and judges none.
 
-docs/benchmarks/README.md describes the method.
+docs/benchmarks/features.md describes the method.
 """
 
 import asyncio

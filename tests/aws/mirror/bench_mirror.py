@@ -1,6 +1,6 @@
 """`cargo xtask bench mirror`: the rate, memory and lag of a mirror between two nodes. It prints figures and checks none.
 
-docs/benchmarks/README.md describes the method.
+docs/benchmarks/features.md describes the method.
 """
 
 import base64

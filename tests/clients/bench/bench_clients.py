@@ -1,6 +1,6 @@
 """`cargo xtask bench clients`: our clients against KPL and MultiLangDaemon. It prints figures and checks none.
 
-docs/benchmarks/README.md describes the method.
+docs/benchmarks/features.md describes the method.
 """
 
 import contextlib
