@@ -81,7 +81,9 @@ class _Run(ExitStack):
         self.queue.create(receives=0)
         create_channel(self.api, WATCHED)
         self.kcl = self.enter_context(Application("kcl", self.apis[1], folder))
-        self.kcl.start(java(KCL.folder(), "-DdefaultLeases=true", "Consumer", WATCHED, "kcl", "worker", "polling"))
+        # KCL prefetches the history of all shards at once.
+        options = ["-Xmx2g", "-DdefaultLeases=true"]
+        self.kcl.start(java(KCL.folder(), *options, "Consumer", WATCHED, "kcl", "worker", "polling"))
         self.kcl_output = self.enter_context(self.kcl.output.open("rb"))
         self.processed = Counter()
         self.wait_for_kcl()
