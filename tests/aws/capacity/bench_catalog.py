@@ -52,7 +52,7 @@ def _measure(api: str, pid: int, streams: int) -> float:
 
 
 def creating_a_stream_costs_about_the_same_with_many_streams(start_node):
-    node = start_node("--no-limits", environment={"ANABRANCH_LOG_FILTER": "warn"})
+    node = start_node("--no-limits", environment={"ANABRANCH_LOG_FILTER": "warn,anabranch_audit=off"})
     print("\n| streams | CPU ms per call (range) | resident MiB |")
     _fill(node.api, range(FEW))
     with_few = _measure(node.api, node.process.pid, FEW)
