@@ -28,7 +28,7 @@ def every_node_returns_the_same_backlog_from_its_own_replica(start_cluster):
     kinesis.create_stream(StreamName=STREAM, ShardCount=1)
     numbers = corruption.fill(kinesis, STREAM)
     _wait_applied(cluster)
-    stored_bytes = sum(1_000 + len(str(at)) for at in range(RECORDS))
+    stored_bytes = sum(1_700 + len(str(at)) for at in range(RECORDS))
 
     for member in cluster.nodes.values():
         kinesis = clients.kinesis(member.api, attempts=10)

@@ -4,7 +4,8 @@
 //! polls. The next read starts only once the previous result has been queued for the client.
 //!
 //! A read has a fixed cost: a call to the leader and a seek in every SST file of a bucket. A stream that is behind
-//! therefore reads several messages at once. Only a few streams may do so at a time, which bounds their memory.
+//! therefore reads several messages at once. Only a few streams may do so at a time, which bounds their memory. Those
+//! reads grow while the store, the limits and the client all keep up.
 
 mod body;
 mod messages;
@@ -28,6 +29,10 @@ use tonic::{Request, Status};
 
 /// The pause before retrying a throttled read, if the error has no hint.
 const PAUSE: Duration = Duration::from_millis(100);
+/// A catch-up read that is sent within this time doubles the next one.
+const QUICK_READ: Duration = Duration::from_millis(100);
+/// The most that a catch-up read grows by.
+const GROWTH_MAX: u64 = 4;
 
 /// A position in a shard, with the data needed to renew its iterator.
 pub(crate) struct Cursor {
@@ -63,10 +68,12 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
     // The first result is sent even if it is empty, to confirm the position.
     let mut is_first = true;
     let mut is_behind = false;
+    let mut growth = 1;
     let limits = &call.shared.options.limits;
     loop {
         let catch_up = if is_behind { call.shared.catch_ups.try_acquire().ok() } else { None };
-        let bytes_max = if catch_up.is_some() { limits.catch_up_bytes } else { limits.follow_bytes };
+        let bytes_max = if catch_up.is_some() { limits.catch_up_bytes * growth } else { limits.follow_bytes };
+        let begun = call.env.clock.monotonic();
         let Some(page) = while_open(&call, &messages, read(&call, &cursor, bytes_max, wait_max)).await? else {
             return Ok(());
         };
@@ -74,6 +81,7 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
             Ok(page) => page,
             Err(error) if error.code == ErrorCode::ProvisionedThroughputExceeded => {
                 drop(catch_up);
+                growth = 1;
                 let pause = call.env.sleep(error.retry_after.unwrap_or(PAUSE));
                 if while_open(&call, &messages, pause).await?.is_none() {
                     return Ok(());
@@ -99,6 +107,8 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
         }
         let Some(next) = next else { return Ok(()) };
         cursor.iterator = next;
+        let is_quick = catch_up.is_some() && call.env.clock.monotonic() - begun < QUICK_READ;
+        growth = if is_quick { GROWTH_MAX.min(growth * 2) } else { 1 };
         (wait_max, is_first) = (call.shared.options.timeouts.follow_wait, false);
     }
 }
@@ -125,7 +135,14 @@ async fn read(
         wait_max,
     };
     let page = call.service.get_chunks(&context, input).await?;
-    Ok(if cursor.is_packed { page } else { page.map_records(|records| ReadRecords::Unpacked(records.unpack())) })
+    let records = match page.records {
+        records if call.accepts_compressed => records,
+        ReadRecords::Packed { epoch, chunks } if cursor.is_packed => {
+            ReadRecords::Packed { epoch, chunks: chunks.expand()? }
+        }
+        records => ReadRecords::Unpacked(records.unpack()?),
+    };
+    Ok(GetRecordsOutput { records, ..page })
 }
 
 /// Returns an iterator after the last record sent. Fails with `expired` if no record was sent.

@@ -47,7 +47,8 @@ pub struct GrpcLimits {
     pub produce_waits_max: usize,
     /// The data and key bytes in one Follow message. A larger record is sent alone.
     pub follow_bytes: u64,
-    /// The data and key bytes that a Follow stream reads at once while it is behind.
+    /// The data and key bytes that a Follow stream reads at once while it is behind. A fast stream reads up to four
+    /// times as much.
     pub catch_up_bytes: u64,
     /// The most Follow streams that hold such a read. The others read one message at a time.
     pub catch_ups_max: usize,

@@ -66,10 +66,12 @@ pub enum Bug {
     FrozenGroupAdvances,
     /// A put to a shard that has moved is rejected without a look at the recorded requests.
     TombstoneBeforeLookup,
+    /// A gateway takes the records that its zone's replica has so far for all that the leader has found.
+    TrustsZoneReplica,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 29] = [
+    pub const ALL: [Bug; 30] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -99,6 +101,7 @@ impl Bug {
         Bug::FinishesWithOneSeed,
         Bug::FrozenGroupAdvances,
         Bug::TombstoneBeforeLookup,
+        Bug::TrustsZoneReplica,
     ];
 }
 

@@ -9,12 +9,14 @@ pub(crate) mod confirmations;
 pub(crate) mod fork;
 mod members;
 mod pacer;
+mod read_heartbeats;
 pub(crate) mod start_guard;
 pub(crate) mod status;
 
 use crate::error::{LogFull, ProposeError, StartError};
 use crate::group::config::GroupOptions;
 use crate::group::confirmations::Confirmations;
+use crate::group::read_heartbeats::ReadHeartbeats;
 use crate::group::start_guard::StartGuard;
 use crate::group::status::GroupStatus;
 use crate::log::in_flight::{Admission, InFlight};
@@ -24,6 +26,7 @@ use crate::log::storage::{FULL_RETRY, LogStorage};
 use crate::machine::Machine;
 use crate::machine::adapter::MachineAdapter;
 use crate::network::Network;
+use crate::network::commit_delay::AwaitedCommits;
 use crate::raft_types::{Command, CommittedLeader, Member, RaftTypes};
 use crate::slow_disk::{EarlyHeartbeats, VoteSyncs};
 use crate::snapshot::{Incoming, Outgoing, clear};
@@ -59,14 +62,13 @@ pub struct Group {
     forked: Option<LogId>,
     in_flight: InFlight,
     guard: StartGuard,
-    confirmations: Confirmations,
+    read_heartbeats: Arc<ReadHeartbeats>,
     pending_purge: PendingPurge,
+    awaited_commits: AwaitedCommits,
     /// `None` unless the log is kept for lagging voters.
     retention: Option<Arc<Retention>>,
     vote_syncs: Arc<VoteSyncs>,
     heartbeats: EarlyHeartbeats,
-    /// How long a read barrier waits for confirmation by a majority.
-    lease: Duration,
     stopping: Arc<watch::Sender<bool>>,
     /// Both are `None` if the node does not transfer snapshots.
     outgoing: Option<Arc<Outgoing>>,
@@ -131,6 +133,7 @@ impl Group {
         }
         let confirmations = Confirmations::new();
         let pending_purge = PendingPurge::new(options.purge_wait_max, options.entries_kept_by_raft());
+        let awaited_commits = AwaitedCommits::default();
         let (stopping, stopped) = watch::channel(false);
         let vote_syncs = VoteSyncs::new(id, replica, options, guard, stopped.clone());
         let network = Network {
@@ -143,6 +146,7 @@ impl Group {
             append_timeout: options.append_timeout,
             heartbeat_timeout: options.heartbeat_timeout(),
             pending_purge: pending_purge.clone(),
+            awaited_commits: awaited_commits.clone(),
             outgoing: outgoing.clone(),
         };
         let storage = LogStorage::new(log.clone(), stopped.clone(), Arc::clone(&vote_syncs)).forked_at(forked);
@@ -162,12 +166,12 @@ impl Group {
             forked,
             in_flight: options.in_flight.clone(),
             guard,
-            confirmations,
+            read_heartbeats: ReadHeartbeats::new(replica, confirmations, options),
             pending_purge,
+            awaited_commits,
             retention: Retention::of(options),
             vote_syncs,
             heartbeats: EarlyHeartbeats::default(),
-            lease: options.heartbeat_timeout(),
             stopping: Arc::new(stopping),
             outgoing,
             incoming,
@@ -286,6 +290,11 @@ impl Group {
     /// [`LogFull`] if the log is full.
     pub fn check_space(&self) -> Result<(), LogFull> {
         self.log.check_space().map_err(|error| LogFull { reason: error.to_string() })
+    }
+
+    /// Notifies the follower on `node` of the commit of `index` without the usual delay, because a reader awaits it there.
+    pub fn hurry_commit(&self, node: NodeId, index: u64) {
+        self.awaited_commits.raise(node, index);
     }
 
     /// Whether the log's disk hangs (see [`GroupLog::hangs`]).
@@ -417,20 +426,12 @@ impl Group {
         self.guard
     }
 
-    pub(crate) fn confirmations(&self) -> &Confirmations {
-        &self.confirmations
-    }
-
     pub(crate) fn vote_syncs(&self) -> &VoteSyncs {
         &self.vote_syncs
     }
 
     pub(crate) fn heartbeats(&self) -> &EarlyHeartbeats {
         &self.heartbeats
-    }
-
-    pub(crate) fn lease(&self) -> Duration {
-        self.lease
     }
 
     pub fn replica_id(&self) -> ReplicaId {

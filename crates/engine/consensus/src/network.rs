@@ -4,8 +4,8 @@
 //! transfers are separate requests, as are snapshot offers. The receiver pulls the snapshot data.
 
 mod append_stream;
-mod commit_delay;
-mod heartbeats;
+pub(crate) mod commit_delay;
+pub(crate) mod heartbeats;
 mod probe;
 
 use crate::group::confirmations::Confirmations;
@@ -15,7 +15,7 @@ use crate::machine::adapter::SnapshotData;
 use crate::message::response::{decode_transfer_response, decode_vote_response};
 use crate::message::{Envelope, transfer_request, vote_request};
 use crate::network::append_stream::{StreamState, read_responses};
-use crate::network::commit_delay::delay_commits;
+use crate::network::commit_delay::{AwaitedCommits, delay_commits};
 use crate::network::heartbeats::LateResponse;
 use crate::raft_types::{Member, RaftTypes, RaftVote};
 use crate::replica::ReplicaError;
@@ -62,6 +62,7 @@ pub(crate) struct Network {
     /// The same for a heartbeat, and for the opening of an append stream.
     pub heartbeat_timeout: Duration,
     pub pending_purge: PendingPurge,
+    pub awaited_commits: AwaitedCommits,
     /// `None` if the node does not transfer snapshots.
     pub outgoing: Option<Arc<Outgoing>>,
 }
@@ -80,6 +81,7 @@ impl Network {
             heartbeat_timeout: self.heartbeat_timeout,
             late_response: Arc::default(),
             pending_purge: self.pending_purge.clone(),
+            awaited_commits: self.awaited_commits.clone(),
             outgoing: self.outgoing.clone(),
             heartbeats,
         }
@@ -112,6 +114,7 @@ pub(crate) struct Client {
     heartbeat_timeout: Duration,
     late_response: Arc<Mutex<Option<LateResponse>>>,
     pending_purge: PendingPurge,
+    awaited_commits: AwaitedCommits,
     outgoing: Option<Arc<Outgoing>>,
     /// Sends appends as single heartbeat requests, so that they never queue behind entries.
     heartbeats: bool,
@@ -235,7 +238,8 @@ impl NetStreamAppend<RaftTypes> for Client {
         }
         let within = self.heartbeat_timeout;
         let state = StreamState::new(self.confirmations.clone(), self.pending_purge.clone());
-        let requests = self.clone().trim_first(delay_commits(input).boxed());
+        let requests =
+            self.clone().trim_first(delay_commits(input, self.awaited_commits.watch(self.peer.node)).boxed());
         let messages = state.encode(self.envelope(), requests.boxed());
         let opening = self.transport.append(self.peer, messages.boxed(), within);
         async move {

@@ -40,6 +40,7 @@ pub use rate_window::RateWindow;
 pub use roles::backup::{BackupCall, ChunkPage, ReadablePage, pack, unpack};
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
+pub use roles::referral::{GrantedRead, LeaderRead, ReadOutline, Referral};
 pub use roles::reports::{
     GroupReport, MemberReport, NodeUsage, ReplicaUsage, StoredShards, StreamLoad, UsageDetail, WallTimes,
 };
@@ -50,6 +51,7 @@ pub use roles::storage::{
 };
 pub use roles::trim::{TrimCall, TrimStep};
 pub use roles::upgrade::{UpgradeCall, UpgradeNode, UpgradeReport};
+pub use router::follower_reads::{Follower, FollowerReads};
 pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};
 pub use timekeeper::{CONFIRM_CLOCK_ADVICE, ClockFile, keep_time};

@@ -3,6 +3,7 @@
 pub(crate) mod backup;
 pub(crate) mod joining;
 pub(crate) mod metadata;
+pub(crate) mod referral;
 pub(crate) mod reports;
 pub(crate) mod split;
 pub(crate) mod storage;

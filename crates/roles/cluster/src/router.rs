@@ -1,15 +1,19 @@
 //! Routes calls to the storage and metadata roles of all nodes, including this one.
 
+pub(crate) mod follower_reads;
 pub(crate) mod leader_calls;
 
 use crate::call_deadline;
 use crate::error::NodeError;
 use crate::roles::metadata::{CreateStreamReply, MetadataNode, propose};
 use crate::roles::storage::{Attempt, ReadReply, ReadRequest, StorageNode};
+use crate::router::follower_reads::Follower;
 use crate::router::leader_calls::{LeaderCalls, Nodes};
 use crate::view::{ClusterView, ViewWatch};
 use crate::wire::PeerLinks;
-use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteStreamByUidError, Command, NodeState};
+use anabranch_catalog::{
+    BeginDeleteStreamByUid, BeginDeleteStreamByUidError, Command, Node, NodeState, ZONE_READS_LEVEL,
+};
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, RequestId, StreamName, StreamUid};
 use bytes::Bytes;
@@ -43,14 +47,22 @@ impl Router {
         router
     }
 
-    /// One attempt of a client's read on `leader`. This node's follower serves the records if it has many of them.
+    /// One attempt of a client's read on `leader`. A nearer follower may supply the records.
     ///
     /// # Errors
     /// Those of [`StorageNode::read`].
     pub async fn read(&self, leader: Arc<dyn StorageNode>, request: ReadRequest) -> Result<ReadReply, NodeError> {
-        match self.local() {
-            Some(local) => local.read_through(leader, request).await,
+        match leader.remote_node().and_then(|leader| self.follower(leader, &request)) {
+            // Boxed, so that the reads without a follower stay small.
+            Some(follower) => Box::pin(self.follower_reads.read(leader, follower, request)).await,
             None => leader.read(request).await,
+        }
+    }
+
+    fn follower(&self, leader: NodeId, request: &ReadRequest) -> Option<Follower> {
+        match self.nodes.in_zone(request.group, leader) {
+            Some(node) => Some(Follower::InZone(node, self.node(node)?)),
+            None => self.nodes.local().filter(|local| local.has_backlog(request)).cloned().map(Follower::Local),
         }
     }
 }
@@ -107,8 +119,18 @@ where
         view.map.nodes().filter(|node| node.state != NodeState::Lost).map(|node| node.id).collect()
     }
 
-    fn local(&self) -> Option<&N> {
+    fn local(&self) -> Option<&Arc<N>> {
         Some(&self.local)
+    }
+
+    fn in_zone(&self, group: GroupId, leader: NodeId) -> Option<NodeId> {
+        let view = self.view.load();
+        let zone = &view.map.node(self.this).filter(|this| !this.zone.is_empty())?.zone;
+        let is_able = |node: &Node| node.feature_level >= ZONE_READS_LEVEL && node.state != NodeState::Lost;
+        view.map.node(leader).filter(|leader| leader.zone != *zone && is_able(leader))?;
+        let voters = view.map.group(group)?.voters().filter_map(|replica| view.map.node(replica.node));
+        let near = voters.filter(|node| node.zone == *zone && is_able(node));
+        near.map(|node| node.id).min_by_key(|node| *node != self.this)
     }
 
     fn leader(&self, group: GroupId) -> Option<NodeId> {

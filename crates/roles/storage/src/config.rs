@@ -70,8 +70,8 @@ pub struct StorageOptions {
     pub scans: Arc<Semaphore>,
     /// Separate permits for reads at the tip, so that they do not queue behind lagging readers.
     pub tip_scans: Arc<Semaphore>,
-    /// A follower serves the reads of its own gateway that are expected to return this much. At least 1. A smaller reply
-    /// costs less to forward than a further call to the leader.
+    /// A read that is expected to return this much is granted to a follower without a scan on the leader. At least 1. A
+    /// smaller scan costs less than a further call to the leader.
     pub follower_read_bytes_min: u64,
     /// The single permit to rewrite a bucket, shared by all groups. It bounds the disk traffic and the extra space.
     pub rewrites: Arc<Semaphore>,

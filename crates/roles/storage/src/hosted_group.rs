@@ -28,7 +28,6 @@ use anabranch_store::{Store, StoreProvider};
 use anabranch_types::{GroupId, NodeId, ReplicaId, ShardLimits, StreamUid};
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
-use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -44,8 +43,6 @@ pub struct HostedGroup {
     pub(crate) current: Arc<CurrentState>,
     pub(crate) tip: Tip,
     pub(crate) last_barrier: LastBarrier,
-    /// Until this monotonic time, the replica serves no reads as a follower.
-    pub(crate) follower_reads_from: Mutex<Duration>,
     pub(crate) budgets: Arc<Budgets>,
     pub(crate) loads: Loads,
     pub(crate) traffic: Traffic,
@@ -135,7 +132,6 @@ impl HostedGroup {
             current,
             tip,
             last_barrier: LastBarrier::default(),
-            follower_reads_from: Mutex::default(),
             budgets: Arc::default(),
             loads: Loads::default(),
             traffic: Traffic::default(),

@@ -1,10 +1,11 @@
 //! The read path. Returns only records that are committed (I5) and not expired (I11).
 
+mod backlog;
 pub(crate) mod barrier;
 mod collected;
 pub(crate) mod corrupt_range;
+pub(crate) mod follower;
 pub(crate) mod grant;
-pub(crate) mod local;
 mod replicas;
 pub(crate) mod scan_permits;
 pub(crate) mod tip;
@@ -20,12 +21,12 @@ use anabranch_limiter::Bucket;
 use anabranch_runtime::{BudgetExhausted, Clock, MemoryBudget};
 use anabranch_shard::{ChunkError, ChunkKey, ReadPlan, ReadStep, Shard, ShardNo, ShardState, TimeSearch};
 use anabranch_store::{Direction, Family, Store, StoreError};
-use anabranch_types::{Chunks, Counter, RecordMark, StreamUid, Timestamp};
+use anabranch_types::{CheckedChunk, Chunks, Counter, RecordMark, StreamUid, Timestamp};
 
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// How long a read polls for memory before it is rejected. Reads do not queue for memory, so that puts get it first.
 const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -40,24 +41,48 @@ pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<Rea
 }
 
 async fn read_as_leader(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
-    let (shared, no, budget) = begin(host, &request).await?;
-    let start = request.from;
-    let waits = !request.wait_max.is_zero() && cut_from(&shared, no, start).is_none();
-    let from = if waits { wait_for_more(host, &shared, no, &request).await? } else { start };
-    let request = ReadRequest { from, ..request };
-    if request.attempt == Attempt::First {
-        budget.admit(host, no)?;
-    }
-    let own = read_own_copy(host, &shared, no, request, &budget).await;
-    let mut reply = replicas::or_other_copy(host, request, own).await?;
-    if let Some(cut) = cut_from(&shared, no, start) {
-        pass_over(&mut reply, cut);
-    }
+    let reply = Admitted::wait(host, request).await?.scan_and_charge(host).await?;
+    count_served(host, &request, &reply);
+    Ok(reply)
+}
+
+fn count_served(host: &HostedGroup, request: &ReadRequest, reply: &ReadReply) {
     let bytes = reply.records.counted_bytes();
-    budget.charge(host, no, bytes)?;
     host.count_read(request.shard, bytes);
     metrics::read_served(reply.records.len(), bytes);
-    Ok(reply)
+}
+
+/// A read that has passed the barrier, its wait at the tip and its limits.
+struct Admitted {
+    shared: Arc<SharedState>,
+    no: ShardNo,
+    budget: ReadBudget,
+    /// The position before the wait, which advances that of `request`.
+    start: Counter,
+    request: ReadRequest,
+}
+
+impl Admitted {
+    async fn wait(host: &HostedGroup, request: ReadRequest) -> Result<Self, NodeError> {
+        let (shared, no, budget) = begin(host, &request).await?;
+        let start = request.from;
+        let waits = !request.wait_max.is_zero() && cut_from(&shared, no, start).is_none();
+        let from = if waits { wait_for_more(host, &shared, no, &request).await? } else { start };
+        if request.attempt == Attempt::First {
+            budget.admit(host, no)?;
+        }
+        Ok(Admitted { shared, no, budget, start, request: ReadRequest { from, ..request } })
+    }
+
+    async fn scan_and_charge(&self, host: &HostedGroup) -> Result<ReadReply, NodeError> {
+        let own = read_own_copy(host, &self.shared, self.no, self.request, &self.budget).await;
+        let mut reply = replicas::or_other_copy(host, self.request, own).await?;
+        if let Some(cut) = cut_from(&self.shared, self.no, self.start) {
+            pass_over(&mut reply, cut)?;
+        }
+        self.budget.charge(host, self.no, reply.records.counted_bytes())?;
+        Ok(reply)
+    }
 }
 
 /// The shard's last trimmed record, unless it is below `from`.
@@ -66,13 +91,14 @@ fn cut_from(shared: &SharedState, no: ShardNo, from: Counter) -> Option<RecordMa
 }
 
 /// Marks the gap. The reply can have trimmed records if its scan preceded the trim, or ran on a lagging replica.
-fn pass_over(reply: &mut ReadReply, cut: RecordMark) {
+fn pass_over(reply: &mut ReadReply, cut: RecordMark) -> Result<(), NodeError> {
     if reply.records.first().is_some_and(|first| first.counter <= cut.counter) {
-        let records = std::mem::take(&mut reply.records).into_records();
+        let records = std::mem::take(&mut reply.records).into_records()?;
         reply.records = records.filter(|record| record.counter > cut.counter).collect();
     }
     reply.next = reply.next.max(cut.counter.next());
     reply.trimmed = Some(cut);
+    Ok(())
 }
 
 /// Passes the barrier, and finds the shard and its budget.
@@ -204,6 +230,10 @@ fn claim(host: &HostedGroup, stream: StreamUid, no: ShardNo, subscription: &Subs
     host.subscriptions.claim(term, no, subscription, now, host.env.now(), host.limits_of(stream))
 }
 
+fn permits_for(host: &HostedGroup, from: Counter) -> &Arc<Semaphore> {
+    if host.tip.holds(from) { &host.options.tip_scans } else { &host.options.scans }
+}
+
 /// Scans, waiting a bounded time for a permit and for memory.
 async fn scan_with_retry(
     host: &HostedGroup,
@@ -212,7 +242,7 @@ async fn scan_with_retry(
     request: ReadRequest,
     budget: &ReadBudget,
 ) -> Result<Option<ReadReply>, NodeError> {
-    let permits = if host.tip.holds(request.from) { &host.options.tip_scans } else { &host.options.scans };
+    let permits = permits_for(host, request.from);
     let now = host.env.now();
     let retry_until = host.env.clock.monotonic() + MEMORY_WAIT_MAX;
     loop {
@@ -467,7 +497,14 @@ fn copy_records(
     (key, value): (&[u8], &[u8]),
     found: &mut ScanProgress<'_>,
 ) -> Result<ControlFlow<Option<Stopped>>, ChunkError> {
-    let Some(mut chunk) = plan.open(key, value)? else { return Ok(ControlFlow::Continue(())) };
+    if let Some(whole) = plan.open_compressed(key, value)?
+        && let Some(flow) = copy_compressed(&whole, request, published, found)
+    {
+        return Ok(flow);
+    }
+    // Only a chunk of several records is divided, so this holds at most 64 KiB.
+    let mut expanded = Vec::new();
+    let Some(mut chunk) = plan.open(key, value, &mut expanded)? else { return Ok(ControlFlow::Continue(())) };
     let ((mut count, mut bytes), mut is_full) = (found.taken, false);
     let wanted = chunk.split_while(|record| {
         if record.counter >= published {
@@ -485,6 +522,35 @@ fn copy_records(
     }
     found.taken = (count, bytes);
     Ok(ControlFlow::Continue(()))
+}
+
+/// Like [`copy_records`], for all records of a compressed chunk or none. Returns `None` if the chunk must be divided.
+///
+/// A reply ends before a chunk that exceeds its bytes, so that neither this read nor the next one expands it.
+fn copy_compressed(
+    chunk: &CheckedChunk<'_>,
+    request: &ReadRequest,
+    published: Counter,
+    found: &mut ScanProgress<'_>,
+) -> Option<ControlFlow<Option<Stopped>>> {
+    if chunk.last() >= published {
+        // The records of a log entry are published together.
+        return Some(ControlFlow::Break(None));
+    }
+    let (count_before, bytes_before) = found.taken;
+    let count = count_before + chunk.record_count();
+    let bytes = bytes_before + chunk.counted_bytes();
+    if count_before > 0 && (count_before >= request.records_max || bytes > request.bytes_max) {
+        return Some(ControlFlow::Break(Some(Stopped::Full)));
+    }
+    if count > 1 && (count > request.records_max || bytes > request.bytes_max) {
+        return None;
+    }
+    if let Err(spent) = found.records.push(chunk) {
+        return Some(ControlFlow::Break(Some(Stopped::NoMemory(spent))));
+    }
+    found.taken = (count, bytes);
+    Some(ControlFlow::Continue(()))
 }
 
 /// The counter to scan from, skipping expired records without reading them.

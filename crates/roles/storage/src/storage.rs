@@ -13,9 +13,9 @@ use crate::usage::ShardTraffic;
 use crate::{create_shards, drop_stream, locate, maintenance, metrics, put, read, scrub, seal, set_retention};
 use anabranch_catalog::{Ending, ReplicaCondition};
 use anabranch_cluster::{
-    Attempt, GroupReport, NewRetention, NewShards, NodeError, NodeUsage, PutReply, PutRequest, ReadGrant, ReadReply,
-    ReadRequest, ReadStart, Router, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode, StoredShards,
-    StreamLoad, TrimCall, UsageDetail, WallTimes,
+    Attempt, GrantedRead, GroupReport, LeaderRead, NewRetention, NewShards, NodeError, NodeUsage, PutReply, PutRequest,
+    ReadGrant, ReadReply, ReadRequest, ReadStart, Router, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode,
+    StoredShards, StreamLoad, TrimCall, UsageDetail, WallTimes,
 };
 use anabranch_consensus::GroupOptions;
 use anabranch_metric_store::{Minute, decode, encode};
@@ -261,17 +261,16 @@ impl StorageNode for Storage {
         Box::pin(async move { read::read_replica(&*self.host_of(request.group)?, request).await })
     }
 
-    fn read_through(
-        &self,
-        leader: Arc<dyn StorageNode>,
-        request: ReadRequest,
-    ) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
-        Box::pin(async move {
-            match self.hosted(request.group) {
-                Some(host) => read::local::read(&host, &*leader, request).await,
-                None => leader.read(request).await,
-            }
-        })
+    fn read_or_refer(&self, request: ReadRequest, follower: NodeId) -> BoxFuture<'_, Result<LeaderRead, NodeError>> {
+        Box::pin(async move { read::grant::read_or_refer(&*self.host_of(request.group)?, request, follower).await })
+    }
+
+    fn read_granted(&self, read: GrantedRead) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        Box::pin(async move { read::follower::read(&*self.host_of(read.request.group)?, read).await })
+    }
+
+    fn has_backlog(&self, request: &ReadRequest) -> bool {
+        self.hosted(request.group).is_some_and(|host| read::follower::has_backlog(&host, request))
     }
 
     fn grant_read(&self, request: ReadRequest) -> BoxFuture<'_, Result<Option<ReadGrant>, NodeError>> {

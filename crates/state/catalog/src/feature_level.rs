@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 20;
+pub const FEATURE_LEVEL: u16 = 21;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -103,3 +103,9 @@ pub const POLICY_LANGUAGE_LEVEL: u16 = 19;
 
 /// A stream can be capped, trimmed and protected, and can have a retention below 24 hours.
 pub const STORAGE_LIMITS_LEVEL: u16 = 20;
+
+/// A build of this level refers reads to the gateway's zone, and serves them. The cluster's level does not matter.
+pub const ZONE_READS_LEVEL: u16 = 21;
+
+/// Chunks can be compressed.
+pub const COMPRESSION_LEVEL: u16 = 21;

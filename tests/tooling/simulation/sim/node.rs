@@ -420,8 +420,8 @@ impl SimulatedNode {
         StorageOptions {
             scrub: self.plan.scrubs().then_some(scrub),
             tick_every: TICK_EVERY,
-            // The records of a run are small.
-            follower_read_bytes_min: 1,
+            // The records of a run are small. With zones, a leader outlines the reads below this size.
+            follower_read_bytes_min: if self.plan.has_zones() { 8 << 10 } else { 1 },
             limits: None,
             flush_after_bytes,
             flush_every,
@@ -469,13 +469,15 @@ impl SimulatedNode {
             let limits = SetNodeLimits { node, incarnation, limits: NodeLimits::Enforced };
             announce_limits(leader.clone(), limits, metadata.view(), is_alone, env).await;
         }
+        let zone = Zone::new(if self.plan.has_zones() { ["a", "b", "c"][self.number % 3] } else { "" })?;
         if is_alone {
-            announce(&leader, first, Zone::new("")?, env).await?;
+            announce(&leader, first, zone.clone(), env).await?;
             if self.plan.first_level == FEATURE_LEVEL {
                 return Ok(());
             }
         }
-        let (zone, task_env, view) = (Zone::new("")?, env.clone(), metadata.view());
+        let task_env = env.clone();
+        let view = metadata.view();
         let announcing = async move {
             if is_alone {
                 view.wait(|view: &ClusterView| view.map.streams().next().is_some()).await;

@@ -334,6 +334,12 @@ impl Plan {
         matches!(self.seed % 29, 6 | 8 | 11 | 17 | 20..=23 | 25) && !self.fills_links && self.crashes.is_none()
     }
 
+    /// Whether the nodes are in three zones, so that gateways read the tip from followers.
+    pub fn has_zones(&self) -> bool {
+        // No seed of `seeds.txt` has one of these remainders, and the first seeds keep their planted bugs.
+        matches!(self.seed % 37, 1..=3 | 11..=19) && self.seed >= FIRST_SEED_WITH_SPLITS && !self.fills_links
+    }
+
     pub fn placement(&self) -> PlacementOptions {
         let default = PlacementOptions::default();
         let thresholds = Thresholds { traffic: 4 << 10, bytes: 32 << 10, lasting: Duration::from_secs(3) };

@@ -179,6 +179,24 @@ async fn a_follower_that_is_behind_reads_several_messages_at_once_if_it_gets_a_p
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_reads_of_a_catch_up_grow_only_while_its_client_is_fast() {
+    let mut reads = Vec::new();
+    for pause_ms in [0, 200] {
+        let limits = GrpcLimits { follow_bytes: 1, catch_up_bytes: 450_000, ..GrpcLimits::default() };
+        let harness = Harness::with(GrpcOptions { limits, ..GrpcOptions::new(account(), Verification::FormOnly) });
+        let shard = Shard::of(&harness.fake);
+        (0..300).for_each(|_| shard.write(&"x".repeat(50_000)));
+        shard.close();
+        let mut follower = follow(&harness).await;
+        while next(&mut follower).await.child_shards.is_empty() {
+            tokio::time::advance(Duration::from_millis(pause_ms)).await;
+        }
+        reads.push(shard.reads());
+    }
+    assert!(reads[0] <= 12 && reads[1] >= 24, "{reads:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_packed_stream_has_all_records_in_bounded_messages_and_ends_with_the_children() {
     let harness = Harness::open();
     let shard = Shard::of(&harness.fake);
@@ -193,7 +211,7 @@ async fn a_packed_stream_has_all_records_in_bounded_messages_and_ends_with_the_c
         assert!(message.records.is_empty() && message.chunks.len() <= 256 << 10, "{}", message.chunks.len());
         let epoch = SequenceNumber::parse(&message.sequence_number_base).expect("a number").epoch;
         let chunks = Chunks::from_lists(vec![ChunkList::parse(message.chunks).expect("well formed")]);
-        read.extend(ReadRecords::Packed { epoch, chunks }.unpack());
+        read.extend(ReadRecords::Packed { epoch, chunks }.unpack().expect("well formed"));
         let is_last = read.len() == texts.len();
         assert_eq!((message.millis_behind_latest == 0, !message.child_shards.is_empty()), (is_last, is_last));
     }

@@ -6,12 +6,20 @@
 //!
 //! Small entries also repeat the previous commit index for a while. A follower then applies them in batches, instead of
 //! waking its state machine and writing to its store for each.
+//!
+//! Neither applies to a commit that a reader awaits on that follower.
 
 use crate::raft_types::{RaftLogId, RaftTypes};
-use futures::{Stream, StreamExt, stream};
+use anabranch_types::NodeId;
+use futures::future::OptionFuture;
+use futures::{FutureExt, Stream, StreamExt, stream};
 use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// The longest delay. It exceeds the gap between entries of a busy group and is short compared with a heartbeat, which
@@ -24,13 +32,33 @@ const BATCH_BYTES: usize = 64 << 10;
 
 type Request = AppendEntriesRequest<RaftTypes>;
 
+/// For each follower's node, the highest index that a reader awaits there. Clones share it.
+#[derive(Clone, Default)]
+pub(crate) struct AwaitedCommits(Arc<Mutex<BTreeMap<NodeId, watch::Sender<u64>>>>);
+
+impl AwaitedCommits {
+    pub fn watch(&self, node: NodeId) -> watch::Receiver<u64> {
+        let mut nodes = self.0.lock();
+        nodes.retain(|_, awaited| !awaited.is_closed());
+        nodes.entry(node).or_default().subscribe()
+    }
+
+    pub fn raise(&self, node: NodeId, index: u64) {
+        if let Some(awaited) = self.0.lock().get(&node).filter(|awaited| *awaited.borrow() < index) {
+            awaited.send_replace(index);
+        }
+    }
+}
+
 struct Delayer<S> {
     /// `None` once it has ended.
     input: Option<S>,
     /// `None` before the first request, which probes the follower's log and is never delayed.
     notified: Option<Notified>,
-    /// The newest empty request and the time to send it.
-    delayed: Option<(Request, Instant)>,
+    /// An empty request with the newest commit index, and the time to send it. Without a time, a later notification will
+    /// replace it, so it is sent only for a reader.
+    delayed: Option<(Request, Option<Instant>)>,
+    awaited: watch::Receiver<u64>,
 }
 
 /// The last commit index that was passed on unchanged.
@@ -41,13 +69,19 @@ struct Notified {
     bytes: usize,
 }
 
+impl Notified {
+    fn lacks(&self, index: u64) -> bool {
+        index > self.commit.map_or(0, |commit| commit.index)
+    }
+}
+
 /// Delays empty requests, and drops each one that a later request supersedes. The response to the later request
 /// covers both.
-pub(crate) fn delay_commits<S>(input: S) -> impl Stream<Item = Request>
+pub(crate) fn delay_commits<S>(input: S, awaited: watch::Receiver<u64>) -> impl Stream<Item = Request>
 where
     S: Stream<Item = Request> + Unpin,
 {
-    let delayer = Delayer { input: Some(input), notified: None, delayed: None };
+    let delayer = Delayer { input: Some(input), notified: None, delayed: None, awaited };
     stream::unfold(delayer, |mut delayer| async move {
         let mut next = delayer.next().await?;
         delayer.batch_commits(&mut next);
@@ -66,7 +100,13 @@ impl<S: Stream<Item = Request> + Unpin> Delayer<S> {
                     notified.bytes += command.bytes.len();
                 }
             }
-            if notified.bytes < BATCH_BYTES && notified.at.elapsed() < BATCH_FOR {
+            if notified.bytes < BATCH_BYTES
+                && notified.at.elapsed() < BATCH_FOR
+                && !notified.lacks(*self.awaited.borrow())
+            {
+                let prev_log_id = request.entries.last().map(|last| last.log_id);
+                let withheld = Request { prev_log_id, entries: Vec::new(), ..*request };
+                self.delayed = (request.leader_commit > notified.commit).then_some((withheld, None));
                 request.leader_commit = notified.commit;
                 return;
             }
@@ -76,25 +116,27 @@ impl<S: Stream<Item = Request> + Unpin> Delayer<S> {
 
     async fn next(&mut self) -> Option<Request> {
         while let Some(input) = &mut self.input {
-            let next = match &self.delayed {
-                None => Ok(input.next().await),
-                Some((_, deadline)) => tokio::time::timeout_at(*deadline, input.next()).await,
+            let deadline = self.delayed.as_ref().and_then(|(_, deadline)| *deadline);
+            let is_awaited = |index: &u64| self.notified.as_ref().is_some_and(|notified| notified.lacks(*index));
+            let awaited = self.awaited.wait_for(is_awaited).map(|awaited| awaited.is_ok());
+            let next = tokio::select! {
+                biased;
+                next = input.next() => next,
+                true = awaited, if self.delayed.is_some() => return self.delayed.take().map(|(request, _)| request),
+                Some(()) = OptionFuture::from(deadline.map(tokio::time::sleep_until)) => break,
             };
             match next {
-                Ok(Some(request)) if self.notified.is_some() && request.entries.is_empty() => {
-                    let deadline =
-                        self.delayed.take().map_or_else(|| Instant::now() + WAIT_MAX, |(_, deadline)| deadline);
-                    self.delayed = Some((request, deadline));
+                Some(request) if self.notified.is_some() && request.entries.is_empty() => {
+                    self.delayed = Some((request, deadline.or_else(|| Some(Instant::now() + WAIT_MAX))));
                 }
-                Ok(Some(request)) => {
+                Some(request) => {
                     self.delayed = None;
                     return Some(request);
                 }
-                Ok(None) => self.input = None,
-                Err(_) => break,
+                None => self.input = None,
             }
         }
-        self.delayed.take().map(|(request, _)| request)
+        self.delayed.take().and_then(|(request, deadline)| deadline.map(|_| request))
     }
 }
 
@@ -105,7 +147,6 @@ mod tests {
     use crate::raft_types::RaftVote;
     use anabranch_walog::{Entry, LogId};
     use bytes::Bytes;
-    use futures::FutureExt;
     use futures::channel::mpsc;
 
     fn id(index: u64) -> LogId {
@@ -131,7 +172,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_commit_notification_travels_with_the_next_entries() {
         let (requests, input) = mpsc::unbounded();
-        let mut sent = Box::pin(delay_commits(input));
+        let mut sent = Box::pin(delay_commits(input, watch::channel(0).1));
         requests.unbounded_send(request(None, 1)).expect("open");
         assert_eq!(shape(sent.next().await), Some((0, 1)), "the first request probes the follower");
         requests.unbounded_send(request(None, 2)).expect("open");
@@ -146,7 +187,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_commit_notification_is_sent_alone_if_no_entries_follow() {
         let (requests, input) = mpsc::unbounded();
-        let mut sent = Box::pin(delay_commits(input));
+        let mut sent = Box::pin(delay_commits(input, watch::channel(0).1));
         requests.unbounded_send(request(Some(5), 4)).expect("open");
         assert_eq!(shape(sent.next().await), Some((1, 4)));
         let since = Instant::now();
@@ -158,7 +199,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn small_entries_repeat_the_commit_index_until_a_batch_is_due() {
         let (requests, input) = mpsc::unbounded();
-        let mut sent = Box::pin(delay_commits(input));
+        let mut sent = Box::pin(delay_commits(input, watch::channel(0).1));
         let mut commit_sent_with = async |request| {
             requests.unbounded_send(request).expect("open");
             shape(sent.next().await).expect("the stream is open").1
@@ -176,8 +217,35 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_delayed_notification_is_sent_before_the_stream_ends() {
-        let sent = delay_commits(stream::iter([request(Some(5), 4), request(None, 5)]));
+        let sent = delay_commits(stream::iter([request(Some(5), 4), request(None, 5)]), watch::channel(0).1);
         let sent: Vec<_> = sent.map(|request| shape(Some(request))).collect().await;
         assert_eq!(sent, [Some((1, 4)), Some((0, 5))]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_that_a_reader_awaits_is_sent_at_once_to_its_node_only() {
+        let (requests, input) = mpsc::unbounded();
+        let awaited = AwaitedCommits::default();
+        let mut sent = Box::pin(delay_commits(input, awaited.watch(NodeId(2))));
+        let mut sent_after = |request: Option<Request>| {
+            request.into_iter().for_each(|request| requests.unbounded_send(request).expect("open"));
+            sent.next().now_or_never().flatten()
+        };
+        assert_eq!(shape(sent_after(Some(request(Some(5), 4)))), Some((1, 4)));
+        awaited.raise(NodeId(3), 5);
+        assert_eq!(shape(sent_after(Some(request(None, 5)))), None);
+        awaited.raise(NodeId(2), 5);
+        assert_eq!(shape(sent_after(None)), Some((0, 5)), "a delayed notification");
+
+        assert_eq!(shape(sent_after(Some(request(Some(7), 6)))), Some((1, 5)));
+        assert_eq!(shape(sent_after(None)), None);
+        awaited.raise(NodeId(2), 6);
+        let withheld = sent_after(None).expect("the index that the entries did not carry");
+        assert_eq!(withheld.prev_log_id, Some(to_raft_log_id(id(7))));
+        assert_eq!(shape(Some(withheld)), Some((0, 6)));
+
+        awaited.raise(NodeId(2), 7);
+        assert_eq!(shape(sent_after(Some(request(Some(8), 7)))), Some((1, 7)), "entries carry it");
+        assert_eq!(shape(sent_after(Some(request(None, 8)))), None, "later commits are delayed again");
     }
 }

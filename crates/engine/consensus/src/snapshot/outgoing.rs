@@ -419,6 +419,7 @@ mod tests {
     ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
         let (options, stopping) = (crate::GroupOptions::default(), tokio::sync::watch::channel(false).1);
         let mut network = Network {
+            awaited_commits: Default::default(),
             group: GroupId(1),
             replica: ReplicaId(1),
             transport: Arc::new(transport),

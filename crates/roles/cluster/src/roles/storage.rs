@@ -1,6 +1,7 @@
 //! The interface of the storage role.
 
 use crate::error::NodeError;
+use crate::roles::referral::{GrantedRead, LeaderRead};
 use crate::roles::reports::{GroupReport, NodeUsage, StoredShards, StreamLoad, UsageDetail, WallTimes};
 use crate::roles::split::{SplitCall, SplitVerdict};
 use crate::roles::trim::TrimCall;
@@ -40,14 +41,16 @@ impl PutRecordIn {
         PutRecordRef { hash_key: self.hash_key, partition_key, data: &self.data }
     }
 
-    /// The records of `chunks`, as slices of them.
+    /// The records of `chunks`, which this node must have packed.
     pub fn unpack(chunks: &PutChunks) -> impl Iterator<Item = PutRecordIn> {
-        let key = move |key| PartitionKey::from_utf8(chunks.bytes().slice_ref(key)).expect("chunks have valid keys");
-        chunks.records().map(move |record| PutRecordIn {
+        let chunks = chunks.expand().expect("this node has compressed them");
+        let key = |key| PartitionKey::from_utf8(chunks.bytes().slice_ref(key)).expect("chunks have valid keys");
+        let records = chunks.records().map(|record| PutRecordIn {
             hash_key: record.hash_key,
             partition_key: record.partition_key.map(key),
             data: chunks.bytes().slice_ref(record.data),
-        })
+        });
+        records.collect::<Vec<_>>().into_iter()
     }
 }
 
@@ -262,7 +265,7 @@ pub struct StateHash {
 }
 
 /// A node that hosts replication groups. A node that does not lead the group returns [`NodeError::NotLeader`], except
-/// from [`StorageNode::read_replica`], [`StorageNode::read_through`],
+/// from [`StorageNode::read_replica`], [`StorageNode::read_granted`],
 /// [`StorageNode::report`], [`StorageNode::state_hash`],
 /// [`StorageNode::wall_times`] and [`StorageNode::query_metrics`].
 ///
@@ -281,13 +284,26 @@ pub trait StorageNode: Send + Sync + 'static {
         Box::pin(std::future::ready(Err(NodeError::NotLeader { group: request.group, leader: None })))
     }
 
-    /// As `leader.read`, but takes the records from this node's follower if that is cheaper. Only for the local role.
-    fn read_through(
-        &self,
-        leader: Arc<dyn StorageNode>,
-        request: ReadRequest,
-    ) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
-        Box::pin(async move { leader.read(request).await })
+    /// As [`StorageNode::read`], but may leave the records to the replica on node `follower`.
+    fn read_or_refer(&self, request: ReadRequest, _follower: NodeId) -> BoxFuture<'_, Result<LeaderRead, NodeError>> {
+        Box::pin(async move { self.read(request).await.map(LeaderRead::Served) })
+    }
+
+    /// Reads from this node's replica under the leader's grant, and uses no budget. It returns no records if it doubts
+    /// that they are the leader's. It fails if the replica lags or is faulty.
+    fn read_granted(&self, read: GrantedRead) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::NotLeader { group: read.request.group, leader: None })))
+    }
+
+    /// Whether this node has a healthy follower with enough of the records to repay further calls to the leader. False if
+    /// the role is remote.
+    fn has_backlog(&self, _request: &ReadRequest) -> bool {
+        false
+    }
+
+    /// The node of this role, unless it is the local one.
+    fn remote_node(&self) -> Option<NodeId> {
+        None
     }
 
     /// Admits a read that the caller serves from its follower. It does not wait for records. `None` if this node is too

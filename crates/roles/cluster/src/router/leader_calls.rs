@@ -4,6 +4,7 @@ use crate::PeerLinks;
 use crate::call_deadline::Deadline;
 use crate::error::NodeError;
 use crate::roles::storage::Attempt;
+use crate::router::follower_reads::FollowerReads;
 use anabranch_runtime::Env;
 use anabranch_types::{GroupId, NodeId};
 use futures::FutureExt;
@@ -46,7 +47,12 @@ pub trait Nodes<N: ?Sized>: Send + Sync + 'static {
     fn present(&self) -> BTreeSet<NodeId>;
 
     /// The role on this node, if there is one.
-    fn local(&self) -> Option<&N> {
+    fn local(&self) -> Option<&Arc<N>> {
+        None
+    }
+
+    /// A node in this node's zone that can serve the reads of `group`, unless `leader` is in that zone too.
+    fn in_zone(&self, _group: GroupId, _leader: NodeId) -> Option<NodeId> {
         None
     }
 
@@ -93,12 +99,13 @@ impl<N: ?Sized + Send + Sync + 'static> Nodes<N> for BTreeMap<NodeId, Arc<N>> {
 
 /// Calls the leaders of groups. Clones share the leader cache.
 pub struct LeaderCalls<N: ?Sized> {
-    nodes: Arc<dyn Nodes<N>>,
+    pub(super) nodes: Arc<dyn Nodes<N>>,
     /// The node that served each group's last call.
     leaders: Arc<Mutex<HashMap<GroupId, NodeId>>>,
     inquiries: Arc<Mutex<BTreeMap<(GroupId, NodeId), Inquiry>>>,
     /// They confirm this node's membership before a write succeeds.
     pub(super) links: Option<PeerLinks>,
+    pub(super) follower_reads: FollowerReads,
     env: Env,
 }
 
@@ -109,6 +116,7 @@ impl<N: ?Sized> Clone for LeaderCalls<N> {
             leaders: Arc::clone(&self.leaders),
             inquiries: Arc::clone(&self.inquiries),
             links: self.links.clone(),
+            follower_reads: self.follower_reads.clone(),
             env: self.env.clone(),
         }
     }
@@ -116,17 +124,19 @@ impl<N: ?Sized> Clone for LeaderCalls<N> {
 
 impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     pub fn new(nodes: impl Nodes<N>, env: Env) -> Self {
-        LeaderCalls { nodes: Arc::new(nodes), leaders: Arc::default(), inquiries: Arc::default(), links: None, env }
+        LeaderCalls {
+            nodes: Arc::new(nodes),
+            leaders: Arc::default(),
+            inquiries: Arc::default(),
+            links: None,
+            follower_reads: FollowerReads::new(env.clone()),
+            env,
+        }
     }
 
     /// The role on `node`, leader or not. `None` if the cluster has no such node.
     pub fn node(&self, node: NodeId) -> Option<Arc<N>> {
         self.nodes.node(node)
-    }
-
-    /// As [`Nodes::local`].
-    pub(crate) fn local(&self) -> Option<&N> {
-        self.nodes.local()
     }
 
     /// The nodes that may lead `group`.

@@ -1,20 +1,70 @@
 //! The leader's part of a read that a follower serves: the barrier and the limits (I5, I8).
 
-use super::{ReadBudget, begin};
+use super::backlog::Backlog;
+use super::{Admitted, ReadBudget, begin, count_served, cut_from};
 use crate::hosted_group::HostedGroup;
-use anabranch_cluster::{Attempt, NodeError, ReadGrant, ReadRequest};
-use anabranch_shard::ShardState;
+use crate::shared_state::SharedState;
+use anabranch_cluster::{Attempt, LeaderRead, NodeError, ReadGrant, ReadOutline, ReadRequest, Referral};
+use anabranch_shard::{ShardNo, ShardState};
+use anabranch_types::NodeId;
 
-/// Admits `request` like a read, and describes the shard instead of scanning it.
+/// Fewer bytes of records cost less to send than a referral and an early commit notification.
+const REFERRED_BYTES_MIN: u64 = 256;
+
+/// Admits `request` like a read, and describes the shard instead of scanning it. It does not wait for records.
 pub(crate) async fn grant(host: &HostedGroup, request: ReadRequest) -> Result<ReadGrant, NodeError> {
-    host.unless_moved(request.shard, describe(host, request).await)
+    let granted = async {
+        let (shared, no, budget) = begin(host, &request).await?;
+        if request.attempt == Attempt::First {
+            budget.admit(host, no)?;
+        }
+        describe(host, &shared, no, &request)
+    };
+    host.unless_moved(request.shard, granted.await)
 }
 
-async fn describe(host: &HostedGroup, request: ReadRequest) -> Result<ReadGrant, NodeError> {
-    let (shared, no, budget) = begin(host, &request).await?;
-    if request.attempt == Attempt::First {
-        budget.admit(host, no)?;
+/// Serves `request` like a read, but leaves its records to the replica on `follower`, unless they are very few.
+#[tracing::instrument(name = "storage.read", skip_all, fields(group = %host.id(), shard = %request.shard.shard))]
+pub(crate) async fn read_or_refer(
+    host: &HostedGroup,
+    request: ReadRequest,
+    follower: NodeId,
+) -> Result<LeaderRead, NodeError> {
+    let read = host.unless_moved(request.shard, refer(host, request).await)?;
+    if let LeaderRead::Referred(Referral { awaited: Some(record), grant, .. }) = read {
+        // A restored record has the index of another log.
+        host.group.hurry_commit(follower, record.log_index().min(grant.published.log_index()));
     }
+    Ok(read)
+}
+
+async fn refer(host: &HostedGroup, request: ReadRequest) -> Result<LeaderRead, NodeError> {
+    let admitted = Admitted::wait(host, request).await?;
+    let Admitted { ref shared, no, .. } = admitted;
+    let backlog = Backlog::of(host, shared, &admitted.request);
+    if backlog.is_some() && cut_from(shared, no, request.from).is_none() {
+        // This ends a subscription that was taken over while it waited.
+        admitted.budget.charge(host, no, 0)?;
+        let grant = describe(host, shared, no, &request)?;
+        let awaited = grant.newest.filter(|_| backlog == Some(Backlog::NearTip));
+        return Ok(LeaderRead::Referred(Referral { grant, awaited, outline: None }));
+    }
+    // A small scan costs less than a second round trip, which would have to charge the follower's bytes.
+    let reply = admitted.scan_and_charge(host).await?;
+    let Some(outline) = ReadOutline::of(&reply).filter(|outline| outline.bytes >= REFERRED_BYTES_MIN) else {
+        count_served(host, &request, &reply);
+        return Ok(LeaderRead::Served(reply));
+    };
+    let grant = describe(host, shared, no, &request)?;
+    Ok(LeaderRead::Referred(Referral { grant, awaited: Some(outline.last), outline: Some(outline) }))
+}
+
+fn describe(
+    host: &HostedGroup,
+    shared: &SharedState,
+    no: ShardNo,
+    request: &ReadRequest,
+) -> Result<ReadGrant, NodeError> {
     // Read this first, so that `newest` covers every record below it.
     let published = shared.published();
     let state = shared.state.read();

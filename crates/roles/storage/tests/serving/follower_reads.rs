@@ -1,12 +1,13 @@
-//! A follower serves catch-up reads, and a reader cannot tell them from the leader's.
+//! A follower serves catch-up reads and those of its zone, and a reader cannot tell them from the leader's.
 
 use crate::corruption::{Cluster, Node};
 use crate::world::{FIRST, GROUP, RETENTION, STREAM, item, new_shards, read_of};
 use anabranch_cluster::{
-    Attempt, BackupCall, ChunkPage, NodeError, PutRequest, ReadReply, ReadRequest, StorageNode, pack, unpack,
+    Attempt, BackupCall, ChunkPage, Follower, FollowerReads, NodeError, PutRequest, ReadReply, ReadRequest, ReadStart,
+    StorageNode, pack, unpack,
 };
-use anabranch_shard::{EnableExtents, ImportChunks, PrepareImport, StoredChunk, Tick};
-use anabranch_types::{Counter, ReplicaId, RequestId};
+use anabranch_shard::{EnableExtents, ImportChunks, PrepareImport, ShardCut, StoredChunk, Tick, Trim};
+use anabranch_types::{Counter, NodeId, ReplicaId, RequestId};
 use bytes::Bytes;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -16,12 +17,24 @@ use std::time::Duration;
 /// Three records are enough for a follower to serve a read.
 const RECORD_BYTES: usize = 50_000;
 
+#[derive(Clone, Copy)]
+enum Zones {
+    None,
+    Separate,
+}
+
 /// A leader and a follower with records 0 to 5, each in its own chunk.
-struct Pair(Cluster);
+struct Pair(Cluster, FollowerReads, Zones);
 
 impl Pair {
     async fn start() -> Pair {
-        let pair = Pair(Cluster::start(2).await);
+        Pair::with(Zones::None).await
+    }
+
+    async fn with(zones: Zones) -> Pair {
+        let cluster = Cluster::start(2).await;
+        let reads = FollowerReads::new(cluster.nodes[1].env.clone());
+        let pair = Pair(cluster, reads, zones);
         pair.propose(EnableExtents.encode()).await;
         pair.create().await;
         pair.put(0..6).await;
@@ -63,7 +76,13 @@ impl Pair {
     async fn try_read(&self, request: ReadRequest) -> Result<ReadReply, NodeError> {
         // A long poll does not use the shard's five calls a second.
         let request = ReadRequest { wait_max: Duration::from_millis(1), ..request };
-        self.follower().storage.read_through(Arc::clone(&self.leader().storage) as _, request).await
+        let leader = Arc::clone(&self.leader().storage);
+        let role = Arc::clone(&self.follower().storage);
+        match self.2 {
+            Zones::Separate => self.1.read(leader, Follower::InZone(NodeId(2), role), request).await,
+            Zones::None if role.has_backlog(&request) => self.1.read(leader, Follower::Local(role), request).await,
+            Zones::None => leader.read(request).await,
+        }
     }
 
     /// Reads on the follower's node, and checks the reply against the leader's. Returns the numbers of the records, and
@@ -81,6 +100,7 @@ impl Pair {
         let expected = self.leader().storage.read(ReadRequest { attempt: Attempt::Retry, ..request }).await.unwrap();
         assert!(reply.records.to_vec() == expected.records.to_vec(), "{:?}, {:?}", numbers(&reply), numbers(&expected));
         assert_eq!((reply.ended, reply.millis_behind_latest > 0), (expected.ended, expected.millis_behind_latest > 0));
+        assert_eq!(reply.trimmed, expected.trimmed);
         assert!(reply.next <= expected.next && reply.records.last().is_none_or(|last| last.counter < reply.next));
         (numbers(&reply), scanned)
     }
@@ -128,15 +148,17 @@ async fn i5_the_leader_adds_what_a_lagging_follower_lacks_within_the_limits_of_t
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn i11_a_lagging_follower_serves_no_expired_or_deleted_record() {
-    let pair = Pair::start().await;
-    pair.detach().await;
-    pair.propose(Tick { now: pair.leader().env.now().plus(2 * RETENTION) }.encode()).await;
-    assert_eq!(pair.read_all().await.0, [0_u8; 0]);
+    for zones in [Zones::None, Zones::Separate] {
+        let pair = Pair::with(zones).await;
+        pair.detach().await;
+        pair.propose(Tick { now: pair.leader().env.now().plus(2 * RETENTION) }.encode()).await;
+        assert_eq!(pair.read_all().await.0, [0_u8; 0]);
 
-    pair.leader().storage.drop_stream(GROUP, STREAM).await.unwrap();
-    let deleted = pair.try_read(read_of(FIRST, Counter::ZERO)).await;
-    assert!(matches!(deleted, Err(NodeError::NoSuchShard { .. })), "{:?}", deleted.map(|reply| numbers(&reply)));
-    pair.0.stop().await;
+        pair.leader().storage.drop_stream(GROUP, STREAM).await.unwrap();
+        let deleted = pair.try_read(read_of(FIRST, Counter::ZERO)).await;
+        assert!(matches!(deleted, Err(NodeError::NoSuchShard { .. })), "{:?}", deleted.map(|reply| numbers(&reply)));
+        pair.0.stop().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -181,30 +203,71 @@ async fn i2_a_corrupt_follower_serves_the_records_before_the_corruption_and_is_t
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_serves_a_read_whose_follower_fails_or_hangs() {
-    for hangs in [false, true] {
-        let (pair, (unblock, blocked)) = (Pair::start().await, mpsc::channel());
-        pair.follower().store.is_failing.store(!hangs, Ordering::Relaxed);
-        *pair.follower().store.bad_sector.lock() = hangs.then_some(blocked);
-        assert_eq!(pair.read_all().await, ((0..6).collect(), BY_LEADER));
-        assert!(pair.follower().store.bad_sector.lock().is_none(), "the follower was tried");
-        pair.0.stop().await;
-        drop(unblock);
+    for zones in [Zones::None, Zones::Separate] {
+        for hangs in [false, true] {
+            let (pair, (unblock, blocked)) = (Pair::with(zones).await, mpsc::channel());
+            pair.follower().store.is_failing.store(!hangs, Ordering::Relaxed);
+            *pair.follower().store.bad_sector.lock() = hangs.then_some(blocked);
+            assert_eq!(pair.read_all().await, ((0..6).collect(), BY_LEADER));
+            assert!(pair.follower().store.bad_sector.lock().is_none(), "the follower was tried");
+            pair.0.stop().await;
+            drop(unblock);
+        }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn i8_the_leader_throttles_the_reads_of_a_follower_before_it_scans() {
-    let pair = Pair::start().await;
-    let throttled = async {
-        loop {
-            pair.follower().store.scan_count();
-            if let Err(error) = pair.try_read(read_of(FIRST, Counter::ZERO)).await {
-                return error;
+    for (zones, records) in [(Zones::None, 7), (Zones::Separate, 7), (Zones::Separate, 2)] {
+        let pair = Pair::with(zones).await;
+        let throttled = async {
+            loop {
+                pair.follower().store.scan_count();
+                if let Err(error) = pair.try_read(up_to(records * RECORD_BYTES)).await {
+                    return error;
+                }
             }
+        };
+        let error = tokio::time::timeout(Duration::from_secs(60), throttled).await.expect("the reads use up the limit");
+        assert!(matches!(error, NodeError::Throttled { .. }), "{error:?}");
+        assert_eq!(pair.follower().store.scan_count(), 0);
+        pair.0.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn i5_a_read_in_a_zone_has_the_record_that_was_just_acknowledged() {
+    let pair = Pair::with(Zones::Separate).await;
+    assert_eq!(pair.read_all().await, ((0..6).collect(), BY_FOLLOWER), "the leader scans no backlog");
+    assert_eq!(pair.read(up_to(RECORD_BYTES)).await, (vec![0], BY_BOTH));
+    for number in 6..9 {
+        if number == 7 {
+            pair.detach().await;
         }
-    };
-    let error = tokio::time::timeout(Duration::from_secs(60), throttled).await.expect("the reads use up the limit");
-    assert!(matches!(error, NodeError::Throttled { .. }), "{error:?}");
-    assert_eq!(pair.follower().store.scan_count(), 0);
+        let tip = pair.leader().storage.locate(GROUP, FIRST, ReadStart::Latest).await.unwrap();
+        pair.put(number..number + 1).await;
+        assert_eq!(pair.read(read_of(FIRST, tip)).await.0, [number]);
+    }
+    pair.0.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn i5_the_leader_serves_an_outline_of_which_the_follower_returns_only_a_part() {
+    let pair = Pair::with(Zones::Separate).await;
+    pair.follower().corrupt_chunks(|chunk| chunk == 1);
+    let two = ReadRequest { records_max: 2, ..read_of(FIRST, Counter::ZERO) };
+    assert_eq!(pair.read(two).await, (vec![0, 1], BY_BOTH));
+    pair.0.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_in_a_zone_reports_a_trim_that_the_follower_has_missed() {
+    let pair = Pair::with(Zones::Separate).await;
+    let last = pair.try_read(up_to(1)).await.unwrap().records.last().unwrap();
+    pair.detach().await;
+    let cuts = vec![ShardCut { stream: STREAM, shard: FIRST.shard, last, bytes: 0 }];
+    pair.propose(Trim { number: 1, cuts }.encode()).await;
+    assert_eq!(pair.read_all().await, ((1..6).collect(), BY_LEADER));
+    assert_eq!(pair.read(up_to(1)).await, (vec![1], BY_LEADER));
     pair.0.stop().await;
 }

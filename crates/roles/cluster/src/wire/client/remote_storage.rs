@@ -7,6 +7,7 @@ use super::put_stream;
 use crate::call_deadline;
 use crate::error::NodeError;
 use crate::roles::backup::{pack, unpack};
+use crate::roles::referral::{GrantedRead, LeaderRead};
 use crate::roles::reports::{GroupReport, NodeUsage, StoredShards, StreamLoad, UsageDetail, WallTimes};
 use crate::roles::split::{SplitCall, SplitVerdict};
 use crate::roles::storage::{
@@ -17,6 +18,7 @@ use crate::roles::trim::TrimCall;
 use crate::wire::charged::MessageCharge;
 use crate::wire::codec::{self, CodecError};
 use anabranch_catalog::Ending;
+use anabranch_proto::peer::v1::read_reply::Outcome;
 use anabranch_proto::peer::v1::storage_calls_client::StorageCallsClient;
 use anabranch_proto::peer::v1::{
     BackupRequest, ChargeReadRequest, CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty,
@@ -79,6 +81,47 @@ impl RemoteStorage {
         self.call_on(&self.links.link(self.node).reads, group, message, call, read).await
     }
 
+    /// The same for a client's read, which shrinks to what this node's memory and the link allow.
+    async fn call_read<Q, T, Fut>(
+        &self,
+        request: ReadRequest,
+        encode: impl FnOnce(ReadRequest) -> Q,
+        call: impl FnOnce(Client, Request<Q>) -> Fut,
+        decode: impl FnOnce(ReadReplyMessage, &MessageCharge) -> Result<Result<T, NodeError>, CodecError>,
+    ) -> Result<T, NodeError>
+    where
+        Q: Message,
+        Fut: Future<Output = Result<Response<ReadReplyMessage>, Status>>,
+    {
+        let memory = &self.links.common.options.memory;
+        let link = self.links.link(self.node);
+        let waits = !request.wait_max.is_zero();
+        // Expect the reply's size until it arrives. Long polls are exempt, because they may wait a long time.
+        let expected = if waits {
+            None
+        } else {
+            let wanted = usize::try_from(request.bytes_max).unwrap_or(usize::MAX).min(link.read_size.bytes_max());
+            let spent = |spent: BudgetExhausted| NodeError::Unavailable { reason: spent.to_string() };
+            Some(memory.expect_response(wanted, READ_BYTES_LEAST).map_err(spent)?)
+        };
+        let bytes_max = expected.as_ref().map_or(request.bytes_max, |answer| answer.bytes() as u64);
+        // Charge bytes only as they arrive, so that a silent group holds no memory.
+        let (charge, request) = (MessageCharge::new(memory.open()), ReadRequest { bytes_max, ..request });
+        let call = |client: Client, mut request: Request<Q>| {
+            request.extensions_mut().insert(charge.clone());
+            call(client, request)
+        };
+        let lane = if waits { &link.held_reads } else { &link.reads };
+        let timed = expected.as_ref().map(|response| link.read_size.begin(response.bytes()));
+        let read = |reply: ReadReplyMessage| {
+            if let Some(timed) = timed {
+                timed.finish(reply.encoded_len());
+            }
+            decode(reply, &charge)
+        };
+        self.call_on(lane, request.group, encode(request), call, read).await
+    }
+
     async fn call_on<Q, P, T, Fut>(
         &self,
         lane: &Arc<Lane>,
@@ -112,9 +155,9 @@ const READ_BYTES_LEAST: usize = 64 << 10;
 
 /// Decodes a reply whose records keep its charge alive.
 fn charged(reply: ReadReplyMessage, charge: &MessageCharge) -> Result<Result<ReadReply, NodeError>, CodecError> {
-    Ok(codec::read_reply_in(reply)?.map(|mut reply| {
-        reply.records.hold_with(|list| charge.hold(list));
-        reply
+    Ok(codec::read_reply_in(reply)?.and_then(|mut reply| {
+        let held = charge.hold_records(&mut reply.records);
+        held.map(|()| reply).map_err(|spent| NodeError::Unavailable { reason: spent.to_string() })
     }))
 }
 
@@ -137,36 +180,28 @@ impl StorageNode for RemoteStorage {
     }
 
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
-        async move {
-            let memory = &self.links.common.options.memory;
-            let link = self.links.link(self.node);
-            let waits = !request.wait_max.is_zero();
-            // Expect the reply's size until it arrives. Long polls are exempt, because they may wait a long time.
-            let expected = if waits {
-                None
-            } else {
-                let wanted = usize::try_from(request.bytes_max).unwrap_or(usize::MAX).min(link.read_size.bytes_max());
-                let spent = |spent: BudgetExhausted| NodeError::Unavailable { reason: spent.to_string() };
-                Some(memory.expect_response(wanted, READ_BYTES_LEAST).map_err(spent)?)
-            };
-            let bytes_max = expected.as_ref().map_or(request.bytes_max, |answer| answer.bytes() as u64);
-            // Charge bytes only as they arrive, so that a silent group holds no memory.
-            let (charge, request) = (MessageCharge::new(memory.open()), ReadRequest { bytes_max, ..request });
-            let call = |mut client: Client, mut request: Request<ReadMessage>| {
-                request.extensions_mut().insert(charge.clone());
-                async move { client.read(request).await }
-            };
-            let lane = if waits { &link.held_reads } else { &link.reads };
-            let timed = expected.as_ref().map(|response| link.read_size.begin(response.bytes()));
-            let read = |reply: ReadReplyMessage| {
-                if let Some(timed) = timed {
-                    timed.finish(reply.encoded_len());
-                }
-                charged(reply, &charge)
-            };
-            self.call_on(lane, request.group, codec::read_out(request), call, read).await
-        }
-        .boxed()
+        let call = |mut client: Client, request| async move { client.read(request).await };
+        self.call_read(request, codec::read_out, call, charged).boxed()
+    }
+
+    fn read_or_refer(&self, request: ReadRequest, follower: NodeId) -> BoxFuture<'_, Result<LeaderRead, NodeError>> {
+        let encode = move |request| ReadMessage { follower_node: Some(follower.0), ..codec::read_out(request) };
+        let call = |mut client: Client, request| async move { client.read(request).await };
+        let decode = |reply: ReadReplyMessage, charge: &MessageCharge| match reply.outcome {
+            Some(Outcome::Referral(referral)) => Ok(Ok(LeaderRead::Referred(codec::referral_in(referral)?))),
+            _ => Ok(charged(reply, charge)?.map(LeaderRead::Served)),
+        };
+        self.call_read(request, encode, call, decode).boxed()
+    }
+
+    fn read_granted(&self, read: GrantedRead) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        let encode = move |request| codec::granted_read_out(GrantedRead { request, ..read });
+        let call = |mut client: Client, request| async move { client.read_granted(request).await };
+        self.call_read(read.request, encode, call, charged).boxed()
+    }
+
+    fn remote_node(&self) -> Option<NodeId> {
+        Some(self.node)
     }
 
     fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {

@@ -22,6 +22,7 @@ pub(in crate::wire) fn read_out(request: ReadRequest) -> proto::ReadRequest {
         subscription: request.subscription.map(subscription_out),
         attempt: attempt_out(request.attempt),
         accepts_chunks: true,
+        follower_node: None,
     }
 }
 
@@ -68,7 +69,10 @@ pub(in crate::wire) fn read_reply_out(reply: Result<ReadReply, NodeError>, accep
             let (chunks, records) = if accepts_chunks {
                 (records.into_lists().iter().map(|list| list.bytes().clone()).collect(), Vec::new())
             } else {
-                (Vec::new(), records.into_records().map(record_out).collect())
+                match records.into_records() {
+                    Ok(records) => (Vec::new(), records.map(record_out).collect()),
+                    Err(error) => return read_reply_out(Err(error.into()), accepts_chunks),
+                }
             };
             let trimmed = trimmed
                 .map(|last| proto::RecordMark { counter: last.counter.bits(), arrival_ms: last.arrival.as_millis() });
@@ -96,6 +100,7 @@ pub(in crate::wire) fn read_reply_in(reply: proto::ReadReply) -> Result<Result<R
             ended: reply.ended,
             trimmed: reply.trimmed.map(mark_in).transpose()?,
         })),
+        Outcome::Referral(_) => Err(CodecError::invalid("referral", "the read named no follower")),
         Outcome::Error(error) => error_in(error).map(Err),
     }
 }
@@ -133,9 +138,8 @@ fn record_in(record: proto::Record) -> Result<RecordOut, CodecError> {
     })
 }
 
-pub(in crate::wire) fn grant_reply_out(reply: Result<Option<ReadGrant>, NodeError>) -> proto::GrantReadReply {
-    use proto::grant_read_reply::Outcome;
-    let grant_out = |grant: ReadGrant| proto::ReadGrant {
+pub(super) fn grant_out(grant: ReadGrant) -> proto::ReadGrant {
+    proto::ReadGrant {
         shard_no: grant.shard_no,
         newest: grant.newest.map(Counter::bits),
         published: grant.published.bits(),
@@ -143,7 +147,23 @@ pub(in crate::wire) fn grant_reply_out(reply: Result<Option<ReadGrant>, NodeErro
         visible_from_ms: grant.visible_from.as_millis(),
         now_ms: grant.now.as_millis(),
         is_metered: grant.is_metered,
-    };
+    }
+}
+
+pub(super) fn grant_in(grant: proto::ReadGrant) -> Result<ReadGrant, CodecError> {
+    Ok(ReadGrant {
+        shard_no: grant.shard_no,
+        newest: grant.newest.map(|bits| counter_in(bits, "newest")).transpose()?,
+        published: counter_in(grant.published, "published")?,
+        is_sealed: grant.is_sealed,
+        visible_from: Timestamp::from_millis(grant.visible_from_ms),
+        now: Timestamp::from_millis(grant.now_ms),
+        is_metered: grant.is_metered,
+    })
+}
+
+pub(in crate::wire) fn grant_reply_out(reply: Result<Option<ReadGrant>, NodeError>) -> proto::GrantReadReply {
+    use proto::grant_read_reply::Outcome;
     let outcome = match reply {
         Ok(grant) => grant.map(grant_out).map(Outcome::Grant),
         Err(error) => Some(Outcome::Error(error_out(error))),
@@ -156,15 +176,7 @@ pub(in crate::wire) fn grant_reply_in(
 ) -> Result<Result<Option<ReadGrant>, NodeError>, CodecError> {
     use proto::grant_read_reply::Outcome;
     match reply.outcome {
-        Some(Outcome::Grant(grant)) => Ok(Ok(Some(ReadGrant {
-            shard_no: grant.shard_no,
-            newest: grant.newest.map(|bits| counter_in(bits, "newest")).transpose()?,
-            published: counter_in(grant.published, "published")?,
-            is_sealed: grant.is_sealed,
-            visible_from: Timestamp::from_millis(grant.visible_from_ms),
-            now: Timestamp::from_millis(grant.now_ms),
-            is_metered: grant.is_metered,
-        }))),
+        Some(Outcome::Grant(grant)) => Ok(Ok(Some(grant_in(grant)?))),
         Some(Outcome::Error(error)) => error_in(error).map(Err),
         None => Ok(Ok(None)),
     }

@@ -121,6 +121,19 @@ fn put_request() -> impl Strategy<Value = PutRequest> {
     )
 }
 
+fn read_grant() -> impl Strategy<Value = crate::ReadGrant> {
+    let fields = (option::of(counter()), counter(), timestamp(), timestamp(), any::<(u32, bool, bool)>());
+    fields.prop_map(|(newest, published, visible_from, now, (shard_no, is_sealed, is_metered))| crate::ReadGrant {
+        shard_no,
+        newest,
+        published,
+        is_sealed,
+        visible_from,
+        now,
+        is_metered,
+    })
+}
+
 fn read_reply() -> impl Strategy<Value = ReadReply> {
     let key = proptest::option::of(".*".prop_map(Bytes::from));
     let record = (counter(), timestamp(), key, bytes()).prop_map(|(counter, arrival, partition_key, data)| RecordOut {
@@ -246,11 +259,14 @@ proptest! {
         (group, shard, from) in (any::<u32>(), shard_key(), counter()),
         (records_max, bytes_max, wait_max) in (any::<u32>(), any::<u64>(), any::<Duration>()),
         (subscription, again) in (option::of(subscription()), any::<bool>()),
+        (grant, awaited) in (read_grant(), option::of(counter())),
     ) {
         let (group, records_max) = (GroupId(group), records_max as usize);
         let attempt = if again { Attempt::Retry } else { Attempt::First };
         let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
         same(read_in(over_the_wire(read_out(request))).unwrap(), request);
+        let granted = crate::GrantedRead { request, grant, awaited };
+        same(granted_read_in(over_the_wire(granted_read_out(granted))).unwrap(), granted);
     }
 
     #[test]
@@ -263,16 +279,19 @@ proptest! {
     }
 
     #[test]
-    fn read_grants_survive_the_wire(
-        reply in result(option::of((
-            (any::<u32>(), option::of(counter()), counter()),
-            (timestamp(), timestamp(), any::<bool>(), any::<bool>()),
-        ))),
+    fn referrals_survive_the_wire(
+        (grant, awaited) in (read_grant(), option::of(counter())),
+        outline in option::of((counter(), counter(), counter(), any::<(usize, u64, u64, bool)>())),
     ) {
-        let grant = |((shard_no, newest, published), (visible_from, now, is_sealed, is_metered))| {
-            crate::ReadGrant { shard_no, newest, published, is_sealed, visible_from, now, is_metered }
-        };
-        let reply = reply.map(|fields| fields.map(grant));
+        let outline = outline.map(|(first, last, next, (count, bytes, millis_behind_latest, ended))| {
+            crate::ReadOutline { first, last, count, bytes, next, millis_behind_latest, ended }
+        });
+        let referral = crate::Referral { grant, awaited, outline };
+        same(referral_in(over_the_wire(referral_out(referral))).unwrap(), referral);
+    }
+
+    #[test]
+    fn read_grants_survive_the_wire(reply in result(option::of(read_grant()))) {
         same(grant_reply_in(over_the_wire(grant_reply_out(reply.clone()))).unwrap(), reply);
     }
 

@@ -137,7 +137,7 @@ impl PeerServer {
             SNAPSHOTS => self.fetches.clone().call(request).await,
             STORAGE => {
                 let charge = MessageCharge::new(self.options.memory.open());
-                let is_read = request.uri().path().ends_with("/Read");
+                let is_read = matches!(request.uri().path().rsplit_once('/'), Some((_, "Read" | "ReadGranted")));
                 let on_exhaustion = if is_read { OnExhaustion::Reject } else { OnExhaustion::SendUncharged };
                 let request = request.map(|body| Charged::arriving(body, charge.clone(), call_cost));
                 let result = self.storage.clone().call(request).await;

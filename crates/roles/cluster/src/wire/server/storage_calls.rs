@@ -2,11 +2,12 @@
 
 use super::{Role, malformed};
 use crate::roles::backup::{pack, unpack};
+use crate::roles::referral::LeaderRead;
 use crate::roles::storage::StorageNode;
 use crate::wire::codec;
 use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::storage_calls_server::StorageCalls;
-use anabranch_types::{GroupId, ReplicaId, StreamUid};
+use anabranch_types::{GroupId, NodeId, ReplicaId, StreamUid};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -23,8 +24,24 @@ impl StorageCalls for LocalStorage {
 
     async fn read(&self, request: Request<proto::ReadRequest>) -> Result<Response<proto::ReadReply>, Status> {
         let accepts_chunks = request.get_ref().accepts_chunks;
+        let follower = request.get_ref().follower_node.map(NodeId);
         let request = codec::read_in(request.into_inner()).map_err(malformed)?;
-        Ok(Response::new(codec::read_reply_out(self.0.get()?.read(request).await, accepts_chunks)))
+        let read = match follower {
+            Some(follower) => self.0.get()?.read_or_refer(request, follower).await,
+            None => self.0.get()?.read(request).await.map(LeaderRead::Served),
+        };
+        Ok(Response::new(match read {
+            Ok(LeaderRead::Referred(referral)) => {
+                proto::ReadReply { outcome: Some(proto::read_reply::Outcome::Referral(codec::referral_out(referral))) }
+            }
+            Ok(LeaderRead::Served(reply)) => codec::read_reply_out(Ok(reply), accepts_chunks),
+            Err(error) => codec::read_reply_out(Err(error), accepts_chunks),
+        }))
+    }
+
+    async fn read_granted(&self, request: Request<proto::GrantedRead>) -> Result<Response<proto::ReadReply>, Status> {
+        let read = codec::granted_read_in(request.into_inner()).map_err(malformed)?;
+        Ok(Response::new(codec::read_reply_out(self.0.get()?.read_granted(read).await, true)))
     }
 
     async fn read_replica(&self, request: Request<proto::ReadRequest>) -> Result<Response<proto::ReadReply>, Status> {

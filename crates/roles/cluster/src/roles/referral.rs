@@ -1,0 +1,74 @@
+//! The messages of a read whose records come from a follower (docs/internals/adr/0021-follower-reads.md).
+
+use crate::roles::storage::{ReadGrant, ReadReply, ReadRequest};
+use anabranch_types::{Chunks, Counter};
+
+/// The leader's response to a gateway that has a follower in its zone.
+#[derive(Debug, Clone)]
+pub enum LeaderRead {
+    Served(ReadReply),
+    Referred(Referral),
+}
+
+/// An admitted read, without its records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Referral {
+    pub grant: ReadGrant,
+    /// As [`GrantedRead::awaited`].
+    pub awaited: Option<Counter>,
+    /// Set if the leader has scanned and charged the read.
+    pub outline: Option<ReadOutline>,
+}
+
+/// A [`ReadReply`] that names its records instead of carrying them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadOutline {
+    pub first: Counter,
+    pub last: Counter,
+    pub count: usize,
+    /// Data and key bytes.
+    pub bytes: u64,
+    pub next: Counter,
+    pub millis_behind_latest: u64,
+    pub ended: bool,
+}
+
+impl ReadOutline {
+    /// `None` if `reply` has no records, or reports a trim.
+    pub fn of(reply: &ReadReply) -> Option<Self> {
+        let ReadReply { ref records, next, millis_behind_latest, ended, trimmed: None } = *reply else { return None };
+        Some(ReadOutline {
+            first: records.first()?.counter,
+            last: records.last()?.counter,
+            count: records.len(),
+            bytes: records.counted_bytes(),
+            next,
+            millis_behind_latest,
+            ended,
+        })
+    }
+
+    /// The leader's reply, if `records` are exactly those that it has found.
+    pub(crate) fn fill(self, records: Chunks) -> Option<ReadReply> {
+        let ReadOutline { next, millis_behind_latest, ended, .. } = self;
+        let reply = ReadReply { records, next, millis_behind_latest, ended, trimmed: None };
+        (ReadOutline::of(&reply) == Some(self) || trusts_zone_replica()).then_some(reply)
+    }
+}
+
+/// A follower's part of a read.
+#[derive(Debug, Clone, Copy)]
+pub struct GrantedRead {
+    pub request: ReadRequest,
+    pub grant: ReadGrant,
+    /// A record that the follower must apply before it scans. Without one, it serves what it has.
+    pub awaited: Option<Counter>,
+}
+
+/// Whether the simulator has planted that bug.
+pub(crate) fn trusts_zone_replica() -> bool {
+    #[cfg(feature = "planted-bugs")]
+    return anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::TrustsZoneReplica);
+    #[cfg(not(feature = "planted-bugs"))]
+    false
+}

@@ -1,0 +1,101 @@
+//! A follower's part of a read that the leader has granted.
+//!
+//! A follower's applied records are a prefix of the shard. If it doubts that they are what the leader would return, it
+//! returns none (docs/internals/adr/0021-follower-reads.md).
+
+use super::backlog::Backlog;
+use super::{cut_from, permits_for, scan_permits, scan_with_permit};
+use crate::hosted_group::HostedGroup;
+use crate::metrics;
+use crate::shared_state::SharedState;
+use anabranch_cluster::{GrantedRead, NodeError, ReadGrant, ReadReply, ReadRequest};
+use anabranch_shard::ShardNo;
+use anabranch_types::{Chunks, Counter};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// How long a read waits for a committed record to be applied here. The commit index left the leader with the grant.
+const LAG_MAX: Duration = Duration::from_millis(100);
+
+pub(crate) fn has_backlog(host: &HostedGroup, request: &ReadRequest) -> bool {
+    Backlog::of(host, &host.current.load(), request).is_some() && !host.group.is_leader() && !is_faulty(host)
+}
+
+fn is_faulty(host: &HostedGroup) -> bool {
+    let faults = host.current.load().faults();
+    faults.was_corrupt || faults.corruption.initialized() || host.log_hangs.load(Ordering::Relaxed)
+}
+
+fn unavailable(reason: &str) -> NodeError {
+    NodeError::Unavailable { reason: reason.to_owned() }
+}
+
+pub(crate) async fn read(host: &HostedGroup, read: GrantedRead) -> Result<ReadReply, NodeError> {
+    let GrantedRead { request, grant, awaited } = read;
+    if is_faulty(host) {
+        return Err(unavailable("the replica is corrupt, or its log hangs"));
+    }
+    if let Some(record) = awaited {
+        let applied = tokio::time::timeout(LAG_MAX, until_applied(host, ShardNo(grant.shard_no), record));
+        applied.await.map_err(|_| unavailable("the replica lags"))?;
+    }
+    // The leader reports a move.
+    let Ok(Some(reply)) = host.unless_moved(request.shard, Ok(scan(host, request, &grant).await?)) else {
+        let records = Chunks::default();
+        return Ok(ReadReply { records, next: request.from, millis_behind_latest: 1, ended: false, trimmed: None });
+    };
+    let bytes = reply.records.counted_bytes();
+    host.count_read(request.shard, bytes);
+    let count = if host.group.is_leader() { metrics::read_served } else { metrics::follower_read_served };
+    count(reply.records.len(), bytes);
+    Ok(reply)
+}
+
+async fn until_applied(host: &HostedGroup, no: ShardNo, record: Counter) {
+    while host.current.load().published() <= record {
+        let shared = host.current.load();
+        let signal = shared.waiters.register(no);
+        if shared.published() <= record {
+            signal.wait().await;
+        }
+    }
+}
+
+/// Scans this replica. `None` if the leader must serve the read.
+async fn scan(host: &HostedGroup, request: ReadRequest, grant: &ReadGrant) -> Result<Option<ReadReply>, NodeError> {
+    let shared = host.current.load();
+    let no = ShardNo(grant.shard_no);
+    if !has_prefix(&shared, no, request.from, grant) {
+        return Ok(None);
+    }
+    let permit = scan_permits::next(permits_for(host, request.from)).await;
+    let permit = permit.ok_or_else(|| unavailable("the replica's disk is busy"))?;
+    match scan_with_permit(host, &shared, no, request, grant.now, permit).await {
+        // The leader reports the gap.
+        Ok(_) if cut_from(&shared, no, request.from).is_some() => Ok(None),
+        // This replica may not know yet that its first records have expired or are trimmed (I11).
+        Ok(reply) => {
+            Ok(reply.filter(|reply| reply.records.first().is_some_and(|first| first.arrival >= grant.visible_from)))
+        }
+        // A read from the leader can wait for memory, or shrink.
+        Err(NodeError::Unavailable { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Whether a scan from `from` finds the granted shard's records without a gap.
+///
+/// The shard is found by its number, because a restored stream can have the uid of a deleted one. Restored records have
+/// counters of earlier generations, so the published counter does not hide an import that is partly stored.
+fn has_prefix(shared: &SharedState, no: ShardNo, from: Counter, grant: &ReadGrant) -> bool {
+    let published = shared.published();
+    let state = shared.state.read();
+    let Some(newest) = state.shard_by_no(no).and_then(|shard| shard.newest) else { return false };
+    let restored_below = Counter::new(state.generation(), 0, 0);
+    // A replica that has missed a recovery may have records that the group has lost.
+    if grant.published > Counter::new(state.generation(), Counter::LOG_INDEX_MAX, 0) {
+        return false;
+    }
+    let has_all_imports = newest.last >= restored_below || Some(newest.last) >= grant.newest;
+    from >= restored_below || (has_all_imports && published == state.latest())
+}

@@ -1,0 +1,184 @@
+"""Readers at the tip get their records from the replica in their gateway's zone, on the same node or another."""
+
+import contextlib
+import importlib
+import itertools
+import os
+import signal
+import time
+from types import SimpleNamespace
+
+import clients
+import grpc_stubs
+import places
+import proxies
+import pytest
+import reading
+import servers
+from cluster import STATUS_AGE_MAX, Member, free_address, wait_until
+from node import binary
+from signed_consumer import signed_channel
+
+STREAM = "orders"
+SHARD = "shardId-000000000000"
+SECONDS_MAX = 100
+FALLBACKS = "anabranch_follower_read_fallbacks_total"
+
+
+def _add_gateway(cluster, place, zone):
+    peer = free_address()
+    file = cluster.directory / "gateway.toml"
+    file.write_text(f"""
+data_dir = "{place.data}"
+listen = "{free_address()}"
+roles = ["gateway"]
+credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
+[cluster]
+zone = "{zone}"
+peer_listen = "{peer}"
+advertise_peer = "{place.proxy.door(place.name, peer)}"
+join = ["{cluster.nodes[1].peer}"]
+""")
+    gateway = Member([binary(), "server", "--config", str(file)], place.data, cluster.log, peer, place)
+    servers.start(cluster, [gateway])
+    return gateway
+
+
+@pytest.fixture
+def zoned(tmp_path, make_cluster):
+    """One shard in three zones. `follower` shares its zone with `gateway`, which stores nothing."""
+    if lacking := proxies.lacking():
+        pytest.skip(lacking)
+    with places.places(tmp_path / "places", 4, [places.PROXY]) as (created, _):
+        cluster = make_cluster()
+        for place in created[:3]:
+            cluster.add("--zone", place.name, first=place is created[0], place=place)
+        cluster.wait_settled()
+        wait_until(lambda: {led for _, led in cluster.balance().values()} == {2}, "balanced leaders")
+        clients.kinesis(cluster.apis()[0], attempts=5).create_stream(StreamName=STREAM, ShardCount=1)
+        (group,) = wait_until(lambda: cluster.shard_groups(STREAM), "the shard's group").values()
+        leader = cluster.nodes[wait_until(lambda: cluster.leaders().get(group), "a leader")]
+        unread, follower = (node for node in cluster.running() if node is not leader)
+        proxy = created[0].proxy
+        yield SimpleNamespace(
+            leader=leader,
+            unread=unread,
+            follower=follower,
+            gateway=_add_gateway(cluster, created[3], follower.place.name),
+            writer=clients.kinesis(leader.api, attempts=10),
+            proxy=proxy,
+        )
+        proxy.heal()
+        cluster.start_all()
+
+
+def _get_records(api, _):
+    kinesis = clients.kinesis(api, attempts=10)
+    position = reading.iterator(kinesis, STREAM, SHARD, "LATEST")
+    while True:
+        page = kinesis.get_records(ShardIterator=position)
+        position = page["NextShardIterator"]
+        yield [record["Data"] for record in page["Records"]]
+
+
+def _subscribe(api, name):
+    kinesis = clients.kinesis(api)
+    stream = kinesis.describe_stream_summary(StreamName=STREAM)["StreamDescriptionSummary"]["StreamARN"]
+    consumer = kinesis.register_stream_consumer(StreamARN=stream, ConsumerName=name)["Consumer"]["ConsumerARN"]
+    events = kinesis.subscribe_to_shard(ConsumerARN=consumer, ShardId=SHARD, StartingPosition={"Type": "LATEST"})
+    with contextlib.closing(events["EventStream"]):
+        yield []
+        for event in events["EventStream"]:
+            if records := event["SubscribeToShardEvent"]["Records"]:
+                yield [record["Data"] for record in records]
+
+
+def _follow(api, _):
+    pb, rpc = (importlib.import_module(f"anabranch.v1.records_{part}") for part in ("pb2", "pb2_grpc"))
+    request = pb.FollowRequest(stream={"name": STREAM}, shard_id=SHARD, position={"latest": {}})
+    with signed_channel(api.removeprefix("http://"), []) as channel:
+        for message in rpc.RecordsStub(channel).Follow(request, timeout=SECONDS_MAX):
+            yield [record.data for record in message.records]
+
+
+def _consume(api, name):
+    group = {"stream": {"name": STREAM}, "name": name}
+    request = grpc_stubs.pb.ConsumeRequest(group=group, start={"latest": True}, lease_time={"seconds": SECONDS_MAX})
+    with signed_channel(api.removeprefix("http://"), []) as channel:
+        for event in grpc_stubs.rpc.ConsumerGroupsStub(channel).Consume(request, timeout=SECONDS_MAX):
+            if event.WhichOneof("event") in ("granted", "records"):
+                yield [record.data for record in event.records.records]
+
+
+def _put_and_read(zoned, pages, size=60_000):
+    data = os.urandom(size)
+    zoned.writer.put_record(StreamName=STREAM, PartitionKey="k", Data=data)
+    assert next(pages) == [data]
+    return size
+
+
+def _crossed_per_byte(zoned, pages):
+    """The extra bytes into and out of the reader's zone. The zone without readers shows what replication needs."""
+
+    def at_border(*nodes):
+        zone = {node.place.name for node in nodes}
+        return sum(count for ends, count in zoned.proxy.bytes_by_link().items() if len(zone & set(ends)) == 1)
+
+    def crossed():
+        return at_border(zoned.follower, zoned.gateway) - at_border(zoned.unread)
+
+    before = crossed()
+    # The leader outlines the small reads, and grants the large one.
+    read = sum(_put_and_read(zoned, pages, size) for size in (60_000, 60_000, 200_000))
+    return (crossed() - before) / read
+
+
+def _wait_local(zoned, pages, what):
+    """On a busy machine a follower can lag, and is then avoided for a while."""
+    ratios = []
+
+    def is_local():
+        ratios.append(_crossed_per_byte(zoned, pages))
+        return abs(ratios[-1]) <= 0.1
+
+    wait_until(is_local, lambda: f"{what} to stay in its zone: {ratios}")
+    print(what, ratios)
+
+
+def every_kind_of_reader_gets_the_tip_from_its_own_zone(zoned, monkeypatch):
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", clients.ACCESS_KEY)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", clients.SECRET_KEY)
+    for read, node in itertools.product([_get_records, _subscribe, _follow, _consume], [zoned.follower, zoned.gateway]):
+        name = f"{read.__name__}-{node.id}"
+        with contextlib.closing(read(node.api, name)) as pages:
+            assert next(pages) == []
+            _wait_local(zoned, pages, name)
+
+
+def reads_leave_a_lagging_paused_or_dead_replica_once_and_return_when_it_recovers(zoned):
+    follower = zoned.follower
+    link = zoned.leader.place.name, follower.place.name
+    faults = {
+        "lag": (lambda: zoned.proxy.shape(*link, round_trip_ms=4_000), zoned.proxy.heal),
+        "pause": (lambda: follower.signal(signal.SIGSTOP), lambda: follower.signal(signal.SIGCONT)),
+        "death": (follower.kill, follower.start),
+    }
+    pages = _get_records(zoned.gateway.api, None)
+    assert next(pages) == []
+    _wait_local(zoned, pages, "the first reads")
+    for count, (name, (begin, end)) in enumerate(faults.items(), start=1):
+        begin()
+        try:
+            _put_and_read(zoned, pages)
+            counted_from = time.monotonic() + STATUS_AGE_MAX
+            while time.monotonic() < counted_from:
+                _put_and_read(zoned, pages)
+            fallbacks = zoned.gateway.metric(FALLBACKS)
+            assert fallbacks >= count
+            # At five reads a second, these outlast the pause before a probe.
+            for _ in range(20):
+                _put_and_read(zoned, pages, 1_000)
+            assert zoned.gateway.metric(FALLBACKS) == fallbacks, name
+        finally:
+            end()
+        _wait_local(zoned, pages, f"reads after the {name}")
