@@ -17,6 +17,7 @@ mod machine;
 mod message;
 pub mod metrics;
 mod network;
+mod pipeline;
 mod raft_types;
 mod replica;
 mod slow_disk;
@@ -35,6 +36,7 @@ pub use machine::pages::{Export, Import, ImportProgress, ImportStep, Pages, Read
 pub use machine::replay::replay;
 pub use machine::{AppliedState, CheckpointJob, Committed, FlushJob, Machine, Payload};
 pub use message::MessageError;
+pub use pipeline::Pipeline;
 pub use replica::{Replica, ReplicaError, ReplicaResponses};
 pub use snapshot::{ReservedSpace, SnapshotOptions, Snapshots};
 pub use transport::{

@@ -187,6 +187,11 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     fn until_heartbeat(&self, interval: Duration) -> Duration {
         interval
     }
+
+    /// The network's round trip to a node, without the waits for CPUs and disks. Zero if it is unknown.
+    fn round_trip(&self, _to: NodeId) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// The maximum size of a fetch response. A page can hold as much as the largest log entry.

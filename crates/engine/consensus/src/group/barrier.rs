@@ -2,10 +2,14 @@
 
 use crate::error::BarrierError;
 use crate::group::Group;
+use crate::raft_types::RaftStoredMembership;
+use crate::transport::Peer;
 use anabranch_types::ReplicaId;
-use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::raft::linearizable_read::LinearizerOption;
+use std::fmt::Display;
+use std::time::Duration;
 
 impl Group {
     /// Waits until a read of the machine sees everything acknowledged before this call.
@@ -15,23 +19,64 @@ impl Group {
     /// # Errors
     /// [`BarrierError`] if this replica cannot confirm that it is the leader.
     pub async fn read_barrier(&self) -> Result<(), BarrierError> {
-        let read = self.confirmations().begin_read();
-        // Also sends the heartbeats whose responses confirm the read.
-        let read_index = match self.raft().ensure_linearizable(ReadPolicy::ReadIndex).await {
-            Ok(read_index) => read_index,
+        let heartbeats = &self.read_heartbeats;
+        let read = heartbeats.confirmations.begin_read();
+        // Within its lease, openraft returns the index at once. The lease proves nothing: only the confirmations do.
+        let linearizer = match self.raft.get_read_linearizer(LinearizerOption::new(None, true)).await {
+            Ok(linearizer) => linearizer,
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 return Err(BarrierError::NotLeader { leader: forward.leader_id.map(ReplicaId) });
             }
-            Err(error) => return Err(BarrierError::Unavailable { reason: error.to_string() }),
+            Err(error) => return Err(unavailable(error)),
         };
         // The membership in the metrics may be one change old. That is safe because the majorities of consecutive
         // memberships overlap.
-        let members = self.raft().metrics().borrow_watched().membership_config.clone();
+        let members = self.raft.metrics().borrow_watched().membership_config.clone();
+        let read_index = *linearizer.read_log_id().log_id();
         let term = read_index.committed_leader_id().term;
-        let confirmed = self.confirmations().confirmed(read, term, self.replica_id().0, members.membership());
-        let timeout = self.lease();
-        tokio::time::timeout(timeout, confirmed)
-            .await
-            .map_err(|_| BarrierError::Unavailable { reason: format!("no majority responded within {timeout:?}") })
+        // A new leader's read index is its first entry, which may not be committed yet.
+        let is_committed = linearizer.applied().is_some_and(|applied| applied.committed_leader_id().term == term);
+        heartbeats.request(term, is_committed.then_some(read_index), self.other_voters(&members));
+        let confirmed = heartbeats.confirmations.confirmed(read, term, self.replica.0, members.membership());
+        let timeout = heartbeats.timeout;
+        tokio::select! {
+            biased;
+            confirmed = tokio::time::timeout(timeout, confirmed) => {
+                confirmed.map_err(|_| unavailable(format!("no majority responded within {timeout:?}")))?;
+            }
+            error = self.deposed(term) => return Err(error),
+        }
+        linearizer.await_ready(&self.raft).await.map(drop).map_err(unavailable)
     }
+
+    /// Waits until this replica knows a term after `term`, or stops.
+    async fn deposed(&self, term: u64) -> BarrierError {
+        let mut metrics = self.raft.server_metrics();
+        while metrics.borrow_and_update().vote.leader_id.term <= term {
+            if metrics.changed().await.is_err() {
+                return unavailable("the replica has stopped");
+            }
+        }
+        BarrierError::NotLeader { leader: metrics.borrow_watched().current_leader.map(ReplicaId) }
+    }
+
+    /// The network's round trip to the nearest majority, for [`crate::Pipeline::is_due`].
+    pub fn round_trip(&self) -> Duration {
+        let members = self.raft.server_metrics().borrow_watched().membership_config.clone();
+        let transport = &self.read_heartbeats.transport;
+        let mut round_trips = vec![Duration::ZERO];
+        round_trips.extend(self.other_voters(&members).map(|peer| transport.round_trip(peer.node)));
+        round_trips.sort_unstable();
+        round_trips[round_trips.len() / 2]
+    }
+
+    fn other_voters(&self, members: &RaftStoredMembership) -> impl Iterator<Item = Peer> {
+        let is_voter = |id: &u64| members.membership().get_joint_config().iter().any(|voters| voters.contains(id));
+        let others = members.nodes().filter(move |(id, _)| **id != self.replica.0 && is_voter(id));
+        others.map(|(id, member)| Peer { group: self.id, replica: ReplicaId(*id), node: member.node })
+    }
+}
+
+fn unavailable(reason: impl Display) -> BarrierError {
+    BarrierError::Unavailable { reason: reason.to_string() }
 }

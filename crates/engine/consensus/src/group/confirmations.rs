@@ -46,18 +46,23 @@ impl Confirmations {
         ReadBegun(self.reads_begun.fetch_add(1, Ordering::SeqCst) + 1)
     }
 
+    pub(crate) fn reads_begun(&self) -> u64 {
+        self.reads_begun.load(Ordering::SeqCst)
+    }
+
     /// Call this just before sending a request in `term`.
     pub(crate) fn send(&self, term: u64) -> Sent {
-        Sent { term, reads: self.reads_begun.load(Ordering::SeqCst) }
+        Sent { term, reads: self.reads_begun() }
     }
 
     /// Records that `follower` responded to the request and knows no newer leader.
     pub(crate) fn followed(&self, follower: u64, sent: Sent) {
         let mut newest = self.newest.lock();
-        let known = newest.entry(follower).or_insert(sent);
-        *known = sent.max(*known);
-        drop(newest);
-        self.responses.send_replace(());
+        if newest.get(&follower) < Some(&sent) {
+            newest.insert(follower, sent);
+            drop(newest);
+            self.responses.send_replace(());
+        }
     }
 
     /// Waits until a majority of `members`, including this replica, has confirmed it as leader of `term` after `read`

@@ -6,11 +6,13 @@
 //! openraft's lease then means only that a majority has responded recently. Reads do not rely on it: they use
 //! `group/confirmations.rs`, which credits each response to its own request.
 
-use crate::message::append_request;
+use crate::group::confirmations::Confirmations;
 use crate::message::response::decode_append_response;
+use crate::message::{Envelope, append_request};
 use crate::network::{Client, RpcError, rpc_error, unreachable};
 use crate::raft_types::{RaftLogId, RaftTypes};
-use crate::transport::{MessageKind, TransportError};
+use crate::transport::{MessageKind, Peer, Transport, TransportError};
+use anabranch_types::ReplicaId;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::RPCTypes;
@@ -18,6 +20,7 @@ use openraft::network::{NetAppend, RPCOption};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
 use openraft::type_config::TypeConfigExt;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::timeout;
 
 /// A response that openraft has not seen yet.
@@ -37,28 +40,38 @@ impl LateResponse {
     }
 }
 
+/// Sends a `request` without entries outside the append stream, and credits the response to `confirmations`.
+pub(crate) fn send_heartbeat(
+    transport: &dyn Transport,
+    confirmations: &Confirmations,
+    from: ReplicaId,
+    peer: Peer,
+    request: AppendEntriesRequest<RaftTypes>,
+    within: Duration,
+) -> BoxFuture<'static, Result<StreamAppendResult<RaftTypes>, RpcError>> {
+    let kind = MessageKind::Heartbeat;
+    let confirmations = confirmations.clone();
+    let sent = confirmations.send(request.vote.leader_id.term);
+    let envelope = Envelope { group: peer.group, from, to: peer.replica };
+    let call = transport.request(peer, kind, append_request(envelope, kind.code(), request).into_bytes(), within);
+    async move {
+        let response = timeout(within, call).await.unwrap_or(Err(TransportError::Timeout { peer, within }));
+        let response = response.map_err(|error| rpc_error(from, RPCTypes::AppendEntries, error))?;
+        let response = decode_append_response(response, kind.code()).map_err(unreachable)?;
+        if !matches!(response, Err(StreamAppendError::HigherVote(_))) {
+            confirmations.followed(peer.replica.0, sent);
+        }
+        Ok(response)
+    }
+    .boxed()
+}
+
 impl Client {
-    /// Sends a `request` without entries outside the append stream.
     pub(super) fn heartbeat(
         &self,
         request: AppendEntriesRequest<RaftTypes>,
     ) -> BoxFuture<'static, Result<StreamAppendResult<RaftTypes>, RpcError>> {
-        let Client { peer, replica, heartbeat_timeout: within, .. } = *self;
-        let kind = MessageKind::Heartbeat;
-        let confirmations = self.confirmations.clone();
-        let sent = confirmations.send(request.vote.leader_id.term);
-        let body = append_request(self.envelope(), kind.code(), request).into_bytes();
-        let call = self.transport.request(peer, kind, body, within);
-        async move {
-            let response = timeout(within, call).await.unwrap_or(Err(TransportError::Timeout { peer, within }));
-            let response = response.map_err(|error| rpc_error(replica, RPCTypes::AppendEntries, error))?;
-            let response = decode_append_response(response, kind.code()).map_err(unreachable)?;
-            if !matches!(response, Err(StreamAppendError::HigherVote(_))) {
-                confirmations.followed(peer.replica.0, sent);
-            }
-            Ok(response)
-        }
-        .boxed()
+        send_heartbeat(&*self.transport, &self.confirmations, self.replica, self.peer, request, self.heartbeat_timeout)
     }
 }
 

@@ -4,10 +4,13 @@
 
 use crate::cluster::{replica, soon};
 use crate::slow_disks::{acknowledged_by, others, settled};
+use anabranch_consensus::BarrierError;
 use anabranch_runtime::BlockingInPlace;
 use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::join_all;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 const COMMAND: Bytes = Bytes::from_static(&[b'x'; 16_000]);
 
@@ -56,5 +59,58 @@ async fn a_new_leader_does_not_send_the_entries_that_its_follower_has() {
     // The last steps of the search are too small to be trimmed.
     let resent = *cluster.wires.appended_bytes.lock() / COMMAND.len();
     assert!(resent <= 4, "{resent} of 30 entries");
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn i5_each_of_eight_overlapping_reads_waits_for_exactly_its_own_round_trip() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (cluster, leader) = settled().await;
+    let group = cluster.group(leader);
+    *cluster.wires.delay.lock() = Duration::from_millis(15);
+    assert_eq!(group.round_trip(), Duration::from_millis(30));
+    let reads = (0..8).map(|nth| async move {
+        sleep(Duration::from_millis(3 * nth)).await;
+        let began = Instant::now();
+        group.read_barrier().await.unwrap();
+        began.elapsed()
+    });
+    assert_eq!(join_all(reads).await, [group.round_trip(); 8]);
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_have_one_heartbeat_in_flight_to_a_nearby_follower_and_survive_its_loss() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (cluster, leader) = settled().await;
+    let group = cluster.group(leader);
+    others(leader).into_iter().for_each(|other| cluster.wires.cut_one_way(replica(other), replica(leader)));
+    *cluster.wires.heartbeats.lock() = 0;
+    let reads = (0..8).map(|nth| async move {
+        sleep(Duration::from_millis(nth)).await;
+        group.read_barrier().await.unwrap();
+    });
+    let count = async {
+        sleep(Duration::from_millis(10)).await;
+        let sent = *cluster.wires.heartbeats.lock();
+        assert!((2..=4).contains(&sent), "one for the reads, and at most one periodic, to each follower: {sent}");
+        cluster.wires.heal_all();
+    };
+    tokio::join!(join_all(reads), count);
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_read_is_redirected_when_its_leader_is_replaced() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (cluster, leader) = settled().await;
+    let group = cluster.group(leader);
+    others(leader).into_iter().for_each(|other| cluster.wires.cut_one_way(replica(leader), replica(other)));
+    // Still within openraft's lease, which must not serve the read.
+    sleep(Duration::from_millis(300)).await;
+    let mut read = Box::pin(group.read_barrier());
+    assert!(read.as_mut().now_or_never().is_none());
+    acknowledged_by(&cluster, &others(leader)).await;
+    assert!(matches!(read.await, Err(BarrierError::NotLeader { .. })));
     cluster.stop().await;
 }

@@ -33,7 +33,7 @@ pub use remote_storage::RemoteStorage;
 use crate::node_identity::NodeIdentity;
 use crate::wire::config::PeerOptions;
 use crate::wire::identity::Identification;
-use crate::wire::link::delivery::RoundTrip;
+use crate::wire::link::round_trip::RoundTrip;
 use crate::wire::peers::Peers;
 use anabranch_runtime::Env;
 use anabranch_types::{NodeId, Timestamp};
@@ -72,6 +72,7 @@ struct Common {
 struct PeerLink {
     append_link: Arc<LinkLane>,
     message_link: Arc<LinkLane>,
+    round_trip: Arc<Mutex<RoundTrip>>,
     appends: Arc<Lane>,
     messages: Arc<Lane>,
     calls: Arc<Lane>,
@@ -126,10 +127,11 @@ impl PeerLinks {
         links.retain(|known, _| self.common.peers.dial_address(*known).is_some());
         let lane = |name| Arc::new(Lane::new(name, node, Arc::clone(&self.common)));
         let messages = lane("messages");
-        let round_trip = RoundTrip::default();
+        let round_trip = Arc::default();
         let link = PeerLink {
             append_link: LinkLane::new("append link", &messages, Arc::clone(&round_trip)),
-            message_link: LinkLane::new("message link", &messages, round_trip),
+            message_link: LinkLane::new("message link", &messages, Arc::clone(&round_trip)),
+            round_trip,
             appends: lane("appends"),
             messages,
             calls: lane("calls"),

@@ -8,6 +8,7 @@ pub(super) mod delivery;
 pub(super) mod frame;
 pub(super) mod handshake;
 pub(super) mod reader;
+pub(super) mod round_trip;
 pub(super) mod window;
 pub(super) mod woken;
 pub(super) mod writer;

@@ -1,10 +1,11 @@
 //! Raft traffic uses one link for appends and one for messages, and gRPC towards a node without links.
 
-use crate::fakes::{Echo, Stuck, echoed, peer, serving};
+use crate::fakes::{Echo, Script, Stuck, echoed, peer, serving, storing};
 use crate::net::{Book, Node, TIMEOUT, identity, pair_with, soon};
-use anabranch_cluster::{PeerOptions, Peers, SharedSecret};
+use crate::put_streams::put;
+use anabranch_cluster::{Attempt, PeerOptions, PeerServices, Peers, SharedSecret, StorageNode};
 use anabranch_consensus::{AppendMessage, AppendResponses, MessageKind, Replica, Transport, TransportError};
-use anabranch_types::{Incarnation, NodeId};
+use anabranch_types::{GroupId, Incarnation, NodeId};
 use bytes::Bytes;
 use futures::channel::mpsc::{UnboundedSender, unbounded};
 use futures::future::join_all;
@@ -23,6 +24,8 @@ struct Proxy {
     is_old: AtomicBool,
     /// Drops all bytes.
     is_cut: AtomicBool,
+    /// Drops the bytes towards the caller.
+    drops_responses: AtomicBool,
     restarts: watch::Sender<()>,
     links: AtomicUsize,
     /// The bytes that the caller has sent on links, and over HTTP/2.
@@ -57,7 +60,10 @@ impl Proxy {
                     if is_link { &self.link_bytes } else { &self.grpc_bytes }.fetch_add(read, SeqCst);
                     (&requests[..read], &mut callee)
                 }
-                read = callee.read(&mut responses) => (&responses[..read?], &mut caller),
+                read = callee.read(&mut responses) => match read? {
+                    1.. if self.drops_responses.load(SeqCst) => continue,
+                    read => (&responses[..read], &mut caller),
+                },
             };
             match (bytes, self.is_cut.load(SeqCst)) {
                 ([], false) => return Ok(()),
@@ -84,10 +90,14 @@ fn message(bytes: usize) -> AppendMessage {
 
 impl Pair {
     async fn start(replicas: impl IntoIterator<Item = Arc<dyn Replica>>, ping_timeout: Duration) -> Pair {
+        Pair::serving(serving(replicas), ping_timeout).await
+    }
+
+    async fn serving(services: PeerServices, ping_timeout: Duration) -> Pair {
         let secret = Some(SharedSecret::new(b"the secret of the cluster").unwrap());
         let ping_every = Duration::from_millis(100);
         let options = PeerOptions { secret, ping_every, ping_timeout, connect_max: TIMEOUT, ..PeerOptions::default() };
-        let (caller, callee, book) = pair_with(serving(replicas), [options.clone(), options]).await;
+        let (caller, callee, book) = pair_with(services, [options.clone(), options]).await;
         let (listener, upstream) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), book.peer(NodeId(2)).unwrap());
         book.write(2, listener.local_addr().unwrap().to_string(), identity(2).incarnation);
         let pair = Pair { caller, callee, book, proxy: Arc::default() };
@@ -272,5 +282,52 @@ async fn a_link_without_the_secret_is_rejected_and_closed() {
     soon("the end of the connection", link.read_to_end(&mut received)).await.unwrap();
     let received = String::from_utf8_lossy(&received);
     assert!(received.matches("grpc-status:16").count() == 2 && !received.contains("anabranch-answerer"), "{received}");
+    pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_group_gets_the_same_window_over_grpc() {
+    let (dropped, _drops) = mpsc::channel(1);
+    let pair = Pair::start(echoes(7..8).chain([Arc::new(Stuck { group: 6, dropped }) as _]), TIMEOUT).await;
+    pair.proxy.restart(true);
+    let taken = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&taken);
+    let endless = stream::repeat(message(1 << 20)).inspect(move |_| _ = counter.fetch_add(1, SeqCst));
+    let stalled = pair.caller.links.append(peer(6), endless.boxed(), TIMEOUT).await.unwrap();
+    let mut other = pair.open(7).await;
+    // More than a window, so that responses must reopen it.
+    for _ in 0..100 {
+        assert_eq!(pair.uses_link(other.exchange()).await, Some(false));
+    }
+    assert!(taken.load(SeqCst) <= 4, "{taken:?}");
+    drop((stalled, other));
+    pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_of_ten_mebibytes_arrives_without_a_byte_in_return() {
+    let pair = Pair::serving(storing(Arc::new(Script::default())), TIMEOUT).await;
+    let remote = pair.caller.links.storage(NodeId(2));
+    remote.put(put(GroupId(1), 100_000), Attempt::First).await.unwrap();
+    pair.proxy.drops_responses.store(true, SeqCst);
+    let sent = async {
+        while pair.proxy.grpc_bytes.load(SeqCst) < 10 << 20 {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        reply = remote.put(put(GroupId(1), 10 << 20), Attempt::First) => panic!("the call ended: {reply:?}"),
+        () = soon("the whole call", sent) => {}
+    }
+    pair.proxy.restart(false);
+    pair.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_link_measures_its_round_trip() {
+    let pair = Pair::start(echoes(7..8), TIMEOUT).await;
+    assert_eq!(pair.caller.links.round_trip(NodeId(2)), Duration::ZERO);
+    pair.beat_until(true).await;
+    assert_ne!(pair.caller.links.round_trip(NodeId(2)), Duration::ZERO);
     pair.stop().await;
 }

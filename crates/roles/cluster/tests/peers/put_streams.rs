@@ -17,7 +17,7 @@ const HEALTHY: GroupId = GroupId(1);
 const STUCK: GroupId = GroupId(2);
 const MEMORY_BYTES: usize = 1 << 20;
 
-fn put(group: GroupId, data_bytes: usize) -> Arc<PutRequest> {
+pub fn put(group: GroupId, data_bytes: usize) -> Arc<PutRequest> {
     let partition_key = Some(PartitionKey::new("key".to_owned()).unwrap());
     let record = PutRecordIn { hash_key: HashKey(7), partition_key, data: Bytes::from(vec![7; data_bytes]) };
     let shard = ShardKey { stream: StreamUid(1), shard: ShardId(0) };

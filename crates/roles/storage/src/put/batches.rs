@@ -1,9 +1,8 @@
 //! Batches the puts of one group into log entries.
 //!
-//! An entry costs the same messages, wakeups and fdatasyncs whether it holds one call or fifty. While [`ENTRIES_MAX`]
-//! entries are in flight, small puts therefore queue. They leave as one entry when fewer are in flight or
-//! [`FULL_BATCH_BYTES`] are queued. Puts to an idle group and large puts do not wait. A busy group pauses briefly
-//! between entries to collect more puts.
+//! An entry costs the same messages, wakeups and fdatasyncs whether it holds one call or fifty. Small puts therefore
+//! queue, and leave as one entry when the [`Pipeline`] allows it or [`FULL_BATCH_BYTES`] are queued. Puts to an idle
+//! group and large puts do not wait. A busy group pauses briefly between entries to collect more puts.
 //!
 //! A put's memory is charged to its caller, and a stalled disk can outlast the caller. A queued put is therefore
 //! dropped with its caller, and a stalled group accepts no more puts.
@@ -14,18 +13,16 @@ use crate::put::admission::{self, AdmittedPut};
 use crate::put::replication_lag::ReplicationLag;
 use crate::put::{plaintext, routing};
 use anabranch_cluster::{Attempt, NodeError};
-use anabranch_consensus::Admission;
+use anabranch_consensus::{Admission, Pipeline};
 use anabranch_runtime::OnFailure;
 use anabranch_shard::{FROZEN_OUTCOME, PUT_RECORDS_MAX, RequestOutcome, decode_put_outcome};
 use anabranch_types::RequestId;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Entries in flight before small puts queue.
-const ENTRIES_MAX: usize = 1;
 /// A batch of this many data and key bytes is sent at once. The fixed cost of its entry is negligible.
 const FULL_BATCH_BYTES: u64 = 128 << 10;
 /// With this many entries in flight even full batches wait, and grow larger. That is more than a disk writes within the
@@ -56,11 +53,13 @@ pub(crate) struct PutBatches {
 
 #[derive(Default)]
 struct State {
-    /// Non-empty only while at least [`ENTRIES_MAX`] entries are in flight.
+    /// Non-empty only while an entry is in flight.
     waiting: VecDeque<QueuedPut>,
     /// Data and key bytes in `waiting`.
     waiting_bytes: u64,
-    in_flight: usize,
+    in_flight: Pipeline,
+    /// The round trip to a majority, read once per batch.
+    round_trip: Duration,
     /// Monotonic time at which an entry last completed, or the group stopped being idle.
     last_progress: Duration,
     lag: ReplicationLag,
@@ -80,6 +79,8 @@ struct QueuedPut {
 /// Permission to have one entry in flight. Dropping it starts the next batch if one is due.
 struct InFlightSlot {
     host: Arc<HostedGroup>,
+    /// The size of its batch.
+    puts: usize,
 }
 
 /// Rejects puts while the group is stalled, so that callers look for another leader. This replica may have been
@@ -91,7 +92,8 @@ pub(crate) fn check_backlog(host: &HostedGroup, attempt: Attempt) -> Result<(), 
     let now = host.env.clock.monotonic();
     let mut state = host.batches.state.lock();
     let lag = state.lag.at(now, || host.group.status());
-    let is_stalled = state.in_flight >= FULL_ENTRIES_MAX && now.saturating_sub(state.last_progress) >= STALLED_AFTER;
+    let is_stalled =
+        state.in_flight.rounds() >= FULL_ENTRIES_MAX && now.saturating_sub(state.last_progress) >= STALLED_AFTER;
     if (lag >= LAG_MAX && attempt == Attempt::First) || (is_stalled && !lag.is_zero()) {
         return Err(NodeError::overloaded());
     }
@@ -119,22 +121,26 @@ pub(crate) async fn propose(host: &Arc<HostedGroup>, put: &Arc<AdmittedPut>) -> 
 /// Queues `put`, or returns it with a slot if the caller should write it now as an entry of its own.
 fn enqueue(host: &Arc<HostedGroup>, put: QueuedPut) -> Option<(InFlightSlot, Vec<QueuedPut>)> {
     let mut state = host.batches.state.lock();
-    if state.in_flight == 0 {
+    if state.in_flight.rounds() == 0 {
         state.last_progress = host.env.clock.monotonic();
+    } else if state.waiting.is_empty() {
+        state.round_trip = host.group.round_trip();
     }
-    if state.in_flight < ENTRIES_MAX || (state.waiting.is_empty() && put.bytes >= FULL_BATCH_BYTES) {
-        state.in_flight += 1;
-        return Some((InFlightSlot { host: Arc::clone(host) }, vec![put]));
+    if state.waiting.is_empty() && (put.bytes >= FULL_BATCH_BYTES || state.in_flight.is_due(1, state.round_trip)) {
+        state.in_flight.begin(1);
+        return Some((InFlightSlot { host: Arc::clone(host), puts: 1 }, vec![put]));
     }
     state.waiting_bytes += put.bytes;
     state.waiting.push_back(put);
-    if state.is_due(state.in_flight) {
-        state.in_flight += 1;
-        let batch = state.next_batch();
-        drop(state);
-        InFlightSlot { host: Arc::clone(host) }.spawn_writer(batch);
-    }
+    start_due_batch(host, state);
     None
+}
+
+fn start_due_batch(host: &Arc<HostedGroup>, mut state: MutexGuard<'_, State>) {
+    let Some(batch) = state.due_batch() else { return };
+    state.in_flight.begin(batch.len());
+    drop(state);
+    InFlightSlot { host: Arc::clone(host), puts: batch.len() }.spawn_writer(batch);
 }
 
 impl QueuedPut {
@@ -157,10 +163,10 @@ impl QueuedPut {
 
 impl InFlightSlot {
     /// Writes batches in a separate task, so that cancelling one caller does not cancel the others' puts.
-    fn spawn_writer(self, first: Option<Vec<QueuedPut>>) {
+    fn spawn_writer(mut self, first: Vec<QueuedPut>) {
         let tasks = self.host.env.tasks.clone();
         tasks.spawn("puts", OnFailure::ShutDown, async move {
-            let mut next = first;
+            let mut next = Some(first);
             while let Some(batch) = next {
                 let (env, bytes) = (&self.host.env, batch.iter().map(|put| put.bytes).sum());
                 let (puts, started) = (batch.len(), env.clock.monotonic());
@@ -176,9 +182,13 @@ impl InFlightSlot {
     }
 
     /// The batch that is due now that this slot's entry has completed.
-    fn next_batch(&self) -> Option<Vec<QueuedPut>> {
+    fn next_batch(&mut self) -> Option<Vec<QueuedPut>> {
         let mut state = self.host.batches.state.lock();
-        if state.is_due(state.in_flight - 1) { state.next_batch() } else { None }
+        state.in_flight.end(self.puts);
+        let batch = state.due_batch();
+        self.puts = batch.as_ref().map_or(0, Vec::len);
+        state.in_flight.begin(self.puts);
+        batch
     }
 }
 
@@ -198,22 +208,16 @@ impl Drop for InFlightSlot {
             state.waiting.clear();
             state.waiting_bytes = 0;
         }
-        if !state.is_due(state.in_flight - 1) {
-            state.in_flight -= 1;
-            return;
-        }
-        let batch = state.next_batch();
-        drop(state);
-        InFlightSlot { host: Arc::clone(&self.host) }.spawn_writer(batch);
+        state.in_flight.end(self.puts);
+        start_due_batch(&self.host, state);
     }
 }
 
 impl State {
-    /// Whether the queued puts should be sent now, given `in_flight` other entries.
-    fn is_due(&self, in_flight: usize) -> bool {
-        let is_full = self.waiting_bytes >= FULL_BATCH_BYTES;
-        let entries_max = if is_full { FULL_ENTRIES_MAX } else { ENTRIES_MAX };
-        !self.waiting.is_empty() && in_flight < entries_max
+    /// The next batch, if it should be sent now.
+    fn due_batch(&mut self) -> Option<Vec<QueuedPut>> {
+        let is_full = self.waiting_bytes >= FULL_BATCH_BYTES && self.in_flight.rounds() < FULL_ENTRIES_MAX;
+        if is_full || self.in_flight.is_due(self.waiting.len(), self.round_trip) { self.next_batch() } else { None }
     }
 
     /// Takes the next batch from the queue. A request and its retry go in separate entries, so that the retry gets the

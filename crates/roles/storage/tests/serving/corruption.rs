@@ -1,15 +1,13 @@
 //! Corrupt or unreadable records on one replica: another replica serves the read if there is one.
 
 use crate::doubles::TestStore;
+use crate::transport::LocalTransport;
 use anabranch_catalog::{Parents, ReplicaCondition, Shard};
 use anabranch_cluster::{
     Attempt, NewShards, NodeError, Nodes, PutItem, PutRecordIn, PutRequest, ReadReply, ReadRequest, ReadStart, Router,
     ShardKey, StorageNode, Writable,
 };
-use anabranch_consensus::{
-    AppendMessage, AppendResponses, Group, GroupOptions, MessageKind, Peer, Replica, ReplicaError, SnapshotOptions,
-    Snapshots, Transport, TransportError,
-};
+use anabranch_consensus::{Group, GroupOptions, SnapshotOptions, Snapshots};
 use anabranch_runtime::Env;
 use anabranch_runtime::fs::StdFs;
 use anabranch_shard::EnableExtents;
@@ -23,12 +21,9 @@ use anabranch_types::{
 };
 use anabranch_walog::{Options, Walog};
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt};
+use futures::FutureExt;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -39,59 +34,6 @@ use tempfile::TempDir;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const GROUP: GroupId = GroupId(1);
 const SHARD: ShardKey = ShardKey { stream: StreamUid(7), shard: ShardId(0) };
-
-/// An in-process transport between replicas.
-#[derive(Clone, Default)]
-struct LocalTransport(Arc<Mutex<BTreeMap<ReplicaId, Arc<dyn Replica>>>>);
-
-impl LocalTransport {
-    fn replica(&self, peer: Peer) -> Result<Arc<dyn Replica>, TransportError> {
-        let no_link = TransportError::NotConnected { peer, reason: "it is not running".to_owned() };
-        self.0.lock().get(&peer.replica).cloned().ok_or(no_link)
-    }
-}
-
-impl fmt::Debug for LocalTransport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("LocalTransport")
-    }
-}
-
-fn rejected(peer: Peer, rejected: &ReplicaError) -> TransportError {
-    TransportError::Rejected { peer, reason: rejected.to_string() }
-}
-
-impl Transport for LocalTransport {
-    fn request(
-        &self,
-        to: Peer,
-        kind: MessageKind,
-        body: Bytes,
-        _: Duration,
-    ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
-        let replica = self.replica(to);
-        async move { replica?.handle(kind, body).await.map_err(|error| rejected(to, &error)) }.boxed()
-    }
-
-    fn append(
-        &self,
-        to: Peer,
-        messages: BoxStream<'static, AppendMessage>,
-        _: Duration,
-    ) -> BoxFuture<'static, Result<AppendResponses, TransportError>> {
-        let replica = self.replica(to);
-        async move {
-            let replies = replica?.append(messages.map(AppendMessage::into_bytes).boxed());
-            Ok(replies.map(move |reply| reply.map_err(|error| rejected(to, &error))).boxed())
-        }
-        .boxed()
-    }
-
-    fn fetch(&self, from: Peer, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
-        let replica = self.replica(from);
-        async move { replica?.fetch(request).await.map_err(|error| rejected(from, &error)) }.boxed()
-    }
-}
 
 /// The storage roles that can call each other.
 #[derive(Clone, Default)]
@@ -157,7 +99,7 @@ impl Node {
         };
         reachable.0.lock().insert(NodeId(id), Arc::downgrade(&storage));
         let host = storage.host(parts, Router::new(reachable.clone(), env.clone())).await.unwrap();
-        transport.0.lock().insert(replica, Arc::new(host.group().clone()));
+        transport.replicas.lock().insert(replica, Arc::new(host.group().clone()));
         Node { storage, store, log, env }
     }
 
@@ -251,7 +193,7 @@ fn from_the_beginning() -> ReadRequest {
 /// A group that node 1 leads.
 pub struct Cluster {
     pub nodes: Vec<Node>,
-    transport: LocalTransport,
+    pub transport: LocalTransport,
     reachable: Reachable,
     dir: TempDir,
     tick_every: Duration,
@@ -346,7 +288,7 @@ impl Cluster {
                 Ok(reply) => reply,
                 Err(error) => return (data, Some(error)),
             };
-            data.extend(reply.records.into_records().map(|record| record.data));
+            data.extend(reply.records.into_records().unwrap().map(|record| record.data));
             if reply.millis_behind_latest == 0 {
                 return (data, None);
             }
@@ -551,6 +493,6 @@ async fn i2_a_repair_in_place_waits_until_it_has_every_record() {
     cluster.nodes[2].corrupt_chunks(|chunk| chunk == 3);
     tokio::time::timeout(TIMEOUT, wait(&|| repaired().is_some())).await.expect("a replica is repaired");
     let own = repaired().unwrap().storage.read_replica(from_the_beginning()).await.unwrap();
-    assert_eq!(own.records.into_records().map(|record| record.data).collect::<Vec<_>>(), texts);
+    assert_eq!(own.records.into_records().unwrap().map(|record| record.data).collect::<Vec<_>>(), texts);
     cluster.stop().await;
 }

@@ -2,12 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod compression;
 mod corruption;
 mod doubles;
 mod follower_reads;
 mod idempotence;
 mod limits;
 mod maintenance;
+mod overlap;
 mod plaintext;
 mod puts;
 mod reads;
@@ -16,4 +18,5 @@ mod routing;
 mod seals;
 mod space;
 mod splits;
+mod transport;
 mod world;

@@ -3,7 +3,7 @@
 use anabranch_consensus::{
     AppendMessage, AppendResponses, MessageKind, Peer, Replica, ReplicaError, Transport, TransportError,
 };
-use anabranch_types::ReplicaId;
+use anabranch_types::{NodeId, ReplicaId};
 use bytes::Bytes;
 use futures::future::{BoxFuture, pending};
 use futures::stream::BoxStream;
@@ -31,6 +31,8 @@ pub struct Wires {
     /// The time that each byte of an append message is in transit.
     pub byte_time: Mutex<Duration>,
     pub appended_bytes: Mutex<usize>,
+    /// Heartbeats sent, delivered or not.
+    pub heartbeats: Mutex<usize>,
     pieces: Mutex<Pieces>,
     /// The newest offer to each replica.
     offers: Mutex<HashMap<ReplicaId, (Peer, Bytes)>>,
@@ -267,6 +269,7 @@ impl Transport for Wire {
         if kind == MessageKind::PreVote {
             *wires.pre_votes.lock().entry(from).or_default() += 1;
         }
+        *wires.heartbeats.lock() += usize::from(kind == MessageKind::Heartbeat);
         if kind == MessageKind::Offer {
             wires.offers.lock().insert(to.replica, (to, body.clone()));
         }
@@ -324,6 +327,10 @@ impl Transport for Wire {
             Ok(responses.boxed())
         }
         .boxed()
+    }
+
+    fn round_trip(&self, _: NodeId) -> Duration {
+        2 * *self.wires.delay.lock()
     }
 
     fn fetch(&self, peer: Peer, request: Bytes, within: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {

@@ -2,8 +2,9 @@
 
 use crate::wire::config::PeerOptions;
 use crate::wire::link::Endpoint;
-use crate::wire::link::delivery::{Delivery, RoundTrip};
+use crate::wire::link::delivery::Delivery;
 use crate::wire::link::frame::{Frame, Kind, target};
+use crate::wire::link::round_trip::RoundTrip;
 use crate::wire::link::window::{MESSAGES_MAX, Window};
 use crate::wire::link::woken::Woken;
 use crate::wire::link::writer::{Unsent, Writer};
@@ -11,10 +12,13 @@ use anabranch_consensus::{AppendMessage, AppendResponses, MessageKind, Peer, Tra
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 /// Calls that wait for the link's task. Further callers wait for space.
 const QUEUE_MAX: usize = 1_024;
@@ -44,7 +48,11 @@ struct Call {
 }
 
 enum Content {
-    Request(MessageKind, Bytes),
+    Request {
+        kind: MessageKind,
+        body: Bytes,
+        begun: Instant,
+    },
     Append {
         /// `None` once it has ended.
         messages: Option<Woken<AppendMessage>>,
@@ -54,7 +62,7 @@ enum Content {
 }
 
 impl Link {
-    pub fn new(options: &PeerOptions, round_trip: RoundTrip) -> (Link, Calls) {
+    pub fn new(options: &PeerOptions, round_trip: Arc<Mutex<RoundTrip>>) -> (Link, Calls) {
         let (link, queue) = mpsc::channel(QUEUE_MAX);
         let (open_max, message_bytes_max) = (options.streams_max as usize, options.append_bytes_max);
         (
@@ -76,7 +84,8 @@ impl Link {
 
     /// Sends one request. Dropping the future cancels it.
     pub async fn request(&self, to: Peer, kind: MessageKind, body: Bytes) -> Result<Bytes, TransportError> {
-        self.start(to, Content::Request(kind, body)).await?.next().await.unwrap_or_else(|| Err(closed(to)))
+        let request = Content::Request { kind, body, begun: Instant::now() };
+        self.start(to, request).await?.next().await.unwrap_or_else(|| Err(closed(to)))
     }
 
     /// Opens an append stream, without a round trip.
@@ -124,7 +133,7 @@ impl Calls {
         };
         let (number, target) = (self.next_number, target(call.to));
         match &call.content {
-            Content::Request(kind, body) => {
+            Content::Request { kind, body, .. } => {
                 writer.push(Kind::Request, number, &[&target, &[kind.code()], body]);
                 writer.expects_more = true;
             }
@@ -153,7 +162,10 @@ impl Endpoint for Calls {
             Kind::Ping | Kind::Request | Kind::Open | Kind::Message | Kind::Cancel => return Err(frame.unexpected()),
         }
         match &mut call.content {
-            Content::Request(..) => drop(self.open.remove(&frame.call)),
+            Content::Request { begun, .. } => {
+                self.delivery.round_trip.lock().observe(*begun);
+                self.open.remove(&frame.call);
+            }
             Content::Append { window, .. } => window.add_response(),
         }
         Ok(())

@@ -7,10 +7,11 @@ use super::connection::{Connection, OpenError};
 use super::lane::{Lane, NoLink};
 use super::link::Link;
 use crate::wire::link;
-use crate::wire::link::delivery::RoundTrip;
+use crate::wire::link::round_trip::RoundTrip;
 use crate::wire::peers::PeerAddress;
 use crate::wire::rejection::RejectedField;
 use anabranch_runtime::OnFailure;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -22,7 +23,7 @@ pub(super) struct LinkLane {
     /// For logs.
     name: &'static str,
     messages: Arc<Lane>,
-    round_trip: RoundTrip,
+    round_trip: Arc<Mutex<RoundTrip>>,
     state: watch::Sender<State>,
 }
 
@@ -33,7 +34,7 @@ enum State {
 }
 
 impl LinkLane {
-    pub fn new(name: &'static str, messages: &Arc<Lane>, round_trip: RoundTrip) -> Arc<Self> {
+    pub fn new(name: &'static str, messages: &Arc<Lane>, round_trip: Arc<Mutex<RoundTrip>>) -> Arc<Self> {
         Arc::new(LinkLane {
             name,
             messages: Arc::clone(messages),

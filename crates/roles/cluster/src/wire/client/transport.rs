@@ -3,6 +3,7 @@
 use super::PeerLinks;
 use super::append_codec::{AppendCodec, AppendPart};
 use super::failure::CallFailure;
+use crate::wire::link::window::windowed;
 use anabranch_consensus::{
     AppendMessage, AppendResponses, FETCH_RESPONSE_BYTES_MAX, MessageKind, Peer, Transport, TransportError,
 };
@@ -11,6 +12,7 @@ use anabranch_proto::peer::v1::replica_snapshots_client::ReplicaSnapshotsClient;
 use anabranch_proto::peer::v1::{
     AppendOpen, AppendReply, AskRequest, FetchRequest, append_reply, ask_reply, fetch_reply,
 };
+use anabranch_types::NodeId;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
@@ -76,6 +78,8 @@ impl Transport for PeerLinks {
             }
             let (replies_live, replies_dropped) = oneshot::channel::<()>();
             let open = AppendPart::Open(AppendOpen { group: to.group.0, to_replica: to.replica.0 });
+            // A few stalled groups would fill the connection's HTTP/2 window with those of their streams.
+            let (messages, add_response) = windowed(messages);
             let entries = messages.map(AppendPart::Entries).take_until(replies_dropped.map(drop));
             let parts = futures::stream::iter([open]).chain(entries);
             let opened = link.appends.call(within, parts, |connection, request: Request<_>| async move {
@@ -88,7 +92,7 @@ impl Transport for PeerLinks {
             let replies = opened.await.map_err(|failure| failure.into_unreached(to))?;
             // The stream ends when a link opens after all. After a timeout, consensus reopens it without a pause.
             let replaced = Arc::clone(&link.append_link).retry().map(move |()| late);
-            Ok(reply_stream(replies, to, replies_live, replaced.boxed()).boxed())
+            Ok(reply_stream(replies, to, replies_live, replaced.boxed()).inspect(move |_| add_response()).boxed())
         }
         .boxed()
     }
@@ -114,6 +118,10 @@ impl Transport for PeerLinks {
 
     fn until_heartbeat(&self, interval: Duration) -> Duration {
         self.common.env.until_multiple_of(interval)
+    }
+
+    fn round_trip(&self, to: NodeId) -> Duration {
+        self.links.lock().get(&to).map_or(Duration::ZERO, |link| link.round_trip.lock().floor())
     }
 }
 

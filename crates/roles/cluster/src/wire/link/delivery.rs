@@ -4,6 +4,7 @@
 //! between groups help only while the bytes are still at the caller, so it sends little more than a round trip needs.
 
 use super::frame::Kind;
+use super::round_trip::RoundTrip;
 use super::writer::{FRAGMENT_BYTES, Unsent, Writer};
 use crate::rate_window::RateWindow;
 use anabranch_consensus::InTransit;
@@ -19,13 +20,9 @@ const WINDOW: RateWindow = RateWindow::new(1 << 20, 64 << 10..=64 << 20);
 /// Far more than a full window needs.
 const PINGS_MAX: usize = 1_024;
 
-/// The last round trip of a ping that followed no entries. Both links to a node share it, so the one without entries
-/// measures the queues that other traffic causes. The window must not yield to those.
-pub(in crate::wire) type RoundTrip = Arc<Mutex<Duration>>;
-
 /// Its positions count the bytes of append messages.
 pub(in crate::wire) struct Delivery {
-    round_trip: RoundTrip,
+    pub round_trip: Arc<Mutex<RoundTrip>>,
     /// `None` until the listener has returned a number, which an older node never does.
     window: Option<RateWindow>,
     sent: u64,
@@ -46,7 +43,7 @@ struct Ping {
 }
 
 impl Delivery {
-    pub fn new(round_trip: RoundTrip) -> Self {
+    pub fn new(round_trip: Arc<Mutex<RoundTrip>>) -> Self {
         Delivery {
             round_trip,
             window: None,
@@ -116,10 +113,12 @@ impl Delivery {
         while self.in_transit.pop_front_if(|(end, _)| *end <= ping.position).is_some() {}
         let window = self.window.get_or_insert(WINDOW);
         let mut round_trip = self.round_trip.lock();
+        round_trip.observe(ping.sent_at);
         if ping.in_flight == 0 {
-            *round_trip = ping.sent_at.elapsed();
+            round_trip.last_ping = ping.sent_at.elapsed();
         } else {
-            window.observe(ping.in_flight, ping.sent_at.elapsed(), 2 * *round_trip + QUEUE_TIME);
+            // The window must not yield to the queues of other traffic, so this is not the floor.
+            window.observe(ping.in_flight, ping.sent_at.elapsed(), 2 * round_trip.last_ping + QUEUE_TIME);
         }
     }
 }
@@ -142,7 +141,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_window_shrinks_on_a_slow_link_and_grows_on_a_distant_one() {
         for (round_trip_millis, window_millis, expected) in [(1, 1_000, 64 << 10), (150, 150, 9 << 18)] {
-            let mut delivery = Delivery::new(RoundTrip::default());
+            let mut delivery = Delivery::new(Arc::default());
             delivery.ping_if_due(&mut Writer::default());
             tokio::time::advance(Duration::from_millis(round_trip_millis)).await;
             delivery.acknowledge(1);
@@ -155,7 +154,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_listener_that_returns_no_numbers_gets_no_window() {
-        let mut delivery = Delivery::new(RoundTrip::default());
+        let mut delivery = Delivery::new(Arc::default());
         delivery.ping_if_due(&mut Writer::default());
         delivery.acknowledge(0);
         assert_eq!(fill(&mut delivery), 16 << 20);

@@ -3,7 +3,11 @@
 //! The receiver never stops reading the socket, so a stalled group cannot block the others. Each stream instead limits
 //! its messages that have no response yet. The limit is part of the peer protocol, and both ends count.
 
+use anabranch_consensus::AppendMessage;
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use std::collections::VecDeque;
+use tokio::sync::watch;
 
 /// A message may start while the earlier ones total less than this.
 const WINDOW_BYTES: usize = 4 << 20;
@@ -36,4 +40,18 @@ impl Window {
     pub fn add_response(&mut self) {
         self.total -= self.costs.pop_front().unwrap_or(0);
     }
+}
+
+/// Applies the window to `messages` that travel without a link. Call the returned function for each response.
+pub(in crate::wire) fn windowed(
+    messages: BoxStream<'static, AppendMessage>,
+) -> (BoxStream<'static, AppendMessage>, impl Fn() + Send) {
+    let window = watch::Sender::new(Window::default());
+    let messages = futures::stream::unfold((messages, window.clone()), |(mut messages, window)| async move {
+        drop(window.subscribe().wait_for(Window::is_open).await);
+        let message = messages.next().await?;
+        window.send_modify(|window| window.add_message(message.bytes()));
+        Some((message, (messages, window)))
+    });
+    (messages.boxed(), move || window.send_modify(Window::add_response))
 }
