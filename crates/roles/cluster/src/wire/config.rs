@@ -74,10 +74,11 @@ pub struct PeerOptions {
     /// Maximum authenticated connections, in addition to [`PeerOptions::CONNECTIONS_PER_MEMBER`] for each member. The
     /// same number may be unauthenticated, and beyond that a new connection evicts the oldest.
     pub connections_max: usize,
-    /// The HTTP/2 flow-control window of a stream.
+    /// The HTTP/2 flow-control window of a stream. It fits the largest call, because each further window costs a round
+    /// trip. Calls are read and charged to `memory` as they arrive, so the window itself holds little.
     pub stream_window_bytes: u32,
-    /// The HTTP/2 flow-control window of a connection. Many times `stream_window_bytes`, so that one stalled group does
-    /// not block the others.
+    /// The HTTP/2 flow-control window of a connection. It bounds the unread bytes of all streams, and is large enough
+    /// that a stalled group does not block the others.
     pub connection_window_bytes: u32,
 }
 
@@ -123,7 +124,7 @@ impl Default for PeerOptions {
             header_bytes_max: 16 << 10,
             streams_max: 16_384,
             connections_max: 384,
-            stream_window_bytes: 1 << 20,
+            stream_window_bytes: 16 << 20,
             connection_window_bytes: 128 << 20,
         }
     }
