@@ -12,6 +12,7 @@ mod message;
 mod requests;
 mod snapshot_row;
 mod state;
+mod unapplied;
 
 pub use message::{
     Command, DecodeError, Entry, EntryVersion, Executed, Query, Reply, Request, Snapshot, THROTTLED, decode, encode,
@@ -19,6 +20,7 @@ pub use message::{
 };
 pub use snapshot_row::SnapshotRow;
 pub use state::{CHANNEL_ROWS, ROWS_FROM, ROWS_TO, State};
+pub use unapplied::{Claim, Unapplied};
 
 #[cfg(test)]
 mod tests;

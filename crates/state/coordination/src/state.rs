@@ -67,10 +67,9 @@ impl State {
         Ok(encode(&results))
     }
 
-    /// Whether a request can be applied now without delaying others. A retry of an applied request does no work.
-    pub fn is_cheap(&self, request: &Request) -> bool {
-        let Command::Table(command) = &request.command else { return true };
-        self.tables.is_cheap(command) || self.requests.reply_to(request.id).is_some()
+    /// Whether the request with this id would only get its recorded reply.
+    pub(crate) fn has_applied(&self, id: u128) -> bool {
+        self.requests.reply_to(id).is_some()
     }
 
     /// The rejection of a new request that exceeds the work limit now. A leader uses it while it writes entries of

@@ -1,7 +1,7 @@
 //! Measures the state and its costliest requests with a counting allocator.
 
 use anabranch_coordination::memory::{REPLIES_BYTES, TABLES_BYTES, TOKENS_BYTES, WORK_BYTES};
-use anabranch_coordination::{Entry, EntryVersion, Executed, Reply, Request, State, decode, encode};
+use anabranch_coordination::{Entry, EntryVersion, Executed, Reply, Request, State, Unapplied, decode, encode};
 use anabranch_table::limits::*;
 use anabranch_table::*;
 use anabranch_types::Timestamp;
@@ -197,4 +197,37 @@ fn an_entry_leaves_out_the_commands_after_those_that_changed_megabytes() {
     assert!(peak <= WORK_BYTES_MAX, "{peak}");
     let ((snapshot, reserved), _, peak) = measured(|| state.encode_snapshot(Ok::<_, ()>).unwrap());
     assert!(snapshot.len() == reserved && peak <= (reserved + MAX_ITEM_BYTES).cast_signed() * 5 / 4, "{peak}");
+}
+
+/// Claims requests until no space is left, and releases them. Returns their commands.
+fn fill(unapplied: &mut Unapplied, state: &State, id: u128, command: impl Fn(usize) -> Command) -> Vec<Command> {
+    let mut claims = Vec::new();
+    while unapplied.has_space() {
+        let command = anabranch_coordination::Command::Table(command(claims.len()));
+        claims.push(unapplied.claim(state, &encode(&Request { id, after: 0, command })).expect("it is cheap"));
+    }
+    let commands = (0..claims.len()).map(command).collect();
+    claims.into_iter().for_each(|claim| unapplied.release(claim));
+    commands
+}
+
+#[test]
+fn an_entry_holds_thousands_of_small_writes_but_few_whose_work_is_unknown() {
+    const NEW: u128 = u128::MAX;
+    let mut state = State::default();
+    let unapplied = &mut Unapplied::default();
+    let small = |number| put("t", number, Value::Null);
+    assert_eq!(fill(unapplied, &state, NEW, small).len(), 64, "the table may be created first");
+    apply(&mut state, [create("t", 0, 0)]);
+    for _ in 0..2 {
+        assert_eq!(fill(unapplied, &state, NEW, |_| small(0)).len(), 65, "only the first finds the item as it is now");
+    }
+    assert_eq!(fill(unapplied, &state, 0, small).len(), 64, "a retry returns a reply of any size");
+    let commands = fill(unapplied, &state, NEW, small);
+    assert!(commands.len() > 2_000, "{}", commands.len());
+    let (replies, peak) = apply(&mut state, commands);
+    assert!(replies.iter().all(Option::is_some) && peak <= WORK_BYTES_MAX, "{peak}");
+    apply(&mut state, [put("t", 0, Value::String("x".repeat(400_000)))]);
+    let expensive = Request { id: NEW, after: 0, command: anabranch_coordination::Command::Table(small(0)) };
+    assert!(unapplied.claim(&state, &encode(&expensive)).is_none());
 }

@@ -66,6 +66,10 @@ impl Work {
         !self.is_exceeded()
     }
 
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.used_bytes.get()
+    }
+
     pub(crate) fn is_exceeded(&self) -> bool {
         self.limit_bytes.is_some_and(|limit| self.used_bytes.get() > limit)
     }

@@ -30,11 +30,11 @@ impl Tables {
         self.plan_all(command.writes(), &work, "").map(drop).or_else(|_| work.check())
     }
 
-    /// Whether `command` needs at most [`CHEAP_COMMAND_WORK_BYTES`] now. The check itself is cheap for any command.
-    pub fn is_cheap(&self, command: &Command) -> bool {
+    /// The work that `command` needs now, unless it exceeds [`CHEAP_COMMAND_WORK_BYTES`]. The check itself is always cheap.
+    pub fn cheap_work(&self, command: &Command) -> Option<usize> {
         let work = Work::probe(CHEAP_COMMAND_WORK_BYTES);
         if !work.spend(|| command.weight()) {
-            return false;
+            return None;
         }
         // Only the count matters here. The apply reports the errors.
         match command {
@@ -43,7 +43,14 @@ impl Tables {
             }
             _ => drop(self.plan_all(command.writes(), &work, "")),
         }
-        !work.is_half_used()
+        (!work.is_half_used()).then(|| work.used_bytes())
+    }
+
+    /// The table and the encoded key of each item that `command` names, or `None` for one that is invalid now.
+    pub fn targets(&self, command: &Command) -> Vec<Option<(String, Vec<u8>)>> {
+        let target =
+            |write: &Write| Some((write.table.clone(), self.table(&write.table).ok()?.target(&write.action).ok()?));
+        command.writes().iter().map(target).collect()
     }
 
     pub(super) fn write(

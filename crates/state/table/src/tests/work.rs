@@ -138,11 +138,11 @@ fn a_request_is_cheap_only_if_both_its_items_and_its_expression_are_small() {
         let scan = crate::Query::Scan(read, None);
         let result = tables.query_if_cheap(&scan);
         assert!(result.as_ref().is_none_or(|result| *result == tables.query(&scan)));
-        (tables.is_cheap(&Command::Write(Box::new(write), ReturnValues::None)), result.is_some())
+        (tables.cheap_work(&Command::Write(Box::new(write), ReturnValues::None)).is_some(), result.is_some())
     };
     let medium = text(&"x".repeat(20_000));
     assert_eq!([cheap(&text("lease"), 100), cheap(&medium, 1)], [(true, true); 2]);
     assert_eq!([cheap(&medium, 100), cheap(&large_text(), 1), cheap(&small_maps(2000), 1)], [(false, false); 3]);
     let deletion = Command::DeleteTable("t".to_owned());
-    assert_eq!([1, 20].map(|count| with_items(count, &medium).tables.is_cheap(&deletion)), [true, false]);
+    assert_eq!([1, 20].map(|count| with_items(count, &medium).tables.cheap_work(&deletion).is_some()), [true, false]);
 }
