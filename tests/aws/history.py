@@ -17,7 +17,7 @@ from dataclasses import dataclass
 import clients
 
 FORMAT = 1
-# What a record's data is made of, behind its number.
+# A run of it follows the number of a record, so that a search of the logs can find records.
 FILLER = b"x"
 CALL_SECONDS_MAX = 20
 # What a client waits after a call that failed, in seconds.
@@ -133,13 +133,17 @@ class Writer:
         puts = []
         for _ in range(self.rng.randint(1, records_max)):
             key = f"{self.number}-{self.rng.randrange(keys)}"
-            puts.append(self._begin(key, FILLER * self.rng.randrange(record_bytes_max)))
+            puts.append(self._begin(key, self._filler(self.rng.randrange(record_bytes_max))))
         return self._put(puts)
 
     def write_at(self, hash_key, records=1, filler_bytes=0):
         """One call of records that go where `hash_key` does; whether all of it was acknowledged."""
-        puts = [self._begin(f"{self.number}-at-{hash_key}", FILLER * filler_bytes) for _ in range(records)]
+        puts = [self._begin(f"{self.number}-at-{hash_key}", self.rng.randbytes(filler_bytes)) for _ in range(records)]
         return self._put([(op, record | {"ExplicitHashKey": str(hash_key)}) for op, record in puts])
+
+    def _filler(self, size):
+        """Text that shrinks to half, so that large puts are stored compressed and still fill the log."""
+        return (FILLER * 32 + self.rng.randbytes(size).hex().encode())[:size]
 
     def _begin(self, key, content):
         """A put's number, and its record."""

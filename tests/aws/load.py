@@ -5,6 +5,7 @@ Each writer keeps to its own keys and waits for each call. What fails is sent ag
 
 import base64
 import http.client
+import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -32,7 +33,8 @@ class Load:
         self.stream = stream
         self.batch = batch
         self.calls_per_second = calls_per_second
-        self.content = b"x" * record_bytes
+        # Large records are meant to fill logs and links, so they must not compress.
+        self.content = os.urandom(record_bytes) if record_bytes > 2_000 else b"x" * record_bytes
         self.written = [ledger.Written() for _ in range(writers)]
         self.stopping = threading.Event()
         self.pool = ThreadPoolExecutor(writers)

@@ -40,7 +40,7 @@ def served(tmp_path, make_cluster):
 
 def _milliseconds(api, calls):
     """How long each call of one client takes. All records of all calls have to be stored."""
-    data = base64.b64encode(b"x" * RECORD_BYTES).decode()
+    data = base64.b64encode(os.urandom(RECORD_BYTES)).decode()
     body = {"StreamName": STREAM, "Records": [{"Data": data, "PartitionKey": f"{nth}"} for nth in range(RECORDS)]}
     took, connection = [], clients.Kept(api)
     for nth in range(WARM_CALLS + calls):

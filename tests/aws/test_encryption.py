@@ -151,6 +151,8 @@ def no_file_holds_what_was_written(start_node, new_name):
     records = [{"PartitionKey": CUSTOMER, "Data": SECRET + str(number).encode()} for number in range(100)]
     for _ in range(5):
         assert client.put_records(StreamName=sealed, Records=records)["FailedRecordCount"] == 0
+    # Compression could hide the plaintext of those calls, but a single small record is never compressed.
+    client.put_record(StreamName=sealed, **records[0])
     told = b"what everybody may know, written as it is"
     client.put_record(StreamName=plain, PartitionKey="k", Data=told)
     # While it runs, and after what is in memory was written out at the end.
@@ -162,7 +164,7 @@ def no_file_holds_what_was_written(start_node, new_name):
     node.restart()
     client = clients.kinesis(node.api)
     read = reading.shard_to_tip(client, sealed, reading.only_shard(client, sealed))
-    assert [record["Data"] for record in read] == [record["Data"] for record in records] * 5
+    assert [record["Data"] for record in read] == [record["Data"] for record in records * 5 + records[:1]]
 
 
 def a_node_without_its_key_file_serves_all_but_the_encrypted_stream(start_node, new_name):

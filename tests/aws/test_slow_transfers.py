@@ -58,7 +58,7 @@ def the_commands_put_and_read_a_record(node, proxy, stream, size, mbit_per_secon
 
 
 def a_worker_keeps_its_lease_during_a_batch_that_takes_longer(node, client, proxy, stream):
-    client.put_record(StreamName=stream, PartitionKey="k", Data=os.urandom(400_000).hex())
+    client.put_record(StreamName=stream, PartitionKey="k", Data=os.urandom(800_000))
     commands = Commands(_behind(proxy, node.api, 0.26))
     done = commands.run("consume", stream, "--group=app", "--count=1", "--lease-time=12")
     assert (done.returncode, len(done.stdout), done.stderr) == (0, 800_001, b"")

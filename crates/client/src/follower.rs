@@ -12,8 +12,7 @@ use anabranch_proto::latest;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
-use tonic::metadata::MetadataValue;
-use tonic::{Request, Streaming};
+use tonic::Streaming;
 
 /// A node allows 256 calls per connection.
 const CALLS_PER_CONNECTION: usize = 200;
@@ -149,9 +148,8 @@ impl Follower {
                 let position = Some(StartingPosition { start: Some(self.position.clone()) });
                 let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
                 let connection = self.client.connect().await?;
-                let mut request =
-                    Request::<latest::FollowRequest>::new(convert(&FollowRequest { stream, shard_id, position }));
-                request.metadata_mut().insert("anabranch-packed", MetadataValue::from_static("1"));
+                let request =
+                    chunks::request::<latest::FollowRequest>(convert(&FollowRequest { stream, shard_id, position }));
                 let opened = connection.latest_records().follow(request).await;
                 let messages = opened.map_err(|status| self.client.failed(&connection, status))?.into_inner();
                 self.call.insert(Box::new((connection, messages)))

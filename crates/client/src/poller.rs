@@ -1,7 +1,7 @@
 //! Reads a shard with unary calls when no streaming call is available for it.
 
 use crate::proto::GetShardIteratorRequest;
-use crate::{Client, Error, ErrorKind};
+use crate::{Client, Error, ErrorKind, chunks};
 use anabranch_proto::latest::{FollowResponse, GetRecordsRequest, GetRecordsResponse};
 use std::pin::pin;
 use std::sync::Arc;
@@ -69,7 +69,9 @@ impl Poller {
                     millis_behind_latest,
                     child_shards,
                     trimmed,
+                    packed,
                 }) => {
+                    let packed = packed.unwrap_or_default();
                     (self.has_ended, self.iterator) = (next_shard_iterator.is_none(), next_shard_iterator);
                     if millis_behind_latest == 0 {
                         let shards = Arc::strong_count(&self.calls) as u32;
@@ -80,7 +82,8 @@ impl Poller {
                         millis_behind_latest,
                         child_shards,
                         trimmed,
-                        ..Default::default()
+                        chunks: packed.chunks.concat().into(),
+                        sequence_number_base: packed.sequence_number_base,
                     }));
                 }
                 Err(error) if error.kind() == ErrorKind::Throttled => {
@@ -118,5 +121,5 @@ async fn read(
         }
     };
     let request = GetRecordsRequest { shard_iterator, limit: None, max_bytes: Some(POLL_BYTES_MAX) };
-    Ok(connection.latest_records().get_records(request).await.map_err(failed)?.into_inner())
+    Ok(connection.latest_records().get_records(chunks::request(request)).await.map_err(failed)?.into_inner())
 }

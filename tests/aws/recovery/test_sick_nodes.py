@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -15,7 +16,7 @@ import reading
 from cluster import page, wait_until
 
 STREAM = "orders"
-RECORDS = [{"PartitionKey": str(key), "Data": b"x" * 2000} for key in range(200)]
+RECORDS = [{"PartitionKey": str(key), "Data": os.urandom(2000)} for key in range(200)]
 
 
 @pytest.fixture

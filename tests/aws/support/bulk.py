@@ -17,6 +17,8 @@ CALL_SECONDS_MAX = 120
 # The partition key of other records in the stream.
 UNCHECKED_KEY = "unchecked"
 BLOCKS = [base64.b64encode(random.Random(seed).randbytes(BLOCK_BYTES)).decode() for seed in range(251)]
+# A few are text, so that copies and repairs also meet compressed chunks.
+BLOCKS[::32] = [base64.b64encode(block[:BLOCK_BYTES].encode()).decode() for block in BLOCKS[::32]]
 
 
 def _data(number):

@@ -13,12 +13,15 @@ RANGE = re.compile(rf"records of {SHARD} in stream \S+ from sequence number (\d+
 
 
 def fill(kinesis: Any, stream: str) -> list[str]:
-    """Puts records whose partition key is their position, and returns their sequence numbers."""
+    """Puts records whose partition key is their position, and returns their sequence numbers.
+
+    Each put is one compressed chunk, which fills a block.
+    """
     numbers: list[str] = []
     while len(numbers) < RECORDS:
         positions = range(len(numbers), len(numbers) + RECORDS_PER_PUT)
         entries = [
-            {"PartitionKey": str(at), "ExplicitHashKey": "0", "Data": random.Random(at).randbytes(500).hex()}
+            {"PartitionKey": str(at), "ExplicitHashKey": "0", "Data": random.Random(at).randbytes(850).hex()}
             for at in positions
         ]
         results = kinesis.put_records(StreamName=stream, Records=entries)["Records"]

@@ -181,6 +181,13 @@ def a_directory_of_feature_level_20_keeps_its_caps_protection_retention_and_trim
         assert "is protected" in run.error("stream", "delete", stream)
 
 
+def a_directory_of_feature_level_21_keeps_its_compressed_chunks(start_node, tmp_path):
+    """Each part is one chunk. A kill followed `logged`."""
+    run = Commands(start_node(data_dir=_unpack(21, tmp_path)).api)
+    expected = [f"{part} {number:0500}" for part in ("flushed", "logged") for number in range(20)]
+    assert run.output("tail", "orders", "--exit-at-end").decode().splitlines() == expected
+
+
 @pytest.mark.parametrize("level", [8, 11])
 def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
     cluster = make_cluster(groups=1)

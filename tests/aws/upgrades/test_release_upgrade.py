@@ -20,6 +20,7 @@ from upgrading import cluster_level, configure, level_of, operator, wait_for_upg
 
 KEYS = (clients.ACCESS_KEY, clients.SECRET_KEY)
 STREAM = "orders"
+COMPRESSIBLE = b"text " * 2_000
 DAY = 86_400
 
 
@@ -63,7 +64,7 @@ def _write(member, name):
     wait_until_active()
     anabranch.output("stream", "create", f"{name}-jobs", "--on-demand")
     anabranch.output("queue", "create", name, "--stream", f"{name}-jobs", "--from", "start")
-    anabranch.output("put", f"{name}-jobs", stdin=b"a\nb\n")
+    anabranch.output("put", f"{name}-jobs", stdin=b"a\n" + COMPRESSIBLE)
     for data in ("first", "second"):
         shard = client.put_record(StreamName=name, PartitionKey="k", Data=data)["ShardId"]
     anabranch.output("consume", name, "--group", "billing", "--count", 1)
@@ -90,6 +91,7 @@ def _check(member, name, tokens):
     assert len(client.list_shards(NextToken=page)["Shards"]) == 2
     assert client.list_tags_for_stream(StreamName=name)["Tags"] == [{"Key": "team", "Value": name}]
     assert anabranch.json("queue", "describe", name)["counts"]["visible"] == 2
+    assert COMPRESSIBLE in anabranch.output("tail", f"{name}-jobs", "--exit-at-end")
     assert b"second" in anabranch.output("consume", name, "--group", "billing", "--count", 1)
     assert _tables(member).scan(TableName=name)["Items"] == [{"k": {"S": name}}]
 
@@ -134,6 +136,9 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(mak
         assert operator(second).json("upgrade", "finish") == {"cluster_feature_level": level_of(new)}
         assert {cluster_level(member) for member in members} == {level_of(new)}
         _check(last, "returned", tokens)
+        operator(first).output("put", "returned-jobs", stdin=COMPRESSIBLE)
+        operator(first).output("backup", "create", tmp_path / "backups")
+        programs.run(release, "backup", "verify", tmp_path / "backups")
 
         first.stop()
         rollback = programs.run(release, *first.start_command[1:], check=False, env=nodes.clean_environment())

@@ -18,6 +18,8 @@ pub(crate) struct Call {
     pub request_id: RequestId,
     /// The client's own deadline on the monotonic clock, if it set one.
     pub ends_at: Option<Duration>,
+    /// Whether the client has requested records in chunks that may be compressed.
+    pub accepts_compressed: bool,
     /// Lets a stream discard input that it no longer processes.
     pub body: RequestBody,
     pub bytes: CallMemory,

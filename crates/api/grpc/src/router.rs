@@ -184,6 +184,7 @@ impl GrpcApi {
             caller,
             request_id: id,
             ends_at: granted.map(|granted| self.env.clock.monotonic() + granted),
+            accepts_compressed: parts.headers.get("anabranch-compressed").is_some_and(|codec| codec == "zstd"),
             body: shared_body,
             bytes,
             shared: Arc::clone(&self.shared),

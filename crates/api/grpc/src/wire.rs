@@ -15,7 +15,7 @@ mod streams;
 
 pub(crate) use account::{commitment_in, commitment_out};
 pub(crate) use consumers::{consumer_arn_in, consumer_in, consumer_name_in, consumer_out};
-pub(crate) use records::{child_out, entry_in, key_missing, position_in, record_out, stored_out};
+pub(crate) use records::{child_out, entry_in, key_missing, position_in, record_out, records_out, stored_out};
 pub(crate) use resources::{resource_in, tag_keys_in, tags_in, tags_out};
 pub(crate) use settings::{
     distribution_in, distribution_out, hours_in, kms_key_in, metrics_in, metrics_out, mode_in, mode_out, record_kib_in,

@@ -5,6 +5,7 @@
 //! chunk:  first counter u64 | arrival ms u64 | version u8 | flags u8 = 0 | record count u16 | length u32 | records
 //! record, version 1: key length varint | partition key | data length varint | data
 //! record, version 2: length varint | encrypted record
+//! version 3: the records of version 1, compressed (see chunks/compressed.rs)
 //! ```
 //!
 //! Integers are big-endian, and varints are LEB128. The records have the layout of a stored chunk, so a read copies them
@@ -12,15 +13,23 @@
 
 mod builder;
 mod chunk;
+mod compressed;
 
 pub use builder::{CHUNK_LIST_BYTES_MAX, ChunksBuilder};
 pub use chunk::{CheckedChunk, Chunk, InvalidChunk, RecordRef};
+pub use compressed::CompressedRecords;
 
 use crate::record_bytes::record_bytes;
 use crate::sequence_number::Counter;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
 use std::fmt;
+use std::sync::Arc;
+
+/// Maximum size of a chunk before compression, unless it holds a single larger record.
+pub const CHUNK_BYTES_MAX: usize = 64 << 10;
+/// The largest read with its headers is smaller.
+const EXPANDED_LIST_BYTES_MAX: usize = 16 << 20;
 
 /// One record as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,7 +64,9 @@ struct Summary {
     last: RecordMark,
     records: usize,
     counted_bytes: u64,
+    plain_bytes: usize,
     has_encrypted: bool,
+    has_compressed: bool,
 }
 
 impl Summary {
@@ -66,7 +77,9 @@ impl Summary {
             last: self.last,
             records: earlier.records + self.records,
             counted_bytes: earlier.counted_bytes + self.counted_bytes,
+            plain_bytes: earlier.plain_bytes.saturating_add(self.plain_bytes),
             has_encrypted: earlier.has_encrypted || self.has_encrypted,
+            has_compressed: earlier.has_compressed || self.has_compressed,
         }
     }
 }
@@ -76,24 +89,67 @@ impl Summary {
 pub struct ChunkList {
     bytes: Bytes,
     summary: Summary,
+    /// Passes from `bytes` to their expanded form.
+    charge: Option<Arc<dyn Send + Sync>>,
+}
+
+struct Charged {
+    bytes: Bytes,
+    _charge: Arc<dyn Send + Sync>,
+}
+
+impl AsRef<[u8]> for Charged {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 impl ChunkList {
-    /// Checks a list from another process. It does not copy.
+    /// Checks a list from another process. It neither copies nor expands.
     ///
     /// # Errors
     /// [`InvalidChunk`] if the list is empty, does not follow the layout, or has a partition key that is not UTF-8.
     pub fn parse(bytes: Bytes) -> Result<Self, InvalidChunk> {
         let (mut rest, mut summary) = (&bytes[..], None);
         while !rest.is_empty() {
-            let mut chunk = Chunk::read(&mut rest)?;
-            let is_text = |key: &[u8]| key.is_ascii() || std::str::from_utf8(key).is_ok();
-            let checked = chunk.split_while(|record| record.partition_key.is_none_or(is_text))?;
-            let checked = checked.filter(|_| chunk.is_empty()).ok_or(InvalidChunk("partition key"))?;
-            summary = Some(checked.summary().after(summary));
+            summary = Some(CheckedChunk::read(&mut rest)?.summary().after(summary));
         }
         let summary = summary.ok_or(InvalidChunk("list"))?;
-        Ok(ChunkList { bytes, summary })
+        if summary.has_compressed && summary.plain_bytes > EXPANDED_LIST_BYTES_MAX {
+            return Err(InvalidChunk("expanded length"));
+        }
+        Ok(ChunkList { bytes, summary, charge: None })
+    }
+
+    /// The same records without compressed chunks.
+    ///
+    /// # Errors
+    /// [`InvalidChunk`] if a compressed chunk does not hold what it declares.
+    pub fn expand(self) -> Result<Self, InvalidChunk> {
+        if !self.summary.has_compressed {
+            return Ok(self);
+        }
+        let mut rest = &self.bytes[..];
+        let mut plain = Vec::with_capacity(self.summary.plain_bytes);
+        while !rest.is_empty() {
+            CheckedChunk::read(&mut rest)?.write_expanded(&mut plain)?;
+        }
+        let summary = Summary { has_compressed: false, ..self.summary };
+        let mut list = ChunkList { bytes: plain.into(), summary, charge: None };
+        if let Some(charge) = self.charge {
+            list.hold(charge);
+        }
+        Ok(list)
+    }
+
+    fn hold(&mut self, charge: Arc<dyn Send + Sync>) {
+        self.charge = Some(Arc::clone(&charge));
+        self.bytes = Bytes::from_owner(Charged { bytes: std::mem::take(&mut self.bytes), _charge: charge });
+    }
+
+    /// Its size once it is expanded.
+    pub fn plain_bytes(&self) -> usize {
+        self.summary.plain_bytes
     }
 
     pub fn bytes(&self) -> &Bytes {
@@ -104,11 +160,18 @@ impl ChunkList {
         self.summary.last
     }
 
-    /// Unpacks the records, each as slices of the list.
-    pub fn into_records(self) -> impl Iterator<Item = RecordOut> {
+    /// Unpacks the records, each as slices of the expanded list.
+    ///
+    /// # Errors
+    /// As [`ChunkList::expand`].
+    pub fn into_records(self) -> Result<impl Iterator<Item = RecordOut>, InvalidChunk> {
+        self.expand().map(ChunkList::unpack_expanded)
+    }
+
+    fn unpack_expanded(self) -> impl Iterator<Item = RecordOut> {
         let (mut rest, mut records) = (&self.bytes[..], Vec::with_capacity(self.summary.records));
         while !rest.is_empty() {
-            let unpacked = Chunk::read(&mut rest).and_then(|mut chunk| {
+            let unpacked = Chunk::read(&mut rest).and_then(|(mut chunk, _)| {
                 chunk.split_while(|&RecordRef { counter, arrival, partition_key, data }| {
                     let partition_key = partition_key.map(|key| self.bytes.slice_ref(key));
                     records.push(RecordOut { counter, arrival, partition_key, data: self.bytes.slice_ref(data) });
@@ -160,20 +223,41 @@ impl Chunks {
         self.0.iter().any(|list| list.summary.has_encrypted)
     }
 
-    /// Passes each buffer through `hold`, which must return the same bytes. It can attach a memory charge to them.
-    pub fn hold_with(&mut self, mut hold: impl FnMut(Bytes) -> Bytes) {
-        for list in &mut self.0 {
-            list.bytes = hold(std::mem::take(&mut list.bytes));
-        }
+    /// The size of the lists as they are.
+    pub fn list_bytes(&self) -> usize {
+        self.0.iter().map(|list| list.bytes.len()).sum()
     }
 
-    /// Unpacks the records. A buffer is freed with the last of its records.
-    pub fn into_records(self) -> impl Iterator<Item = RecordOut> {
-        self.0.into_iter().flat_map(ChunkList::into_records)
+    /// The size of the lists once they are expanded. Memory is charged by this.
+    pub fn plain_bytes(&self) -> usize {
+        self.0.iter().map(ChunkList::plain_bytes).sum()
     }
 
+    /// Attaches a memory charge to each list. It lasts as long as any slice of the list or of its expanded form.
+    pub fn hold_with<C: Send + Sync + 'static>(&mut self, mut charge: impl FnMut() -> C) {
+        self.0.iter_mut().for_each(|list| list.hold(Arc::new(charge())));
+    }
+
+    /// The same records without compressed chunks.
+    ///
+    /// # Errors
+    /// As [`ChunkList::expand`].
+    pub fn expand(self) -> Result<Self, InvalidChunk> {
+        self.0.into_iter().map(ChunkList::expand).collect::<Result<_, _>>().map(Chunks)
+    }
+
+    /// Expands and unpacks the records. A buffer is freed with the last of its records.
+    ///
+    /// # Errors
+    /// As [`ChunkList::expand`].
+    pub fn into_records(self) -> Result<impl Iterator<Item = RecordOut>, InvalidChunk> {
+        Ok(self.expand()?.0.into_iter().flat_map(ChunkList::unpack_expanded))
+    }
+
+    /// # Panics
+    /// If a compressed chunk is invalid. Call [`Chunks::expand`] first to rule that out.
     pub fn to_vec(&self) -> Vec<RecordOut> {
-        self.clone().into_records().collect()
+        self.clone().into_records().expect("the chunks are expanded or known to be valid").collect()
     }
 }
 
@@ -189,7 +273,10 @@ impl FromIterator<RecordOut> for Chunks {
 /// Shows the records, however they are divided into chunks.
 impl fmt::Debug for Chunks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.to_vec().fmt(f)
+        match self.clone().into_records() {
+            Ok(records) => f.debug_list().entries(records).finish(),
+            Err(error) => error.fmt(f),
+        }
     }
 }
 

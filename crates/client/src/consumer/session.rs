@@ -3,9 +3,10 @@
 use super::ConsumerConfig;
 use super::lease::{Lease, Shared};
 use super::queue::{Item, Stop};
+use crate::chunks;
 use crate::client::Pauses;
 use crate::follower::{Followers, KEY_PAUSE};
-use crate::latest::{convert, records};
+use crate::latest::convert;
 use crate::proto::consume_response::{Event, Granted, Unreadable};
 use crate::proto::{self, ConsumeRequest, ConsumeResponse, LeaveRequest, RenewRequest, Worker};
 use crate::streams::hash_key_range;
@@ -87,7 +88,7 @@ impl Group {
             lease_time: lease_time.map(|time| time.try_into().unwrap_or_default()),
         };
         let consume = |connection: Connection, request: ConsumeRequest| async move {
-            let mut request = tonic::Request::<latest::ConsumeRequest>::new(convert(&request));
+            let mut request = chunks::request::<latest::ConsumeRequest>(convert(&request));
             request.metadata_mut().insert("anabranch-report-start", tonic::metadata::MetadataValue::from_static("1"));
             let mut events = connection.latest_groups().consume(request).await?.into_inner();
             let first = events.message().await?.and_then(|message| convert::<ConsumeResponse>(&message).event);
@@ -236,7 +237,10 @@ impl Session {
             let message = call.events.message().await;
             let event =
                 match message.and_then(|message| message.ok_or(Status::unavailable("the server ended the call"))) {
-                    Ok(message) => self.queue_records(message).await,
+                    Ok(message) => match self.queue_records(message).await {
+                        Ok(event) => event,
+                        Err(error) => return error,
+                    },
                     Err(status) => return self.group.followers.client.failed(&call.connection, status),
                 };
             match event {
@@ -266,16 +270,21 @@ impl Session {
     }
 
     /// Queues records and their gaps, and returns any other event.
-    async fn queue_records(&self, message: latest::ConsumeResponse) -> Option<Event> {
+    async fn queue_records(&self, message: latest::ConsumeResponse) -> Result<Option<Event>, Error> {
         let (lease, item) = match message.event {
             Some(LatestEvent::Records(read)) => {
-                (read.lease?, Item::Records(records(read.records), read.millis_behind_latest))
+                let records = chunks::records(read.records, read.packed)?;
+                (read.lease, Some(Item::Records(records, read.millis_behind_latest)))
             }
-            Some(LatestEvent::Trimmed(trimmed)) => (trimmed.lease?, Item::Trimmed(TrimGap::parse(trimmed.gap?)?)),
-            _ => return convert::<ConsumeResponse>(&message).event,
+            Some(LatestEvent::Trimmed(trimmed)) => {
+                (trimmed.lease, trimmed.gap.and_then(TrimGap::parse).map(Item::Trimmed))
+            }
+            _ => return Ok(convert::<ConsumeResponse>(&message).event),
         };
-        self.push(&convert(&lease), item).await;
-        None
+        if let Some((lease, item)) = lease.zip(item) {
+            self.push(&convert(&lease), item).await;
+        }
+        Ok(None)
     }
 
     fn grant(&mut self, id: proto::Lease, checkpoint: Option<proto::RecordPosition>) {

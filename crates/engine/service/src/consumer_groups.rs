@@ -1,7 +1,7 @@
 //! The service behind `anabranch.v1.ConsumerGroups`. `proto/anabranch/v1/consumer_groups.proto` documents the contract.
 
 use crate::trim::TrimGap;
-use crate::{ApiError, Call, Record, RequestContext, StreamSelector};
+use crate::{ApiError, Call, ReadRecords, RequestContext, StreamSelector};
 pub use anabranch_lease::{Checkpoint, Epoch, GroupSummary, Release, WorkerId, limits as group_limits};
 use anabranch_types::{ConsumerName, ShardId, Timestamp};
 use futures::stream::BoxStream;
@@ -59,7 +59,7 @@ pub enum GroupEvent {
     Records {
         lease: LeaseId,
         /// At least one.
-        records: Vec<Record>,
+        records: ReadRecords,
         /// How far the last record is behind the newest one.
         millis_behind_latest: u64,
     },

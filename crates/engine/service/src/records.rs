@@ -1,12 +1,12 @@
 //! Requests and responses of the operations on records.
 
-use crate::error::ApiError;
+use crate::error::{ApiError, ErrorCode};
 use crate::stream_selector::StreamSelector;
 use crate::trim::TrimGap;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{
-    AGGREGATE_MAGIC, Chunks, HashKey, HashKeyRange, PartitionKey, RecordDistribution, SequenceNumber, ShardEpoch,
-    ShardId, StreamArn, Timestamp, aggregate_message,
+    AGGREGATE_MAGIC, Chunks, HashKey, HashKeyRange, InvalidChunk, PartitionKey, RecordDistribution, SequenceNumber,
+    ShardEpoch, ShardId, StreamArn, Timestamp, aggregate_message,
 };
 use bytes::Bytes;
 use std::time::Duration;
@@ -62,6 +62,15 @@ pub struct GetRecordsOutput<R = Vec<Record>> {
     pub trimmed: Option<TrimGap>,
 }
 
+impl GetRecordsOutput<ReadRecords> {
+    /// # Errors
+    /// As [`ReadRecords::unpack`].
+    pub fn unpack(mut self) -> Result<GetRecordsOutput, ApiError> {
+        let records = std::mem::replace(&mut self.records, ReadRecords::Unpacked(Vec::new())).unpack()?;
+        Ok(self.map_records(|_| records))
+    }
+}
+
 impl<R> GetRecordsOutput<R> {
     pub fn map_records<T>(self, map: impl FnOnce(R) -> T) -> GetRecordsOutput<T> {
         let GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed } = self;
@@ -72,7 +81,7 @@ impl<R> GetRecordsOutput<R> {
 /// The records of a read, in the form that was cheapest to return.
 #[derive(Debug, Clone)]
 pub enum ReadRecords {
-    /// Plain records in their chunks, and the part of their sequence numbers that the shard determines.
+    /// Unencrypted records in their chunks, which may be compressed, and the shard's part of their sequence numbers.
     Packed {
         epoch: ShardEpoch,
         chunks: Chunks,
@@ -80,21 +89,29 @@ pub enum ReadRecords {
     Unpacked(Vec<Record>),
 }
 
+impl From<InvalidChunk> for ApiError {
+    fn from(error: InvalidChunk) -> Self {
+        ApiError::new(ErrorCode::InternalFailure, format!("The stored records cannot be expanded: {error}."))
+    }
+}
+
 impl ReadRecords {
-    pub fn unpack(self) -> Vec<Record> {
+    /// # Errors
+    /// `InternalFailure` if a compressed chunk is invalid.
+    pub fn unpack(self) -> Result<Vec<Record>, ApiError> {
         let (epoch, chunks) = match self {
             ReadRecords::Packed { epoch, chunks } => (epoch, chunks),
-            ReadRecords::Unpacked(records) => return records,
+            ReadRecords::Unpacked(records) => return Ok(records),
         };
         let mut records = Vec::with_capacity(chunks.len());
-        records.extend(chunks.into_records().map(|record| Record {
+        records.extend(chunks.into_records()?.map(|record| Record {
             sequence_number: SequenceNumber::of_record(epoch, record.counter, record.arrival),
             arrival: record.arrival,
             data: record.data,
             partition_key: record.partition_key.expect("packed records are plain"),
             is_encrypted: false,
         }));
-        records
+        Ok(records)
     }
 
     /// The sequence number of the last record.

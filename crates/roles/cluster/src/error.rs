@@ -63,6 +63,12 @@ const STALE_ROUTING: &str = "this node has not yet seen the stream's latest sett
 /// The same for [`NodeError::overloaded`].
 const OVERLOADED: &str = "the shard's replication group is getting more writes than it can replicate";
 
+impl From<anabranch_types::InvalidChunk> for NodeError {
+    fn from(error: anabranch_types::InvalidChunk) -> Self {
+        NodeError::Corrupt { reason: error.to_string() }
+    }
+}
+
 impl NodeError {
     /// A put is rejected because the earlier puts of its group wait too long for the network or the disks.
     pub fn overloaded() -> Self {

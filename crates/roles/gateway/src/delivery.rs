@@ -136,12 +136,15 @@ impl ChannelHandle {
                 };
             }
         };
+        // Before the clone, so that one charge covers one buffer.
+        reply.records = reply.records.expand()?;
         let stored = reply.records.clone();
         match decrypt_records(&self.gateway, self.map.stream.uid, shard, &mut reply).await {
             Ok(records) => {
-                let records = records.unpack();
+                let records = records.unpack()?;
                 // Pass the unused counters before an undecryptable record, so that a range that ends there completes.
-                let unread = if records.len() < stored.len() { stored.into_records().nth(records.len()) } else { None };
+                let unread =
+                    if records.len() < stored.len() { stored.into_records()?.nth(records.len()) } else { None };
                 Ok((ChannelRead::Records(records), unread.map_or(reply.next, |record| record.counter)))
             }
             Err(error) if !may_skip => Err(error),
@@ -155,7 +158,7 @@ impl ChannelHandle {
         // In whole minutes, or a step could follow this time through a busy shard without end.
         let due = Minute::of(self.gateway.env.proven_time().plus(SKIP_MARGIN).minus(self.map.stream.retention));
         let mut skipped = None;
-        for (counted, record) in (1..).zip(records.into_records()) {
+        for (counted, record) in (1..).zip(records.into_records().ok()?) {
             if Minute::of(record.arrival) >= due {
                 break;
             }

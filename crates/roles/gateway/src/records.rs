@@ -3,6 +3,7 @@
 mod arrival;
 pub(crate) mod backlog;
 pub(crate) mod cap;
+mod compression;
 mod distribution;
 pub(crate) mod failure_log;
 pub(crate) mod get_records;

@@ -5,7 +5,9 @@ mod export;
 
 use crate::coordination;
 use crate::hosted_group::HostedGroup;
+use anabranch_catalog::COMPRESSION_LEVEL;
 use anabranch_cluster::{BackupCall, NodeError, ShardKey, pack, unpack};
+use anabranch_runtime::blocking;
 use anabranch_shard::{ImportChunks, Outcome, PrepareImport, Rejection, StoredChunk};
 use anabranch_types::{Counter, ShardId, StreamUid};
 use bytes::Bytes;
@@ -45,6 +47,10 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
 
 async fn import(host: &HostedGroup, stream: StreamUid, shard: ShardId, list: &Bytes) -> Result<Bytes, NodeError> {
     let mut chunks = StoredChunk::read_list(list).map_err(corrupt)?;
+    // Their expanded size would have no bound, and the cluster may not know them.
+    if chunks.iter().any(StoredChunk::is_compressed) {
+        return Err(corrupt("an import has a compressed chunk, which no backup contains"));
+    }
     chunks.iter().try_for_each(StoredChunk::verify).map_err(corrupt)?;
     // A new leader's state may be stale. That only repeats work, because apply skips chunks too.
     let newest = {
@@ -54,6 +60,10 @@ async fn import(host: &HostedGroup, stream: StreamUid, shard: ShardId, list: &By
     };
     chunks.retain(|chunk| Some(chunk.last()) > newest);
     if !chunks.is_empty() {
+        if host.options.view.as_ref().is_some_and(|view| view.load().feature_level >= COMPRESSION_LEVEL) {
+            let compress = move || chunks.into_iter().map(StoredChunk::compress).collect::<Result<_, _>>();
+            chunks = blocking(compress).await.map_err(corrupt)?.map_err(corrupt)?;
+        }
         propose(host, ImportChunks { stream, shard, now: host.env.now(), chunks }.encode()).await?;
     }
     Ok(pack(&newest, &[]))

@@ -60,7 +60,7 @@ async fn write(
     let shards = admission::shards_of(&host.current.load().state.read(), &request);
     let undecided = request.items.iter().map(|item| vec![None; item.records.len()]).collect();
     // Dropping this refunds the budget if nothing is written.
-    let admitted = Arc::new(admission::admit(host, request, attempt, shards, undecided));
+    let admitted = Arc::new(admission::admit(host, request, attempt, shards, undecided)?);
     if attempt == Attempt::Retry
         && admitted.has_closed_shard()
         && let Some(results) = results_of_earlier_attempt(host, &admitted)

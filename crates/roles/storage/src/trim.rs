@@ -5,7 +5,7 @@ use crate::hosted_group::HostedGroup;
 use crate::locate::locate;
 use crate::queues::expiry::Undelivered;
 use anabranch_cluster::{NodeError, ReadStart, ShardKey, TrimCall, TrimStep};
-use anabranch_shard::{ChunkKey, Extent, Shard, ShardCut, ShardNo, StoredChunk, Trim};
+use anabranch_shard::{ChunkKey, Extent, Shard, ShardCut, ShardNo, StoredChunk, Trim, plain_chunk_bytes};
 use anabranch_store::{Direction, Family, Store, StoreError};
 use anabranch_types::{Counter, RecordMark};
 use std::ops::{ControlFlow, Range};
@@ -144,7 +144,7 @@ fn lost_bytes(
 ) -> u64 {
     let key = |counter| ChunkKey::seek(shard, counter).to_vec();
     let bytes_from = |chunk: &StoredChunk, from| {
-        chunk.clone().starting_at(from).ok().flatten().map_or(0, |rest| rest.into_value().len() as u64)
+        chunk.clone().starting_at(from).ok().flatten().map_or(0, |rest| plain_chunk_bytes(&rest.into_value()) as u64)
     };
     let mut bytes = 0;
     let mut next = extent.first;

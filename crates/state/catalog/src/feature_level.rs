@@ -104,7 +104,7 @@ pub const POLICY_LANGUAGE_LEVEL: u16 = 19;
 /// A stream can be capped, trimmed and protected, and can have a retention below 24 hours.
 pub const STORAGE_LIMITS_LEVEL: u16 = 20;
 
-/// A build of this level refers reads to the gateway's zone, and serves them. The cluster's level does not matter.
+/// From this level on, a leader refers reads to the replica in the gateway's zone.
 pub const ZONE_READS_LEVEL: u16 = 21;
 
 /// Chunks can be compressed.

@@ -4,28 +4,30 @@
 //! version u8 | flags u8 = 0 | record count u16 | crc32c u32 | records
 //! record, version 1: key length varint | partition key | data length varint | data
 //! record, version 2: length varint | encrypted record
+//! version 3: the records of version 1, as `CompressedRecords`
 //! ```
 //!
-//! A chunk holds either plain (version 1) or encrypted (version 2) records. The gateway encrypts and decrypts them,
-//! partition key included (docs/internals/formats/shard.md).
+//! A chunk holds either plain or encrypted records. The gateway compresses plain ones. It encrypts and decrypts
+//! the others, partition key included (docs/internals/formats/shard.md).
 //!
 //! The checksum covers all other bytes of the value. The log entry and the store hold the same bytes. An explicit hash
 //! key is checked at admission and not stored.
 
-use anabranch_types::{Counter, Timestamp};
+pub use anabranch_types::CHUNK_BYTES_MAX;
+use anabranch_types::{CompressedRecords, Counter, InvalidChunk, Timestamp};
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::chunk_key::ChunkKey;
 use crate::codec::{Malformed, Reader, Writer, varint_len};
 
 /// The newest format that this node writes and reads.
-pub const CHUNK_VERSION: u8 = ENCRYPTED;
+pub const CHUNK_VERSION: u8 = COMPRESSED;
 /// The format of chunks of plain records.
 const PLAIN: u8 = 1;
 /// The format of chunks of encrypted records.
 const ENCRYPTED: u8 = 2;
-/// Maximum size of a chunk, unless it holds a single larger record.
-pub const CHUNK_BYTES_MAX: usize = 64 * 1024;
+/// The format of chunks of compressed plain records.
+const COMPRESSED: u8 = 3;
 /// Bytes before the first record.
 pub(crate) const CHUNK_HEADER_BYTES: usize = 8;
 
@@ -55,7 +57,7 @@ pub enum ChunkError {
     Malformed(#[from] Malformed),
     /// Its records do not follow the layout.
     #[error("chunk is corrupt: {0}")]
-    Records(#[from] anabranch_types::InvalidChunk),
+    Records(#[from] InvalidChunk),
 }
 
 /// The bytes that a record adds to a chunk.
@@ -113,6 +115,78 @@ pub(crate) fn is_encrypted(value: &[u8]) -> bool {
     value[0] == ENCRYPTED
 }
 
+pub(crate) fn is_compressed(value: &[u8]) -> bool {
+    value.first() == Some(&COMPRESSED)
+}
+
+/// The record count of a chunk with a valid [`header`].
+pub(crate) fn record_count(value: &[u8]) -> u16 {
+    u16::from_be_bytes([value[2], value[3]])
+}
+
+/// The records of a compressed chunk with a valid [`header`].
+pub(crate) fn compressed_records(value: &[u8]) -> Result<CompressedRecords<'_>, InvalidChunk> {
+    CompressedRecords::parse(record_count(value), &value[CHUNK_HEADER_BYTES..])
+}
+
+/// The length of `value` once it is expanded, which buckets and extents count. A malformed chunk counts as it is.
+pub fn plain_chunk_bytes(value: &[u8]) -> usize {
+    if !is_compressed(value) || header(value).is_err() {
+        return value.len();
+    }
+    compressed_records(value).map_or(value.len(), |records| CHUNK_HEADER_BYTES + records.plain_bytes())
+}
+
+/// Whether [`compress`] is worth an attempt.
+pub(crate) fn may_shrink(value: &[u8]) -> bool {
+    value[0] == PLAIN && CompressedRecords::may_shrink(&value[CHUNK_HEADER_BYTES..])
+}
+
+/// The compressed form of an intact chunk, if it is plain and shrinks.
+pub(crate) fn compress(value: &Bytes) -> Option<Bytes> {
+    let count = record_count(value);
+    let mut out = vec![COMPRESSED, 0, 0, 0, 0, 0, 0, 0];
+    if value[0] != PLAIN || !CompressedRecords::write(count, &value[CHUNK_HEADER_BYTES..], &mut out) {
+        return None;
+    }
+    seal(&mut out, count);
+    out.shrink_to_fit();
+    Some(out.into())
+}
+
+/// An intact chunk as it was before compression.
+pub(crate) fn expand(value: &Bytes) -> Result<Bytes, InvalidChunk> {
+    if !is_compressed(value) {
+        return Ok(value.clone());
+    }
+    let mut out = vec![PLAIN, 0, 0, 0, 0, 0, 0, 0];
+    compressed_records(value)?.expand(&mut out)?;
+    seal(&mut out, record_count(value));
+    Ok(out.into())
+}
+
+/// The records of an intact chunk whose positions `is_kept` selects, of which there must be one. They are compressed
+/// again if they were before, so that they take about as much memory and disk space.
+pub(crate) fn keep(value: &Bytes, is_kept: impl Fn(usize) -> bool) -> Result<Bytes, ChunkError> {
+    let plain = expand(value)?;
+    let mut reader = Reader::of_slice(&plain[CHUNK_HEADER_BYTES..]);
+    let mut out = BytesMut::new();
+    let mut count = 0;
+    begin(&mut out, is_encrypted(value));
+    for position in 0..usize::from(record_count(value)) {
+        let partition_key = if is_encrypted(value) { None } else { Some(reader.borrowed("partition key")?) };
+        let data = reader.borrowed("data")?;
+        if is_kept(position) {
+            push(&mut out, partition_key, data);
+            count += 1;
+        }
+    }
+    reader.end("end of chunk")?;
+    seal(&mut out, count);
+    let kept = out.freeze();
+    Ok(if is_compressed(value) { compress(&kept).unwrap_or(kept) } else { kept })
+}
+
 /// Checks a stored chunk's version and checksum. Returns its key, its first counter and its record count.
 pub(crate) fn verify(key: &[u8], value: &[u8]) -> Result<(ChunkKey, Counter, u16), ChunkError> {
     let key = ChunkKey::decode(key)?;
@@ -128,7 +202,7 @@ pub(crate) fn verify(key: &[u8], value: &[u8]) -> Result<(ChunkKey, Counter, u16
     Ok((key, first.ok_or(Malformed { what: "chunk record count", at: 2 })?, records))
 }
 
-/// Reads the records of one chunk, oldest first, each a slice of the chunk's bytes.
+/// Reads the records of one chunk, oldest first, each a slice of the chunk's bytes. The first record expands the chunk.
 #[derive(Debug, Clone)]
 pub struct ChunkReader {
     key: ChunkKey,
@@ -152,7 +226,10 @@ impl ChunkReader {
         self.key
     }
 
-    fn read_next(&mut self) -> Result<Record, Malformed> {
+    fn read_next(&mut self) -> Result<Record, ChunkError> {
+        if is_compressed(&self.value) {
+            self.value = expand(&self.value)?;
+        }
         let rest = self.value.slice(self.at..);
         let mut reader = Reader::new(&rest);
         let is_encrypted = self.value[0] == ENCRYPTED;
@@ -163,7 +240,7 @@ impl ChunkReader {
         self.next = self.next.next();
         self.left -= 1;
         if self.left == 0 && self.at != self.value.len() {
-            return Err(Malformed { what: "end of chunk", at: self.at });
+            return Err(Malformed { what: "end of chunk", at: self.at }.into());
         }
         Ok(record)
     }
@@ -180,7 +257,7 @@ impl Iterator for ChunkReader {
         if result.is_err() {
             self.left = 0;
         }
-        Some(result.map_err(ChunkError::from))
+        Some(result)
     }
 }
 
@@ -219,7 +296,7 @@ mod tests {
         let mut value = chunk(&[(vec![1], vec![2])]).to_vec();
         value[0] = 9;
         let error = ChunkReader::open(&key(Counter::new(0, 5, 0)), value.into()).expect_err("version 9");
-        assert_eq!(error.to_string(), "chunk has version 9, this node reads up to 2");
+        assert_eq!(error.to_string(), "chunk has version 9, this node reads up to 3");
     }
 
     #[test]

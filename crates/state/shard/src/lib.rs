@@ -16,7 +16,7 @@ mod read;
 mod record_ids;
 mod stored_chunk;
 
-pub use chunk::{CHUNK_BYTES_MAX, CHUNK_VERSION, ChunkError, ChunkReader, Record};
+pub use chunk::{CHUNK_BYTES_MAX, CHUNK_VERSION, ChunkError, ChunkReader, Record, plain_chunk_bytes};
 pub use chunk_key::{CHUNK_KEY_BYTES, ChunkKey, ShardNo};
 pub use codec::Malformed;
 pub use command::create_shards::{CreateShards, NewShard};

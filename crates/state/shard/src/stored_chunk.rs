@@ -9,7 +9,7 @@ use crate::chunk::{self, ChunkError, ChunkReader};
 use crate::chunk_key::{ChunkKey, ShardNo, counter};
 use crate::codec::{Malformed, Reader, Writer};
 use anabranch_types::{Counter, Timestamp};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 
 /// A chunk with the counter and the arrival time of its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,18 +50,45 @@ impl StoredChunk {
         if from <= self.first || from > self.last {
             return Ok((from <= self.first).then_some(self));
         }
-        let mut value = BytesMut::new();
-        let mut count = 0;
-        chunk::begin(&mut value, chunk::is_encrypted(&self.value));
-        for record in self.records()? {
-            let record = record?;
-            if record.counter >= from {
-                chunk::push(&mut value, record.partition_key.as_deref(), &record.data);
-                count += 1;
-            }
+        self.verify_checksum()?;
+        let value = chunk::keep(&self.value, |position| self.first.bits() + position as u64 >= from.bits())?;
+        Ok(Some(StoredChunk::new(self.last, self.arrival, value)?))
+    }
+
+    pub fn is_compressed(&self) -> bool {
+        chunk::is_compressed(&self.value)
+    }
+
+    /// The chunk as a gateway would store it at the feature level for compression.
+    ///
+    /// # Errors
+    /// [`ChunkError`] when it is not what was written.
+    pub fn compress(self) -> Result<Self, ChunkError> {
+        self.verify_checksum()?;
+        let compressed = chunk::may_shrink(&self.value).then(|| chunk::compress(&self.value)).flatten();
+        Ok(StoredChunk::new(self.last, self.arrival, compressed.unwrap_or(self.value))?)
+    }
+
+    /// The same list without compressed chunks, which every build can read.
+    ///
+    /// # Errors
+    /// [`ChunkError`] when the list or a compressed chunk is not what was written.
+    pub fn expand_list(list: Bytes) -> Result<Bytes, ChunkError> {
+        let chunks = StoredChunk::read_list(&list)?;
+        if !chunks.iter().any(StoredChunk::is_compressed) {
+            return Ok(list);
         }
-        chunk::seal(&mut value, count);
-        Ok(Some(StoredChunk::new(self.last, self.arrival, value.freeze())?))
+        let mut out = Vec::new();
+        for stored in chunks {
+            stored.verify_checksum()?;
+            StoredChunk::new(stored.last, stored.arrival, chunk::expand(&stored.value)?)?.write(&mut out);
+        }
+        Ok(out.into())
+    }
+
+    /// Call it before a chunk is rewritten, or its new checksum would hide corruption.
+    fn verify_checksum(&self) -> Result<(), ChunkError> {
+        self.records().map(drop)
     }
 
     pub fn first(&self) -> Counter {

@@ -12,8 +12,8 @@ use anabranch_api::{
 use anabranch_checker::{Event, Sequence};
 use anabranch_types::{AccountId, HashKey, PartitionKey, Region, RequestId, SequenceNumber, ShardId, StreamName};
 use bytes::Bytes;
-use rand::Rng;
 use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,7 +35,7 @@ pub struct World {
 pub struct Record {
     pub op: u64,
     key: String,
-    text: String,
+    text: Vec<u8>,
 }
 
 pub enum PutOutcome {
@@ -163,8 +163,14 @@ impl World {
         let op = self.history.next_op();
         let begin = format!("{op}-");
         let bytes = rng.random_range(begin.len()..=begin.len().max(self.plan.record_bytes_max));
-        let text = format!("{begin:x<bytes$}");
-        let (client, digest, bytes) = (producer as u64, digest(text.as_bytes()), (key.len() + text.len()) as u64);
+        let mut text = vec![0_u8; bytes];
+        StdRng::seed_from_u64(op).fill(&mut text[..]);
+        // Records that must fill a link stay random. The others shrink to about half.
+        if self.plan.record_bytes_max < crate::load::RECORD_BYTES_MAX {
+            text.iter_mut().for_each(|byte| *byte = b'a' + *byte % 16);
+        }
+        text[..begin.len()].copy_from_slice(begin.as_bytes());
+        let (client, digest, bytes) = (producer as u64, digest(&text), (key.len() + text.len()) as u64);
         self.history.record(Event::Put { op, client, key: key.clone(), digest, bytes });
         Record { op, key, text }
     }

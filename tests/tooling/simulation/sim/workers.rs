@@ -138,7 +138,12 @@ impl Worker {
                 self.received.insert(lease, last);
             }
             GroupEvent::Records { lease, records, .. } => {
-                self.record_read(lease, &records);
+                if let anabranch_api::ReadRecords::Packed { chunks, .. } = &records
+                    && chunks.list_bytes() < chunks.plain_bytes()
+                {
+                    tracing::info!("a worker received compressed chunks");
+                }
+                self.record_read(lease, &records.unpack().expect("stored chunks expand"));
                 if self.fault_chance == 0.0 || self.rng.random_bool(0.5) {
                     self.checkpoint(lease, Release::Keep).await;
                 }

@@ -6,7 +6,7 @@ use anabranch_api::{GetRecordsOutput, ReadRecords, Record};
 use anabranch_proto::latest::FollowResponse;
 use anabranch_types::{ChunkList, SequenceNumber, Timestamp};
 
-/// At least one message. Each holds up to `bytes_max`, or one larger record or list.
+/// At least one message. Each holds up to `bytes_max` once it is expanded, or one larger record or list.
 pub(super) fn split(page: GetRecordsOutput<ReadRecords>, bytes_max: u64) -> impl Iterator<Item = Message> {
     let GetRecordsOutput { records, millis_behind_latest, mut child_shards, mut trimmed, .. } = page;
     let (mut records, mut lists, base) = match records {
@@ -21,7 +21,7 @@ pub(super) fn split(page: GetRecordsOutput<ReadRecords>, bytes_max: u64) -> impl
             return None;
         }
         let record_size = |record: &Record| (record.data.len() + record.partition_key.len(), record.arrival);
-        let list_size = |list: &ChunkList| (list.bytes().len(), list.last().arrival);
+        let list_size = |list: &ChunkList| (list.plain_bytes(), list.last().arrival);
         let (record_count, records_lag) = fitting(records.as_slice(), bytes_max, record_size);
         let (list_count, lists_lag) = fitting(lists.as_slice(), bytes_max, list_size);
         let mut fields = FollowResponse {

@@ -36,9 +36,15 @@ async fn send_events(
     messages: mpsc::Sender<ConsumeResponse>,
 ) -> Result<(), Status> {
     while let Some(Some(event)) = while_open(&call, &messages, events.next()).await? {
-        let message =
-            groups::event_out(&group, event.map_err(|error| CallError::from(error).to_status())?, reports_start);
-        let _wait = call.bytes.wait_for_client(message.encoded_len().saturating_mul(1 + BUFFERED_MESSAGES_MAX));
+        let event = event.map_err(|error| CallError::from(error).to_status())?;
+        let plain_bytes = match &event {
+            api::GroupEvent::Records { records: api::ReadRecords::Packed { chunks, .. }, .. } => chunks.plain_bytes(),
+            _ => 0,
+        };
+        let message = groups::event_out(&group, event, reports_start, call.accepts_compressed);
+        let message = message.map_err(|error| error.to_status())?;
+        let held_bytes = message.encoded_len().max(plain_bytes);
+        let _wait = call.bytes.wait_for_client(held_bytes.saturating_mul(1 + BUFFERED_MESSAGES_MAX));
         let sent = async { messages.send(message).await.is_ok() };
         if while_open(&call, &messages, sent).await? != Some(true) {
             break;

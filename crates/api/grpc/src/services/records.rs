@@ -76,9 +76,11 @@ pub(super) async fn get_records(call: &Call, request: GetRecordsRequest) -> Resu
     }
     let iterator = ShardIterator(request.shard_iterator);
     let input = GetRecords { iterator, limit, stream_arn: None, bytes_max: Some(bytes_max), wait_max: Duration::ZERO };
-    let page = call.service.get_records(&call.context(), input).await?;
+    let page = call.service.get_chunks(&call.context(), input).await?;
+    let (records, packed) = wire::records_out(page.records, call.accepts_compressed)?;
     Ok(GetRecordsResponse {
-        records: page.records.into_iter().map(wire::record_out).collect(),
+        records,
+        packed,
         next_shard_iterator: page.next.map(|next| next.0),
         millis_behind_latest: page.millis_behind_latest,
         child_shards: page.child_shards.into_iter().map(wire::child_out).collect(),

@@ -1,11 +1,11 @@
 //! Conversions for consumer groups.
 
-use super::{consumer_name_in, duration_out, record_out, stream_in, time_in};
+use super::{consumer_name_in, duration_out, records_out, stream_in, time_in};
 use crate::errors::{CallError, error_message};
 use anabranch_api::group_limits::{LEASE_TIMES, WORKER_NAME_BYTES_MAX};
 use anabranch_api::{
     Checkpoint, Consume, Epoch, GroupDescription, GroupEvent, GroupSelector, GroupStart, GroupSummary, GroupUpdate,
-    LeaseId, Release, ShardProgress, StreamSelector,
+    LeaseId, ReadRecords, Release, ShardProgress, StreamSelector,
 };
 use anabranch_proto::latest::consume_response::{Event, Granted, Heartbeat, Records, Trimmed, Unreadable};
 use anabranch_proto::latest::group_start::At;
@@ -15,6 +15,9 @@ use std::time::Duration;
 
 /// The longest name of a DynamoDB table.
 const TABLE_NAME_BYTES_MAX: usize = 255;
+/// A grant or a revocation waits behind the records in the client's HTTP/2 window. Batches that have shrunk more are
+/// sent expanded, so that the window still bounds that wait.
+const COMPRESSION_RATIO_MAX: usize = 8;
 
 fn split(group: Option<proto::GroupRef>) -> Result<(StreamSelector, String), CallError> {
     let group = group.ok_or_else(|| CallError::field("group", "must be set"))?;
@@ -106,7 +109,8 @@ pub(crate) fn event_out(
     group: &Option<proto::GroupRef>,
     event: GroupEvent,
     reports_start: bool,
-) -> proto::ConsumeResponse {
+    accepts_compressed: bool,
+) -> Result<proto::ConsumeResponse, CallError> {
     let out = |id: LeaseId| proto::Lease { group: group.clone(), shard_id: id.shard.to_string(), epoch: id.epoch.0 };
     let event = match event {
         GroupEvent::Heartbeat(worker, lease_time) => {
@@ -118,8 +122,10 @@ pub(crate) fn event_out(
             Event::Granted(Granted { lease: Some(out(lease)), generation, checkpoint })
         }
         GroupEvent::Records { lease, records, millis_behind_latest } => {
-            let records = records.into_iter().map(record_out).collect();
-            Event::Records(Records { lease: Some(out(lease)), records, millis_behind_latest })
+            let is_too_dense = matches!(&records, ReadRecords::Packed { chunks, .. }
+                if chunks.plain_bytes() > chunks.list_bytes() * COMPRESSION_RATIO_MAX);
+            let (records, packed) = records_out(records, accepts_compressed && !is_too_dense)?;
+            Event::Records(Records { lease: Some(out(lease)), records, millis_behind_latest, packed })
         }
         GroupEvent::Trimmed(lease, gap) => {
             Event::Trimmed(Trimmed { lease: Some(out(lease)), gap: Some(super::gap_out(gap)) })
@@ -131,7 +137,7 @@ pub(crate) fn event_out(
             Event::Unreadable(Unreadable { lease: Some(out(lease)), error: Some(error_message(&error, "")) })
         }
     };
-    proto::ConsumeResponse { event: Some(event) }
+    Ok(proto::ConsumeResponse { event: Some(event) })
 }
 
 pub(crate) fn summary_out(group: GroupSummary) -> list_consumer_groups_response::Group {

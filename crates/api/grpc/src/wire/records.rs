@@ -2,13 +2,28 @@
 
 use super::{range_out, time_in, time_out};
 use crate::errors::CallError;
-use anabranch_api::{ChildShard, IteratorStart, PutEntry, PutRecordOutput, Record, messages};
+use anabranch_api::{ApiError, ChildShard, IteratorStart, PutEntry, PutRecordOutput, ReadRecords, Record, messages};
 use anabranch_proto::latest as proto;
 use anabranch_types::{HashKey, PartitionKey, SequenceNumber, limits};
 use std::fmt::Write;
 
 /// The length of every sequence number that this server issues.
 const SEQUENCE_NUMBER_DIGITS: usize = 56;
+
+/// The fields `records` and `packed` of a response. Only one of them has records.
+pub(crate) fn records_out(
+    records: ReadRecords,
+    may_pack: bool,
+) -> Result<(Vec<proto::Record>, Option<proto::PackedRecords>), ApiError> {
+    Ok(match records {
+        ReadRecords::Packed { epoch, chunks } if may_pack && !chunks.is_empty() => {
+            let chunks = chunks.into_lists().iter().map(|list| list.bytes().clone()).collect();
+            let sequence_number_base = SequenceNumber::base(epoch).to_string();
+            (Vec::new(), Some(proto::PackedRecords { chunks, sequence_number_base }))
+        }
+        records => (records.unpack()?.into_iter().map(record_out).collect(), None),
+    })
+}
 
 /// Reads a record to write. It rejects more than 10 MiB, and the backend checks the stream's own limit.
 pub(crate) fn entry_in(entry: Option<proto::PutEntry>) -> Result<PutEntry, CallError> {

@@ -3,7 +3,7 @@
 use super::chunk::{CheckedChunk, Chunk, write_string};
 use super::{ChunkList, Chunks, RecordMark, RecordOut, Summary};
 
-/// The size of a list, unless it holds a single larger chunk.
+/// The expanded size of a list, unless it holds a single larger chunk.
 pub const CHUNK_LIST_BYTES_MAX: usize = 256 << 10;
 /// A new buffer holds this many times the bytes before it. Buffers never grow, because that would copy them, and a
 /// small read must not allocate a large one.
@@ -16,17 +16,19 @@ pub struct ChunksBuilder {
     /// Describes `buffer`. `None` while that is empty.
     summary: Option<Summary>,
     list_bytes: usize,
+    plain_bytes: usize,
 }
 
 impl ChunksBuilder {
-    /// The bytes of all lists so far.
-    pub fn list_bytes(&self) -> usize {
-        self.list_bytes
+    /// The expanded size of all lists so far.
+    pub fn plain_bytes(&self) -> usize {
+        self.plain_bytes
     }
 
     /// Whether `chunk` would be the first of a new list.
     pub fn starts_list(&self, chunk: &CheckedChunk<'_>) -> bool {
         chunk.list_bytes() > self.buffer.capacity() - self.buffer.len()
+            || self.summary.is_some_and(|list| list.plain_bytes + chunk.plain_bytes() > CHUNK_LIST_BYTES_MAX)
     }
 
     pub fn push(&mut self, chunk: &CheckedChunk<'_>) {
@@ -38,6 +40,7 @@ impl ChunksBuilder {
         chunk.write(&mut self.buffer);
         self.summary = Some(chunk.summary().after(self.summary));
         self.list_bytes += chunk.list_bytes();
+        self.plain_bytes += chunk.plain_bytes();
     }
 
     /// Adds a record as a chunk of its own.
@@ -53,11 +56,11 @@ impl ChunksBuilder {
     fn end_list(&mut self) {
         let Some(summary) = self.summary.take() else { return };
         let mut buffer = std::mem::take(&mut self.buffer);
-        // A response is charged one and a half times its bytes.
-        if buffer.capacity() - buffer.len() > buffer.len() / 2 {
+        // A response is charged one and a half times its expanded size.
+        if buffer.capacity() > summary.plain_bytes + summary.plain_bytes / 2 {
             buffer.shrink_to_fit();
         }
-        self.lists.push(ChunkList { bytes: buffer.into(), summary });
+        self.lists.push(ChunkList { bytes: buffer.into(), summary, charge: None });
     }
 
     pub fn finish(mut self) -> Chunks {

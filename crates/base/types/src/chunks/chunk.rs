@@ -1,6 +1,6 @@
 //! Walks and cuts one chunk without copying it.
 
-use super::{RecordMark, Summary};
+use super::{CompressedRecords, RecordMark, Summary};
 use crate::record_bytes::record_bytes;
 use crate::sequence_number::Counter;
 use crate::timestamp::Timestamp;
@@ -10,6 +10,7 @@ use bytes::{Buf, BufMut};
 pub(super) const HEADER_BYTES: usize = 24;
 const PLAIN: u8 = 1;
 const ENCRYPTED: u8 = 2;
+const COMPRESSED: u8 = 3;
 
 /// Names the part that does not follow the layout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -43,10 +44,12 @@ pub struct Chunk<'a> {
     records: &'a [u8],
 }
 
-/// A chunk of at least one record, whose layout is valid.
+/// A chunk of at least one record. Its layout is valid, as far as that shows without expanding it.
 #[derive(Debug, Clone, Copy)]
 pub struct CheckedChunk<'a> {
+    /// Its `records` are in the compressed form if `compressed` is set.
     chunk: Chunk<'a>,
+    compressed: Option<CompressedRecords<'a>>,
     counted_bytes: u64,
 }
 
@@ -60,16 +63,17 @@ impl<'a> Chunk<'a> {
         last.map(|_| Chunk { first, is_encrypted, count, records }).ok_or(InvalidChunk("record count"))
     }
 
-    /// Takes the first chunk from `list`.
-    pub(super) fn read(list: &mut &'a [u8]) -> Result<Self, InvalidChunk> {
+    /// Takes the first chunk from `list`. Also returns whether it is compressed.
+    pub(super) fn read(list: &mut &'a [u8]) -> Result<(Self, bool), InvalidChunk> {
         let mut header = list.split_off(..HEADER_BYTES).ok_or(InvalidChunk("header"))?;
         let counter = Counter::from_bits(header.get_u64()).ok_or(InvalidChunk("counter"))?;
         let first = RecordMark { counter, arrival: Timestamp::from_millis(header.get_u64()) };
-        let (version @ (PLAIN | ENCRYPTED), 0) = (header.get_u8(), header.get_u8()) else {
+        let (version @ PLAIN..=COMPRESSED, 0) = (header.get_u8(), header.get_u8()) else {
             return Err(InvalidChunk("version"));
         };
-        let (count, length) = (header.get_u16(), header.get_u32());
-        Chunk::new(first, version == ENCRYPTED, count, list.split_off(..length as usize).ok_or(InvalidChunk("length"))?)
+        let count = header.get_u16();
+        let records = list.split_off(..header.get_u32() as usize).ok_or(InvalidChunk("length"))?;
+        Ok((Chunk::new(first, version == ENCRYPTED, count, records)?, version == COMPRESSED))
     }
 
     /// Whether all its records have been split off.
@@ -101,37 +105,103 @@ impl<'a> Chunk<'a> {
         }
         let records = &whole.records[..whole.records.len() - self.records.len()];
         let chunk = Chunk { count: whole.count - self.count, records, ..whole };
-        Ok((!chunk.is_empty()).then_some(CheckedChunk { chunk, counted_bytes }))
+        Ok((!chunk.is_empty()).then_some(CheckedChunk { chunk, compressed: None, counted_bytes }))
     }
 }
 
-impl CheckedChunk<'_> {
+impl<'a> CheckedChunk<'a> {
+    /// A chunk of the `count` records whose compressed form is `bytes`.
+    ///
+    /// # Errors
+    /// As [`Chunk::new`] and [`CompressedRecords::parse`].
+    pub fn compressed(first: RecordMark, count: u16, bytes: &'a [u8]) -> Result<Self, InvalidChunk> {
+        let chunk = Chunk::new(first, false, count, bytes)?;
+        let records = CompressedRecords::parse(count, bytes)?;
+        Ok(CheckedChunk { chunk, compressed: Some(records), counted_bytes: records.counted_bytes() })
+    }
+
+    /// Takes the first chunk from `list`.
+    pub(super) fn read(list: &mut &'a [u8]) -> Result<Self, InvalidChunk> {
+        let (mut chunk, is_compressed) = Chunk::read(list)?;
+        if is_compressed {
+            return CheckedChunk::compressed(chunk.first, chunk.count, chunk.records);
+        }
+        let checked = chunk.split_while(|record| record.partition_key.is_none_or(is_text))?;
+        checked.filter(|_| chunk.is_empty()).ok_or(InvalidChunk("partition key"))
+    }
+
     /// The bytes that it adds to a list.
     pub fn list_bytes(&self) -> usize {
         HEADER_BYTES + self.chunk.records.len()
     }
 
+    /// The bytes that it adds to an expanded list.
+    pub fn plain_bytes(&self) -> usize {
+        HEADER_BYTES + self.compressed.map_or(self.chunk.records.len(), |records| records.plain_bytes())
+    }
+
+    /// The bytes that count against limits (I8).
+    pub fn counted_bytes(&self) -> u64 {
+        self.counted_bytes
+    }
+
+    pub fn record_count(&self) -> usize {
+        self.chunk.count.into()
+    }
+
+    pub fn last(&self) -> Counter {
+        let bits = self.chunk.first.counter.bits() + u64::from(self.chunk.count - 1);
+        Counter::from_bits(bits).expect("`Chunk::new` checks it")
+    }
+
     pub(super) fn summary(&self) -> Summary {
-        let Chunk { first, is_encrypted, count, .. } = self.chunk;
-        let counter = Counter::from_bits(first.counter.bits() + u64::from(count - 1)).expect("`Chunk::new` checks it");
-        let (last, counted_bytes) = (RecordMark { counter, ..first }, self.counted_bytes);
-        Summary { first, last, records: count.into(), counted_bytes, has_encrypted: is_encrypted }
+        Summary {
+            first: self.chunk.first,
+            last: RecordMark { counter: self.last(), ..self.chunk.first },
+            records: self.record_count(),
+            counted_bytes: self.counted_bytes,
+            plain_bytes: self.plain_bytes(),
+            has_encrypted: self.chunk.is_encrypted,
+            has_compressed: self.compressed.is_some(),
+        }
     }
 
     pub(super) fn write(&self, list: &mut Vec<u8>) {
-        let Chunk { first, is_encrypted, count, records } = self.chunk;
-        list.put_u64(first.counter.bits());
-        list.put_u64(first.arrival.as_millis());
-        list.put_slice(&[if is_encrypted { ENCRYPTED } else { PLAIN }, 0]);
-        list.put_u16(count);
-        list.put_u32(u32::try_from(records.len()).expect("a chunk is far below 4 GiB"));
-        list.put_slice(records);
+        let version = match self.compressed {
+            Some(_) => COMPRESSED,
+            None if self.chunk.is_encrypted => ENCRYPTED,
+            None => PLAIN,
+        };
+        self.write_header(list, version, self.chunk.records.len());
+        list.put_slice(self.chunk.records);
     }
+
+    pub(super) fn write_expanded(&self, list: &mut Vec<u8>) -> Result<(), InvalidChunk> {
+        let Some(records) = self.compressed else {
+            self.write(list);
+            return Ok(());
+        };
+        self.write_header(list, PLAIN, records.plain_bytes());
+        records.expand(list)
+    }
+
+    fn write_header(&self, list: &mut Vec<u8>, version: u8, length: usize) {
+        list.put_u64(self.chunk.first.counter.bits());
+        list.put_u64(self.chunk.first.arrival.as_millis());
+        list.put_slice(&[version, 0]);
+        list.put_u16(self.chunk.count);
+        list.put_u32(u32::try_from(length).expect("a chunk is far below 4 GiB"));
+    }
+}
+
+#[inline]
+pub(super) fn is_text(key: &[u8]) -> bool {
+    key.is_ascii() || std::str::from_utf8(key).is_ok()
 }
 
 /// Takes a byte string and its varint length from `bytes`.
 #[inline]
-fn string<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8], InvalidChunk> {
+pub(super) fn string<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8], InvalidChunk> {
     let mut length = 0;
     // Four bytes hold 256 MiB, far more than a record.
     for shift in [0, 7, 14, 21] {

@@ -23,11 +23,34 @@ fn mark(record: &RecordOut) -> RecordMark {
     RecordMark { counter: record.counter, arrival: record.arrival }
 }
 
-/// Packs `records` as one chunk, and adds those in `kept`.
-fn push(builder: &mut ChunksBuilder, records: &[RecordOut], kept: std::ops::Range<usize>) {
+fn pack(records: &[RecordOut]) -> Vec<u8> {
     let mut packed = Vec::new();
     let strings = records.iter().flat_map(|record| record.partition_key.iter().chain([&record.data]));
     strings.for_each(|bytes| write_string(&mut packed, bytes));
+    packed
+}
+
+/// Adds `records` as one chunk, compressed if that is possible.
+fn push_compressed(builder: &mut ChunksBuilder, records: &[RecordOut]) {
+    let count = records.len() as u16;
+    let mut bytes = Vec::new();
+    if records[0].partition_key.is_some() && CompressedRecords::write(count, &pack(records), &mut bytes) {
+        builder.push(&CheckedChunk::compressed(mark(&records[0]), count, &bytes).expect("well formed"));
+    } else {
+        push(builder, records, 0..records.len());
+    }
+}
+
+/// One compressed chunk per record of zeros.
+fn zeros(count: u16, bytes: usize) -> Chunks {
+    let mut builder = ChunksBuilder::default();
+    (0..count).for_each(|position| push_compressed(&mut builder, &[record(position, b"k", vec![0; bytes].into())]));
+    builder.finish()
+}
+
+/// Packs `records` as one chunk, and adds those in `kept`.
+fn push(builder: &mut ChunksBuilder, records: &[RecordOut], kept: std::ops::Range<usize>) {
+    let packed = pack(records);
     let (first, is_encrypted) = (mark(&records[0]), records[0].partition_key.is_none());
     let mut chunk = Chunk::new(first, is_encrypted, records.len() as u16, &packed).expect("a valid count");
     let below = |end: usize| move |record: &RecordRef<'_>| record.counter.bits() - first.counter.bits() < end as u64;
@@ -61,7 +84,8 @@ fn an_invalid_list_is_rejected_with_its_part() {
     let list = list_of(&[record(0, b"k", "one".into()), record(1, b"k", "two".into())]);
     let cases = [
         (0, 0x80, "counter"),
-        (16, 3, "version"),
+        (16, 3, "expanded length"),
+        (16, 4, "version"),
         (17, 1, "version"),
         (19, 0, "record count"),
         (19, 1, "length"),
@@ -83,6 +107,44 @@ fn a_large_read_fills_a_few_bounded_lists() {
     let chunks: Chunks = (0..2_000).map(|position| record(position, b"k", vec![7; 1_000].into())).collect();
     let sizes: Vec<usize> = chunks.into_lists().iter().map(|list| list.bytes().len()).collect();
     assert!(sizes.len() <= 11 && sizes.iter().all(|size| *size <= CHUNK_LIST_BYTES_MAX), "{sizes:?}");
+}
+
+#[test]
+fn lists_are_bounded_by_their_expanded_size() {
+    let chunks = zeros(100, 60_000);
+    assert!(chunks.list_bytes() < 10_000 && chunks.plain_bytes() > 6_000_000);
+    assert!(chunks.into_lists().iter().all(|list| list.plain_bytes() <= CHUNK_LIST_BYTES_MAX));
+    let largest = zeros(1, (10 << 20) - 1).into_lists().remove(0).bytes;
+    assert!(largest.len() < 1_000 && ChunkList::parse(largest.clone()).is_ok());
+    assert_eq!(ChunkList::parse(largest.repeat(2).into()).err(), Some(InvalidChunk("expanded length")));
+}
+
+#[test]
+fn a_frame_must_hold_what_its_chunk_declares() {
+    let list = zeros(1, 100_000).into_lists().remove(0).bytes;
+    let expand = |count: u8, plain_bytes: u32, counted_bytes: u32| {
+        let mut changed = list.to_vec();
+        changed[19] = count;
+        changed[24..32].copy_from_slice([plain_bytes, counted_bytes].map(u32::to_be_bytes).as_flattened());
+        ChunkList::parse(changed.into()).and_then(ChunkList::expand).err().map(|error| error.0)
+    };
+    assert_eq!(expand(1, 100_005, 100_001), None);
+    assert_eq!(expand(1, 1_005, 1_001), Some("compressed frame"));
+    assert_eq!(expand(1, 100_006, 100_001), Some("compressed frame"));
+    assert_eq!(expand(1, 100_005, 1), Some("compressed frame"));
+    assert_eq!(expand(2, 100_005, 100_001), Some("expanded length"));
+    assert_eq!(expand(1, 11 << 20, 100_001), Some("expanded length"));
+}
+
+#[test]
+fn a_charge_lasts_until_the_last_expanded_record_is_dropped() {
+    let charge = Arc::new(());
+    let mut chunks = zeros(1, 5_000);
+    chunks.hold_with(|| Arc::clone(&charge));
+    let records: Vec<_> = chunks.into_records().expect("well formed").collect();
+    assert_eq!(Arc::strong_count(&charge), 2);
+    drop(records);
+    assert_eq!(Arc::strong_count(&charge), 1);
 }
 
 proptest! {
@@ -112,6 +174,27 @@ proptest! {
     }
 
     #[test]
+    fn compressed_chunks_expand_to_the_bytes_of_plain_ones(chunks in vec(chunk_records(), 1..12)) {
+        let mut builder = ChunksBuilder::default();
+        chunks.iter().for_each(|records| push_compressed(&mut builder, records));
+        let built = builder.finish();
+        let expected = chunks.iter().map(|records| list_of(records)).collect::<Vec<_>>().concat();
+        prop_assert_eq!(built.plain_bytes(), expected.len());
+        prop_assert_eq!(built.counted_bytes(), chunks.iter().flatten().map(RecordOut::counted_bytes).sum::<u64>());
+        let sent = built.into_lists().into_iter().map(|list| list.bytes).collect::<Vec<_>>().concat();
+        prop_assert!(ChunkList::parse(sent.into())?.expand()?.bytes == expected);
+    }
+
+    #[test]
+    fn the_sample_separates_text_from_random_bytes(random in vec(any::<u8>(), 2_048..9_000)) {
+        let text: Vec<u8> = random.iter().map(|byte| b' ' + byte % 95).collect();
+        prop_assert!(CompressedRecords::may_shrink(&text) && !CompressedRecords::may_shrink(&text[..2_047]));
+        prop_assert!(!CompressedRecords::may_shrink(&random));
+        let mut out = vec![7];
+        prop_assert!(!CompressedRecords::write(1, &pack(&[record(0, b"k", random.into())]), &mut out) && out == [7]);
+    }
+
+    #[test]
     fn a_truncated_list_is_rejected_and_a_changed_one_never_panics(
         records in chunk_records(), at: prop::sample::Index, byte: u8,
     ) {
@@ -120,7 +203,7 @@ proptest! {
         let mut changed = list.to_vec();
         changed[at.index(list.len().min(60))] = byte;
         if let Ok(parsed) = ChunkList::parse(changed.into()) {
-            prop_assert_eq!(parsed.summary.records, parsed.into_records().count());
+            prop_assert_eq!(parsed.summary.records, parsed.into_records()?.count());
         }
     }
 }

@@ -4,7 +4,7 @@
 //! chunk in some other file, or at the extent's end. Each such place gets an unreadable chunk, which the export reports
 //! as a gap. Most of those gaps are empty.
 
-use anabranch_shard::{ChunkKey, Extent, GroupState, ShardNo, StoredChunk};
+use anabranch_shard::{ChunkKey, Extent, GroupState, ShardNo, StoredChunk, plain_chunk_bytes};
 use anabranch_store::{Batch, Family, Found, RocksStore, Store, StoreError};
 use bytes::Bytes;
 use std::ops::ControlFlow;
@@ -26,7 +26,7 @@ fn mark_extent(store: &RocksStore, shard: ShardNo, extent: &Extent) -> Result<()
     let mut is_corrupt = false;
     store.scan_intact(extent.bucket.0, &keys, &keys.start, &mut |found| {
         match found {
-            Found::Entry { value, .. } => bytes += value.len() as u64,
+            Found::Entry { value, .. } => bytes += plain_chunk_bytes(value) as u64,
             Found::Gap => is_corrupt = true,
         }
         ControlFlow::Continue(())

@@ -75,6 +75,7 @@ impl<'a> Reader<'a> {
     /// Ends the shard before a record whose data key the catalog lacks. No cluster could ever decrypt it.
     async fn export(&self, uid: StreamUid, shard: ShardId, from: Counter) -> Result<Bytes, BackupError> {
         let (mut read, list) = self.page(uid, shard, from).await?;
+        let list = StoredChunk::expand_list(list).map_err(unreadable)?;
         let chunks = StoredChunk::read_list(&list).map_err(unreadable)?;
         let lacks_key = |chunk: &StoredChunk| {
             let records = chunk.records().into_iter().flatten().flatten();

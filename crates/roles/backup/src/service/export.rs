@@ -8,6 +8,7 @@ use anabranch_cluster::{
 };
 use anabranch_coordination::{Snapshot, encode};
 use anabranch_queue::{Call as QueueCall, QueueKey, ShardProgress};
+use anabranch_shard::StoredChunk;
 use anabranch_types::{Counter, GroupId, NodeId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::future::{Either, select, try_join_all};
@@ -67,7 +68,10 @@ impl BackupService {
                 return Ok(Ok(pack(&gone, &[])));
             }
         }
-        Ok(exported)
+        Ok(exported.and_then(|reply| {
+            let (page, chunks) = unpack::<ChunkPage>(&reply)?;
+            Ok(pack(&page, &expand(chunks)?))
+        }))
     }
 
     pub(super) async fn export_queue(&self, key: QueueKey, shard: ShardId) -> Result<Bytes, CallFailed> {
@@ -106,7 +110,7 @@ impl BackupService {
         let tip = pages.iter().map(|(read, _)| read.page.tip).max().unwrap_or(from);
         let (mut read, chunks) = best_page(from, pages).ok_or(corruption)?;
         read.page.tip = tip;
-        Ok(pack(&read, &chunks))
+        Ok(pack(&read, &expand(chunks)?))
     }
 
     /// Returns `None` if the node is down, busy or of an older build. Fails if the shard has just moved, so that the
@@ -124,6 +128,11 @@ impl BackupService {
             _ => Ok(None),
         }
     }
+}
+
+/// A backup has no compressed chunks, so that older builds can write, verify and restore it.
+fn expand(chunks: Bytes) -> Result<Bytes, NodeError> {
+    StoredChunk::expand_list(chunks).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
 }
 
 fn group_of(map: &ShardMap, uid: StreamUid, shard: ShardId) -> Option<GroupId> {

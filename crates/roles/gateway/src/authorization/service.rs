@@ -172,7 +172,7 @@ impl Kinesis for AuthorizedGateway {
     }
 
     fn get_records<'a>(&'a self, context: &'a RequestContext, request: GetRecords) -> Call<'a, GetRecordsOutput> {
-        Box::pin(async move { Ok(self.get_chunks(context, request).await?.map_records(ReadRecords::unpack)) })
+        Box::pin(async move { self.get_chunks(context, request).await?.unpack() })
     }
 
     /// Only the iterator identifies the stream.

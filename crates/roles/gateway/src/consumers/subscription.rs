@@ -215,7 +215,7 @@ impl ShardSubscription {
         }
         // Decrypt before advancing, so that the records are read again if this future is dropped.
         let records = match encryption::decrypt_records(gateway, self.target.stream, &shard, &mut reply).await {
-            Ok(records) => records.unpack(),
+            Ok(records) => records.unpack()?,
             // Memory or the key service is temporarily unavailable.
             Err(error) if error.code == ErrorCode::ServiceUnavailable => {
                 return self.retry_later(gateway, &error).await;

@@ -35,7 +35,8 @@ pub(crate) async fn decrypt_records(
     if !chunks.has_encrypted() {
         return Ok(ReadRecords::Packed { epoch: shard.epoch(), chunks });
     }
-    let (decrypted, failure) = decrypt_prefix(gateway, stream, shard, chunks.into_records().collect()).await?;
+    let records = chunks.into_records()?.collect();
+    let (decrypted, failure) = decrypt_prefix(gateway, stream, shard, records).await?;
     let Some(error) = failure else { return Ok(ReadRecords::Unpacked(decrypted)) };
     let Some(last) = decrypted.last() else { return Err(error) };
     reply.next = last.sequence_number.counter.next();

@@ -7,7 +7,9 @@ use crate::monitoring::record_read;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::records::read_ahead::{batch_bytes, is_short};
 use crate::resolve::shard_read_failed;
-use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, RequestContext, TrimGap};
+use anabranch_api::{
+    ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, ReadRecords, RequestContext, TrimGap,
+};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_lease::Position;
@@ -196,11 +198,15 @@ impl Reader {
             self.position = Position::Counter(last.counter.next());
             return Ok(Some(GroupEvent::Trimmed(self.lease, TrimGap::new(shard.epoch(), last))));
         }
-        let mut records = encryption::decrypt_records(gateway, stream, &shard, &mut reply).await?.unpack();
-        records.retain(|record| record.arrival >= not_before);
+        let has_early = reply.records.first().is_some_and(|first| first.arrival < not_before);
+        let mut records = encryption::decrypt_records(gateway, stream, &shard, &mut reply).await?;
+        if has_early {
+            let due = records.unpack()?.into_iter().filter(|record| record.arrival >= not_before);
+            records = ReadRecords::Unpacked(due.collect());
+        }
         assert!(reply.next >= from, "I5: a group's reader went back from {from:?} to {:?}", reply.next);
         self.position = Position::Counter(reply.next);
-        if !records.is_empty() {
+        if records.last().is_some() {
             let (lease, millis_behind_latest) = (self.lease, reply.millis_behind_latest);
             return Ok(Some(GroupEvent::Records { lease, records, millis_behind_latest }));
         }

@@ -29,7 +29,7 @@ pub(crate) async fn get_records(
     request: GetRecords,
 ) -> Result<GetRecordsOutput, ApiError> {
     let output = read(gateway, context, &request, decrypt_iterator(gateway, &request)?).await?;
-    Ok(output.map_records(ReadRecords::unpack))
+    output.unpack()
 }
 
 /// Checks that the iterator is valid, and that its shard still exists.

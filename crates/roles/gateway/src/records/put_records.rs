@@ -4,7 +4,7 @@
 
 use super::backlog::BacklogPermit;
 use super::route::{self, Part};
-use super::{cap, distribution, identities, parking, plaintext};
+use super::{cap, compression, distribution, identities, parking, plaintext};
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::PutMeter;
@@ -111,7 +111,8 @@ pub(crate) async fn put(
             break;
         }
         let mut parts = route::split(&map, &records, &ids, request_id, gateway.now());
-        capped.iter().flatten().for_each(|stream| stream.charge(parts.iter().map(Part::bytes).sum()));
+        compression::compress(gateway, &mut parts).await;
+        capped.iter().flatten().for_each(|stream| stream.charge(parts.iter().map(Part::plain_bytes).sum()));
         let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, deadline))).await;
         count(gateway, &map, &parts, &sent, meter);
         check_overloaded_retry(context, &ids, &sent)?;
@@ -193,7 +194,7 @@ async fn send<'a>(gateway: &'a Gateway, part: &mut Part, deadline: Duration) -> 
 
 async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> PartResult<'a> {
     let now = gateway.env.clock.monotonic();
-    let permit = match gateway.backlogs.enter(part.request.group, part.bytes(), now) {
+    let permit = match gateway.backlogs.enter(part.request.group, part.plain_bytes(), now) {
         Ok(permit) => permit,
         Err(error) => return PartResult { reply: Err(error), parked: None },
     };

@@ -17,7 +17,12 @@ impl Part {
         self.positions.iter().map(Vec::len).sum()
     }
 
-    /// The bytes of its chunks.
+    /// The bytes of its chunks before compression, which count for memory and for the cap.
+    pub fn plain_bytes(&self) -> usize {
+        self.request.items.iter().map(|item| item.records.plain_bytes()).sum()
+    }
+
+    /// The bytes of its chunks, as they are sent and stored.
     pub fn bytes(&self) -> usize {
         self.request.items.iter().map(|item| item.records.bytes().len()).sum()
     }

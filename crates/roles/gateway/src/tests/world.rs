@@ -267,7 +267,7 @@ impl StorageNode for FakeStorage {
         }
         for (item, results) in request.items.iter().zip(&mut reply.results) {
             // Copy the data as a log would, so that the call's memory is released when it returns.
-            let data = item.records.records().map(|record| Bytes::copy_from_slice(record.data)).collect();
+            let data = anabranch_cluster::PutRecordIn::unpack(&item.records).map(|record| record.data).collect();
             self.puts.lock().push((request.request_id, item.shard.shard, data));
             if self.closed.lock().contains(&item.shard.shard)
                 || self.check_present(request.group, item.shard.shard).is_err()

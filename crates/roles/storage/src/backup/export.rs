@@ -130,11 +130,13 @@ impl Export {
         if key.last >= self.tip {
             return Ok(ControlFlow::Break(()));
         }
-        if page.read_bytes > 0 && page.read_bytes + value.len() > PAGE_BYTES {
+        // A backup expands the page.
+        let bytes = anabranch_shard::plain_chunk_bytes(value);
+        if page.read_bytes > 0 && page.read_bytes + bytes > PAGE_BYTES {
             page.rest = Some(key.last);
             return Ok(ControlFlow::Break(()));
         }
-        page.read_bytes += anabranch_shard::CHUNK_KEY_BYTES + value.len();
+        page.read_bytes += anabranch_shard::CHUNK_KEY_BYTES + bytes;
         if let Some(chunk) = self.open(key, value)? {
             chunk.write(&mut page.chunks);
         }

@@ -57,14 +57,18 @@ pub(crate) fn recent_writes(
         let moment = arrival.min(now);
         let consumed = by_moment.entry(moment).or_default();
         consumed.ago = Duration::from_millis(now.millis_since(moment));
-        if let Some(mut chunk) = plan.open(key, value)? {
-            chunk.split_while(|record| {
-                consumed.write_bytes += record.counted_bytes();
-                consumed.write_records += 1;
-                bytes += record.counted_bytes();
-                records += 1;
-                true
-            })?;
+        let mut expanded = Vec::new();
+        let mut visible = plan.open_compressed(key, value)?;
+        if visible.is_none()
+            && let Some(mut chunk) = plan.open(key, value, &mut expanded)?
+        {
+            visible = chunk.split_while(|_| true)?;
+        }
+        if let Some(chunk) = visible {
+            consumed.write_bytes += chunk.counted_bytes();
+            consumed.write_records += chunk.record_count() as u64;
+            bytes += chunk.counted_bytes();
+            records += chunk.record_count() as u64;
         }
         let seconds = (bytes / limits.write_bytes_per_second).max(records / limits.write_records_per_second);
         Ok(seconds < COUNTED_SECONDS_MAX && !consumed.uses_up_writes(limits))

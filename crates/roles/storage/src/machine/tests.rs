@@ -68,7 +68,7 @@ fn records(shared: &SharedState, uid: u64) -> Vec<String> {
     for step in &plan.steps {
         let family = Family::Bucket(step.bucket.0);
         let scanned = shared.store.scan(family, &step.from, &step.to, Direction::Ascending, &mut |key, value| {
-            if let Some(mut chunk) = plan.open(key, value).expect("whole") {
+            if let Some(mut chunk) = plan.open(key, value, &mut Vec::new()).expect("whole") {
                 let visited = chunk.split_while(|record| {
                     found.push(String::from_utf8(record.data.to_vec()).expect("text"));
                     true

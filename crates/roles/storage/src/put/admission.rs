@@ -4,7 +4,7 @@
 use crate::hosted_group::HostedGroup;
 use crate::limits::budgets::Budgets;
 use crate::maintenance::is_misdated;
-use anabranch_cluster::{Attempt, PutItem, PutRequest, RecordResult};
+use anabranch_cluster::{Attempt, NodeError, PutItem, PutRequest, RecordResult};
 use anabranch_limiter::Exceeded;
 use anabranch_shard::{GroupState, PutBuilder, Shard, ShardNo, ShardState};
 use anabranch_types::HashKeyRange;
@@ -33,8 +33,8 @@ pub(crate) struct AdmittedItem {
     /// Data and key bytes of the admitted records.
     pub bytes: u64,
     pub records: u64,
-    /// Upper bound of the bytes that it adds to a command.
-    command_bytes_max: usize,
+    /// The admitted records, unless all are.
+    part: Option<PutItem>,
 }
 
 impl AdmittedPut {
@@ -50,7 +50,12 @@ impl AdmittedPut {
     /// Upper bound of the bytes that this put adds to a command. It must be tight, because the store keeps the
     /// command's whole buffer until a flush, and counts only its length.
     pub fn command_bytes_max(&self) -> usize {
-        PutBuilder::REQUEST_BYTES_MAX + self.items.iter().map(|item| item.command_bytes_max).sum::<usize>()
+        let bytes = |item: &PutItem| PutBuilder::item_header_bytes(&item.ids) + item.records.bytes().len();
+        PutBuilder::REQUEST_BYTES_MAX + self.items.iter().map(|item| bytes(self.content(item))).sum::<usize>()
+    }
+
+    fn content<'a>(&'a self, item: &'a AdmittedItem) -> &'a PutItem {
+        item.part.as_ref().unwrap_or(&self.request.items[item.item])
     }
 
     pub fn has_closed_shard(&self) -> bool {
@@ -86,7 +91,7 @@ pub(crate) fn admit(
     attempt: Attempt,
     shards: Vec<OpenShard>,
     mut results: Vec<Vec<Option<RecordResult>>>,
-) -> AdmittedPut {
+) -> Result<AdmittedPut, NodeError> {
     let (mut items, now) = (Vec::new(), host.env.clock.monotonic());
     for (index, ((item, shard), results)) in request.items.iter().zip(shards).zip(&mut results).enumerate() {
         let shard = admit_item(host, item, shard, results, attempt, now);
@@ -98,12 +103,16 @@ pub(crate) fn admit(
         if let Some(shard) = shard
             && records > 0
         {
-            let command_bytes_max = item_bytes_max(item, results);
-            items.push(AdmittedItem { item: index, shard, bytes, records, command_bytes_max });
+            items.push(AdmittedItem { item: index, shard, bytes, records, part: None });
         }
     }
     let (budgets, may_be_written) = (Arc::clone(&host.budgets), AtomicBool::new(false));
-    AdmittedPut { request, attempt, items, results, budgets, may_be_written }
+    let mut put = AdmittedPut { request, attempt, items, results, budgets, may_be_written };
+    // Only now, so that an error refunds the budgets.
+    for item in &mut put.items {
+        item.part = admitted_part(&put.request.items[item.item], &put.results[item.item])?;
+    }
+    Ok(put)
 }
 
 pub(crate) fn shards_of(state: &GroupState, request: &PutRequest) -> Vec<OpenShard> {
@@ -151,13 +160,14 @@ fn admit_item(
     None
 }
 
-/// Upper bound of the bytes that [`pack`] writes for the records of `item` that have no result.
-fn item_bytes_max(item: &PutItem, results: &[Option<RecordResult>]) -> usize {
+/// The records of `item` that have no result, unless that is all of them.
+fn admitted_part(item: &PutItem, results: &[Option<RecordResult>]) -> Result<Option<PutItem>, NodeError> {
     if results.iter().all(Option::is_none) {
-        return PutBuilder::item_header_bytes(&item.ids) + item.records.bytes().len();
+        return Ok(None);
     }
-    let ids: Vec<_> = undecided(&item.ids, results).copied().collect();
-    PutBuilder::item_header_bytes(&ids) + item.records.kept_bytes_max(results.iter().map(Option::is_none))
+    let records = item.records.keep(|position| results[position].is_none());
+    let records = records.map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
+    Ok(Some(PutItem { shard: item.shard, records, ids: undecided(&item.ids, results).copied().collect() }))
 }
 
 /// Packs the admitted records of `puts` into one command, copying each once. Marks the puts as possibly written.
@@ -191,14 +201,9 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
         let count = u32::try_from(put.records()).expect("callers respect the record limit of an entry");
         builder.begin_request(request.request_id, issued, count).expect("callers respect the record limit of an entry");
         for item in &put.items {
-            let (PutItem { records, ids, .. }, results) = (&request.items[item.item], &put.results[item.item]);
-            if item.records == records.len() as u64 {
-                builder.begin_item_of(item.shard, ids);
-                builder.push_chunks(records);
-            } else {
-                builder.begin_item_of(item.shard, &undecided(ids, results).copied().collect::<Vec<_>>());
-                undecided(records.records(), results).for_each(|record| builder.push_record(record));
-            }
+            let PutItem { records, ids, .. } = put.content(item);
+            builder.begin_item_of(item.shard, ids);
+            builder.push_chunks(records);
         }
     }
     let command = builder.finish();

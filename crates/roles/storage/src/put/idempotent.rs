@@ -40,7 +40,7 @@ pub(super) async fn write(
             return Ok(known.into_iter().map(|item| item.into_iter().flatten().collect()).collect());
         }
         prepared.clone()?;
-        let admitted = Arc::new(admission::admit(host, Arc::clone(&request), attempt, shards, known));
+        let admitted = Arc::new(admission::admit(host, Arc::clone(&request), attempt, shards, known)?);
         if attempt == Attempt::Retry && request.issued < requests_from && admitted.has_closed_shard() {
             return Ok(all_too_old(&admitted));
         }

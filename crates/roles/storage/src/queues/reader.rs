@@ -20,7 +20,7 @@ const SCAN_BYTES_MAX: u64 = 512 << 10;
 /// How long a shard is left out after a failed read, so that it does not delay the others.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Uses none of the shard's read limits.
+/// Returns expanded chunks. Uses none of the shard's read limits.
 pub(super) async fn scan(
     host: &HostedGroup,
     stream: StreamUid,
@@ -30,7 +30,8 @@ pub(super) async fn scan(
     let (group, shard, bytes_max) = (host.id(), ShardKey { stream, shard }, SCAN_BYTES_MAX);
     let (wait_max, subscription, attempt) = (Duration::ZERO, None, Attempt::First);
     let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
-    read_any_copy(host, request).await
+    let reply = read_any_copy(host, request).await?;
+    Ok(ReadReply { records: reply.records.expand()?, ..reply })
 }
 
 /// Like [`scan`], but passes over the records that arrived before `since`.
@@ -190,7 +191,7 @@ impl<'h> Reader<'h> {
         if let Some(reply) = self.read((shard, from), self.not_before, records_max).await {
             self.positions.insert(shard, reply.next);
             (self.shard, self.is_behind) = (shard, reply.millis_behind_latest > 0);
-            self.ahead.extend(reply.records.into_records());
+            self.ahead.extend(reply.records.to_vec());
         }
         true
     }

@@ -103,7 +103,7 @@ impl Round {
         for _ in 0..SCANS_MAX {
             let Some(&(shard, from)) = oldest_first.iter().find(|key| wanted.contains(*key)) else { return };
             let Some(reply) = reader.read((shard, from), Timestamp::EPOCH, wanted.len()).await else { return };
-            for record in reply.records.into_records() {
+            for record in reply.records.to_vec() {
                 if wanted.remove(&(shard, record.counter)) {
                     if !response.fits(&record) {
                         return;

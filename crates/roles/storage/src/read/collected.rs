@@ -19,9 +19,10 @@ impl<'a> Collected<'a> {
         self.charges.is_empty()
     }
 
-    /// Copies `chunk`, if the response may grow by that much.
+    /// Copies `chunk`, if the response may grow by its expanded size.
     pub fn push(&mut self, chunk: &CheckedChunk<'_>) -> Result<(), BudgetExhausted> {
-        let (bytes, held) = (chunk.list_bytes(), self.chunks.list_bytes());
+        let bytes = chunk.plain_bytes();
+        let held = self.chunks.plain_bytes();
         match self.charges.last_mut().filter(|_| !self.chunks.starts_list(chunk)) {
             Some(charge) => charge.grow_response(bytes, held)?,
             None => {
@@ -36,7 +37,7 @@ impl<'a> Collected<'a> {
 
     pub fn finish(self) -> Chunks {
         let (mut chunks, mut charges) = (self.chunks.finish(), self.charges.into_iter());
-        chunks.hold_with(|list| charges.next().expect("every list has a charge").hold(list));
+        chunks.hold_with(|| charges.next().expect("every list has a charge"));
         chunks
     }
 }

@@ -41,7 +41,7 @@ pub(super) async fn or_other_copy(
     let mut reads: FuturesUnordered<_> = reads.collect();
     while let Some((voter, result)) = reads.next().await {
         match result {
-            Some(Ok(reply)) if reply.next > request.from => return Ok(as_from_leader(host, &request, reply)),
+            Some(Ok(reply)) if reply.next > request.from => return as_from_leader(host, &request, reply),
             Some(Err(NodeError::CorruptRecords { next, .. })) if next > request.from => {
                 corrupt_until = corrupt_until.map(|until| until.min(next));
             }
@@ -55,19 +55,19 @@ pub(super) async fn or_other_copy(
 }
 
 /// A follower may lag, so it knows neither the tip nor all that has expired (I11).
-fn as_from_leader(host: &HostedGroup, request: &ReadRequest, mut reply: ReadReply) -> ReadReply {
+fn as_from_leader(host: &HostedGroup, request: &ReadRequest, mut reply: ReadReply) -> Result<ReadReply, NodeError> {
     let shared = host.current.load();
     let state = shared.state.read();
     let plan =
         state.shard(request.shard.stream, request.shard.shard).and_then(|shard| state.read_plan(shard.no, reply.next));
     let visible_from = plan.as_ref().map_or(Timestamp::EPOCH, |plan| plan.visible_from);
     if reply.records.first().is_some_and(|first| first.arrival < visible_from) {
-        reply.records = reply.records.into_records().filter(|record| record.arrival >= visible_from).collect();
+        reply.records = reply.records.into_records()?.filter(|record| record.arrival >= visible_from).collect();
     }
     let cut = state.shard(request.shard.stream, request.shard.shard).and_then(|shard| shard.cut);
     if let Some(cut) = cut.filter(|cut| request.from <= cut.counter) {
-        super::pass_over(&mut reply, cut);
+        super::pass_over(&mut reply, cut)?;
     }
     let is_behind = plan.is_some_and(|plan| !plan.steps.is_empty());
-    ReadReply { millis_behind_latest: reply.millis_behind_latest.max(is_behind.into()), ..reply }
+    Ok(ReadReply { millis_behind_latest: reply.millis_behind_latest.max(is_behind.into()), ..reply })
 }

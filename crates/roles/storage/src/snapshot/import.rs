@@ -16,6 +16,7 @@ use super::wire::{Malformed, Page, Request, Summary};
 use super::{KEYS_END, LastImport, SCAN_BYTES_MAX, SnapshotError, failed, summarise};
 use crate::machine::load;
 use anabranch_consensus::{AppliedState, Import, ImportProgress, ImportStep, MachineError};
+use anabranch_shard::plain_chunk_bytes;
 use anabranch_store::{Batch, Direction, Family, Store, StoreError};
 use bytes::{Buf, BufMut, Bytes};
 use std::collections::{BTreeMap, BTreeSet};
@@ -173,7 +174,7 @@ impl Importer {
             let pass = held.pass.take().expect("a page responds to the request of a pass");
             batch.create_bucket(*id);
             for (key, value) in page.entries {
-                held.bytes += value.len() as u64;
+                held.bytes += plain_chunk_bytes(&value) as u64;
                 batch.put_shared(Family::Bucket(*id), &key, value);
             }
             match page.next {

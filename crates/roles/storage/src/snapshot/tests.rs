@@ -4,7 +4,7 @@ use crate::machine::ShardMachine;
 use anabranch_consensus::{Committed, Export, ImportStep, Machine, Payload};
 use anabranch_shard::{
     ChunkKey, CreateShards, EnableExtents, ImportChunks, Init, NewShard, Parents, Policy, PrepareImport, PutBuilder,
-    ShardNo, Split, StoredChunk,
+    PutChunks, PutRecordRef, ShardNo, Split, StoredChunk,
 };
 use anabranch_store::{
     Batch, Direction, Family, MemoryProvider, MemoryStore, RocksProvider, SharedOptions, SharedResources, StateDirs,
@@ -177,6 +177,26 @@ fn flip_a_bit(dir: &Path) {
     let middle = content.len() / 2;
     content[middle] ^= 1;
     std::fs::write(&largest, content).expect("written");
+}
+
+#[test]
+fn a_compressed_chunk_travels_as_it_is_and_completes_its_bucket() {
+    let mut sender = Replica::in_memory(5);
+    let data = vec![7; 10 * RECORD_BYTES as usize];
+    let record = PutRecordRef { hash_key: HashKey(7), partition_key: Some(b"key"), data: &data };
+    let mut chunks = PutChunks::pack([record].into_iter());
+    chunks.compress();
+    let mut put = PutBuilder::new(NOW, 100);
+    put.begin_request(RequestId(0), NOW, 1).expect("one");
+    put.begin_item(sender.machine.current().load().state.read().shard(StreamUid(1), ShardId(0)).expect("created").no);
+    put.push_chunks(&chunks);
+    let entry = Committed { id: LogId { term: 1, index: SETUP + 6 }, payload: Payload::Command(put.finish()) };
+    sender.machine.apply(vec![entry]).expect("applied");
+    let export = sender.export();
+    assert_eq!(export.total_bytes / RECORD_BYTES, 15);
+    let mut receiver = Replica::in_memory(5);
+    assert_eq!(receiver.pull(&export, u64::MAX), 0);
+    receiver.assert_same_as(&sender);
 }
 
 #[test]

@@ -57,7 +57,7 @@ async fn encrypted_records_are_read_unchanged_and_their_overhead_is_not_counted(
     let read_up_to = async |bytes_max| {
         let read = ReadRequest { bytes_max, ..read_of(FIRST, Counter::ZERO) };
         let records = world.storage.read(read).await.unwrap().records;
-        records.into_records().map(|record| (record.partition_key, record.data)).collect::<Vec<_>>()
+        records.into_records().unwrap().map(|record| (record.partition_key, record.data)).collect::<Vec<_>>()
     };
     let plain = (Some(Bytes::from_static(b"key")), Bytes::from_static(b"a"));
     assert_eq!(read_up_to(4 + 2 * 100).await, [plain.clone(), (None, encrypted(1)), (None, encrypted(2))]);

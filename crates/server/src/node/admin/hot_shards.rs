@@ -77,7 +77,8 @@ async fn partition_key(
         attempt: Attempt::First,
     };
     let read = router.call(group, deadline, |node| async move { node.read(request).await }).await.ok()?;
-    let keys = read.records.into_records().filter_map(|record| String::from_utf8(record.partition_key?.to_vec()).ok());
+    let keys =
+        read.records.into_records().ok()?.filter_map(|record| String::from_utf8(record.partition_key?.to_vec()).ok());
     let mut keys = keys.filter_map(|text| PartitionKey::new(text).ok());
     keys.find(|own| own.hash_key() == wanted).map(|own| own.as_str().to_owned())
 }

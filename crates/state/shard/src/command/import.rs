@@ -5,6 +5,7 @@
 //! kind u8 = 11 | version u8 = 1 | uid u64 | shard id u32 | now ms u48 | chunk count u32 | chunks (see stored_chunk.rs)
 //! ```
 
+use crate::chunk::plain_chunk_bytes;
 use crate::chunk_key::ChunkKey;
 use crate::codec::{Malformed, Reader, Writer};
 use crate::command;
@@ -115,7 +116,7 @@ impl ImportChunks {
             bucket.put(key, chunk.value.clone(), effects);
         }
         let (first, last, arrival) = (oldest.first, newest.last, newest.arrival);
-        let bytes = self.chunks.iter().map(|chunk| chunk.value.len() as u64).sum();
+        let bytes = self.chunks.iter().map(|chunk| plain_chunk_bytes(&chunk.value) as u64).sum();
         shard.newest = Some(Newest { last, arrival });
         effects.put_extent(no, shard.add_extent(Extent { bucket: bucket.id, first, last, arrival, bytes }));
         outcome

@@ -187,7 +187,7 @@ impl PutItem {
             last_bits += u64::from(chunk.records);
             let last = Counter::from_bits(last_bits).expect("log index and position keep to 63 bits");
             let key = ChunkKey { shard: self.shard, last, arrival };
-            chunk_bytes += chunk.value.len() as u64;
+            chunk_bytes += chunk::plain_chunk_bytes(&chunk.value) as u64;
             state.digest.add(&key.encode());
             state.digest.add(&chunk.checksum.to_be_bytes());
             bucket.put(key, chunk.value, effects);

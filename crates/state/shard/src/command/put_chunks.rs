@@ -1,16 +1,18 @@
-//! The records of one shard, packed as a Put carries them. A gateway packs them once, and no later step looks at a
-//! record's bytes again unless only some of them are admitted.
+//! The records of one shard, packed as a Put carries them. A gateway packs and compresses them once, and no later
+//! step looks at a record's bytes again unless only some of them are admitted.
 //!
 //! ```text
 //! chunks: until the end of the bytes, length u32 | chunk (see chunk.rs)
 //! ```
 
-use crate::chunk::{self, CHUNK_BYTES_MAX, CHUNK_HEADER_BYTES};
+use crate::chunk::{self, CHUNK_BYTES_MAX, CHUNK_HEADER_BYTES, ChunkError};
 use crate::codec::{Malformed, Reader};
 use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, HashKey, PartitionKey, record_bytes};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use std::ops::Range;
 
 const LENGTH_BYTES: usize = 4;
+const CHECKED: &str = "the chunks were packed or checked here";
 
 /// A record that is not packed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,9 +71,16 @@ impl PutChunks {
     /// Checks the chunks that another node has packed, without copying them. Every reader must be able to read what a
     /// leader accepts, so this covers the checksums, the layout and the partition keys.
     ///
+    /// Compressed chunks are not expanded. Their sender has checked their records, and gives their `sizes` as
+    /// [`PutChunks::compressed_sizes`] returns them.
+    ///
     /// # Errors
-    /// [`Malformed`] if they are corrupt, or if there is not one hash key per record.
-    pub fn check(bytes: Bytes, mut hash_keys: impl ExactSizeIterator<Item = HashKey>) -> Result<Self, Malformed> {
+    /// [`Malformed`] if they are corrupt, or if the hash keys or the sizes do not match the records.
+    pub fn check(
+        bytes: Bytes,
+        mut hash_keys: impl ExactSizeIterator<Item = HashKey>,
+        mut sizes: &[u32],
+    ) -> Result<Self, Malformed> {
         let (mut reader, mut chunks, mut infos) = (Reader::new(&bytes), 0_u16, Vec::with_capacity(hash_keys.len()));
         while !reader.is_empty() {
             let invalid = reader.malformed("chunk");
@@ -82,6 +91,16 @@ impl PutChunks {
                 return Err(invalid);
             }
             chunks = chunks.checked_add(1).ok_or(invalid)?;
+            if chunk::is_compressed(&value) {
+                let total = chunk::compressed_records(&value).map_err(|_| invalid)?.counted_bytes();
+                let own = sizes.split_off(..usize::from(count));
+                let own = own.filter(|own| own.iter().copied().map(u64::from).sum::<u64>() == total);
+                for size in own.ok_or(reader.malformed("record sizes"))? {
+                    let hash_key = hash_keys.next().ok_or(reader.malformed("hash keys (too few)"))?;
+                    infos.push(RecordInfo { hash_key, counted_bytes: u64::from(*size), is_encrypted: false });
+                }
+                continue;
+            }
             let mut records = Reader::of_slice(&value[CHUNK_HEADER_BYTES..]);
             for _ in 0..count {
                 let hash_key = hash_keys.next().ok_or(records.malformed("hash keys (too few)"))?;
@@ -97,6 +116,9 @@ impl PutChunks {
         if hash_keys.len() > 0 {
             return Err(reader.malformed("hash keys (too many)"));
         }
+        if !sizes.is_empty() {
+            return Err(reader.malformed("record sizes"));
+        }
         Ok(PutChunks { bytes, chunks, infos })
     }
 
@@ -104,12 +126,88 @@ impl PutChunks {
         &self.bytes
     }
 
-    /// An upper bound of the bytes that the kept records take when they are packed again. They need no more chunks than
-    /// all records do, so only the headers of the chunks that they save are spare.
-    pub fn kept_bytes_max(&self, is_kept: impl Iterator<Item = bool>) -> usize {
-        let omitted = self.records().zip(is_kept).filter(|(_, is_kept)| !is_kept);
-        let omitted: usize = omitted.map(|(record, _)| chunk::record_bytes(record.partition_key, record.data)).sum();
-        self.bytes.len() - omitted
+    /// The length of [`PutChunks::bytes`] before compression.
+    pub fn plain_bytes(&self) -> usize {
+        self.values().map(|(value, _)| LENGTH_BYTES + chunk::plain_chunk_bytes(value)).sum()
+    }
+
+    pub fn has_compressed(&self) -> bool {
+        self.values().any(|(value, _)| chunk::is_compressed(value))
+    }
+
+    /// The data and key bytes of each record in a compressed chunk.
+    pub fn compressed_sizes(&self) -> Vec<u32> {
+        let compressed = self.values().filter(|(value, _)| chunk::is_compressed(value));
+        compressed.flat_map(|(_, places)| &self.infos[places]).map(|info| info.counted_bytes as u32).collect()
+    }
+
+    /// The bytes that [`PutChunks::compress`] would work on.
+    pub fn compressible_bytes(&self) -> usize {
+        self.values().filter(|(value, _)| chunk::may_shrink(value)).map(|(value, _)| value.len()).sum()
+    }
+
+    /// Compresses the chunks that shrink. Every node of the cluster must know that format.
+    pub fn compress(&mut self) {
+        let compress = |(value, _)| {
+            let value = self.bytes.slice_ref(value);
+            if chunk::may_shrink(&value) { chunk::compress(&value).unwrap_or(value) } else { value }
+        };
+        let values: Vec<Bytes> = self.values().map(compress).collect();
+        if values.iter().any(|value| chunk::is_compressed(value)) {
+            *self = PutChunks::join(&values, std::mem::take(&mut self.infos));
+        }
+    }
+
+    /// Undoes [`PutChunks::compress`].
+    ///
+    /// # Errors
+    /// [`ChunkError`] if another node has sent an invalid frame.
+    pub fn expand(&self) -> Result<Self, ChunkError> {
+        if !self.has_compressed() {
+            return Ok(self.clone());
+        }
+        let values = self.values().map(|(value, _)| chunk::expand(&self.bytes.slice_ref(value)));
+        Ok(PutChunks::join(&values.collect::<Result<Vec<_>, _>>()?, self.infos.clone()))
+    }
+
+    /// The records whose positions `is_kept` selects. It expands only the chunks that it divides, one at a time.
+    ///
+    /// # Errors
+    /// As [`PutChunks::expand`].
+    pub fn keep(&self, is_kept: impl Fn(usize) -> bool) -> Result<Self, ChunkError> {
+        let mut values = Vec::new();
+        for (value, places) in self.values() {
+            let value = self.bytes.slice_ref(value);
+            if places.clone().all(&is_kept) {
+                values.push(value);
+            } else if places.clone().any(&is_kept) {
+                values.push(chunk::keep(&value, |position| is_kept(places.start + position))?);
+            }
+        }
+        let infos = (0..self.len()).filter(|place| is_kept(*place)).map(|place| self.infos[place]);
+        Ok(PutChunks::join(&values, infos.collect()))
+    }
+
+    fn join(values: &[Bytes], infos: Vec<RecordInfo>) -> Self {
+        let mut out = Vec::with_capacity(values.iter().map(|value| LENGTH_BYTES + value.len()).sum());
+        for value in values {
+            out.put_u32(value.len() as u32);
+            out.put_slice(value);
+        }
+        PutChunks { bytes: out.into(), chunks: values.len() as u16, infos }
+    }
+
+    /// Each chunk, with the positions of its records.
+    fn values(&self) -> impl Iterator<Item = (&[u8], Range<usize>)> {
+        let mut rest = &self.bytes[..];
+        let mut end = 0;
+        std::iter::from_fn(move || {
+            let length = rest.try_get_u32().ok()?;
+            let value = rest.split_off(..length as usize).expect(CHECKED);
+            let start = end;
+            end += usize::from(chunk::record_count(value));
+            Some((value, start..end))
+        })
     }
 
     /// One per record, in order.
@@ -131,16 +229,15 @@ impl PutChunks {
     }
 
     /// The records, as slices of [`PutChunks::bytes`].
+    ///
+    /// # Panics
+    /// If a chunk is compressed.
     pub fn records(&self) -> impl Iterator<Item = PutRecordRef<'_>> {
-        const CHECKED: &str = "the chunks were packed or checked here";
-        let (mut rest, mut records) = (&self.bytes[..], Reader::of_slice(&[]));
-        self.infos.iter().map(move |info| {
-            if records.is_empty() {
-                let (length, after) = rest.split_first_chunk::<LENGTH_BYTES>().expect(CHECKED);
-                let (value, after) = after.split_at(u32::from_be_bytes(*length) as usize);
-                (records, rest) = (Reader::of_slice(&value[CHUNK_HEADER_BYTES..]), after);
-            }
-            read_record(&mut records, info.hash_key, info.is_encrypted).expect(CHECKED)
+        self.values().flat_map(|(value, places)| {
+            assert!(!chunk::is_compressed(value), "the chunks must be expanded first");
+            let mut records = Reader::of_slice(&value[CHUNK_HEADER_BYTES..]);
+            let read = move |info: &RecordInfo| read_record(&mut records, info.hash_key, info.is_encrypted);
+            self.infos[places].iter().map(read).map(|record| record.expect(CHECKED))
         })
     }
 }
@@ -236,7 +333,7 @@ mod tests {
     }
 
     fn check(bytes: impl Into<Bytes>, hash_keys: &[Owned]) -> Result<PutChunks, Malformed> {
-        PutChunks::check(bytes.into(), hash_keys.iter().map(|record| HashKey(record.0)))
+        PutChunks::check(bytes.into(), hash_keys.iter().map(|record| HashKey(record.0)), &[])
     }
 
     fn command(records: usize, write: impl FnOnce(&mut PutBuilder)) -> Bytes {
@@ -251,7 +348,8 @@ mod tests {
     fn records_that_no_client_could_have_sent_are_rejected() {
         for partition_key in [Some(&b"\xff"[..]), Some(&[b'x'; 257][..]), None] {
             let record = PutRecordRef { hash_key: HashKey::MIN, partition_key, data: b"too short to be encrypted" };
-            let checked = PutChunks::check(PutChunks::pack([record].into_iter()).bytes, [HashKey::MIN].into_iter());
+            let checked =
+                PutChunks::check(PutChunks::pack([record].into_iter()).bytes, [HashKey::MIN].into_iter(), &[]);
             assert_eq!(checked.map_err(|error| error.what), Err("partition key"));
         }
     }
@@ -284,11 +382,34 @@ mod tests {
             let mut builder = PutBuilder::with_ids(Timestamp::EPOCH, 0, limits);
             builder.begin_request(RequestId(1), Timestamp::EPOCH, ids.len() as u32).expect("they fit");
             builder.begin_item_of(ShardNo(1), &ids);
-            kept().for_each(|(_, record)| builder.push_record(record));
+            let chunks = packed.keep(|at| is_kept[at])?;
+            builder.push_chunks(&chunks);
             let headers = PutBuilder::REQUEST_BYTES_MAX + PutBuilder::item_header_bytes(&ids);
-            let (bytes, bytes_max) = (builder.finish().len(), headers + packed.kept_bytes_max(is_kept.into_iter()));
-            let spare_max = usize::from(packed.chunks - 1) * (LENGTH_BYTES + CHUNK_HEADER_BYTES);
-            prop_assert!((bytes..=bytes + spare_max).contains(&bytes_max), "{} for {}", bytes_max, bytes);
+            prop_assert_eq!(builder.finish().len(), headers + chunks.bytes.len());
+        }
+
+        #[test]
+        fn compression_changes_neither_the_records_nor_their_sizes(records in records(), is_kept: [bool; 12]) {
+            let plain = PutChunks::pack(records.iter().map(borrowed));
+            let mut packed = plain.clone();
+            packed.compress();
+            let is_long = |(_, key, data): &Owned| key.is_some() && data.len() > 2_048;
+            prop_assert!(packed.bytes.len() < plain.bytes.len() || !records.iter().any(is_long));
+            prop_assert!(packed.expand()? == plain && packed.plain_bytes() == plain.bytes.len());
+
+            let kept = packed.keep(|at| is_kept[at])?;
+            let expected = records.iter().zip(is_kept).filter(|(_, is_kept)| *is_kept);
+            prop_assert!(kept.expand()?.records().eq(expected.map(|(record, _)| borrowed(record))));
+            prop_assert!(kept.bytes.len() <= packed.bytes.len() + 100);
+
+            let hash_keys = kept.infos.iter().map(|info| info.hash_key);
+            let check = |sizes: &[u32]| PutChunks::check(kept.bytes.clone(), hash_keys.clone(), sizes);
+            let mut sizes = kept.compressed_sizes();
+            prop_assert!(check(&sizes)? == kept && check(&[&sizes[..], &[0]].concat()).is_err());
+            if kept.has_compressed() {
+                sizes[0] -= 1;
+                prop_assert!(check(&sizes).is_err() && check(&[]).is_err());
+            }
         }
 
         #[test]

@@ -2,6 +2,7 @@
 //!
 //! Only the log determines when a bucket is closed or dropped. Apply never adds a chunk to a closed one.
 
+use crate::chunk::plain_chunk_bytes;
 use crate::chunk_key::{ChunkKey, counter};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::effects::{Effects, Mutation};
@@ -53,7 +54,7 @@ impl Bucket {
     pub(crate) fn put(&mut self, key: ChunkKey, value: Bytes, effects: &mut Effects) {
         self.first_arrival = self.first_arrival.min(key.arrival);
         self.last_arrival = self.last_arrival.max(key.arrival);
-        self.chunk_bytes += value.len() as u64;
+        self.chunk_bytes += plain_chunk_bytes(&value) as u64;
         effects.mutations.push(Mutation::PutChunk { bucket: self.id, key: key.encode(), value });
     }
 

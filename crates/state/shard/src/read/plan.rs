@@ -4,7 +4,7 @@ use crate::chunk::{self, CHUNK_HEADER_BYTES, ChunkError};
 use crate::chunk_key::{CHUNK_KEY_BYTES, ChunkKey, ShardNo};
 use crate::group_state::GroupState;
 use crate::group_state::bucket::BucketId;
-use anabranch_types::{Chunk, Counter, RecordMark, Timestamp};
+use anabranch_types::{CheckedChunk, Chunk, Counter, RecordMark, Timestamp};
 
 /// A range of keys of one bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,17 +42,43 @@ pub struct ReadPlan {
 }
 
 impl ReadPlan {
-    /// Verifies a stored chunk, and returns the part that this plan serves. `None` if the chunk has expired.
+    /// Verifies a compressed chunk without expanding it. `None` unless it is compressed and this plan serves all of it.
     ///
     /// # Errors
     /// [`ChunkError`] when the chunk is not what was written.
-    pub fn open<'a>(&self, key: &[u8], value: &'a [u8]) -> Result<Option<Chunk<'a>>, ChunkError> {
+    pub fn open_compressed<'a>(&self, key: &[u8], value: &'a [u8]) -> Result<Option<CheckedChunk<'a>>, ChunkError> {
+        if !chunk::is_compressed(value) {
+            return Ok(None);
+        }
+        let (ChunkKey { arrival, .. }, counter, count) = chunk::verify(key, value)?;
+        let chunk = CheckedChunk::compressed(RecordMark { counter, arrival }, count, &value[CHUNK_HEADER_BYTES..])?;
+        Ok((arrival >= self.visible_from && counter >= self.from).then_some(chunk))
+    }
+
+    /// Verifies a stored chunk, and returns the part that this plan serves. `None` if the chunk has expired.
+    /// A compressed chunk is expanded into `buffer`.
+    ///
+    /// # Errors
+    /// [`ChunkError`] when the chunk is not what was written.
+    pub fn open<'a>(
+        &self,
+        key: &[u8],
+        value: &'a [u8],
+        buffer: &'a mut Vec<u8>,
+    ) -> Result<Option<Chunk<'a>>, ChunkError> {
         let (ChunkKey { arrival, .. }, counter, count) = chunk::verify(key, value)?;
         if arrival < self.visible_from {
             return Ok(None);
         }
         let first = RecordMark { counter, arrival };
-        let mut chunk = Chunk::new(first, chunk::is_encrypted(value), count, &value[CHUNK_HEADER_BYTES..])?;
+        let records = if chunk::is_compressed(value) {
+            buffer.clear();
+            chunk::compressed_records(value)?.expand(buffer)?;
+            &buffer[..]
+        } else {
+            &value[CHUNK_HEADER_BYTES..]
+        };
+        let mut chunk = Chunk::new(first, chunk::is_encrypted(value), count, records)?;
         chunk.split_while(|record| record.counter < self.from)?;
         Ok(Some(chunk))
     }

@@ -53,7 +53,8 @@ impl Disk {
         let mut records = Vec::new();
         for step in &plan.steps {
             for (key, value) in self.buckets[&step.bucket].range(step.from.to_vec()..step.to.to_vec()) {
-                let Some(mut chunk) = plan.open(key, value).expect("intact") else { continue };
+                let mut buffer = Vec::new();
+                let Some(mut chunk) = plan.open(key, value, &mut buffer).expect("intact") else { continue };
                 let visited = chunk.split_while(|&RecordRef { counter, arrival, partition_key, data }| {
                     let partition_key = partition_key.map(|key| value.slice_ref(key));
                     records.push(Record { counter, arrival, partition_key, data: value.slice_ref(data) });

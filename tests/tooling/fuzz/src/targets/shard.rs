@@ -3,7 +3,7 @@
 use crate::input::Input;
 use anabranch_shard::{
     ChunkKey, ChunkReader, Command, CreateShards, DropStream, Effects, EnableExtents, GroupState, Init, Mutation,
-    NewShard, Parents, Policy, Seal, Split, Tick,
+    NewShard, Parents, Policy, Seal, Split, StoredChunk, Tick,
 };
 use anabranch_types::{
     AccountId, Counter, GroupId, HashKey, HashKeyRange, ShardEpoch, ShardId, StreamName, StreamUid, Timestamp,
@@ -54,13 +54,18 @@ pub fn chunk(bytes: &[u8]) {
     let key = input.take(anabranch_shard::CHUNK_KEY_BYTES).to_vec();
     let mut value = input.rest().to_vec();
     seal(&mut value);
-    let Ok(reader) = ChunkReader::open(&key, value.into()) else { return };
+    let Ok(reader) = ChunkReader::open(&key, value.clone().into()) else { return };
     let key = reader.key();
     assert_eq!(ChunkKey::decode(&key.encode()), Ok(key));
     let records: Vec<_> = reader.collect();
     let Ok(records) = records.into_iter().collect::<Result<Vec<_>, _>>() else { return };
     assert_eq!(records.last().map(|record| record.counter), Some(key.last), "the key names the last record");
     assert!(records.windows(2).all(|pair| pair[0].counter < pair[1].counter), "counters grow");
+    let stored = StoredChunk::new(key.last, key.arrival, value.into()).expect("it has been read");
+    let middle = records.len() / 2;
+    let rest = stored.compress().and_then(|chunk| chunk.starting_at(records[middle].counter));
+    let rest = rest.expect("it is intact").expect("a record is left").records().expect("it is intact");
+    assert!(rest.eq(records[middle..].iter().cloned().map(Ok)), "compression and a trim change no record");
 }
 
 /// Writes the checksum as docs/internals/formats/shard.md specifies it.

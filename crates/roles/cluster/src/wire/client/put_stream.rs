@@ -65,7 +65,9 @@ type Waiting = Arc<Mutex<BTreeMap<u64, oneshot::Sender<ReplyMessage>>>>;
 
 /// Whether `request` travels to the node of `lane` as chunks, on the stream or in a unary call.
 pub(super) fn packs(lane: &Lane, request: &PutRequest) -> bool {
-    lane.takes_chunks.load(Ordering::Relaxed) && !request.is_lookup()
+    // Compression needs a feature level at which every node accepts chunks.
+    let is_compressed = || request.items.iter().any(|item| item.records.has_compressed());
+    (lane.takes_chunks.load(Ordering::Relaxed) || is_compressed()) && !request.is_lookup()
 }
 
 /// Decodes the reply to a put, and learns from it whether the node accepts chunks.

@@ -73,6 +73,7 @@ fn packed_item_out(item: &PutItem) -> proto::PackedPutItem {
         shard: Some(shard_key_out(item.shard)),
         chunks: item.records.bytes().clone(),
         hash_keys: hash_keys.into(),
+        sizes: item.records.compressed_sizes().into_iter().flat_map(u32::to_be_bytes).collect(),
         ids: ids_out(&item.ids),
     }
 }
@@ -81,7 +82,12 @@ fn packed_item_in(item: proto::PackedPutItem) -> Result<PutItem, CodecError> {
     let (hash_keys, []) = item.hash_keys.as_chunks::<HASH_KEY_BYTES>() else {
         return Err(CodecError::invalid("hash keys", "not 16 bytes each"));
     };
-    let records = PutChunks::check(item.chunks, hash_keys.iter().map(|key| HashKey(u128::from_be_bytes(*key))));
+    let (sizes, []) = item.sizes.as_chunks() else {
+        return Err(CodecError::invalid("sizes", "not 4 bytes each"));
+    };
+    let sizes: Vec<u32> = sizes.iter().copied().map(u32::from_be_bytes).collect();
+    let hash_keys = hash_keys.iter().map(|key| HashKey(u128::from_be_bytes(*key)));
+    let records = PutChunks::check(item.chunks, hash_keys, &sizes);
     let records = records.map_err(|error| CodecError::invalid("chunks", error))?;
     Ok(PutItem { shard: shard_key_in(item.shard)?, records, ids: ids_in(item.ids)? })
 }

@@ -7,7 +7,7 @@ use crate::maintenance::reclaim::blocking;
 use crate::read::corrupt_range::scan_to_range;
 use crate::shared_state::SharedState;
 use anabranch_cluster::{BackupCall, ReadablePage, StorageNode, call_within, pack, unpack};
-use anabranch_shard::{BucketId, ChunkKey, Extent, GroupState, ReadPlan, ShardNo, StoredChunk};
+use anabranch_shard::{BucketId, ChunkKey, Extent, GroupState, ReadPlan, ShardNo, StoredChunk, plain_chunk_bytes};
 use anabranch_store::Store;
 use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
@@ -94,7 +94,7 @@ impl ExtentCopy {
         self.next = page.next;
         self.has_gap |= page.entries.is_none();
         let entries = page.entries.unwrap_or_default();
-        self.copied_bytes += entries.iter().map(|(_, value)| value.len() as u64).sum::<u64>();
+        self.copied_bytes += entries.iter().map(|(_, value)| plain_chunk_bytes(value) as u64).sum::<u64>();
         Ok(Some(entries))
     }
 

@@ -169,7 +169,7 @@ async fn read(storage: &RemoteStorage, shard: ShardKey) -> bool {
     let (subscription, attempt) = (None, Attempt::First);
     let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
     let Ok(reply) = storage.read(request).await else { return false };
-    let records = reply.records.to_vec();
+    let Ok(records) = reply.records.clone().into_records().map(Vec::from_iter) else { return false };
     let keys = records.iter().filter_map(|record| record.partition_key.as_deref());
     let texts = keys.map(std::str::from_utf8).all(|key| key.is_ok());
     assert!(texts, "keys are UTF-8: {reply:?}");

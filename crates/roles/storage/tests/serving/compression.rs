@@ -1,0 +1,75 @@
+//! Puts and reads of compressed chunks.
+
+use crate::idempotence::numbered;
+use crate::world::{FIRST, READ_MEMORY_BYTES, World, item, one_item, read_of, stored, texts, writes_per_second};
+use anabranch_cluster::{Attempt, PutItem, ReadReply, ReadRequest, StorageNode};
+use anabranch_types::Counter;
+
+/// With its key, a record counts 1,000 bytes.
+fn texts_of(numbers: impl Iterator<Item = u64>) -> Vec<String> {
+    numbers.map(|number| format!("{number:0997}")).collect()
+}
+
+/// Returns the counters of the new records.
+async fn put(world: &World, request: u128, numbers: impl Iterator<Item = u64> + Clone) -> Vec<Counter> {
+    let texts = texts_of(numbers.clone());
+    let mut records = item(FIRST, &Vec::from_iter(texts.iter().map(String::as_str))).records;
+    records.compress();
+    assert!(records.has_compressed());
+    let item = PutItem { records, ..numbered(FIRST, &Vec::from_iter(numbers)) };
+    stored(&one_item(world.storage.put(world.request(request, vec![item]), Attempt::First).await.unwrap()))
+}
+
+fn is_compressed(reply: &ReadReply) -> bool {
+    reply.records.list_bytes() * 20 < reply.records.plain_bytes()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chunk_that_is_partly_repeated_and_partly_throttled_stores_the_rest_compressed() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::limited(dir.path(), Some(writes_per_second(100))).await;
+    assert_eq!(put(&world, 1, (0..40).step_by(2)).await.len(), 20);
+    let end = 20 + put(&world, 2, 0..200).await.len() as u64;
+    assert!((100..130).contains(&end), "{end} is not in the second chunk");
+    let reply = world.read(FIRST, Counter::ZERO).await;
+    assert!(texts(&reply) == texts_of((0..40).step_by(2).chain((1..40).step_by(2)).chain(40..end)));
+    assert!(is_compressed(&reply));
+    world.crash().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_divides_a_chunk_only_for_its_start_its_record_limit_or_its_first_bytes() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::fresh(dir.path()).await;
+    // A chunk holds 65 records.
+    let counters = put(&world, 1, 0..200).await;
+    for (start, records_max, bytes_max, end, is_whole) in [
+        (0, 999, 200_000, 200, true),
+        (0, 999, 150_000, 130, true),
+        (65, 65, 999_000, 130, true),
+        (30, 999, 999_000, 200, false),
+        (0, 100, 999_000, 100, false),
+        (0, 999, 10_500, 10, false),
+        (65, 999, 1, 66, false),
+    ] {
+        let request = ReadRequest { records_max, bytes_max, ..read_of(FIRST, counters[start as usize]) };
+        let reply = world.storage.read(request).await.unwrap();
+        assert!(texts(&reply) == texts_of(start..end), "{request:?}");
+        assert_eq!((reply.records.counted_bytes(), is_compressed(&reply)), ((end - start) * 1_000, is_whole));
+        assert!(world.read(FIRST, reply.next).await.records.len() as u64 == 200 - end, "{request:?}");
+    }
+    world.crash().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reply_is_charged_and_limited_by_its_expanded_size() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::fresh(dir.path()).await;
+    put(&world, 1, 0..4_000).await;
+    let records = world.read(FIRST, Counter::ZERO).await.records.to_vec();
+    assert!(READ_MEMORY_BYTES - world.budget.free_bytes() > 4_000_000);
+    drop(records);
+    let _others = world.budget.charge(READ_MEMORY_BYTES - 1_000_000).unwrap();
+    assert!((1..500).contains(&world.read(FIRST, Counter::ZERO).await.records.len()));
+    world.crash().await;
+}
