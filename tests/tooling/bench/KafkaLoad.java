@@ -2,43 +2,63 @@
 //
 // It reads one command per line and prints one line of JSON for each, so that one JVM stays warm for all loads.
 //
-//   stream   --shards N                                create the topic, and a second one that syncs every write
-//   produce  [--records-per-second R] [--sync true]    one producer and thread per connection
-//   read                                               consumers share the partitions and read them repeatedly
+//   stream   [--sync true] [--fetchers N]    create the topic, and set the brokers' num.replica.fetchers
+//   delete                                   delete the topic
+//   produce  --seconds T [--warm-up-seconds W] [--records-per-second R] [--events FILE] [--count N] [--stop-file FILE]
+//   read                                     consumers share the partitions and read them once
 //
-//   every command  --address A[,A...] --stream S
-//   every load     --connections N --seconds T [--warm-up-seconds W] --pids P[,P...]
+//   every command  --address A[,A...] --stream S --shards N
+//   every load     --connections N --pids P[,P...]
+//
+// Each connection is a producer or consumer with a thread of its own. A flag with a dot, such as --linger.ms, sets that
+// property of the client. All other properties have Kafka's defaults.
 
 import java.io.BufferedReader;
+import java.io.File;
 import java.io.InputStreamReader;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Random;
-import java.util.concurrent.ExecutorService;
-import java.util.concurrent.Executors;
-import java.util.concurrent.Future;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.IntConsumer;
-import java.util.stream.LongStream;
+import java.util.stream.Stream;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AlterConfigOp;
+import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 public final class KafkaLoad {
     static final long SECOND = 1_000_000_000L;
-    /** How long to wait for a response after the end of a load. */
+    /** How long an open loop may send overdue records after its end. */
     static final long GRACE = SECOND;
-    static final byte[][] KEYS = random(100_000, 20);
-    static final byte[][] PAYLOADS = random(4096, 1024);
+    static final long TIMEOUT = 120 * SECOND;
+    static final long POLL_INTERVAL = SECOND / 10;
+    /** The pool and the keys are like those of the load generator. */
+    static final int POOL_RECORDS = 1 << 18;
+    static final Random RANDOM = new Random();
+    static final byte[][] KEYS = Stream.generate(KafkaLoad::randomKey).limit(POOL_RECORDS).toArray(byte[][]::new);
+    /** The records' data by file name. Random bytes have no name. */
+    static final Map<String, byte[][]> POOLS = new HashMap<>();
+
+    static int fetchers = 1;
 
     public static void main(String[] unused) {
         try {
@@ -59,117 +79,170 @@ public final class KafkaLoad {
             args.put(words[at].substring(2), words[at + 1]);
         }
         return switch (words[0]) {
-            case "stream" -> createTopics(args);
+            case "stream" -> createTopic(args);
+            case "delete" -> deleteTopic(args);
             case "produce" -> produce(args);
             case "read" -> read(args);
             default -> throw new IllegalArgumentException("unknown command " + words[0]);
         };
     }
 
-    static String createTopics(Map<String, String> args) throws Exception {
+    static String createTopic(Map<String, String> args) throws Exception {
         short brokers = (short) args.get("address").split(",").length;
-        int partitions = Integer.parseInt(args.get("shards"));
         try (Admin admin = Admin.create(config(args))) {
-            long deadline = System.nanoTime() + 60 * SECOND;
-            while (admin.describeCluster().nodes().get().size() < brokers && System.nanoTime() < deadline) {
-                Thread.sleep(100);
+            await("all brokers are up", () -> admin.describeCluster().nodes().get().size() == brokers);
+            // Fetchers outlive their topic. A resize replaces them, so that they resolve their leaders again.
+            setFetchers(admin, brokers, fetchers == 2 ? 1 : 2);
+            setFetchers(admin, brokers, Integer.parseInt(args.getOrDefault("fetchers", "1")));
+            NewTopic topic = new NewTopic(args.get("stream"), Integer.parseInt(args.get("shards")), brokers);
+            topic.configs(Boolean.parseBoolean(args.get("sync")) ? Map.of("flush.messages", "1") : Map.of());
+            admin.createTopics(List.of(topic)).all().get();
+            Map<TopicPartition, OffsetSpec> ends = new HashMap<>();
+            partitions(args, 0, 1).forEach(partition -> ends.put(partition, OffsetSpec.latest()));
+            await("all leaders respond", () -> admin.listOffsets(ends).all().get().size() == ends.size());
+        }
+        return "{}";
+    }
+
+    /** Kafka lets one change at most double or halve a thread pool. */
+    static void setFetchers(Admin admin, int brokers, int wanted) throws Exception {
+        while (fetchers != wanted) {
+            fetchers = Math.max(fetchers / 2, Math.min(fetchers * 2, wanted));
+            ConfigEntry entry = new ConfigEntry("num.replica.fetchers", Integer.toString(fetchers));
+            ConfigResource cluster = new ConfigResource(ConfigResource.Type.BROKER, "");
+            AlterConfigOp change = new AlterConfigOp(entry, AlterConfigOp.OpType.SET);
+            admin.incrementalAlterConfigs(Map.of(cluster, List.of(change))).all().get();
+            for (int id = 1; id <= brokers; id++) {
+                ConfigResource broker = new ConfigResource(ConfigResource.Type.BROKER, Integer.toString(id));
+                await("a broker has its fetchers", () -> {
+                    ConfigEntry seen = admin.describeConfigs(List.of(broker)).all().get().get(broker).get(entry.name());
+                    return seen.value().equals(entry.value());
+                });
             }
-            NewTopic plain = new NewTopic(args.get("stream"), partitions, brokers);
-            NewTopic synced = new NewTopic(args.get("stream") + "-sync", partitions, brokers);
-            admin.createTopics(List.of(plain, synced.configs(Map.of("flush.messages", "1")))).all().get();
+        }
+    }
+
+    static String deleteTopic(Map<String, String> args) throws Exception {
+        try (Admin admin = Admin.create(config(args))) {
+            admin.deleteTopics(List.of(args.get("stream"))).all().get();
         }
         return "{}";
     }
 
     static String produce(Map<String, String> args) throws Exception {
-        String topic = args.get("stream") + (args.containsKey("sync") ? "-sync" : "");
+        String topic = args.get("stream");
         int clients = Integer.parseInt(args.get("connections"));
+        long count = args.containsKey("count") ? Long.parseLong(args.get("count")) : Long.MAX_VALUE;
         boolean isOpenLoop = args.containsKey("records-per-second");
         long interval = isOpenLoop ? SECOND / Long.parseLong(args.get("records-per-second")) : 0;
-        Map<String, Object> config = config(args);
-        config.put("acks", "all");
-        config.put("batch.size", isOpenLoop ? "65536" : "262144");
-        config.put("linger.ms", isOpenLoop ? "0" : "5");
-        config.put("max.request.size", "4194304");
-        config.put("buffer.memory", "16777216");
+        byte[][] pool = pool(args.get("events"));
         List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
         for (int index = 0; index < clients; index++) {
-            producers.add(new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer()));
-            // The first record waits for the metadata and the producer id.
-            producers.get(index).send(new ProducerRecord<>(topic, KEYS[0], PAYLOADS[0])).get();
+            producers.add(new KafkaProducer<>(config(args), new ByteArraySerializer(), new ByteArraySerializer()));
+            producers.get(index).partitionsFor(topic);
         }
         Run run = new Run(args);
         return run.measure(clients, index -> {
             KafkaProducer<byte[], byte[]> producer = producers.get(index);
-            for (long slot = index; ; slot += clients) {
+            for (long slot = index; slot < count; slot += clients) {
                 long due = isOpenLoop ? run.beginsAt + slot * interval : System.nanoTime();
                 if (due >= run.endsAt) {
                     break;
                 }
-                if (System.nanoTime() > run.endsAt + GRACE) {
-                    run.completed(due, due, false);
-                    continue;
+                if (isOpenLoop) {
+                    sleepUntil(due);
+                    if (System.nanoTime() > run.endsAt + GRACE) {
+                        run.completed(due, GRACE, false);
+                        continue;
+                    }
                 }
-                sleepUntil(due);
                 byte[] key = KEYS[(int) (slot % KEYS.length)];
-                byte[] payload = PAYLOADS[(int) (slot % PAYLOADS.length)];
-                ProducerRecord<byte[], byte[]> message = new ProducerRecord<>(topic, key, payload);
-                // An open loop counts a record by its scheduled time, so that late responses are included.
-                producer.send(message, (stored, error) -> {
-                    run.completed(isOpenLoop ? due : System.nanoTime(), due, error == null);
+                producer.send(new ProducerRecord<>(topic, key, pool[(int) (slot % pool.length)]), (stored, error) -> {
+                    long now = System.nanoTime();
+                    // An open loop counts a record by its scheduled time, so that late responses are included.
+                    run.completed(isOpenLoop ? due : now, now - due, error == null);
                 });
             }
-            producer.close(Duration.ofNanos(GRACE));
+            producer.close(Duration.ofNanos(TIMEOUT));
         });
     }
 
+    /** The consumers connect before the measured period, and close after it. */
     static String read(Map<String, String> args) throws Exception {
         int clients = Integer.parseInt(args.get("connections"));
-        int partitions = Integer.parseInt(args.get("shards"));
-        Map<String, Object> config = config(args);
-        config.put("enable.auto.commit", "false");
-        config.put("max.poll.records", "10000");
-        config.put("fetch.max.wait.ms", "10");
+        List<KafkaConsumer<byte[], byte[]>> consumers = new ArrayList<>();
+        long[] held = new long[clients];
+        for (int index = 0; index < clients; index++) {
+            var consumer = new KafkaConsumer<>(config(args), new ByteArrayDeserializer(), new ByteArrayDeserializer());
+            List<TopicPartition> own = partitions(args, index, clients);
+            consumer.assign(own);
+            own.forEach(partition -> consumer.seek(partition, 0));
+            held[index] = consumer.endOffsets(own).values().stream().mapToLong(Long::longValue).sum();
+            consumers.add(consumer);
+        }
         Run run = new Run(args);
-        return run.measure(clients, index -> {
-            List<TopicPartition> own = new ArrayList<>();
-            for (int partition = index; partition < partitions; partition += clients) {
-                own.add(new TopicPartition(args.get("stream"), partition));
-            }
-            try (KafkaConsumer<byte[], byte[]> consumer =
-                    new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
-                consumer.assign(own);
-                long held = consumer.endOffsets(own).values().stream().mapToLong(Long::longValue).sum();
-                long left = 0;
-                while (System.nanoTime() < run.endsAt) {
-                    if (left <= 0) {
-                        consumer.seekToBeginning(own);
-                        left = held;
-                    }
-                    int count = consumer.poll(Duration.ofMillis(100)).count();
-                    left -= count;
-                    run.received(count);
-                }
+        String report = run.measure(clients, index -> {
+            for (long left = held[index]; left > 0 && System.nanoTime() < run.endsAt; ) {
+                int count = consumers.get(index).poll(Duration.ofNanos(POLL_INTERVAL)).count();
+                left -= count;
+                run.received(count);
             }
         });
+        consumers.forEach(KafkaConsumer::close);
+        return report;
     }
 
-    /** Socket buffers are left to the kernel, because Kafka's defaults are small. */
+    static List<TopicPartition> partitions(Map<String, String> args, int first, int step) {
+        int count = Integer.parseInt(args.get("shards"));
+        return Stream.iterate(first, index -> index < count, index -> index + step)
+                .map(index -> new TopicPartition(args.get("stream"), index))
+                .toList();
+    }
+
     static Map<String, Object> config(Map<String, String> args) {
-        Map<String, Object> config = new HashMap<>();
+        Map<String, Object> config = new HashMap<>(args);
+        config.keySet().removeIf(name -> !name.contains("."));
         config.put("bootstrap.servers", args.get("address"));
-        config.put("send.buffer.bytes", "-1");
-        config.put("receive.buffer.bytes", "-1");
         return config;
     }
 
-    static byte[][] random(int count, int bytes) {
-        Random random = new Random();
-        byte[][] all = new byte[count][bytes];
-        for (byte[] one : all) {
-            random.nextBytes(one);
+    static byte[][] pool(String file) throws Exception {
+        if (!POOLS.containsKey(file)) {
+            try (Stream<byte[]> records = file == null
+                    ? Stream.generate(KafkaLoad::randomData).limit(POOL_RECORDS)
+                    : Files.lines(Path.of(file)).map(String::getBytes)) {
+                POOLS.put(file, records.toArray(byte[][]::new));
+            }
+            // Move the pool to the old generation now, and not during a load.
+            System.gc();
         }
-        return all;
+        return POOLS.get(file);
+    }
+
+    static byte[] randomKey() {
+        return String.format("key-%016x", RANDOM.nextLong()).getBytes();
+    }
+
+    static byte[] randomData() {
+        byte[] data = new byte[1024];
+        RANDOM.nextBytes(data);
+        return data;
+    }
+
+    /** Also retries failed calls, because the brokers learn of a change one by one. */
+    static void await(String what, Callable<Boolean> holds) throws Exception {
+        ExecutionException last = null;
+        for (long deadline = System.nanoTime() + TIMEOUT; System.nanoTime() < deadline; ) {
+            try {
+                if (holds.call()) {
+                    return;
+                }
+            } catch (ExecutionException error) {
+                last = error;
+            }
+            LockSupport.parkNanos(POLL_INTERVAL);
+        }
+        throw new IllegalStateException("timed out waiting until " + what, last);
     }
 
     static void sleepUntil(long at) {
@@ -180,73 +253,87 @@ public final class KafkaLoad {
 
     /** The timing and the counts of one load. */
     static final class Run {
+        static final long BUCKET_NANOS = 10_000;
+
+        /** A histogram, because a list of all latencies would burden the garbage collector. */
+        final int[] latencies = new int[(int) (30 * SECOND / BUCKET_NANOS)];
         final long beginsAt = System.nanoTime();
         final long countsFrom;
-        final long endsAt;
         final String pids;
-        final LongStream.Builder latencies = LongStream.builder();
+        final File stopFile;
+        volatile long endsAt;
         long records;
+        long totalRecords;
         long failed;
 
         Run(Map<String, String> args) {
             countsFrom = beginsAt + Long.parseLong(args.getOrDefault("warm-up-seconds", "0")) * SECOND;
-            endsAt = countsFrom + Long.parseLong(args.get("seconds")) * SECOND;
+            endsAt = countsFrom + (args.containsKey("seconds") ? Long.parseLong(args.get("seconds")) * SECOND : TIMEOUT);
             pids = args.get("pids");
+            stopFile = new File(args.getOrDefault("stop-file", ""));
         }
 
         /** Counts a written record if `at` is in the measured period. */
-        synchronized void completed(long at, long due, boolean isStored) {
+        synchronized void completed(long at, long latency, boolean isStored) {
+            totalRecords += isStored ? 1 : 0;
             if (at >= countsFrom && at < endsAt) {
-                latencies.add(System.nanoTime() - due);
+                latencies[(int) Math.min(latency / BUCKET_NANOS, latencies.length - 1)]++;
                 records += isStored ? 1 : 0;
                 failed += isStored ? 0 : 1;
             }
         }
 
         synchronized void received(int count) {
-            long now = System.nanoTime();
-            records += now >= countsFrom && now < endsAt ? count : 0;
+            records += count;
+            totalRecords += count;
         }
 
         /** Runs each client on a thread of its own, and returns the report. */
-        String measure(int clients, IntConsumer client) throws Exception {
-            ExecutorService threads = Executors.newFixedThreadPool(clients);
-            List<Future<?>> running = new ArrayList<>();
-            for (int index = 0; index < clients; index++) {
-                int own = index;
-                running.add(threads.submit(() -> client.accept(own)));
-            }
+        String measure(int clients, IntConsumer client) {
+            CompletableFuture<?>[] each = new CompletableFuture<?>[clients];
+            Arrays.setAll(each, at -> CompletableFuture.runAsync(() -> client.accept(at), task -> new Thread(task).start()));
+            CompletableFuture<Void> all = CompletableFuture.allOf(each);
+            Thread meter = Thread.currentThread();
+            all.whenComplete((unused, error) -> LockSupport.unpark(meter));
             String self = Long.toString(ProcessHandle.current().pid());
             sleepUntil(countsFrom);
             long serverBefore = cpuNanos(pids);
             long clientBefore = cpuNanos(self);
-            sleepUntil(endsAt);
+            while (System.nanoTime() < endsAt && !all.isDone() && !stopFile.isFile()) {
+                LockSupport.parkNanos(Math.min(POLL_INTERVAL, endsAt - System.nanoTime()));
+            }
+            endsAt = Math.min(endsAt, System.nanoTime());
             long serverNanos = cpuNanos(pids) - serverBefore;
             long clientNanos = cpuNanos(self) - clientBefore;
-            for (Future<?> one : running) {
-                one.get();
-            }
-            threads.shutdown();
+            all.join();
             return report(serverNanos, clientNanos);
         }
 
         synchronized String report(long serverNanos, long clientNanos) {
-            long[] sorted = latencies.build().sorted().toArray();
             double nanos = endsAt - countsFrom;
             return String.format(
                     Locale.ROOT,
-                    "{\"records_per_second\":%f,\"latency_p50_ms\":%f,\"latency_p99_ms\":%f,"
-                            + "\"server_cpu_us_per_record\":%f,\"client_cores\":%f,\"failed\":%d}",
+                    "{\"seconds\":%f,\"total_records\":%d,\"records_per_second\":%f,\"latency_p50_ms\":%f,"
+                            + "\"latency_p99_ms\":%f,\"server_cpu_us_per_record\":%f,\"client_cores\":%f,\"failed\":%d}",
+                    nanos / SECOND,
+                    totalRecords,
                     records * (SECOND / nanos),
-                    percentileMs(sorted, 50),
-                    percentileMs(sorted, 99),
+                    percentileMs(50),
+                    percentileMs(99),
                     serverNanos / 1e3 / Math.max(records, 1),
                     clientNanos / nanos,
                     failed);
         }
 
-        static double percentileMs(long[] sorted, long percent) {
-            return sorted.length == 0 ? 0 : sorted[(int) (sorted.length * percent / 100)] / 1e6;
+        double percentileMs(long percent) {
+            long rank = (records + failed) * percent / 100;
+            for (int bucket = 0; bucket < latencies.length; bucket++) {
+                rank -= latencies[bucket];
+                if (rank < 0) {
+                    return bucket * BUCKET_NANOS / 1e6;
+                }
+            }
+            return 0;
         }
 
         static long cpuNanos(String pids) {

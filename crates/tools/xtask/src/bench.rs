@@ -6,20 +6,26 @@
 mod anabranch;
 mod chart;
 mod deployment;
-mod failures;
+mod disk;
 mod idle_machine;
+mod journal;
 mod kafka;
 mod links;
 mod loads;
+mod measure;
 mod metrics;
 mod options;
 mod page;
+mod plan;
+mod relay;
 mod rivals;
 mod rows;
 mod run;
 mod samples;
 pub mod scale;
+mod settings;
 mod tables;
+mod traffic;
 
 use crate::build::{Builder, Profile};
 use crate::prerequisites::{self, Purpose};
@@ -27,12 +33,15 @@ use crate::probe;
 use crate::python::FAULT_PROXY;
 use crate::workspace::{self, Workspace};
 use anyhow::ensure;
-use failures::Failures;
+use journal::Journal;
 use std::fs;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::process::Command;
 
 pub use options::{Options, Suite};
+
+/// The size of the pool of JSON events. It is far larger than the data in flight, so compression finds no repeats.
+const EVENTS: u32 = 1 << 18;
 
 /// The programs, paths and options of a run.
 struct Harness<'a> {
@@ -47,16 +56,30 @@ struct Harness<'a> {
     proxy: Option<PathBuf>,
     /// Holds the servers' data and logs, and the results.
     folder: PathBuf,
+    space: disk::Space,
+    /// The mean size of a JSON event, if a load needs them.
+    event_bytes: f64,
 }
 
-/// Runs a suite, and prints and saves its tables. Fails if one of our loads fails or a target is missed.
+/// Runs a suite, and prints and saves its tables. Fails if a sample is missing or a target is missed.
 pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Result<()> {
     let is_shaped = options.links.are_shaped();
     ensure!(suite == Suite::Quick || !is_shaped, "the rivals' links cannot be shaped: use `bench quick`");
-    let rows = rows::select(suite, &options.only)?;
-    let harness = Harness::prepare(workspace, suite, options)?;
-    let mut loads = rows::loads(&rows, suite);
-    let mut failures = Failures { errors: rivals::install(workspace, &mut loads), missing: String::new() };
+    let is_published = page::follows_method(suite, &options);
+    ensure!(
+        !is_published || workspace::works(Command::new("ss").arg("-V")),
+        "`ss` counts the bytes between nodes: install iproute2"
+    );
+    let rows = rows::select(suite, &options)?;
+    let loads = rows::loads(&rows, suite);
+    let steps = plan::steps(&loads, suite, &options);
+    rivals::install(workspace, &loads)?;
+    let mut harness = Harness::prepare(workspace, suite, options)?;
+    let path = harness.folder.join(format!("{}.md", suite.name()));
+    let mut journal = Journal::open(&path.with_extension("jsonl"), &harness.conditions()?, harness.options.resume)?;
+    if loads.iter().any(|load| load.1.has_events()) {
+        harness.write_events()?;
+    }
 
     match suite {
         _ if harness.options.trial => {}
@@ -64,27 +87,25 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
         Suite::Quick => idle_machine::wait_for_cpus()?,
         Suite::Compare => idle_machine::wait_for_cpus_and_load_average()?,
     }
-    let (started, before) = (Instant::now(), page::machine(&harness.folder)?);
-    let samples = run::measure(&harness, &loads, &mut failures)?;
-    let head =
-        page::head(&harness, &before, started.elapsed())? + &harness.options.links.describe() + &failures.missing;
-    let text = format!("{head}\n{}\n{}", tables::rows(&rows, &samples), tables::loads(&loads, &samples));
-    let path = harness.folder.join(format!("{}.md", suite.name()));
-    fs::write(&path, &text)?;
-    let chart = chart::svg(&rows, &samples);
+    let before = probe::text(&harness.folder)?;
+    let samples = run::take(&harness, &steps, &mut journal)?;
+    let head = page::head(&harness, &before, &journal)?;
+    let mut text = format!("{head}\n{}\n{}", tables::rows(&rows, &samples), tables::loads(&samples));
     if suite == Suite::Compare {
-        fs::write(path.with_extension("svg"), &chart)?;
+        text += &format!("\n{}", tables::settings(&loads, &samples));
+        fs::write(path.with_extension("svg"), chart::svg(&rows, &samples))?;
     }
+    fs::write(&path, &text)?;
     println!("{text}\nsaved as {}, with the raw results in {}.jsonl", path.display(), suite.name());
 
-    ensure!(failures.errors.is_empty(), "the run is incomplete:\n{}", failures.errors.join("\n"));
+    page::ensure_complete(&steps, &samples)?;
     if harness.options.trial || is_shaped {
         return Ok(());
     }
-    if suite == Suite::Compare && harness.options.only.is_empty() {
-        page::publish(workspace, &chart, &format!("{head}\n{}", tables::for_page(&rows, &loads, &samples)))?;
+    if is_published {
+        page::publish(workspace.root(), &head, &samples)?;
     }
-    let missed = rows.iter().filter(|row| row.is_met(&samples) == Some(false)).count();
+    let missed = rows.iter().filter(|row| row.is_missed(&rows, &samples)).count();
     ensure!(missed == 0, "missed targets: {missed}");
     Ok(())
 }
@@ -112,8 +133,31 @@ impl<'a> Harness<'a> {
             proxy = Some(optimised.program(FAULT_PROXY));
         }
         let folder = workspace.target().join("bench");
-        deployment::recreate(&folder.join("logs"))?;
-        probe::ensure_free_space(&folder)?;
-        Ok(Harness { workspace, suite, options, server, client, proxy, folder })
+        deployment::recreate(&folder.join("data"))?;
+        if !options.resume {
+            deployment::recreate(&folder.join("logs"))?;
+        }
+        let space = disk::Space::check(&folder, options.trial)?;
+        Ok(Harness { workspace, suite, options, server, client, proxy, folder, space, event_bytes: 0.0 })
+    }
+
+    fn write_events(&mut self) -> anyhow::Result<()> {
+        let path = self.folder.join("events.jsonl");
+        workspace::run(
+            Command::new(&self.client).args(["events", "--count", &EVENTS.to_string(), "--events"]).arg(&path),
+        )?;
+        // A line's end is not part of its event.
+        self.event_bytes = path.metadata()?.len() as f64 / f64::from(EVENTS) - 1.0;
+        Ok(())
+    }
+
+    /// What a resumed run must share with the first.
+    fn conditions(&self) -> anyhow::Result<String> {
+        let Options { trial, links, baseline, .. } = &self.options;
+        let mut text = format!("trial: {trial}; {} s; {links:?}", self.options.sustained_seconds(self.suite));
+        for program in [&self.server, &self.client].into_iter().chain(baseline) {
+            text += &format!("; {} of {:?}", program.display(), program.metadata()?.modified()?);
+        }
+        Ok(text)
     }
 }

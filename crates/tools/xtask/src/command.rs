@@ -12,8 +12,8 @@ usage: cargo xtask <command>
   build [--release]     build the server; its path is the last line of stdout
   build --last-release  the same for the last release, which the upgrade tests start from
   dist [--server PATH]  package a release build, or that binary, and the chart into target/dist
-  bench quick           measure throughput, latency and CPU on one and three nodes (6 minutes)
-  bench compare         the same against ferrokinesis, JetStream and Kafka (15 minutes; alias: full)
+  bench quick           measure throughput, latency and CPU on one and three nodes (15 minutes)
+  bench compare         the same against ferrokinesis, JetStream and Kafka (1 hour; alias: full)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
@@ -36,13 +36,15 @@ usage: cargo xtask <command>
 options of bench quick and bench compare:
     --only ROW[,ROW]    measure only these rows of the table
     --repeats N         measure each load N times instead of 3
+    --seconds N         write for N seconds instead of 60, or 10 in quick
+    --resume            take only the samples that the last run lacks
     --baseline PATH     also measure this server, by turns
     --server PATH       use this server instead of building one
     --client PATH       use this load generator instead of building one
     --round-trip MS     delay the links between nodes; quick only
     --megabits N        limit each link to N Mbit/s; quick only
     --as-built          use the server and the load generator of the last build
-    --trial             run each load once for a second";
+    --trial             run each load and setting for a second";
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {

@@ -1,119 +1,45 @@
-//! A closed loop of GetRecords. Each connection repeatedly reads its share of the shards from start to end.
+//! Reads a backlog with GetRecords.
 
-use crate::args::Args;
-use crate::cpu::CpuMeter;
+use crate::backlog::Shard;
 use crate::http::Connection;
-use crate::report::{Counts, Report, gather};
 use crate::sigv4::Signer;
-use crate::window::Window;
 use anyhow::{Context, ensure};
 use memchr::memmem;
-use std::time::{Duration, Instant};
-use tokio::task::LocalSet;
-use tokio::time::{sleep, timeout_at};
+use std::time::Duration;
+use tokio::time::sleep;
 
 /// The `Limit` of each GetRecords call, which is the API's maximum.
 const RECORDS_MAX: u32 = 10_000;
 /// The delay before retrying after a 503.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// Runs the load and prints the report.
-pub async fn run(args: &Args) -> anyhow::Result<()> {
-    let addresses = args.addresses()?;
-    let connections: usize = args.value("connections")?;
-    let shards: usize = args.value("shards")?;
-    let window = Window::open(args)?;
-    let meter = CpuMeter::start(args, &window)?;
-    let local = LocalSet::new();
-    let mut tasks = Vec::new();
-    for (index, address) in addresses.iter().copied().cycle().take(connections).enumerate() {
-        let reader = Reader {
-            connection: Connection::open(address).await?,
-            signer: Signer::new(address),
-            stream: args.text("stream")?.to_owned(),
-            shards: (index..shards).step_by(connections).collect(),
-            window: window.clone(),
-            request: Vec::new(),
-        };
-        tasks.push(local.spawn_local(reader.read()));
-    }
-    let counts = gather(local, tasks).await?;
-    Report::new(window.measured(), counts, meter.finish()?).print()
-}
-
-struct Reader {
-    connection: Connection,
-    signer: Signer,
-    stream: String,
-    shards: Vec<usize>,
-    window: Window,
-    request: Vec<u8>,
-}
-
-impl Reader {
-    async fn read(mut self) -> anyhow::Result<Counts> {
-        let mut counts = Counts::default();
-        let deadline = self.window.deadline();
-        match timeout_at(deadline, self.read_all(&mut counts)).await {
-            Ok(result) => result.map(|()| counts),
-            Err(_late) => Ok(counts),
+/// Reads from the oldest record to the tip.
+pub async fn read(shard: Shard) -> anyhow::Result<()> {
+    let Shard { address, stream, id, received_tx } = shard;
+    let mut connection = Connection::open(address).await?;
+    let mut signer = Signer::new(address);
+    let mut request = Vec::new();
+    let body = format!(r#"{{"ShardId":"{id}","ShardIteratorType":"TRIM_HORIZON","StreamName":"{stream}"}}"#);
+    signer.sign("GetShardIterator", body.as_bytes(), &mut request);
+    let (status, response) = connection.exchange(&request).await?;
+    let mut iterator = text_field(response, b"\"ShardIterator\"")
+        .with_context(|| format!("GetShardIterator returned {status}: {}", String::from_utf8_lossy(response)))?;
+    loop {
+        let body = format!(r#"{{"Limit":{RECORDS_MAX},"ShardIterator":"{iterator}"}}"#);
+        signer.renew();
+        signer.sign("GetRecords", body.as_bytes(), &mut request);
+        let (status, response) = connection.exchange(&request).await?;
+        if status == 503 {
+            sleep(RETRY_DELAY).await;
+            continue;
         }
-    }
-
-    async fn read_all(&mut self, counts: &mut Counts) -> anyhow::Result<()> {
-        for shard in self.shards.clone().into_iter().cycle() {
-            if !self.window.is_open() {
-                break;
-            }
-            self.read_shard(shard, counts).await?;
+        ensure!(status == 200, "GetRecords returned {status}: {}", String::from_utf8_lossy(response));
+        let records = memmem::find_iter(response, b"\"SequenceNumber\"").count() as u64;
+        if records == 0 && number_is_zero(response, b"\"MillisBehindLatest\"") {
+            return Ok(());
         }
-        Ok(())
-    }
-
-    async fn read_shard(&mut self, shard: usize, counts: &mut Counts) -> anyhow::Result<()> {
-        let iterator = format!(
-            "{{\"ShardId\":\"shardId-{shard:012}\",\"ShardIteratorType\":\"TRIM_HORIZON\",\"StreamName\":\"{}\"}}",
-            self.stream
-        );
-        let response =
-            self.call("GetShardIterator", &iterator, counts).await?.context("GetShardIterator returned 503")?;
-        let mut token = text_field(response, b"\"ShardIterator\"");
-        while let Some(iterator) = token.take() {
-            if !self.window.is_open() {
-                break;
-            }
-            let sent_at = Instant::now();
-            let body = format!("{{\"Limit\":{RECORDS_MAX},\"ShardIterator\":\"{iterator}\"}}");
-            let Some(response) = self.call("GetRecords", &body, counts).await? else {
-                token = Some(iterator);
-                sleep(RETRY_DELAY).await;
-                continue;
-            };
-            let records = memmem::find_iter(response, b"\"SequenceNumber\"").count() as u64;
-            let is_at_tip = number_is_zero(response, b"\"MillisBehindLatest\"");
-            token = text_field(response, b"\"NextShardIterator\"").filter(|_| !is_at_tip && records > 0);
-            if self.window.counts() {
-                counts.requests += 1;
-                counts.records += records;
-                counts.latencies_us.push(u64::try_from(sent_at.elapsed().as_micros())?);
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the response body, or `None` after a 503, which is counted as an error.
-    async fn call(&mut self, operation: &str, body: &str, counts: &mut Counts) -> anyhow::Result<Option<&[u8]>> {
-        self.signer.renew();
-        self.signer.sign(operation, body.as_bytes(), &mut self.request);
-        let (status, response) = self.connection.exchange(&self.request).await.context("read")?;
-        if status == 200 {
-            return Ok(Some(response));
-        }
-        let error = format!("{operation} returned {status}: {}", String::from_utf8_lossy(response));
-        ensure!(status == 503, error);
-        counts.errors += u64::from(self.window.counts());
-        counts.first_error.get_or_insert(error);
-        Ok(None)
+        iterator = text_field(response, b"\"NextShardIterator\"").context("the shard was closed")?;
+        received_tx.send(records).await?;
     }
 }
 

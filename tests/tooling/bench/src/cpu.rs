@@ -3,10 +3,13 @@
 use crate::args::Args;
 use crate::window::{Window, sleep_until};
 use anyhow::{Context, anyhow};
+use std::path::PathBuf;
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 /// The clock ticks per second in /proc. Source: proc(5), `sysconf(_SC_CLK_TCK)`.
 const TICKS_PER_SECOND: f64 = 100.0;
+const STOP_FILE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// User and system time of all threads.
 #[derive(Debug, Clone, Copy, Default)]
@@ -31,18 +34,22 @@ impl Cpu {
     }
 }
 
-/// A thread that reads the counters at both ends of the measured period.
+/// A thread that reads the counters at both ends of the measured period. It ends the period if `--stop-file` appears.
 pub struct CpuMeter(JoinHandle<anyhow::Result<Cpu>>);
 
 impl CpuMeter {
     /// Starts the thread.
     pub fn start(args: &Args, window: &Window) -> anyhow::Result<CpuMeter> {
         let pids = args.value_or("pids", String::new())?;
-        let (from, to) = (window.counts_from(), window.ends_at());
+        let stop_file = args.value_or("stop-file", PathBuf::new())?;
+        let window = window.clone();
         let measure = move || -> anyhow::Result<Cpu> {
-            sleep_until(from);
+            sleep_until(window.counts_from());
             let before = Cpu::so_far(&pids)?;
-            sleep_until(to);
+            while window.is_open() && !stop_file.exists() {
+                sleep_until(window.ends_at().min(Instant::now() + STOP_FILE_INTERVAL));
+            }
+            window.close();
             Ok(Cpu::so_far(&pids)?.since(before))
         };
         Ok(CpuMeter(std::thread::Builder::new().name("cpu".to_owned()).spawn(measure)?))

@@ -2,12 +2,10 @@
 
 mod create;
 mod publish;
-mod read;
 mod work_queue;
 
 pub use create::create;
 pub use publish::publish;
-pub use read::read;
 pub use work_queue::WorkQueue;
 
 use anyhow::Context;

@@ -48,23 +48,23 @@ impl Link {
 
 impl Responses {
     /// Connects, calls `path` with one framed message, and closes the client's side. The server starts such a call only
-    /// after that close. `flags` names metadata to set.
+    /// after that close.
     pub async fn of_one_message(
         address: SocketAddr,
         path: &str,
-        flags: &[&str],
+        metadata: &[(&str, &str)],
         message: Bytes,
     ) -> anyhow::Result<Responses> {
         let (requests_tx, requests_rx) = mpsc::channel(1);
         requests_tx.send(message).await?;
         drop(requests_tx);
-        Responses::of_call(address, path, flags, requests_rx).await
+        Responses::of_call(address, path, metadata, requests_rx).await
     }
 
     async fn of_call(
         address: SocketAddr,
         path: &str,
-        flags: &[&str],
+        metadata: &[(&str, &str)],
         requests_rx: mpsc::Receiver<Bytes>,
     ) -> anyhow::Result<Responses> {
         let connection = connect(address).await?;
@@ -72,9 +72,9 @@ impl Responses {
             requests_rx.recv().await.map(|message| (Ok::<_, Infallible>(Frame::data(message)), requests_rx))
         });
         let request = Request::post(format!("http://{address}{path}"));
-        let request = flags
+        let request = metadata
             .iter()
-            .fold(request, |request, flag| request.header(*flag, "1"))
+            .fold(request, |request, (name, value)| request.header(*name, *value))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(StreamBody::new(Box::pin(frames)))?;

@@ -1,26 +1,28 @@
 //! The load generator of `cargo xtask bench`.
 //!
 //! ```text
+//! events             --events FILE --count N        write N JSON events to a file
 //! stream             --shards N                     create a stream and wait until it is active
 //! put                --records N                    PutRecords, or PutRecord if N is 1
 //!                    [--idle-stream S --idle-subscribers N]    also subscribe to N shards of another stream
 //!                    [--idempotent false]           send no invocation ids
 //! produce            --records N                    gRPC Produce, with one stream on each connection
 //!                    [--packed false]               send one message per record, as to an older server
-//! read               --shards N                     GetRecords, repeatedly from the oldest record to the tip
-//! follow             --shards N                     the same with gRPC Follow
+//!                    [--events FILE]                send the file's lines instead of random bytes
+//!                    [--count N]                    end after N records
+//! read               --shards N --count C           read a stream of C records once, with GetRecords
+//! follow             --shards N --count C           the same with gRPC Follow
 //!                    [--packed false]               request the records one by one, not in chunks
 //! queue              --records N                    workers receive and acknowledge up to N records a call
 //!                    --backlog B                    measure the rate at which they drain B records
 //!                    | --records-per-second R       or the time from a put to its receive
 //! jetstream-create                                  create a stream with one replica on each server
 //! jetstream-publish                                 publish one record per message
-//! jetstream-read                                    pull consumers that each read the whole stream
 //! jetstream-queue                                   the same as `queue`, on a work-queue stream
 //!
-//! every command      --address A[,A...] --stream S
-//! every load         --connections N --seconds T [--warm-up-seconds W] [--pids P[,P...]]
-//! every write load   [--records-per-second R] [--record-bytes B]
+//! all but events     --address A[,A...] --stream S [--pids P[,P...]]
+//! every write load   --connections N --seconds T [--warm-up-seconds W] [--records-per-second R] [--record-bytes B]
+//!                    [--stop-file FILE]             end a closed loop early once this file exists
 //! ```
 //! A rate selects an open loop. `--pids` names the server processes whose CPU time is measured. Each load prints one
 //! line of JSON.
@@ -28,8 +30,10 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures real time and is never simulated")]
 
 mod args;
+mod backlog;
 mod catch_up;
 mod cpu;
+mod events;
 mod follow;
 mod http;
 mod idle;
@@ -47,6 +51,7 @@ mod window;
 
 use args::Args;
 use std::process::ExitCode;
+use tokio::runtime::Builder;
 
 fn main() -> ExitCode {
     let mut words = std::env::args().skip(1);
@@ -61,19 +66,21 @@ fn main() -> ExitCode {
 }
 
 fn execute(command: &str, args: &Args) -> anyhow::Result<()> {
-    // One thread, because the servers need the other cores.
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+    // Writers get one thread, because the servers need the other cores. Readers must decode what they receive.
+    let is_read = matches!(command, "read" | "follow");
+    let mut runtime = if is_read { Builder::new_multi_thread() } else { Builder::new_current_thread() };
+    runtime.enable_all().build()?.block_on(async {
         match command {
+            "events" => events::write(args),
             "stream" => stream::create(args).await,
             "put" => put::run(args).await,
             "produce" => produce::run(args).await,
-            "read" => catch_up::run(args).await,
+            "read" => backlog::run(args, catch_up::read).await,
             "follow" => follow::run(args).await,
             "queue" => queue::run::<queue::GrpcQueue>(args).await,
             "jetstream-queue" => queue::run::<jetstream::WorkQueue>(args).await,
             "jetstream-create" => jetstream::create(args).await,
             "jetstream-publish" => jetstream::publish(args).await,
-            "jetstream-read" => jetstream::read(args).await,
             other => anyhow::bail!("unknown command {other:?}; the crate's documentation lists the commands"),
         }
     })

@@ -17,6 +17,8 @@ pub struct Pace {
     window: Window,
     /// None in a closed loop.
     schedule: Option<Rc<Schedule>>,
+    /// The requests that a closed loop may still send.
+    left: Rc<Cell<u64>>,
 }
 
 /// Permits that wake all connections at the end of the schedule.
@@ -39,8 +41,9 @@ impl Pace {
     pub fn open(args: &Args, window: &Window, records: usize) -> anyhow::Result<Pace> {
         let rate: f64 = args.value_or("records-per-second", f64::INFINITY)?;
         ensure!(rate > 0.0, "--records-per-second must be above 0");
+        let left = Rc::new(Cell::new(args.value_or("count", u64::MAX)?.div_ceil(records.max(1) as u64)));
         if rate.is_infinite() {
-            return Ok(Pace { window: window.clone(), schedule: None });
+            return Ok(Pace { window: window.clone(), schedule: None, left });
         }
         let every = records as f64 / rate;
         let schedule = Schedule::new(window, every);
@@ -56,13 +59,19 @@ impl Pace {
             sleep_until(ends_at);
             due.add_permits(OVER_PERMITS);
         })?;
-        Ok(Pace { window: window.clone(), schedule: Some(Rc::new(schedule)) })
+        Ok(Pace { window: window.clone(), schedule: Some(Rc::new(schedule)), left })
     }
 
     /// Waits for the next request and returns its scheduled time, or `None` at the end. An open loop also sends overdue
     /// requests. Cancel-safe.
     pub async fn next(&self) -> Option<Instant> {
-        let Some(schedule) = &self.schedule else { return self.window.is_open().then(Instant::now) };
+        let Some(schedule) = &self.schedule else {
+            match self.left.get().checked_sub(1) {
+                Some(left) => self.left.set(left),
+                None => self.window.close(),
+            }
+            return self.window.is_open().then(Instant::now);
+        };
         timeout_at(self.window.deadline(), schedule.due.acquire()).await.ok()?.ok()?.forget();
         let slot = schedule.taken.replace(schedule.taken.get() + 1);
         let due = (slot < schedule.slots).then(|| schedule.slot_at(slot))?;
@@ -129,11 +138,12 @@ mod tests {
     #[test]
     fn requests_without_a_response_count_as_missed_and_slow() {
         let window = Window::open(&args("--seconds 2")).expect("a window");
-        let pace = Pace { schedule: Some(Rc::new(Schedule::new(&window, 0.5))), window: window.clone() };
+        let pace =
+            Pace { schedule: Some(Rc::new(Schedule::new(&window, 0.5))), window: window.clone(), left: Rc::default() };
         let completed = Counts { requests: 2, errors: 1, ..Counts::default() };
         let missed = pace.finish(&[completed], 3);
         assert_eq!((missed.missed, missed.latencies_us), (1, vec![1_000_000; 3]));
-        assert_eq!(Pace { window, schedule: None }.finish(&[], 3).missed, 0);
+        assert_eq!(Pace { window, schedule: None, left: Rc::default() }.finish(&[], 3).missed, 0);
     }
 
     #[tokio::test]
@@ -141,12 +151,22 @@ mod tests {
         let window = Window::open(&args("--seconds 0.75")).expect("a window");
         let schedule = Schedule::new(&window, 0.25);
         schedule.due.add_permits(OVER_PERMITS);
-        let pace = Pace { schedule: Some(Rc::new(schedule)), window: window.clone() };
+        let pace = Pace { schedule: Some(Rc::new(schedule)), window: window.clone(), left: Rc::default() };
         for millis in [0, 250, 500] {
             let due = pace.next().await.expect("a slot waits");
             assert_eq!(due.duration_since(window.begins_at()).as_millis(), millis);
         }
         assert_eq!((pace.next().await, pace.next().await), (None, None));
+    }
+
+    #[tokio::test]
+    async fn a_count_ends_the_run_for_all_connections() {
+        let args = args("--seconds 1000 --count 200");
+        let window = Window::open(&args).expect("a window");
+        let pace = Pace::open(&args, &window, 100).expect("a closed loop");
+        assert!(pace.next().await.is_some() && pace.clone().next().await.is_some());
+        assert_eq!(pace.next().await, None);
+        assert!(window.measured() < Duration::from_secs(1000));
     }
 
     #[test]

@@ -11,33 +11,42 @@ mod session;
 
 use crate::args::Args;
 use crate::cpu::CpuMeter;
+use crate::events;
 use crate::link::{Link, frame};
 use crate::pace::Pace;
-use crate::put::PREPARED_BYTES;
 use crate::report::{Report, gather};
-use crate::requests::Batch;
+use crate::requests::{self, Batch};
 use crate::window::Window;
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{ProduceOpen, ProduceRequest, StreamRef, stream_ref};
+use anyhow::ensure;
 use batches::Batches;
+use bytes::Bytes;
 use session::Session;
 use tokio::task::LocalSet;
 
 const PATH: &str = "/anabranch.v1.Records/Produce";
+/// The pool of random records is far larger than the data in flight, so that compression finds no repeats.
+const POOL_RECORDS: usize = 1 << 18;
+const POOL_BYTES_MAX: usize = 256 << 20;
+/// Batches are packed during the warm-up, which many small ones would outlast.
+const POOL_BATCHES_MAX: usize = 1 << 15;
 
 /// Runs the load and prints the report.
 pub async fn run(args: &Args) -> anyhow::Result<()> {
     let addresses = args.addresses()?;
     let connections: usize = args.value("connections")?;
     let batch = Batch { records: args.value("records")?, record_bytes: args.record_bytes()? };
-    let per_stream = (PREPARED_BYTES / (connections * batch.records * batch.record_bytes).max(1)).max(2);
+    let mut pool = pool(args, batch)?;
+    let per_stream = pool.len() / connections.max(1);
+    ensure!((1..=per_stream).contains(&batch.records), "--records must be from 1 to {per_stream}");
     let stream = StreamRef { by: Some(stream_ref::By::Name(args.text("stream")?.to_owned())) };
     let packed = args.value_or("packed", true)?;
     let mut prepared = Vec::new();
     for address in addresses.iter().copied().cycle().take(connections) {
-        let batches = Batches::prepare(batch, per_stream);
+        let batches = Batches::prepare(&pool.split_off(pool.len() - per_stream), batch.records);
         let mut writer_id = vec![0; 16];
-        crate::requests::random(&mut writer_id);
+        requests::random(&mut writer_id);
         let open = ProduceOpen {
             stream: Some(stream.clone()),
             record_timeout: None,
@@ -62,4 +71,13 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
     let mut counts = gather(local, tasks).await?;
     counts.push(pace.finish(&counts, batch.records));
     Report::new(window.measured(), counts, meter.finish()?).print()
+}
+
+/// The data of all distinct records.
+fn pool(args: &Args, batch: Batch) -> anyhow::Result<Vec<Bytes>> {
+    if let Ok(path) = args.text("events") {
+        return events::read(path);
+    }
+    let count = POOL_RECORDS.min(POOL_BATCHES_MAX * batch.records).min(POOL_BYTES_MAX / batch.record_bytes.max(1));
+    Ok((0..count).map(|_| requests::random_data(batch.record_bytes)).collect())
 }

@@ -14,7 +14,7 @@ use tokio::task::LocalSet;
 use tokio::time::timeout_at;
 
 /// The total record data in the prepared requests of all connections.
-pub const PREPARED_BYTES: usize = 32 * 1024 * 1024;
+const PREPARED_BYTES: usize = 32 * 1024 * 1024;
 
 /// Runs the load and prints the report.
 pub async fn run(args: &Args) -> anyhow::Result<()> {

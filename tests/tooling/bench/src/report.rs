@@ -13,6 +13,8 @@ pub struct Counts {
     pub requests: u64,
     /// Records that were acknowledged, or read.
     pub records: u64,
+    /// The same, including those outside the measured period. Puts and queues do not count these.
+    pub total_records: u64,
     /// Records rejected within a 200 response.
     pub refused: u64,
     /// Requests with any other status.
@@ -46,6 +48,8 @@ pub async fn gather(
 /// The result of a run, over the measured period.
 #[derive(Debug, Serialize)]
 pub struct Report {
+    seconds: f64,
+    total_records: u64,
     /// The rate of acknowledged or read records.
     records_per_second: f64,
     /// The latency of a request, or of a record in a produce stream. In an open loop it starts at the scheduled time.
@@ -71,6 +75,7 @@ impl Report {
         let mut all = Counts::default();
         for counts in connections {
             all.records += counts.records;
+            all.total_records += counts.total_records;
             all.errors += counts.refused + counts.errors + counts.missed;
             all.first_error = all.first_error.or(counts.first_error);
             all.latencies_us.extend(counts.latencies_us);
@@ -83,6 +88,8 @@ impl Report {
         all.latencies_us.sort_unstable();
         all.lags_us.sort_unstable();
         Report {
+            seconds: elapsed.as_secs_f64(),
+            total_records: all.total_records,
             records_per_second: all.records as f64 / elapsed.as_secs_f64(),
             latency_p50_ms: percentile_ms(&all.latencies_us, 500),
             latency_p99_ms: percentile_ms(&all.latencies_us, 990),

@@ -1,6 +1,7 @@
 //! Random records, and put requests that are signed before the run so that sending is cheap.
 
 use crate::sigv4::{INVOCATION_HEADER, Signer};
+use bytes::Bytes;
 use memchr::memmem;
 
 /// The shape of one put request, or of one batch of a produce stream.
@@ -67,8 +68,7 @@ impl PutRequests {
 
 fn body(stream: &str, batch: Batch) -> String {
     let fields = || {
-        let mut data = vec![0; batch.record_bytes];
-        random(&mut data);
+        let data = random_data(batch.record_bytes);
         format!(r#""Data":"{}","PartitionKey":"{}""#, base64_simd::STANDARD.encode_to_string(&data), random_key())
     };
     if batch.records == 1 {
@@ -83,6 +83,13 @@ pub fn random_key() -> String {
     let mut key = [0; 8];
     random(&mut key);
     format!("key-{:016x}", u64::from_le_bytes(key))
+}
+
+/// The data of an incompressible record.
+pub fn random_data(bytes: usize) -> Bytes {
+    let mut data = vec![0; bytes];
+    random(&mut data);
+    data.into()
 }
 
 /// Fills `bytes` with random data.

@@ -3,7 +3,8 @@
 //! The configuration has only keys that the release with feature level 8 knows, so that it can be the baseline.
 
 use super::deployment::{Deployment, START_TIMEOUT};
-use super::loads::System;
+use super::loads::{Load, System};
+use super::relay::Relay;
 use super::{Harness, metrics};
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -20,13 +21,16 @@ const GROUPS: usize = 2 * NODES;
 const BALANCE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Starts `binary` as `system` and creates the streams.
-pub fn start(harness: &Harness, system: System, binary: &Path) -> anyhow::Result<Deployment> {
+pub fn start(harness: &Harness, Load(system, work): Load, binary: &Path) -> anyhow::Result<Deployment> {
     let (nodes, groups) = match system {
         System::ThreeNodes | System::DefaultLimits => (NODES, GROUPS),
         System::OneGroup => (1, 1),
         _ => (1, 4),
     };
     let mut deployment = Deployment::new(harness, system, nodes)?;
+    if work.is_delayed() && !harness.options.links.are_shaped() {
+        deployment.advertised = deployment.relay.insert(Relay::start(&deployment.peers)?).addresses.clone();
+    }
     for index in 0..nodes {
         let config = deployment.write_config(&config(&deployment, system, index, groups))?;
         // The proxy finds a node's process by its peer address on the command line.
@@ -52,7 +56,7 @@ pub fn start(harness: &Harness, system: System, binary: &Path) -> anyhow::Result
     Ok(deployment)
 }
 
-/// The default configuration, except for the limits and a quieter log.
+/// The default configuration, except for the zones, the limits and a quieter log.
 fn config(deployment: &Deployment, system: System, index: usize, groups: usize) -> String {
     let (id, listen, peer) = (index + 1, deployment.addresses[index], deployment.peers[index]);
     let cluster = if deployment.peers.len() == 1 {
@@ -60,7 +64,7 @@ fn config(deployment: &Deployment, system: System, index: usize, groups: usize) 
     } else {
         let entry = |(index, peer): (usize, &SocketAddr)| format!("{{ id = {}, peer = \"{peer}\" }}", index + 1);
         let nodes: Vec<String> = deployment.advertised.iter().enumerate().map(entry).collect();
-        format!("peer_listen = \"{peer}\"\nnode_id = {id}\nnodes = [{}]", nodes.join(", "))
+        format!("peer_listen = \"{peer}\"\nnode_id = {id}\nzone = \"zone-{id}\"\nnodes = [{}]", nodes.join(", "))
     };
     let data = deployment.data.join(format!("node-{id}"));
     let limits = if system == System::DefaultLimits { "aws" } else { "off" };

@@ -1,6 +1,6 @@
 //! Draws a comparison as an SVG bar chart, with one panel for each rate or latency that a rival also has.
 
-use super::loads::{Load, System, Work};
+use super::loads::{Load, Stage, System};
 use super::rows::Row;
 use super::samples::{Figure, Metric, Samples};
 use super::tables::number;
@@ -18,12 +18,14 @@ const STYLE: &str = "text{font:13px sans-serif;fill:#1f2328}.title{font-weight:b
 
 /// The SVG document. Each panel has its own scale, which starts at zero.
 pub fn svg(rows: &[Row], samples: &Samples) -> String {
-    let rows: Vec<&Row> = rows.iter().filter(|row| row.has_rival() && row.figure.metric != Metric::Cpu).collect();
+    let rows: Vec<&Row> = rows.iter().filter(|row| row.has_rival() && row.figure.metric != Metric::DiskRate).collect();
     let (mut body, mut y) = (String::new(), 0);
     for panel in rows.chunk_by(|a, b| a.figure == b.figure) {
-        let Row { title, figure, .. } = *panel[0];
+        let figure = panel[0].figure;
+        let title = figure.load.1.title();
         let figures = [figure].into_iter().chain(panel.iter().filter_map(|row| row.reference));
-        let bars: Vec<(Figure, f64)> = figures.filter_map(|figure| Some((figure, samples.median(figure)?))).collect();
+        let bars: Vec<(Figure, f64)> =
+            figures.filter_map(|figure| Some((figure, samples.spread(figure)?.median))).collect();
         let longest = bars.iter().map(|(_, value)| *value).fold(f64::MIN_POSITIVE, f64::max);
         let unit = figure.metric.field_and_unit().1;
         let better = if figure.metric == Metric::Rate { "higher" } else { "lower" };
@@ -54,32 +56,28 @@ pub fn svg(rows: &[Row], samples: &Samples) -> String {
 /// The system, and its durability if the load writes.
 fn label(Load(system, work): Load) -> String {
     let name = if system.is_ours() { "Anabranch" } else { system.name() };
-    let durability = match (system, work) {
-        (_, Work::Follow | Work::Read) => "",
-        (System::Ferrokinesis, _) => ", in memory",
-        (System::Kafka, Work::Single5000 | Work::Bulk) => ", no fsync",
-        _ => ", fsync",
+    let durability = match system {
+        _ if matches!(work.stage(), Stage::Reads(_)) => "",
+        System::Ferrokinesis => ", in memory",
+        System::Kafka(_) => ", no fsync",
+        _ if system.is_ours() => ", fsync",
+        _ => "",
     };
     format!("{name}{durability}")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::samples::{Build, Sample};
-    use super::super::{Suite, rows};
+    use super::super::{Options, Suite, plan, rows};
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn each_load_has_one_panel_with_bars_in_proportion() {
-        let rows = rows::select(Suite::Compare, &[]).expect("all rows");
-        let sample = |load: Load| {
-            let value = if load.0.is_ours() { 500_000 } else { 1_000_000 };
-            let report = json!({ "records_per_second": value, "latency_p50_ms": value / 100_000 });
-            Sample { build: Build::Current, load, repeat: 0, clients: 1, report }
-        };
-        let svg = svg(&rows, &Samples(rows::loads(&rows, Suite::Compare).into_iter().map(sample).collect()));
-        assert_eq!((svg.matches("class='title'").count(), svg.matches("class='ours'").count()), (10, 10), "{svg}");
+        let options = Options::default();
+        let rows = rows::select(Suite::Compare, &options).expect("all rows");
+        let steps = plan::steps(&rows::loads(&rows, Suite::Compare), Suite::Compare, &options);
+        let svg = svg(&rows, &Samples::filled(&steps, |step| if step.load.0.is_ours() { 5.0 } else { 10.0 }));
+        assert_eq!((svg.matches("class='title'").count(), svg.matches("class='ours'").count()), (11, 11), "{svg}");
         for line in svg.lines().filter(|line| line.contains("height='14'")) {
             let width = if line.contains("Anabranch") { "width='215.0'" } else { "width='430.0'" };
             assert!(line.contains(width), "{line}");

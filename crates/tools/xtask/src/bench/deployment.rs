@@ -3,6 +3,7 @@
 use super::Harness;
 use super::links::Proxy;
 use super::loads::System;
+use super::relay::Relay;
 use crate::workspace;
 use anyhow::{Context, bail, ensure};
 use std::fs::{self, File};
@@ -13,7 +14,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// How long a system may take to start.
-pub const START_TIMEOUT: Duration = Duration::from_secs(60);
+pub const START_TIMEOUT: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Servers are idle if they use at most this many cores during `IDLE_SAMPLE`.
 const IDLE_CORES: f64 = 0.3;
@@ -31,12 +32,16 @@ pub struct Deployment {
     pub addresses: Vec<SocketAddr>,
     /// Where the servers listen for each other, on loopback.
     pub peers: Vec<SocketAddr>,
-    /// The same, or the proxy's ports in front of them.
+    /// The same, or the ports of the proxy or the relay in front of them.
     pub advertised: Vec<SocketAddr>,
+    /// A third address for each server, which Kafka's controllers use.
+    pub controllers: Vec<SocketAddr>,
     _proxy: Option<Proxy>,
+    pub relay: Option<Relay>,
     /// An empty folder for their configuration and data.
     pub data: PathBuf,
-    logs: PathBuf,
+    /// The clients' working directory, which also holds the logs.
+    folder: PathBuf,
     servers: Vec<Child>,
     client: PathBuf,
     /// A client that replaces the load generator. It reads one command per line and prints one line for each.
@@ -48,24 +53,27 @@ impl Deployment {
     pub fn new(harness: &Harness, system: System, count: usize) -> anyhow::Result<Deployment> {
         // All listeners are open at once, so that no port repeats.
         let listeners: Vec<TcpListener> =
-            (0..2 * count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<_, _>>()?;
+            (0..3 * count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<_, _>>()?;
         let mut addresses: Vec<SocketAddr> = listeners.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?;
+        let controllers = addresses.split_off(2 * count);
         let peers = addresses.split_off(count);
         let proxied = harness.proxy.as_ref().map(|program| Proxy::start(program, harness.options.links, &peers));
         let (proxy, advertised) = proxied.transpose()?.unzip();
         let advertised = advertised.unwrap_or_else(|| peers.clone());
-        let (data, logs, client) = (harness.folder.join("data"), harness.folder.join("logs"), harness.client.clone());
+        let data = harness.folder.join("data").join(file_name(system));
         recreate(&data)?;
         Ok(Deployment {
             system,
             addresses,
             peers,
             advertised,
+            controllers,
             _proxy: proxy,
+            relay: None,
             data,
-            logs,
+            folder: harness.folder.clone(),
             servers: Vec::new(),
-            client,
+            client: harness.client.clone(),
             resident_client: None,
         })
     }
@@ -79,8 +87,8 @@ impl Deployment {
 
     /// Starts the next server.
     pub fn spawn(&mut self, command: &mut Command) -> anyhow::Result<()> {
-        let name = format!("{}-{}.log", self.system.name().replace(' ', "-"), self.servers.len() + 1);
-        let log = File::options().create(true).append(true).open(self.logs.join(name))?;
+        let name = format!("logs/{}-{}.log", file_name(self.system), self.servers.len() + 1);
+        let log = File::options().create(true).append(true).open(self.folder.join(name))?;
         let server = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn();
         self.servers.push(server.with_context(|| format!("start {}", workspace::spelled(command)))?);
         Ok(())
@@ -88,15 +96,20 @@ impl Deployment {
 
     /// Starts a client that runs all later commands.
     pub fn spawn_client(&mut self, command: &mut Command) -> anyhow::Result<()> {
-        let client = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let client = command.current_dir(&self.folder).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         self.resident_client = Some(client.with_context(|| format!("start {}", workspace::spelled(command)))?);
         Ok(())
     }
 
     /// Polls until `holds` for every address. Fails if a server exits or the timeout passes.
-    pub fn wait_until(&mut self, what: &str, timeout: Duration, holds: fn(SocketAddr) -> bool) -> anyhow::Result<()> {
+    pub fn wait_until(
+        &mut self,
+        what: &str,
+        timeout: Duration,
+        holds: impl Fn(SocketAddr) -> bool,
+    ) -> anyhow::Result<()> {
         let deadline = Instant::now() + timeout;
-        while !self.addresses.iter().copied().all(holds) {
+        while !self.addresses.iter().copied().all(&holds) {
             for server in &mut self.servers {
                 if let Some(status) = server.try_wait()? {
                     bail!("a server ended with {status} before {what}");
@@ -136,7 +149,9 @@ impl Deployment {
         let (name, flags) = command.split_once(' ').unwrap_or((command, ""));
         let line = format!("{name} --address {addresses} --pids {pids} --stream bench --shards {shards} {flags}");
         let Some(client) = &mut self.resident_client else {
-            return workspace::stdout_of(Command::new(&self.client).args(line.split_whitespace()));
+            return workspace::stdout_of(
+                Command::new(&self.client).current_dir(&self.folder).args(line.split_whitespace()),
+            );
         };
         let (stdin, stdout) = client.stdin.as_mut().zip(client.stdout.as_mut()).context("the client has no pipes")?;
         writeln!(stdin, "{line}").context("the client has exited")?;
@@ -155,6 +170,10 @@ impl Drop for Deployment {
         }
         let _ = fs::remove_dir_all(&self.data);
     }
+}
+
+fn file_name(system: System) -> String {
+    system.name().replace(',', "").replace(' ', "-")
 }
 
 /// Replaces `folder` with an empty one.

@@ -1,6 +1,9 @@
 //! The systems under test and their loads.
 
-/// What a load runs against. A repeat starts the systems in this order.
+/// The length of a sustained write, if the disk allows it.
+pub const SUSTAINED_SECONDS: u32 = 60;
+
+/// What a load runs against.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum System {
     OneNode,
@@ -10,21 +13,30 @@ pub enum System {
     ThreeNodes,
     /// Three nodes that enforce the shard limits, which keeps the stream in one data group.
     DefaultLimits,
+    /// Plain files, which show what the disk allows.
+    Disk,
+    /// A topic that syncs every write.
+    SyncedKafka(Codec),
+    Kafka(Codec),
     JetStream,
-    Kafka,
 }
 
-/// What the clients do. A system runs its loads in this order.
+/// The compression that a Kafka producer's settings may have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Codec {
+    Plain,
+    Compressed,
+    /// With or without, whichever is faster.
+    Best,
+}
+
+/// What the clients do. Within a stage, a system runs its loads in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
     /// No client.
     Nothing,
     /// 1,000 PutRecord requests a second.
     Put1000,
-    /// 5,000 single records a second, over the system's streaming protocol.
-    Single5000,
-    /// The same to a Kafka topic that syncs every write.
-    SyncedSingle5000,
     PutRecord,
     /// The same without invocation ids.
     PlainPutRecord,
@@ -34,14 +46,7 @@ pub enum Work {
     /// [`Work::Put100`] at a quarter of its rate.
     Quarter,
     Put500,
-    /// The maximum rate over the system's streaming protocol.
-    Bulk,
-    /// The same to a Kafka topic that syncs every write.
-    SyncedBulk,
-    Follow,
-    /// Catch-up by GetRecords, or by the rival's consumer.
-    Read,
-    /// [`Work::Bulk`] with 32-byte records. It follows the reads, which must find only records of 1 KiB.
+    /// A burst of 32-byte records over Produce.
     SmallBulk,
     NoSubscribers,
     Subscribers,
@@ -50,6 +55,30 @@ pub enum Work {
     /// Workers drain a queue's backlog in batches of 10, the most that the AWS API allows.
     Queue10,
     Queue100,
+    /// Random bytes at the maximum rate, over the system's streaming protocol.
+    Bulk,
+    /// The same with JSON events.
+    Json,
+    DelayedJson,
+    /// 5,000 single records a second, over the system's streaming protocol.
+    Single5000,
+    DelayedSingle5000,
+    /// Catch-up on JSON events that are not in the page cache, by Follow or by Kafka's consumer.
+    ColdFollow,
+    Follow,
+    GetRecords,
+    RandomFollow,
+}
+
+/// The loads that take turns with each other. Stages run in this order, so Kafka is warmest for its latency.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stage {
+    /// Short loads that share a stream.
+    Bursts,
+    /// Reads that share a backlog, which this work writes.
+    Reads(Work),
+    /// Each sample has a new stream.
+    Writes(Work),
 }
 
 /// One measurement.
@@ -65,8 +94,14 @@ impl System {
             System::OneGroup => "one group",
             System::ThreeNodes => "three nodes",
             System::DefaultLimits => "default limits",
-            System::JetStream => "JetStream",
-            System::Kafka => "Kafka",
+            System::Disk => "the disk alone",
+            System::SyncedKafka(Codec::Plain) => "Kafka, fsync",
+            System::SyncedKafka(Codec::Compressed) => "Kafka, fsync, compressed",
+            System::SyncedKafka(Codec::Best) => "Kafka, fsync, best codec",
+            System::Kafka(Codec::Plain) => "Kafka",
+            System::Kafka(Codec::Compressed) => "Kafka, compressed",
+            System::Kafka(Codec::Best) => "Kafka, best codec",
+            System::JetStream => "JetStream, fsync",
         }
     }
 
@@ -75,94 +110,111 @@ impl System {
         matches!(self, System::OneNode | System::OneGroup | System::ThreeNodes | System::DefaultLimits)
     }
 
+    pub fn is_kafka(self) -> bool {
+        matches!(self, System::Kafka(_) | System::SyncedKafka(_))
+    }
+
     /// The shards or partitions of its stream.
     pub fn shards(self) -> u32 {
         if matches!(self, System::OneNode | System::Ferrokinesis) { 64 } else { 8 }
     }
 }
 
-impl Load {
-    /// The name in tables, and the load generator's command.
-    pub fn title_and_command(self) -> (&'static str, &'static str) {
-        match (self.0, self.1) {
-            (System::JetStream, Work::Single5000) => ("5,000 records/s", "jetstream-publish --records-per-second 5000"),
-            (System::JetStream, Work::Bulk) => ("maximum rate", "jetstream-publish"),
-            (System::JetStream, Work::Read) => ("catch-up", "jetstream-read"),
-            (System::Kafka, Work::Single5000) => ("5,000 records/s", "produce --records-per-second 5000"),
-            (System::Kafka, Work::Bulk) => ("maximum rate", "produce"),
-            (System::Kafka, Work::Read) => ("catch-up", "read"),
-            (_, Work::Nothing) => ("no load", ""),
-            (_, Work::SyncedSingle5000) => ("5,000 records/s, fsync", "produce --sync true --records-per-second 5000"),
-            (_, Work::SyncedBulk) => ("maximum rate, fsync", "produce --sync true"),
-            (_, Work::Put1000) => ("PutRecord, 1,000/s", "put --records 1 --records-per-second 1000"),
-            (_, Work::Single5000) => ("Produce of 1, 5,000/s", "produce --records 1 --records-per-second 5000"),
-            (_, Work::PutRecord) => ("PutRecord", "put --records 1"),
-            (_, Work::Put100) => ("PutRecords of 100", "put --records 100"),
-            (_, Work::PlainPutRecord) => ("PutRecord, not idempotent", "put --records 1 --idempotent false"),
-            (_, Work::PlainPut100) => ("PutRecords of 100, not idempotent", "put --records 100 --idempotent false"),
-            (_, Work::Quarter) => ("PutRecords of 100, quarter rate", "put --records 100"),
-            (_, Work::Put500) => ("PutRecords of 500", "put --records 500"),
-            (_, Work::Bulk) => ("Produce of 100", "produce --records 100"),
-            (_, Work::SmallBulk) => ("Produce of 100, 32 bytes", "produce --records 100 --record-bytes 32"),
-            (_, Work::Follow) => ("catch-up by Follow", "follow"),
-            (_, Work::Read) => ("catch-up by GetRecords", "read"),
-            (_, Work::QueueLatency) => ("queue, put to receive, 200/s", "queue --records 1 --records-per-second 200"),
-            (_, Work::Queue10) => ("queue, batches of 10", "queue --records 10 --backlog 100000"),
-            (_, Work::Queue100) => ("queue, batches of 100", "queue --records 100 --backlog 200000"),
-            (_, Work::NoSubscribers) => ("PutRecord, 2,000/s", "put --records 1 --records-per-second 2000"),
-            (_, Work::Subscribers) => (
+impl Work {
+    /// The name in tables.
+    pub fn title(self) -> &'static str {
+        self.title_and_command().0
+    }
+
+    fn title_and_command(self) -> (&'static str, &'static str) {
+        match self {
+            Work::Nothing => ("No load", ""),
+            Work::Put1000 => ("PutRecord, 1,000/s", "put --records 1 --records-per-second 1000"),
+            Work::PutRecord => ("PutRecord", "put --records 1"),
+            Work::PlainPutRecord => ("PutRecord, not idempotent", "put --records 1 --idempotent false"),
+            Work::Put100 => ("PutRecords of 100", "put --records 100"),
+            Work::PlainPut100 => ("PutRecords of 100, not idempotent", "put --records 100 --idempotent false"),
+            Work::Quarter => ("PutRecords of 100, quarter rate", "put --records 100"),
+            Work::Put500 => ("PutRecords of 500", "put --records 500"),
+            Work::SmallBulk => ("Produce of 100, 32 bytes", "produce --records 100 --record-bytes 32"),
+            Work::NoSubscribers => ("PutRecord, 2,000/s", "put --records 1 --records-per-second 2000"),
+            Work::Subscribers => (
                 "PutRecord, 2,000/s, idle subscribers",
                 "put --records 1 --records-per-second 2000 --idle-stream idle --idle-subscribers 1000",
             ),
+            Work::QueueLatency => ("Queue, put to receive, 200/s", "queue --records 1 --records-per-second 200"),
+            Work::Queue10 => ("Queue, batches of 10", "queue --records 10 --backlog 100000"),
+            Work::Queue100 => ("Queue, batches of 100", "queue --records 100 --backlog 200000"),
+            Work::Bulk => ("Write random", "produce"),
+            Work::Json => ("Write JSON", "produce --events events.jsonl"),
+            Work::DelayedJson => ("Write JSON, 2 ms", "produce --events events.jsonl"),
+            Work::Single5000 => ("5,000/s", "produce --records 1 --records-per-second 5000"),
+            Work::DelayedSingle5000 => ("5,000/s, 2 ms", "produce --records 1 --records-per-second 5000"),
+            Work::ColdFollow => ("Cold read", "follow"),
+            Work::Follow => ("Warm read", "follow"),
+            Work::GetRecords => ("Warm GetRecords", "read"),
+            Work::RandomFollow => ("Warm read, random", "follow"),
         }
     }
 
-    /// The client counts that `compare` tries. `quick` uses the first.
-    pub fn clients(self) -> &'static [u32] {
-        match (self.0, self.1) {
-            (_, Work::Nothing) => &[0],
-            (_, Work::QueueLatency) => &[6],
-            (_, Work::Queue10 | Work::Queue100) => &[50],
-            (System::Kafka, _) => &[1, 2, 4],
-            (System::JetStream, Work::Read) => &[8, 4, 1],
-            (_, Work::Single5000 | Work::Bulk) => &[16, 4, 1],
-            (System::OneNode | System::Ferrokinesis, Work::Put100) => &[16, 4, 64],
-            (_, Work::Put500) => &[8, 2, 32],
-            (_, Work::Put100 | Work::PlainPut100 | Work::Quarter | Work::SmallBulk) => &[16],
-            (_, Work::Follow | Work::Read) => &[8],
-            _ => &[64],
+    pub fn stage(self) -> Stage {
+        match self {
+            Work::ColdFollow | Work::Follow | Work::GetRecords => Stage::Reads(Work::Json),
+            Work::RandomFollow => Stage::Reads(Work::Bulk),
+            Work::Bulk | Work::Json | Work::DelayedJson | Work::Single5000 | Work::DelayedSingle5000 => {
+                Stage::Writes(self)
+            }
+            _ => Stage::Bursts,
         }
     }
 
-    /// The length of the measured period.
-    pub fn seconds(self) -> u32 {
-        match self.1 {
+    /// The length of the measured period, except for a read, which ends with its backlog.
+    pub fn seconds(self, sustained: u32) -> u32 {
+        match self {
+            Work::Bulk | Work::Json | Work::DelayedJson => sustained,
             // Long enough for several memtable flushes and log segments.
             Work::Quarter => 12,
             // CPU time is counted in ticks of 10 ms, and an idle cluster uses few.
-            Work::Nothing => 10,
+            Work::Nothing | Work::Single5000 | Work::DelayedSingle5000 => 10,
             // Idle subscribers get a heartbeat every five seconds.
             Work::Put1000 | Work::NoSubscribers | Work::Subscribers => 5,
             _ => 3,
         }
     }
 
-    /// Whether the load uses a queue. JetStream then gets the same flags, and the baseline is left out.
+    pub fn has_events(self) -> bool {
+        matches!(self.stage(), Stage::Reads(Work::Json) | Stage::Writes(Work::Json | Work::DelayedJson))
+    }
+
+    /// Whether the servers reach each other through the relay.
+    pub fn is_delayed(self) -> bool {
+        matches!(self, Work::DelayedJson | Work::DelayedSingle5000)
+    }
+
+    /// Whether the load uses a queue, which a baseline may lack.
     pub fn has_queue(self) -> bool {
-        matches!(self.1, Work::QueueLatency | Work::Queue10 | Work::Queue100)
+        matches!(self, Work::QueueLatency | Work::Queue10 | Work::Queue100)
     }
 
-    /// Whether requests follow a schedule. The best client count then has the lowest latency, not the highest rate.
+    /// Whether requests follow a schedule. The best setting then has the lowest latency, not the highest rate.
     pub fn is_open_loop(self) -> bool {
-        self.1 == Work::Quarter || self.title_and_command().1.contains("--records-per-second")
+        self == Work::Quarter || self.title_and_command().1.contains("--records-per-second")
+    }
+}
+
+impl Load {
+    /// The client's command, without a setting or a length.
+    pub fn command(self) -> String {
+        let command = self.1.title_and_command().1;
+        match self.0 {
+            System::JetStream => format!("jetstream-{}", command.replace("produce", "publish")),
+            System::Kafka(_) => command.replace("follow", "read"),
+            _ => command.to_owned(),
+        }
     }
 
-    /// The load that must run first, to find the rate or to write the records.
+    /// The load that must run first, to find the rate.
     pub fn prerequisite(self) -> Option<Load> {
-        match self.1 {
-            Work::Quarter => Some(Load(self.0, Work::Put100)),
-            Work::Follow | Work::Read => Some(Load(self.0, Work::Bulk)),
-            _ => None,
-        }
+        (self.1 == Work::Quarter).then_some(Load(self.0, Work::Put100))
     }
 }

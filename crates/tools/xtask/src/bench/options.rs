@@ -1,6 +1,8 @@
 //! The command line of `cargo xtask bench`.
 
 use super::links::Links;
+use super::loads::SUSTAINED_SECONDS;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 /// A benchmark suite.
@@ -8,7 +10,7 @@ use std::path::PathBuf;
 pub enum Suite {
     /// Anabranch alone, for tuning.
     Quick,
-    /// Anabranch and its rivals, each with its best client count.
+    /// Anabranch and its rivals, each with its best setting.
     Compare,
 }
 
@@ -28,7 +30,10 @@ pub struct Options {
     /// The names of the rows to measure. Empty means all.
     pub only: Vec<String>,
     pub links: Links,
+    /// Keeps the samples of the last run, and takes only the missing ones.
+    pub resume: bool,
     repeats: Option<usize>,
+    sustained_seconds: Option<NonZeroU32>,
 }
 
 impl Suite {
@@ -62,6 +67,8 @@ impl Options {
             match word {
                 "--as-built" => options.as_built = true,
                 "--trial" => options.trial = true,
+                "--resume" => options.resume = true,
+                "--seconds" => options.sustained_seconds = Some(positive(value()?)?),
                 "--server" => options.server = Some(path(value()?)?),
                 "--client" => options.client = Some(path(value()?)?),
                 "--baseline" => options.baseline = Some(path(value()?)?),
@@ -81,6 +88,16 @@ impl Options {
     /// How often each load is measured.
     pub fn repeats(&self) -> usize {
         self.repeats.unwrap_or(if self.trial { 1 } else { 3 })
+    }
+
+    /// The length of a sustained write.
+    pub fn sustained_seconds(&self, suite: Suite) -> u32 {
+        self.sustained_seconds.map_or(if suite == Suite::Quick { 10 } else { SUSTAINED_SECONDS }, NonZeroU32::get)
+    }
+
+    /// The records that a read finds in its stream.
+    pub fn backlog_records(&self) -> u64 {
+        if self.trial { 100_000 } else { 2_000_000 }
     }
 
     /// The length of a load that normally takes `seconds`.

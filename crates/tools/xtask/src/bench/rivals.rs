@@ -13,24 +13,18 @@ use std::{env, fs};
 const FERROKINESIS_VERSION: &str = "0.7.0";
 const NATS_VERSION: &str = "2.15.2";
 
-/// Installs the rivals that `loads` need. Removes the loads of those that cannot be installed, and returns the reasons.
-pub fn install(workspace: &Workspace, loads: &mut BTreeSet<Load>) -> Vec<String> {
-    let mut failures = Vec::new();
-    let systems: BTreeSet<System> = loads.iter().map(|load| load.0).collect();
-    for system in systems {
+/// Installs the rivals that `loads` need.
+pub fn install(workspace: &Workspace, loads: &BTreeSet<Load>) -> anyhow::Result<()> {
+    for system in loads.iter().map(|load| load.0).collect::<BTreeSet<_>>() {
         let installed = match system {
             System::Ferrokinesis => ferrokinesis(workspace),
             System::JetStream => nats_server(workspace),
-            System::Kafka => kafka::jars(workspace),
-            System::OneNode | System::OneGroup | System::ThreeNodes | System::DefaultLimits => continue,
+            System::Kafka(_) | System::SyncedKafka(_) => kafka::jars(workspace),
+            _ => continue,
         };
-        if let Err(error) = installed {
-            eprintln!("   continuing without {}: {error:#}", system.name());
-            failures.push(format!("install {}: {error:#}", system.name()));
-            loads.retain(|load| load.0 != system);
-        }
+        installed.with_context(|| format!("install {}, or choose other rows with --only", system.name()))?;
     }
-    failures
+    Ok(())
 }
 
 /// Creates the installation folder of one version of a rival.

@@ -1,10 +1,13 @@
 //! The figures that a run reports, with their references and targets.
 
-use super::Suite;
-use super::loads::System::{DefaultLimits, Ferrokinesis, JetStream, Kafka, OneGroup, OneNode, ThreeNodes};
+use super::loads::Codec::{Best, Compressed, Plain};
+use super::loads::System::{
+    DefaultLimits, Disk, Ferrokinesis, JetStream, Kafka, OneGroup, OneNode, SyncedKafka, ThreeNodes,
+};
 use super::loads::{Load, System, Work};
-use super::samples::Metric::{Cpu, P50, P99, Rate, ServerCores};
-use super::samples::{Build, Figure, Metric, Samples};
+use super::samples::Metric::{Cpu, DiskBytes, DiskRate, P50, P99, PeerBytes, Rate, ServerCores};
+use super::samples::{Build, Figure, Metric, Samples, Spread};
+use super::{Options, Suite};
 use anyhow::ensure;
 use std::collections::BTreeSet;
 
@@ -13,80 +16,93 @@ use std::collections::BTreeSet;
 pub struct Row {
     /// The name for `--only`. Related rows share one.
     pub name: &'static str,
-    pub title: &'static str,
     pub figure: Figure,
     pub reference: Option<Figure>,
-    /// The bound on the figure divided by the reference.
+    /// The bound on the figure divided by the reference, or on the figure if there is no reference.
     pub target: Option<Target>,
+    /// Of the alternatives with one name, only one must meet its target.
+    is_alternative: bool,
 }
 
-/// A bound on a ratio.
 #[derive(Debug, Clone, Copy)]
 pub enum Target {
     AtLeast(f64),
     AtMost(f64),
 }
 
-/// All rows. A target against the baseline assumes that it is commit ea25a32d. The chart needs the rivals of one figure
-/// in adjacent rows.
-fn all() -> Vec<Row> {
-    let put = row("put-1", "PutRecord, one node", OneNode, Work::PutRecord);
-    let cluster = row("cluster", "PutRecord, three nodes", ThreeNodes, Work::PutRecord);
-    let puts = row("rate-1000", "1,000 puts/s, three nodes", ThreeNodes, Work::Put1000);
-    let single = row("rate-5000", "5,000 single records/s, three nodes", DefaultLimits, Work::Single5000).of(P50);
-    let bulk = row("bulk", "Produce of 100, three nodes", ThreeNodes, Work::Bulk);
-    let small = row("bulk-32", "Produce of 100, 32-byte records, three nodes", ThreeNodes, Work::SmallBulk);
-    let follow = row("follow", "Catch-up by Follow, three nodes", ThreeNodes, Work::Follow);
-    let read = row("catch-up", "Catch-up by GetRecords, three nodes", ThreeNodes, Work::Read);
-    let subscribers = row("idle", "1,000 idle subscribers in the data group", OneGroup, Work::Subscribers);
-    let idempotent = |title, work, plain| row("idempotence", title, ThreeNodes, work).against(ThreeNodes, plain);
-    let queue = |title, work| row("queue", title, ThreeNodes, work);
+/// The rows of the benchmarks page. A target against the baseline assumes that it is commit 7e1020c8. The chart needs
+/// the rivals of one figure in adjacent rows.
+fn comparison() -> Vec<Row> {
+    let json = row("json", ThreeNodes, Work::Json);
+    let bulk = row("bulk", ThreeNodes, Work::Bulk);
+    let single = row("rate-5000", DefaultLimits, Work::Single5000).of(P50);
+    let delayed_single = row("rate-5000-2ms", DefaultLimits, Work::DelayedSingle5000).of(P50);
+    let follow = row("follow", ThreeNodes, Work::Follow);
+    let cold = row("cold", ThreeNodes, Work::ColdFollow);
+    let put = row("put-1", OneNode, Work::PutRecord);
     vec![
-        bulk.against(Kafka, Work::SyncedBulk).at_least(1.25),
+        json.on(SyncedKafka(Plain)).at_least(1.5),
+        json.on(SyncedKafka(Compressed)).at_least(1.5),
+        json.on(Kafka(Best)),
+        json.of(DiskBytes).at_most(2.0),
+        json.of(PeerBytes).at_most(1.0),
+        row("json-2ms", ThreeNodes, Work::DelayedJson).on(SyncedKafka(Best)),
+        bulk.on(SyncedKafka(Plain)).at_least(1.5).alternative(),
+        bulk.on(Kafka(Plain)),
         bulk.on(JetStream).at_least(2.0),
-        bulk.on(Kafka),
-        bulk.of(Cpu).against(Kafka, Work::SyncedBulk),
-        bulk.of(Cpu).baseline().at_most(0.5),
-        small.baseline(),
-        small.of(Cpu).baseline().at_most(0.45),
-        row("cluster-100", "PutRecords of 100, three nodes", ThreeNodes, Work::Put100).baseline().at_least(1.5),
-        single.against(Kafka, Work::SyncedSingle5000),
+        bulk.of(DiskRate).on(Disk).at_least(0.85).alternative(),
+        bulk.baseline().at_least(0.97),
+        single.on(SyncedKafka(Plain)),
+        single.on(Kafka(Plain)),
         single.on(JetStream).at_most(1.0),
-        single.on(Kafka),
-        single.baseline().at_most(0.4),
-        row("rate-5000", "5,000 single records/s, limits off", ThreeNodes, Work::Single5000).of(P50).baseline(),
-        puts.of(Cpu).baseline().at_most(0.7),
-        puts.of(P99).over_p50().at_most(3.0),
-        row("rate-1000", "1,000 puts/s, default limits", DefaultLimits, Work::Put1000).of(Cpu).baseline(),
-        cluster.baseline(),
-        cluster.of(Cpu).on(OneNode).at_most(2.5),
-        follow.against(Kafka, Work::Read).at_least(0.6),
-        follow.against(JetStream, Work::Read),
-        follow.against(ThreeNodes, Work::Read).at_least(1.0),
-        follow.of(Cpu).against(Kafka, Work::Read),
-        follow.of(Cpu).baseline().at_most(0.45),
-        read.on(Kafka),
-        read.on(JetStream).at_least(1.0),
-        queue("Queue, put to receive, three nodes", Work::QueueLatency).of(P50).on(JetStream),
-        queue("Queue, batches of 10, three nodes", Work::Queue10).on(JetStream).at_least(1.0),
-        queue("Queue, batches of 100, three nodes", Work::Queue100).on(JetStream).at_least(1.0),
+        delayed_single.on(SyncedKafka(Plain)),
+        delayed_single.on(Kafka(Plain)),
+        follow.on(Kafka(Plain)).at_least(1.0),
+        follow.on(Kafka(Compressed)).at_least(1.0),
+        row("catch-up", ThreeNodes, Work::GetRecords).against(Kafka(Plain), Work::Follow),
+        cold.on(Kafka(Plain)),
+        cold.on(Kafka(Compressed)),
         put.on(Ferrokinesis).at_least(0.95),
-        put.of(Cpu).on(Ferrokinesis),
-        row("put-100", "PutRecords of 100, one node", OneNode, Work::Put100).on(Ferrokinesis).at_least(2.5),
-        row("put-500", "PutRecords of 500, one node", OneNode, Work::Put500).on(Ferrokinesis).at_least(3.0),
-        row("quarter", "A quarter of one node's capacity", OneNode, Work::Quarter).of(P99).over_p50().at_most(5.0),
-        idempotent("PutRecord, three nodes", Work::PutRecord, Work::PlainPutRecord).at_least(0.95),
-        idempotent("PutRecords of 100, three nodes", Work::Put100, Work::PlainPut100).at_least(0.95),
-        subscribers.of(Cpu).against(OneGroup, Work::NoSubscribers).at_most(1.1),
-        // 0.08 cores where the baseline uses 0.25.
-        row("idle-cluster", "No load, three nodes", ThreeNodes, Work::Nothing).of(ServerCores).baseline().at_most(0.32),
+        put.baseline().at_least(0.97),
+        row("put-100", OneNode, Work::Put100).on(Ferrokinesis).at_least(2.5),
+        row("put-500", OneNode, Work::Put500).on(Ferrokinesis).at_least(3.0),
     ]
 }
 
-/// The rows that have one of the names in `only`, or all if it is empty. `quick` measures no rival, so it keeps a row
-/// with one only if no other row has the same figure.
-pub fn select(suite: Suite, only: &[String]) -> anyhow::Result<Vec<Row>> {
-    let all = all();
+/// The rows that `compare` measures only with `--only` or `--baseline`.
+fn tuning() -> Vec<Row> {
+    let cluster = row("cluster", ThreeNodes, Work::PutRecord);
+    let puts = row("rate-1000", ThreeNodes, Work::Put1000);
+    let idempotent = |work, plain| row("idempotence", ThreeNodes, work).against(ThreeNodes, plain);
+    let queue = |work| row("queue", ThreeNodes, work);
+    vec![
+        row("bulk-32", ThreeNodes, Work::SmallBulk).baseline().at_least(0.97),
+        row("cluster-100", ThreeNodes, Work::Put100).baseline().at_least(0.97),
+        row("follow-random", ThreeNodes, Work::RandomFollow).baseline().at_least(0.97),
+        row("rate-5000", ThreeNodes, Work::Single5000).of(P50).baseline(),
+        puts.of(Cpu).baseline().at_most(0.75),
+        puts.of(P99).over_p50().at_most(3.0),
+        row("rate-1000", DefaultLimits, Work::Put1000).of(Cpu).baseline(),
+        cluster.baseline().at_least(0.97),
+        cluster.of(Cpu).on(OneNode).at_most(2.5),
+        queue(Work::QueueLatency).of(P50).on(JetStream),
+        queue(Work::Queue10).on(JetStream).at_least(1.0),
+        queue(Work::Queue100).on(JetStream).at_least(1.0),
+        row("quarter", OneNode, Work::Quarter).of(P99).over_p50().at_most(5.0),
+        idempotent(Work::PutRecord, Work::PlainPutRecord).at_least(0.95),
+        idempotent(Work::Put100, Work::PlainPut100).at_least(0.95),
+        row("idle", OneGroup, Work::Subscribers).of(Cpu).against(OneGroup, Work::NoSubscribers).at_most(1.1),
+        row("idle-cluster", ThreeNodes, Work::Nothing).of(ServerCores).baseline(),
+    ]
+}
+
+/// The rows of a run. `quick` measures no rival, so it keeps a row with one only if no other row has the same figure.
+pub fn select(suite: Suite, options: &Options) -> anyhow::Result<Vec<Row>> {
+    let only = &options.only;
+    if suite == Suite::Compare && only.is_empty() && options.baseline.is_none() {
+        return Ok(comparison());
+    }
+    let all = [comparison(), tuning()].concat();
     let names: BTreeSet<&str> = all.iter().map(|row| row.name).collect();
     for name in only {
         ensure!(names.contains(name.as_str()), "bench {} has no row {name:?}; use {names:?}", suite.name());
@@ -100,7 +116,7 @@ pub fn select(suite: Suite, only: &[String]) -> anyhow::Result<Vec<Row>> {
     Ok(all.iter().filter(is_named).filter(is_shown).copied().collect())
 }
 
-/// The loads that `rows` need, in running order.
+/// The loads that `rows` need.
 pub fn loads(rows: &[Row], suite: Suite) -> BTreeSet<Load> {
     let figures = rows.iter().flat_map(|row| [Some(row.figure), row.reference]).flatten();
     let loads = figures.flat_map(|figure| [Some(figure.load), figure.load.prerequisite()]).flatten();
@@ -108,27 +124,34 @@ pub fn loads(rows: &[Row], suite: Suite) -> BTreeSet<Load> {
 }
 
 /// A row with the rate of a load.
-fn row(name: &'static str, title: &'static str, system: System, work: Work) -> Row {
+fn row(name: &'static str, system: System, work: Work) -> Row {
     let figure = Figure { build: Build::Current, load: Load(system, work), metric: Rate };
-    Row { name, title, figure, reference: None, target: None }
+    Row { name, figure, reference: None, target: None, is_alternative: false }
 }
 
 impl Row {
     /// The figure divided by the reference, if both were measured.
-    pub fn ratio(&self, samples: &Samples) -> Option<f64> {
-        Some(samples.median(self.figure)? / samples.median(self.reference?)?)
+    pub fn ratio(&self, samples: &Samples) -> Option<Spread> {
+        Some(samples.spread(self.figure)?.over(samples.spread(self.reference?)?))
     }
 
     /// Whether the target is met, if there is one and it was measured.
     pub fn is_met(&self, samples: &Samples) -> Option<bool> {
-        let ratio = self.ratio(samples)?;
+        let value = if self.reference.is_some() { self.ratio(samples) } else { samples.spread(self.figure) }?.median;
         Some(match self.target? {
-            Target::AtLeast(min) => ratio >= min,
-            Target::AtMost(max) => ratio <= max,
+            Target::AtLeast(min) => value >= min,
+            Target::AtMost(max) => value <= max,
         })
     }
 
-    /// Whether the reference is another product.
+    /// Whether neither its target nor an alternative in `rows` is met.
+    pub fn is_missed(&self, rows: &[Row], samples: &Samples) -> bool {
+        let mut alternatives =
+            rows.iter().filter(|row| self.is_alternative && row.is_alternative && row.name == self.name);
+        self.is_met(samples) == Some(false) && !alternatives.any(|row| row.is_met(samples) == Some(true))
+    }
+
+    /// Whether the reference is another product, or the disk.
     pub fn has_rival(&self) -> bool {
         self.reference.is_some_and(|reference| !reference.load.0.is_ours())
     }
@@ -146,7 +169,11 @@ impl Row {
         self.against(system, self.figure.load.1)
     }
 
-    fn baseline(self) -> Row {
+    fn alternative(self) -> Row {
+        Row { is_alternative: true, ..self }
+    }
+
+    pub fn baseline(self) -> Row {
         Row { reference: Some(Figure { build: Build::Baseline, ..self.figure }), ..self }
     }
 
@@ -169,13 +196,11 @@ mod tests {
     use super::*;
 
     fn loads_of(suite: Suite, name: &str) -> Vec<Load> {
-        loads(&select(suite, &[name.to_owned()]).expect("a row"), suite).into_iter().collect()
+        loads(&select(suite, &Options::parse(&["--only", name]).unwrap()).expect("a row"), suite).into_iter().collect()
     }
 
     #[test]
     fn a_row_runs_its_prerequisite_first_and_its_rival_only_in_a_comparison() {
-        let catch_up = [Work::Bulk, Work::Follow, Work::Read].map(|work| Load(ThreeNodes, work));
-        assert_eq!(loads_of(Suite::Quick, "follow"), catch_up);
         assert_eq!(loads_of(Suite::Quick, "quarter"), [Load(OneNode, Work::Put100), Load(OneNode, Work::Quarter)]);
         let both = [OneNode, Ferrokinesis].map(|system| Load(system, Work::PutRecord));
         assert_eq!(loads_of(Suite::Compare, "put-1"), both);
@@ -184,16 +209,26 @@ mod tests {
 
     #[test]
     fn quick_has_every_figure_of_a_comparison() {
-        let quick = select(Suite::Quick, &[]).expect("all rows");
-        for row in all() {
+        let quick = select(Suite::Quick, &Options::default()).expect("all rows");
+        for row in [comparison(), tuning()].concat() {
             assert!(quick.iter().any(|kept| kept.figure == row.figure && kept.name == row.name), "{row:?}");
         }
         assert_eq!(loads_of(Suite::Quick, "bulk"), [Load(ThreeNodes, Work::Bulk)]);
     }
 
     #[test]
+    fn released_row_names_still_select_a_load() {
+        let names = "bulk bulk-32 cluster-100 rate-5000 rate-1000 cluster follow catch-up queue put-1 put-100 put-500 \
+                     quarter idempotence idle idle-cluster";
+        for name in names.split(' ') {
+            assert!(!loads_of(Suite::Quick, name).is_empty() && !loads_of(Suite::Compare, name).is_empty(), "{name}");
+        }
+    }
+
+    #[test]
     fn an_unknown_row_gets_the_list_of_rows() {
-        let error = select(Suite::Quick, &["bulky".to_owned()]).expect_err("no such row").to_string();
+        let error =
+            select(Suite::Quick, &Options::parse(&["--only", "bulky"]).unwrap()).expect_err("no such row").to_string();
         assert!(error.contains("\"bulky\"") && error.contains("\"put-100\""), "{error}");
     }
 }

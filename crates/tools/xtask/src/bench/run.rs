@@ -1,156 +1,107 @@
-//! Runs the loads. Each repeat starts every system with empty data, and the two builds take turns.
+//! Takes the samples of a plan, and starts and stops the systems between them.
 
 use super::deployment::Deployment;
-use super::failures::Failures;
-use super::loads::{Load, System, Work};
-use super::samples::{Build, Figure, Metric, Sample, Samples};
-use super::{Harness, Suite, anabranch, idle_machine, kafka, metrics, rivals, tables};
-use anyhow::{Context, ensure};
-use serde_json::json;
-use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::Write;
-use std::ops::Range;
-use std::time::{Duration, Instant};
+use super::journal::Journal;
+use super::loads::{Load, Stage, System};
+use super::samples::{Build, Sample, Samples, Step, TRYOUT};
+use super::{Harness, anabranch, idle_machine, kafka, measure, plan, rivals, tables};
+use anyhow::Context;
+use serde_json::{Value, json};
+use std::time::Instant;
 
 struct Run<'a> {
     harness: &'a Harness<'a>,
-    loads: &'a BTreeSet<Load>,
-    failures: &'a mut Failures,
-    samples: Samples,
-    /// One line of JSON per sample.
-    raw: File,
-    started: Instant,
+    /// The system whose turn it is, and the step that started it.
+    turn: Option<(Step, Deployment)>,
+    /// Kafka between its turns: warm, idle and without a topic.
+    kafka: Option<Deployment>,
 }
 
-/// Measures `loads`. A system or load that fails is added to `failures`, and the run continues. A machine
-/// that stays busy ends the run.
-pub fn measure(harness: &Harness, loads: &BTreeSet<Load>, failures: &mut Failures) -> anyhow::Result<Samples> {
-    let raw = File::create(harness.folder.join(format!("{}.jsonl", harness.suite.name())))?;
-    let mut run = Run { harness, loads, failures, samples: Samples::default(), raw, started: Instant::now() };
-    let mut systems: BTreeSet<System> = loads.iter().map(|load| load.0).collect();
-    let has_kafka = systems.remove(&System::Kafka);
-    let repeats = harness.options.repeats();
-    for repeat in 0..repeats {
-        let mut builds = [Build::Current, Build::Baseline];
-        builds.rotate_left(repeat % 2);
-        for system in systems.iter().copied() {
-            let has_baseline = system.is_ours() && harness.options.baseline.is_some();
-            for build in builds.into_iter().filter(|build| *build == Build::Current || has_baseline) {
-                run.system(system, build, repeat..repeat + 1)?;
-            }
+/// Takes the samples that `journal` lacks, and returns all. A failed sample stays missing, and the run continues.
+pub fn take(harness: &Harness, steps: &[Step], journal: &mut Journal) -> anyhow::Result<Samples> {
+    let mut run = Run { harness, turn: None, kafka: None };
+    let mut samples = Samples::default();
+    let started = Instant::now();
+    for (index, step) in steps.iter().enumerate() {
+        let step = plan::resolve(step, &samples);
+        let seconds = started.elapsed().as_secs();
+        eprintln!("{:>2}:{:02} {}/{} {}", seconds / 60, seconds % 60, index + 1, steps.len(), tables::step_name(&step));
+        if journal.report(&step).is_none() {
+            run.prepare(&step, journal).context("the run has stopped, and --resume continues it")?;
+            let line = run.sample(&step, &samples).unwrap_or_else(|error| {
+                eprintln!("        FAILED: {error:#}; the servers' logs are in {}/logs", harness.folder.display());
+                json!({ "error": format!("{error:#}") })
+            });
+            journal.add_step(&step, line)?;
+        }
+        if let Some(report) = journal.report(&step) {
+            let sample = Sample { step, report };
+            eprintln!("        {}", tables::summary(&sample));
+            samples.0.push(sample);
+        } else {
+            run.end_turn();
         }
     }
-    // Kafka's JVMs take a minute to warm up, so all its repeats share them.
-    if has_kafka {
-        run.system(System::Kafka, Build::Current, 0..repeats)?;
-    }
-    Ok(run.samples)
+    Ok(samples)
 }
 
 impl Run<'_> {
-    fn system(&mut self, system: System, build: Build, repeats: Range<usize>) -> anyhow::Result<()> {
-        if !self.harness.options.trial {
+    /// Ends the previous turn, unless `step` belongs to it. An error here would recur for every later step.
+    fn prepare(&mut self, step: &Step, journal: &mut Journal) -> anyhow::Result<()> {
+        let turn_of = |step: &Step| (step.load.1.stage(), step.round, step.load.0, step.build);
+        let shares_stream = !matches!(step.load.1.stage(), Stage::Writes(_));
+        if shares_stream && self.turn.as_ref().is_some_and(|(first, _)| turn_of(first) == turn_of(step)) {
+            return Ok(());
+        }
+        self.end_turn();
+        if step.load.0.is_kafka() && self.kafka.is_none() {
+            let brokers = self.kafka.insert(kafka::start(self.harness).context("start Kafka")?);
+            let started = Instant::now();
+            let rates = kafka::warm_up(self.harness, brokers).context("warm up Kafka")?;
+            journal.add(json!({ "warm_up_seconds": started.elapsed().as_secs(), "rates": rates }))?;
+        }
+        if !self.harness.options.trial && step.round != TRYOUT {
             idle_machine::wait_for_cpus()?;
         }
-        let name = tables::system_name(system, build);
-        self.progress(repeats.start, &format!("starting {name}"));
+        Ok(())
+    }
+
+    fn sample(&mut self, step: &Step, samples: &Samples) -> anyhow::Result<Value> {
+        if let Some((_, deployment)) = &mut self.turn {
+            return measure::sample(self.harness, deployment, step, samples);
+        }
+        let deployment = self.start(step)?;
+        let (_, deployment) = self.turn.insert((step.clone(), deployment));
+        if let Stage::Reads(work) = step.load.1.stage() {
+            measure::write_backlog(self.harness, deployment, Load(step.load.0, work)).context("write the backlog")?;
+        }
+        measure::sample(self.harness, deployment, step, samples)
+    }
+
+    /// Returns the step's system with an empty stream.
+    fn start(&mut self, step: &Step) -> anyhow::Result<Deployment> {
         let harness = self.harness;
-        let baseline = harness.options.baseline.as_ref().filter(|_| build == Build::Baseline);
-        let started = match system {
+        let baseline = harness.options.baseline.as_ref().filter(|_| step.build == Build::Baseline);
+        match step.load.0 {
+            System::Disk => Deployment::new(harness, System::Disk, 0),
             System::Ferrokinesis => rivals::start_ferrokinesis(harness),
             System::JetStream => rivals::start_jetstream(harness),
-            System::Kafka => kafka::start(harness),
-            ours => anabranch::start(harness, ours, baseline.unwrap_or(&harness.server)),
-        };
-        let mut deployment = match started {
-            Ok(deployment) => deployment,
-            Err(error) => {
-                self.fail(system, &format!("{name}, repeat {}", repeats.start + 1), &error);
-                return Ok(());
+            System::Kafka(_) | System::SyncedKafka(_) => {
+                let mut brokers = self.kafka.take().context("Kafka is not running")?;
+                kafka::create_topic(&mut brokers, step.load, &step.setting)?;
+                Ok(brokers)
             }
-        };
-        let loads = self.loads;
-        for repeat in repeats {
-            for load in loads.iter().copied().filter(|load| load.0 == system) {
-                for clients in self.client_counts(build, load) {
-                    if let Err(error) = self.load(&mut deployment, build, load, repeat, clients) {
-                        let (title, repeat) = (load.title_and_command().0, repeat + 1);
-                        self.fail(system, &format!("{name}, {title}, client count {clients}, repeat {repeat}"), &error);
-                    }
-                }
+            _ => anabranch::start(harness, step.load, baseline.unwrap_or(&harness.server)),
+        }
+    }
+
+    /// Deletes the turn's data. Only Kafka keeps running.
+    fn end_turn(&mut self) {
+        if let Some((_, mut brokers)) = self.turn.take().filter(|(step, _)| step.load.0.is_kafka()) {
+            match kafka::delete_topic(&mut brokers) {
+                Ok(()) => self.kafka = Some(brokers),
+                Err(error) => eprintln!("        Kafka will be restarted: {error:#}"),
             }
         }
-        Ok(())
-    }
-
-    /// A comparison tries every count in its first repeat, and then only the best.
-    fn client_counts(&self, build: Build, load: Load) -> Vec<u32> {
-        match self.samples.best_clients(build, load) {
-            _ if build == Build::Baseline && load.has_queue() => Vec::new(),
-            Some(best) => vec![best],
-            None if self.harness.suite == Suite::Compare && !self.harness.options.trial => load.clients().to_vec(),
-            None => vec![load.clients()[0]],
-        }
-    }
-
-    fn load(
-        &mut self,
-        deployment: &mut Deployment,
-        build: Build,
-        load: Load,
-        repeat: usize,
-        clients: u32,
-    ) -> anyhow::Result<()> {
-        let (title, command) = load.title_and_command();
-        let seconds = self.harness.options.seconds(load.seconds());
-        let mut command = format!("{command} --connections {clients} --warm-up-seconds 1 --seconds {seconds}");
-        if load.0 == System::JetStream && load.has_queue() {
-            command.insert_str(0, "jetstream-");
-        }
-        if load.1 == Work::Quarter {
-            let capacity = Figure { build, load: Load(load.0, Work::Put100), metric: Metric::Rate };
-            let capacity = self.samples.median(capacity).context("the maximum rate was not measured")?;
-            command += &format!(" --records-per-second {:.0}", capacity / 4.0);
-        }
-        deployment.wait_for_idle()?;
-        let nodes = if load.0.is_ours() { deployment.addresses.clone() } else { Vec::new() };
-        let before = metrics::scrape(&nodes)?;
-        let report = if load.1 == Work::Nothing {
-            command.clear();
-            json!({ "server_cores": deployment.cores_during(Duration::from_secs(seconds.into()))? })
-        } else {
-            let output = deployment.run(&command)?;
-            serde_json::from_str(&output).with_context(|| format!("the client printed {output:?}"))?
-        };
-        let increases = metrics::increases(&before, metrics::scrape(&nodes)?);
-
-        let sample = Sample { build, load, repeat, clients, report };
-        let name = tables::system_name(load.0, build);
-        let line = json!({
-            "system": name, "load": title, "repeat": repeat, "clients": clients, "command": command,
-            "report": sample.report, "metrics": increases,
-        });
-        writeln!(self.raw, "{line}")?;
-        ensure!(load.1 == Work::Nothing || sample.get(Metric::Rate) > 0.0, "no record was counted: {}", sample.report);
-        self.progress(repeat, &format!("{name}, {title}, {clients} clients: {}", tables::summary(&sample)));
-        if let Some(error) = sample.report["first_error"].as_str() {
-            eprintln!("        first error: {error}");
-        }
-        if load.is_open_loop() && load.0.is_ours() {
-            eprintln!("        slowest bucket: {}", metrics::slowest(&increases));
-        }
-        self.samples.0.push(sample);
-        Ok(())
-    }
-
-    fn progress(&self, repeat: usize, text: &str) {
-        let (seconds, repeats) = (self.started.elapsed().as_secs(), self.harness.options.repeats());
-        eprintln!("{:>2}:{:02} {}/{repeats} {text}", seconds / 60, seconds % 60, repeat + 1);
-    }
-
-    fn fail(&mut self, system: System, what: &str, error: &anyhow::Error) {
-        eprintln!("   {what}: {error:#}\n   the servers' logs are in {}", self.harness.folder.join("logs").display());
-        self.failures.add(system, what, error);
     }
 }

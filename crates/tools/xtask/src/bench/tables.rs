@@ -1,34 +1,43 @@
 //! Formats the results as Markdown tables.
 
-use super::loads::{Load, System, Work};
+use super::loads::{Load, Stage, System, Work};
 use super::rows::{Row, Target};
-use super::samples::{Build, Figure, Metric, Sample, Samples};
+use super::samples::Metric::{
+    ClientCores, Cpu, DiskBytes, DiskRate, Failed, P50, P99, PeerBytes, Rate, Seconds, ServerCores,
+};
+use super::samples::{Build, Figure, Metric, Sample, Samples, Spread, Step, TRYOUT};
 use std::collections::BTreeSet;
 
-const DETAILS: [Metric; 5] = [Metric::P50, Metric::P99, Metric::Cpu, Metric::ClientCores, Metric::Failed];
-const RESULT_HEAD: [&str; 6] = ["row", "load", "unit", "result", "reference", "ratio"];
+pub const METRICS: [Metric; 11] =
+    [Rate, Seconds, P50, P99, Cpu, ServerCores, ClientCores, DiskBytes, DiskRate, PeerBytes, Failed];
+/// The columns of the table of costs.
+pub const COSTS: [Metric; 7] = [Seconds, P99, Cpu, ClientCores, DiskBytes, PeerBytes, Failed];
 
 /// Both tables for the benchmarks page. Targets and the baseline serve only our tuning, so they are left out.
 pub fn for_page(rows: &[Row], loads: &BTreeSet<Load>, samples: &Samples) -> String {
-    let has_baseline = |row: &Row| row.reference.is_some_and(|reference| reference.build == Build::Baseline);
-    let shown = rows.iter().filter_map(|row| {
-        if !has_baseline(row) {
-            return Some(*row);
+    let mut previous = None;
+    let lines = rows.iter().filter(|row| row.has_rival()).map(|row| {
+        let mut line = result_cells(row, samples);
+        if previous.replace(row.figure) == Some(row.figure) {
+            line[..3].fill(String::new());
         }
-        let is_repeated = rows.iter().any(|other| other.figure == row.figure && !has_baseline(other));
-        (!is_repeated).then_some(Row { reference: None, ..*row })
+        line
     });
-    let results = table(&RESULT_HEAD, shown.map(|row| result_cells(&row, samples)));
-    format!("{results}\n{}", loads_of_builds(loads, &[Build::Current], samples))
+    let results = table(&["load", "unit", "Anabranch", "compared with", "ratio"], lines);
+    let cases = loads.iter().filter(|load| has_costs(**load)).map(|load| (load.1, load.0, Build::Current));
+    format!("{results}\n{}", medians(&cases.collect(), &COSTS, samples))
+}
+
+/// Whether the page shows [`COSTS`] for a load.
+pub fn has_costs(load: Load) -> bool {
+    load.1.stage() != Stage::Bursts && load.0 != System::Disk
 }
 
 /// Each row with its reference and verdict, and with the baseline if one was measured.
 pub fn rows(rows: &[Row], samples: &Samples) -> String {
-    let has_baseline = samples.0.iter().any(|sample| sample.build == Build::Baseline);
-    let mut head = [RESULT_HEAD.as_slice(), &["target", "verdict"]].concat();
-    if has_baseline {
-        head.extend(["baseline", "result ÷ baseline"]);
-    }
+    let has_baseline = samples.0.iter().any(|sample| sample.step.build == Build::Baseline);
+    let mut head = vec!["row", "system", "load", "unit", "result", "reference", "ratio", "target", "verdict"];
+    head.extend(has_baseline.then_some("result ÷ baseline"));
     let lines = rows.iter().map(|row| {
         let target = row.target.map(|target| match target {
             Target::AtLeast(min) => format!("≥ {min}"),
@@ -36,70 +45,78 @@ pub fn rows(rows: &[Row], samples: &Samples) -> String {
         });
         let verdict = match row.is_met(samples) {
             Some(true) => "met",
-            Some(false) => "**missed**",
+            Some(false) if row.is_missed(rows, samples) => "**missed**",
+            Some(false) => "its alternative is met",
             None if row.target.is_some() => "not measured",
             None => "",
         };
-        let mut line = result_cells(row, samples);
+        let mut line = vec![row.name.to_owned(), row.figure.load.0.name().to_owned()];
+        line.extend(result_cells(row, samples));
         line.extend([target.unwrap_or_default(), verdict.to_owned()]);
-        if has_baseline {
-            let result = samples.median(row.figure);
-            let baseline = samples.median(Figure { build: Build::Baseline, ..row.figure });
-            line.extend([cell(baseline), cell(result.zip(baseline).map(|(result, baseline)| result / baseline))]);
-        }
+        line.extend(has_baseline.then(|| with_range(row.baseline().ratio(samples))));
         line
     });
     table(&head, lines)
 }
 
-/// The cells under [`RESULT_HEAD`].
 fn result_cells(row: &Row, samples: &Samples) -> Vec<String> {
-    let reference = row
-        .reference
-        .map(|reference| format!("{} {}", reference_name(row.figure, reference), cell(samples.median(reference))));
-    let mut cells = Vec::from([row.name, row.title, row.figure.metric.field_and_unit().1].map(str::to_owned));
-    cells.extend([cell(samples.median(row.figure)), reference.unwrap_or_default(), cell(row.ratio(samples))]);
-    cells
+    let named =
+        |reference| format!("{}: {}", reference_name(row.figure, reference), with_range(samples.spread(reference)));
+    vec![
+        row.figure.load.1.title().to_owned(),
+        row.figure.metric.field_and_unit().1.to_owned(),
+        with_range(samples.spread(row.figure)),
+        row.reference.map(named).unwrap_or_default(),
+        with_range(row.ratio(samples)),
+    ]
 }
 
-/// Each load with its best client count, and the results of the other counts.
-pub fn loads(loads: &BTreeSet<Load>, samples: &Samples) -> String {
-    loads_of_builds(loads, &[Build::Current, Build::Baseline], samples)
+/// Every metric of every load.
+pub fn loads(samples: &Samples) -> String {
+    let cases = samples.0.iter().map(|Sample { step, .. }| (step.load.1, step.load.0, step.build));
+    medians(&cases.collect(), &METRICS, samples)
 }
 
-fn loads_of_builds(loads: &BTreeSet<Load>, builds: &[Build], samples: &Samples) -> String {
-    let mut head = vec!["system", "load", "clients", "records/s (range)"];
-    head.extend(DETAILS.map(|metric| metric.field_and_unit().1));
-    head.push("other client counts");
-    let loads = loads.iter().filter(|load| load.1 != Work::Nothing);
-    let cases = loads.flat_map(|load| builds.iter().map(move |build| (*build, *load)));
-    let lines = cases.filter_map(|(build, load)| {
-        let best = samples.best_clients(build, load)?;
-        let figure = |metric| Figure { build, load, metric };
-        let rates = samples.values(figure(Metric::Rate));
-        let (min, max) = (number(*rates.first()?), number(*rates.last()?));
-        let rate = format!("{} ({min} to {max})", cell(samples.median(figure(Metric::Rate))));
-        let mut line = vec![system_name(load.0, build), load.title_and_command().0.to_owned(), best.to_string(), rate];
-        line.extend(DETAILS.map(|metric| match metric {
-            Metric::Failed => samples.values(figure(metric)).iter().sum::<f64>().to_string(),
-            // Streaming reads have no latency.
-            _ => cell(samples.median(figure(metric)).filter(|median| *median > 0.0)),
-        }));
-        let (deciding, unit) = (Metric::deciding(load), if load.is_open_loop() { " ms" } else { "/s" });
-        let others = samples.of(build, load).filter(|sample| sample.clients != best);
-        let others = others.map(|sample| format!("{}: {}{unit}", sample.clients, number(sample.get(deciding))));
-        line.push(others.collect::<Vec<_>>().join("; "));
-        Some(line)
+fn medians(cases: &BTreeSet<(Work, System, Build)>, metrics: &[Metric], samples: &Samples) -> String {
+    let mut head = vec!["load", "system"];
+    head.extend(metrics.iter().map(|metric| metric.field_and_unit().1));
+    let lines = cases.iter().map(|&(work, system, build)| {
+        let cell = |&metric| match (metric, samples.spread(Figure { build, load: Load(system, work), metric })) {
+            // Reads have no latency.
+            (_, None) | (P50 | P99, Some(Spread { max: 0.0, .. })) => "-".to_owned(),
+            // A median would hide one bad repeat.
+            (Failed, Some(spread)) => spread.max.to_string(),
+            (_, Some(spread)) => number(spread.median),
+        };
+        [work.title().to_owned(), system_name(system, build)].into_iter().chain(metrics.iter().map(cell)).collect()
     });
     table(&head, lines)
 }
 
+/// The tryouts, with each winner in bold.
+pub fn settings(loads: &BTreeSet<Load>, samples: &Samples) -> String {
+    let lines = loads.iter().flat_map(|load| samples.tryouts(*load)).filter_map(|sample| {
+        let Step { load, setting, .. } = &sample.step;
+        let metric = Metric::deciding(load.1);
+        let bold = if samples.best_setting(*load) == Some(setting) { "**" } else { "" };
+        let result = format!("{bold}{}{bold} {}", number(sample.get(metric)?), metric.field_and_unit().1);
+        Some(vec![load.0.name().to_owned(), load.1.title().to_owned(), result, format!("`{setting}`")])
+    });
+    table(&["system", "load", "result", "setting"], lines)
+}
+
 /// The numbers of one sample, for the progress line.
 pub fn summary(sample: &Sample) -> String {
-    let metrics =
-        [Metric::Rate, Metric::ServerCores].into_iter().chain(DETAILS).filter(|metric| sample.get(*metric) > 0.0);
-    let each = metrics.map(|metric| format!("{} {}", metric.field_and_unit().1, number(sample.get(metric))));
+    let each = METRICS.iter().filter_map(|metric| {
+        let value = sample.get(*metric).filter(|value| *value > 0.0)?;
+        Some(format!("{} {}", metric.field_and_unit().1, number(value)))
+    });
     each.collect::<Vec<_>>().join(", ")
+}
+
+pub fn step_name(step: &Step) -> String {
+    let round = if step.round == TRYOUT { "tryout".to_owned() } else { format!("repeat {}", step.round) };
+    format!("{}; {}; {round} {}", step.load.1.title(), system_name(step.load.0, step.build), step.setting)
 }
 
 /// The name of a system in tables and progress lines.
@@ -108,18 +125,15 @@ pub fn system_name(system: System, build: Build) -> String {
 }
 
 /// Names a reference by how it differs from the figure.
-fn reference_name(figure: Figure, reference: Figure) -> String {
-    let (Load(system, work), title) = (reference.load, reference.load.title_and_command().0);
+fn reference_name(figure: Figure, reference: Figure) -> &'static str {
     if reference.build == Build::Baseline {
-        "baseline:".to_owned()
+        "baseline"
     } else if reference.metric != figure.metric {
-        format!("{}:", reference.metric.field_and_unit().1)
-    } else if work == figure.load.1 {
-        format!("{}:", system.name())
-    } else if system == figure.load.0 {
-        format!("{title}:")
+        reference.metric.field_and_unit().1
+    } else if reference.load.0 == figure.load.0 {
+        reference.load.1.title()
     } else {
-        format!("{}, {title}:", system.name())
+        reference.load.0.name()
     }
 }
 
@@ -131,8 +145,9 @@ fn table(head: &[&str], lines: impl Iterator<Item = Vec<String>>) -> String {
     text
 }
 
-fn cell(value: Option<f64>) -> String {
-    value.map_or_else(|| "-".to_owned(), number)
+fn with_range(spread: Option<Spread>) -> String {
+    let Some(Spread { min, median, max }) = spread else { return "-".to_owned() };
+    format!("{} ({} to {})", number(median), number(min), number(max))
 }
 
 /// At least three digits, with thousands separated.
@@ -149,9 +164,8 @@ pub fn number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Suite, rows as all_rows};
+    use super::super::{Options, Suite, plan, rows as all_rows};
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn numbers_keep_three_digits_and_separate_thousands() {
@@ -159,36 +173,35 @@ mod tests {
         assert_eq!(seen, ["0.46", "12.3", "999", "1,000", "123,456", "1,234,567"]);
     }
 
-    fn cpu_samples() -> Samples {
-        let sample = |build, system, cpu: u32| {
-            let report = json!({ "records_per_second": 1000, "server_cpu_us_per_record": cpu });
-            Sample { build, load: Load(system, Work::PutRecord), repeat: 0, clients: 64, report }
-        };
-        Samples(vec![
-            sample(Build::Current, System::OneNode, 50),
-            sample(Build::Current, System::ThreeNodes, 150),
-            sample(Build::Baseline, System::ThreeNodes, 300),
-        ])
+    /// The terminal's table and the page's. We reach 10, 20 and 30, the baseline 40, and each rival 20.
+    fn texts(disk: f64) -> (String, String) {
+        let options = Options::parse(&["--baseline", "old"]).unwrap();
+        let selected = all_rows::select(Suite::Compare, &options).unwrap();
+        let loads = all_rows::loads(&selected, Suite::Compare);
+        let samples = Samples::filled(&plan::steps(&loads, Suite::Compare, &options), |step| match step.load.0 {
+            System::Disk => disk,
+            _ if step.build == Build::Baseline => 40.0,
+            system if system.is_ours() => 10.0 * step.round as f64,
+            _ => 20.0,
+        });
+        (rows(&selected, &samples), for_page(&selected, &loads, &samples))
     }
 
     #[test]
-    fn the_page_gets_results_without_targets_or_the_baseline() {
-        let selected = all_rows::select(Suite::Compare, &[]).expect("all rows");
-        let text = for_page(&selected, &all_rows::loads(&selected, Suite::Compare), &cpu_samples());
-        assert!(text.contains("| 150 | one node: 50.0 | 3.00 |\n"), "{text}");
-        assert!(text.contains("| three nodes | PutRecord | 64 |"), "{text}");
-        assert!(text.contains("| idle-cluster |"), "{text}");
+    fn the_page_gets_ranges_without_targets_or_the_baseline() {
+        let text = texts(20.0).1;
+        assert!(text.contains("| 20.0 (10.0 to 30.0) | Kafka, fsync: 20.0 (20.0 to 20.0) | 1.00 (0.50 to 1.50) |\n"));
         for word in ["target", "missed", "baseline"] {
             assert!(!text.contains(word), "{word} in {text}");
         }
     }
 
     #[test]
-    fn a_row_shows_its_ratio_verdict_and_baseline() {
-        let samples = cpu_samples();
-        let text = rows(&all_rows::select(Suite::Quick, &[]).expect("all rows"), &samples);
-        assert!(text.contains("| 150 | one node: 50.0 | 3.00 | ≤ 2.5 | **missed** | 300 | 0.50 |"), "{text}");
-        assert!(text.contains("| 1,000 | baseline: 1,000 | 1.00 |  |  |"), "{text}");
-        assert!(text.contains("| - | ferrokinesis: - | - | ≥ 2.5 | not measured |"), "{text}");
+    fn a_target_is_missed_unless_it_or_its_alternative_is_met() {
+        let text = texts(20.0).0;
+        assert!(text.contains("| ≥ 0.97 | **missed** | 0.50 (0.25 to 0.75) |"), "{text}");
+        assert!(text.contains("| disk bytes | 20.0 (10.0 to 30.0) |  | - | ≤ 2 | **missed** |"), "{text}");
+        assert_eq!(text.matches("its alternative is met").count(), 1, "{text}");
+        assert!(!texts(100.0).0.contains("alternative"));
     }
 }

@@ -21,8 +21,6 @@ use tokio::time::timeout_at;
 const KEYS: usize = 1000;
 /// Unacknowledged records over all connections. The server allows 10,000 per stream.
 const IN_FLIGHT: usize = 4096;
-/// Distinct payloads per connection.
-const PAYLOADS: usize = 64;
 /// How long to wait for acknowledgements after the last record.
 const DRAIN: Duration = Duration::from_secs(10);
 
@@ -43,7 +41,7 @@ pub async fn publish(args: &Args) -> anyhow::Result<()> {
             subjects: subjects.collect(),
             // Connections begin at different keys.
             next: index * KEYS / connections,
-            payloads: (0..PAYLOADS).map(|_| payload(record_bytes)).collect(),
+            payloads: (0..in_flight).map(|_| requests::random_data(record_bytes)).collect(),
             in_flight,
         });
     }
@@ -58,12 +56,6 @@ pub async fn publish(args: &Args) -> anyhow::Result<()> {
     let mut counts = gather(local, tasks).await?;
     counts.push(pace.finish(&counts, 1));
     Report::new(window.measured(), counts, meter.finish()?).print()
-}
-
-fn payload(record_bytes: usize) -> Bytes {
-    let mut payload = vec![0; record_bytes];
-    requests::random(&mut payload);
-    payload.into()
 }
 
 struct Publisher {
@@ -115,6 +107,7 @@ impl Publisher {
 }
 
 fn count(due: Instant, response: Result<(), PublishError>, pace: &Pace, counts: &mut Counts) -> anyhow::Result<()> {
+    counts.total_records += u64::from(response.is_ok());
     if !pace.counts(due) {
         return Ok(());
     }

@@ -2,7 +2,7 @@
 
 use super::credits::Grant;
 use crate::link::frame;
-use crate::requests::{self, Batch};
+use crate::requests;
 use anabranch_proto::packed_batch;
 use anabranch_proto::v1::produce_request::Step;
 use anabranch_proto::v1::{ProduceBatch, ProduceRecord, ProduceRequest, PutEntry};
@@ -13,28 +13,23 @@ pub struct Batches {
     prepared: Vec<ProduceBatch>,
     sent: u64,
     records: usize,
-    cost: Grant,
+    costs: Vec<Grant>,
 }
 
 impl Batches {
-    /// Prepares `count` batches with incompressible data and a random partition key per record.
-    pub fn prepare(batch: Batch, count: usize) -> Batches {
-        let record = || {
-            let mut data = vec![0; batch.record_bytes];
-            requests::random(&mut data);
-            let entry = PutEntry { partition_key: requests::random_key(), explicit_hash_key: None, data: data.into() };
+    /// Divides `pool` into batches of `records`, with a random partition key per record.
+    pub fn prepare(pool: &[Bytes], records: usize) -> Batches {
+        let record = |data: &Bytes| {
+            let entry = PutEntry { partition_key: requests::random_key(), explicit_hash_key: None, data: data.clone() };
             ProduceRecord { number: 0, entry: Some(entry), ..Default::default() }
         };
-        let prepared: Vec<ProduceBatch> = (0..count)
-            .map(|_| ProduceBatch {
-                batch: 0,
-                records: (0..batch.records).map(|_| record()).collect(),
-                ..Default::default()
-            })
-            .collect();
-        let bytes = prepared.first().map_or(0, |batch| batch.records.iter().map(credit_bytes).sum());
-        let cost = Grant { records: batch.records as u64, bytes };
-        Batches { prepared, sent: 0, records: batch.records, cost }
+        let batch = |data: &[Bytes]| ProduceBatch { records: data.iter().map(record).collect(), ..Default::default() };
+        let prepared: Vec<ProduceBatch> = pool.chunks_exact(records).map(batch).collect();
+        let cost = |batch: &ProduceBatch| Grant {
+            records: records as u64,
+            bytes: batch.records.iter().map(credit_bytes).sum(),
+        };
+        Batches { costs: prepared.iter().map(cost).collect(), prepared, sent: 0, records }
     }
 
     /// Converts all batches to the packed form.
@@ -45,9 +40,9 @@ impl Batches {
         }
     }
 
-    /// The credits that one batch needs.
+    /// The credits that the next batch needs.
     pub fn cost(&self) -> Grant {
-        self.cost
+        self.costs[self.sent as usize % self.costs.len()]
     }
 
     /// The next framed batch. Batch n, counted from 1, starts at record (n - 1) * records + 1.
@@ -82,11 +77,11 @@ mod tests {
 
     #[test]
     fn numbers_increase_while_batches_repeat() {
-        let mut batches = Batches::prepare(Batch { records: 3, record_bytes: 10 }, 2);
-        assert_eq!(batches.cost(), Grant { records: 3, bytes: 3 * (10 + 20) });
+        let mut batches = Batches::prepare(&[1, 2, 3, 4, 5, 6, 7].map(requests::random_data), 3);
         let mut frames = Frames::default();
         let mut sent = Vec::new();
-        for _ in 0..3 {
+        for bytes in [6, 15, 6] {
+            assert_eq!(batches.cost(), Grant { records: 3, bytes: bytes + 3 * 20 });
             frames.push(&batches.next(0));
             let message = frames.next().expect("no error").expect("a whole frame");
             match ProduceRequest::decode(message).expect("a request").step {

@@ -117,6 +117,7 @@ impl Session {
         }
         let in_ranges = response.stored_ranges.iter().flat_map(|range| &range.numbers);
         for number in response.stored.iter().map(|stored| &stored.number).chain(in_ranges) {
+            self.counts.total_records += 1;
             if let Some(due) = self.count(*number)? {
                 self.counts.records += 1;
                 self.counts.latencies_us.push(u64::try_from(now.duration_since(due).as_micros())?);

@@ -1,0 +1,72 @@
+//! The settings that a comparison tries for each load, as flags of the client. A rival's first has its defaults.
+
+use super::loads::{Codec, Load, Stage, System, Work};
+
+/// A socket buffer of -1 is sized by the kernel.
+const BATCHES: &str = "--batch.size 262144 --linger.ms 10 --max.request.size 8388608 --send.buffer.bytes -1";
+const LARGE_BATCHES: &str =
+    "--batch.size 1000000 --linger.ms 50 --max.request.size 8388608 --send.buffer.bytes -1 --buffer.memory 67108864";
+const LARGE_FETCHES: &str = "--max.poll.records 10000 --fetch.max.wait.ms 10 --receive.buffer.bytes -1";
+const LZ4: &str = "--compression.type lz4";
+const ZSTD: &str = "--compression.type zstd --compression.zstd.level 1";
+
+/// At least one. `quick` uses the first.
+pub fn of(Load(system, work): Load) -> Vec<String> {
+    let counts: &[u32] = match (system, work) {
+        (System::Kafka(codec) | System::SyncedKafka(codec), _) => return kafka(codec, work),
+        (System::Disk, _) | (_, Work::Nothing) => return vec![String::new()],
+        (_, Work::QueueLatency) => &[6],
+        (_, Work::Queue10 | Work::Queue100) => &[50],
+        (System::JetStream, _) => &[1, 4, 16],
+        (_, Work::Bulk | Work::Json | Work::DelayedJson) => {
+            return vec![
+                setting(6, &["--records 100"]),
+                setting(3, &["--records 500"]),
+                setting(12, &["--records 500"]),
+            ];
+        }
+        (_, Work::Single5000 | Work::DelayedSingle5000) => &[1],
+        (System::OneNode | System::Ferrokinesis, Work::Put100) => &[16, 4, 64],
+        (_, Work::Put500) => &[8, 2, 32],
+        (_, Work::Put100 | Work::PlainPut100 | Work::Quarter | Work::SmallBulk) => &[16],
+        (_, Work::ColdFollow | Work::Follow | Work::GetRecords | Work::RandomFollow) => &[8],
+        _ => &[64],
+    };
+    counts.iter().map(|count| setting(*count, &[])).collect()
+}
+
+/// The setting with which a backlog is written. Kafka's consumers expand LZ4 faster than any other codec.
+pub fn for_backlog(system: System) -> String {
+    match system {
+        System::Kafka(Codec::Plain) => setting(1, &[BATCHES]),
+        System::Kafka(_) => setting(1, &[BATCHES, LZ4]),
+        _ => setting(3, &["--records 500"]),
+    }
+}
+
+fn kafka(codec: Codec, work: Work) -> Vec<String> {
+    let defaults = setting(1, &[]);
+    // A fetcher syncs its partitions one after another.
+    let fetchers = "--fetchers 4";
+    if let Stage::Reads(_) = work.stage() {
+        let larger = "--max.partition.fetch.bytes 4194304";
+        return vec![defaults, setting(2, &[LARGE_FETCHES, larger]), setting(4, &[LARGE_FETCHES])];
+    }
+    if work.is_open_loop() {
+        let one_request = "--linger.ms 0 --batch.size 65536 --max.in.flight.requests.per.connection 1";
+        return vec![defaults, setting(1, &[one_request]), setting(1, &["--linger.ms 2"]), setting(1, &[fetchers])];
+    }
+    let plain =
+        [defaults, setting(1, &[LARGE_BATCHES]), setting(2, &[LARGE_BATCHES, fetchers]), setting(2, &[BATCHES])];
+    let with_lz4 = plain.clone().map(|plain| format!("{plain} {LZ4}"));
+    let with_zstd = [setting(2, &[LARGE_BATCHES, ZSTD])];
+    match codec {
+        Codec::Plain => plain.to_vec(),
+        Codec::Compressed => [&with_lz4[..], &with_zstd].concat(),
+        Codec::Best => [&plain[..3], &with_lz4[1..], &with_zstd].concat(),
+    }
+}
+
+fn setting(connections: u32, flags: &[&str]) -> String {
+    format!("--connections {connections} {}", flags.join(" ")).trim_end().to_owned()
+}
