@@ -48,6 +48,8 @@ pub struct MemberReport {
     pub votes: bool,
     /// How many entries it is behind. Known only to the leader.
     pub lag_entries: Option<u64>,
+    /// Whether it lacks entries that the log no longer has. Known only to the leader.
+    pub needs_snapshot: bool,
 }
 
 impl GroupReport {
@@ -79,12 +81,13 @@ impl GroupReport {
 
 impl From<GroupStatus> for GroupReport {
     fn from(status: GroupStatus) -> Self {
-        let lag = |id| status.progress.iter().find(|other| other.replica == id).map(|other| other.lag_entries);
+        let progress = |id| status.progress.iter().find(|other| other.replica == id);
         let member = |(replica, node): &(ReplicaId, NodeId)| MemberReport {
             replica: *replica,
             node: *node,
             votes: status.voters.contains(replica),
-            lag_entries: lag(*replica),
+            lag_entries: progress(*replica).map(|other| other.lag_entries),
+            needs_snapshot: progress(*replica).is_some_and(|other| other.needs_snapshot),
         };
         GroupReport {
             group: status.group,

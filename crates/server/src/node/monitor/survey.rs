@@ -4,7 +4,7 @@ use anabranch_admin_api::ClusterHealth;
 use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ReplicaState, ShardMap};
 use anabranch_catalog::{avoidable_zone_majorities, members_wanted};
 use anabranch_cluster::{
-    GroupReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports, confirmed_leader,
+    GroupReport, MemberReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports, confirmed_leader,
 };
 use anabranch_types::{GroupId, MapVersion, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -76,9 +76,14 @@ impl Survey {
         self.map.node(node).is_none_or(|node| node.state == NodeState::Lost)
     }
 
+    /// What the leader of its group knows about `replica`.
+    fn progress(&self, group: &Group, replica: &Replica) -> Option<&MemberReport> {
+        self.leader(group)?.members.iter().find(|member| member.replica == replica.id)
+    }
+
     /// How many entries `replica` lacks, if its group has a leader.
     fn lag(&self, group: &Group, replica: &Replica) -> Option<u64> {
-        self.leader(group)?.members.iter().find(|member| member.replica == replica.id)?.lag_entries
+        self.progress(group, replica)?.lag_entries
     }
 
     /// Whether `replica` has just responded, and is neither stopped nor corrupt. For the catalog, only its node is asked. A node
@@ -93,7 +98,8 @@ impl Survey {
 
     fn is_healthy(&self, group: &Group, member: &Replica) -> bool {
         let runs = self.report(member.node, group.id).is_none_or(|report| report.failure.is_none());
-        let is_current = self.lag(group, member).is_none_or(|lag| lag <= LAG_ENTRIES_MAX);
+        let is_current = self.lag(group, member).is_none_or(|lag| lag <= LAG_ENTRIES_MAX)
+            && self.progress(group, member).is_none_or(|progress| !progress.needs_snapshot);
         !self.is_lost(member.node) && !self.down.contains(&member.node) && runs && is_current
     }
 

@@ -61,6 +61,7 @@ fn survey(catalog: &Catalog, applied: [Option<u64>; 3]) -> Survey {
         node: own.node,
         votes: true,
         lag_entries: lag(own.node),
+        needs_snapshot: false,
     });
     let members: Vec<_> = members.collect();
     let report = |own: &MemberReport| GroupReport {
@@ -98,6 +99,14 @@ fn health_names_down_nodes_lagging_replicas_and_lost_quorums() {
          data directory and use `anabranch backup salvage`: see docs/operations/disaster-recovery.md",
     ];
     assert_eq!(problems([Some(9), None, None]), alone);
+}
+
+#[test]
+fn a_replica_that_needs_a_snapshot_is_unhealthy_even_if_it_lacks_one_entry() {
+    let mut survey = survey(&catalog(3), [Some(9), Some(9), Some(8)]);
+    assert_eq!(survey.health().problems, Vec::<String>::new());
+    survey.reports.get_mut(&NodeId(1)).expect("the leader")[0].members[2].needs_snapshot = true;
+    assert_eq!(survey.health().problems, ["group 1 has 2 of 3 healthy replicas"]);
 }
 
 #[test]
