@@ -5,7 +5,7 @@
 use crate::follower::Followers;
 use crate::proto::starting_position::{Here, Start as At};
 use crate::proto::{GetRecordsRequest, GetShardIteratorRequest, Record, StartingPosition};
-use crate::{Client, Error, TrimGap, stream_ref};
+use crate::{Client, Error, Position, TrimGap, stream_ref};
 use anabranch_types::limits::{RETENTION_DEFAULT, RETENTION_MIN};
 use anabranch_types::{Counter, SequenceNumber};
 use std::sync::Arc;
@@ -25,6 +25,8 @@ const CALL_TIME: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Mark {
     Record(SequenceNumber),
+    /// Some parts of this aggregated record are unread.
+    Inside(SequenceNumber),
     /// Nothing was missed before this time of the local clock.
     Current(SystemTime),
     /// Nothing has been read since the shard's creation, or since this time if it is later.
@@ -39,6 +41,13 @@ impl Mark {
     pub fn after(sequence_number: &str) -> Self {
         let is_record = |number: &SequenceNumber| !number.is_between_records() && number.counter != Counter::ZERO;
         SequenceNumber::parse(sequence_number).ok().filter(is_record).map_or_else(Mark::now, Mark::Record)
+    }
+
+    pub fn at(checkpoint: &Position) -> Self {
+        match Mark::after(&checkpoint.sequence_number) {
+            Mark::Record(number) if checkpoint.sub_sequence_number.is_some() => Mark::Inside(number),
+            mark => mark,
+        }
     }
 }
 
@@ -82,6 +91,7 @@ impl ExpiryWatch {
     pub fn pass_trimmed(&mut self, followers: &Followers, shard: &str, gap: TrimGap) {
         let is_missed = match self.mark {
             Mark::Record(last) => last.counter < gap.last.counter,
+            Mark::Inside(last) => last.counter <= gap.last.counter,
             Mark::Current(since) | Mark::Unread(since) => since <= gap.last_arrival,
         };
         if is_missed {
@@ -100,7 +110,7 @@ impl ExpiryWatch {
         // The local clock may be behind the server's.
         let now = SystemTime::now().max(time(newest.map_or(0, |number| number.arrival_s)));
         let since = match self.mark {
-            Mark::Record(number) => time(number.arrival_s),
+            Mark::Record(number) | Mark::Inside(number) => time(number.arrival_s),
             Mark::Current(at) => now - at.elapsed().unwrap_or_default(),
             Mark::Unread(start) => start.max(time(newest?.epoch.created_s)),
         };
@@ -108,7 +118,7 @@ impl ExpiryWatch {
         if self.probed.is_some_and(|(at, is_gap)| at.elapsed() < if is_gap { RESULT_LIFE } else { PROBE_PAUSE }) {
             return None;
         }
-        let last = if let Mark::Record(number) = self.mark { Some(number) } else { None };
+        let last = if let Mark::Record(number) | Mark::Inside(number) = self.mark { Some(number) } else { None };
         Some(Check {
             client: followers.client.clone(),
             stream: followers.stream.clone(),

@@ -56,9 +56,13 @@ impl TrimGap {
         Some(TrimGap { last, last_arrival: gap.last_arrival?.try_into().ok()? })
     }
 
-    /// Whether any of them follows this record of the same shard.
-    pub fn is_after(&self, sequence_number: &str) -> bool {
-        SequenceNumber::parse(sequence_number).ok().is_none_or(|number| number.counter < self.last.counter)
+    /// Whether any of them follows this position in the same shard. The rest of an aggregated record counts.
+    pub fn is_after(&self, position: &crate::Position) -> bool {
+        let Ok(number) = SequenceNumber::parse(&position.sequence_number) else { return true };
+        match position.sub_sequence_number {
+            Some(_) => number.counter <= self.last.counter,
+            None => number.counter < self.last.counter,
+        }
     }
 }
 

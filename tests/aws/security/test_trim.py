@@ -287,6 +287,19 @@ def consumers_report_a_gap_only_if_they_have_missed_records(start_node, tmp_path
         assert document["KinesisBatchInfo"]["afterSequenceNumber"] == read
 
 
+def a_consumer_reports_the_trimmed_rest_of_an_aggregate(start_node):
+    api = start_node("--no-limits", "--stream=orders:1").api
+    run = Commands(api)
+    run.output("put", "orders", "--key=k", "--aggregate", stdin=b"part\n" * 50)
+    for count in (49, 50):
+        run.output("consume", "orders", f"--group=read-{count}", "--count", count)
+    _trim(api, "orders", "--no-wait")
+    run.output("put", "orders", "--key=k", stdin=b"fresh")
+    for count in (49, 50):
+        done = run.run("consume", "orders", f"--group=read-{count}", "--count=1")
+        assert (done.stdout, b"trimmed unread" in done.stderr) == (b"fresh\n", count == 49), done.stderr
+
+
 def a_queue_drops_and_counts_its_trimmed_records_and_dead_letters(start_node):
     queue = Queue(start_node().api, shards=1).create(receives=1)
     stored = queue.put(range(10))

@@ -70,7 +70,7 @@ impl Lease {
         let (held, dropped) = oneshot::channel();
         let task = Arc::clone(&shared).keep(dropped);
         let mark = match (&initial_checkpoint, start) {
-            (Some(checkpoint), _) => Mark::after(&checkpoint.sequence_number),
+            (Some(checkpoint), _) => Mark::at(checkpoint),
             _ if !group.was_unattended => Mark::now(),
             (None, Some(Start::At(time))) => Mark::Unread(time),
             (None, _) => Mark::Unread(UNIX_EPOCH),

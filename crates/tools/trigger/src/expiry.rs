@@ -166,7 +166,7 @@ impl Watch {
 
     async fn record_trim(&mut self, delivery: &Delivery, shard: &str, gap: TrimGap) {
         let from = if self.start.is_some() { delivery.source.unread_since } else { self.read_until };
-        let is_missed = self.last.as_ref().map_or(from <= gap.last_arrival, |last| gap.is_after(&last.sequence_number));
+        let is_missed = self.last.as_ref().map_or(from <= gap.last_arrival, |last| gap.is_after(last));
         while is_missed && !delivery.discards.record_gap(shard, self.last.as_ref(), from..gap.last_arrival).await {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
