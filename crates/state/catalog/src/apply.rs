@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 /// A build with assertions checks a catalog of up to this size after each command. The check walks every stream, so a
 /// larger catalog is checked only when it is loaded.
-const CHECKED_STREAMS_MAX: usize = 64;
+pub(crate) const CHECKED_STREAMS_MAX: usize = 64;
 
 /// A command's effect. It validates against the catalog alone, then changes it through `edit`. A rejected command
 /// changes nothing.

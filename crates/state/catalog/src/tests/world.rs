@@ -44,7 +44,10 @@ impl World {
                 RowMutation::Delete { key } => self.stored.remove(&key),
             };
         }
-        assert_eq!(self.catalog.check(), Ok(()));
+        // `apply` has checked a smaller catalog.
+        if self.catalog.map.streams.len() > crate::apply::CHECKED_STREAMS_MAX {
+            assert_eq!(self.catalog.check(), Ok(()));
+        }
         assert!(self.catalog.rows().eq(self.stored.clone()), "the store has the catalog's rows");
         let map = self.catalog.shard_map();
         // A wrong total stays wrong, so a sample of the commands suffices.
