@@ -72,7 +72,7 @@ def an_operator_works_through_a_split_and_the_death_of_a_node(make_cluster, new_
     viewer.log_in("VIEWER", "secret")
     expect(viewer.column("preview")).to_have_text(texts[::-1])
     viewer.open("streams")
-    viewer.submit("Delete orders", {"to confirm": "orders"})
+    viewer.press_disabled("Delete orders")
     viewer.sees("not authorized to perform: kinesis:DeleteStream")
 
     cluster.groups += 1  # The coordination group.

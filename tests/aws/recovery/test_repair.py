@@ -121,8 +121,10 @@ def three_nodes_replace_corrupt_replicas_in_place_and_start_with_them(make_clust
 
     # One group gets a corrupt entry in the shared log, and another a store that does not open.
     marker, other = os.urandom(64), group % cluster.groups + 1
-    clients.kinesis(member.api, attempts=5).put_record(StreamName=STREAM, PartitionKey="unchecked", Data=marker)
-    cluster.wait_settled(lag_entries_max=0)
+    # In the log's last batch, the flip would look like a torn write.
+    for data in (marker, b"a later batch"):
+        clients.kinesis(member.api, attempts=5).put_record(StreamName=STREAM, PartitionKey="unchecked", Data=data)
+        cluster.wait_settled(lag_entries_max=0)
     old = {_replica(cluster, group, member), _replica(cluster, other, member)}
     # A clean stop would flush the entry, and the replica would not need it.
     member.kill()
