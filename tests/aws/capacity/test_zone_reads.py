@@ -5,7 +5,6 @@ import importlib
 import itertools
 import os
 import signal
-import time
 from types import SimpleNamespace
 
 import clients
@@ -15,7 +14,7 @@ import proxies
 import pytest
 import reading
 import servers
-from cluster import STATUS_AGE_MAX, Member, free_address, wait_until
+from cluster import Cluster, Member, free_address, wait_until
 from node import binary
 from signed_consumer import signed_channel
 
@@ -23,6 +22,7 @@ STREAM = "orders"
 SHARD = "shardId-000000000000"
 SECONDS_MAX = 100
 FALLBACKS = "anabranch_follower_read_fallbacks_total"
+SUPPLIED = "anabranch_storage_follower_read_bytes_total"
 
 
 def _add_gateway(cluster, place, zone):
@@ -35,41 +35,54 @@ roles = ["gateway"]
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
 [cluster]
 zone = "{zone}"
-peer_listen = "{peer}"
 advertise_peer = "{place.proxy.door(place.name, peer)}"
-join = ["{cluster.nodes[1].peer}"]
+peer_listen = "{peer}"
 """)
-    gateway = Member([binary(), "server", "--config", str(file)], place.data, cluster.log, peer, place)
+    # The proxy recognises a node by its own address on its command line.
+    command = [binary(), "server", "--config", str(file), "--join", cluster.nodes[1].peer, "--join", peer]
+    gateway = Member(command, place.data, cluster.log, peer, place)
     servers.start(cluster, [gateway])
     return gateway
 
 
 @pytest.fixture
-def zoned(tmp_path, make_cluster):
-    """One shard in three zones. `follower` shares its zone with `gateway`, which stores nothing."""
+def proxied(tmp_path):
     if lacking := proxies.lacking():
         pytest.skip(lacking)
     with places.places(tmp_path / "places", 4, [places.PROXY]) as (created, _):
-        cluster = make_cluster()
-        for place in created[:3]:
-            cluster.add("--zone", place.name, first=place is created[0], place=place)
-        cluster.wait_settled()
-        wait_until(lambda: {led for _, led in cluster.balance().values()} == {2}, "balanced leaders")
-        clients.kinesis(cluster.apis()[0], attempts=5).create_stream(StreamName=STREAM, ShardCount=1)
-        (group,) = wait_until(lambda: cluster.shard_groups(STREAM), "the shard's group").values()
-        leader = cluster.nodes[wait_until(lambda: cluster.leaders().get(group), "a leader")]
-        unread, follower = (node for node in cluster.running() if node is not leader)
-        proxy = created[0].proxy
-        yield SimpleNamespace(
-            leader=leader,
-            unread=unread,
-            follower=follower,
-            gateway=_add_gateway(cluster, created[3], follower.place.name),
-            writer=clients.kinesis(leader.api, attempts=10),
-            proxy=proxy,
-        )
-        proxy.heal()
-        cluster.start_all()
+        yield created
+
+
+@pytest.fixture
+def cluster(proxied, tmp_path):
+    """The final checks of `make_cluster` expect replicas on every node."""
+    created = Cluster(tmp_path)
+    yield created
+    print(*created.last_lines(60), sep="\n")
+    created.kill_all()
+    created.end()
+
+
+@pytest.fixture
+def zoned(proxied, cluster):
+    """One shard in three zones. `follower` shares its zone with `gateway`, which stores nothing."""
+    for place in proxied[:3]:
+        cluster.add("--zone", place.name, first=place is proxied[0], place=place)
+    cluster.wait_settled()
+    wait_until(lambda: {led for _, led in cluster.balance().values()} == {2}, "balanced leaders")
+    clients.kinesis(cluster.apis()[0], attempts=5).create_stream(StreamName=STREAM, ShardCount=1)
+    (group,) = wait_until(lambda: cluster.shard_groups(STREAM), "the shard's group").values()
+    leader = cluster.nodes[wait_until(lambda: cluster.leaders().get(group), "a leader")]
+    unread, follower = (node for node in cluster.running() if node is not leader)
+    proxy = proxied[0].proxy
+    return SimpleNamespace(
+        leader=leader,
+        unread=unread,
+        follower=follower,
+        gateway=_add_gateway(cluster, proxied[3], follower.place.name),
+        writer=clients.kinesis(leader.api, attempts=10),
+        proxy=proxy,
+    )
 
 
 def _get_records(api, _):
@@ -136,13 +149,15 @@ def _crossed_per_byte(zoned, pages):
 def _wait_local(zoned, pages, what):
     """On a busy machine a follower can lag, and is then avoided for a while."""
     ratios = []
+    supplied = zoned.follower.metric(SUPPLIED)
 
     def is_local():
+        # Without this, the bytes that a lagging follower lacks would cancel those that the leader serves.
+        supplies = zoned.follower.metric(SUPPLIED) > supplied
         ratios.append(_crossed_per_byte(zoned, pages))
-        return abs(ratios[-1]) <= 0.1
+        return supplies and abs(ratios[-1]) <= 0.1
 
     wait_until(is_local, lambda: f"{what} to stay in its zone: {ratios}")
-    print(what, ratios)
 
 
 def every_kind_of_reader_gets_the_tip_from_its_own_zone(zoned, monkeypatch):
@@ -166,19 +181,18 @@ def reads_leave_a_lagging_paused_or_dead_replica_once_and_return_when_it_recover
     pages = _get_records(zoned.gateway.api, None)
     assert next(pages) == []
     _wait_local(zoned, pages, "the first reads")
+
+    def stay_on_leader(fallbacks_min):
+        fallbacks = zoned.gateway.metric(FALLBACKS)
+        # At five reads a second, these outlast the pause before a probe.
+        for _ in range(25):
+            _put_and_read(zoned, pages, 1_000)
+        return zoned.gateway.metric(FALLBACKS) == fallbacks >= fallbacks_min
+
     for count, (name, (begin, end)) in enumerate(faults.items(), start=1):
         begin()
         try:
-            _put_and_read(zoned, pages)
-            counted_from = time.monotonic() + STATUS_AGE_MAX
-            while time.monotonic() < counted_from:
-                _put_and_read(zoned, pages)
-            fallbacks = zoned.gateway.metric(FALLBACKS)
-            assert fallbacks >= count
-            # At five reads a second, these outlast the pause before a probe.
-            for _ in range(20):
-                _put_and_read(zoned, pages, 1_000)
-            assert zoned.gateway.metric(FALLBACKS) == fallbacks, name
+            wait_until(lambda count=count: stay_on_leader(count), f"reads to stay on the leader during the {name}")
         finally:
             end()
         _wait_local(zoned, pages, f"reads after the {name}")

@@ -11,9 +11,7 @@ use crate::router::follower_reads::Follower;
 use crate::router::leader_calls::{LeaderCalls, Nodes};
 use crate::view::{ClusterView, ViewWatch};
 use crate::wire::PeerLinks;
-use anabranch_catalog::{
-    BeginDeleteStreamByUid, BeginDeleteStreamByUidError, Command, Node, NodeState, ZONE_READS_LEVEL,
-};
+use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteStreamByUidError, Command, NodeState, ZONE_READS_LEVEL};
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, RequestId, StreamName, StreamUid};
 use bytes::Bytes;
@@ -126,10 +124,11 @@ where
     fn in_zone(&self, group: GroupId, leader: NodeId) -> Option<NodeId> {
         let view = self.view.load();
         let zone = &view.map.node(self.this).filter(|this| !this.zone.is_empty())?.zone;
-        let is_able = |node: &Node| node.feature_level >= ZONE_READS_LEVEL && node.state != NodeState::Lost;
-        view.map.node(leader).filter(|leader| leader.zone != *zone && is_able(leader))?;
+        if view.feature_level < ZONE_READS_LEVEL || view.map.node(leader)?.zone == *zone {
+            return None;
+        }
         let voters = view.map.group(group)?.voters().filter_map(|replica| view.map.node(replica.node));
-        let near = voters.filter(|node| node.zone == *zone && is_able(node));
+        let near = voters.filter(|node| node.zone == *zone && node.state != NodeState::Lost);
         near.map(|node| node.id).min_by_key(|node| *node != self.this)
     }
 
