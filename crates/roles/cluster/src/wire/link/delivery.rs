@@ -44,6 +44,7 @@ struct Ping {
 
 impl Delivery {
     pub fn new(round_trip: Arc<Mutex<RoundTrip>>) -> Self {
+        round_trip.lock().reconnect();
         Delivery {
             round_trip,
             window: None,

@@ -3,35 +3,46 @@
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A slower sample raises the floor by the difference, divided by this.
-const RISE_DIVISOR: u32 = 64;
-/// The samples of one busy moment raise the floor only once.
-const RISE_EVERY: Duration = Duration::from_millis(40);
+/// Responses that arrive together are one sample of the recent ones.
+const SAMPLE_EVERY: Duration = Duration::from_millis(40);
+/// The waits for a busy CPU can be steady too, but are then shorter than this.
+const STEADY_MIN: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 pub(in crate::wire) struct RoundTrip {
     /// That of the last ping that followed no entries. The link without entries thus measures the queues that other
     /// traffic causes.
     pub last_ping: Duration,
-    floor: Duration,
-    rose_at: Option<Instant>,
+    /// Since a link last connected.
+    fastest: Option<Duration>,
+    recent: [Duration; 3],
+    sampled_at: Option<Instant>,
 }
 
 impl RoundTrip {
-    /// The network's own part. Busy CPUs and queues only add to a sample, so it falls at once and rises slowly.
+    /// The network's own part. Busy CPUs and queues only add to a sample, so it is the fastest one, however long an
+    /// overload lasts. The exception is a long and steady delay, which shows that the path has changed.
     pub fn floor(&self) -> Duration {
-        self.floor
+        let mut recent = self.recent;
+        recent.sort_unstable();
+        let [least, _, most] = recent;
+        let is_steady = least >= STEADY_MIN && most - least <= least / 8;
+        if is_steady { least } else { self.fastest.unwrap_or_default() }
+    }
+
+    /// A new connection may take another path.
+    pub fn reconnect(&mut self) {
+        self.fastest = None;
     }
 
     /// Records the response to a ping or request.
     pub fn observe(&mut self, sent_at: Instant) {
         let now = Instant::now();
         let took = now - sent_at;
-        if took <= self.floor {
-            self.floor = took;
-        } else if self.rose_at.is_none_or(|rose_at| now - rose_at >= RISE_EVERY) {
-            self.floor += (took - self.floor) / RISE_DIVISOR;
-            self.rose_at = Some(now);
+        self.fastest = Some(self.fastest.map_or(took, |fastest| fastest.min(took)));
+        if self.sampled_at.is_none_or(|sampled_at| now - sampled_at >= SAMPLE_EVERY) {
+            self.recent = [self.recent[1], self.recent[2], took];
+            self.sampled_at = Some(now);
         }
     }
 }
@@ -44,7 +55,7 @@ mod tests {
     /// The floor in microseconds after a burst of responses for each of `micros`.
     async fn floor_after(round_trip: &mut RoundTrip, micros: &[u64]) -> u128 {
         for took in micros {
-            advance(RISE_EVERY).await;
+            advance(SAMPLE_EVERY).await;
             let sent_at = Instant::now();
             advance(Duration::from_micros(*took)).await;
             (0..100).for_each(|_| round_trip.observe(sent_at));
@@ -55,10 +66,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_floor_follows_the_network_and_not_a_busy_node() {
         let round_trip = &mut RoundTrip::default();
-        for _ in 0..20 {
-            assert!(floor_after(round_trip, &[100, 4_000, 9_000, 2_000, 20_000, 3_000, 5_000]).await < 1_000);
+        assert_eq!(floor_after(round_trip, &[5_000, 100]).await, 100);
+        for overloaded in [4_000, 4_000, 4_000, 90_000, 300_000, 120_000].repeat(100) {
+            assert_eq!(floor_after(round_trip, &[overloaded]).await, 100);
         }
-        assert!(floor_after(round_trip, &[2_000; 200]).await > 1_900);
-        assert_eq!(floor_after(round_trip, &[100]).await, 100);
+        assert_eq!(floor_after(round_trip, &[61_000, 60_000, 64_000]).await, 60_000, "the path has changed");
+        assert_eq!(floor_after(round_trip, &[300]).await, 100);
+        round_trip.reconnect();
+        assert_eq!(floor_after(round_trip, &[9_000, 2_000, 5_000]).await, 2_000);
     }
 }
