@@ -10,53 +10,83 @@ use crate::message::{KIND_APPEND, decode_append_request};
 use crate::raft_types::RaftTypes;
 use crate::replica::{ReplicaError, ReplicaResponses, stopped};
 use bytes::Bytes;
+use futures::StreamExt;
+use futures::future::{OptionFuture, maybe_done};
 use futures::stream::BoxStream;
-use futures::{FutureExt, Stream, StreamExt};
 use openraft::EntryPayload;
-use openraft::raft::AppendEntriesRequest;
-use parking_lot::Mutex;
-use std::sync::Arc;
-use tokio::sync::oneshot;
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::type_config::TypeConfigExt;
+use std::collections::VecDeque;
+use tokio::sync::mpsc;
+use tokio::task::coop::unconstrained;
 
-/// The error that ended the stream.
-type End = Arc<Mutex<Option<ReplicaError>>>;
+/// The requests whose responses the transport has not taken yet.
+const REQUESTS_MAX: usize = 64;
 
+/// openraft's `stream_append` would also wake the reader of the responses for each request, and with it a second thread.
 pub(crate) fn append_stream(group: Group, messages: BoxStream<'static, Bytes>) -> ReplicaResponses {
-    let end = End::default();
-    // openraft's task would hold the request stream until the next message. Release it when the responses are dropped.
-    let (responses_live, responses_dropped) = oneshot::channel::<()>();
-    let requests = requests(group.clone(), messages, Arc::clone(&end));
-    let requests = requests.take_until(responses_dropped.map(drop));
-    let responses = group.raft().stream_append(requests).map(|response| match response {
-        Ok(response) => Ok(append_response(KIND_APPEND, &response)),
-        Err(fatal) => Err(stopped(fatal)),
-    });
-    let error = futures::stream::once(async move { end.lock().take() }).filter_map(|end| async { end.map(Err) });
-    let responses = responses.chain(error);
-    let responses = responses.map(move |response| {
-        let _live = &responses_live;
-        response
-    });
-    responses.boxed()
-}
-
-/// Decodes and admits the requests in `messages`. Ends at the first error.
-fn requests(
-    group: Group,
-    messages: BoxStream<'static, Bytes>,
-    end: End,
-) -> impl Stream<Item = AppendEntriesRequest<RaftTypes>> + Send + 'static {
-    futures::stream::unfold((group, messages, end), |(group, mut messages, end)| async {
-        match request(&group, messages.next().await?).await {
-            Ok(request) => Some((request, (group, messages, end))),
-            Err(rejected) => {
-                *end.lock() = Some(rejected);
-                None
-            }
+    let (responses, mut received) = mpsc::channel(REQUESTS_MAX);
+    drop(RaftTypes::spawn(async move {
+        tokio::select! {
+            biased;
+            () = responses.closed() => {}
+            () = serve(&group, messages, &responses) => {}
         }
-    })
+    }));
+    futures::stream::poll_fn(move |context| received.poll_recv(context)).boxed()
 }
 
+/// Passes the requests to openraft in order, without waiting for their syncs. Ends after the first that fails.
+async fn serve(
+    group: &Group,
+    messages: BoxStream<'static, Bytes>,
+    responses: &mpsc::Sender<Result<Bytes, ReplicaError>>,
+) {
+    let requests = futures::stream::unfold(Some(messages), move |messages| async move {
+        let mut messages = messages?;
+        // Reserved first, so that an unread response never holds up an admission, for which other groups queue.
+        let place = responses.reserve().await.ok()?;
+        let request = request(group, messages.next().await?).await;
+        let rest = request.is_ok().then_some(messages);
+        Some(((request, place), rest))
+    });
+    let mut requests = requests.fuse().boxed();
+    let mut pending = VecDeque::new();
+    loop {
+        tokio::select! {
+            biased;
+            Some(()) = OptionFuture::from(pending.front_mut()) => {}
+            Some((request, place)) = requests.next() => {
+                let mut response = Box::pin(maybe_done(async move { (append(group, request).await, place) }));
+                // The first poll sends the request. A yield here would let the next one overtake it.
+                let _ = futures::poll!(unconstrained(&mut response));
+                pending.push_back(response);
+                continue;
+            }
+            else => return,
+        }
+        let oldest = pending.pop_front().and_then(|mut oldest| oldest.as_mut().take_output());
+        let (response, place) = oldest.expect("the oldest request has its response");
+        let is_accepted = matches!(response, Ok(Ok(_)));
+        place.send(response.map(|response| append_response(KIND_APPEND, &response)));
+        if !is_accepted {
+            return;
+        }
+    }
+}
+
+async fn append(
+    group: &Group,
+    request: Result<AppendEntriesRequest<RaftTypes>, ReplicaError>,
+) -> Result<StreamAppendResult<RaftTypes>, ReplicaError> {
+    let request = request?;
+    let previous = request.prev_log_id;
+    let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+    let response = group.raft().append_entries(request).await.map_err(stopped)?;
+    Ok(response.into_stream_result(previous, last))
+}
+
+/// Decodes and admits `message`.
 async fn request(group: &Group, message: Bytes) -> Result<AppendEntriesRequest<RaftTypes>, ReplicaError> {
     let (envelope, mut request) = decode_append_request(message, KIND_APPEND)?;
     group.check_envelope(envelope)?;
