@@ -13,8 +13,8 @@ use anabranch_proto::peer::v1::{ForwardedPut, ForwardedPutReply};
 use anabranch_runtime::{OnFailure, TaskGroup};
 use anabranch_types::NodeId;
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::{BoxStream, FuturesUnordered};
+use futures::{FutureExt, StreamExt};
 use prost::Message;
 use std::pin::pin;
 use std::sync::Arc;
@@ -69,9 +69,11 @@ impl OpenStream {
         let mut stopped = pin!(stopping.cancelled());
         let mut broken = pin!(self.replies.closed());
         let mut running = FuturesUnordered::new();
+        // The set yields whenever it has polled all its futures, which wakes another thread. An idle one prevents that.
+        running.push(std::future::pending::<()>().left_future());
         let (mut is_reading, mut is_accepting) = (true, true);
-        while (is_reading && is_accepting) || !running.is_empty() {
-            let has_space = running.len() < self.node.options.streams_max as usize;
+        while (is_reading && is_accepting) || running.len() > 1 {
+            let has_space = running.len() <= self.node.options.streams_max as usize;
             tokio::select! {
                 biased;
                 () = &mut broken => return,
@@ -80,7 +82,7 @@ impl OpenStream {
                 put = puts.message(), if is_reading && has_space => match put {
                     Ok(Some(put)) => {
                         is_accepting &= self.node.peers.peer(self.caller).is_some();
-                        running.push(self.respond(put, is_accepting));
+                        running.push(self.respond(put, is_accepting).right_future());
                     }
                     Ok(None) | Err(_) => is_reading = false,
                 },
