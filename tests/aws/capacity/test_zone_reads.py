@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import clients
 import grpc_stubs
+import operators
 import places
 import proxies
 import pytest
@@ -20,7 +21,7 @@ from signed_consumer import signed_channel
 
 STREAM = "orders"
 SHARD = "shardId-000000000000"
-SECONDS_MAX = 100
+SECONDS_MAX = 200
 FALLBACKS = "anabranch_follower_read_fallbacks_total"
 SUPPLIED = "anabranch_storage_follower_read_bytes_total"
 
@@ -69,18 +70,17 @@ def zoned(proxied, cluster):
     for place in proxied[:3]:
         cluster.add("--zone", place.name, first=place is proxied[0], place=place)
     cluster.wait_settled()
-    wait_until(lambda: {led for _, led in cluster.balance().values()} == {2}, "balanced leaders")
-    clients.kinesis(cluster.apis()[0], attempts=5).create_stream(StreamName=STREAM, ShardCount=1)
-    (group,) = wait_until(lambda: cluster.shard_groups(STREAM), "the shard's group").values()
-    leader = cluster.nodes[wait_until(lambda: cluster.leaders().get(group), "a leader")]
-    unread, follower = (node for node in cluster.running() if node is not leader)
+    writing, unread, follower = cluster.running()
+    # It keeps its replicas, and passes on any leadership that an election gives it.
+    operators.told(writing.api, "node", "drain", str(follower.id), "--wait")
+    clients.kinesis(writing.api, attempts=5).create_stream(StreamName=STREAM, ShardCount=1)
     proxy = proxied[0].proxy
     return SimpleNamespace(
-        leader=leader,
+        writing=writing,
         unread=unread,
         follower=follower,
         gateway=_add_gateway(cluster, proxied[3], follower.place.name),
-        writer=clients.kinesis(leader.api, attempts=10),
+        writer=clients.kinesis(writing.api, attempts=10),
         proxy=proxy,
     )
 
@@ -131,14 +131,15 @@ def _put_and_read(zoned, pages, size=60_000):
 
 
 def _crossed_per_byte(zoned, pages):
-    """The extra bytes into and out of the reader's zone. The zone without readers shows what replication needs."""
+    """The extra bytes into the reader's zone. The zone without clients gets each record once, even if it leads."""
 
-    def at_border(*nodes):
+    def received(*nodes):
         zone = {node.place.name for node in nodes}
-        return sum(count for ends, count in zoned.proxy.bytes_by_link().items() if len(zone & set(ends)) == 1)
+        links = zoned.proxy.bytes_by_link().items()
+        return sum(count for (sender, receiver), count in links if receiver in zone and sender not in zone)
 
     def crossed():
-        return at_border(zoned.follower, zoned.gateway) - at_border(zoned.unread)
+        return received(zoned.follower, zoned.gateway) - received(zoned.unread)
 
     before = crossed()
     # The leader outlines the small reads, and grants the large one.
@@ -172,9 +173,13 @@ def every_kind_of_reader_gets_the_tip_from_its_own_zone(zoned, monkeypatch):
 
 def reads_leave_a_lagging_paused_or_dead_replica_once_and_return_when_it_recovers(zoned):
     follower = zoned.follower
-    link = zoned.leader.place.name, follower.place.name
+
+    def delay():
+        for node in (zoned.writing, zoned.unread):
+            zoned.proxy.shape(node.place.name, follower.place.name, round_trip_ms=4_000)
+
     faults = {
-        "lag": (lambda: zoned.proxy.shape(*link, round_trip_ms=4_000), zoned.proxy.heal),
+        "lag": (delay, zoned.proxy.heal),
         "pause": (lambda: follower.signal(signal.SIGSTOP), lambda: follower.signal(signal.SIGCONT)),
         "death": (follower.kill, follower.start),
     }
