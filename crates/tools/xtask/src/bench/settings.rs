@@ -53,8 +53,14 @@ fn kafka(codec: Codec, work: Work) -> Vec<String> {
         return vec![defaults, setting(2, &[LARGE_FETCHES, larger]), setting(4, &[LARGE_FETCHES])];
     }
     if work.is_open_loop() {
-        let one_request = "--linger.ms 0 --batch.size 65536 --max.in.flight.requests.per.connection 1";
-        return vec![defaults, setting(1, &[one_request]), setting(1, &["--linger.ms 2"]), setting(1, &[fetchers])];
+        let batches = "--batch.size 65536";
+        let one_request = "--linger.ms 0 --max.in.flight.requests.per.connection 1";
+        return vec![
+            defaults,
+            setting(1, &[batches, one_request]),
+            setting(1, &[batches, "--linger.ms 2"]),
+            setting(1, &[batches, fetchers]),
+        ];
     }
     let plain =
         [defaults, setting(1, &[LARGE_BATCHES]), setting(2, &[LARGE_BATCHES, fetchers]), setting(2, &[BATCHES])];
