@@ -9,6 +9,7 @@ import clients
 import places
 import pytest
 import splitting
+from cluster import wait_until
 from data_commands import Commands
 
 STREAM = "paused"
@@ -52,7 +53,7 @@ def no_put_fails_during_a_split(all_places, make_cluster, round_trip_ms, sync_ms
         took.append(_put_seconds(connection))
 
     print(f"\nround trip {round_trip_ms} ms, sync {sync_ms} ms: puts took {min(took):.2f} to {max(took):.2f} s")
-    assert split.result() in cluster.shard_groups(STREAM).values()
+    wait_until(lambda: split.result() in cluster.shard_groups(STREAM).values(), "the child in the status")
     assert len(splitting.stored(api, STREAM)) == SHARDS * len(took)
     for place in all_places:
         place.syncs.heal()
