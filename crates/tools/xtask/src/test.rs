@@ -12,7 +12,7 @@ const REPEAT_FULL_AWS: &str = "repeat this part: cargo xtask test --full aws";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// Unit and integration tests. The full tier adds rustdoc, the fuzz corpora, the load generator and a JDK comparison.
+    /// Unit and integration tests. The full tier adds rustdoc, the fuzz corpora, the load generator and the ignored tests.
     Rust,
     /// boto3 and the AWS CLI against the real server. The full tier adds the slow tests.
     Aws,
@@ -67,8 +67,8 @@ pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Re
     }
     if full && selected(Part::Rust) {
         steps.run("rustdoc", "fix the links and examples named above", || rustdoc(&dev));
-        steps.run("jdk", "repeat this part: cargo xtask test --full rust", || {
-            let tests = ["test", "--workspace", "--bins", "--tests", "jdk_tests", "--", "--ignored", "--nocapture"];
+        steps.run("slow rust", "repeat this part: cargo xtask test --full rust", || {
+            let tests = ["test", "--workspace", "--bins", "--tests", "--", "--ignored", "--nocapture"];
             workspace::run(dev.cargo().args(tests))
         });
         steps.run("tooling", "repeat this part: cargo xtask test --full rust", || {

@@ -108,6 +108,7 @@ fn a_noisy_load_moves_nothing_once_settled() {
 }
 
 #[test]
+#[ignore = "takes minutes; the full tier runs it"]
 fn two_hundred_nodes_with_100_000_shards_converge_and_then_rest() {
     let mut model = Model::new(140, 3, 1);
     for shards in [[8; 250].as_slice(), &[32; 3_000], &[2_000]].concat() {
