@@ -65,15 +65,20 @@ def cluster(proxied, tmp_path):
 
 
 @pytest.fixture
-def zoned(proxied, cluster):
+def zoned(proxied, cluster, monkeypatch):
     """One shard in three zones. `follower` shares its zone with `gateway`, which stores nothing."""
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", clients.ACCESS_KEY)
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", clients.SECRET_KEY)
     for place in proxied[:3]:
         cluster.add("--zone", place.name, first=place is proxied[0], place=place)
     cluster.wait_settled()
     writing, unread, follower = cluster.running()
+    clients.kinesis(writing.api, attempts=5).create_stream(StreamName=STREAM, ShardCount=1)
+    # The first join creates the coordination group, which a drained node would not take.
+    with contextlib.closing(_consume(writing.api, "first")) as events:
+        next(events)
     # It keeps its replicas, and passes on any leadership that an election gives it.
     operators.told(writing.api, "node", "drain", str(follower.id), "--wait")
-    clients.kinesis(writing.api, attempts=5).create_stream(StreamName=STREAM, ShardCount=1)
     proxy = proxied[0].proxy
     return SimpleNamespace(
         writing=writing,
@@ -161,9 +166,7 @@ def _wait_local(zoned, pages, what):
     wait_until(is_local, lambda: f"{what} to stay in its zone: {ratios}")
 
 
-def every_kind_of_reader_gets_the_tip_from_its_own_zone(zoned, monkeypatch):
-    monkeypatch.setenv("AWS_ACCESS_KEY_ID", clients.ACCESS_KEY)
-    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", clients.SECRET_KEY)
+def every_kind_of_reader_gets_the_tip_from_its_own_zone(zoned):
     for read, node in itertools.product([_get_records, _subscribe, _follow, _consume], [zoned.follower, zoned.gateway]):
         name = f"{read.__name__}-{node.id}"
         with contextlib.closing(read(node.api, name)) as pages:
