@@ -65,7 +65,7 @@ impl BucketClient for Bucket {
 }
 
 /// The innermost error. Of an XML response it keeps only the code, because the rest can repeat the signed request.
-fn cause(mut error: &dyn std::error::Error) -> String {
+pub(crate) fn cause(mut error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {
         error = source;
     }

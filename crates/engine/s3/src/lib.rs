@@ -2,10 +2,14 @@
 
 mod bucket;
 mod clients;
+mod location;
 mod options;
 mod silence;
+mod tier;
 
 pub use bucket::Bucket;
 pub use clients::Clients;
+pub use location::{Location, LocationError};
 pub use object_store::aws::AwsCredentialProvider;
 pub use options::{S3Credentials, S3Options, instance_credentials};
+pub use tier::{TierRequest, TierStore, open_tier};

@@ -13,7 +13,6 @@ mod gap;
 mod import;
 mod job;
 mod last_backup;
-mod location;
 mod lock;
 mod manifest;
 mod node;

@@ -1,10 +1,9 @@
 //! Reads and writes the checksummed objects at one location.
 
 use crate::error::{BackupError, Fault, failed, survivable};
-use crate::location;
 use crate::manifest::{Claim, Manifest, ObjectRef, State, Streams, Summary, Unread, is_id};
 use anabranch_cluster::{pack, unpack};
-use anabranch_s3::{Clients, S3Options};
+use anabranch_s3::{Clients, Location, LocationError, S3Options};
 use anabranch_types::{StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -13,6 +12,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// One manifest per backup, named by its id.
 pub(crate) const MANIFESTS: &str = "manifests";
@@ -30,6 +30,9 @@ pub(crate) const OWNER: &str = "owner";
 pub(crate) const SKIPPED: &str = "skipped-";
 /// Starts the name of an empty object that keeps a backup from being pruned.
 pub(crate) const PIN: &str = "pin-";
+
+/// How long a request may stall.
+const SILENCE_MAX: Duration = Duration::from_secs(120);
 
 const MAGIC: [u8; 4] = *b"ANBK";
 const VERSION: u8 = 1;
@@ -55,7 +58,12 @@ impl Repository {
     /// # Errors
     /// [`BackupError::Settings`], or [`BackupError::Store`] for an unusable directory.
     pub fn open(location: &str, s3: &S3Options, may_create: bool) -> Result<Self, BackupError> {
-        Ok(Repository { store: location::open(location, s3, may_create)?, location: location.to_owned() })
+        let opened = Location { text: location, s3, may_create, silence_max: SILENCE_MAX, retry: Default::default() };
+        let store = opened.open().map_err(|error| match error {
+            LocationError::Settings(reason) => BackupError::Settings(reason),
+            LocationError::Directory(reason) => BackupError::Store { location: location.to_owned(), reason },
+        })?;
+        Ok(Repository { store, location: location.to_owned() })
     }
 
     /// Describes the backups, oldest first. An unreadable manifest has an error in its place.
