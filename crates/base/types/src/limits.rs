@@ -35,6 +35,8 @@ pub const NEXT_TOKEN_VALID: Duration = Duration::from_secs(300);
 pub const RETENTION_DEFAULT: Duration = Duration::from_secs(24 * 3600);
 /// The shortest retention outside the Kinesis API. Source: the span of a bucket, which is the unit of deletion.
 pub const RETENTION_MIN: Duration = Duration::from_secs(3600);
+/// The shortest local retention of a tiered stream. Source: how often a leader checks for records to upload.
+pub const LOCAL_RETENTION_MIN: Duration = Duration::from_secs(1);
 /// The maximum retention period. Source: AWS IncreaseStreamRetentionPeriod.
 pub const RETENTION_MAX: Duration = Duration::from_secs(8_760 * 3600);
 /// Shards of one account. Source: AWS quotas and limits, the largest regions.

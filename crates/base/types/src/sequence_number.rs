@@ -27,7 +27,7 @@ const MASK_36: u64 = (1 << 36) - 1;
 const LAYOUT_0_CREATED_S_END: u64 = 16_025_175_000;
 
 /// Orders the records of one shard. 63 bits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Counter(u64);
 
 impl Counter {

@@ -18,6 +18,7 @@ pub(crate) mod seal;
 pub(crate) mod set_retention;
 pub(crate) mod split;
 pub(crate) mod tick;
+pub(crate) mod tier;
 pub(crate) mod trim;
 
 use self::create_shards::CreateShards;
@@ -31,6 +32,7 @@ use self::seal::Seal;
 use self::set_retention::SetRetention;
 use self::split::Split;
 use self::tick::Tick;
+use self::tier::Tier;
 use self::trim::Trim;
 use crate::codec::{Malformed, Reader};
 use bytes::{BufMut, Bytes};
@@ -48,7 +50,8 @@ pub(crate) const PREPARE_IMPORT: u8 = 10;
 pub(crate) const IMPORT_CHUNKS: u8 = 11;
 pub(crate) const SPLIT: u8 = 12;
 pub(crate) const TRIM: u8 = 13;
-const KIND_MAX: u8 = TRIM;
+pub(crate) const TIER: u8 = 14;
+const KIND_MAX: u8 = TIER;
 
 /// The base version of every command.
 pub(crate) const VERSION: u8 = 1;
@@ -124,6 +127,8 @@ pub enum Command {
     Split(Split),
     /// Hides the oldest records of some shards.
     Trim(Trim),
+    /// Moves records to object storage, or removes them from there.
+    Tier(Tier),
 }
 
 /// The entry cannot be applied, so the node must stop. Nothing was changed.
@@ -184,6 +189,7 @@ impl Command {
             IMPORT_CHUNKS => ImportChunks::read(reader).map(Command::ImportChunks),
             SPLIT => Split::read(reader).map(Command::Split),
             TRIM => Trim::read(reader).map(Command::Trim),
+            TIER => Tier::read(reader).map(Command::Tier),
             _ => Err(reader.malformed("command kind")),
         }
     }

@@ -16,7 +16,7 @@ pub(crate) mod row_key;
 pub(crate) mod shard;
 pub(crate) mod split;
 pub(crate) mod stream;
-mod trim;
+pub(crate) mod trim;
 
 use self::bucket::Bucket;
 use self::buckets::{Buckets, RetentionRules};
@@ -106,6 +106,7 @@ impl GroupState {
             Command::ImportChunks(import) => import.apply(self, log_index, effects).encode(),
             Command::Split(step) => step.apply(self, effects).encode(),
             Command::Trim(trim) => trim.apply(self, effects).encode(),
+            Command::Tier(tier) => tier.apply(self, effects).encode(),
         };
         effects.group_row = Some(self.group_row());
         Ok(response)

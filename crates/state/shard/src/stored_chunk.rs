@@ -95,6 +95,10 @@ impl StoredChunk {
         self.first
     }
 
+    pub fn value(&self) -> &[u8] {
+        &self.value
+    }
+
     pub fn into_value(self) -> Bytes {
         self.value
     }

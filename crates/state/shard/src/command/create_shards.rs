@@ -97,6 +97,8 @@ impl CreateShards {
                 retention: self.retention,
                 trim_floor: Timestamp::EPOCH,
                 retention_change: self.retention_change,
+                local_retention: None,
+                tiering_version: 0,
             };
             effects.put_row(RowKey::Stream(stream.uid).encode(), stream.encode());
             state.streams.insert(stream.uid, stream);
@@ -151,6 +153,7 @@ fn add(state: &mut GroupState, stream: StreamUid, shard: NewShard, effects: &mut
         extents: Vec::new(),
         trimmed: None,
         cut: None,
+        tier: None,
     };
     effects.put_row(RowKey::Shard(no).encode(), shard.encode());
     state.numbers.insert((stream, epoch.shard), no);

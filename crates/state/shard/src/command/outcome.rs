@@ -11,6 +11,7 @@
 //! 7 indexed        from bucket u32
 //! 8 split step
 //! 9 trimmed
+//! 10 tiered
 //! 16 not initialized    17 generation or policy differs    18 stream or shard not found
 //! 19 stream was dropped 20 shard differs: shard u32        21 retention too long: most ms u48
 //! 22 frozen
@@ -67,6 +68,8 @@ pub enum Outcome {
     SplitStep,
     /// The group has applied the trim.
     Trimmed,
+    /// The group has applied the steps of the tier that were still valid.
+    Tiered,
     /// The command changed nothing.
     Rejected(Rejection),
 }
@@ -140,6 +143,7 @@ impl Outcome {
             }
             Outcome::SplitStep => out.put_u8(8),
             Outcome::Trimmed => out.put_u8(9),
+            Outcome::Tiered => out.put_u8(10),
             Outcome::Rejected(rejection) => rejection.write(&mut out),
         }
         out.into()
@@ -172,6 +176,7 @@ impl Outcome {
             7 => Outcome::Indexed { from: BucketId(reader.u32("bucket")?) },
             8 => Outcome::SplitStep,
             9 => Outcome::Trimmed,
+            10 => Outcome::Tiered,
             tag => Outcome::Rejected(Rejection::read(tag, &mut reader)?),
         };
         reader.end("outcome")?;

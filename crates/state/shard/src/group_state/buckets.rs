@@ -20,8 +20,9 @@ const BUCKETS_WANTED: u32 = 48;
 const PARTS_MIN: u64 = 8;
 /// The longest retention of each class but the last, as a multiple of the policy's: 1, 8 and 64 days by default.
 const CLASS_LIMITS: [u32; 3] = [1, 8, 64];
-/// The class of all longer retentions.
-pub(crate) const CLASS_MAX: u8 = CLASS_LIMITS.len() as u8;
+/// Tiered streams have their own classes, by local retention, so that a release normally drops a whole bucket.
+const FIRST_TIERED_CLASS: u8 = CLASS_LIMITS.len() as u8 + 1;
+pub(crate) const CLASS_MAX: u8 = FIRST_TIERED_CLASS + CLASS_LIMITS.len() as u8;
 
 /// A bucket that accepts chunks.
 #[derive(Debug, Clone, Copy)]
@@ -176,15 +177,20 @@ impl RetentionRules<'_> {
     }
 
     fn class_of(&self, stream: &Stream) -> u8 {
-        let exceeds = |times: &u32| stream.retention > self.policy.retention_max.saturating_mul(*times);
-        CLASS_LIMITS.into_iter().filter(exceeds).count() as u8
+        let exceeds = |times: &u32| time_on_disk(stream) > self.policy.retention_max.saturating_mul(*times);
+        let first = if stream.tiered_after().is_some() { FIRST_TIERED_CLASS } else { 0 };
+        first + CLASS_LIMITS.into_iter().filter(exceeds).count() as u8
     }
 
     /// The span of a new bucket. The classes in use share [`BUCKETS_WANTED`], and one class takes at most half.
     fn span_of(&self, class: u8) -> Duration {
         let classes: BTreeSet<u8> = self.streams.values().map(|stream| self.class_of(stream)).collect();
         let members = self.streams.values().filter(|stream| self.class_of(stream) == class);
-        let longest = members.map(|stream| stream.retention).max().unwrap_or_default();
+        let longest = members.map(time_on_disk).max().unwrap_or_default();
         longest / (BUCKETS_WANTED / classes.len().max(2) as u32)
     }
+}
+
+fn time_on_disk(stream: &Stream) -> Duration {
+    stream.tiered_after().unwrap_or(stream.retention)
 }

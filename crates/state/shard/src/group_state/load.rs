@@ -18,7 +18,7 @@ use crate::group_state::row_key::RowKey;
 use crate::group_state::shard::{SHARD_ROW_VERSION, Shard};
 use crate::group_state::split::{LatestSplit, SPLIT_ROW_VERSION, read_key};
 use crate::group_state::stream::{STREAM_ROW_VERSION, Stream};
-use anabranch_types::Counter;
+use anabranch_types::{Counter, Timestamp};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -102,6 +102,7 @@ impl GroupState {
         state.trims_known_from = state.trim_clock;
         state.check_relations()?;
         state.load_newest(&mut newest_chunk)?;
+        state.load_newest_released();
         Ok(state)
     }
 
@@ -265,6 +266,20 @@ impl GroupState {
         }
         let count_in_rows = self.requests.count_in_rows();
         (count_in_rows != self.requests.len()).then(|| "a request is recorded twice".to_owned())
+    }
+
+    /// A shard whose records are all in the tier has no extent. It must not look empty, or its readers would end it.
+    ///
+    /// A released record that is hidden does not count, because later records may have expired after it.
+    fn load_newest_released(&mut self) {
+        let is_in_tier = |shard: &&Shard| {
+            shard.newest.is_none() && self.released_target(shard, Counter::ZERO, Timestamp::EPOCH).is_some()
+        };
+        let numbers: Vec<ShardNo> = self.shards.values().filter(is_in_tier).map(|shard| shard.no).collect();
+        for no in numbers {
+            let shard = self.shards.get_mut(&no).expect("it was found above");
+            shard.newest = shard.released().map(|last| Newest { last: last.counter, arrival: last.arrival });
+        }
     }
 
     /// Finds the newest record of each shard without extents. Walks the unindexed buckets from newest to oldest and

@@ -4,11 +4,13 @@ use crate::chunk_key::{ShardNo, counter};
 use crate::codec::{Malformed, Reader, Writer};
 use crate::group_state::bucket::Newest;
 use crate::group_state::extent::Extent;
+use crate::tier::row::TierRow;
+use crate::tier::{read_mark, write_mark};
 use anabranch_types::{Counter, HashKeyRange, RecordMark, ShardEpoch, ShardId, StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 
-/// Version 2 is version 1 with a cut at its end.
-pub(crate) const SHARD_ROW_VERSION: u8 = 2;
+/// Version 2 is version 1 with a cut at its end. Version 3 has an optional cut and the tier's row there.
+pub(crate) const SHARD_ROW_VERSION: u8 = 3;
 
 /// The shards that a shard took its hash keys from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,12 +46,14 @@ pub struct Shard {
     pub parents: Parents,
     pub state: ShardState,
     /// Its newest record, unless all have expired. Replicas may then differ in it. Not part of the row: load derives it
-    /// from the extents, or from the chunks of unindexed buckets.
+    /// from the extents, the last released record, or the chunks of unindexed buckets.
     pub newest: Option<Newest>,
     /// Its records in the indexed buckets, oldest first. Each extent has a row of its own.
     pub extents: Vec<Extent>,
     /// The last record that a [`Trim`](crate::Trim) has hidden. Never decreases.
     pub cut: Option<RecordMark>,
+    /// Its objects, once an upload has begun.
+    pub tier: Option<Box<TierRow>>,
     /// The last record of the extents that this replica has removed since it was loaded. Not stored.
     pub(crate) trimmed: Option<Counter>,
 }
@@ -61,7 +65,7 @@ impl Shard {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut row = vec![if self.cut.is_some() { SHARD_ROW_VERSION } else { 1 }];
+        let mut row = vec![if self.tier.is_some() { SHARD_ROW_VERSION } else { 1 + u8::from(self.cut.is_some()) }];
         row.put_u64(self.stream.0);
         write_shard(&mut row, self.epoch, self.range, self.parents);
         match self.state {
@@ -71,7 +75,10 @@ impl Shard {
                 row.timestamp(closed);
             }
         }
-        if let Some(cut) = self.cut {
+        if let Some(tier) = &self.tier {
+            write_mark(&mut row, self.cut);
+            tier.write(&mut row);
+        } else if let Some(cut) = self.cut {
             write_cut(&mut row, cut);
         }
         row
@@ -88,9 +95,26 @@ impl Shard {
             1 => ShardState::Sealed { closed: reader.timestamp("closed")? },
             _ => return Err(invalid),
         };
-        let cut = (version > 1).then(|| read_cut(&mut reader)).transpose()?;
+        let cut = match version {
+            1 => None,
+            2 => Some(read_cut(&mut reader)?),
+            _ => read_mark(&mut reader, "cut")?,
+        };
+        let tier = (version > 2).then(|| TierRow::read(&mut reader)).transpose()?.map(Box::new);
         reader.end("shard row")?;
-        Ok(Shard { no, stream, epoch, range, parents, state, newest: None, extents: Vec::new(), cut, trimmed: None })
+        Ok(Shard {
+            no,
+            stream,
+            epoch,
+            range,
+            parents,
+            state,
+            newest: None,
+            extents: Vec::new(),
+            cut,
+            tier,
+            trimmed: None,
+        })
     }
 
     /// The earliest arrival time for a new record. No dropped record is later than both the trim clock and the cut, so

@@ -8,8 +8,8 @@ use anabranch_types::{AccountId, StreamName, StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 use std::time::Duration;
 
-/// The newest version of a stream's row. Version 1 is version 2 without its last field.
-pub(crate) const STREAM_ROW_VERSION: u8 = 2;
+/// The newest version of a stream's row. Version 2 adds the retention change, and version 3 the local retention.
+pub(crate) const STREAM_ROW_VERSION: u8 = 3;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stream {
@@ -24,18 +24,28 @@ pub struct Stream {
     pub trim_floor: Timestamp,
     /// The number of the change that set its retention. 0 for the initial retention. Never decreases.
     pub retention_change: u64,
+    /// How long records stay on disk once the tier has them. `None` stops uploads and releases.
+    pub local_retention: Option<Duration>,
+    /// The version of the catalog that `local_retention` is from. 0 if it was never set.
+    pub tiering_version: u64,
 }
 
 impl Stream {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut row = vec![if self.retention_change == 0 { 1 } else { STREAM_ROW_VERSION }];
+        let version =
+            if self.tiering_version > 0 { STREAM_ROW_VERSION } else { 1 + u8::from(self.retention_change > 0) };
+        let mut row = vec![version];
         write_name(&mut row, &self.name);
         write_account(&mut row, self.account);
         row.timestamp(self.created);
         write_span(&mut row, self.retention);
         row.timestamp(self.trim_floor);
-        if self.retention_change > 0 {
+        if version > 1 {
             row.put_u64(self.retention_change);
+        }
+        if version > 2 {
+            row.put_u64(self.tiering_version);
+            write_span(&mut row, self.local_retention.unwrap_or_default());
         }
         row
     }
@@ -51,16 +61,31 @@ impl Stream {
             retention: read_span(&mut reader, "retention")?,
             trim_floor: reader.timestamp("trim floor")?,
             retention_change: 0,
+            local_retention: None,
+            tiering_version: 0,
         };
         if version > 1 {
             let invalid = reader.malformed("retention change (must not be 0)");
             stream.retention_change = reader.u64("retention change")?;
-            if stream.retention_change == 0 {
+            if stream.retention_change == 0 && version == 2 {
+                return Err(invalid);
+            }
+        }
+        if version > 2 {
+            let invalid = reader.malformed("tiering version (must not be 0)");
+            stream.tiering_version = reader.u64("tiering version")?;
+            stream.local_retention = Some(read_span(&mut reader, "local retention")?).filter(|span| !span.is_zero());
+            if stream.tiering_version == 0 {
                 return Err(invalid);
             }
         }
         reader.end("stream row")?;
         Ok(stream)
+    }
+
+    /// The local retention, unless records expire before they would be released.
+    pub fn tiered_after(&self) -> Option<Duration> {
+        self.local_retention.filter(|local| *local < self.retention)
     }
 
     /// Records that arrived before this are not served.

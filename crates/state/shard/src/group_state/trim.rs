@@ -16,7 +16,7 @@ const GARBAGE_PART: u64 = 10;
 const GARBAGE_MIN_PART: u64 = 64;
 /// No bucket closes early for its garbage while the group has this many. Deleting streams all day would otherwise
 /// create any number of them.
-const BUCKETS_MAX: usize = 80;
+pub(crate) const BUCKETS_MAX: usize = 80;
 
 impl GroupState {
     /// Like [`visible_from`](Self::visible_from) for the records at or above `from`, but it does not advance while none
@@ -32,6 +32,7 @@ impl GroupState {
         // A restore leaves out the expired records of earlier generations.
         let may_have_expired = from < Counter::new(self.generation, 0, 0)
             || shard.trimmed >= Some(from)
+            || shard.earliest_released(from).is_some_and(|arrival| arrival < visible_from)
             || self.extents_to_read(shard).any(|extent| extent.last >= from && is_old(extent.bucket));
         if may_have_expired { visible_from } else { self.streams[&shard.stream].visible_from(self.trims_known_from) }
     }

@@ -1,0 +1,188 @@
+//! What a group knows about one shard's objects. Its size does not depend on their number.
+
+use super::{read_mark, write_mark};
+use crate::chunk_key::counter;
+use crate::codec::{Malformed, Reader, Writer};
+use anabranch_types::{Counter, RecordMark, Timestamp};
+use bytes::BufMut;
+use std::ops::Range;
+
+/// A further removal is merged into the last one, which only delays it.
+pub(crate) const REMOVALS_MAX: usize = 16;
+/// The separate ranges of a shard that can be given up at one time.
+pub const LOST_RANGES_MAX: usize = 255;
+/// A sanity limit, far from overflowing.
+const OBJECTS_MAX: u64 = 1 << 60;
+
+/// Objects are numbered from 0 without gaps, and `deleted <= first <= next`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TierRow {
+    /// The first number that each recovery generation has written, ascending in both.
+    pub(crate) runs: Vec<(u64, u8)>,
+    /// The objects below this number are deleted.
+    pub deleted: u64,
+    /// The objects below this number have no visible record.
+    pub first: u64,
+    /// The objects below this number were read back.
+    pub next: u64,
+    /// The last record of object `next`, once its upload has begun.
+    pub(crate) pending: Option<RecordMark>,
+    /// The last record of the object before `next`.
+    pub uploaded: Option<RecordMark>,
+    /// No local copy is left up to this record. At most `uploaded`.
+    pub released: Option<RecordMark>,
+    /// The last record of the object before `first`.
+    pub hidden: Option<RecordMark>,
+    /// The last record of object `first`, or `uploaded` if there is no such object.
+    pub oldest: Option<RecordMark>,
+    /// No uploaded record arrived earlier.
+    pub since: Timestamp,
+    /// The bytes of the objects below `next`, before compression.
+    pub uploaded_bytes: u64,
+    /// The same for those below `first`.
+    pub hidden_bytes: u64,
+    /// No object has a trimmed record below this counter once all `removals` are done.
+    pub erased: Counter,
+    /// Oldest first.
+    pub removals: Vec<Removal>,
+    /// The records that an operator has given up. Ascending, and never adjacent.
+    pub lost: Vec<Range<Counter>>,
+}
+
+/// Work that waits for the grace period.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Removal {
+    /// When the records were found to be hidden.
+    pub at: Timestamp,
+    /// Deletes the objects below this number.
+    pub below: u64,
+    /// Removes the records below this counter from object `below`. [`Counter::ZERO`] leaves that object alone.
+    pub kept_from: Counter,
+}
+
+impl Removal {
+    /// Does the work of both, at the later time.
+    #[must_use]
+    pub fn merge(self, later: Removal) -> Removal {
+        Removal { at: self.at.max(later.at), below: later.below, kept_from: self.kept_from.max(later.kept_from) }
+    }
+}
+
+impl TierRow {
+    /// The recovery generation in the name of an object that is not deleted.
+    pub fn generation_of(&self, number: u64) -> u8 {
+        self.runs.iter().rfind(|(from, _)| *from <= number).map_or(0, |(_, generation)| *generation)
+    }
+
+    /// The highest of `numbers` that is the first of its generation.
+    pub fn last_run_in(&self, numbers: Range<u64>) -> Option<u64> {
+        self.runs.iter().map(|(from, _)| *from).rfind(|from| numbers.contains(from))
+    }
+
+    /// The last record of object `next`, if a group in this `generation` must complete that range. A recovery can
+    /// follow lost entries that gave the number another range, so each generation has its own names.
+    pub fn pending_in(&self, generation: u8) -> Option<RecordMark> {
+        self.pending.filter(|_| self.generation_of(self.next) == generation)
+    }
+
+    /// The bytes of the objects that may have visible records, before compression.
+    pub fn bytes(&self) -> u64 {
+        self.uploaded_bytes.saturating_sub(self.hidden_bytes)
+    }
+
+    /// No uploaded record from `from` on arrived earlier.
+    pub fn earliest_arrival(&self, from: Counter) -> Timestamp {
+        let known = [self.hidden, self.oldest].into_iter().flatten().filter(|last| last.counter < from);
+        known.map(|last| last.arrival).fold(self.since, Timestamp::max)
+    }
+
+    /// The range that was given up and holds `counter`.
+    pub fn lost_at(&self, counter: Counter) -> Option<Range<Counter>> {
+        self.lost.iter().find(|range| range.contains(&counter)).cloned()
+    }
+
+    /// Whether the numbers and the marks are in the order that commands keep.
+    pub(crate) fn is_consistent(&self) -> bool {
+        let counter = |mark: Option<RecordMark>| mark.map(|mark| mark.counter);
+        [self.deleted, self.first, self.next, OBJECTS_MAX].is_sorted()
+            && self.runs.is_sorted_by(|earlier, later| earlier.0 < later.0 && earlier.1 < later.1)
+            && self.runs.iter().all(|(_, generation)| *generation <= Counter::GENERATION_MAX)
+            && self.uploaded.is_some() == (self.next > 0)
+            && counter(self.released) <= counter(self.uploaded)
+            && self.removals.iter().all(|removal| removal.below <= self.first)
+    }
+
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        for number in [self.deleted, self.first, self.next, self.uploaded_bytes, self.hidden_bytes] {
+            out.put_u64(number);
+        }
+        for mark in [self.pending, self.uploaded, self.released, self.hidden, self.oldest] {
+            write_mark(out, mark);
+        }
+        out.timestamp(self.since);
+        out.put_u64(self.erased.bits());
+        out.put_u8(u8::try_from(self.runs.len()).expect("generations have 7 bits"));
+        for (from, generation) in &self.runs {
+            out.put_u64(*from);
+            out.put_u8(*generation);
+        }
+        out.put_u8(u8::try_from(self.removals.len()).expect("removals are merged"));
+        self.removals.iter().for_each(|removal| write_removal(out, removal));
+        out.put_u8(u8::try_from(self.lost.len()).expect("lost ranges are limited"));
+        self.lost.iter().for_each(|range| write_counters(out, range));
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let invalid = reader.malformed("tier row");
+        let row = TierRow {
+            deleted: reader.u64("deleted objects")?,
+            first: reader.u64("first object")?,
+            next: reader.u64("next object")?,
+            uploaded_bytes: reader.u64("uploaded bytes")?,
+            hidden_bytes: reader.u64("hidden bytes")?,
+            pending: read_mark(reader, "pending record")?,
+            uploaded: read_mark(reader, "uploaded record")?,
+            released: read_mark(reader, "released record")?,
+            hidden: read_mark(reader, "hidden record")?,
+            oldest: read_mark(reader, "oldest record")?,
+            since: reader.timestamp("earliest arrival")?,
+            erased: counter(reader, "erased counter")?,
+            runs: read_list(reader, |reader| Ok((reader.u64("object number")?, reader.u8("generation")?)))?,
+            removals: read_list(reader, read_removal)?,
+            lost: read_list(reader, read_counters)?,
+        };
+        if row.is_consistent() { Ok(row) } else { Err(invalid) }
+    }
+}
+
+/// Reads a count of one byte, and so many items.
+pub(crate) fn read_list<T>(
+    reader: &mut Reader<'_>,
+    read: impl Fn(&mut Reader<'_>) -> Result<T, Malformed>,
+) -> Result<Vec<T>, Malformed> {
+    let count = reader.u8("item count")?;
+    (0..count).map(|_| read(reader)).collect()
+}
+
+pub(crate) fn write_removal(out: &mut Vec<u8>, removal: &Removal) {
+    out.timestamp(removal.at);
+    out.put_u64(removal.below);
+    out.put_u64(removal.kept_from.bits());
+}
+
+pub(crate) fn read_removal(reader: &mut Reader<'_>) -> Result<Removal, Malformed> {
+    Ok(Removal {
+        at: reader.timestamp("removal time")?,
+        below: reader.u64("object number")?,
+        kept_from: counter(reader, "kept counter")?,
+    })
+}
+
+pub(crate) fn write_counters(out: &mut Vec<u8>, range: &Range<Counter>) {
+    out.put_u64(range.start.bits());
+    out.put_u64(range.end.bits());
+}
+
+pub(crate) fn read_counters(reader: &mut Reader<'_>) -> Result<Range<Counter>, Malformed> {
+    Ok(counter(reader, "range start")?..counter(reader, "range end")?)
+}
