@@ -181,7 +181,8 @@ impl Catalog {
         let before = before.chain(capacities).chain(monitorings).chain(accounts).chain(coordination);
         let before = before.chain(deleted).chain(self.busy_groups_row()).chain(self.restore_row());
         let before = before.chain(self.last_backup_row()).chain(self.map.outage_rows()).chain(self.limited_nodes_row());
-        before.chain(self.map.attachment_rows()).chain(self.map.group_changes_row()).chain(self.map.erasure_row())
+        let before = before.chain(self.map.attachment_rows()).chain(self.map.group_changes_row());
+        before.chain(self.map.erasure_row()).chain(self.map.tier_rows())
     }
 
     fn limited_nodes_row(&self) -> Option<(Bytes, Bytes)> {

@@ -68,6 +68,7 @@ mod steps;
 mod stop_stream_encryption;
 mod tag_consumer;
 mod tag_stream;
+mod tier;
 mod trim_stream;
 mod untag_stream;
 mod update_account_settings;
@@ -141,6 +142,7 @@ pub use steps::StepsError;
 pub use stop_stream_encryption::*;
 pub use tag_consumer::*;
 pub use tag_stream::*;
+pub use tier::*;
 pub use trim_stream::*;
 pub use untag_stream::*;
 pub use update_account_settings::*;
@@ -155,7 +157,7 @@ use crate::feature_level::{
     BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, DISTRIBUTION_LEVEL,
     GROUPS_LEVEL, MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, QUEUES_LEVEL, REBALANCE_LEVEL,
     RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, SPLITS_LEVEL, STORAGE_LIMITS_LEVEL,
-    STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL, WHOLE_CALLS_LEVEL,
+    STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL, TIERING_LEVEL, WHOLE_CALLS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -293,6 +295,9 @@ commands! {
     SetStreamProtection = 121, STORAGE_LIMITS_LEVEL, High;
     TrimStream = 122, STORAGE_LIMITS_LEVEL, High;
     ReportErasure = 123, STORAGE_LIMITS_LEVEL, Normal;
+    SetTier = 130, TIERING_LEVEL, High;
+    SetLocalRetention = 131, TIERING_LEVEL, High;
+    SweepTier = 132, TIERING_LEVEL, Normal;
 }
 
 impl CommandKind {

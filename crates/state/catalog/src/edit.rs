@@ -20,6 +20,7 @@ use crate::stream::deleted::DeletedStream;
 use crate::stream::encryption::EncryptionSetting;
 use crate::stream::shard::Shard;
 use crate::stream::{Stream, StreamMap, StreamStatus};
+use crate::tier::{TierFolder, TierSettings, Tiering};
 use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, ReplicaId, StreamName, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -304,6 +305,23 @@ impl<'a> Edit<'a> {
         self.change_recovery(|recovery| drop(recovery.groups.insert(group, own)));
     }
 
+    pub fn put_tier(&mut self, settings: TierSettings) {
+        self.put(RowKey::Tier, &settings);
+        self.map().tier = Some(Arc::new(settings));
+    }
+
+    pub fn put_tier_garbage(&mut self, folder: TierFolder, since: Option<Timestamp>) {
+        self.put(RowKey::TierGarbage(folder), &since);
+        Arc::make_mut(&mut self.map().tier_garbage).insert(folder, since);
+    }
+
+    pub fn remove_tier_garbage(&mut self, folder: TierFolder) {
+        if self.catalog.map.tier_garbage.contains_key(&folder) {
+            self.delete(RowKey::TierGarbage(folder));
+            Arc::make_mut(&mut self.map().tier_garbage).remove(&folder);
+        }
+    }
+
     pub fn put_last_backup(&mut self, began: Timestamp) {
         self.put(RowKey::LastBackup, &began);
         self.map().last_backup = Some(began);
@@ -431,6 +449,9 @@ impl<'a> Edit<'a> {
     pub fn remove_stream(&mut self, gone: &StreamMap) {
         let uid = gone.stream.uid;
         self.delete(RowKey::Stream(uid));
+        if gone.stream.tiering != Tiering::Never {
+            self.put_tier_garbage((uid, None), None);
+        }
         for shard in gone.shards() {
             self.delete(RowKey::Shard(uid, shard.id));
         }

@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 21;
+pub const FEATURE_LEVEL: u16 = 22;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -109,3 +109,6 @@ pub const ZONE_READS_LEVEL: u16 = 21;
 
 /// Chunks can be compressed.
 pub const COMPRESSION_LEVEL: u16 = 21;
+
+/// Streams can move their older records to object storage.
+pub const TIERING_LEVEL: u16 = 22;

@@ -35,6 +35,7 @@ mod stream;
 
 #[cfg(test)]
 mod tests;
+mod tier;
 
 pub use account::{Account, COMMITMENT_DURATION_MIN, Commitment};
 pub use catalog::{Catalog, Unfinished};
@@ -51,8 +52,8 @@ pub use erasure::{Erasure, PendingErasure};
 pub use feature_level::{
     BACKUP_LEVEL, CHANNELS_LEVEL, COMPRESSION_LEVEL, CONTINUATION_LEVEL, DISTRIBUTION_LEVEL, EXTENTS_LEVEL,
     FEATURE_LEVEL, FUTURE_RECORDS_LEVEL, IDEMPOTENCE_LEVEL, POLICY_LANGUAGE_LEVEL, QUEUES_LEVEL, REPAIR_LEVEL,
-    SPLITS_LEVEL, STORAGE_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL, UPGRADE_ADVICE,
-    UPGRADE_WAIT_LEVEL, ZONE_READS_LEVEL,
+    SPLITS_LEVEL, STORAGE_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL, TIERING_LEVEL,
+    UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL, ZONE_READS_LEVEL,
 };
 pub use group_changes::{CancelledSplits, GroupSplit};
 pub use image::Image;
@@ -80,3 +81,4 @@ pub use stream::scaling::scaling_steps;
 pub use stream::scaling_rules::ScalingRules;
 pub use stream::shard::{Closed, Parents, Shard};
 pub use stream::{Stream, StreamMap, StreamStatus};
+pub use tier::{TierFolder, TierGarbage, TierSettings, Tiering};

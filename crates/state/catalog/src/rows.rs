@@ -22,6 +22,7 @@ use crate::stream::policy::PolicyRow;
 use crate::stream::reshard::Round;
 use crate::stream::shard::Shard;
 use crate::stream::tagging::Tagging;
+use crate::tier::{TierFolder, TierSettings};
 use anabranch_types::{
     AccountId, AttachmentId, ConsumerName, DataKeyId, GroupId, MapVersion, NodeId, ShardId, StreamName, StreamUid,
     Timestamp,
@@ -76,6 +77,8 @@ pub(crate) enum RowKey {
     Attachment(StreamUid, AttachmentId),
     GroupChanges,
     Erasure,
+    Tier,
+    TierGarbage(TierFolder),
 }
 
 impl RowKey {
@@ -113,6 +116,8 @@ impl RowKey {
             RowKey::Attachment(uid, id) => followed_by(key_of(115, uid), id),
             RowKey::GroupChanges => vec![120],
             RowKey::Erasure => vec![121],
+            RowKey::Tier => vec![130],
+            RowKey::TierGarbage(folder) => key_of(131, folder),
         };
         key.into()
     }
@@ -163,6 +168,8 @@ impl RowKey {
             115 => RowKey::Attachment(StreamUid::read(&mut input)?, AttachmentId::read(&mut input)?),
             120 => RowKey::GroupChanges,
             121 => RowKey::Erasure,
+            130 => RowKey::Tier,
+            131 => RowKey::TierGarbage(Field::read(&mut input)?),
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
         };
         input.end()?;
@@ -217,6 +224,8 @@ row_values! {
     DeletedStream = "deleted stream row";
     GroupChanges = "group changes row";
     Erasure = "erasure row";
+    TierSettings = "tier row";
+    Option<Timestamp> = "tier garbage row";
     Recovery = "recovery row";
     Timestamp = "last backup row";
 }

@@ -19,6 +19,7 @@ use crate::restore::Restore;
 use crate::stream::StreamMap;
 use crate::stream::deleted::DeletedStream;
 use crate::stream::shard::Shard;
+use crate::tier::{TierGarbage, TierSettings};
 use anabranch_types::{AccountId, GroupId, HashKey, MapVersion, NodeId, RequestId, StreamName, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -45,6 +46,8 @@ pub struct ShardMap {
     pub(crate) restore: Option<Restore>,
     pub(crate) recovery: Arc<Recovery>,
     pub(crate) erasure: Arc<Erasure>,
+    pub(crate) tier: Option<Arc<TierSettings>>,
+    pub(crate) tier_garbage: Arc<TierGarbage>,
     pub(crate) last_backup: Option<Timestamp>,
     /// The streams that [`crate::Catalog::published_map`] hides during a restore. Empty in the catalog's own map.
     pub(crate) hidden: Arc<BTreeMap<StreamUid, Arc<StreamMap>>>,
@@ -77,6 +80,8 @@ impl Default for ShardMap {
             restore: None,
             recovery: Arc::default(),
             erasure: Arc::default(),
+            tier: None,
+            tier_garbage: Arc::default(),
             last_backup: None,
             hidden: Arc::default(),
         }

@@ -27,6 +27,7 @@ use crate::stream::reshard::{ReshardHistory, Round, Scaling};
 use crate::stream::retention::RetentionChanges;
 use crate::stream::shard::Shard;
 use crate::stream::tagging::Tagging;
+use crate::tier::Tiering;
 use anabranch_types::limits::RETENTION_DEFAULT;
 use anabranch_types::{
     AccountId, ConsumerName, DataKeyId, GroupId, HashKey, MapVersion, RecordMark, RequestId, ShardId, ShardLimits,
@@ -85,7 +86,7 @@ pub struct Stream {
     /// The map version that last changed this stream or one of its shards.
     pub version: MapVersion,
     pub retention_changes: RetentionChanges,
-    /// The last calls about `max_record_bytes`, `limits`, `cap` or `is_protected`, oldest first; at most
+    /// The last calls about `max_record_bytes`, `limits`, `cap`, `is_protected` or `tiering`, oldest first; at most
     /// [`RECENT_SETTING_CALLS_MAX`](crate::limits::RECENT_SETTING_CALLS_MAX).
     pub setting_calls: Vec<RequestId>,
     pub cap: StreamCap,
@@ -93,6 +94,7 @@ pub struct Stream {
     pub is_protected: bool,
     /// The last trimmed record of each shard that has one. It only advances.
     pub cuts: BTreeMap<ShardId, RecordMark>,
+    pub tiering: Tiering,
 }
 
 fields!(Stream {
@@ -111,7 +113,8 @@ fields!(Stream {
     setting_calls,
     cap,
     is_protected,
-    cuts
+    cuts,
+    tiering
 });
 
 impl Stream {
@@ -136,9 +139,12 @@ impl Stream {
 
 impl RowValue for Stream {
     const WHAT: &'static str = "stream row";
-    const VERSION: u8 = 4;
+    const VERSION: u8 = 5;
 
     fn version(&self) -> u8 {
+        if self.tiering != Tiering::Never {
+            return 5;
+        }
         if self.has_storage_limits() {
             return 4;
         }
@@ -150,7 +156,7 @@ impl RowValue for Stream {
     }
 
     /// Version 1 is version 2 without its last two fields. Version 3 is version 2 with limits other than the default.
-    /// Version 4 adds the fields from `cap` on.
+    /// Version 4 adds the fields from `cap` to `cuts`, and version 5 adds `tiering`.
     fn write_row(&self, out: &mut Vec<u8>) {
         self.uid.write(out);
         self.account.write(out);
@@ -172,10 +178,13 @@ impl RowValue for Stream {
             self.is_protected.write(out);
             self.cuts.write(out);
         }
+        if RowValue::version(self) > 4 {
+            self.tiering.write(out);
+        }
     }
 
     fn read_row(version: u8, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        if version > 3 {
+        if version > 4 {
             return Stream::read(input);
         }
         Ok(Stream {
@@ -192,9 +201,10 @@ impl RowValue for Stream {
             version: Field::read(input)?,
             retention_changes: if version > 1 { Field::read(input)? } else { RetentionChanges::default() },
             setting_calls: if version > 1 { Field::read(input)? } else { Vec::new() },
-            cap: StreamCap::Default,
-            is_protected: false,
-            cuts: BTreeMap::new(),
+            cap: if version > 3 { Field::read(input)? } else { StreamCap::Default },
+            is_protected: version > 3 && bool::read(input)?,
+            cuts: if version > 3 { Field::read(input)? } else { BTreeMap::new() },
+            tiering: Tiering::Never,
         })
     }
 }

@@ -40,6 +40,7 @@ mod storage_limits;
 mod stream_limits;
 mod streams;
 mod tags;
+mod tier;
 mod token_keys;
 mod trims;
 mod whole_calls;

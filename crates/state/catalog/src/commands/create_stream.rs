@@ -158,6 +158,7 @@ impl Apply for CreateStream {
             cap: StreamCap::Default,
             is_protected: false,
             cuts: Default::default(),
+            tiering: edit.catalog().map.tiering_of_new_streams(),
         };
         edit.add_stream(stream, shards);
         Ok(StreamCreated { uid, version })

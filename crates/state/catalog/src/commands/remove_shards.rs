@@ -6,6 +6,7 @@ use crate::edit::Edit;
 use crate::recorded::Recorded;
 use crate::stream::StreamMap;
 use crate::stream::shard::Shard;
+use crate::tier::Tiering;
 use anabranch_types::{ShardId, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 
@@ -98,6 +99,9 @@ impl Gated for RemoveShards {
         history.removed_until = ends.fold(history.removed_until, Timestamp::max);
         let after = stream.with_shards(left.into_iter().copied().collect());
         edit.replace_stream(&stream, after.with_history(Some(history)));
+        if stream.stream.tiering != Tiering::Never {
+            gone.into_iter().for_each(|shard| edit.put_tier_garbage((uid, Some(shard)), None));
+        }
         Ok(edit.recorded())
     }
 }

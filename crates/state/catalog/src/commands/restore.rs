@@ -5,7 +5,8 @@ use crate::commands::checks::Gated;
 use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
 use crate::feature_level::{
-    DISTRIBUTION_LEVEL, QUEUES_LEVEL, STORAGE_LIMITS_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, UPGRADE_ADVICE,
+    DISTRIBUTION_LEVEL, QUEUES_LEVEL, STORAGE_LIMITS_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TIERING_LEVEL,
+    UPGRADE_ADVICE,
 };
 use crate::image::Image;
 use crate::placement::place_stream;
@@ -15,6 +16,7 @@ use crate::shard_map::ShardMap;
 use crate::stream::capacity::Distribution;
 use crate::stream::shard::Shard;
 use crate::stream::{StreamMap, StreamStatus};
+use crate::tier::Tiering;
 use anabranch_types::limits::RETENTION_MAX;
 use anabranch_types::{AccountId, Counter, MapVersion, StreamLimits, StreamName, StreamUid};
 use std::collections::BTreeSet;
@@ -159,7 +161,13 @@ impl Gated for RestoreStream {
         if named == Some(header.uid) {
             return Ok(edit.recorded());
         }
-        if named.is_some() || catalog.map.stream(header.uid).is_some() || catalog.map.is_splitting(header.uid) {
+        // The uid of a deleted stream can name a folder of the tier that waits for its deletion.
+        let was_used = catalog.map.tier_garbage().keys().any(|(uid, _)| *uid == header.uid);
+        if named.is_some()
+            || was_used
+            || catalog.map.stream(header.uid).is_some()
+            || catalog.map.is_splitting(header.uid)
+        {
             return Err(invalid(format!("another stream has the name or the uid of {}", header.name)));
         }
         add(edit, &stream, header.uid, self.retention_min)
@@ -234,6 +242,9 @@ fn stream_to_add(catalog: &Catalog, image: &Image) -> Result<Arc<StreamMap>, Res
     if catalog.feature_level() < STORAGE_LIMITS_LEVEL && stream.stream.has_storage_limits() {
         return Err(invalid(format!("stream {name} needs feature level {STORAGE_LIMITS_LEVEL}: {UPGRADE_ADVICE}")));
     }
+    if catalog.feature_level() < TIERING_LEVEL && stream.stream.tiering != Tiering::Never {
+        return Err(invalid(format!("stream {name} needs feature level {TIERING_LEVEL}: {UPGRADE_ADVICE}")));
+    }
     Ok(Arc::clone(stream))
 }
 
@@ -273,6 +284,9 @@ fn adopted(catalog: &Catalog, stream: &StreamMap, retention_min: Duration) -> St
     let shards = open.chain(closed).map(|(shard, group)| Shard { group: *group, ..*shard }).collect();
     let (mut header, mut policies) = (stream.stream.clone(), stream.policy_rows().clone());
     header.retention = retention;
+    if catalog.map.tier().is_none() || header.tiering == Tiering::Stopped {
+        header.tiering = Tiering::Never;
+    }
     header.version = header.version.max(catalog.map.version());
     for policy in policies.values_mut().filter_map(|row| row.policy.as_mut()) {
         header.version = MapVersion(header.version.0 + 1);

@@ -110,6 +110,10 @@ impl Loading {
             RowKey::LastBackup => self.map.last_backup.replace(read(&key, value)?).is_some(),
             RowKey::Recovery => self.set_recovery(read_as(&key, value, |row: &Recovery| row.generation > 0)?),
             RowKey::Erasure => self.set_erasure(read_as(&key, value, |row: &Erasure| row.last_trim > 0)?),
+            RowKey::Tier => self.map.tier.replace(Arc::new(read(&key, value)?)).is_some(),
+            RowKey::TierGarbage(of) => {
+                Arc::make_mut(&mut self.map.tier_garbage).insert(*of, read(&key, value)?).is_some()
+            }
             RowKey::Node(id) => self.add_node(read_as(&key, value, |node: &crate::Node| node.id == *id)?),
             RowKey::Group(id) => self.add_group(read_as(&key, value, |group: &crate::Group| group.id == *id)?),
             RowKey::GroupChanges => self.set_changes(read_as(&key, value, |row| *row != GroupChanges::default())?),

@@ -179,6 +179,11 @@ fn stream() -> impl Strategy<Value = Stream> {
             }),
             is_protected: calls.len() % 2 == 1,
             cuts: Default::default(),
+            tiering: match calls.len() {
+                2 => Tiering::Stopped,
+                3 => Tiering::After { local_retention: Duration::from_millis(retention / 2) },
+                _ => Tiering::Never,
+            },
             setting_calls: calls.into_iter().map(RequestId).collect(),
         },
     )

@@ -402,9 +402,9 @@ fn a_row_under_another_rows_key_is_rejected() {
 fn a_newer_row_is_rejected_with_both_versions() {
     let mut rows = rows();
     let row = rows.get_mut(&RowKey::Stream(StreamUid(1)).encode()).expect("a row of the catalog");
-    *row = [&[5], &row[1..]].concat().into();
-    let message = load(rows).expect_err("version 5").to_string();
-    assert!(message.ends_with("stream row has version 5, this build knows version 4"), "{message}");
+    *row = [&[6], &row[1..]].concat().into();
+    let message = load(rows).expect_err("version 6").to_string();
+    assert!(message.ends_with("stream row has version 6, this build knows version 5"), "{message}");
 }
 
 #[test]

@@ -1,0 +1,122 @@
+//! Configures the tier and a stream's use of it, and tracks the deletion of folders.
+
+use crate::commands::checks::{Gated, check_stream_serving, find_stream};
+use crate::commands::declare::{command, command_errors};
+use crate::edit::Edit;
+use crate::recent::with_recent_call;
+use crate::recorded::Recorded;
+use crate::tier::{TierFolder, TierSettings, Tiering};
+use anabranch_types::limits::{LOCAL_RETENTION_MIN, RETENTION_MAX};
+use anabranch_types::{RequestId, StreamUid, Timestamp};
+use std::time::Duration;
+
+command! {
+    /// Proposed by a node that has found or written the marker in its configured location. Idempotent.
+    pub struct SetTier -> Result<Recorded, TierError> {
+        /// The marker that the node has seen in the catalog. Of two nodes that write one each, only the first succeeds.
+        pub replaces: Option<u128>,
+        pub settings: TierSettings,
+    }
+}
+
+command! {
+    /// Proposed for UpdateLocalRetention. Each group's leader copies the setting when it sees it.
+    #[derive(Copy)]
+    pub struct SetLocalRetention -> Result<Recorded, TierError> {
+        pub uid: StreamUid,
+        /// `None` stops the stream's tiering.
+        pub local_retention: Option<Duration>,
+        /// The client's request id, for deduplication (I12).
+        pub request: RequestId,
+    }
+}
+
+command! {
+    /// Starts the grace period of the folders that have no date, and forgets those that are empty. Idempotent.
+    pub struct SweepTier -> Result<Recorded, TierError> {
+        pub now: Timestamp,
+        pub emptied: Vec<TierFolder>,
+    }
+}
+
+command_errors! {
+    TierError {
+        1 => NotBootstrapped,
+        2 => FeatureLevel,
+        3 => NoStream,
+        4 => Status,
+        /// The cluster has another store, and it is in use or has just been set.
+        #[error("the cluster's tier is at {location}")]
+        5 => OtherTier {
+            location: String,
+        },
+        /// No node has reached a configured tier.
+        #[error("the cluster has no tier: configure one on every storage node, and check `anabranch health`")]
+        6 => NoTier {
+            uid: StreamUid,
+        },
+        /// The local retention is out of range.
+        #[error("the local retention must be between {min:?} and {max:?}")]
+        7 => Bounds {
+            min: Duration,
+            max: Duration,
+        },
+    }
+}
+
+fn check_bounds(local_retention: Option<Duration>) -> Result<(), TierError> {
+    let is_valid = local_retention.is_none_or(|local| (LOCAL_RETENTION_MIN..=RETENTION_MAX).contains(&local));
+    if is_valid { Ok(()) } else { Err(TierError::Bounds { min: LOCAL_RETENTION_MIN, max: RETENTION_MAX }) }
+}
+
+impl Gated for SetTier {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TierError> {
+        check_bounds(self.settings.local_retention)?;
+        let map = &edit.catalog().map;
+        if let Some(known) = map.tier().filter(|known| known.marker != self.settings.marker)
+            && (self.replaces != Some(known.marker) || map.is_tier_used())
+        {
+            return Err(TierError::OtherTier { location: known.location.clone() });
+        }
+        if map.tier() != Some(&self.settings) {
+            edit.put_tier(self.settings);
+        }
+        Ok(edit.recorded())
+    }
+}
+
+impl Gated for SetLocalRetention {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TierError> {
+        let map = find_stream(edit.catalog(), self.uid)?;
+        if map.stream.setting_calls.contains(&self.request) {
+            return Ok(edit.recorded());
+        }
+        check_stream_serving(&map.stream)?;
+        check_bounds(self.local_retention)?;
+        let mut stream = map.stream.clone();
+        stream.tiering = match self.local_retention {
+            Some(_) if edit.catalog().map.tier().is_none() => return Err(TierError::NoTier { uid: self.uid }),
+            Some(local_retention) => Tiering::After { local_retention },
+            None if stream.tiering == Tiering::Never => Tiering::Never,
+            None => Tiering::Stopped,
+        };
+        stream.setting_calls = with_recent_call(&stream.setting_calls, self.request);
+        edit.replace_stream(&map, map.with_stream(stream));
+        Ok(edit.recorded())
+    }
+}
+
+impl Gated for SweepTier {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TierError> {
+        for folder in self.emptied {
+            edit.remove_tier_garbage(folder);
+        }
+        let garbage = edit.catalog().map.tier_garbage().iter();
+        let undated: Vec<TierFolder> =
+            garbage.filter(|(_, since)| since.is_none()).map(|(folder, _)| *folder).collect();
+        for folder in undated {
+            edit.put_tier_garbage(folder, Some(self.now));
+        }
+        Ok(edit.recorded())
+    }
+}

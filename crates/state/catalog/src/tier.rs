@@ -1,0 +1,85 @@
+//! The cluster's object storage for old records, and the folders that wait for their deletion
+//! (docs/internals/adr/0032-tiering.md).
+
+use crate::codec::{fields, variants};
+use crate::rows::{RowKey, encode_value};
+use crate::shard_map::ShardMap;
+use anabranch_types::{ShardId, StreamUid, Timestamp};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TierSettings {
+    /// Names an object in the tier. A node that finds it has the same store as the others.
+    pub marker: u128,
+    /// For people. Each node reaches the store by its own configuration.
+    pub location: String,
+    /// How long an object stays after its records have expired, or were trimmed or deleted.
+    pub grace: Duration,
+    /// The local retention of new streams.
+    pub local_retention: Option<Duration>,
+}
+
+fields!(TierSettings { marker, location, grace, local_retention });
+
+/// Whether a stream's records move to the tier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Tiering {
+    /// The tier has none of its records.
+    #[default]
+    Never,
+    /// No further records move. Those in the tier stay there.
+    Stopped,
+    After {
+        local_retention: Duration,
+    },
+}
+
+variants!(Tiering { 1 => Never {}, 2 => Stopped {}, 3 => After { local_retention } });
+
+impl Tiering {
+    pub fn local_retention(self) -> Option<Duration> {
+        match self {
+            Tiering::After { local_retention } => Some(local_retention),
+            Tiering::Never | Tiering::Stopped => None,
+        }
+    }
+}
+
+/// The objects of a deleted stream, or of a closed shard that has expired.
+pub type TierFolder = (StreamUid, Option<ShardId>);
+
+/// The start of each folder's grace period, once a node has dated it.
+pub type TierGarbage = BTreeMap<TierFolder, Option<Timestamp>>;
+
+impl ShardMap {
+    /// `None` until a node has written to its configured tier.
+    pub fn tier(&self) -> Option<&TierSettings> {
+        self.tier.as_deref()
+    }
+
+    /// The catalog keeps these, because their groups may be retired or lost before the grace period ends.
+    pub fn tier_garbage(&self) -> &TierGarbage {
+        &self.tier_garbage
+    }
+
+    /// Whether the tier may hold records. This takes time proportional to the number of streams.
+    pub fn is_tier_used(&self) -> bool {
+        let mut streams = self.streams().chain(self.hidden_streams());
+        self.tier.is_some()
+            && (!self.tier_garbage.is_empty() || streams.any(|map| map.stream.tiering != Tiering::Never))
+    }
+
+    pub(crate) fn tiering_of_new_streams(&self) -> Tiering {
+        let default = self.tier().and_then(|tier| tier.local_retention);
+        default.map_or(Tiering::Never, |local_retention| Tiering::After { local_retention })
+    }
+
+    pub(crate) fn tier_rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
+        let settings = self.tier().map(|row| (RowKey::Tier.encode(), encode_value(row)));
+        let garbage = self.tier_garbage.iter();
+        let garbage = garbage.map(|(folder, since)| (RowKey::TierGarbage(*folder).encode(), encode_value(since)));
+        settings.into_iter().chain(garbage)
+    }
+}
