@@ -62,6 +62,10 @@ const PLAINTEXT_REJECTED: &str = "the nodes do not agree yet on whether the stre
 const STALE_ROUTING: &str = "this node has not yet seen the stream's latest settings";
 /// The same for [`NodeError::overloaded`].
 const OVERLOADED: &str = "the shard's replication group is getting more writes than it can replicate";
+/// The same for [`NodeError::fetching`].
+const FETCHING: &str = "the records are still being fetched from the tier";
+/// The start of the reason of [`NodeError::unreadable_object`].
+const UNREADABLE_OBJECT: &str = "an object of the tier is missing or corrupt";
 
 impl From<anabranch_types::InvalidChunk> for NodeError {
     fn from(error: anabranch_types::InvalidChunk) -> Self {
@@ -77,6 +81,25 @@ impl NodeError {
 
     pub fn is_overloaded(&self) -> bool {
         matches!(self, NodeError::Unavailable { reason } if reason == OVERLOADED)
+    }
+
+    /// The records of a read are in the tier, and have not arrived yet. Their fetch continues, so the router repeats the
+    /// call.
+    pub fn fetching() -> Self {
+        NodeError::Unavailable { reason: FETCHING.to_owned() }
+    }
+
+    pub fn is_fetching(&self) -> bool {
+        matches!(self, NodeError::Unavailable { reason } if reason == FETCHING)
+    }
+
+    /// The object can come back, so unlike after [`NodeError::CorruptRecords`], no reader may skip its records.
+    pub fn unreadable_object(details: &str) -> Self {
+        NodeError::Unavailable { reason: format!("{UNREADABLE_OBJECT}: {details}") }
+    }
+
+    pub fn is_unreadable_object(&self) -> bool {
+        matches!(self, NodeError::Unavailable { reason } if reason.starts_with(UNREADABLE_OBJECT))
     }
 
     /// A leader rejects plaintext because the stream is encrypted, or may be. The error is a kind of

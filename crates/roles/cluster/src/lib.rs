@@ -49,6 +49,7 @@ pub use roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest,
     ReadStart, RecordResult, RoutedBy, ShardKey, StateHash, StorageNode, SubscriptionRead,
 };
+pub use roles::tier::{TierCall, TierReply, UnreadableRange};
 pub use roles::trim::{TrimCall, TrimStep};
 pub use roles::upgrade::{UpgradeCall, UpgradeNode, UpgradeReport};
 pub use router::follower_reads::{Follower, FollowerReads};

@@ -7,5 +7,6 @@ pub(crate) mod referral;
 pub(crate) mod reports;
 pub(crate) mod split;
 pub(crate) mod storage;
+pub(crate) mod tier;
 pub(crate) mod trim;
 pub(crate) mod upgrade;

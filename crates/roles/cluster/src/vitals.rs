@@ -26,6 +26,8 @@ pub struct NodeCondition {
     pub stalled_groups: BTreeSet<GroupId>,
     /// `None` for an older version, and for a node that needs no users file.
     pub users_file: Option<UsersFileState>,
+    /// Why it cannot use the tier, or which of its objects it cannot read.
+    pub tier_fault: Option<String>,
 }
 
 /// The users file that a node applies.

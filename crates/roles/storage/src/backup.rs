@@ -5,11 +5,12 @@ mod export;
 
 use crate::coordination;
 use crate::hosted_group::HostedGroup;
+use crate::tier::Lookup;
 use anabranch_catalog::COMPRESSION_LEVEL;
-use anabranch_cluster::{BackupCall, NodeError, ShardKey, pack, unpack};
+use anabranch_cluster::{BackupCall, ChunkPage, NodeError, ReadablePage, ShardKey, pack, unpack};
 use anabranch_runtime::blocking;
 use anabranch_shard::{ImportChunks, Outcome, PrepareImport, Rejection, StoredChunk};
-use anabranch_types::{Counter, ShardId, StreamUid};
+use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use export::Export;
 
@@ -25,14 +26,25 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
     match call {
         BackupCall::ExportChunks(stream, shard, from) => {
             host.read_barrier().await?;
-            host.unless_moved(ShardKey { stream, shard }, Export::run(host, (stream, shard, from), Export::whole).await)
+            let key = ShardKey { stream, shard };
+            let exported = match export_released(host, key, from).await? {
+                Some((read, _)) if read.is_gap => Err(corrupt("records in the tier cannot be read")),
+                Some((read, chunks)) => Ok(pack(&read.page, &chunks)),
+                None => Export::run(host, (stream, shard, from), Export::whole).await,
+            };
+            host.unless_moved(key, exported)
         }
         BackupCall::ExportReadable(stream, shard, from) => {
             let read = |export: &Export| {
                 let (page, chunks) = export.readable();
                 Ok(pack(&page, &chunks))
             };
-            host.unless_moved(ShardKey { stream, shard }, Export::run(host, (stream, shard, from), read).await)
+            let key = ShardKey { stream, shard };
+            let exported = match export_released(host, key, from).await? {
+                Some((page, chunks)) => Ok(pack(&page, &chunks)),
+                None => Export::run(host, (stream, shard, from), read).await,
+            };
+            host.unless_moved(key, exported)
         }
         BackupCall::ExportCoordination { snapshot, offset } => coordination::export(host, snapshot, offset).await,
         BackupCall::PrepareImport(stream, generation) => {
@@ -43,6 +55,26 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
             host.unless_moved(ShardKey { stream, shard }, import(host, stream, shard, &payload).await)
         }
     }
+}
+
+/// `None` if the page at `from` is local.
+async fn export_released(
+    host: &HostedGroup,
+    key: ShardKey,
+    from: Counter,
+) -> Result<Option<(ReadablePage, Vec<u8>)>, NodeError> {
+    let shared = host.current.load();
+    let Some(lookup) = Lookup::released(&shared, key, from, Timestamp::EPOCH) else { return Ok(None) };
+    lookup.export(host, shared.published()).await.map(Some)
+}
+
+/// A page of this replica's own chunks, and their list.
+pub(crate) async fn export_local(
+    host: &HostedGroup,
+    key: ShardKey,
+    from: Counter,
+) -> Result<(ChunkPage, Bytes), NodeError> {
+    unpack(&Export::run(host, (key.stream, key.shard, from), Export::whole).await?)
 }
 
 async fn import(host: &HostedGroup, stream: StreamUid, shard: ShardId, list: &Bytes) -> Result<Bytes, NodeError> {

@@ -2,6 +2,7 @@
 
 use crate::queues::memory::QueueMemory;
 use crate::scrub::ScrubOptions;
+use crate::tier::Tier;
 use crate::usage::ShardTraffic;
 use anabranch_cluster::ViewWatch;
 use anabranch_limiter::ShardLimits;
@@ -83,6 +84,8 @@ pub struct StorageOptions {
     /// A leader also takes the feature level and the streams' limits from it. With `None`, groups never switch to
     /// extents.
     pub view: Option<ViewWatch>,
+    /// The object storage for older records. With `None`, this node neither uploads nor reads them.
+    pub tier: Option<Arc<Tier>>,
 }
 
 impl StorageOptions {
@@ -123,6 +126,7 @@ impl Default for StorageOptions {
             shard_traffic: Arc::default(),
             metrics: Arc::default(),
             view: None,
+            tier: None,
         }
     }
 }

@@ -132,10 +132,11 @@ impl Hosting {
         })
     }
 
-    /// Starts the scrub, and follows the catalog until the node stops, retrying failed steps.
+    /// Starts the scrub and the tier, and follows the catalog until the node stops, retrying failed steps.
     pub fn follow(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             self.storage.start_scrub();
+            crate::tier::start(&self);
             let stopping = self.env.tasks.stopping();
             let mut changes = self.view.changes();
             loop {

@@ -32,6 +32,7 @@ mod snapshot;
 mod split;
 mod stopped;
 mod storage;
+mod tier;
 mod trim;
 mod usage;
 
@@ -46,3 +47,4 @@ pub use metrics::describe;
 pub use queues::memory::QueueMemory;
 pub use scrub::ScrubOptions;
 pub use storage::Storage;
+pub use tier::{Tier, TierObjects, TierOptions};

@@ -2,6 +2,7 @@
 
 use crate::hosted_group::HostedGroup;
 use crate::read::{read_any_copy, run_search, scan_permits};
+use crate::tier::{FETCH_WAIT, Lookup};
 use anabranch_cluster::{Attempt, NodeError, ReadRequest, ReadStart, ShardKey};
 use anabranch_shard::{ChunkKey, ShardNo, TimeSearch};
 use anabranch_types::{Counter, Timestamp};
@@ -12,7 +13,31 @@ use std::time::Duration;
 const NEVER: Timestamp = Timestamp::from_millis((1 << 48) - 1);
 
 pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
-    host.unless_moved(shard, find(host, shard, start).await)
+    locate_within(host, shard, start, FETCH_WAIT).await
+}
+
+/// Like [`locate`], but waits for the tier for at most `fetch_wait`.
+pub(crate) async fn locate_within(
+    host: &HostedGroup,
+    shard: ShardKey,
+    start: ReadStart,
+    fetch_wait: Duration,
+) -> Result<Counter, NodeError> {
+    let found = async {
+        let local = find(host, shard, start).await?;
+        // This follows the local search, which takes a bucket for empty if it is released meanwhile.
+        let ReadStart::AtTimestamp(at) = start else { return Ok(local) };
+        match Lookup::released(&host.current.load(), shard, Counter::ZERO, at) {
+            // A result at the cut of a trim is lower, and lets the reader see that gap.
+            Some(lookup) if !is_cut(host, shard, local) => lookup.counter(host, fetch_wait).await,
+            Some(_) | None => Ok(local),
+        }
+    };
+    host.unless_moved(shard, found.await)
+}
+
+fn is_cut(host: &HostedGroup, key: ShardKey, counter: Counter) -> bool {
+    host.current.load().state.read().shard(key.stream, key.shard).is_some_and(|shard| counter < shard.kept_from())
 }
 
 async fn find(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
@@ -62,7 +87,7 @@ async fn search_any_copy(
         while from < published {
             let request =
                 ReadRequest { group, shard, from, records_max: 1, bytes_max: 1, wait_max, subscription: None, attempt };
-            from = match read_any_copy(host, request).await {
+            from = match read_any_copy(host, request, FETCH_WAIT).await {
                 Ok(reply) => {
                     let Some(record) = reply.records.first() else {
                         from = reply.next;

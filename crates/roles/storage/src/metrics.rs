@@ -27,6 +27,13 @@ const SPLIT_HELD: &str = "anabranch_storage_split_held_seconds";
 const UNFLUSHED: &str = "anabranch_storage_unflushed_bytes";
 const BUCKETS: &str = "anabranch_storage_buckets";
 const RECLAIMABLE: &str = "anabranch_storage_reclaimable_bytes";
+const TIER_STORED: &str = "anabranch_tier_stored_bytes";
+const TIER_BACKLOG: &str = "anabranch_tier_backlog_bytes";
+const TIER_OVERDUE: &str = "anabranch_tier_overdue_bytes";
+const TIER_FAILING: &str = "anabranch_tier_failing";
+const TIER_REQUESTS: &str = "anabranch_tier_requests_total";
+const TIER_FAILURES: &str = "anabranch_tier_request_failures_total";
+const TIER_BYTES: &str = "anabranch_tier_request_bytes_total";
 
 /// Registers the metrics' units and help texts. Call it once at startup.
 pub fn describe() {
@@ -52,6 +59,13 @@ pub fn describe() {
     describe_gauge!(UNFLUSHED, Unit::Bytes, "memory of the applied writes that await a flush, by group");
     describe_gauge!(BUCKETS, Unit::Count, "buckets of records, by group");
     describe_gauge!(RECLAIMABLE, Unit::Bytes, "disk space that pending rewrites of buckets will free, by group");
+    describe_gauge!(TIER_STORED, Unit::Bytes, "records in the tier before compression, by group that this node leads");
+    describe_gauge!(TIER_BACKLOG, Unit::Bytes, "records of tiered streams that are not uploaded yet, by group");
+    describe_gauge!(TIER_OVERDUE, Unit::Bytes, "the backlog that is past its local retention, by group");
+    describe_gauge!(TIER_FAILING, "1 while this node cannot use the tier, or has met an unreadable object");
+    describe_counter!(TIER_REQUESTS, Unit::Count, "requests to the tier's store, by operation");
+    describe_counter!(TIER_FAILURES, Unit::Count, "requests that the tier's store did not serve, by operation");
+    describe_counter!(TIER_BYTES, Unit::Bytes, "bytes written to and read from the tier's store, by operation");
 }
 
 pub(crate) fn entry_applied(bytes: usize) {
@@ -139,4 +153,21 @@ pub(crate) fn buckets(group: GroupId, count: usize, reclaimable_bytes: u64) {
 
 pub(crate) fn unflushed(group: GroupId, bytes: u64) {
     gauge!(UNFLUSHED, "group" => group.to_string()).set(bytes as f64);
+}
+
+pub(crate) fn tier_usage(group: GroupId, stored_bytes: u64, backlog_bytes: u64, overdue_bytes: u64) {
+    for (name, bytes) in [(TIER_STORED, stored_bytes), (TIER_BACKLOG, backlog_bytes), (TIER_OVERDUE, overdue_bytes)] {
+        gauge!(name, "group" => group.to_string()).set(bytes as f64);
+    }
+}
+
+pub(crate) fn tier_failing(is_failing: bool) {
+    gauge!(TIER_FAILING).set(u8::from(is_failing));
+}
+
+/// `bytes` is `None` for a request that has failed.
+pub(crate) fn tier_request(operation: &'static str, bytes: Option<usize>) {
+    counter!(TIER_REQUESTS, "operation" => operation).increment(1);
+    counter!(TIER_FAILURES, "operation" => operation).increment(bytes.is_none().into());
+    counter!(TIER_BYTES, "operation" => operation).increment(bytes.unwrap_or(0) as u64);
 }

@@ -1,6 +1,6 @@
 //! The read path. Returns only records that are committed (I5) and not expired (I11).
 
-mod backlog;
+pub(crate) mod backlog;
 pub(crate) mod barrier;
 mod collected;
 pub(crate) mod corrupt_range;
@@ -8,14 +8,19 @@ pub(crate) mod follower;
 pub(crate) mod grant;
 mod replicas;
 pub(crate) mod scan_permits;
+mod tiered;
 pub(crate) mod tip;
 pub(crate) mod waiters;
+
+pub(crate) use tiered::read_any_copy;
 
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use crate::read::collected::Collected;
+use crate::read::tiered::read_somewhere;
 use crate::shared_state::SharedState;
+use crate::tier::FETCH_WAIT;
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, SubscriptionRead};
 use anabranch_limiter::Bucket;
 use anabranch_runtime::{BudgetExhausted, Clock, MemoryBudget};
@@ -75,8 +80,7 @@ impl Admitted {
     }
 
     async fn scan_and_charge(&self, host: &HostedGroup) -> Result<ReadReply, NodeError> {
-        let own = read_own_copy(host, &self.shared, self.no, self.request, &self.budget).await;
-        let mut reply = replicas::or_other_copy(host, self.request, own).await?;
+        let mut reply = read_somewhere(host, &self.shared, self.no, self.request, &self.budget, FETCH_WAIT).await?;
         if let Some(cut) = cut_from(&self.shared, self.no, self.start) {
             pass_over(&mut reply, cut)?;
         }
@@ -129,12 +133,6 @@ pub(crate) async fn read_replica(host: &HostedGroup, request: ReadRequest) -> Re
     let shared = host.current.load();
     let no = shard_no(host, &shared, &request)?;
     host.unless_moved(request.shard, read_own_copy(host, &shared, no, request, &ReadBudget::LongPoll).await)
-}
-
-/// Like [`read_replica`], on the leader and from any replica that has the records.
-pub(crate) async fn read_any_copy(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
-    let reply = replicas::or_other_copy(host, request, read_replica(host, request).await).await;
-    host.unless_moved(request.shard, reply)
 }
 
 async fn read_own_copy(
@@ -252,6 +250,7 @@ async fn scan_with_retry(
             return Err(budget.reject(host, no, busy));
         };
         match scan_with_permit(host, shared, no, request, now, permit).await {
+            Err(error) if error.is_fetching() => return Err(error),
             // Not even one record fits in memory. Other responses will free some soon.
             Err(NodeError::Unavailable { .. }) if host.env.clock.monotonic() < retry_until => {
                 host.env.sleep(MEMORY_PAUSE).await;
@@ -276,7 +275,9 @@ async fn scan_with_permit(
     let scanned = host.read_store(shared, move || {
         let _permit = permit;
         let limit = ScanLimit { until: clock.monotonic() + SCAN_MAX, clock, caller: waiting };
-        scan(&state, no, request, now, &memory, &limit)
+        let scanned = scan(&state, no, request, now, &memory, &limit);
+        // The next attempt goes to the leader, which reads the tier.
+        if tiered::is_released(&state, no, request.from) { Err(NodeError::fetching()) } else { scanned }
     });
     scanned.await
 }

@@ -9,13 +9,14 @@ use crate::maintenance::{flush_largest, receipts};
 use crate::scrub::verification::Verifications;
 use crate::split::seed::{Seed, Seeds};
 use crate::stopped::{self, StoppedReplicas};
+use crate::tier::Tier;
 use crate::usage::ShardTraffic;
 use crate::{create_shards, drop_stream, locate, maintenance, metrics, put, read, scrub, seal, set_retention};
 use anabranch_catalog::{Ending, ReplicaCondition};
 use anabranch_cluster::{
     Attempt, GrantedRead, GroupReport, LeaderRead, NewRetention, NewShards, NodeError, NodeUsage, PutReply, PutRequest,
     ReadGrant, ReadReply, ReadRequest, ReadStart, Router, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode,
-    StoredShards, StreamLoad, TrimCall, UsageDetail, WallTimes,
+    StoredShards, StreamLoad, TierCall, TierReply, TrimCall, UsageDetail, WallTimes,
 };
 use anabranch_consensus::GroupOptions;
 use anabranch_metric_store::{Minute, decode, encode};
@@ -119,6 +120,7 @@ impl Storage {
         env.tasks.spawn("tick", OnFailure::ShutDown, maintenance::tick(Arc::clone(host), router));
         env.tasks.spawn("indexing", OnFailure::ShutDown, maintenance::indexing::run(Arc::clone(host)));
         env.tasks.spawn("reclaim", OnFailure::ShutDown, maintenance::reclaim::run(Arc::clone(host)));
+        env.tasks.spawn("tier", OnFailure::ShutDown, crate::tier::run(Arc::clone(host)));
         self.groups.write().insert(host.id(), Arc::clone(host));
         let (watched, groups, stopped) = (Arc::clone(host), Arc::clone(&self.groups), Arc::clone(&self.stopped));
         env.tasks.spawn("group", OnFailure::ShutDown, async move {
@@ -134,6 +136,11 @@ impl Storage {
         self.env.tasks.spawn("scrub", OnFailure::Log, async move {
             stopping.run_until_cancelled(scrub).await;
         });
+    }
+
+    /// The node's object storage, if it has one.
+    pub fn own_tier(&self) -> Option<Arc<Tier>> {
+        self.options.tier.clone()
     }
 
     /// The running replica of the lowest group from `first` on.
@@ -337,6 +344,10 @@ impl StorageNode for Storage {
 
     fn trim(&self, group: GroupId, call: TrimCall) -> BoxFuture<'_, Result<Option<RecordMark>, NodeError>> {
         Box::pin(async move { crate::trim::serve(&*self.host_of(group)?, call).await })
+    }
+
+    fn tier(&self, group: GroupId, call: TierCall) -> BoxFuture<'_, Result<TierReply, NodeError>> {
+        Box::pin(async move { crate::tier::serve(&*self.host_of(group)?, call).await })
     }
 
     fn query_metrics(&self, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {

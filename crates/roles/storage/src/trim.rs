@@ -4,10 +4,11 @@ use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
 use crate::locate::locate;
 use crate::queues::expiry::Undelivered;
+use crate::tier::{FETCH_WAIT, Lookup};
 use anabranch_cluster::{NodeError, ReadStart, ShardKey, TrimCall, TrimStep};
 use anabranch_shard::{ChunkKey, Extent, Shard, ShardCut, ShardNo, StoredChunk, Trim, plain_chunk_bytes};
 use anabranch_store::{Direction, Family, Store, StoreError};
-use anabranch_types::{Counter, RecordMark};
+use anabranch_types::{Counter, RecordMark, Timestamp};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +36,17 @@ fn shard_of(host: &HostedGroup, key: ShardKey) -> Result<Shard, NodeError> {
 }
 
 async fn find_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result<Option<RecordMark>, NodeError> {
+    let local = find_local_below(host, key, below).await?;
+    // This follows the local search, which takes a bucket for empty if it is released meanwhile.
+    let released = shard_of(host, key)?.released();
+    if let Some(lookup) = Lookup::released(&host.current.load(), key, below, Timestamp::EPOCH) {
+        return lookup.record_below(host, below, FETCH_WAIT).await;
+    }
+    let candidates = local.into_iter().chain(released).filter(|last| last.counter < below);
+    Ok(candidates.max_by_key(|last| last.counter))
+}
+
+async fn find_local_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result<Option<RecordMark>, NodeError> {
     host.read_barrier().await?;
     let shared = host.current.load();
     if shared.state.read().unindexed_buckets().next().is_some() {

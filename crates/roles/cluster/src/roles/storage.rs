@@ -4,6 +4,7 @@ use crate::error::NodeError;
 use crate::roles::referral::{GrantedRead, LeaderRead};
 use crate::roles::reports::{GroupReport, NodeUsage, StoredShards, StreamLoad, UsageDetail, WallTimes};
 use crate::roles::split::{SplitCall, SplitVerdict};
+use crate::roles::tier::{TierCall, TierReply};
 use crate::roles::trim::TrimCall;
 use anabranch_catalog::{Ending, Shard, StreamMap};
 use anabranch_limiter::Bucket;
@@ -371,6 +372,11 @@ pub trait StorageNode: Send + Sync + 'static {
 
     /// Takes a step of a trim in one shard.
     fn trim(&self, group: GroupId, _call: TrimCall) -> BoxFuture<'_, Result<Option<RecordMark>, NodeError>> {
+        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
+    }
+
+    /// Measures, verifies or gives up records in the tier. Needs feature level 22.
+    fn tier(&self, group: GroupId, _call: TierCall) -> BoxFuture<'_, Result<TierReply, NodeError>> {
         Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
     }
 

@@ -24,6 +24,8 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 /// Timeout of one attempt. A hung node's connections look alive for seconds while the others elect a new leader. The
 /// request id deduplicates whatever it may have done (I12).
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+/// A leader waits up to a second for a fetch from the tier.
+const FETCH_ATTEMPT_MIN: Duration = Duration::from_millis(1_200);
 /// How often a pending attempt checks for a new leader: a fraction of an election timeout.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The same for a long poll. Thousands may be pending, and a deposed leader that is reachable ends them itself.
@@ -259,6 +261,11 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
                 NodeError::Unknown { .. } => {
                     attempt = Attempt::Retry;
                     search.pause()
+                }
+                // Without time for a whole attempt, the caller would not learn the cause.
+                _ if error.is_fetching() && self.env.clock.monotonic() + FETCH_ATTEMPT_MIN < deadline => {
+                    search.hint = target;
+                    PAUSE_FIRST
                 }
                 NodeError::Unavailable { .. } => return Err(final_error(error, attempt)),
                 NodeError::NoSuchShard { .. }

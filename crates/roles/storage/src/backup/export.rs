@@ -5,10 +5,11 @@ use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
 use crate::read::{corrupt_range, scan_permits};
 use crate::shared_state::SharedState;
-use anabranch_cluster::{ChunkPage, NodeError, ReadablePage, pack};
+use crate::tier::Lookup;
+use anabranch_cluster::{ChunkPage, NodeError, ReadablePage, ShardKey, pack};
 use anabranch_shard::{ChunkError, ChunkKey, ReadPlan, ReadStep, StoredChunk};
 use anabranch_store::{Direction, Family, Store, StoreError};
-use anabranch_types::{Counter, ShardId, StreamUid};
+use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -60,8 +61,14 @@ impl Export {
     ) -> Result<Bytes, NodeError> {
         let shared = host.current.load();
         let export = Export::plan(&shared, stream, shard, from).ok_or(NodeError::NoSuchShard { group: host.id() })?;
+        // A bucket that was released before or during the scan only looks empty.
+        let unless_released = |page| match Lookup::released(&shared, ShardKey { stream, shard }, from, Timestamp::EPOCH)
+        {
+            Some(_) => Err(NodeError::fetching()),
+            None => page,
+        };
         if export.plan.steps.is_empty() {
-            return read(&export);
+            return unless_released(read(&export));
         }
         let busy = || NodeError::Unavailable { reason: "the disk is busy with other reads".to_owned() };
         let permit = scan_permits::next(&host.options.scans).await.ok_or_else(busy)?;
@@ -69,7 +76,7 @@ impl Export {
             let _permit = permit;
             read(&export)
         };
-        host.read_store(&shared, read).await
+        unless_released(host.read_store(&shared, read).await)
     }
 
     /// Returns an encoded [`ChunkPage`] with its chunks.

@@ -1,6 +1,6 @@
 //! Decides whether a group needs a tick.
 
-use anabranch_shard::{Bucket, GroupState};
+use anabranch_shard::{Bucket, GroupState, Shard};
 use anabranch_types::Timestamp;
 use std::collections::BTreeSet;
 
@@ -15,6 +15,15 @@ pub(crate) fn is_due(state: &GroupState, now: Timestamp) -> bool {
     }
     let horizon = now.minus(state.kept_for());
     if state.has_expired_receipts(now) || state.buckets().any(|bucket| bucket.last_arrival < horizon) {
+        return true;
+    }
+    // An idle stream can have all its records in the tier, and no bucket.
+    let hides_tiered = |shard: &Shard| {
+        let (Some(row), Some(stream)) = (&shard.tier, state.stream(shard.stream)) else { return false };
+        row.since < now.minus(stream.retention)
+            && row.uploaded.is_some_and(|end| end.arrival >= state.visible_from(shard))
+    };
+    if state.shards().any(hides_tiered) {
         return true;
     }
     let retentions: BTreeSet<_> = state.streams().map(|stream| stream.retention).collect();

@@ -3,7 +3,8 @@
 use super::reader::{SCAN_RECORDS_MAX, kept_from, scan_since, visible_from};
 use super::{Definition, check_not_moved, not_before, record_metric, with_queue};
 use crate::hosted_group::HostedGroup;
-use anabranch_cluster::NodeError;
+use crate::tier::Lookup;
+use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_metric_store::KinesisMetric;
 use anabranch_queue::limits::COUNTED_MAX;
 use anabranch_queue::{Counts, Queue, QueueKey, RecordKey};
@@ -47,6 +48,19 @@ pub(super) async fn count(host: &HostedGroup, key: QueueKey) -> Result<Counts, N
     let tip = host.current.load().published();
     for (shard, mut at) in cursors {
         let mut has_first = false;
+        let shard_key = ShardKey { stream: key.stream, shard };
+        // Counting the records in the tier would download them all.
+        if let Some(lookup) = Lookup::released(&host.current.load(), shard_key, at, not_before(&definition.attachment))
+        {
+            let arrival = lookup.arrival(host, until.saturating_sub(host.env.clock.monotonic())).await;
+            counts.oldest_arrival = Some(counts.oldest_arrival.map_or(arrival, |oldest| oldest.min(arrival)));
+            counts.has_more_visible = true;
+            has_first = true;
+        }
+        if let Some(lookup) = Lookup::released(&host.current.load(), shard_key, at, Timestamp::EPOCH) {
+            at = lookup.last_released().counter.next();
+            backlog.0.retain(|(of, start), _| *of != shard || *start >= at);
+        }
         while at < tip {
             // The first record of every shard is needed for the oldest arrival.
             let may_scan = !has_first || (counts.visible < COUNTED_MAX && host.env.clock.monotonic() < until);

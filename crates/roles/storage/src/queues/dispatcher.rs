@@ -99,6 +99,7 @@ impl<'h> Dispatcher<'h> {
             }
             let pause = self.until_due().unwrap_or(Duration::MAX).min(host.env.until_multiple_of(CHECK_INTERVAL));
             let ends = self.waits.iter().map(|wait| wait.1).chain(self.reader.unreadable.paused_until);
+            let ends = ends.chain(self.reader.resumes_at());
             let pause = ends.min().map_or(pause, |end| pause.min(end.saturating_sub(now)));
             tokio::select! {
                 biased;

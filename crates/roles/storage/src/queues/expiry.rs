@@ -5,6 +5,7 @@
 use super::reader::{SCAN_RECORDS_MAX, scan};
 use super::{not_before, record_metric, with_queue};
 use crate::hosted_group::HostedGroup;
+use crate::tier::FETCH_WAIT;
 use anabranch_catalog::Attachment;
 use anabranch_cluster::NodeError;
 use anabranch_metric_store::KinesisMetric as Metric;
@@ -106,7 +107,8 @@ impl Undelivered {
         let cursor_from = |from: Counter| of.queues.iter().map(|queue| queue.1).filter(|at| *at >= from).min();
         let mut next = cursor_from(Counter::ZERO);
         while let Some(from) = next {
-            let reply = match scan(host, of.stream, (of.shard, from), SCAN_RECORDS_MAX).await {
+            let reply = match scan(host, of.stream, (of.shard, from), SCAN_RECORDS_MAX, FETCH_WAIT).await {
+                Err(error) if error.is_fetching() && host.env.clock.monotonic() < hurry_at => continue,
                 Err(NodeError::CorruptRecords { next: after, .. }) => {
                     next = Some(after);
                     continue;
@@ -166,6 +168,10 @@ fn endangered(host: &HostedGroup, horizon: &impl Fn(&GroupState, &Shard) -> Opti
 
 /// No visible record at or above `from` arrived earlier. `None` if there is none.
 fn earliest_arrival(state: &GroupState, stream: StreamUid, shard: ShardId, from: Counter) -> Option<Timestamp> {
-    let first = state.read_plan(state.shard(stream, shard)?.no, from)?.steps.first()?.bucket;
+    let shard = state.shard(stream, shard)?;
+    if state.released_target(shard, from, Timestamp::EPOCH).is_some() {
+        return shard.earliest_released(from);
+    }
+    let first = state.read_plan(shard.no, from)?.steps.first()?.bucket;
     state.buckets().find(|bucket| bucket.id == first).map(|bucket| bucket.first_arrival)
 }

@@ -3,22 +3,26 @@
 use super::read_ahead::ReadAhead;
 use super::unreadable::Unreadable;
 use crate::hosted_group::HostedGroup;
-use crate::locate::locate;
+use crate::locate::locate_within;
 use crate::metrics;
 use crate::read::waiters::Signal;
 use crate::read::{empty_reply, read_any_copy};
+use crate::tier::Lookup;
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ReadStart, ShardKey};
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
 use anabranch_queue::{Kind, Queue, QueueKey, RecordKey};
 use anabranch_shard::ShardNo;
 use anabranch_types::{AttachmentId, Chunks, Counter, RecordOut, ShardId, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
 pub(super) const SCAN_RECORDS_MAX: usize = 4_000;
 const SCAN_BYTES_MAX: u64 = 512 << 10;
 /// How long a shard is left out after a failed read, so that it does not delay the others.
 const PAUSE: Duration = Duration::from_secs(2);
+/// The same for its released records while a page is fetched from the tier.
+const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns expanded chunks. Uses none of the shard's read limits.
 pub(super) async fn scan(
@@ -26,15 +30,17 @@ pub(super) async fn scan(
     stream: StreamUid,
     (shard, from): RecordKey,
     records_max: usize,
+    fetch_wait: Duration,
 ) -> Result<ReadReply, NodeError> {
     let (group, shard, bytes_max) = (host.id(), ShardKey { stream, shard }, SCAN_BYTES_MAX);
     let (wait_max, subscription, attempt) = (Duration::ZERO, None, Attempt::First);
     let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
-    let reply = read_any_copy(host, request).await?;
+    let reply = read_any_copy(host, request, fetch_wait).await?;
     Ok(ReadReply { records: reply.records.expand()?, ..reply })
 }
 
-/// Like [`scan`], but passes over the records that arrived before `since`.
+/// Like [`scan`], but passes over the records that arrived before `since`. It never waits for the tier, because
+/// acknowledgements wait for it.
 pub(super) async fn scan_since(
     host: &HostedGroup,
     stream: StreamUid,
@@ -42,10 +48,11 @@ pub(super) async fn scan_since(
     since: Timestamp,
     records_max: usize,
 ) -> Result<ReadReply, NodeError> {
-    let reply = scan(host, stream, start, records_max).await?;
+    let reply = scan(host, stream, start, records_max, Duration::ZERO).await?;
     let Some(early) = reply.records.first().filter(|first| first.arrival < since) else { return Ok(reply) };
     drop(reply);
-    let found = locate(host, ShardKey { stream, shard: start.0 }, ReadStart::AtTimestamp(since)).await?;
+    let key = ShardKey { stream, shard: start.0 };
+    let found = locate_within(host, key, ReadStart::AtTimestamp(since), Duration::ZERO).await?;
     Ok(skipped_to(found.max(early.counter.next())))
 }
 
@@ -86,7 +93,8 @@ pub(super) struct Reader<'h> {
     turn: ShardId,
     /// Where the next scan of each shard starts.
     positions: BTreeMap<ShardId, Counter>,
-    paused_until: BTreeMap<ShardId, Duration>,
+    /// The counters that are left out, each until a monotonic time.
+    paused: BTreeMap<ShardId, Vec<(Range<Counter>, Duration)>>,
     /// The shard of the latest scan.
     pub shard: ShardId,
     /// The next new records of that shard.
@@ -112,7 +120,7 @@ impl<'h> Reader<'h> {
             read_ahead: ReadAhead::new(host.options.memory.usage(), host.env.clock.monotonic()),
             turn,
             positions: BTreeMap::new(),
-            paused_until: BTreeMap::new(),
+            paused: BTreeMap::new(),
             shard: turn,
             ahead: VecDeque::new(),
             is_behind: false,
@@ -143,11 +151,30 @@ impl<'h> Reader<'h> {
 
     /// The records that can be delivered again now, in the order in which they became visible.
     pub fn pending(&self, queue: &Queue, kind: Kind) -> impl Iterator<Item = RecordKey> {
-        self.unreadable.deliverable(queue, kind).filter(move |key| self.is_readable(key.0))
+        self.unreadable.deliverable(queue, kind).filter(move |key| self.is_readable(*key))
     }
 
-    fn is_readable(&self, shard: ShardId) -> bool {
-        self.paused_until.get(&shard).is_none_or(|until| *until <= self.host.env.clock.monotonic())
+    fn is_readable(&self, (shard, counter): RecordKey) -> bool {
+        let mut pauses = self.paused.get(&shard).into_iter().flatten();
+        !pauses.any(|(counters, until)| counters.contains(&counter) && self.host.env.clock.monotonic() < *until)
+    }
+
+    /// The monotonic time at which the next pause ends.
+    pub fn resumes_at(&self) -> Option<Duration> {
+        let now = self.host.env.clock.monotonic();
+        self.paused.values().flatten().map(|(_, until)| *until).filter(|until| now < *until).min()
+    }
+
+    /// A failure of the tier leaves the shard's local records readable.
+    fn pause(&mut self, (shard, from): RecordKey, error: &NodeError) {
+        let key = ShardKey { stream: self.key.stream, shard };
+        let lookup = Lookup::released(&self.host.current.load(), key, from, Timestamp::EPOCH);
+        let counters =
+            lookup.map_or(Counter::ZERO..Counter::END, |lookup| from..lookup.blocked_until(self.host, error));
+        let now = self.host.env.clock.monotonic();
+        let pauses = self.paused.entry(shard).or_default();
+        pauses.retain(|(_, until)| now < *until);
+        pauses.push((counters, now + if error.is_fetching() { FETCH_PAUSE } else { PAUSE }));
     }
 
     fn numbers(&self) -> Vec<(ShardId, ShardNo)> {
@@ -168,7 +195,7 @@ impl<'h> Reader<'h> {
         for (shard, no) in self.numbers() {
             match empty_reply(&shared, no, self.positions[&shard]) {
                 Some(reply) => _ = self.positions.insert(shard, reply.next),
-                None => unread.extend(self.is_readable(shard).then_some(shard)),
+                None => unread.extend(self.is_readable((shard, self.positions[&shard])).then_some(shard)),
             }
         }
         unread
@@ -196,9 +223,9 @@ impl<'h> Reader<'h> {
         true
     }
 
-    /// Estimates the new records. It is 0 only if there are none.
+    /// Estimates the new records. It is 0 only if none can be read now.
     pub async fn estimate(&mut self) -> usize {
-        if !self.fill(1).await {
+        if !self.fill(1).await || (self.ahead.is_empty() && self.unread().is_empty()) {
             return 0;
         }
         if self.is_behind { usize::MAX } else { self.ahead.len().max(1) * (1 + self.unread().len()) }
@@ -218,8 +245,10 @@ impl<'h> Reader<'h> {
             }
             Err(NodeError::Moved { .. }) => None,
             Err(error) => {
-                tracing::warn!(%queue, %shard, %error, "a queue cannot read a shard, and will retry");
-                self.paused_until.insert(shard, self.host.env.clock.monotonic() + PAUSE);
+                if !error.is_fetching() {
+                    tracing::warn!(%queue, %shard, %error, "a queue cannot read a shard, and will retry");
+                }
+                self.pause(start, &error);
                 None
             }
         }

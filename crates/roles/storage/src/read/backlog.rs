@@ -4,7 +4,7 @@ use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
 use anabranch_cluster::ReadRequest;
 use anabranch_shard::Extent;
-use anabranch_types::Counter;
+use anabranch_types::{Counter, Timestamp};
 
 /// The assumed size of a record, for a read that is limited by their number.
 const RECORD_BYTES: u64 = 1 << 10;
@@ -26,13 +26,18 @@ impl Backlog {
             return None;
         }
         let state = shared.state.read();
-        let bytes = bytes_from(&state.shard(request.shard.stream, request.shard.shard)?.extents, request.from);
+        let shard = state.shard(request.shard.stream, request.shard.shard)?;
+        // Only the leader reads the tier.
+        if state.released_target(shard, request.from, Timestamp::EPOCH).is_some() {
+            return None;
+        }
+        let bytes = bytes_from(&shard.extents, request.from);
         (bytes >= bytes_min).then_some(if bytes / 2 < bytes_max { Backlog::NearTip } else { Backlog::FarBehind })
     }
 }
 
 /// Estimates a shard's bytes from `from` on. It assumes that the log entries of an extent are of equal size.
-fn bytes_from(extents: &[Extent], from: Counter) -> u64 {
+pub(crate) fn bytes_from(extents: &[Extent], from: Counter) -> u64 {
     let entries =
         |first: Counter, last: Counter| u128::from((last.bits() >> 16).saturating_sub(first.bits() >> 16) + 1);
     let bytes =
@@ -46,7 +51,6 @@ fn bytes_from(extents: &[Extent], from: Counter) -> u64 {
 mod tests {
     use super::*;
     use anabranch_shard::BucketId;
-    use anabranch_types::Timestamp;
 
     #[test]
     fn a_backlog_is_the_unread_share_of_each_extent() {

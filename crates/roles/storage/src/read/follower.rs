@@ -77,7 +77,7 @@ async fn scan(host: &HostedGroup, request: ReadRequest, grant: &ReadGrant) -> Re
         Ok(reply) => {
             Ok(reply.filter(|reply| reply.records.first().is_some_and(|first| first.arrival >= grant.visible_from)))
         }
-        // A read from the leader can wait for memory, or shrink.
+        // A read from the leader can wait for memory, shrink, or use the tier.
         Err(NodeError::Unavailable { .. }) => Ok(None),
         Err(error) => Err(error),
     }

@@ -51,7 +51,9 @@ async fn refer(host: &HostedGroup, request: ReadRequest) -> Result<LeaderRead, N
     }
     // A small scan costs less than a second round trip, which would have to charge the follower's bytes.
     let reply = admitted.scan_and_charge(host).await?;
-    let Some(outline) = ReadOutline::of(&reply).filter(|outline| outline.bytes >= REFERRED_BYTES_MIN) else {
+    let is_local = !super::tiered::is_released(shared, no, request.from);
+    let Some(outline) = ReadOutline::of(&reply).filter(|outline| outline.bytes >= REFERRED_BYTES_MIN && is_local)
+    else {
         count_served(host, &request, &reply);
         return Ok(LeaderRead::Served(reply));
     };

@@ -68,6 +68,8 @@ fn as_from_leader(host: &HostedGroup, request: &ReadRequest, mut reply: ReadRepl
     if let Some(cut) = cut.filter(|cut| request.from <= cut.counter) {
         super::pass_over(&mut reply, cut)?;
     }
-    let is_behind = plan.is_some_and(|plan| !plan.steps.is_empty());
+    let released = state.shard(request.shard.stream, request.shard.shard).and_then(|shard| shard.released());
+    let is_behind =
+        plan.is_some_and(|plan| !plan.steps.is_empty()) || released.is_some_and(|last| last.counter >= reply.next);
     Ok(ReadReply { millis_behind_latest: reply.millis_behind_latest.max(is_behind.into()), ..reply })
 }

@@ -14,6 +14,7 @@ use crate::roles::storage::{
     Attempt, NewRetention, NewShards, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest, ReadStart, ShardKey,
     StateHash, StorageNode,
 };
+use crate::roles::tier::{TierCall, TierReply};
 use crate::roles::trim::TrimCall;
 use crate::wire::charged::MessageCharge;
 use crate::wire::codec::{self, CodecError};
@@ -24,7 +25,7 @@ use anabranch_proto::peer::v1::{
     BackupRequest, ChargeReadRequest, CoordinationRequest, CreateShardsRequest, DropStreamRequest, Empty,
     GrantReadReply, LoadsRequest, LocateRequest, MetricsRequest, PutRequest as PutMessage, QueueRequest,
     ReadReply as ReadReplyMessage, ReadRequest as ReadMessage, SealRequest, SetRetentionRequest, SplitRequest,
-    StateHashRequest, StoredBytesRequest, TransferLeaderRequest, TrimRequest, UsageRequest, VerifyRequest,
+    StateHashRequest, StoredBytesRequest, TierRequest, TransferLeaderRequest, TrimRequest, UsageRequest, VerifyRequest,
 };
 use anabranch_runtime::BudgetExhausted;
 use anabranch_types::{Counter, GroupId, NodeId, RecordMark, ReplicaId, ShardId, StreamUid};
@@ -346,6 +347,12 @@ impl StorageNode for RemoteStorage {
             Ok(found.map(|(counter, arrival)| RecordMark { counter, arrival }))
         }
         .boxed()
+    }
+
+    fn tier(&self, group: GroupId, call: TierCall) -> BoxFuture<'_, Result<TierReply, NodeError>> {
+        let request = TierRequest { group: group.0, message: pack(&call, &[]) };
+        let call = |mut client: Client, request| async move { client.tier(request).await };
+        self.call(group, request, call, codec::propose_reply_in).map(|reply| Ok(unpack(&reply?)?.0)).boxed()
     }
 
     fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>> {

@@ -29,6 +29,7 @@ impl From<NodeVitals> for proto::ProbeReply {
             sync_micros: condition.sync_latency.map(micros),
             is_disk_slow: condition.is_disk_slow,
             is_memory_exhausted: condition.is_memory_exhausted,
+            tier_fault: condition.tier_fault,
             stalled_groups: condition.stalled_groups.into_iter().map(|group| group.0).collect(),
             users_file: condition.users_file.map(|UsersFileState { digest, age, is_rejected }| proto::UsersFileState {
                 digest,
@@ -50,6 +51,7 @@ impl From<proto::ProbeReply> for NodeVitals {
             sync_latency: reply.sync_micros.map(Duration::from_micros),
             is_disk_slow: reply.is_disk_slow,
             is_memory_exhausted: reply.is_memory_exhausted,
+            tier_fault: reply.tier_fault,
             stalled_groups: reply.stalled_groups.into_iter().map(GroupId).collect(),
             users_file: reply.users_file.map(|proto::UsersFileState { digest, age_micros, is_rejected }| {
                 UsersFileState { digest, age: Duration::from_micros(age_micros), is_rejected }
@@ -84,6 +86,7 @@ mod tests {
             stalled: BTreeSet<u32>,
             survey: Option<(BTreeSet<u64>, u64, u64, Vec<String>)>,
             users: Option<(u64, u64, bool)>,
+            tier_fault: Option<String>,
         ) {
             let paths = paths.into_iter().map(|(node, (round_trip_micros, lasted_micros, relay))| {
                 proto::PeerPath { node, round_trip_micros, lasted_micros, relay }
@@ -97,7 +100,7 @@ mod tests {
                 proto::SurveySummary { down, groups_under_replicated, replica_lag_entries, repairs }
             });
             let reply = proto::ProbeReply {
-                paths, sync_micros, is_disk_slow, is_memory_exhausted, stalled_groups, users_file, survey,
+                paths, sync_micros, is_disk_slow, is_memory_exhausted, stalled_groups, users_file, survey, tier_fault,
             };
             prop_assert_eq!(proto::ProbeReply::from(NodeVitals::from(reply.clone())), reply);
         }

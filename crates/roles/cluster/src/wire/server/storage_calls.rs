@@ -148,6 +148,14 @@ impl StorageCalls for LocalStorage {
         Ok(Response::new(codec::propose_reply_out(reply)))
     }
 
+    async fn tier(&self, request: Request<proto::TierRequest>) -> Result<Response<proto::ProposeReply>, Status> {
+        let proto::TierRequest { group, message } = request.into_inner();
+        let (call, _) =
+            unpack(&message).map_err(|_| Status::invalid_argument("the tier call is malformed or too new"))?;
+        let reply = self.0.get()?.tier(GroupId(group), call).await;
+        Ok(Response::new(codec::propose_reply_out(reply.map(|reply| pack(&reply, &[])))))
+    }
+
     async fn transfer_leader(
         &self,
         request: Request<proto::TransferLeaderRequest>,

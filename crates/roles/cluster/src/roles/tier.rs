@@ -1,0 +1,41 @@
+//! The messages of [`StorageNode::tier`](crate::StorageNode::tier), in the `postcard` encoding. Add variants at the end,
+//! and never add a field.
+
+use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+
+/// A request to a group's leader. It is safe to repeat.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TierCall {
+    /// Sums up the stream's shards in the group. It does not use the store.
+    Measure(StreamUid),
+    /// Reads a shard's objects from a counter on, for a few seconds or up to the first unreadable range.
+    Verify(StreamUid, ShardId, Counter),
+    /// Lets readers skip the unreadable range that has this counter, up to and including it.
+    GiveUp(StreamUid, ShardId, Counter),
+    /// Returns the last record of a shard whose local copy was released. It does not use the store.
+    Released(StreamUid, ShardId),
+}
+
+/// Only the fields of the call are set.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TierReply {
+    /// The bytes in the tier, or those that were verified. Both are before compression.
+    pub bytes: u64,
+    /// An estimate of the local bytes that the tier lacks.
+    pub backlog_bytes: u64,
+    /// Where the verification continues, unless it is complete.
+    pub next: Option<Counter>,
+    pub unreadable: Option<UnreadableRange>,
+    pub released: Option<(Counter, Timestamp)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnreadableRange {
+    pub counters: Range<Counter>,
+    /// The object's key and its fault.
+    pub reason: String,
+    /// Whether readers may skip it.
+    pub is_given_up: bool,
+}

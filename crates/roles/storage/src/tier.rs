@@ -1,0 +1,151 @@
+//! Keeps the older records of tiered streams in object storage (docs/internals/adr/0032-tiering.md).
+//!
+//! A group's leader runs `upload`, `release` and `removal`. Each node runs `marker`, and one runs `sweep`. Readers start
+//! with a [`Lookup`], and get its page from the `cache`.
+
+mod cache;
+mod lookup;
+mod marker;
+mod objects;
+mod release;
+mod removal;
+mod status;
+mod sweep;
+mod upload;
+mod verify;
+
+pub(crate) use lookup::Lookup;
+pub use objects::TierObjects;
+pub(crate) use verify::serve;
+
+use crate::hosted_group::HostedGroup;
+use crate::hosting::Hosting;
+use anabranch_catalog::{ShardMap, StreamMap, StreamStatus};
+use anabranch_cluster::{NodeError, ViewWatch};
+use anabranch_runtime::{Env, MemoryBudget, OnFailure};
+use anabranch_shard::{Outcome, TierStep};
+use anabranch_types::StreamUid;
+use cache::Cache;
+use status::Status;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+
+/// How long a read waits for the store. The rest of the router's two seconds is for the response.
+pub(crate) const FETCH_WAIT: Duration = Duration::from_secs(1);
+/// The pause between two checks for work.
+const ROUND: Duration = Duration::from_secs(1);
+/// The pause after a failure.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// An object has this part of the request memory, within [`OBJECT_BYTES_MIN`] and [`OBJECT_BYTES_MAX`].
+const OBJECT_DIVISOR: u64 = 8;
+const OBJECT_BYTES_MIN: u64 = 4 << 20;
+const OBJECT_BYTES_MAX: u64 = 16 << 20;
+/// A node uploads one batch at a time for each so many bytes of request memory.
+const MEMORY_BYTES_PER_UPLOAD: u64 = 128 << 20;
+const UPLOADS_MAX: u64 = 8;
+
+/// What a node's configuration proposes for the whole cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TierOptions {
+    pub location: String,
+    pub grace: Duration,
+    /// For new streams.
+    pub local_retention: Option<Duration>,
+}
+
+/// A node's access to the tier, shared by all its groups.
+pub struct Tier {
+    options: TierOptions,
+    objects: TierObjects,
+    cache: Arc<Cache>,
+    status: Status,
+    /// The size at which an object ends, before compression.
+    object_bytes: u64,
+    uploads: Semaphore,
+    uploads_max: usize,
+    memory: MemoryBudget,
+    env: Env,
+}
+
+impl fmt::Debug for Tier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.options.fmt(f)
+    }
+}
+
+impl Tier {
+    /// Sends no request. Pages and uploads are charged to `memory`.
+    pub fn new(options: TierOptions, objects: TierObjects, memory: MemoryBudget, env: Env) -> Self {
+        let memory_bytes = memory.usage().bytes_max;
+        let uploads_max = (memory_bytes / MEMORY_BYTES_PER_UPLOAD).clamp(1, UPLOADS_MAX) as usize;
+        Tier {
+            options,
+            cache: Arc::new(Cache::new(objects.clone(), memory.clone(), env.clone())),
+            objects,
+            status: Status::default(),
+            object_bytes: (memory_bytes / OBJECT_DIVISOR).clamp(OBJECT_BYTES_MIN, OBJECT_BYTES_MAX),
+            uploads: Semaphore::new(uploads_max),
+            uploads_max,
+            memory,
+            env,
+        }
+    }
+
+    /// The most important of this node's present failures, with its remedy.
+    pub fn fault(&self) -> Option<String> {
+        self.status.fault(self.env.clock.monotonic())
+    }
+}
+
+/// Starts the tasks of a node, if it has a tier.
+pub(crate) fn start(hosting: &Hosting) {
+    let Some(tier) = hosting.storage.own_tier() else { return };
+    let hosting = hosting.clone();
+    tier.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
+        let work = futures::future::join3(marker::run(&hosting, &tier), sweep::run(&hosting, &tier), tier.cache.run());
+        tier.env.tasks.stopping().run_until_cancelled(work).await;
+    });
+}
+
+/// Works whenever this replica leads, until it stops.
+pub(crate) async fn run(host: Arc<HostedGroup>) {
+    let Some((tier, view)) = host.options.tier.as_deref().zip(host.options.view.as_ref()) else { return };
+    let leader = Leader { host: &host, tier, view };
+    let work = futures::future::join3(upload::run(leader), release::run(leader), removal::run(leader));
+    host.env.tasks.stopping().run_until_cancelled(work).await;
+    tier.status.forget_group(host.id());
+    crate::metrics::tier_usage(host.id(), 0, 0, 0);
+}
+
+/// What the tasks of a group share.
+#[derive(Clone, Copy)]
+struct Leader<'a> {
+    host: &'a HostedGroup,
+    tier: &'a Tier,
+    view: &'a ViewWatch,
+}
+
+impl Leader<'_> {
+    /// Whether this replica leads, and has recently found the cluster's marker in its store.
+    fn may_use_store(self) -> bool {
+        self.host.group.is_leader() && self.tier.status.is_confirmed()
+    }
+}
+
+/// Also works on a full disk, where a release is the way to free space.
+async fn propose(host: &HostedGroup, steps: Vec<TierStep>) -> Result<(), NodeError> {
+    if steps.is_empty() {
+        return Ok(());
+    }
+    match host.propose(anabranch_shard::Tier { steps }.encode()).await? {
+        Outcome::Tiered => Ok(()),
+        other => Err(NodeError::Unavailable { reason: format!("group {} cannot tier yet: {other:?}", host.id()) }),
+    }
+}
+
+/// A stream that is served or being restored. A restore may bring more records than the disks hold.
+fn live_stream(map: &ShardMap, uid: StreamUid) -> Option<&Arc<StreamMap>> {
+    map.stream(uid).or(map.hidden_stream(uid)).filter(|map| map.stream.status != StreamStatus::Deleting)
+}

@@ -1,0 +1,217 @@
+//! Reads, writes and deletes one cluster's objects. Nothing is cached here.
+
+use crate::metrics;
+use anabranch_cluster::ShardKey;
+use anabranch_runtime::blocking;
+use anabranch_s3::TierStore;
+use anabranch_shard::{
+    BuiltObject, HEADER_BYTES_MAX, ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, TierRow, counter_after,
+};
+use anabranch_types::{ClusterId, Counter};
+use bytes::Bytes;
+use futures::future::try_join_all;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// An upload is read back in parts of this size.
+pub(super) const READ_BACK_BYTES: usize = 4 << 20;
+const DELETES_AT_ONCE: usize = 16;
+const MARKER_TEXT: &str = "This folder is the tier of an Anabranch cluster. Do not change or delete its objects.\n";
+
+#[derive(Debug, Clone)]
+pub(crate) enum Fault {
+    /// The store did not serve a request. That proves nothing about its objects.
+    Unreachable(String),
+    /// The object with these records is missing or corrupt. It may come back.
+    Unreadable { counters: Range<Counter>, reason: String },
+}
+
+impl From<String> for Fault {
+    fn from(cause: String) -> Self {
+        Fault::Unreachable(cause)
+    }
+}
+
+#[derive(Clone)]
+pub struct TierObjects {
+    store: Arc<dyn TierStore>,
+    pub(super) cluster: ClusterId,
+}
+
+impl TierObjects {
+    pub fn new(store: Arc<dyn TierStore>, cluster: ClusterId) -> Self {
+        TierObjects { store, cluster }
+    }
+
+    pub(super) fn name(&self, key: ShardKey, row: &TierRow, number: u64) -> ObjectName {
+        let generation = row.generation_of(number);
+        ObjectName { cluster: self.cluster, stream: key.stream, shard: key.shard, number, generation }
+    }
+
+    async fn get(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>, String> {
+        if range.is_empty() {
+            return Ok(Some(Bytes::new()));
+        }
+        let result = self.store.get(key, range).await;
+        metrics::tier_request("get", result.as_ref().ok().map(|found| found.as_ref().map_or(0, Bytes::len)));
+        result
+    }
+
+    async fn put(&self, key: &str, body: Bytes) -> Result<(), String> {
+        let bytes = body.len();
+        let result = self.store.put(key, body).await;
+        metrics::tier_request("put", result.is_ok().then_some(bytes));
+        result
+    }
+
+    async fn delete(&self, key: &str) -> Result<(), String> {
+        let result = self.store.delete(key).await;
+        metrics::tier_request("delete", result.is_ok().then_some(0));
+        result
+    }
+
+    /// The inner error states that the object is missing or corrupt.
+    pub(super) async fn header(&self, name: ObjectName) -> Result<Result<ObjectHeader, String>, String> {
+        let key = name.key();
+        Ok(match self.get(&key, 0..HEADER_BYTES_MAX).await? {
+            Some(bytes) => ObjectHeader::decode(name, &bytes).map_err(|error| format!("{key} has a {error}")),
+            None => Err(format!("{key} is missing")),
+        })
+    }
+
+    /// Runs `search` to its end, and passes each header to `seen`.
+    pub(super) async fn search(
+        &self,
+        key: ShardKey,
+        row: &TierRow,
+        search: &mut ObjectSearch,
+        seen: impl Fn(&ObjectHeader),
+    ) -> Result<ObjectHeader, Fault> {
+        while let Some(number) = search.probe() {
+            let Ok(header) = self.header(self.name(key, row, number)).await? else {
+                search.unreadable();
+                continue;
+            };
+            seen(&header);
+            if search.observe(&header) {
+                return Ok(header);
+            }
+        }
+        let name = self.name(key, row, search.lowest());
+        match self.header(name).await? {
+            Err(reason) => Err(Fault::Unreadable { counters: search.remaining(), reason }),
+            Ok(header) if header.pages().any(|page| page.counters().contains(&search.remaining().start)) => {
+                Err(Fault::Unreachable(format!("{} has just come back", name.key())))
+            }
+            Ok(_) => {
+                let reason = format!("{} does not continue the object before it", name.key());
+                Err(Fault::Unreadable { counters: search.remaining(), reason })
+            }
+        }
+    }
+
+    /// Reads a page. `Ok(Err(_))` has the new header of an object that was replaced, as after a trim.
+    pub(super) async fn page(
+        &self,
+        header: &ObjectHeader,
+        page: Page,
+    ) -> Result<Result<Vec<StoredChunk>, ObjectHeader>, Fault> {
+        let key = header.name.key();
+        let reason = match self.get(&key, page.stored()).await? {
+            None => format!("{key} is missing"),
+            Some(stored) => match blocking(move || page.decode(stored)).await.map_err(|error| error.to_string())? {
+                Ok(chunks) => return Ok(Ok(chunks)),
+                Err(error) => format!("{key} has a {error}"),
+            },
+        };
+        match self.header(header.name).await? {
+            Ok(current) if current != *header => Ok(Err(current)),
+            Ok(_) => Err(Fault::Unreadable { counters: page.counters(), reason }),
+            Err(reason) => {
+                let counters = counter_after(header.previous)..header.last().counter.next();
+                Err(Fault::Unreadable { counters, reason })
+            }
+        }
+    }
+
+    /// Like [`TierObjects::page`], for a caller that starts over if the object was replaced.
+    pub(super) async fn chunks(&self, header: &ObjectHeader, page: Page) -> Result<Vec<StoredChunk>, Fault> {
+        let replaced = |_| Fault::Unreachable(format!("{} was replaced while it was read", header.name.key()));
+        self.page(header, page).await?.map_err(replaced)
+    }
+
+    /// Uploads an object and reads it back. It replaces only an object with the same range, or a corrupt one.
+    pub(super) async fn upload(&self, object: &BuiltObject) -> Result<(), String> {
+        let BuiltObject { header, bytes, .. } = object;
+        let key = header.name.key();
+        if let Ok(found) = self.header(header.name).await?
+            && (found.previous, found.last()) != (header.previous, header.last())
+        {
+            return Err(format!(
+                "{key} exists with other records, so a copy of this cluster's disks has written to the tier. Stop that \
+                 copy, and move this object and the later ones of its folder elsewhere"
+            ));
+        }
+        self.put(&key, bytes.clone()).await?;
+        for (nth, part) in bytes.chunks(READ_BACK_BYTES).enumerate() {
+            let start = (nth * READ_BACK_BYTES) as u64;
+            if self.get(&key, start..start + part.len() as u64).await?.as_deref() != Some(part) {
+                return Err(format!("{key} was read back with other bytes than were written"));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn delete_numbers(&self, key: ShardKey, row: &TierRow, numbers: Range<u64>) -> Result<(), String> {
+        for first in numbers.clone().step_by(DELETES_AT_ONCE) {
+            let some = (first..numbers.end).take(DELETES_AT_ONCE);
+            self.delete_keys(&Vec::from_iter(some.map(|number| self.name(key, row, number).key()))).await?;
+        }
+        Ok(())
+    }
+
+    async fn delete_keys(&self, keys: &[String]) -> Result<(), String> {
+        for some in keys.chunks(DELETES_AT_ONCE) {
+            try_join_all(Vec::from_iter(some.iter().map(|key| self.delete(key)))).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes every object in a folder of this cluster.
+    pub(super) async fn empty_folder(&self, folder: &str) -> Result<(), String> {
+        let mut deleted = Vec::new();
+        loop {
+            let listed = self.store.list(folder).await;
+            metrics::tier_request("list", listed.is_ok().then_some(0));
+            let keys = listed?;
+            if keys.is_empty() {
+                return Ok(());
+            }
+            if keys == deleted {
+                return Err(format!("the store still lists the deleted objects of {folder}"));
+            }
+            self.delete_keys(&keys).await?;
+            deleted = keys;
+        }
+    }
+
+    pub(super) fn marker_key(&self, marker: u128) -> String {
+        format!("{:032x}/marker-{marker:032x}", self.cluster.0)
+    }
+
+    /// Whether this is the store in which the cluster has written `marker`.
+    ///
+    /// # Errors
+    /// The cause, if the store does not respond.
+    pub async fn has_marker(&self, marker: u128) -> Result<bool, String> {
+        Ok(self.get(&self.marker_key(marker), 0..1).await?.is_some())
+    }
+
+    pub(super) async fn put_marker(&self, marker: u128) -> Result<(), String> {
+        self.put(&self.marker_key(marker), Bytes::from_static(MARKER_TEXT.as_bytes())).await
+    }
+
+    pub(super) async fn delete_marker(&self, marker: u128) -> Result<(), String> {
+        self.delete(&self.marker_key(marker)).await
+    }
+}

@@ -1,0 +1,160 @@
+//! Logs which objects have only expired or trimmed records, and deletes them after the grace period.
+//!
+//! Only a committed [`Removal`] deletes an object (D8), so a deposed leader can do no harm.
+
+use super::lookup::Lookup;
+use super::objects::Fault;
+use super::status::Activity;
+use super::{Leader, RETRY_AFTER, ROUND, live_stream, propose};
+use anabranch_shard::{ObjectBuilder, ObjectName, ObjectSearch, ObjectStep, Removal, TierRow, TierStep, is_older};
+use anabranch_types::{Counter, Timestamp};
+use futures::future::join_all;
+use std::time::Duration;
+
+/// A shard's expiry is logged at most so often in one grace period. Objects stay longer by up to this part of it.
+const REMOVALS_PER_GRACE: u32 = 8;
+const SHARDS_AT_ONCE: usize = 8;
+
+pub(super) async fn run(leader: Leader<'_>) {
+    let Leader { host, tier, .. } = leader;
+    loop {
+        let failure = if leader.may_use_store() { round(leader).await.err() } else { None };
+        let pause = if failure.is_some() { RETRY_AFTER } else { ROUND };
+        tier.status.set(Activity::Removal(host.id()), failure.map(|cause| format!("cannot remove objects: {cause}")));
+        host.env.tick(pause).await;
+    }
+}
+
+/// The removals whose grace period has ended, as one.
+fn due_removal(row: &TierRow, grace: Duration, now: Timestamp) -> Option<Removal> {
+    row.removals.iter().copied().take_while(|removal| removal.at.plus(grace) <= now).reduce(Removal::merge)
+}
+
+/// `lookup` is for the shard's first visible record.
+fn is_expiry_due(Lookup { row, target, .. }: &Lookup, grace: Duration, now: Timestamp) -> bool {
+    let has_hidden = row.oldest.is_some_and(|last| !target.is_reached_by(last));
+    let is_time = row.removals.last().is_none_or(|last| is_older(last.at, now, grace / REMOVALS_PER_GRACE));
+    row.first < row.next && (target.from > row.erased || (has_hidden && is_time))
+}
+
+fn due(leader: Leader<'_>, grace: Duration, now: Timestamp) -> Vec<Lookup> {
+    let view = leader.view.load();
+    let shared = leader.host.current.load();
+    let state = shared.state.read();
+    let shards = state.shards().filter(|shard| {
+        // The sweep deletes the folders of the others.
+        let is_known =
+            || live_stream(&view.map, shard.stream).is_some_and(|map| map.shard(shard.epoch.shard).is_some());
+        shard.tier.is_some() && is_known()
+    });
+    let lookups =
+        shards.filter_map(|shard| Lookup::of(&state, shard, state.target(shard, Counter::ZERO, Timestamp::EPOCH)));
+    lookups.filter(|of| is_expiry_due(of, grace, now) || due_removal(&of.row, grace, now).is_some()).collect()
+}
+
+async fn round(leader: Leader<'_>) -> Result<(), String> {
+    let host = leader.host;
+    let Some(grace) = leader.view.load().map.tier().map(|tier| tier.grace) else { return Ok(()) };
+    let due = due(leader, grace, host.env.now());
+    let Some(router) = host.router.upgrade().filter(|_| !due.is_empty()) else { return Ok(()) };
+    // One wrong clock must neither end a grace period nor backdate its start (D5).
+    let Some(agreed) = router.agreed_time(host.id()).await else { return Ok(()) };
+    let mut result = Ok(());
+    for some in due.chunks(SHARDS_AT_ONCE) {
+        let work = Vec::from_iter(some.iter().map(|lookup| next_step(leader, lookup, grace, agreed)));
+        let mut steps = Vec::new();
+        for (lookup, step) in some.iter().zip(join_all(work).await) {
+            match step {
+                Ok(step) => steps.extend(step.map(|step| TierStep::Shard(lookup.key.stream, lookup.key.shard, step))),
+                Err(cause) => result = Err(cause),
+            }
+        }
+        if propose(host, steps).await.is_err() || !leader.may_use_store() {
+            break;
+        }
+    }
+    result
+}
+
+async fn next_step(
+    leader: Leader<'_>,
+    lookup: &Lookup,
+    grace: Duration,
+    agreed: Timestamp,
+) -> Result<Option<ObjectStep>, String> {
+    let now = leader.host.env.now();
+    if let Some(removal) = due_removal(&lookup.row, grace, agreed.min(now)) {
+        remove(leader, lookup, removal).await?;
+        return Ok(Some(ObjectStep::Removed(removal)));
+    }
+    if is_expiry_due(lookup, grace, now) { expire(leader, lookup, agreed.max(now)).await.map(Some) } else { Ok(None) }
+}
+
+/// Finds the first object that may have a visible record. An unreadable one counts as such.
+async fn expire(leader: Leader<'_>, lookup: &Lookup, at: Timestamp) -> Result<ObjectStep, String> {
+    let Lookup { key, row, target, .. } = lookup;
+    let (below, hidden, oldest, bytes) = match ObjectSearch::new(row, *target) {
+        None => (row.next, row.uploaded, None, row.uploaded_bytes),
+        Some(mut search) => match leader.tier.objects.search(*key, row, &mut search, |_| {}).await {
+            Ok(header) => (header.name.number, header.previous, Some(header.last()), header.earlier_bytes),
+            Err(Fault::Unreadable { .. }) => (search.lowest(), search.after(), Some(search.through()), 0),
+            Err(Fault::Unreachable(cause)) => return Err(cause),
+        },
+    };
+    Ok(ObjectStep::Expire { removal: Removal { at, below, kept_from: target.from }, hidden, oldest, bytes })
+}
+
+async fn remove(leader: Leader<'_>, lookup: &Lookup, removal: Removal) -> Result<(), String> {
+    let Lookup { key, row, .. } = lookup;
+    let objects = &leader.tier.objects;
+    let numbers = row.deleted..removal.below;
+    objects.delete_numbers(*key, row, numbers.clone()).await?;
+    // Earlier generations can have objects whose entries a recovery has lost. No row names them.
+    if let Some(number) = row.last_run_in(numbers) {
+        let name = objects.name(*key, row, number);
+        for generation in 0..name.generation {
+            objects.empty_folder(&ObjectName { generation, ..name }.folder()).await?;
+        }
+    }
+    if removal.kept_from == Counter::ZERO || removal.below == row.next {
+        return Ok(());
+    }
+    match erase(leader, objects.name(*key, row, removal.below), removal.kept_from).await {
+        Ok(()) => Ok(()),
+        Err(Fault::Unreachable(cause)) => Err(cause),
+        Err(Fault::Unreadable { reason, .. }) => {
+            tracing::error!(reason, "trimmed records stay in an unreadable object of the tier until it expires");
+            Ok(())
+        }
+    }
+}
+
+/// Replaces an object by one without the records below `kept_from`.
+async fn erase(leader: Leader<'_>, name: ObjectName, kept_from: Counter) -> Result<(), Fault> {
+    let tier = leader.tier;
+    let _slot = tier.uploads.acquire().await.expect("the semaphore is never closed");
+    let unreadable = |reason: String| Fault::Unreadable { counters: Counter::ZERO..kept_from, reason };
+    let header = tier.objects.header(name).await?.map_err(unreadable)?;
+    let pages: Vec<_> = header.pages().collect();
+    let charge =
+        tier.memory.charge(pages.iter().map(|page| page.list_bytes()).sum::<usize>().min(tier.object_bytes as usize));
+    let _charge = charge.map_err(|spent| spent.to_string())?;
+    let mut builder = ObjectBuilder::new(name, header.previous, header.earlier_bytes);
+    let mut is_changed = false;
+    for page in pages {
+        if !is_changed && page.counters().start >= kept_from {
+            return Ok(());
+        }
+        if page.is_gap() {
+            builder.add_gap(page.last().counter);
+        }
+        let mut kept = Vec::new();
+        for chunk in tier.objects.chunks(&header, page).await? {
+            is_changed |= chunk.first() < kept_from;
+            kept.extend(chunk.starting_at(kept_from).map_err(|error| unreadable(error.to_string()))?);
+        }
+        builder.add(&kept);
+    }
+    let Some(object) = builder.finish(header.last()).filter(|_| is_changed) else { return Ok(()) };
+    Ok(tier.objects.upload(&object).await?)
+}

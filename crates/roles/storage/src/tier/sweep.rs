@@ -1,0 +1,67 @@
+//! Deletes the objects of deleted streams and expired shards, once their grace period has ended.
+//!
+//! It deletes only below the cluster's own id, and only the folders that a committed entry of the catalog names (D8).
+
+use super::status::Activity;
+use super::{RETRY_AFTER, ROUND, Tier};
+use crate::hosting::Hosting;
+use anabranch_catalog::{ShardMap, SweepTier, TierFolder};
+use anabranch_cluster::propose;
+use anabranch_shard::tier_folder;
+use anabranch_types::{GroupId, Timestamp};
+
+const FOLDERS_PER_ROUND_MAX: usize = 64;
+
+pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
+    loop {
+        let failure = sweep(hosting, tier).await.err();
+        let pause = if failure.is_some() { RETRY_AFTER } else { ROUND };
+        tier.status.set(Activity::Sweep, failure.map(|cause| format!("cannot delete objects: {cause}")));
+        tier.env.sleep(pause).await;
+    }
+}
+
+/// The catalog's leader may have no tier, so the leader of one data group does this. Two at once do no harm.
+fn is_responsible(hosting: &Hosting, map: &ShardMap) -> bool {
+    let first = map.data_groups().find(|group| map.is_available(group.id));
+    first.and_then(|group| hosting.storage.hosted(group.id)).is_some_and(|host| host.group.is_leader())
+}
+
+fn due(map: &ShardMap, now: Timestamp) -> Vec<TierFolder> {
+    let Some(tier) = map.tier() else { return Vec::new() };
+    let due = map.tier_garbage().iter().filter(|(_, since)| since.is_some_and(|since| since.plus(tier.grace) <= now));
+    due.map(|(folder, _)| *folder).take(FOLDERS_PER_ROUND_MAX).collect()
+}
+
+async fn sweep(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
+    let view = hosting.view.load();
+    let map = &view.map;
+    if !tier.status.is_confirmed() || !is_responsible(hosting, map) {
+        return Ok(());
+    }
+    let has_undated = map.tier_garbage().values().any(Option::is_none);
+    if !has_undated && due(map, tier.env.now()).is_empty() {
+        return Ok(());
+    }
+    // One wrong clock must neither end a grace period nor backdate its start (D5).
+    let Some(agreed) = hosting.router.agreed_time(GroupId::METADATA).await else { return Ok(()) };
+    let mut emptied = Vec::new();
+    let mut result = Ok(());
+    for (stream, shard) in due(map, agreed.min(tier.env.now())) {
+        let folder = tier_folder(tier.objects.cluster, stream, shard);
+        match tier.objects.empty_folder(&folder).await {
+            Ok(()) => {
+                tracing::info!(folder, "deleted the objects of a deleted stream or an expired shard");
+                emptied.push((stream, shard));
+            }
+            Err(cause) => result = Err(cause),
+        }
+    }
+    if has_undated || !emptied.is_empty() {
+        let command = SweepTier { now: agreed.max(tier.env.now()), emptied };
+        if let Err(error) = propose(&*hosting.metadata, &command).await {
+            tracing::debug!(%error, "failed to record a sweep of the tier; will retry");
+        }
+    }
+    result
+}

@@ -1,0 +1,302 @@
+//! Uploads each shard's next records: builds an object, logs its range, puts it, reads it back, and logs that it is done.
+//!
+//! A logged range never changes, so any leader can complete it, and a late put only repeats an object.
+
+use super::objects::READ_BACK_BYTES;
+use super::status::Activity;
+use super::{Leader, RETRY_AFTER, ROUND, live_stream, propose};
+use crate::backup::{PAGE_BYTES, export_local};
+use crate::hosted_group::HostedGroup;
+use crate::read::backlog::bytes_from;
+use anabranch_cluster::{
+    Attempt, BackupCall, ChunkPage, NodeError, ReadRequest, ReadablePage, ShardKey, call_within, pack, unpack,
+};
+use anabranch_runtime::blocking;
+use anabranch_shard::{
+    BuiltObject, GroupState, ObjectBuilder, ObjectName, ObjectStep, Shard, StoredChunk, TierStep, counter_after,
+    is_older,
+};
+use anabranch_types::{Counter, RecordMark, Timestamp};
+use futures::future::join_all;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The objects of one batch share two log entries, and are put at the same time.
+const BATCH_OBJECTS_MAX: usize = 32;
+/// How long a batch waits for memory. New requests cannot take it meanwhile.
+const MEMORY_WAIT: Duration = Duration::from_secs(1);
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The shards whose last attempt has failed, each with the monotonic time of the next one and the cause.
+type Failures = BTreeMap<ShardKey, (Duration, String)>;
+
+/// The next object of a shard.
+struct Upload {
+    name: ObjectName,
+    previous: Option<RecordMark>,
+    earlier_bytes: u64,
+    /// The object's last record if `is_logged`, and otherwise the shard's.
+    until: RecordMark,
+    is_logged: bool,
+    kept_from: Counter,
+    /// No record of the object arrived earlier.
+    since: Timestamp,
+    /// An estimate.
+    bytes: u64,
+}
+
+/// Estimates the local bytes of a tiered shard that the tier lacks.
+pub(super) fn backlog_bytes(state: &GroupState, shard: &Shard) -> u64 {
+    let is_tiered = state.stream(shard.stream).is_some_and(|stream| stream.tiered_after().is_some());
+    if is_tiered { bytes_from(&shard.extents, counter_after(shard.uploaded())) } else { 0 }
+}
+
+pub(super) async fn run(leader: Leader<'_>) {
+    let Leader { host, tier, .. } = leader;
+    let mut failures = Failures::new();
+    loop {
+        let mut due = if leader.may_use_store() { due(leader) } else { Vec::new() };
+        let mut earlier = std::mem::take(&mut failures);
+        failures.extend(due.iter().filter_map(|upload| earlier.remove_entry(&upload.key())));
+        let now = host.env.clock.monotonic();
+        due.retain(|upload| failures.get(&upload.key()).is_none_or(|(retry_at, _)| *retry_at <= now));
+        let batches = batches(due, tier.object_bytes, tier.uploads_max);
+        let results = join_all(Vec::from_iter(batches.into_iter().map(|batch| upload_batch(leader, batch)))).await;
+        let mut has_progress = false;
+        for (key, result) in results.into_iter().flatten() {
+            has_progress |= result.is_ok();
+            match result {
+                Ok(()) => failures.remove(&key),
+                Err(cause) => failures.insert(key, (host.env.clock.monotonic() + RETRY_AFTER, cause)),
+            };
+        }
+        let failure = failures.values().next().map(|(_, cause)| format!("cannot upload records: {cause}"));
+        tier.status.set(Activity::Upload(host.id()), failure);
+        if !has_progress {
+            host.env.tick(ROUND).await;
+        }
+    }
+}
+
+/// Oldest first, which frees the oldest bucket.
+fn due(leader: Leader<'_>) -> Vec<Upload> {
+    let view = leader.view.load();
+    let shared = leader.host.current.load();
+    let state = shared.state.read();
+    let now = leader.host.env.now();
+    let of_shard = |shard: &Shard| {
+        let local = state.stream(shard.stream)?.tiered_after();
+        let logged = shard.tier.as_ref().and_then(|row| row.pending_in(state.generation()));
+        let bytes = backlog_bytes(&state, shard).min(leader.tier.object_bytes);
+        let since = local.and_then(|_| state.backlog_since(shard));
+        let is_old = since.zip(local).is_some_and(|(since, local)| is_older(since, now, local / 2));
+        if logged.is_none() && !is_old && bytes < leader.tier.object_bytes {
+            return None;
+        }
+        // Nothing may be added to a folder that the catalog is about to delete.
+        live_stream(&view.map, shard.stream)?.shard(shard.epoch.shard)?;
+        let newest = shard.extents.last().map(|extent| RecordMark { counter: extent.last, arrival: extent.arrival });
+        let (number, earlier_bytes) = shard.tier.as_ref().map_or((0, 0), |row| (row.next, row.uploaded_bytes));
+        let cluster = leader.tier.objects.cluster;
+        let generation = state.generation();
+        Some(Upload {
+            name: ObjectName { cluster, stream: shard.stream, shard: shard.epoch.shard, number, generation },
+            previous: shard.uploaded(),
+            earlier_bytes,
+            until: logged.or(newest)?,
+            is_logged: logged.is_some(),
+            kept_from: shard.kept_from(),
+            since: since.unwrap_or_default(),
+            bytes,
+        })
+    };
+    let mut due: Vec<Upload> = state.shards().filter_map(of_shard).collect();
+    due.sort_by_key(|upload| upload.since);
+    due
+}
+
+/// Groups the first uploads into at most `count` batches of about `bytes_max`.
+fn batches(due: Vec<Upload>, bytes_max: u64, count: usize) -> Vec<Vec<Upload>> {
+    let mut batches: Vec<Vec<Upload>> = Vec::new();
+    for upload in due {
+        let fits = |batch: &Vec<Upload>| {
+            batch.len() < BATCH_OBJECTS_MAX
+                && batch.iter().map(|one| one.bytes).sum::<u64>() + upload.bytes <= bytes_max
+        };
+        match batches.iter().position(fits) {
+            Some(nth) => batches[nth].push(upload),
+            None if batches.len() < count => batches.push(vec![upload]),
+            None => break,
+        }
+    }
+    batches
+}
+
+/// Returns the shards that were uploaded, and those that need attention. The others only have to wait.
+async fn upload_batch(leader: Leader<'_>, batch: Vec<Upload>) -> Vec<(ShardKey, Result<(), String>)> {
+    let mut results = Vec::new();
+    if let Err(error) = try_batch(leader, batch, &mut results).await {
+        tracing::debug!(group = %leader.host.id(), %error, "an upload to the tier is postponed");
+    }
+    results
+}
+
+async fn try_batch(
+    leader: Leader<'_>,
+    batch: Vec<Upload>,
+    results: &mut Vec<(ShardKey, Result<(), String>)>,
+) -> Result<(), NodeError> {
+    let Leader { host, tier, .. } = leader;
+    let _slot = tier.uploads.acquire().await.expect("the semaphore is never closed");
+    let memory = tier.memory.charge_when_free(tier.object_bytes as usize + READ_BACK_BYTES);
+    let charge = tokio::time::timeout(MEMORY_WAIT, memory).await.ok().and_then(Result::ok);
+    let _charge = charge.ok_or_else(|| postponed("the request memory is exhausted"))?;
+    // The batch was planned from a state that may have been ahead of the store.
+    host.read_barrier().await?;
+    let mut built: Vec<(Upload, BuiltObject)> = Vec::new();
+    for upload in batch {
+        // The estimates can be too low.
+        let used_bytes: u64 = built.iter().map(|(_, object)| object.plain_bytes).sum();
+        if used_bytes >= tier.object_bytes {
+            break;
+        }
+        match upload.build(host, tier.object_bytes - used_bytes).await {
+            Ok(object) => built.push((upload, object)),
+            Err(error @ NodeError::Corrupt { .. }) => results.push((upload.key(), Err(error.to_string()))),
+            Err(NodeError::NoSuchShard { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    let new = built.iter().filter(|(upload, _)| !upload.is_logged);
+    propose(host, new.map(|(upload, object)| upload.begin(object)).collect()).await?;
+    // This check follows the scans. After a pause, another leader may have finished the range and released its records.
+    built.retain(|(upload, object)| upload.is_pending(host, object));
+    let puts = join_all(Vec::from_iter(built.iter().map(|(_, object)| tier.objects.upload(object)))).await;
+    let stored = built.iter().zip(&puts).filter(|(_, put)| put.is_ok());
+    propose(host, stored.map(|((upload, object), _)| upload.finish(object)).collect()).await?;
+    results.extend(built.iter().map(|(upload, _)| upload.key()).zip(puts));
+    Ok(())
+}
+
+fn postponed(reason: &str) -> NodeError {
+    NodeError::Unavailable { reason: reason.to_owned() }
+}
+
+fn corrupt(reason: impl ToString) -> NodeError {
+    NodeError::Corrupt { reason: reason.to_string() }
+}
+
+impl Upload {
+    fn key(&self) -> ShardKey {
+        ShardKey { stream: self.name.stream, shard: self.name.shard }
+    }
+
+    fn begin(&self, object: &BuiltObject) -> TierStep {
+        let ObjectName { stream, shard, generation, number, .. } = self.name;
+        TierStep::Shard(stream, shard, ObjectStep::Begin { generation, number, last: object.header.last() })
+    }
+
+    fn finish(&self, object: &BuiltObject) -> TierStep {
+        let ObjectName { stream, shard, generation, number, .. } = self.name;
+        let step = ObjectStep::Finish { generation, number, bytes: object.plain_bytes, kept_from: self.kept_from };
+        TierStep::Shard(stream, shard, step)
+    }
+
+    fn is_pending(&self, host: &HostedGroup, object: &BuiltObject) -> bool {
+        let shared = host.current.load();
+        let state = shared.state.read();
+        let row = state.shard(self.name.stream, self.name.shard).and_then(|shard| shard.tier.as_deref());
+        row.is_some_and(|row| {
+            row.next == self.name.number && row.pending_in(self.name.generation) == Some(object.header.last())
+        })
+    }
+
+    /// Reads the logged range, or else about `bytes_max`.
+    async fn build(&self, host: &HostedGroup, bytes_max: u64) -> Result<BuiltObject, NodeError> {
+        let mut builder = ObjectBuilder::new(self.name, self.previous, self.earlier_bytes);
+        let mut from = counter_after(self.previous);
+        let mut last = self.until;
+        while from <= self.until.counter {
+            if let Some(end) = builder.full_at(bytes_max.saturating_sub(PAGE_BYTES as u64)).filter(|_| !self.is_logged)
+            {
+                last = end;
+                break;
+            }
+            let (read, mut chunks) = read_page(host, self.key(), from).await?;
+            if read.page.next <= from {
+                return Err(postponed("the records are not stored yet"));
+            }
+            if read.is_gap {
+                let (shard, from, until) = (self.name.shard, from.bits(), read.page.next.bits());
+                tracing::error!(stream_uid = %self.name.stream, %shard, from, until, "the tier omits records that no replica can read");
+                builder.add_gap(read.page.next.previous());
+            }
+            from = read.page.next;
+            chunks.retain(|chunk| chunk.last() <= self.until.counter);
+            let add = move || {
+                builder.add(&chunks);
+                builder
+            };
+            builder = blocking(add).await.map_err(corrupt)?;
+        }
+        builder.finish(last).ok_or_else(|| corrupt("a range has too many corrupt parts for one object"))
+    }
+}
+
+async fn read_page(
+    host: &HostedGroup,
+    key: ShardKey,
+    from: Counter,
+) -> Result<(ReadablePage, Vec<StoredChunk>), NodeError> {
+    match export_local(host, key, from).await {
+        Ok((page, list)) => Ok((page.into(), StoredChunk::read_list(&list).map_err(corrupt)?)),
+        Err(NodeError::Corrupt { reason }) => export_any_copy(host, key, from, &reason).await,
+        Err(error) => Err(error),
+    }
+}
+
+/// A range is a gap only if every voter has found it corrupt. One that is silent or lags may still have a good copy.
+async fn export_any_copy(
+    host: &HostedGroup,
+    key: ShardKey,
+    from: Counter,
+    reason: &str,
+) -> Result<(ReadablePage, Vec<StoredChunk>), NodeError> {
+    let router = host.router.upgrade().ok_or_else(|| postponed("the replica is stopping"))?;
+    let status = host.group.status();
+    let call = pack(&BackupCall::ExportReadable(key.stream, key.shard, from), &[]);
+    for voter in &status.voters {
+        let Some(node) = status.node_of(*voter).and_then(|node| router.node(node)) else { continue };
+        let reply = call_within(&host.env, REPLICA_TIMEOUT, node.backup(host.id(), call.clone())).await;
+        let Some(Ok((mut read, list))) = reply.map(|reply| unpack::<ReadablePage>(&reply?)) else { continue };
+        let chunks = StoredChunk::read_list(&list).map_err(corrupt)?;
+        if let Some(last) = chunks.last() {
+            // A follower's position says nothing about the imported records that it has yet to apply.
+            read.page.next = last.last().next();
+            return Ok((read, chunks));
+        }
+        if !read.is_gap && *voter == status.replica {
+            // Only expired records were in the way.
+            return Ok((read, chunks));
+        }
+    }
+    // An export also reports a gap after an error that may pass. A read tells corruption from that.
+    let request = ReadRequest {
+        group: host.id(),
+        shard: key,
+        from,
+        records_max: 1,
+        bytes_max: 1,
+        wait_max: Duration::ZERO,
+        subscription: None,
+        attempt: Attempt::First,
+    };
+    match crate::read::read_any_copy(host, request, Duration::ZERO).await {
+        Err(NodeError::CorruptRecords { next, .. }) => {
+            let page = ChunkPage { next, tip: next, visible_from: Timestamp::EPOCH };
+            Ok((ReadablePage { page, is_gap: true }, Vec::new()))
+        }
+        Err(error) => Err(error),
+        Ok(_) => Err(corrupt(reason)),
+    }
+}
