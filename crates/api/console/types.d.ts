@@ -58,7 +58,10 @@ type Channel = Attachment & {
   bucket: string; keyTemplate: string; format: string; compression: string; storageClass: string;
   freshnessSeconds: number; deadLetterUrl: string; counts: ChannelCounts | null; problem: string | null;
 };
-type StreamStorage = { storedBytes: number | null; capMode: string; capBytes: number | null; isProtected: boolean };
+type StreamTier = { localRetentionSeconds: number | null; tieredBytes: number | null; backlogBytes: number | null };
+type StreamStorage = {
+  storedBytes: number | null; capMode: string; capBytes: number | null; isProtected: boolean; tier: StreamTier | null;
+};
 type ErasingNode = { id: number; isDown: boolean; obstacle: string | null };
 type Need = { action: string; stream?: string | null; group?: string; arn?: string; table?: string };
 type Operations = {

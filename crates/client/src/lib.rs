@@ -42,6 +42,7 @@ mod role;
 mod storage;
 mod streams;
 mod sts;
+mod tier;
 mod trim;
 mod verify;
 
@@ -65,6 +66,7 @@ pub use record::{Batch, Position, Record, Start};
 pub use role::Role;
 pub use storage::StreamStorage;
 pub use streams::{group_ref, stream_ref};
+pub use tier::{StreamTier, TierRange, TierVerified};
 /// The body of a response from [`Connection::send`].
 pub use tonic::body::Body;
 pub use trim::{ErasingNode, Trim, TrimGap, TrimPoint};

@@ -1,5 +1,6 @@
 //! Operations on the data that a stream keeps. They are newer than [`proto`](crate::proto).
 
+use crate::tier::{StreamTier, tier_in};
 use crate::{Client, Error, latest, stream_ref};
 use anabranch_proto::latest::streams_client::StreamsClient;
 use anabranch_proto::latest::{
@@ -22,9 +23,11 @@ pub struct StreamStorage {
     pub cap_bytes: Option<NonZeroU64>,
     /// Whether deletion, trimming and a shorter retention are rejected.
     pub is_protected: bool,
+    /// `None` unless the stream is or was tiered. `stored_bytes` and the cap count only the records on disk.
+    pub tier: Option<StreamTier>,
 }
 
-fn reference(stream: &str) -> Option<StreamRef> {
+pub(crate) fn reference(stream: &str) -> Option<StreamRef> {
     stream_ref(stream).as_ref().map(latest::convert)
 }
 
@@ -40,7 +43,14 @@ impl Client {
             (LimitsMode::Off, _) => StreamCap::Off,
             _ => StreamCap::Default,
         };
-        Ok(StreamStorage { stored_bytes: storage.stored_bytes, cap, cap_bytes, is_protected: storage.is_protected })
+        let tier = storage.tier.map(tier_in);
+        Ok(StreamStorage {
+            stored_bytes: storage.stored_bytes,
+            cap,
+            cap_bytes,
+            is_protected: storage.is_protected,
+            tier,
+        })
     }
 
     /// Sets the stored bytes from which a stream's puts are throttled. Only an operator may call it.

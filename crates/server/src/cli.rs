@@ -6,11 +6,13 @@
 mod channels;
 mod key;
 mod start;
+mod tier;
 mod variables;
 
 pub use channels::ChannelArgs;
 pub use key::KeyCommand;
 pub use start::StartArgs;
+pub use tier::TierArgs;
 pub use variables::unused_variables;
 
 use crate::config::{
@@ -127,6 +129,9 @@ pub struct DevArgs {
     /// The store of channels.
     #[command(flatten)]
     pub channels: ChannelArgs,
+    /// The object storage for older records.
+    #[command(flatten)]
+    pub tiering: TierArgs,
     /// Logs and traces.
     #[command(flatten)]
     pub telemetry: TelemetryArgs,
@@ -198,6 +203,7 @@ impl DevArgs {
     /// As [`DevArgs::config`].
     pub fn config_within(self, memory_limit: Option<u64>) -> Result<NodeConfig, ConfigError> {
         let data_dir = if self.ephemeral { DataDirChoice::Ephemeral } else { DataDirChoice::Kept(self.data_dir) };
+        let channels = self.channels.config();
         let config = NodeConfig {
             data_dir,
             listen: self.listen,
@@ -227,7 +233,8 @@ impl DevArgs {
             call_limits: if self.call_limits { CallLimits::Aws } else { CallLimits::Off },
             calls_per_second: CallsPerSecond::default(),
             quotas: if self.no_limits { QuotaConfig::lifted() } else { QuotaConfig::default() },
-            channels: self.channels.config(),
+            tier: self.tiering.config(&channels.store),
+            channels,
             access: Access::Anyone,
             allowed_origins: self.allowed_origins,
             console: !self.no_console,

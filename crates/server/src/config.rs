@@ -24,6 +24,7 @@ mod roles;
 mod schema;
 mod secret;
 mod stream_spec;
+mod tier;
 mod typed_files;
 mod users;
 mod warnings;
@@ -43,6 +44,7 @@ pub use quotas::QuotaConfig;
 pub use roles::{default_name, parse_roles};
 pub use secret::Secret;
 pub use stream_spec::{InvalidStreamSpec, StreamSpec};
+pub use tier::TierConfig;
 pub use typed_files::expand_home;
 pub use users::{User, UsersAndRoles, UsersFile, users_file_warnings};
 pub use warnings::key_file_mode_warning;
@@ -135,6 +137,8 @@ pub struct NodeConfig {
     pub calls_per_second: CallsPerSecond,
     pub quotas: QuotaConfig,
     pub channels: ChannelsConfig,
+    /// The object storage for older records.
+    pub tier: Option<TierConfig>,
     /// How clients authenticate.
     pub access: Access,
     /// The file with additional users and their policies.
@@ -381,7 +385,8 @@ impl NodeConfig {
         let violation = rules.into_iter().chain(self.quotas.rules()).find(|(_, holds, _)| !holds);
         let element = invalid_access_key.unwrap_or(0);
         let violation = violation.map(|(key, _, rule)| Violation { key, element, rule: Cow::Borrowed(rule) });
-        violation.or_else(|| self.cluster_violation()).or_else(|| self.channels.violation())
+        let violation = violation.or_else(|| self.cluster_violation()).or_else(|| self.channels.violation());
+        violation.or_else(|| self.tier.as_ref()?.violation(&self.channels))
     }
 
     /// Port 0 picks a free port, so it never conflicts.

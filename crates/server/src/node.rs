@@ -24,6 +24,7 @@ mod rejoin;
 mod roles;
 mod second_cluster;
 mod streams;
+mod tier;
 mod upgrade;
 mod vitals;
 
@@ -182,7 +183,8 @@ impl Node {
             metadata.with_shards_max(config.quotas.shards).with_replace_down_after(config.replace_down_after);
         let metadata = metadata.with_placement(PlacementOptions { groups_min: config.groups, ..Default::default() });
         let metadata = &*self.metadata.insert(metadata.with_vitals(Arc::clone(&net.options.vitals)));
-        disk_watch::start(&work, directory.path(), log, &self.writable);
+        let tier = tier::open(config, identity.cluster, &memory.requests, &work)?;
+        disk_watch::start(&work, directory.path(), log, &self.writable, tier.clone());
         bootstrap_founder(config, &identity, metadata, bound).await?;
         join::advertise_addresses(config, &identity, bound, &view, &net.options, &work)?;
         tokio::select! {
@@ -193,7 +195,7 @@ impl Node {
         }
         directory.mark_bootstrapped()?;
 
-        let options = StorageOptions { view: Some(view.clone()), ..storage_options(config, &stores, memory) };
+        let options = StorageOptions { view: Some(view.clone()), tier, ..storage_options(config, &stores, memory) };
         if let Some(scrub) = &options.scrub {
             metadata.start_scrub(catalog_store, scrub.rest());
         }
@@ -211,6 +213,7 @@ impl Node {
         roles.host(storage, net, files, &work).await?;
         metadata.start_controllers(&roles.service).await;
         streams::wait_for_own_account(config.account, &view, health).await;
+        tier::wait_for_default(config, &view).await;
         streams::create_configured(config, &roles.metadata, &env).await?;
         let (down, repairs) = roles.monitor(config, net, health, &work).await;
         let (storage, router, health, env) = (Arc::clone(storage), roles.router.clone(), health.clone(), work.clone());

@@ -15,6 +15,7 @@ mod resources;
 mod stream_settings;
 mod stream_storage;
 mod streams;
+mod tier;
 mod trim;
 
 use crate::call::Call;

@@ -35,6 +35,7 @@ mod tables;
 mod tags;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod tier;
 mod trim;
 
 pub use account::*;
@@ -63,4 +64,5 @@ pub use stream_storage::*;
 pub use streams::*;
 pub use tables::*;
 pub use tags::*;
+pub use tier::*;
 pub use trim::*;

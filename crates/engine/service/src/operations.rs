@@ -241,6 +241,15 @@ macro_rules! all_operations {
             /// Returns the nodes that may still hold the records of a trim. It needs the action TrimStream instead.
             DescribeTrim [As DescribeStreamSummary, on Stream(request.stream)]
                 trim::describe_trim(request) -> Vec<ErasingNode>;
+            /// Sets how long a stream's records stay on disk before only the tier has them. It needs an operator.
+            UpdateLocalRetention [As UpdateShardCount, on Stream(request.stream)]
+                tier::update_local_retention(request) -> ();
+            /// Reads some of a shard's objects in the tier. It needs an operator.
+            VerifyTier [As DescribeStreamSummary, on Stream(request.stream)]
+                tier::verify_tier(request) -> TierVerified;
+            /// Lets readers skip the records of a missing or corrupt object. It needs an operator.
+            GiveUpTierRange [As DeleteStream, on Stream(request.stream)]
+                tier::give_up_tier_range(request) -> TierRange;
         }
     };
 }

@@ -1,6 +1,7 @@
 //! Requests about the data that a stream keeps. AWS has none of them.
 
 use crate::stream_selector::StreamSelector;
+use crate::tier::StreamTier;
 use anabranch_types::StreamCap;
 use std::num::NonZeroU64;
 
@@ -17,6 +18,8 @@ pub struct StreamStorage {
     /// The cap in force, which may be the node's default.
     pub cap_bytes: Option<NonZeroU64>,
     pub is_protected: bool,
+    /// `None` unless the stream is or was tiered. `stored_bytes` and the cap count only local records.
+    pub tier: Option<StreamTier>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -30,6 +30,7 @@ mod shard_calls;
 mod streams;
 mod tags;
 mod target;
+mod tier;
 mod tokens;
 mod trim;
 

@@ -44,6 +44,13 @@ macro_rules! audit_entry {
     ($gateway:ident $context:ident SetShortRetention($request:ident) $target:expr) => {
         $gateway.audit($context, "kinesis:SetShortRetention", $target).about(format_args!("{}h", $request.hours))
     };
+    ($gateway:ident $context:ident UpdateLocalRetention($request:ident) $target:expr) => {{
+        let setting = $request.local_retention.map_or("off".to_owned(), |local| format!("{}s", local.as_secs()));
+        $gateway.audit($context, "kinesis:UpdateLocalRetention", $target).about(setting)
+    }};
+    ($gateway:ident $context:ident GiveUpTierRange($request:ident) $target:expr) => {
+        $gateway.audit($context, "kinesis:GiveUpTierRange", $target).about($request.through)
+    };
     ($gateway:ident $context:ident TrimStream($request:ident) $target:expr) => {
         $gateway.audit($context, "kinesis:TrimStream", $target).about($request.before)
     };

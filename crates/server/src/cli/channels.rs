@@ -13,7 +13,7 @@ pub struct ChannelArgs {
     /// ANABRANCH_S3_SECRET_ACCESS_KEY.
     #[arg(long, env = "ANABRANCH_CHANNEL_BUCKET", value_name = "BUCKET[/FOLDER]", value_delimiter = ',')]
     channel_bucket: Vec<PermittedBucket>,
-    /// URL of the S3-compatible store for channels. Start its host with `{bucket}.` for virtual-hosted addressing
+    /// URL of the S3-compatible store for channels and the tier. Start its host with `{bucket}.` for virtual-hosted addressing
     /// [default: Amazon S3].
     #[arg(long, env = "ANABRANCH_S3_ENDPOINT", value_name = "URL")]
     s3_endpoint: Option<String>,
@@ -36,10 +36,10 @@ impl ChannelArgs {
         ChannelsConfig { buckets: self.channel_bucket, store }
     }
 
-    /// The same settings as arguments for another node.
-    pub fn flags(&self) -> Vec<String> {
+    /// The same settings as arguments for another node. The tier may use the store without any channel.
+    pub fn flags(&self, has_tier: bool) -> Vec<String> {
         let mut flags: Vec<_> = self.channel_bucket.iter().map(|bucket| format!("--channel-bucket={bucket}")).collect();
-        if !flags.is_empty() {
+        if has_tier || !flags.is_empty() {
             flags.push(format!("--s3-region={}", self.s3_region));
             flags.extend(self.s3_endpoint.iter().map(|endpoint| format!("--s3-endpoint={endpoint}")));
             flags.extend(self.s3_instance_credentials.then(|| "--s3-instance-credentials".to_owned()));

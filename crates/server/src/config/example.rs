@@ -159,6 +159,24 @@ DescribeStream = 10
 # Instead of keys: use web identity, the container's credential service or instance metadata.
 # instance_credentials = false
 
+[tier]
+# Where tiered streams keep their older records. Use the same settings on every storage node. See
+# docs/guides/tiering.md. Versions before 0.3.0 reject this table.
+# location = "s3://records/production"
+# The URL of an S3-compatible store. Omit it for Amazon S3.
+# endpoint = "http://localhost:8333"
+# The region of the bucket.
+# region = "us-east-1"
+# The store's keys.
+# access_key = "STOREKEY"
+# secret_key = "store-secret"
+# Instead of keys: use web identity, the container's credential service or instance metadata.
+# instance_credentials = false
+# How long an object stays after its records have expired, or were trimmed or deleted.
+# grace_seconds = 604800
+# Tier every new stream, and keep its records on disk for this long.
+# local_retention_seconds = 21600
+
 [log]
 # The size of a log segment file, from 48 MiB to 1 GiB.
 segment_bytes = 67108864

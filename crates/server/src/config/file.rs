@@ -6,6 +6,7 @@ use super::channels::ChannelsFile;
 use super::cluster_file::ClusterFile;
 use super::document::{Document, variables_of};
 use super::memory::MemoryFile;
+use super::tier::TierFile;
 use super::typed_files::read_text;
 use super::{
     Access, CallLimits, ClusterStart, ConfigError, Credential, DRAIN_TIMEOUT_DEFAULT, DataDirChoice, Environment,
@@ -76,6 +77,8 @@ struct FileConfig {
     encryption: EncryptionFile,
     #[serde(default)]
     channels: ChannelsFile,
+    #[serde(default)]
+    tier: TierFile,
 }
 
 /// Settings from the command line and the environment.
@@ -213,6 +216,7 @@ impl FileConfig {
             calls_per_second: self.calls_per_second,
             quotas: self.quotas,
             channels: self.channels.resolve()?,
+            tier: self.tier.resolve()?,
             access: Access::Credentials(self.credentials),
             allowed_origins: Vec::new(),
             console: self.console.unwrap_or(true),

@@ -7,8 +7,10 @@ use crate::metrics;
 use anabranch_cluster::{CONFIRM_CLOCK_ADVICE, WallTimes, Writable};
 use anabranch_consensus::ReservedSpace;
 use anabranch_runtime::{Env, OnFailure};
+use anabranch_storage::Tier;
 use anabranch_walog::{Space, Walog};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// At 1 GiB/s, 200 MiB are written between two polls.
@@ -22,10 +24,10 @@ const SPARES_PERCENT_MIN: u64 = 10;
 
 /// Watches the file system of `data_dir` until the node stops. The log's free-space reserve is for the flushes that
 /// must precede a purge.
-pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable) {
+pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable, tier: Option<Arc<Tier>>) {
     env.disk_space.watch(&env.fs, data_dir);
     let (data_dir, log, writable) = (data_dir.to_owned(), log.clone(), writable.clone());
-    let watch = DiskWatch { env: env.clone(), data_dir, log, writable };
+    let watch = DiskWatch { env: env.clone(), data_dir, log, writable, tier };
     env.tasks.spawn("disk-watch", OnFailure::ShutDown, async move { watch.run().await });
 }
 
@@ -67,6 +69,7 @@ struct DiskWatch {
     data_dir: PathBuf,
     log: Walog,
     writable: Writable,
+    tier: Option<Arc<Tier>>,
 }
 
 impl DiskWatch {
@@ -88,6 +91,10 @@ impl DiskWatch {
         if let Some(mut reason) = shortage {
             if !WallTimes::of(&self.env).delay.deletion.is_zero() {
                 reason += &format!("; the deletion of expired records is delayed: {CONFIRM_CLOCK_ADVICE}");
+            }
+            // Clients see this reason, so it names no location.
+            if self.tier.as_ref().is_some_and(|tier| tier.fault().is_some()) {
+                reason += "; the tier fails, so records cannot leave the disk: see `anabranch health`";
             }
             if self.writable.reject(reason.clone()) {
                 tracing::error!(reason, "rejecting puts until disk space is freed");

@@ -17,6 +17,8 @@ pub enum StartError {
     /// The users file became invalid after the configuration was checked.
     #[error(transparent)]
     Users(#[from] ConfigError),
+    #[error("cannot open the tier at {location}: {reason}")]
+    Tier { location: String, reason: String },
     #[error("cannot open the log")]
     Log(#[from] anabranch_walog::OpenError),
     #[error("the log is corrupt: {reason}. Its files are preserved in {dir} and will not be served")]

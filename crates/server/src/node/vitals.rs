@@ -75,6 +75,7 @@ impl VitalsWatch {
                 is_memory_exhausted: memory.observe(self.memory.usage(), now),
                 stalled_groups: stalls.observe(positions, now),
                 users_file: (self.users_file)(now),
+                tier_fault: super::tier::fault(self.storage.own_tier().as_deref(), self.this, &map),
             };
             let broken_paths = diagnosis.broken_paths().count();
             crate::metrics::vitals(condition.is_disk_slow, diagnosis.stalled_groups().count(), broken_paths);

@@ -23,6 +23,7 @@ mod rights;
 mod service;
 mod stream;
 mod temporary;
+mod tier;
 mod times;
 mod trigger;
 
@@ -71,6 +72,8 @@ pub enum DataCommand {
     Queue(queue::QueueArgs),
     /// Manage the channels that archive streams in S3 buckets.
     Channel(channel::ChannelArgs),
+    /// Verify the records of a stream in object storage, or give up lost ones.
+    Tier(tier::TierArgs),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -126,6 +129,7 @@ async fn run_data(command: DataCommand) -> anyhow::Result<()> {
         DataCommand::Consumer(args) => consumer::run(args).await,
         DataCommand::Queue(args) => queue::run(args).await,
         DataCommand::Channel(args) => channel::run(args).await,
+        DataCommand::Tier(args) => tier::run(args).await,
     }
 }
 

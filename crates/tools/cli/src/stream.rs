@@ -101,6 +101,9 @@ enum Command {
         /// New retention period in whole hours, from 1h to 365d. A shorter period deletes older records at once.
         #[arg(value_name = "DURATION", value_parser = retention_hours)]
         hours: Option<u64>,
+        /// Move records to the tier, and keep them on disk for this long. `off` stops that. Only an operator may do this.
+        #[arg(long, value_name = "DURATION", value_parser = storage::LocalRetention::parse)]
+        local: Option<storage::LocalRetention>,
     },
     /// Show or change how an on-demand stream chooses the shard of a record.
     Distribution {
@@ -160,7 +163,7 @@ pub(crate) async fn run(args: StreamArgs) -> anyhow::Result<()> {
             finish_reshard(client, &stream).await
         }
         Command::Rebalance { stream, listing } => rebalance::rebalance(client, &stream, listing).await,
-        Command::Retention { stream, hours } => retention(client, &stream, hours).await,
+        Command::Retention { stream, hours, local } => retention(client, &stream, hours, local).await,
         Command::Distribution { stream, strategy } => distribution::run(client, &stream, strategy).await,
         Command::Limits(args) => limits::run(client, args).await,
         Command::Protect { stream, off } => storage::protect(client, &stream, !off).await,
@@ -283,7 +286,16 @@ fn hours_text(hours: u64) -> String {
     if hours == 1 { "1 hour".to_owned() } else { format!("{hours} hours") }
 }
 
-async fn retention(client: &Client, name: &str, hours: Option<u64>) -> anyhow::Result<()> {
+async fn retention(
+    client: &Client,
+    name: &str,
+    hours: Option<u64>,
+    local: Option<storage::LocalRetention>,
+) -> anyhow::Result<()> {
+    // First, so that a rejection leaves no longer period that the disks cannot hold.
+    if let Some(storage::LocalRetention(local)) = local {
+        client.update_local_retention(name, local).await?;
+    }
     let mut summary = client.describe_stream(name).await?;
     if let Some(hours) = hours.filter(|hours| *hours != retention_of(&summary)) {
         let period = Duration::from_secs(hours * HOUR_SECONDS);
@@ -305,7 +317,9 @@ async fn retention(client: &Client, name: &str, hours: Option<u64>) -> anyhow::R
         summary = wait_until_active(client, name).await?;
     }
     let hours = retention_of(&summary);
-    print(&format!("{} keeps records for {}", summary.name, hours_text(hours)))
+    let storage = storage::Storage::of(client, name).await;
+    let tiering = storage.and_then(|storage| storage.tier).map(|tier| format!(", {}", tier.setting(hours)));
+    print(&format!("{} keeps records for {}{}", summary.name, hours_text(hours), tiering.unwrap_or_default()))
 }
 
 async fn delete(client: &Client, stream: &str, force: bool) -> anyhow::Result<()> {

@@ -51,6 +51,11 @@ pub(crate) async fn describe(
         "capMode": cap_mode,
         "capBytes": storage.cap_bytes,
         "isProtected": storage.is_protected,
+        "tier": storage.tier.map(|tier| json!({
+            "localRetentionSeconds": tier.local_retention.map(|span| span.as_secs()),
+            "tieredBytes": tier.tiered_bytes,
+            "backlogBytes": tier.backlog_bytes,
+        })),
     }))
 }
 

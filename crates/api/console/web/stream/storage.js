@@ -2,7 +2,7 @@
 
 import { needs } from '../api/access.js';
 import { call } from '../api/client.js';
-import { bytes, plural } from '../format.js';
+import { bytes, duration, plural } from '../format.js';
 import { Action, ConfirmName, Field } from '../ui/dialog.js';
 import { usePoll } from '../ui/hooks.js';
 import { Card, Facts } from '../ui/parts.js';
@@ -99,15 +99,28 @@ function Erasure({ stream, trim }) {
     html`<p>Node ${id}: ${isDown ? 'down, and still holds the records' : obstacle ?? 'erasing'}</p>`);
 }
 
+/** @param {number | null} value */
+const size = value => (value === null ? 'Unknown' : bytes(value));
+
+/** @param {StreamTier} tier */
+function tierFacts({ localRetentionSeconds, tieredBytes, backlogBytes }) {
+  return {
+    'In the tier': size(tieredBytes),
+    'To upload': size(backlogBytes),
+    'Local retention': localRetentionSeconds === null ? 'Off' : duration(localRetentionSeconds * 1000),
+  };
+}
+
 /** @param {StorageProps} props */
 export function StorageCard(props) {
-  const { storedBytes, capMode, capBytes, isProtected } = props.storage;
+  const { storedBytes, capMode, capBytes, isProtected, tier } = props.storage;
   const [trim, setTrim] = useState(/** @type {number | null} */ (null));
   const actions = html`<div class="row">
     <${ChangeCap} ...${props} /><${ChangeProtection} ...${props} /><${TrimStream} ...${props} onTrim=${setTrim} />
   </div>`;
   return html`<${Card} title="Storage" actions=${actions}><${Facts} style="tiles" items=${{
-    Stored: storedBytes === null ? 'Unknown' : bytes(storedBytes),
+    [tier ? 'On disk' : 'Stored']: size(storedBytes),
+    ...tier && tierFacts(tier),
     Cap: capBytes ? `${bytes(capBytes)}${capMode === 'default' ? ", the nodes' default" : ''}` : 'None',
     Protection: isProtected ? 'On' : 'Off',
     ...trim !== null && { 'Your trim': html`<${Erasure} key=${trim} stream=${props.stream} trim=${trim} />` },

@@ -24,6 +24,11 @@ pub(super) async fn describe_stream_storage(
         cap_mode: cap_mode.into(),
         cap_bytes: storage.cap_bytes.map(NonZeroU64::get),
         is_protected: storage.is_protected,
+        tier: storage.tier.map(|tier| StreamTier {
+            local_retention: tier.local_retention.and_then(|span| span.try_into().ok()),
+            tiered_bytes: tier.tiered_bytes,
+            backlog_bytes: tier.backlog_bytes,
+        }),
     })
 }
 

@@ -2,6 +2,7 @@
 
 pub(super) use super::stream_settings::*;
 pub(super) use super::stream_storage::*;
+pub(super) use super::tier::*;
 pub(super) use super::trim::*;
 
 use crate::call::Call;

@@ -19,3 +19,10 @@ pub fn stream_at_cap(stream: &StreamName, account: AccountId, cap: NonZeroU64) -
     );
     ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message)
 }
+
+/// The same for a tiered stream, whose cap counts only local records.
+pub fn tiered_stream_at_cap(stream: &StreamName, account: AccountId, cap: NonZeroU64) -> ApiError {
+    let mut error = stream_at_cap(stream, account, cap);
+    error.message += " They also resume when records move to the tier. If they do not, `anabranch health` shows why.";
+    error
+}

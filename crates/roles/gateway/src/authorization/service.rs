@@ -46,6 +46,7 @@ macro_rules! authorized_method {
     (CreateStream $($row:tt)*) => {};
     (DescribeTrim $($row:tt)*) => {};
     (GetRecords $($row:tt)*) => {};
+    (GiveUpTierRange $($row:tt)*) => {};
     (ListShards $($row:tt)*) => {};
     (PutResourcePolicy $($row:tt)*) => {};
     (ReceiveDeadLetterQueueRecords $($row:tt)*) => {};
@@ -54,9 +55,11 @@ macro_rules! authorized_method {
     (SetShortRetention $($row:tt)*) => {};
     (SubscribeToShard $($row:tt)*) => {};
     (TrimStream $($row:tt)*) => {};
+    (UpdateLocalRetention $($row:tt)*) => {};
     (UpdateStreamCap $($row:tt)*) => {};
     (UpdateStreamLimits $($row:tt)*) => {};
     (UpdateStreamProtection $($row:tt)*) => {};
+    (VerifyTier $($row:tt)*) => {};
     // The action is the one that the row names, or else the operation's own.
     ($name:ident [$action:ident $($own:ident)?] $method:ident($($request:ident)?) -> $output:ty, $target:expr) => {
         fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
@@ -354,6 +357,35 @@ impl Kinesis for AuthorizedGateway {
         Box::pin(async move {
             self.authorize_named(context, "TrimStream", Target::Stream(&request.stream)).await?;
             self.gateway.describe_trim(context, request).await
+        })
+    }
+
+    /// The setting decides how much of the shared disks a stream takes, and how many requests the store gets.
+    fn update_local_retention<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: UpdateLocalRetention,
+    ) -> Call<'a, ()> {
+        Box::pin(async move {
+            self.authorize_operator(context, "UpdateLocalRetention", &request.stream)?;
+            self.authorize(context, Operation::UpdateShardCount, Target::Stream(&request.stream)).await?;
+            self.gateway.update_local_retention(context, request).await
+        })
+    }
+
+    fn verify_tier<'a>(&'a self, context: &'a RequestContext, request: VerifyTier) -> Call<'a, TierVerified> {
+        Box::pin(async move {
+            self.authorize_operator(context, "VerifyTier", &request.stream)?;
+            self.authorize(context, Operation::DescribeStreamSummary, Target::Stream(&request.stream)).await?;
+            self.gateway.verify_tier(context, request).await
+        })
+    }
+
+    fn give_up_tier_range<'a>(&'a self, context: &'a RequestContext, request: GiveUpTierRange) -> Call<'a, TierRange> {
+        Box::pin(async move {
+            self.authorize_operator(context, "GiveUpTierRange", &request.stream)?;
+            self.authorize(context, Operation::DeleteStream, Target::Stream(&request.stream)).await?;
+            self.gateway.give_up_tier_range(context, request).await
         })
     }
 

@@ -27,6 +27,7 @@ pub(crate) async fn subscribe_to_shard(
     match outcome {
         // A throttled subscription is established. It only has to wait off the consumer's earlier reads.
         Ok(()) | Err(NodeError::Throttled { .. }) => Ok(Box::new(subscription)),
+        Err(error) if error.is_fetching() => Ok(Box::new(subscription)),
         Err(NodeError::NoSuchShard { .. }) => Err(messages::shard_absent(shard.id, &map.stream.name, context.account)),
         Err(NodeError::SubscriptionInUse { retry_after }) => {
             Err(messages::subscription_in_use(&request.consumer, shard.id, retry_after))

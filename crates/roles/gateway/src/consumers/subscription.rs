@@ -108,7 +108,8 @@ impl ShardSubscription {
     /// Claims the consumer's slot on the shard.
     ///
     /// # Errors
-    /// Those of [`anabranch_cluster::StorageNode::read`]. The claim has succeeded if the error is `Throttled`.
+    /// Those of [`anabranch_cluster::StorageNode::read`]. The claim has succeeded if the error is `Throttled`. After
+    /// [`NodeError::fetching`], the next read makes it.
     pub(crate) async fn begin(&mut self, gateway: &Gateway, deadline: Duration) -> Result<(), NodeError> {
         self.first = Some(self.read(gateway, deadline, WAIT_MIN, true).await?);
         Ok(())
@@ -154,6 +155,9 @@ impl ShardSubscription {
         match read {
             Ok(reply) => self.build_event(gateway, reply).await,
             Err(NodeError::Throttled { retry_after, .. }) => self.pause(gateway, gateway.env.sleep(retry_after)).await,
+            // The fetch from the tier continues, so this is no failure however long it takes.
+            Err(error) if error.is_fetching() => self.pause(gateway, std::future::ready(())).await,
+            Err(error) if error.is_unreadable_object() => Err(crate::resolve::read_failed(&error)),
             Err(NodeError::SubscriptionTakenOver | NodeError::SubscriptionInUse { .. }) => {
                 Err(messages::subscription_taken_over(&self.target.arn, self.target.shard.id))
             }

@@ -187,6 +187,10 @@ impl Reader {
             Err(error @ (NodeError::Corrupt { .. } | NodeError::CorruptRecords { .. })) => {
                 return Err(shard_read_failed(&error, &map.stream.name, &shard, from));
             }
+            // `ServiceUnavailable` would be retried without telling the worker.
+            Err(error) if error.is_unreadable_object() => {
+                return Err(ApiError::new(ErrorCode::InternalFailure, error.to_string()));
+            }
             Err(error) => {
                 let pause =
                     if let NodeError::Throttled { retry_after, .. } = error { retry_after } else { RETRY_PAUSE };

@@ -51,9 +51,9 @@ pub(super) async fn admit(gateway: &Gateway, map: &StreamMap) -> Result<Option<A
         Box::pin(stream.measure(gateway, map, &mut size)).await;
     }
     if stream.ledger.lock().stored_bytes() >= cap.get() {
-        return Err(
-            messages::stream_at_cap(&map.stream.name, map.stream.account, cap).with_retry_after(RECHECK_INTERVAL)
-        );
+        let is_tiered = map.stream.tiering.local_retention().is_some();
+        let at_cap = if is_tiered { messages::tiered_stream_at_cap } else { messages::stream_at_cap };
+        return Err(at_cap(&map.stream.name, map.stream.account, cap).with_retry_after(RECHECK_INTERVAL));
     }
     Ok(Some(stream))
 }

@@ -24,5 +24,6 @@ pub(crate) async fn describe_stream_storage(
         cap: map.stream.cap,
         cap_bytes: gateway.cap_of(&map),
         is_protected: map.stream.is_protected,
+        tier: crate::tier::describe(gateway, &map).await,
     })
 }

@@ -58,7 +58,8 @@ impl SharedArgs {
         if let Some(endpoint) = &args.telemetry.otlp_endpoint {
             pass("--otlp-endpoint", endpoint.as_str().to_owned());
         }
-        words.extend(args.channels.flags());
+        words.extend(args.channels.flags(args.tiering.uses_s3()));
+        words.extend(args.tiering.flags());
         if args.no_limits {
             words.push("--no-limits".to_owned());
         }

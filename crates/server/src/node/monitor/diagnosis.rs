@@ -86,6 +86,8 @@ impl<'a> Diagnosis<'a> {
         faults.extend(exhausted.map(|(node, _)| {
             format!("the request memory of node {node} stays exhausted: raise memory.budget_bytes, or add gateways")
         }));
+        let tiers = self.nodes.iter().filter_map(|(node, vitals)| Some((node, vitals.condition.tier_fault.as_ref()?)));
+        faults.extend(tiers.map(|(node, fault)| format!("the tier fails on node {node}: {fault}")));
         let files = self.nodes.iter().filter_map(|(node, vitals)| Some((*node, vitals.condition.users_file?)));
         faults.extend(super::users_files::faults(&files.collect()));
         faults

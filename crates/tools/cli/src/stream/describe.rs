@@ -139,22 +139,28 @@ async fn loads(client: &Client, stream: &str) -> HashMap<String, Load> {
 
 fn to_text(stream: &Description) -> String {
     let Summary { name, arn, status, mode, created } = &stream.summary;
-    let settings = [
+    let tier = stream.storage.as_ref().and_then(|storage| storage.tier.as_ref());
+    let tiering = tier.map(|tier| format!(", {}", tier.setting(stream.retention_hours))).unwrap_or_default();
+    let mut settings = vec![
         ("name", name.clone()),
         ("arn", arn.clone()),
         ("status", (*status).to_owned()),
         ("mode", (*mode).to_owned()),
         ("distribution", stream.record_distribution.to_owned()),
         ("created", created.clone()),
-        ("retention", hours_text(stream.retention_hours)),
+        ("retention", hours_text(stream.retention_hours) + &tiering),
         ("max record", format!("{} KiB", stream.max_record_bytes / 1_024)),
         ("encryption", cell(stream.encryption_key_id.as_ref())),
         ("limits", stream.limits.mode.to_owned()),
         ("stored", cell(stream.storage.as_ref().map(Storage::usage))),
+    ];
+    settings.extend(tier.map(|tier| ("tiered", tier.usage())));
+    settings.extend([
         ("protected", cell(stream.storage.as_ref().map(|storage| if storage.protected { "yes" } else { "no" }))),
         ("open shards", stream.open_shard_count.to_string()),
-    ];
-    let settings = settings.map(|(label, value)| format!("{label:<12} {}\n", escape(value.as_bytes()))).concat();
+    ]);
+    let lines = settings.iter().map(|(label, value)| format!("{label:<12} {}\n", escape(value.as_bytes())));
+    let settings = lines.collect::<Vec<_>>().concat();
     let percent = |load: Load| {
         let rates = stream.limits.rates?;
         let by_bytes = load.bytes_per_second.saturating_mul(100) / rates.write_bytes_per_second;

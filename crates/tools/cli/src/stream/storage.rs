@@ -1,10 +1,54 @@
-//! A stream's stored bytes, cap and protection, as the commands print them.
+//! A stream's stored bytes, cap, protection and tiering, as the commands print them.
 
 use crate::admin::text::size;
 use crate::output::{cell, print};
 use anabranch_client::{Client, StreamCap};
+use anabranch_types::limits::{LOCAL_RETENTION_MIN, RETENTION_MAX};
 use serde::Serialize;
 use std::num::NonZeroU64;
+use std::time::Duration;
+
+/// `None` stops the stream's tiering.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LocalRetention(pub Option<Duration>);
+
+impl LocalRetention {
+    pub fn parse(text: &str) -> Result<Self, &'static str> {
+        if text.eq_ignore_ascii_case("off") {
+            return Ok(LocalRetention(None));
+        }
+        let is_valid =
+            |span: &Duration| span.subsec_nanos() == 0 && (LOCAL_RETENTION_MIN..=RETENTION_MAX).contains(span);
+        let span = humantime::parse_duration(text).ok().filter(is_valid);
+        span.map(|span| LocalRetention(Some(span))).ok_or("use whole seconds from 1s to 365d, such as 6h, or `off`")
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct Tier {
+    local_retention_seconds: Option<u64>,
+    tiered_bytes: Option<u64>,
+    backlog_bytes: Option<u64>,
+}
+
+impl Tier {
+    /// Follows the retention period in a sentence.
+    pub fn setting(&self, retention_hours: u64) -> String {
+        let Some(seconds) = self.local_retention_seconds else {
+            return "and moves no more of them to the tier".to_owned();
+        };
+        let local = humantime::format_duration(Duration::from_secs(seconds));
+        if seconds < retention_hours * super::HOUR_SECONDS {
+            format!("{local} of them on disk")
+        } else {
+            format!("all on disk, because the local retention of {local} is not shorter")
+        }
+    }
+
+    pub fn usage(&self) -> String {
+        format!("{}, with a backlog of {}", cell(self.tiered_bytes.map(size)), cell(self.backlog_bytes.map(size)))
+    }
+}
 
 #[derive(Serialize)]
 pub(super) struct Storage {
@@ -12,6 +56,8 @@ pub(super) struct Storage {
     cap_mode: &'static str,
     cap_bytes: Option<NonZeroU64>,
     pub protected: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tier: Option<Tier>,
 }
 
 impl Storage {
@@ -28,6 +74,11 @@ impl Storage {
             cap_mode,
             cap_bytes: storage.cap_bytes,
             protected: storage.is_protected,
+            tier: storage.tier.map(|tier| Tier {
+                local_retention_seconds: tier.local_retention.map(|span| span.as_secs()),
+                tiered_bytes: tier.tiered_bytes,
+                backlog_bytes: tier.backlog_bytes,
+            }),
         })
     }
 

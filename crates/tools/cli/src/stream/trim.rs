@@ -66,7 +66,11 @@ pub(super) async fn run(client: &Client, args: TrimArgs) -> anyhow::Result<()> {
         }
     }
     ensure!(obstacles.is_empty(), "{}. Then {repeat}", obstacles.join(". "));
-    print(if left.is_empty() { "erased from all nodes" } else { "erased from all running nodes" })
+    print(if left.is_empty() { "erased from all nodes" } else { "erased from all running nodes" })?;
+    if super::storage::Storage::of(client, stream).await.is_some_and(|storage| storage.tier.is_some()) {
+        print("the tier keeps its copy of the records until its grace period has ended")?;
+    }
+    Ok(())
 }
 
 struct Target {

@@ -1,0 +1,51 @@
+//! Opens this node's tier.
+
+use super::error::StartError;
+use crate::config::NodeConfig;
+use anabranch_catalog::{NodeRole, ShardMap, TIERING_LEVEL};
+use anabranch_cluster::ViewWatch;
+use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_storage::{Tier, TierObjects};
+use anabranch_types::{ClusterId, NodeId};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a start waits for a store that does not respond.
+const ANNOUNCE_WAIT: Duration = Duration::from_secs(3);
+
+/// Sends no request.
+pub(super) fn open(
+    config: &NodeConfig,
+    cluster: ClusterId,
+    memory: &MemoryBudget,
+    env: &Env,
+) -> Result<Option<Arc<Tier>>, StartError> {
+    let Some(tier) = &config.tier else { return Ok(None) };
+    let location = &tier.options.location;
+    let store = anabranch_s3::open_tier(location, &tier.store, tier.may_create)
+        .map_err(|reason| StartError::Tier { location: location.clone(), reason })?;
+    let objects = TierObjects::new(Arc::new(store), cluster);
+    Ok(Some(Arc::new(Tier::new(tier.options.clone(), objects, memory.clone(), env.clone()))))
+}
+
+/// Waits briefly until the catalog has a changed default, so that it applies to the node's first streams.
+pub(super) async fn wait_for_default(config: &NodeConfig, view: &ViewWatch) {
+    let Some(own) = &config.tier else { return };
+    let is_settled = |view: &anabranch_cluster::ClusterView| {
+        let default = view.map.tier().and_then(|tier| tier.local_retention);
+        view.feature_level < TIERING_LEVEL || default == own.options.local_retention
+    };
+    view.wait_within(ANNOUNCE_WAIT, is_settled).await;
+}
+
+/// Why `node` cannot upload or read records, if it needs to.
+pub(super) fn fault(tier: Option<&Tier>, node: NodeId, map: &ShardMap) -> Option<String> {
+    match tier {
+        Some(tier) => tier.fault(),
+        None => {
+            let stores_records = map.node(node).is_some_and(|own| own.roles.has(NodeRole::Storage));
+            let location = &map.tier().filter(|_| stores_records && map.is_tier_used())?.location;
+            Some(format!("its configuration has none, but streams are tiered to {location}"))
+        }
+    }
+}
