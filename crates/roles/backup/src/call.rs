@@ -56,6 +56,8 @@ pub(crate) enum Call {
     ExportQueue(QueueKey, ShardId),
     /// The payload is an encoded [`anabranch_queue::ShardProgress`].
     ImportQueue(QueueKey, ShardId),
+    /// The reply is an `Option<(Counter, Timestamp)>`: the last record of a tiered shard that has left the disks.
+    Released(StreamUid, ShardId),
 }
 
 /// Chooses among the replicas' pages from one counter: the first with chunks, or else the shortest gap.

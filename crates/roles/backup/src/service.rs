@@ -82,6 +82,7 @@ impl BackupService {
             | Call::ExportStream(_)
             | Call::ImportChunks(..)
             | Call::ImportCoordination
+            | Call::Released(..)
             | Call::ImportQueue(..) => None,
             call => Some(format!("{call:?}")),
         }
@@ -101,6 +102,7 @@ impl BackupService {
             Call::ExportChunks(uid, shard, from) => Ok(self.export_chunks(uid, shard, from).await??),
             Call::ExportReadable(uid, shard, from) => self.export_readable(uid, shard, from).await,
             Call::ExportQueue(key, shard) => self.export_queue(key, shard).await,
+            Call::Released(uid, shard) => self.released(uid, shard).await,
             Call::RecordBackup(age) => self.record_backup(age).await,
             Call::During(generation) => self.serve_during(generation, &payload).await,
             call => self.serve_restore(call, &payload).await,

@@ -10,10 +10,10 @@ use crate::node::{Node, SHARDS_AT_ONCE};
 use crate::queues::{self, QueueProgress};
 use crate::repository::{OBJECTS, UNFINISHED};
 use crate::segment::OpenSegment;
-use anabranch_catalog::{Image, StreamMap};
+use anabranch_catalog::{Image, StreamMap, Tiering};
 use anabranch_cluster::{ChunkPage, ReadablePage};
 use anabranch_shard::StoredChunk;
-use anabranch_types::{Counter, ShardId, StreamUid};
+use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use std::cell::Cell;
@@ -51,6 +51,8 @@ struct Cursor {
     from: Counter,
     /// The shard's tip at its first page. Later records are left to the next backup.
     until: Option<Counter>,
+    /// Whether the cluster is known to have had the last chunk of the last backup.
+    is_continued: bool,
 }
 
 impl<'a> Upload<'a> {
@@ -152,6 +154,20 @@ impl<'a> Upload<'a> {
         Ok((page.into(), chunks(list)?))
     }
 
+    /// Starts after the last backup's last chunk if that is the last one in the tier. Each backup would otherwise download
+    /// a page of every idle shard, and would fail during an outage of the tier.
+    async fn pass_released(&self, stream: &StreamMap, cursor: Cursor) -> Result<Cursor, BackupError> {
+        let uid = stream.stream.uid;
+        let known = self.streams.get(&uid).and_then(|records| records.shards.get(&cursor.shard));
+        let Some(known) = known.filter(|_| cursor.until.is_none() && stream.stream.tiering != Tiering::Never) else {
+            return Ok(cursor);
+        };
+        let (released, _) =
+            self.node.query::<Option<(Counter, Timestamp)>>(Call::Released(uid, cursor.shard), &[]).await?;
+        let is_continued = released == Some((known.last, known.arrival));
+        Ok(if is_continued { Cursor { from: known.last.next(), is_continued, ..cursor } } else { cursor })
+    }
+
     /// A continuous backup doubles the size, so that a stream has at most one object per usual segment.
     pub fn is_full(&self, segment: &OpenSegment) -> bool {
         segment.body.len() as u64 >= self.job.segment_bytes << u8::from(self.merges.is_some())
@@ -175,6 +191,7 @@ impl<'a> Upload<'a> {
             shard,
             from: known.get(&shard).map_or(Counter::ZERO, |position| position.last),
             until: None,
+            is_continued: false,
         };
         let wanted = stream.shards().iter().map(|shard| shard.id).filter(|shard| is_wanted(*shard));
         let mut pending: VecDeque<Cursor> = wanted.map(start).collect();
@@ -183,6 +200,7 @@ impl<'a> Upload<'a> {
             let left = pending.len();
             self.job.progress(|| format!("{label}: {left} shards left, {} uploaded", mebibytes(self.bytes)));
             let cursors: Vec<Cursor> = pending.drain(..left.min(SHARDS_AT_ONCE)).collect();
+            let cursors = try_join_all(cursors.into_iter().map(|cursor| self.pass_released(stream, cursor))).await?;
             let pages = try_join_all(cursors.iter().map(|cursor| self.export(uid, cursor.shard, cursor.from))).await?;
             for (cursor, (ReadablePage { page, is_gap }, chunks)) in cursors.into_iter().zip(pages) {
                 let records = self.streams.entry(uid).or_default();
@@ -250,7 +268,7 @@ fn advance<'a>(
         if known.last < kept_from {
             // The group may not have applied the trim yet.
             chunks = &chunks[chunks.partition_point(|chunk| chunk.last() < kept_from)..];
-        } else if cursor.until.is_none() && known.arrival >= page.visible_from {
+        } else if cursor.until.is_none() && !cursor.is_continued && known.arrival >= page.visible_from {
             let (first, rest) = chunks.split_first()?;
             chunks = ((first.last(), first.arrival()) == (known.last, known.arrival)).then_some(rest)?;
         }

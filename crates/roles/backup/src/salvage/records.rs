@@ -12,7 +12,7 @@ use crate::node::Node;
 use crate::refill::split;
 use crate::upload::Upload;
 use anabranch_catalog::{Shard, StreamMap};
-use anabranch_cluster::{ChunkPage, ReadablePage, pack, unpack};
+use anabranch_cluster::{ChunkPage, ReadablePage, ShardKey, pack, unpack};
 use anabranch_gateway::data_key_of;
 use anabranch_queue::QueueKey;
 use anabranch_shard::{ShardState, StoredChunk};
@@ -58,7 +58,15 @@ impl<'a> Reader<'a> {
         let mut pages: Vec<(ReadablePage, Bytes)> = Vec::new();
         for (replica, _) in self.replicas(uid, shard) {
             let contents = replica.contents.clone();
-            if let Some(page) = blocking(move || contents.export(uid, shard, from)).await? {
+            let mut page = None;
+            if let Some(tier) = &self.survivors.tier {
+                let released = contents.export_released(tier, ShardKey { stream: uid, shard }, from).await;
+                page = released.or_else(|error| failed(error.to_string()))?;
+            }
+            if page.is_none() {
+                page = blocking(move || contents.export(uid, shard, from)).await?;
+            }
+            if let Some(page) = page {
                 pages.push(replica.losses.mark_gap((uid, shard), from, page).map_err(unreadable)?);
             }
             if pages.len() == 1 && !pages[0].0.is_gap {
@@ -114,6 +122,10 @@ impl Node for Reader<'_> {
         Box::pin(async move {
             match unpack(&message).map_err(unreadable)? {
                 (Call::ExportReadable(uid, shard, from), _) => self.export(uid, shard, from).await,
+                (Call::Released(uid, shard), _) => {
+                    let last = self.replicas(uid, shard).next().and_then(|(_, row)| row.released());
+                    Ok(pack(&last.map(|last| (last.counter, last.arrival)), &[]))
+                }
                 (call, _) => unreachable!("an upload of records does not call {call:?}"),
             }
         })

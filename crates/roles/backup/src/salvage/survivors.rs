@@ -11,8 +11,9 @@ use anabranch_catalog::ShardMap;
 use anabranch_consensus::{Machine, MachineError};
 use anabranch_coordination::Entry;
 use anabranch_metadata::CatalogMachine;
+use anabranch_s3::{S3Options, open_tier};
 use anabranch_shard::{GroupState, Split, SplitStage};
-use anabranch_storage::{Contents, ShardMachine};
+use anabranch_storage::{Contents, ShardMachine, TierObjects};
 use anabranch_store::{Family, RocksStore, SharedOptions, SharedResources, StateDirs, Store, StoreOptions};
 use anabranch_types::{ClusterId, GroupId, Timestamp};
 use anabranch_walog::{GroupLog, Quarantine, Walog};
@@ -40,6 +41,8 @@ pub struct Survivors {
     pub(super) replicas: Vec<Replica>,
     /// The parts that could not be read.
     pub(super) problems: Vec<String>,
+    /// Without it, the records that only the tier has are gaps.
+    pub(super) tier: Option<TierObjects>,
     scratch: TempDir,
     _locks: Vec<File>,
 }
@@ -71,6 +74,27 @@ type Readable = (Arc<dyn Store>, Vec<String>);
 type Rebuilt<M> = (M, Losses, Vec<String>);
 
 impl Survivors {
+    /// The location of the cluster's tier, if that may hold records.
+    pub fn tier_location(&self) -> Option<&str> {
+        self.catalog.tier().filter(|_| self.catalog.is_tier_used()).map(|tier| tier.location.as_str())
+    }
+
+    /// Lets a salvage read the records that have left the disks. It changes nothing at `location`.
+    ///
+    /// # Errors
+    /// [`BackupError::Failed`] unless `location` is the cluster's tier.
+    pub async fn open_tier(&mut self, location: &str, s3: &S3Options) -> Result<(), BackupError> {
+        let unusable = |cause: String| BackupError::Failed(format!("cannot read the tier at {location}: {cause}"));
+        let tier = TierObjects::new(Arc::new(open_tier(location, s3, false).map_err(unusable)?), self.cluster);
+        if let Some(known) = self.catalog.tier()
+            && !tier.has_marker(known.marker).await.map_err(unusable)?
+        {
+            return Err(unusable(format!("it is not the tier of this cluster, which was at {}", known.location)));
+        }
+        self.tier = Some(tier);
+        Ok(())
+    }
+
     /// Locks and reads `dirs`.
     ///
     /// # Errors
@@ -91,7 +115,7 @@ impl Survivors {
         let shared = SharedResources::new(&SharedOptions::default()).or_else(|error| failed(error.to_string()))?;
         let (catalog, replicas, problems) = Default::default();
         let _locks = locks.into_iter().flatten().collect();
-        let mut all = Survivors { cluster, catalog, replicas, problems, scratch, _locks };
+        let mut all = Survivors { cluster, catalog, replicas, problems, tier: None, scratch, _locks };
         let (shared, mut newest) = (Arc::new(shared), (0, 0));
         for (nth, dir) in dirs.iter().enumerate() {
             (job.report)(&format!("reading {}", dir.display()));

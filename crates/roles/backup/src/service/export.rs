@@ -4,7 +4,8 @@ use super::{BackupService, CallFailed, rejected};
 use crate::call::best_page;
 use anabranch_catalog::{Image, RESTORE_REMEDY, RoundStage, ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{
-    BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, ShardKey, pack, unpack,
+    BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, ShardKey, StorageNode, TierCall, pack,
+    unpack,
 };
 use anabranch_coordination::{Snapshot, encode};
 use anabranch_queue::{Call as QueueCall, QueueKey, ShardProgress};
@@ -72,6 +73,17 @@ impl BackupService {
             let (page, chunks) = unpack::<ChunkPage>(&reply)?;
             Ok(pack(&page, &expand(chunks)?))
         }))
+    }
+
+    /// `None` is always a safe reply, so this does not follow a shard that moves.
+    pub(super) async fn released(&self, uid: StreamUid, shard: ShardId) -> Result<Bytes, CallFailed> {
+        let mut released = None;
+        if let Some(group) = self.find(move |map| group_of(map, uid, shard)).await? {
+            let call =
+                move |node: Arc<dyn StorageNode>| async move { node.tier(group, TierCall::Released(uid, shard)).await };
+            released = self.router.call(group, self.deadline(), call).await?.released;
+        }
+        Ok(pack(&released, &[]))
     }
 
     pub(super) async fn export_queue(&self, key: QueueKey, shard: ShardId) -> Result<Bytes, CallFailed> {

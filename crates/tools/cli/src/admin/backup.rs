@@ -45,6 +45,9 @@ pub enum BackupCommand {
         /// Data directory of a surviving node. Can be repeated. For other machines, run the command on each.
         #[arg(long, value_name = "DIR", required = true, num_args = 1..)]
         data_dir: Vec<PathBuf>,
+        /// The cluster's tier, which is read with the same S3 options. `none` leaves its records out, as gaps.
+        #[arg(long, value_name = "LOCATION")]
+        tier: Option<String>,
         /// Add the backup although the location belongs to another cluster.
         #[arg(long)]
         take_over: bool,
@@ -212,7 +215,9 @@ async fn execute(
             };
             match job.create_every(&node, interval, options, &done).await? {}
         }
-        BackupCommand::Salvage { data_dir, take_over, .. } => salvage::run(job, &data_dir, take_over, client).await,
+        BackupCommand::Salvage { data_dir, tier, take_over, args } => {
+            salvage::run(job, &data_dir, (tier.as_deref(), &args.s3_options()?), take_over, client).await
+        }
         BackupCommand::Verify { id, .. } => {
             let verified = job.verify(id.as_deref()).await?;
             client.print(&verified, &text::verified(&verified))?;

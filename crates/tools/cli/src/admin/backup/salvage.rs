@@ -3,8 +3,8 @@
 use super::text;
 use crate::admin::ClientArgs;
 use crate::output::note;
-use anabranch_backup::{Job, Salvaged, ShardEnd, Source, Survivors};
-use anyhow::ensure;
+use anabranch_backup::{Job, S3Options, Salvaged, ShardEnd, Source, Survivors};
+use anyhow::{bail, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::path::PathBuf;
 
@@ -12,11 +12,26 @@ const UNKNOWN: &str = "A survivor may have lagged, and cannot know by how much. 
     of a shard that is not sealed may be lost, and so may later streams, shards and checkpoints. The last records may \
     include some that were never acknowledged.";
 
-pub(super) async fn run(job: &Job<'_>, dirs: &[PathBuf], take_over: bool, client: &ClientArgs) -> anyhow::Result<()> {
+pub(super) async fn run(
+    job: &Job<'_>,
+    dirs: &[PathBuf],
+    (tier, s3): (Option<&str>, &S3Options),
+    take_over: bool,
+    client: &ClientArgs,
+) -> anyhow::Result<()> {
     // Every log segment and store is open at once. If the limit stays too low, the report names the unread parts.
     let maximum = getrlimit(Resource::Nofile).maximum;
     let _unchanged = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    let salvaged = job.salvage(&Survivors::open(job, dirs).await?, take_over).await?;
+    let mut survivors = Survivors::open(job, dirs).await?;
+    match (tier, survivors.tier_location()) {
+        (None, Some(location)) => bail!(
+            "older records are in the tier: pass --tier {} to include them, or --tier none to leave them out",
+            location.escape_debug()
+        ),
+        (Some("none") | None, _) => {}
+        (Some(location), _) => survivors.open_tier(location, s3).await?,
+    }
+    let salvaged = job.salvage(&survivors, take_over).await?;
     client.print(&salvaged, &describe(&salvaged))?;
     note(UNKNOWN);
     let backup = &salvaged.created.backup;
