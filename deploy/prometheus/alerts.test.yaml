@@ -464,6 +464,34 @@ tests:
               runbook: docs/operations/runbook.md#anabranchstreamnearcap
       - {alertname: AnabranchStreamNearCap, eval_time: 11m}
 
+  - name: a failing tier and a growing backlog are reported, and a shrinking backlog is not
+    interval: 1m
+    input_series:
+      - series: anabranch_tier_failing{job="anabranch", instance="a"}
+        values: 1x9 0x50
+      - series: anabranch_tier_overdue_bytes{job="anabranch", instance="a", group="1"}
+        values: 100+100x39 0x20
+      - series: anabranch_tier_overdue_bytes{job="anabranch", instance="a", group="2"}
+        values: 9000-100x60
+    alert_rule_test:
+      - {alertname: AnabranchTierFailing, eval_time: 4m}
+      - alertname: AnabranchTierFailing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: warning}
+            exp_annotations:
+              summary: a cannot use the tier, or cannot read one of its objects.
+              runbook: docs/operations/runbook.md#anabranchtierfailing
+      - {alertname: AnabranchTierBacklog, eval_time: 29m}
+      - alertname: AnabranchTierBacklog
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {job: anabranch, group: "1", severity: warning}
+            exp_annotations:
+              summary: Replication group 1 does not move its old records to the tier.
+              runbook: docs/operations/runbook.md#anabranchtierbacklog
+      - {alertname: AnabranchTierBacklog, eval_time: 42m}
+
   - name: an old backup is reported until the next one, whichever node knows of it
     interval: 1m
     input_series:

@@ -44,6 +44,7 @@ gateway:
 
 # Keys of the configuration file, such as {limits: "off", telemetry: {log_format: json}}.
 # {quotas: {stream_stored_bytes: 10737418240}} caps each stream at 10 GiB, unless it has its own cap.
+# {tier: {location: "s3://records/production", instance_credentials: true}} lets streams move older records there.
 config: {}
 # Check the configuration in a Job before an upgrade replaces a pod.
 configCheck: true

@@ -233,6 +233,25 @@ groups:
           summary: Records of stream {{ $labels.stream }} expired before channel {{ $labels.channel }} delivered them.
           runbook: docs/operations/runbook.md#anabranchchannelrecordsexpired
 
+      - alert: AnabranchTierFailing
+        expr: anabranch_tier_failing{job="anabranch"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the tier, or cannot read one of its objects."
+          runbook: docs/operations/runbook.md#anabranchtierfailing
+
+      # The old records of a newly tiered stream are overdue too, but their amount falls.
+      - alert: AnabranchTierBacklog
+        expr: >-
+          max by (job, namespace, group) (anabranch_tier_overdue_bytes{job="anabranch"})
+          >= (max by (job, namespace, group) (anabranch_tier_overdue_bytes{job="anabranch"} offset 15m) > 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Replication group {{ $labels.group }} does not move its old records to the tier.
+          runbook: docs/operations/runbook.md#anabranchtierbacklog
+
       - alert: AnabranchStreamNearCap
         expr: max by (job, namespace, stream) (anabranch_gateway_stream_cap_used_ratio{job="anabranch"}) > 0.9
         for: 2m

@@ -22,11 +22,18 @@ import yaml
 OWN_SECRETS = {"existingSecret": "own", "tls": {"existingSecret": "own-tls"}}
 S3 = {"location": "s3://bucket/prefix", "endpoint": "https://s3.example", "region": "home", "existingSecret": "store"}
 CHANNELS = {"buckets": ["lake/streams"], "endpoint": "https://s3.example", "access_key": "id", "secret_key": "secret"}
+TIER = {"location": "s3://records/tier", "endpoint": "https://s3.example", "access_key": "id", "secret_key": "secret"}
 EVERYTHING = {
     "topology": "separate",
     "replicas": 5,
     "gateway": {"maxReplicas": 6},
-    "config": {"groups": 8, "limits": "off", "memory": {"budget_bytes": 402653184}, "channels": CHANNELS},
+    "config": {
+        "groups": 8,
+        "limits": "off",
+        "memory": {"budget_bytes": 402653184},
+        "channels": CHANNELS,
+        "tier": TIER,
+    },
     "usersSecret": "users",
     "tls": {"issuerRef": {"name": "internal"}, "extraNames": ["streams.example"]},
     "networkPolicy": {"from": [{"podSelector": {"matchLabels": {"app": "shop"}}}]},
