@@ -8,5 +8,6 @@ mod import;
 mod receipts;
 mod records;
 mod splits;
+mod tier;
 mod trims;
 mod world;
