@@ -68,10 +68,16 @@ pub enum Bug {
     TombstoneBeforeLookup,
     /// A gateway takes the records that its zone's replica has so far for all that the leader has found.
     TrustsZoneReplica,
+    /// After a restart, a shard whose records are all in the tier looks empty.
+    ForgetsReleasedRecords,
+    /// A leader does not check whether a release has overtaken its scan.
+    ScansReleasedBucket,
+    /// A follower serves a read of released records from its first local one.
+    FollowerSkipsTier,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 30] = [
+    pub const ALL: [Bug; 33] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -102,6 +108,9 @@ impl Bug {
         Bug::FrozenGroupAdvances,
         Bug::TombstoneBeforeLookup,
         Bug::TrustsZoneReplica,
+        Bug::ForgetsReleasedRecords,
+        Bug::ScansReleasedBucket,
+        Bug::FollowerSkipsTier,
     ];
 }
 

@@ -272,12 +272,13 @@ async fn scan_with_permit(
     // Dropped with this future, which signals the detached scan to stop.
     let caller = Arc::new(());
     let waiting = Arc::downgrade(&caller);
+    let checks = tiered::checks_releases(host);
     let scanned = host.read_store(shared, move || {
         let _permit = permit;
         let limit = ScanLimit { until: clock.monotonic() + SCAN_MAX, clock, caller: waiting };
         let scanned = scan(&state, no, request, now, &memory, &limit);
         // The next attempt goes to the leader, which reads the tier.
-        if tiered::is_released(&state, no, request.from) { Err(NodeError::fetching()) } else { scanned }
+        if checks && tiered::is_released(&state, no, request.from) { Err(NodeError::fetching()) } else { scanned }
     });
     scanned.await
 }

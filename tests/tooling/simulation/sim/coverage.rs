@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of each path, and the parts of the line that it logs.
-const PATHS: [(&str, &[&str]); 27] = [
+const PATHS: [(&str, &[&str]); 30] = [
     ("catch-ups from a log that was kept", &["a lagging voter caught up from the log"]),
     ("snapshots that reused data", &["reusing data that this replica has"]),
     ("replicas that corruption stopped", &["a corrupt replica has stopped"]),
@@ -35,6 +35,9 @@ const PATHS: [(&str, &[&str]); 27] = [
     ("group splits that the cluster planned", &["placement step recorded", "SplitGroup"]),
     ("retirements that the cluster planned", &["placement step recorded", "RetireGroup"]),
     ("retirements on request", &["the client retired a group"]),
+    ("reads of released records", &["a page is read from the tier"]),
+    ("repeated uploads to the tier", &["an upload to the tier was repeated"]),
+    ("sweeps of the tier", &["deleted the objects of a deleted stream"]),
 ];
 
 /// How often each path ran.

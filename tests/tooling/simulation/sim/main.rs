@@ -52,6 +52,7 @@ mod splitter;
 mod stale_leader;
 mod store;
 mod subscriber;
+mod tier;
 mod trace;
 mod workers;
 mod wrong_clocks;

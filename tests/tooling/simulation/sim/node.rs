@@ -7,6 +7,7 @@ use crate::client_port::ClientPort;
 use crate::directory::{Directory, Identity, NodeFiles};
 use crate::network::{CLIENT_PORT, PEER_PORT, SimulatedListener, SimulatedNetwork, host, peer_address};
 use crate::plan::{Plan, START};
+use crate::tier::with_tier;
 use anabranch_catalog::{FEATURE_LEVEL, NodeAddresses, NodeLimits, SetNodeLimits, UpdateNode, Zone};
 use anabranch_cluster::{
     ClockFile, ClusterView, Epochs, JoinNode, JoinReply, JoinRequest, KnownPeers, MetadataNode, MetadataRouter,
@@ -195,7 +196,7 @@ impl SimulatedNode {
         self.bootstrap(&identity, &metadata).await?;
         self.wait_for_catalog(&identity, &view, env).await?;
 
-        let storage = Arc::new(Storage::new(work.clone(), self.storage_options(&view), options));
+        let storage = Arc::new(Storage::new(work.clone(), self.storage_options(&identity, &view, &work), options));
         let local: Arc<dyn StorageNode> = Arc::clone(&storage) as _;
         let router = Router::for_cluster(identity.node, Arc::clone(&local), links.clone(), view.clone(), work.clone());
         self.keep_time(&router, &view, &work);
@@ -413,11 +414,11 @@ impl SimulatedNode {
         }
     }
 
-    fn storage_options(&self, view: &ViewWatch) -> StorageOptions {
+    fn storage_options(&self, identity: &Identity, view: &ViewWatch, env: &Env) -> StorageOptions {
         let (flush_after_bytes, flush_every) = (self.plan.flush_after_bytes, self.plan.flush_every);
         // The directory does not exist, which spares the simulated disk an unsynced write for each bucket.
         let scrub = ScrubOptions { bytes_per_second: SCRUB_BYTES_PER_SECOND, position_file: "/unsaved/scrub".into() };
-        StorageOptions {
+        let options = StorageOptions {
             scrub: self.plan.scrubs().then_some(scrub),
             tick_every: TICK_EVERY,
             // The records of a run are small. With zones, a leader outlines the reads below this size.
@@ -429,7 +430,8 @@ impl SimulatedNode {
             policy: Policy { bucket_bytes: flush_after_bytes, ..Policy::default() },
             view: Some(view.clone()),
             ..StorageOptions::default()
-        }
+        };
+        if self.plan.has_tier() { with_tier(options, identity.cluster, env) } else { options }
     }
 
     async fn bootstrap(&self, identity: &Identity, metadata: &Metadata) -> anyhow::Result<()> {

@@ -86,6 +86,9 @@ pub async fn play(
     if world.plan.reshards {
         clients.spawn_local(world.clone().reshard(Arc::clone(&stop), Arc::clone(&resharded)));
     }
+    if world.plan.has_tier() {
+        clients.spawn_local(world.clone().use_tier(Arc::clone(&stop)));
+    }
     if world.plan.deletes_streams {
         clients.spawn_local(world.clone().use_scratch_streams(Arc::clone(&stop)));
     }

@@ -196,6 +196,10 @@ impl Plan {
         plan.shards = plan.shards.max(plan.shards_min());
         plan.faults = Fault::with_more_slow_disks(&mut plan.random_for("slow disks"), nodes, plan.faults);
         plan.faults = Fault::with_corrupt_store(&mut plan.random_for("corrupt store"), nodes, safety, plan.faults);
+        if plan.has_tier() {
+            // Readers then lag by about the local retention.
+            plan.read_pause_max *= 2;
+        }
         // No seed of `seeds.txt` has one of these remainders.
         match seed % 23 {
             9 | 10 => plan.with_slow_links().with_full_links(),
@@ -338,6 +342,12 @@ impl Plan {
     pub fn has_zones(&self) -> bool {
         // No seed of `seeds.txt` has one of these remainders, and the first seeds keep their planted bugs.
         matches!(self.seed % 37, 1..=3 | 11..=19) && self.seed >= FIRST_SEED_WITH_SPLITS && !self.fills_links
+    }
+
+    /// Whether the nodes have a tier, to which all streams move their records.
+    pub fn has_tier(&self) -> bool {
+        // No seed of `seeds.txt` has one of these remainders, and the first seeds keep their planted bugs.
+        matches!(self.seed % 41, 2..=6 | 8..=11 | 21..=25) && self.seed >= FIRST_SEED_WITH_SPLITS && !self.fills_links
     }
 
     pub fn placement(&self) -> PlacementOptions {

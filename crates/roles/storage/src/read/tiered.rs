@@ -52,6 +52,18 @@ pub(super) fn is_released(shared: &SharedState, no: ShardNo, from: Counter) -> b
     state.shard_by_no(no).is_some_and(|shard| state.released_target(shard, from, Timestamp::EPOCH).is_some())
 }
 
+/// Only a planted bug turns the check of [`is_released`] off.
+#[cfg(not(feature = "planted-bugs"))]
+pub(super) fn checks_releases(_: &HostedGroup) -> bool {
+    true
+}
+
+#[cfg(feature = "planted-bugs")]
+pub(super) fn checks_releases(host: &HostedGroup) -> bool {
+    use anabranch_runtime::planted::{Bug, is_planted};
+    !is_planted(if host.group.is_leader() { Bug::ScansReleasedBucket } else { Bug::FollowerSkipsTier })
+}
+
 /// `None` if the read starts at local records. A failure of the tier is not one of this replica, so this must not run
 /// inside [`HostedGroup::read_store`].
 async fn read(

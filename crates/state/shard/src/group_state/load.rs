@@ -272,6 +272,10 @@ impl GroupState {
     ///
     /// A released record that is hidden does not count, because later records may have expired after it.
     fn load_newest_released(&mut self) {
+        #[cfg(feature = "planted-bugs")]
+        if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::ForgetsReleasedRecords) {
+            return;
+        }
         let is_in_tier = |shard: &&Shard| {
             shard.newest.is_none() && self.released_target(shard, Counter::ZERO, Timestamp::EPOCH).is_some()
         };

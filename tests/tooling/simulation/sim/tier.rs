@@ -1,0 +1,133 @@
+//! The tier of a run, and the client that turns it on. Records leave the disks within seconds, so readers keep crossing
+//! from objects to buckets.
+
+use crate::client::{RESPONSE_TIMEOUT, World, context, stream};
+use anabranch_api::{Kinesis, UpdateLocalRetention};
+use anabranch_runtime::{Env, OnFailure};
+use anabranch_s3::{TierRequest, TierStore};
+use anabranch_storage::{StorageOptions, Tier, TierObjects, TierOptions};
+use anabranch_types::{ClusterId, RequestId};
+use bytes::Bytes;
+use parking_lot::Mutex;
+use rand::Rng;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::sleep;
+
+const LOCAL_RETENTION: Duration = Duration::from_secs(1);
+const GRACE: Duration = Duration::from_secs(2);
+const PAUSE: Duration = Duration::from_millis(200);
+const LATENCY_MS_MAX: u64 = 20;
+/// Longer than an attempt of the router, and than an election.
+const SLOW_CALL: Duration = Duration::from_secs(3);
+/// Below the time for which a read waits for a permit.
+const BUSY_FOR: Duration = Duration::from_millis(400);
+
+/// Whether calls can be slow, fail or lose their response, and whether scans are delayed.
+static HAS_FAULTS: AtomicBool = AtomicBool::new(false);
+/// A process runs one seed, so it has one store.
+static OBJECTS: Mutex<BTreeMap<String, Bytes>> = Mutex::new(BTreeMap::new());
+
+/// Gives a node the tier. All new streams are tiered.
+pub fn with_tier(options: StorageOptions, cluster: ClusterId, env: &Env) -> StorageOptions {
+    delay_scans(&options, env);
+    let settings = TierOptions { location: "simulated".to_owned(), grace: GRACE, local_retention: Some(LOCAL_RETENTION) };
+    let objects = TierObjects::new(Arc::new(Client(env.clone())), cluster);
+    let tier = Tier::new(settings, objects, options.memory.clone(), env.clone());
+    StorageOptions { tier: Some(Arc::new(tier)), ..options }
+}
+
+/// A simulated scan takes no time. Without a wait for its permit, no release could overtake a read.
+fn delay_scans(options: &StorageOptions, env: &Env) {
+    for permits in [&options.scans, &options.tip_scans] {
+        let permits = Arc::clone(permits);
+        let count = permits.available_permits() as u32;
+        let task_env = env.clone();
+        env.tasks.spawn("busy disk", OnFailure::ShutDown, async move {
+            while !task_env.tasks.stopping().is_cancelled() {
+                task_env.sleep(PAUSE).await;
+                if HAS_FAULTS.load(Ordering::Relaxed) {
+                    let _all = permits.acquire_many(count).await;
+                    task_env.sleep(BUSY_FOR).await;
+                }
+            }
+        });
+    }
+}
+
+impl World {
+    /// Tiers the stream, which may be older than the tier or its feature level. The store has faults until `stop` is set.
+    pub async fn use_tier(self, stop: Arc<AtomicBool>) {
+        let mut rng = self.plan.random_for("tier");
+        let mut is_tiered = false;
+        HAS_FAULTS.store(true, Ordering::Relaxed);
+        while !stop.load(Ordering::Relaxed) {
+            if !is_tiered {
+                let request = RequestId(rng.random());
+                let updated = self.any_node(&mut rng).call(RESPONSE_TIMEOUT, move |serving| async move {
+                    let update = UpdateLocalRetention { stream: stream(), local_retention: Some(LOCAL_RETENTION) };
+                    serving.gateway.update_local_retention(&context(&serving, request), update).await
+                });
+                is_tiered = matches!(updated.await, Ok(Ok(())));
+            }
+            sleep(PAUSE).await;
+        }
+        HAS_FAULTS.store(false, Ordering::Relaxed);
+    }
+}
+
+struct Client(Env);
+
+impl Client {
+    fn has_fault(&self, one_in: u64) -> bool {
+        HAS_FAULTS.load(Ordering::Relaxed) && self.0.random.u64().is_multiple_of(one_in)
+    }
+
+    /// Carries a request or a response.
+    async fn travel(&self) -> Result<(), String> {
+        let usual = Duration::from_millis(self.0.random.u64() % LATENCY_MS_MAX);
+        self.0.sleep(if self.has_fault(300) { SLOW_CALL } else { usual }).await;
+        if self.has_fault(100) { Err("connection reset".to_owned()) } else { Ok(()) }
+    }
+
+    async fn call<T>(&self, serve: impl FnOnce(&mut BTreeMap<String, Bytes>) -> T) -> Result<T, String> {
+        self.travel().await?;
+        let result = serve(&mut OBJECTS.lock());
+        self.travel().await?;
+        Ok(result)
+    }
+}
+
+impl TierStore for Client {
+    fn put<'a>(&'a self, key: &'a str, body: Bytes) -> TierRequest<'a, ()> {
+        Box::pin(self.call(move |objects| {
+            if objects.insert(key.to_owned(), body).is_some() && !key.contains("marker") {
+                tracing::info!(key, "an upload to the tier was repeated");
+            }
+        }))
+    }
+
+    fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> TierRequest<'a, Option<Bytes>> {
+        Box::pin(self.call(move |objects| {
+            let body = objects.get(key)?;
+            // A header and the read-back of a small object start at 0.
+            if range.start > 0 {
+                tracing::info!(key, "a page is read from the tier");
+            }
+            let within = |offset: u64| body.len().min(offset as usize);
+            Some(body.slice(within(range.start)..within(range.end)))
+        }))
+    }
+
+    fn delete<'a>(&'a self, key: &'a str) -> TierRequest<'a, ()> {
+        Box::pin(self.call(move |objects| drop(objects.remove(key))))
+    }
+
+    fn list<'a>(&'a self, folder: &'a str) -> TierRequest<'a, Vec<String>> {
+        let prefix = format!("{folder}/");
+        Box::pin(self.call(move |objects| objects.keys().filter(|key| key.starts_with(&prefix)).cloned().collect()))
+    }
+}
