@@ -25,6 +25,7 @@ GUIDES = [
     "docs/guides/queues.md",
     "docs/guides/encryption.md",
     "docs/guides/channels.md",
+    "docs/guides/tiering.md",
 ]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 CREATED_STREAM = re.compile(
@@ -90,7 +91,7 @@ def each_guide_creates_the_streams_that_it_uses_under_names_of_its_own():
 # The two orders put each guide before and after every other one.
 @pytest.mark.parametrize("guides", [GUIDES, GUIDES[::-1]], ids=["forwards", "backwards"])
 def the_guides_print_what_the_pages_show(guides, start_node, store, tmp_path):
-    variables = store.variables | {"ANABRANCH_CHANNEL_BUCKET": "archive"}
+    variables = store.variables | {"ANABRANCH_CHANNEL_BUCKET": "archive", "ANABRANCH_TIER": str(tmp_path / "tier")}
     node = start_node(data_dir=tmp_path / "anabranch-data", environment=variables)
     # The README lists all streams, so it needs a new node.
     for page in ["README.md", *guides]:

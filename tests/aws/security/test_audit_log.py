@@ -22,6 +22,7 @@ GRPC_CHANGES = {
     "UpdateStreamCap": {"stream": STREAM, "mode": "LIMITS_MODE_OFF"},
     "UpdateStreamProtection": {"stream": STREAM, "is_protected": False},
     "SetShortRetention": {"stream": STREAM, "retention": {"seconds": 3600}},
+    "UpdateLocalRetention": {"stream": STREAM, "stop": True},
     "TrimStream": {"stream": STREAM, "time": {"seconds": 1}},
     "ResetConsumerGroup": {"group": GROUP, "start": {"oldest": True}},
     "DeleteConsumerGroup": {"group": GROUP},
@@ -67,7 +68,9 @@ def every_change_in_the_table_of_operations_has_one_line_and_no_other_call_has_a
             client.create_stream(StreamName="orders", ShardCount=1)
             for part in tour.PARTS:
                 part(client)
-            for name, fields in GRPC_CHANGES.items():
+            number = client.put_record(StreamName="orders", PartitionKey="k", Data=b".")["SequenceNumber"]
+            give_up = {"GiveUpTierRange": {"stream": STREAM, "last_sequence_number": number}}
+            for name, fields in (GRPC_CHANGES | give_up).items():
                 call = server.grpc(name, ADMIN, **fields)
                 called.append((name, dict([*call.initial_metadata(), *call.trailing_metadata()])["x-amzn-requestid"]))
             client.delete_stream(StreamName="orders")
@@ -78,8 +81,8 @@ def every_change_in_the_table_of_operations_has_one_line_and_no_other_call_has_a
     ]
     for line in lines:
         assert (line["caller"], line["address"]) == ("admin", "127.0.0.1")
-        # The stream has no KCL application and no consumer group.
-        assert line["outcome"] == "succeeded" or line["detail"] == "billing", line
+        # The stream has no KCL application, no consumer group and no lost object.
+        assert line["outcome"] == "succeeded" or line["detail"] in ("billing", number), line
         assert (
             "orders" in line["resource"] + line.get("detail", "") or line["action"] == "kinesis:UpdateAccountSettings"
         )
