@@ -111,18 +111,14 @@ impl Loading {
             RowKey::Recovery => self.set_recovery(read_as(&key, value, |row: &Recovery| row.generation > 0)?),
             RowKey::Erasure => self.set_erasure(read_as(&key, value, |row: &Erasure| row.last_trim > 0)?),
             RowKey::Tier => self.map.tier.replace(Arc::new(read(&key, value)?)).is_some(),
-            RowKey::TierGarbage(of) => {
-                Arc::make_mut(&mut self.map.tier_garbage).insert(*of, read(&key, value)?).is_some()
-            }
+            RowKey::TierGarbage(folder) => insert_shared(&mut self.map.tier_garbage, *folder, read(&key, value)?),
             RowKey::Node(id) => self.add_node(read_as(&key, value, |node: &crate::Node| node.id == *id)?),
             RowKey::Group(id) => self.add_group(read_as(&key, value, |group: &crate::Group| group.id == *id)?),
             RowKey::GroupChanges => self.set_changes(read_as(&key, value, |row| *row != GroupChanges::default())?),
             RowKey::CreatedFloor(account, name) => {
                 self.catalog.floors.insert((*account, name.clone()), read(&key, value)?).is_some()
             }
-            RowKey::DeletedStream(uid) => {
-                Arc::make_mut(&mut self.map.deleted).insert(*uid, read(&key, value)?).is_some()
-            }
+            RowKey::DeletedStream(uid) => insert_shared(&mut self.map.deleted, *uid, read(&key, value)?),
             RowKey::Stream(uid) => {
                 let stream = read_as(&key, value, |stream: &Stream| stream.uid == *uid)?;
                 self.streams.insert(*uid, stream).is_some()
@@ -256,4 +252,9 @@ fn read_as<V: RowValue>(key: &Bytes, value: &Bytes, fits: impl Fn(&V) -> bool) -
         return Ok(row);
     }
     Err(LoadError::Value { key: key.clone(), reason: DecodeError::Invalid { what: "row of this key" } })
+}
+
+/// Returns whether the row was read before.
+fn insert_shared<K: Ord + Clone, V: Clone>(rows: &mut Arc<BTreeMap<K, V>>, key: K, value: V) -> bool {
+    Arc::make_mut(rows).insert(key, value).is_some()
 }
