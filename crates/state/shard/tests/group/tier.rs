@@ -232,6 +232,26 @@ fn the_row_of_a_shard_does_not_grow_with_its_objects() {
     assert_eq!(bytes(2), bytes(200));
 }
 
+#[test]
+fn a_search_by_time_among_100_000_objects_reads_at_most_18_headers() {
+    const COUNT: u64 = 100_000;
+    let shard = Tiered::with_objects(0).shard();
+    let last = |number: u64| RecordMark { counter: Counter::new(3, number, 0), arrival: Timestamp::from_millis(number) };
+    let header = |number: u64| {
+        let builder = ObjectBuilder::new(name(&shard, number), number.checked_sub(1).map(last), 0);
+        builder.finish(last(number)).expect("one page").header
+    };
+    let mut row = TierRow::default();
+    row.next = COUNT;
+    row.uploaded = Some(last(COUNT - 1));
+    for wanted in (0..COUNT).step_by(997).chain([COUNT - 1]) {
+        let target = Target { from: Counter::ZERO, at: last(wanted).arrival };
+        let mut search = ObjectSearch::new(&row, target).expect("it is uploaded");
+        let found = (0..18).find_map(|_| search.probe().filter(|number| search.observe(&header(*number))));
+        assert_eq!(found, Some(wanted));
+    }
+}
+
 fn any_counter() -> impl Strategy<Value = Counter> {
     (0u64..1 << 62).prop_map(|bits| Counter::from_bits(bits).expect("63 bits"))
 }
