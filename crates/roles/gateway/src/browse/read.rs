@@ -71,11 +71,20 @@ impl ShardReader<'_> {
         }
     }
 
+    /// A position from which no record has left the disks. A search that starts there rarely needs the tier.
+    async fn first_recent(&self) -> Result<Counter, ApiError> {
+        let Some(local) = self.map.stream.tiering.local_retention() else { return Ok(Counter::ZERO) };
+        let start = IteratorStart::AtTimestamp(self.gateway.now().minus(local));
+        first_counter(self.gateway, self.context, self.map, &self.shard, start).await
+    }
+
     /// Finds a position with about `count` records after it. Shards cannot be read backwards, so this bisects.
     async fn newest(&self, count: usize) -> Result<Counter, ApiError> {
         let tip = first_counter(self.gateway, self.context, self.map, &self.shard, IteratorStart::Latest).await?;
         // Too many records follow `low`, and too few follow `high`.
-        let (mut low, mut high, mut from, mut bytes) = (Counter::ZERO, tip, Counter::ZERO, 0);
+        let (mut low, mut high, mut bytes) = (Counter::ZERO, tip, 0);
+        let recent = self.first_recent().await?;
+        let mut from = recent;
         while bytes < SEARCH_BYTES_MAX {
             let reply = self.read(from, count, Attempt::Retry).await?;
             let records = &reply.records;
@@ -85,6 +94,9 @@ impl ShardReader<'_> {
                 low = records.first().map_or(from, |first| first.counter);
             } else if is_enough || from == Counter::ZERO {
                 return Ok(from);
+            } else if from == recent {
+                high = std::mem::replace(&mut from, Counter::ZERO);
+                continue;
             } else {
                 high = from;
             }
