@@ -9,8 +9,11 @@ import tiered
 from channels import archive
 from cluster import wait_until
 from data_commands import Commands, numbered
+from iam_roles import allow
+from policy_users import users_with
 from queue_client import Queue, numbers
 from splitting import groups_of, split
+from teams import Server
 from tiered import LOCAL, put, put_object, read, wait_for_release
 
 SHARD = "shardId-000000000000"
@@ -41,6 +44,31 @@ def a_cluster_without_a_tier_rejects_a_local_retention(start_node):
     run = Commands(start_node("--stream=orders:1").api)
     assert "has no tier" in run.error("stream", "retention", "orders", "365d", "--local=1h")
     assert b"24 hours" in run.output("stream", "retention", "orders")
+
+
+def nothing_is_tiered_while_the_cluster_can_roll_back(start, tmp_path):
+    node = start(LOCAL, "--feature-level=21", "--stream=orders:1")
+    records = put(node.api, "orders")
+    assert "upgrade" in Commands(node.api).error("stream", "retention", "orders", "--local=1s")
+    assert "tier" not in tiered.storage(node.api, "orders") and read(node.api, "orders") == records
+    node.stop()
+    assert not list((tmp_path / "tier").iterdir())
+
+
+def only_an_operator_may_tier_a_stream_or_verify_it(tmp_path):
+    (tmp_path / "tier").mkdir()
+    users = users_with(owner=[allow(["kinesis:*"], Resource="*")])
+    with Server(tmp_path, users, telemetry_log_format="json", tier_location=str(tmp_path / "tier")) as server:
+        server.create("orders")
+        for user in ("owner", "admin"):
+            run = Commands(server.api, AWS_ACCESS_KEY_ID=user, AWS_SECRET_ACCESS_KEY=user)
+            for words in ("stream retention orders --local=1h", "tier verify orders"):
+                (run.output if user == "admin" else run.error)(*words.split())
+    assert [(line["caller"], line["action"], line.get("detail"), line["outcome"]) for line in server.audit()[1:]] == [
+        ("owner", "kinesis:UpdateLocalRetention", None, "denied"),
+        ("owner", "kinesis:VerifyTier", None, "denied"),
+        ("admin", "kinesis:UpdateLocalRetention", "3600s", "succeeded"),
+    ]
 
 
 def a_closed_shard_that_is_all_in_the_tier_has_its_records_after_a_crash(start):
