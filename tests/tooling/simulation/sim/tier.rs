@@ -34,7 +34,8 @@ static OBJECTS: Mutex<BTreeMap<String, Bytes>> = Mutex::new(BTreeMap::new());
 /// Gives a node the tier. All new streams are tiered.
 pub fn with_tier(options: StorageOptions, cluster: ClusterId, env: &Env) -> StorageOptions {
     delay_scans(&options, env);
-    let settings = TierOptions { location: "simulated".to_owned(), grace: GRACE, local_retention: Some(LOCAL_RETENTION) };
+    let settings =
+        TierOptions { location: "simulated".to_owned(), grace: GRACE, local_retention: Some(LOCAL_RETENTION) };
     let objects = TierObjects::new(Arc::new(Client(env.clone())), cluster);
     let tier = Tier::new(settings, objects, options.memory.clone(), env.clone());
     StorageOptions { tier: Some(Arc::new(tier)), ..options }

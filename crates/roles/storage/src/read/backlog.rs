@@ -28,7 +28,9 @@ impl Backlog {
         let state = shared.state.read();
         let shard = state.shard(request.shard.stream, request.shard.shard)?;
         // Only the leader reads the tier.
-        if state.released_target(shard, request.from, Timestamp::EPOCH).is_some() && super::tiered::checks_releases(host) {
+        if state.released_target(shard, request.from, Timestamp::EPOCH).is_some()
+            && super::tiered::checks_releases(host)
+        {
             return None;
         }
         let bytes = bytes_from(&shard.extents, request.from);

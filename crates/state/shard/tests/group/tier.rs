@@ -63,7 +63,8 @@ impl Tiered {
     }
 
     fn run(&mut self, step: TierStep) {
-        assert_eq!(self.world.run(&Tier { steps: vec![step] }.encode()), Outcome::Tiered.encode());
+        let response = self.world.run(&Tier { steps: vec![step] }.encode());
+        assert_eq!(Outcome::decode(&response), Ok(Outcome::Tiered));
     }
 
     fn step(&mut self, step: ObjectStep) {
@@ -87,7 +88,8 @@ impl Tiered {
         let shard = self.world.state.shard_by_no(no).expect("it exists").clone();
         let plan = self.world.state.read_plan(no, counter_after(shard.uploaded())).expect("it exists");
         let buckets = &self.world.disk.buckets;
-        let entries = plan.steps.iter().flat_map(|step| buckets[&step.bucket].range(step.from.to_vec()..step.to.to_vec()));
+        let entries =
+            plan.steps.iter().flat_map(|step| buckets[&step.bucket].range(step.from.to_vec()..step.to.to_vec()));
         let chunks: Vec<_> = entries.map(|(key, value)| StoredChunk::of_entry(key, value).expect("intact")).collect();
         let Some(last) = chunks.last().map(mark) else { return };
         let number = shard.tier.as_ref().map_or(0, |row| row.next);
@@ -236,7 +238,8 @@ fn the_row_of_a_shard_does_not_grow_with_its_objects() {
 fn a_search_by_time_among_100_000_objects_reads_at_most_18_headers() {
     const COUNT: u64 = 100_000;
     let shard = Tiered::with_objects(0).shard();
-    let last = |number: u64| RecordMark { counter: Counter::new(3, number, 0), arrival: Timestamp::from_millis(number) };
+    let last =
+        |number: u64| RecordMark { counter: Counter::new(3, number, 0), arrival: Timestamp::from_millis(number) };
     let header = |number: u64| {
         let builder = ObjectBuilder::new(name(&shard, number), number.checked_sub(1).map(last), 0);
         builder.finish(last(number)).expect("one page").header
@@ -271,9 +274,14 @@ fn any_removal() -> impl Strategy<Value = Removal> {
 fn any_step() -> impl Strategy<Value = TierStep> {
     let optional = || prop::option::of(any_mark());
     let of_shard = prop_oneof![
-        (2u8..5, 0u64..5, any_mark()).prop_map(|(generation, number, last)| ObjectStep::Begin { generation, number, last }),
-        (2u8..5, 0u64..5, any::<u64>(), any_counter())
-            .prop_map(|(generation, number, bytes, kept_from)| ObjectStep::Finish { generation, number, bytes, kept_from }),
+        (2u8..5, 0u64..5, any_mark()).prop_map(|(generation, number, last)| ObjectStep::Begin {
+            generation,
+            number,
+            last
+        }),
+        (2u8..5, 0u64..5, any::<u64>(), any_counter()).prop_map(|(generation, number, bytes, kept_from)| {
+            ObjectStep::Finish { generation, number, bytes, kept_from }
+        }),
         (any_removal(), optional(), optional(), any::<u64>())
             .prop_map(|(removal, hidden, oldest, bytes)| ObjectStep::Expire { removal, hidden, oldest, bytes }),
         any_removal().prop_map(ObjectStep::Removed),
@@ -367,7 +375,7 @@ proptest! {
         prop_assert!(is_intact(name, bytes.clone()) && !is_intact(misplaced, bytes.clone()));
         let mut changed = bytes.to_vec();
         let at = at.index(changed.len());
-        if is_cut { changed.truncate(at) } else { changed[at] ^= 1 << bit }
+        if is_cut { changed.truncate(at) } else { changed[at] ^= 1u8 << bit }
         prop_assert!(!is_intact(name, changed.into()));
     }
 }
