@@ -154,6 +154,18 @@ pub(crate) fn compress(value: &Bytes) -> Option<Bytes> {
     Some(out.into())
 }
 
+/// Compresses the chunk of `count` records that fills `out` from `start` on, if it is plain and shrinks. [`seal`] must
+/// follow. `buffer` is overwritten.
+pub(crate) fn compress_last(out: &mut BytesMut, start: usize, count: u16, buffer: &mut Vec<u8>) {
+    let records_at = start + CHUNK_HEADER_BYTES;
+    buffer.clear();
+    if may_shrink(&out[start..]) && CompressedRecords::write(count, &out[records_at..], buffer) {
+        out[start] = COMPRESSED;
+        out.truncate(records_at);
+        out.put_slice(buffer);
+    }
+}
+
 /// An intact chunk as it was before compression.
 pub(crate) fn expand(value: &Bytes) -> Result<Bytes, InvalidChunk> {
     if !is_compressed(value) {

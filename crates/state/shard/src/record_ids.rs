@@ -37,6 +37,8 @@ pub(crate) fn read_ids(reader: &mut Reader<'_>) -> Result<Vec<RecordId>, Malform
         let (writer, settled_below) = (WriterId(reader.u128("writer")?), reader.varint64("settled below")?);
         let invalid = reader.malformed("record numbers");
         let numbers = reader.borrowed("record numbers")?;
+        // Scattered numbers take about a byte each.
+        ids.reserve(numbers.len().min(PUT_RECORDS_MAX as usize));
         read_numbers(numbers, 0, |number| ids.push(RecordId { writer, number, settled_below })).map_err(|_| invalid)?;
         if ids.len() > PUT_RECORDS_MAX as usize {
             return Err(invalid);

@@ -1,38 +1,40 @@
-//! Compresses the chunks of a put before they leave the gateway (docs/internals/adr/0031-compression.md).
+//! Decides whether the chunks of a put are compressed, and on which thread (docs/internals/adr/0031-compression.md).
 
-use super::route::Part;
+use super::route::{self, IndexedRecord, Part};
 use crate::gateway::Gateway;
-use anabranch_catalog::COMPRESSION_LEVEL;
-use anabranch_cluster::PutRequest;
+use anabranch_catalog::{COMPRESSION_LEVEL, StreamMap};
 use anabranch_runtime::blocking;
+use anabranch_types::{RecordId, RequestId};
 use std::sync::Arc;
 
 /// The most bytes to compress on an async task, about 1 ms of work. Larger calls go to a blocking thread.
 const IN_PLACE_BYTES_MAX: usize = 256 << 10;
 
-pub(super) async fn compress(gateway: &Gateway, parts: &mut [Part]) {
-    let items = parts.iter().flat_map(|part| &part.request.items);
-    let bytes: usize = items.map(|item| item.records.compressible_bytes()).sum();
-    if bytes == 0 || gateway.view.load().feature_level < COMPRESSION_LEVEL {
-        return;
-    }
-    for part in parts {
-        if bytes <= IN_PLACE_BYTES_MAX {
-            compress_request(&mut part.request);
-            continue;
-        }
-        let mut request = Arc::clone(&part.request);
-        let work = move || {
-            compress_request(&mut request);
-            request
+/// [`route::split`], with compression if every node knows it. `records` are unchanged when it returns.
+pub(super) async fn split(
+    gateway: &Gateway,
+    map: &Arc<StreamMap>,
+    records: &mut Vec<IndexedRecord>,
+    ids: &[RecordId],
+    request_id: RequestId,
+) -> Vec<Part> {
+    let issued = gateway.now();
+    let compresses = gateway.view.load().feature_level >= COMPRESSION_LEVEL;
+    let plaintext = records.iter().filter(|(_, record)| record.partition_key.is_some());
+    if compresses && plaintext.map(|(_, record)| record.data.len()).sum::<usize>() > IN_PLACE_BYTES_MAX {
+        let lent = Arc::new(std::mem::take(records));
+        let work = {
+            let map = Arc::clone(map);
+            let records = Arc::clone(&lent);
+            let ids = ids.to_vec();
+            move || route::split(&map, &records, &ids, request_id, issued, true)
         };
-        // The plain request is still valid if the runtime is stopping.
-        if let Ok(compressed) = blocking(work).await {
-            part.request = compressed;
+        let parts = blocking(work).await;
+        *records = Arc::unwrap_or_clone(lent);
+        // The blocking pool is gone while the runtime stops.
+        if let Ok(parts) = parts {
+            return parts;
         }
     }
-}
-
-fn compress_request(request: &mut Arc<PutRequest>) {
-    Arc::make_mut(request).items.iter_mut().for_each(|item| item.records.compress());
+    route::split(map, records, ids, request_id, issued, compresses)
 }

@@ -3,7 +3,7 @@
 //! Each part continues in [`StorageNode::put`] on its group's leader, which `anabranch-storage` implements.
 
 use super::backlog::BacklogPermit;
-use super::route::{self, Part};
+use super::route::Part;
 use super::{cap, compression, distribution, identities, parking, plaintext};
 use crate::encryption;
 use crate::gateway::Gateway;
@@ -110,8 +110,7 @@ pub(crate) async fn put(
             meter.count_capped(records.len() as u64);
             break;
         }
-        let mut parts = route::split(&map, &records, &ids, request_id, gateway.now());
-        compression::compress(gateway, &mut parts).await;
+        let mut parts = compression::split(gateway, &map, &mut records, &ids, request_id).await;
         capped.iter().flatten().for_each(|stream| stream.charge(parts.iter().map(Part::plain_bytes).sum()));
         let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, deadline))).await;
         count(gateway, &map, &parts, &sent, meter);

@@ -48,6 +48,7 @@ pub(crate) fn split(
     ids: &[RecordId],
     request_id: RequestId,
     issued: Timestamp,
+    compresses: bool,
 ) -> Vec<Part> {
     let route = |(index, (_, record)): (usize, &IndexedRecord)| {
         #[cfg(feature = "planted-bugs")]
@@ -62,9 +63,10 @@ pub(crate) fn split(
     let item = |routed: &[Routed]| {
         let own = routed.iter().map(|(_, _, index)| &records[*index]);
         let positions: Vec<usize> = own.clone().map(|(position, _)| *position).collect();
+        let own = own.map(|(_, record)| record.borrowed());
         let item = PutItem {
             shard: ShardKey { stream: map.stream.uid, shard: routed[0].1 },
-            records: PutChunks::pack(own.map(|(_, record)| record.borrowed())),
+            records: if compresses { PutChunks::pack_compressed(own) } else { PutChunks::pack(own) },
             ids: if ids.is_empty() { Vec::new() } else { positions.iter().map(|position| ids[*position]).collect() },
         };
         (item, positions)

@@ -184,8 +184,7 @@ fn a_compressed_chunk_travels_as_it_is_and_completes_its_bucket() {
     let mut sender = Replica::in_memory(5);
     let data = vec![7; 10 * RECORD_BYTES as usize];
     let record = PutRecordRef { hash_key: HashKey(7), partition_key: Some(b"key"), data: &data };
-    let mut chunks = PutChunks::pack([record].into_iter());
-    chunks.compress();
+    let chunks = PutChunks::pack_compressed([record].into_iter());
     let mut put = PutBuilder::new(NOW, 100);
     put.begin_request(RequestId(0), NOW, 1).expect("one");
     put.begin_item(sender.machine.current().load().state.read().shard(StreamUid(1), ShardId(0)).expect("created").no);

@@ -2,7 +2,7 @@
 
 use crate::idempotence::numbered;
 use crate::world::{FIRST, READ_MEMORY_BYTES, World, item, one_item, read_of, stored, texts, writes_per_second};
-use anabranch_cluster::{Attempt, PutItem, ReadReply, ReadRequest, StorageNode};
+use anabranch_cluster::{Attempt, PutChunks, PutItem, ReadReply, ReadRequest, StorageNode};
 use anabranch_types::Counter;
 
 /// With its key, a record counts 1,000 bytes.
@@ -13,8 +13,8 @@ fn texts_of(numbers: impl Iterator<Item = u64>) -> Vec<String> {
 /// Returns the counters of the new records.
 async fn put(world: &World, request: u128, numbers: impl Iterator<Item = u64> + Clone) -> Vec<Counter> {
     let texts = texts_of(numbers.clone());
-    let mut records = item(FIRST, &Vec::from_iter(texts.iter().map(String::as_str))).records;
-    records.compress();
+    let plain = item(FIRST, &Vec::from_iter(texts.iter().map(String::as_str))).records;
+    let records = PutChunks::pack_compressed(Vec::from_iter(plain.records()).into_iter());
     assert!(records.has_compressed());
     let item = PutItem { records, ..numbered(FIRST, &Vec::from_iter(numbers)) };
     stored(&one_item(world.storage.put(world.request(request, vec![item]), Attempt::First).await.unwrap()))

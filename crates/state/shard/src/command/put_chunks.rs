@@ -54,12 +54,21 @@ impl PutChunks {
     /// # Panics
     /// If they need more than 65,535 chunks.
     pub fn pack<'a>(records: impl Iterator<Item = PutRecordRef<'a>> + Clone) -> Self {
+        PutChunks::pack_with(ChunkWriter::default(), records)
+    }
+
+    /// As [`PutChunks::pack`], and compresses the chunks that shrink. Every node of the cluster must know that format.
+    pub fn pack_compressed<'a>(records: impl Iterator<Item = PutRecordRef<'a>> + Clone) -> Self {
+        PutChunks::pack_with(ChunkWriter { compressed: Some(Vec::new()), ..ChunkWriter::default() }, records)
+    }
+
+    fn pack_with<'a>(mut writer: ChunkWriter, records: impl Iterator<Item = PutRecordRef<'a>> + Clone) -> Self {
         let size = |record: PutRecordRef<'_>| chunk::record_bytes(record.partition_key, record.data);
         let (count, bytes) = records.clone().fold((0, 0), |(count, bytes), record| (count + 1, bytes + size(record)));
         // Two neighbouring chunks of one kind together exceed the limit of a chunk.
         let chunks_max = 2 * bytes / (CHUNK_BYTES_MAX - CHUNK_HEADER_BYTES) + 1;
         let mut out = BytesMut::with_capacity(bytes + chunks_max * (LENGTH_BYTES + CHUNK_HEADER_BYTES));
-        let (mut writer, mut infos) = (ChunkWriter::default(), Vec::with_capacity(count));
+        let mut infos = Vec::with_capacity(count);
         for record in records {
             writer.push(&mut out, record.partition_key, record.data);
             infos.push(record.info());
@@ -141,24 +150,7 @@ impl PutChunks {
         compressed.flat_map(|(_, places)| &self.infos[places]).map(|info| info.counted_bytes as u32).collect()
     }
 
-    /// The bytes that [`PutChunks::compress`] would work on.
-    pub fn compressible_bytes(&self) -> usize {
-        self.values().filter(|(value, _)| chunk::may_shrink(value)).map(|(value, _)| value.len()).sum()
-    }
-
-    /// Compresses the chunks that shrink. Every node of the cluster must know that format.
-    pub fn compress(&mut self) {
-        let compress = |(value, _)| {
-            let value = self.bytes.slice_ref(value);
-            if chunk::may_shrink(&value) { chunk::compress(&value).unwrap_or(value) } else { value }
-        };
-        let values: Vec<Bytes> = self.values().map(compress).collect();
-        if values.iter().any(|value| chunk::is_compressed(value)) {
-            *self = PutChunks::join(&values, std::mem::take(&mut self.infos));
-        }
-    }
-
-    /// Undoes [`PutChunks::compress`].
+    /// The chunks as [`PutChunks::pack`] returns them.
     ///
     /// # Errors
     /// [`ChunkError`] if another node has sent an invalid frame.
@@ -256,6 +248,8 @@ fn read_record<'a>(
 pub(super) struct ChunkWriter {
     chunks: u16,
     open: Option<OpenChunk>,
+    /// The compressor's output, if chunks are compressed.
+    compressed: Option<Vec<u8>>,
 }
 
 #[derive(Debug)]
@@ -303,6 +297,10 @@ impl ChunkWriter {
     fn end_chunk(&mut self, out: &mut BytesMut) {
         if let Some(OpenChunk { start, records, .. }) = self.open.take() {
             self.chunks = self.chunks.checked_add(1).expect("an item has at most 65,535 records");
+            // The records are still in the CPU's cache, and so is the space that they leave to the next chunk.
+            if let Some(buffer) = &mut self.compressed {
+                chunk::compress_last(out, start, records, buffer);
+            }
             let length = u32::try_from(out.len() - start).expect("a chunk is 64 KiB or one record");
             out[start - LENGTH_BYTES..start].copy_from_slice(&length.to_be_bytes());
             chunk::seal(&mut out[start..], records);
@@ -391,8 +389,7 @@ mod tests {
         #[test]
         fn compression_changes_neither_the_records_nor_their_sizes(records in records(), is_kept: [bool; 12]) {
             let plain = PutChunks::pack(records.iter().map(borrowed));
-            let mut packed = plain.clone();
-            packed.compress();
+            let packed = PutChunks::pack_compressed(records.iter().map(borrowed));
             let is_long = |(_, key, data): &Owned| key.is_some() && data.len() > 2_048;
             prop_assert!(packed.bytes.len() < plain.bytes.len() || !records.iter().any(is_long));
             prop_assert!(packed.expand()? == plain && packed.plain_bytes() == plain.bytes.len());
