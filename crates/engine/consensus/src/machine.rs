@@ -64,6 +64,12 @@ pub trait Machine: Send + 'static {
         false
     }
 
+    /// The size of a command of small rows that takes as long to apply as `command`. A machine that keeps large values
+    /// as slices of their command returns less than its length, which can spare it the blocking pool.
+    fn weight_bytes(&self, command: &Bytes) -> usize {
+        command.len()
+    }
+
     /// Whether the next apply may wait for the disk, whatever its entries. It then runs on the blocking pool.
     fn may_stall(&self) -> bool {
         false

@@ -10,7 +10,7 @@ use crate::read::waiters::Changes;
 use crate::shared_state::{CurrentState, SharedState};
 use crate::snapshot::ShardPages;
 use anabranch_consensus::{AppliedState, CheckpointJob, Committed, FlushJob, Machine, MachineError, Pages, Payload};
-use anabranch_shard::{BucketId, ChunkKey, Effects, GroupState, ROWS_FROM, ROWS_TO, ShardNo};
+use anabranch_shard::{BucketId, ChunkKey, Command, Effects, GroupState, ROWS_FROM, ROWS_TO, ShardNo};
 use anabranch_store::{Batch, Direction, Family, Store, StoreError, StoreProvider};
 use anabranch_types::Counter;
 use bytes::Bytes;
@@ -20,6 +20,10 @@ use std::sync::Arc;
 
 /// A queue entry of this size changes about 3,000 records.
 const QUICK_QUEUE_ENTRY_BYTES: usize = 48 << 10;
+/// The weight of a chunk, an extent or a receipt. An async task then applies up to about 250 of them.
+const ROW_WEIGHT_BYTES: usize = 512;
+/// The weight of a record's identity. An async task then records up to about 4,000.
+const ID_WEIGHT_BYTES: usize = 32;
 
 /// The state of one data group.
 pub struct ShardMachine {
@@ -167,6 +171,16 @@ impl Machine for ShardMachine {
     fn may_be_slow(&self, command: &[u8]) -> bool {
         anabranch_coordination::is_entry(command)
             || (anabranch_queue::is_entry(command) && command.len() > QUICK_QUEUE_ENTRY_BYTES)
+    }
+
+    /// A put costs its rows and its records' identities. Its chunks are not copied.
+    fn weight_bytes(&self, command: &Bytes) -> usize {
+        let Some(Ok(Command::Put(put))) = Command::is_put(command).then(|| Command::decode(0, command)) else {
+            return command.len();
+        };
+        let items = put.requests.iter().flat_map(|request| &request.items);
+        let weights = items.map(|item| (1 + item.chunks.len()) * ROW_WEIGHT_BYTES + item.ids.len() * ID_WEIGHT_BYTES);
+        put.requests.len() * ROW_WEIGHT_BYTES + weights.sum::<usize>()
     }
 
     fn may_stall(&self) -> bool {

@@ -25,12 +25,14 @@ use tokio::time::Instant;
 const APPLY_ENTRIES_MAX: usize = 256;
 /// The approximate maximum of command bytes per [`Machine::apply`].
 const APPLY_BYTES_MAX: usize = 4 << 20;
-/// Larger batches are applied on the blocking pool.
+/// Batches that weigh more are applied on the blocking pool (see [`Machine::weight_bytes`]).
 ///
-/// Up to this size, an apply copies the bytes at most once and inserts 100 to 200 rows, which takes a fraction of a
+/// Up to this weight, an apply copies the bytes at most once and inserts 100 to 200 rows, which takes a fraction of a
 /// millisecond. Moving it to the pool would cost every replica two thread switches and delay the leader's response.
 /// Only tiny puts from about a thousand concurrent callers would produce enough rows to take longer.
 const APPLY_INLINE_BYTES: usize = 128 << 10;
+/// A longer batch is not weighed, because that would take too long for an async task.
+const WEIGHED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug, Clone)]
 pub(crate) enum SnapshotData {
@@ -78,16 +80,29 @@ impl MachineAdapter {
         MachineAdapter { outgoing, ..self }
     }
 
+    /// Whether an async task may apply `entries`, whose commands have `bytes`.
+    fn is_quick(&self, entries: &[Committed], bytes: usize) -> bool {
+        if bytes > WEIGHED_BYTES_MAX {
+            return false;
+        }
+        let commands = || {
+            entries.iter().filter_map(|entry| match &entry.payload {
+                Payload::Command(command) => Some(command),
+                Payload::Blank | Payload::Membership(_) => None,
+            })
+        };
+        let machine = self.machine.lock();
+        if machine.may_stall() || commands().any(|command| machine.may_be_slow(command)) {
+            return false;
+        }
+        bytes <= APPLY_INLINE_BYTES
+            || commands().map(|command| machine.weight_bytes(command)).sum::<usize>() <= APPLY_INLINE_BYTES
+    }
+
     async fn apply_batch(&self, batch: Batch) -> io::Result<()> {
         let Batch { entries, responders, bytes } = batch;
         let started = Instant::now();
-        let may_be_slow = || {
-            let machine = self.machine.lock();
-            let is_slow =
-                |entry: &Committed| matches!(&entry.payload, Payload::Command(command) if machine.may_be_slow(command));
-            machine.may_stall() || entries.iter().any(is_slow)
-        };
-        let outcomes = if bytes <= APPLY_INLINE_BYTES && !may_be_slow() {
+        let outcomes = if self.is_quick(&entries, bytes) {
             self.machine.lock().apply(entries)
         } else {
             let machine = Arc::clone(&self.machine);
@@ -260,25 +275,31 @@ mod tests {
     use anabranch_walog::LogId;
     use bytes::Bytes;
     use std::path::Path;
+    use std::sync::mpsc;
     use std::thread::{self, ThreadId};
 
-    /// A machine whose memory is full. It must not be applied on `async_thread`.
-    struct Full {
-        async_thread: ThreadId,
+    /// Reports the thread of each apply. A command's first byte is its weight in KiB.
+    struct Observed {
+        threads: mpsc::Sender<ThreadId>,
+        is_full: bool,
     }
 
-    impl Machine for Full {
+    impl Machine for Observed {
         fn applied(&self) -> AppliedState {
             AppliedState::default()
         }
 
         fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
-            assert_ne!(thread::current().id(), self.async_thread);
+            self.threads.send(thread::current().id()).expect("the test waits");
             Ok(vec![Bytes::new(); entries.len()])
         }
 
+        fn weight_bytes(&self, command: &Bytes) -> usize {
+            usize::from(command[0]) << 10
+        }
+
         fn may_stall(&self) -> bool {
-            true
+            self.is_full
         }
 
         fn begin_flush(&mut self) -> FlushJob {
@@ -298,10 +319,30 @@ mod tests {
         }
     }
 
+    /// Each command is its weight and its length, in KiB. A blank entry precedes them.
+    async fn is_applied_inline(commands: &[(u8, usize)], is_full: bool) -> bool {
+        let (threads, applied_on) = mpsc::channel();
+        let adapter = MachineAdapter::new(Box::new(Observed { threads, is_full }));
+        let payloads = commands.iter().map(|(weight, length)| Payload::Command(vec![*weight; length << 10].into()));
+        let entry = |(payload, index)| Committed { id: LogId { term: 1, index }, payload };
+        let entries: Vec<_> = [Payload::Blank].into_iter().chain(payloads).zip(1..).map(entry).collect();
+        let responders = entries.iter().map(|_| None).collect();
+        let bytes = commands.iter().map(|(_, length)| length << 10).sum();
+        adapter.apply_batch(Batch { entries, responders, bytes }).await.expect("applied");
+        applied_on.try_recv().expect("applied") == thread::current().id()
+    }
+
     #[tokio::test]
     async fn a_blank_entry_that_may_wait_for_a_flush_is_applied_on_the_blocking_pool() {
-        let adapter = MachineAdapter::new(Box::new(Full { async_thread: thread::current().id() }));
-        let entries = vec![Committed { id: LogId { term: 1, index: 1 }, payload: Payload::Blank }];
-        adapter.apply_batch(Batch { entries, responders: vec![None], bytes: 0 }).await.expect("applied");
+        assert!(is_applied_inline(&[], false).await);
+        assert!(!is_applied_inline(&[], true).await);
+    }
+
+    #[tokio::test]
+    async fn a_long_batch_is_applied_inline_only_if_it_is_light() {
+        assert!(is_applied_inline(&[(64, 512), (64, 512)], false).await);
+        assert!(!is_applied_inline(&[(64, 512), (65, 512)], false).await, "it is heavy");
+        assert!(!is_applied_inline(&[(1, 512), (1, 513)], false).await, "it is too long to be weighed");
+        assert!(!is_applied_inline(&[(1, 512)], true).await, "it may wait for a flush");
     }
 }

@@ -2,12 +2,13 @@
 
 use super::*;
 use anabranch_consensus::Payload;
-use anabranch_shard::{CreateShards, Init, NewShard, Parents, Policy, PutBuilder, ShardNo};
+use anabranch_shard::{CreateShards, Init, NewShard, Parents, Policy, PutBuilder, ReceiptLimits, ShardNo};
 use anabranch_store::{
     MemoryProvider, MemoryStore, RocksProvider, SharedOptions, SharedResources, StateDirs, StoreOptions,
 };
 use anabranch_types::{
-    AccountId, HashKey, HashKeyRange, RequestId, ShardEpoch, ShardId, StreamName, StreamUid, Timestamp,
+    AccountId, HashKey, HashKeyRange, RecordId, RequestId, ShardEpoch, ShardId, StreamName, StreamUid, Timestamp,
+    WriterId,
 };
 use anabranch_walog::LogId;
 use std::time::Duration;
@@ -219,4 +220,23 @@ fn a_pinned_command_counts_the_commands_that_arrived_with_it() {
     feeder.machine.apply(entries.collect()).expect("applied");
     assert!(!message.is_unique(), "the store holds a slice");
     assert!(feeder.machine.unflushed_bytes() >= message.len() as u64, "{}", feeder.machine.unflushed_bytes());
+}
+
+#[test]
+fn a_put_weighs_its_rows_and_identities_but_not_its_data() {
+    let weight = |shards: u32, records: u64, data_bytes: usize| {
+        let ids = Vec::from_iter((0..records).map(|number| RecordId { writer: WriterId(1), number, settled_below: 0 }));
+        let mut put = PutBuilder::with_ids(NOW, 100, ReceiptLimits::default());
+        put.begin_request(RequestId(1), NOW, shards * records as u32).expect("they fit");
+        for shard in 0..shards {
+            put.begin_item_of(ShardNo(shard), &ids);
+            (0..records).for_each(|_| put.push(HashKey(7), b"key", &vec![7; data_bytes]));
+        }
+        in_memory().weight_bytes(&put.finish())
+    };
+    assert_eq!(weight(1, 1, 500_000), weight(1, 1, 1));
+    assert!(weight(3, 250, 1_000) < 64 << 10, "a few shards of a bulk load");
+    assert!(weight(500, 1, 1) > 128 << 10, "many shards");
+    assert!(weight(1, 10_000, 1) > 128 << 10, "many identities");
+    assert_eq!(in_memory().weight_bytes(&vec![0xff; 1_000].into()), 1_000, "not a put");
 }
