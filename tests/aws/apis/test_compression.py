@@ -80,6 +80,17 @@ def each_read_returns_compressed_chunks_only_on_request(node, client, stream, sh
             assert [record.data for record in read(metadata).records] == EVENTS
 
 
+def a_large_call_is_compressed_chunk_by_chunk_and_keeps_its_order(node, client, stream):
+    # Each record fills a chunk, and the call is too large to be packed on an async task.
+    payloads = [os.urandom(40_000) if number % 3 == 1 else LINES[number:][:40_000] for number in range(9)]
+    _put(node.api, stream, payloads)
+    assert _data(node.api, stream) == payloads
+    request = pb.GetRecordsRequest(shard_iterator=reading.iterator(client, stream, "shardId-000000000000"))
+    with grpc.insecure_channel(node.api.removeprefix("http://")) as channel:
+        chunks = rpc.RecordsStub(channel).GetRecords(request, metadata=ZSTD).packed.chunks
+    assert _versions(*chunks) == [COMPRESSED, PLAIN, COMPRESSED] * 3
+
+
 def the_rust_client_and_a_queue_expand_the_chunks(start_node):
     api = start_node().api
     run = Commands(api)
