@@ -17,6 +17,8 @@ pub struct StreamTier {
     pub tiered_bytes: Option<u64>,
     /// An estimate of the local bytes that are not uploaded yet. `None` as above.
     pub backlog_bytes: Option<u64>,
+    /// Whether some objects belong to the cluster that the stream was restored from. This cluster does not delete those.
+    pub has_borrowed_objects: bool,
 }
 
 /// The result of one step of a verification.
@@ -50,6 +52,7 @@ pub(crate) fn tier_in(tier: latest::StreamTier) -> StreamTier {
         local_retention: tier.local_retention.and_then(|span| span.try_into().ok()),
         tiered_bytes: tier.tiered_bytes,
         backlog_bytes: tier.backlog_bytes,
+        has_borrowed_objects: tier.has_borrowed_objects,
     }
 }
 

@@ -1,5 +1,6 @@
 """Tiered streams, and a store in memory whose faults a test controls."""
 
+import contextlib
 import os
 import re
 import threading
@@ -14,6 +15,7 @@ from cluster import page, wait_until
 from data_commands import Commands
 
 LOCAL = "--tier-local-retention=1s"
+RECORDS_KEY = re.compile(r"/\d{12}$")
 # The sequence number of each payload.
 Records = dict[bytes, str]
 
@@ -67,6 +69,15 @@ def objects(tier: Path) -> list[Path]:
     return sorted(tier.glob("*/*/*/*/" + "[0-9]" * 12))
 
 
+def in_tier(tier: Path, records: Records) -> Records:
+    """The records of which an object has a part. Compression leaves random bytes as they are."""
+    stored = b""
+    for path in objects(tier):
+        with contextlib.suppress(FileNotFoundError):
+            stored += path.read_bytes()
+    return {data: number for data, number in records.items() if data[100:116] in stored}
+
+
 class Store(ThreadingHTTPServer):
     """Calls `before` and `after` with the method and the key of each request for records. They may block."""
 
@@ -96,6 +107,8 @@ class Store(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     server: Store
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def do_PUT(self) -> None:
         size = int(self.headers["Content-Length"])
@@ -116,12 +129,13 @@ class _Handler(BaseHTTPRequestHandler):
         self.respond(206, part, {"Content-Range": f"bytes {first}-{first + len(part) - 1}/{len(body)}"})
 
     def do_DELETE(self) -> None:
+        self.close_connection = True
         self.respond(403)
 
     do_POST = do_DELETE
 
     def begin(self) -> bool:
-        if "marker" not in self.path:
+        if RECORDS_KEY.search(self.path):
             self.server.before(self.command, self.path)
         is_down = self.server.is_down
         if is_down:
@@ -129,7 +143,7 @@ class _Handler(BaseHTTPRequestHandler):
         return not is_down
 
     def respond(self, status: int, body: bytes = b"", more: dict[str, str] | None = None) -> None:
-        if "marker" not in self.path:
+        if RECORDS_KEY.search(self.path):
             self.server.after(self.command, self.path)
         self.send_response(status)
         headers = {"Content-Length": str(len(body)), "ETag": '"1"', "Last-Modified": self.date_time_string()}

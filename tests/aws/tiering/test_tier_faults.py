@@ -40,6 +40,10 @@ def _health(api):
     return Commands(api).run("health").stdout.decode()
 
 
+def _applied(cluster, group):
+    return wait_until(lambda: cluster.claims().get(group), "a leader")["applied"]
+
+
 def an_outage_keeps_new_records_on_disk_fails_only_old_reads_and_shows_in_health(start_node, store):
     api = start_node("--no-limits", LOCAL, "--stream=orders:1", environment=store.variables).api
     old = put_object(api, "orders")
@@ -173,6 +177,32 @@ def a_leader_that_fails_at_each_request_of_an_upload_costs_no_record(make_cluste
     Commands(api).output("tier", "verify", "orders")
     for api in cluster.apis():
         assert read(api, "orders") == records
+
+
+@pytest.mark.parametrize("fault", ["kill", "pause"])
+def a_leader_that_fails_at_each_step_of_a_release_costs_no_record(make_cluster, store, fault):
+    place = SimpleNamespace(environment=store.variables, data=None, proxy=None)
+    cluster = make_cluster().start_at([place] * 3, "orders:1", "--no-limits", "--tier-local-retention=6s")
+    group = wait_until(lambda: cluster.shard_groups("orders"), "the shard").popitem()[1]
+    records = {}
+    # An upload begins after 3 s. The bucket closes after 6 s, and the next entry releases it.
+    for step in ("uploaded", "closed", "released"):
+        leader = cluster.leader(group)
+        api = next(node.api for node in cluster.running() if node is not leader)
+        records |= put(api, "orders")
+        wait_until(lambda api=api: tiered.storage(api, "orders")["tier"]["backlog_bytes"] == 0, "the upload")
+        if step == "closed":
+            applied = _applied(cluster, group)
+            wait_until(lambda applied=applied: _applied(cluster, group) > applied, "the next entry")
+        elif step == "released":
+            wait_for_release(api, "orders")
+        leader.kill() if fault == "kill" else leader.signal(signal.SIGSTOP)
+        wait_for_release(api, "orders")
+        assert read(api, "orders") == records
+        leader.start() if fault == "kill" else leader.signal(signal.SIGCONT)
+        cluster.wait_settled()
+        assert read(leader.api, "orders") == records
+    Commands(api).output("tier", "verify", "orders")
 
 
 def seaweedfs_holds_several_large_objects_and_loses_them_with_their_stream(start_node, tmp_path):

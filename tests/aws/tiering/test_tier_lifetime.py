@@ -9,7 +9,7 @@ from clocks import confirm_clock, shifted_clock
 from cluster import wait_until
 from data_commands import Commands
 from majorities import losses, recover_command
-from tiered import LOCAL, put, put_object, read, wait_for_release
+from tiered import LOCAL, in_tier, put, put_object, read, wait_for_release
 
 
 @pytest.fixture
@@ -23,17 +23,6 @@ def start(start_node, tier):
         return start_node("--no-limits", f"--tier={tier}", f"--tier-grace={grace}", LOCAL, *more)
 
     return start
-
-
-def _in_tier(tier, records):
-    """The records of which an object has a part. Compression leaves random bytes as they are."""
-    stored = b""
-    for path in tiered.objects(tier):
-        try:
-            stored += path.read_bytes()
-        except FileNotFoundError:
-            continue
-    return {data: number for data, number in records.items() if data[100:116] in stored}
 
 
 def _restart_later(node, monkeypatch, tmp_path, hours):
@@ -51,7 +40,7 @@ def the_objects_of_a_deleted_stream_go_and_those_of_its_successor_stay(start, ti
     client.delete_stream(StreamName="orders")
     client.create_stream(StreamName="orders", ShardCount=2)
     successors = put_object(api, "orders")
-    wait_until(lambda: not _in_tier(tier, deleted), "the deletion")
+    wait_until(lambda: not in_tier(tier, deleted), "the deletion")
     assert (read(api, "orders"), read(api, "other")) == (successors, others)
 
 
@@ -63,9 +52,9 @@ def the_objects_of_an_idle_stream_expire_and_stay_for_the_grace_period(start, ti
     _restart_later(node, monkeypatch, tmp_path, 25)
     tiered_bytes = "anabranch_tier_stored_bytes"
     wait_until(lambda: 0 < tiered.metric(node.api, tiered_bytes) < 10_000, "the expiry of one stream")
-    assert not read(node.api, "orders") and _in_tier(tier, expired) == expired
+    assert not read(node.api, "orders") and in_tier(tier, expired) == expired
     _restart_later(node, monkeypatch, tmp_path, 25 + 8 * 24)
-    wait_until(lambda: not _in_tier(tier, expired), "the deletion")
+    wait_until(lambda: not in_tier(tier, expired), "the deletion")
     assert read(node.api, "other") == others
 
 
@@ -75,7 +64,7 @@ def a_trim_within_an_object_hides_its_records_at_once_and_erases_them_later(star
     kept = dict(records[30:])
     Commands(node.api).output("stream", "trim", "orders", "--before-sequence-number", records[30][1], "--yes")
     assert read(node.api, "orders") == kept
-    wait_until(lambda: _in_tier(tier, dict(records)) == kept, "the erasure")
+    wait_until(lambda: in_tier(tier, dict(records)) == kept, "the erasure")
     assert read(node.api, "orders") == kept
     node.kill()
     assert read(node.restart().api, "orders") == kept

@@ -20,6 +20,8 @@ pub struct StreamTier {
     pub tiered_bytes: Option<u64>,
     /// An estimate of the local bytes that the tier lacks. `None` as above.
     pub backlog_bytes: Option<u64>,
+    /// Whether some of its objects belong to the cluster that it was restored from.
+    pub has_borrowed_objects: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

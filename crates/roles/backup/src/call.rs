@@ -56,8 +56,18 @@ pub(crate) enum Call {
     ExportQueue(QueueKey, ShardId),
     /// The payload is an encoded [`anabranch_queue::ShardProgress`].
     ImportQueue(QueueKey, ShardId),
-    /// The reply is an `Option<(Counter, Timestamp)>`: the last record of a tiered shard that has left the disks.
-    Released(StreamUid, ShardId),
+    /// The reply is an `Option<(Timestamp, Duration)>`: the time of [`anabranch_cluster::BackupCall::ExportTier`], and the
+    /// tier's grace period. The payload is the shard's row. `None` if it has none.
+    ExportTier(StreamUid, ShardId),
+    /// As [`anabranch_cluster::BackupCall::CheckTier`]. The reply is whether the cluster has a tier, with the row as its
+    /// payload.
+    CheckTier(ShardId),
+    /// As [`anabranch_catalog::BorrowTier`].
+    BorrowTier(StreamUid, BTreeSet<(u128, StreamUid)>),
+    /// As [`anabranch_cluster::BackupCall::ImportTier`].
+    ImportTier(StreamUid, ShardId),
+    /// As [`anabranch_cluster::BackupCall::AdoptTier`].
+    AdoptTier,
 }
 
 /// Chooses among the replicas' pages from one counter: the first with chunks, or else the shortest gap.

@@ -152,12 +152,13 @@ impl Job<'_> {
         let is_kept = previous.is_none() || now >= series.prune_at;
         let base = match &previous {
             Some(previous) => previous.backup.manifest.streams.clone(),
-            None => self.base(&start, options.take_over).await?,
+            None => self.base(&start, options).await?,
         };
         let settled = previous.as_mut().map(|previous| std::mem::take(&mut previous.merges.settled));
         let mut merges = Merges { settled: settled.unwrap_or_default(), is_forced: is_kept };
         let mut upload = Upload::new(self, node, &start, base);
         upload.merges = Some(&mut merges);
+        upload.refers_to_tier = options.refers_to_tier;
         let manifest = upload.all().await?;
         if is_kept {
             self.repository.check_objects(&manifest).await?;

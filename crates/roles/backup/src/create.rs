@@ -29,6 +29,8 @@ pub struct CreateOptions {
     pub keep: Keep,
     /// Add the backup although the location belongs to another cluster.
     pub take_over: bool,
+    /// Leave out the records that the tier has, and name their objects instead.
+    pub refers_to_tier: bool,
 }
 
 /// A new backup.
@@ -65,8 +67,9 @@ impl Job<'_> {
         self.locked(async |lock| {
             let start = self.start(node, lock).await?;
             let has_pinned = self.pin_before_recovery(&start).await?;
-            let base = self.base(&start, options.take_over).await?;
+            let base = self.base(&start, options).await?;
             let mut upload = Upload::new(self, node, &start, base);
+            upload.refers_to_tier = options.refers_to_tier;
             let manifest = upload.all().await?;
             self.repository.check_objects(&manifest).await?;
             self.commit(lock, &manifest, true).await?;
@@ -164,9 +167,13 @@ impl Job<'_> {
         Ok((own, streams.unwrap_or_default()))
     }
 
-    /// Like [`Job::admitted`], without the streams that have lost an object.
-    pub(crate) async fn base(&self, start: &Start, take_over: bool) -> Result<Streams, BackupError> {
-        let (_, mut streams) = self.admitted(start, take_over).await?;
+    /// Like [`Job::admitted`], without the streams that have lost an object or have unwanted references.
+    pub(crate) async fn base(&self, start: &Start, options: CreateOptions) -> Result<Streams, BackupError> {
+        let (_, mut streams) = self.admitted(start, options.take_over).await?;
+        if !options.refers_to_tier && streams.values().any(|records| !records.tier.is_empty()) {
+            (self.report)("the last backup refers to the tier; uploading those streams whole");
+            streams.retain(|_, records| records.tier.is_empty());
+        }
         let sizes = self.repository.sizes(OBJECTS).await?;
         streams.retain(|_, records| {
             let objects = records.segments.iter().map(|segment| &segment.object);

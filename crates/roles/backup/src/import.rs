@@ -9,6 +9,7 @@ use crate::node::{Node, SHARDS_AT_ONCE};
 use crate::segment::{Page, pages};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::pack;
+use anabranch_shard::StoredChunk;
 use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use futures::{StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,7 +105,9 @@ impl Import<'_> {
             let Some(position) = self.records.shards.get(&shard) else { continue };
             let mut list = Vec::new();
             let kept_from = self.stream.stream.kept_from(shard);
-            for chunk in chunks.into_iter().filter(|chunk| chunk.arrival() >= position.visible_from) {
+            let referenced_to = self.records.referenced_to(shard);
+            let is_needed = |chunk: &StoredChunk| chunk.arrival() >= position.visible_from && chunk.last() >= referenced_to;
+            for chunk in chunks.into_iter().filter(is_needed) {
                 // A backup shares objects with those from before a trim.
                 let Some(chunk) = chunk.starting_at(kept_from).map_err(crate::error::unreadable)? else { continue };
                 chunk.write(&mut list);
@@ -131,7 +134,8 @@ impl Import<'_> {
                 let call = Call::ImportChunks(self.uid, shard);
                 newest.insert(shard, self.node.query::<Option<Counter>>(call, &[]).await?.0);
             }
-            if newest.get(&shard).copied().flatten() >= Some(first) {
+            // A shard has the records in the tier from the start.
+            if first >= self.records.referenced_to(shard) && newest.get(&shard).copied().flatten() >= Some(first) {
                 return Ok(place);
             }
         }

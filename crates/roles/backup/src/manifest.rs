@@ -2,6 +2,7 @@
 
 use crate::error::{BackupError, unreadable};
 use crate::queues::QueueProgress;
+use crate::references::{Reference, TierReferences};
 use crate::salvage::Origin;
 use anabranch_catalog::{Image, StreamMap};
 use anabranch_cluster::{NodeError, pack, unpack};
@@ -85,11 +86,14 @@ impl State {
 pub(crate) struct Records {
     /// In the order in which they were written, and so in the order of each shard's counters.
     pub segments: Vec<Segment>,
-    /// The shards that have unexpired records in the segments.
+    /// The shards that have unexpired records in the segments or in `tier`.
     pub shards: BTreeMap<ShardId, Position>,
     /// Stored after the other fields of its object, and only in format version 2.
     #[serde(skip)]
     pub unread: Vec<Unread>,
+    /// The records that the segments may lack. Stored after the gaps, and only in format version 3.
+    #[serde(skip)]
+    pub tier: BTreeMap<ShardId, Reference>,
 }
 
 /// A gap: the chunks of a shard that end in `from..until`, which no replica could read.
@@ -121,7 +125,7 @@ pub(crate) struct Segment {
     pub last_arrival: Timestamp,
 }
 
-/// The newest record of a shard that the segments hold.
+/// The newest record of a shard that the backup holds or refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Position {
     pub last: Counter,
@@ -160,6 +164,9 @@ pub struct Summary {
     pub missing: Vec<MissingRange>,
     /// What a salvage knew to be missing. Empty in any other backup.
     pub problems: Vec<String>,
+    /// `None` if the backup is self-contained.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tier: Option<TierReferences>,
 }
 
 impl Manifest {
@@ -175,6 +182,10 @@ impl Manifest {
         self.streams.values().flat_map(|records| &records.segments)
     }
 
+    pub fn references(&self) -> impl Iterator<Item = &Reference> + Clone {
+        self.streams.values().flat_map(|records| records.tier.values())
+    }
+
     pub fn summary(&self) -> Summary {
         Summary {
             id: self.id.clone(),
@@ -188,6 +199,7 @@ impl Manifest {
             bytes: self.objects().map(|object| object.bytes).sum(),
             missing: self.streams.values().flat_map(|records| &records.unread).map(Unread::describe).collect(),
             problems: self.problems.clone(),
+            tier: TierReferences::of(self.references()),
         }
     }
 }
@@ -209,7 +221,7 @@ impl Unread {
         positions.get(&self.shard.shard).is_some_and(|position| self.from <= position.last)
     }
 
-    fn describe(&self) -> MissingRange {
+    pub fn describe(&self) -> MissingRange {
         let [from, until] =
             [self.from, self.until].map(|at| SequenceNumber::of_record(self.shard, at, Timestamp::EPOCH));
         let (stream, shard_id) = (self.stream.clone(), self.shard.shard.to_string());
@@ -218,10 +230,18 @@ impl Unread {
 }
 
 impl Records {
-    /// Forgets the shards and the segments in which every record has expired.
+    /// Forgets the shards in which every record has expired, and the segments and gaps that no restore needs.
     pub fn forget_expired(&mut self) {
         self.shards.retain(|_, position| position.arrival >= position.visible_from);
-        let horizon = self.shards.values().map(|position| position.visible_from).min();
+        self.tier.retain(|shard, _| self.shards.contains_key(shard));
+        let mut unread = std::mem::take(&mut self.unread);
+        unread.iter_mut().for_each(|gap| gap.from = gap.from.max(self.referenced_to(gap.shard.shard)));
+        self.unread = unread.into_iter().filter(|gap| gap.from < gap.until).collect();
+        let needed_from = |(shard, position): (&ShardId, &Position)| match self.tier.get(shard).map(Reference::last) {
+            Some(last) => (last.counter < position.last).then_some(last.arrival.max(position.visible_from)),
+            None => Some(position.visible_from),
+        };
+        let horizon = self.shards.iter().filter_map(needed_from).min();
         self.segments.retain(|segment| horizon.is_some_and(|horizon| segment.last_arrival >= horizon));
     }
 }

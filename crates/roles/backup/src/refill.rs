@@ -83,7 +83,9 @@ impl Upload<'_> {
         range: Range<Counter>,
         filled: &mut Filled,
     ) -> Result<(), BackupError> {
-        let (mut from, mut lacks_from) = (range.start, range.start);
+        let referenced_to = self.streams.get(&stream.stream.uid).map(|records| records.referenced_to(shard));
+        let start = range.start.max(referenced_to.unwrap_or_default());
+        let (mut from, mut lacks_from) = (start, start);
         while from < range.end {
             let (read, mut chunks) = self.export(stream.stream.uid, shard, from).await?;
             chunks.retain(|chunk| (from..range.end).contains(&chunk.last()));

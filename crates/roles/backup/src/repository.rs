@@ -38,6 +38,8 @@ const MAGIC: [u8; 4] = *b"ANBK";
 const VERSION: u8 = 1;
 /// The version of a manifest with gaps or problems. A build that would ignore them rejects it.
 const VERSION_WITH_GAPS: u8 = 2;
+/// The version of a manifest that refers to the tier.
+const VERSION_WITH_REFERENCES: u8 = 3;
 /// The magic, the version and the checksum.
 const HEADER_BYTES: usize = 9;
 /// An object is read into memory. No backup writes one of nearly this size.
@@ -112,7 +114,7 @@ impl Repository {
             .await
     }
 
-    /// Writes a value that holds `streams`, and then their gaps and `problems` if there are any.
+    /// Writes a value that holds `streams`, and then their gaps, `problems` and references if there are any.
     pub(crate) async fn write_with_gaps(
         &self,
         name: String,
@@ -122,7 +124,11 @@ impl Repository {
     ) -> Result<(), BackupError> {
         let gaps = streams.iter().map(|(uid, records)| (uid, &records.unread)).filter(|(_, gaps)| !gaps.is_empty());
         let gaps: BTreeMap<_, _> = gaps.collect();
-        let (version, rest) = if gaps.is_empty() && problems.is_empty() {
+        let references = streams.iter().map(|(uid, records)| (uid, &records.tier));
+        let references: BTreeMap<_, _> = references.filter(|(_, shards)| !shards.is_empty()).collect();
+        let (version, rest) = if !references.is_empty() {
+            (VERSION_WITH_REFERENCES, pack(&(gaps, problems, references), &[]))
+        } else if gaps.is_empty() && problems.is_empty() {
             (VERSION, Bytes::new())
         } else {
             (VERSION_WITH_GAPS, pack(&(gaps, problems), &[]))
@@ -135,15 +141,21 @@ impl Repository {
         name: &str,
         streams: fn(&mut T) -> &mut Streams,
     ) -> Result<(T, Vec<String>), BackupError> {
-        let (version, _, body) = self.read_any(name, VERSION_WITH_GAPS).await?;
+        let (version, _, body) = self.read_any(name, VERSION_WITH_REFERENCES).await?;
         let (mut value, rest) = unpack::<T>(&body).map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
-        // The checksum does not cover the version, so the gaps count with either.
-        if version != VERSION_WITH_GAPS && rest.is_empty() {
+        // The checksum does not cover the version, so each part counts with any.
+        if version == VERSION && rest.is_empty() {
             return Ok((value, Vec::new()));
         }
-        let (gaps, problems) = self.decode::<(BTreeMap<StreamUid, Vec<Unread>>, _)>(name, &rest)?;
+        let ((gaps, problems), rest) = unpack::<(BTreeMap<StreamUid, Vec<Unread>>, _)>(&rest)
+            .map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
         for (uid, gaps) in gaps {
             streams(&mut value).entry(uid).or_default().unread = gaps;
+        }
+        if version == VERSION_WITH_REFERENCES || !rest.is_empty() {
+            for (uid, references) in self.decode::<BTreeMap<StreamUid, _>>(name, &rest)? {
+                streams(&mut value).entry(uid).or_default().tier = references;
+            }
         }
         Ok((value, problems))
     }

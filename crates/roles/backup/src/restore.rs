@@ -186,6 +186,7 @@ impl Job<'_> {
                  and restore through a gateway, or pass --allow-gaps to restore without that key"
             ));
         }
+        self.check_references(node, (&manifest, &state), options).await?;
         let generation = self.generation(target, &manifest, options).await?;
         let (backup, (expired_streams, expired_records, gaps)) = (manifest.summary(), Default::default());
         let restored =
@@ -217,6 +218,7 @@ impl Job<'_> {
         let during = During { node, generation: restored.generation };
         let node: &dyn Node = if target.restores_streams { &during } else { node };
         let uids = self.add_streams((node, target), &state, options.retention_min).await?;
+        restored.backup.missing.extend(self.import_references(node, (&manifest, &state), &uids, options).await?);
         state.coordination.move_groups(&uids, restored.generation).map_err(unreadable)?;
         restored.backup.consumer_groups = state.coordination.groups;
         self.import_coordination(node, &state.coordination.rows).await?;
@@ -238,7 +240,7 @@ impl Job<'_> {
             let (imported, name) = (import.run(progress).await?, stream.stream.name.to_string());
             crate::queues::import(node, &stream, uid, &state.queues).await?;
             node.run(Call::SealShards(uid), &[]).await?;
-            if records.segments.iter().map(|segment| segment.last_arrival).max().is_some_and(|last| last < horizon) {
+            if records.shards.values().map(|position| position.arrival).max().is_some_and(|last| last < horizon) {
                 restored.expired_streams.push(name.clone());
             }
             restored.expired_records.extend((imported.expiring > 0).then_some((name, imported.expiring)));

@@ -91,7 +91,9 @@ impl Job<'_> {
             records.append(&mut inherited.records);
             records.retain(|uid, _| reader.streams.contains_key(uid));
             start.corrupt = self.locate_corruption(&records).await?;
-            Upload::new(self, &reader, &start, records).salvage(lock, &reader, (base, inherited), problems).await
+            let mut upload = Upload::new(self, &reader, &start, records);
+            upload.refers_to_tier = survivors.refers_to_tier;
+            upload.salvage(lock, &reader, (base, inherited), problems).await
         })
         .await
     }

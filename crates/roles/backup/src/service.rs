@@ -3,6 +3,7 @@
 mod export;
 mod last_backup;
 mod restore;
+mod tier;
 
 use crate::call::{Call, ClusterInfo};
 use anabranch_catalog::{BACKUP_LEVEL, Image, RestoreStage, ShardMap, UPGRADE_ADVICE};
@@ -82,7 +83,9 @@ impl BackupService {
             | Call::ExportStream(_)
             | Call::ImportChunks(..)
             | Call::ImportCoordination
-            | Call::Released(..)
+            | Call::CheckTier(_)
+            | Call::ExportTier(..)
+            | Call::ImportTier(..)
             | Call::ImportQueue(..) => None,
             call => Some(format!("{call:?}")),
         }
@@ -102,7 +105,8 @@ impl BackupService {
             Call::ExportChunks(uid, shard, from) => Ok(self.export_chunks(uid, shard, from).await??),
             Call::ExportReadable(uid, shard, from) => self.export_readable(uid, shard, from).await,
             Call::ExportQueue(key, shard) => self.export_queue(key, shard).await,
-            Call::Released(uid, shard) => self.released(uid, shard).await,
+            Call::ExportTier(uid, shard) => self.export_tier(uid, shard).await,
+            Call::AdoptTier => self.adopt_tier().await,
             Call::RecordBackup(age) => self.record_backup(age).await,
             Call::During(generation) => self.serve_during(generation, &payload).await,
             call => self.serve_restore(call, &payload).await,

@@ -7,6 +7,7 @@ mod gaps;
 mod last_backup;
 mod lock;
 mod ownership;
+mod references;
 mod round_trip;
 
 use crate::call::{Call, ClusterInfo};
@@ -38,6 +39,8 @@ struct State {
     /// The chunks that cannot be read, by the number of their write.
     unreadable: std::ops::Range<u64>,
     written: u64,
+    /// The last record that the tier has of each shard.
+    uploaded: BTreeMap<ShardId, RecordMark>,
     calls: usize,
     /// The call with this number fails.
     fails_at: Option<usize>,
@@ -46,6 +49,11 @@ struct State {
 struct Cluster(RefCell<State>);
 
 fn image(created: Timestamp) -> Vec<u8> {
+    image_after(&[], created)
+}
+
+/// The stream, if it is created after `commands`.
+fn image_after(commands: &[Bytes], created: Timestamp) -> Vec<u8> {
     let bootstrap = Bootstrap {
         cluster: ClusterId(7),
         node: NodeId(1),
@@ -66,7 +74,7 @@ fn image(created: Timestamp) -> Vec<u8> {
         request: RequestId(1),
     };
     let mut catalog = Catalog::default();
-    for (index, command) in (1..).zip([bootstrap.encode(), create.encode()]) {
+    for (index, command) in (1..).zip([&[bootstrap.encode()], commands, &[create.encode()]].concat()) {
         catalog.apply(index, &command, &mut Vec::new()).expect("a known command");
     }
     Image::of_stream(catalog.shard_map().stream(UID).expect("created")).encode()
@@ -135,12 +143,16 @@ impl State {
             Call::RestoreStream { .. } => self.image = payload.to_vec(),
             Call::ImportChunks(_, shard) => {
                 let chunks = self.shards.entry(shard).or_default();
-                let (newest, sent) = (chunks.last().map(StoredChunk::last), StoredChunk::read_list(payload));
+                let newest = chunks.last().map(StoredChunk::last).max(self.uploaded.get(&shard).map(|last| last.counter));
+                let sent = StoredChunk::read_list(payload);
                 chunks.extend(sent.expect("a list").into_iter().filter(|chunk| Some(chunk.last()) > newest));
                 return pack(&newest, &[]);
             }
             Call::CheckKeys => return pack(&None::<String>, &[]),
-            Call::SealShards(_) => {}
+            Call::ExportTier(_, shard) => return references::export(self, shard),
+            Call::CheckTier(_) => return pack(&true, payload),
+            Call::ImportTier(_, shard) => references::import(self, shard, payload),
+            Call::SealShards(_) | Call::BorrowTier(..) => {}
             Call::FinishRestore { .. } => (self.info.is_restoring, self.info.streams) = (false, vec![UID]),
             call => unreachable!("{call:?} is of a later feature level"),
         }
@@ -193,7 +205,7 @@ impl Place {
 
     async fn create(&self, cluster: &Cluster, keep: usize) -> Result<Created, BackupError> {
         let keep = Keep { count: NonZeroUsize::new(keep), duration: None };
-        self.job().create(cluster, CreateOptions { keep, take_over: false }).await
+        self.job().create(cluster, CreateOptions { keep, ..CreateOptions::default() }).await
     }
 
     fn job(&self) -> Job<'_> {

@@ -13,7 +13,7 @@ use crate::segment::OpenSegment;
 use anabranch_catalog::{Image, StreamMap, Tiering};
 use anabranch_cluster::{ChunkPage, ReadablePage};
 use anabranch_shard::StoredChunk;
-use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
+use anabranch_types::{Counter, RecordMark, ShardId, StreamUid};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use std::cell::Cell;
@@ -26,11 +26,13 @@ const SAVE_AFTER_SEGMENTS: u64 = 8;
 /// The objects of one backup.
 pub(crate) struct Upload<'a> {
     pub job: &'a Job<'a>,
-    node: &'a dyn Node,
+    pub node: &'a dyn Node,
     /// Whether the node lacks [`Call::ExportReadable`].
     is_old: Cell<bool>,
     pub start: &'a Start,
     pub streams: Streams,
+    /// Whether it leaves out the records that the tier has.
+    pub refers_to_tier: bool,
     pub queues: QueueProgress,
     /// `Some` in a continuous backup.
     pub merges: Option<&'a mut Merges>,
@@ -65,6 +67,7 @@ impl<'a> Upload<'a> {
             is_old,
             start,
             streams,
+            refers_to_tier: false,
             queues: QueueProgress::new(),
             merges,
             retentions,
@@ -111,7 +114,8 @@ impl<'a> Upload<'a> {
         self.extend_or_replace(stream, &label).await?;
         let segment_bytes = self.job.segment_bytes;
         let earlier = self.merges.as_mut().and_then(|merges| merges.due(uid, &self.streams[&uid], segment_bytes));
-        if let Some(earlier) = earlier {
+        if let Some(mut earlier) = earlier {
+            earlier.keep_only_from(&self.streams[&uid]);
             let unmerged = self.streams.insert(uid, earlier).unwrap_or_default();
             self.extend_or_replace(stream, &label).await?;
             // The small segments may have the only intact copy of some records.
@@ -154,18 +158,27 @@ impl<'a> Upload<'a> {
         Ok((page.into(), chunks(list)?))
     }
 
-    /// Starts after the last backup's last chunk if that is the last one in the tier. Each backup would otherwise download
-    /// a page of every idle shard, and would fail during an outage of the tier.
-    async fn pass_released(&self, stream: &StreamMap, cursor: Cursor) -> Result<Cursor, BackupError> {
+    /// Where the export of each shard starts. That is after the last known chunk if the tier ends with it. Each backup would
+    /// otherwise download a page of every idle shard, and would fail during an outage of the tier.
+    async fn cursors(&mut self, stream: &StreamMap, shards: &[ShardId]) -> Result<Vec<Cursor>, BackupError> {
         let uid = stream.stream.uid;
-        let known = self.streams.get(&uid).and_then(|records| records.shards.get(&cursor.shard));
-        let Some(known) = known.filter(|_| cursor.until.is_none() && stream.stream.tiering != Tiering::Never) else {
-            return Ok(cursor);
-        };
-        let (released, _) =
-            self.node.query::<Option<(Counter, Timestamp)>>(Call::Released(uid, cursor.shard), &[]).await?;
-        let is_continued = released == Some((known.last, known.arrival));
-        Ok(if is_continued { Cursor { from: known.last.next(), is_continued, ..cursor } } else { cursor })
+        let asked = shards.iter().filter(|_| stream.stream.tiering != Tiering::Never);
+        let mut references = try_join_all(asked.map(|shard| self.reference(uid, *shard))).await?.into_iter();
+        let records = self.streams.entry(uid).or_default();
+        let cursors = shards.iter().map(|&shard| {
+            let mut passed = None;
+            if let Some((reference, visible_from)) = references.next().flatten() {
+                passed = if self.refers_to_tier { reference.row.uploaded } else { reference.row.released };
+                if self.refers_to_tier {
+                    records.refer(shard, reference, visible_from);
+                }
+            }
+            let known = records.shards.get(&shard).map(|known| RecordMark { counter: known.last, arrival: known.arrival });
+            let is_continued = known.is_some() && known == passed;
+            let from = known.map_or(Counter::ZERO, |last| if is_continued { last.counter.next() } else { last.counter });
+            Cursor { shard, from, until: None, is_continued }
+        });
+        Ok(cursors.collect())
     }
 
     /// A continuous backup doubles the size, so that a stream has at most one object per usual segment.
@@ -187,20 +200,16 @@ impl<'a> Upload<'a> {
         known.retain(|shard, _| stream.shard(*shard).is_some());
         let is_kept = |gap: &Unread| gap.is_interior(known) || !is_wanted(gap.shard.shard);
         unread.retain(|gap| stream.shard(gap.shard.shard).is_some() && is_kept(gap));
-        let start = |shard: ShardId| Cursor {
-            shard,
-            from: known.get(&shard).map_or(Counter::ZERO, |position| position.last),
-            until: None,
-            is_continued: false,
-        };
-        let wanted = stream.shards().iter().map(|shard| shard.id).filter(|shard| is_wanted(*shard));
-        let mut pending: VecDeque<Cursor> = wanted.map(start).collect();
+        let wanted: Vec<ShardId> = stream.shards().iter().map(|shard| shard.id).filter(|shard| is_wanted(*shard)).collect();
+        let mut pending = VecDeque::new();
+        for some in wanted.chunks(SHARDS_AT_ONCE) {
+            pending.extend(self.cursors(stream, some).await?);
+        }
         let mut segment = OpenSegment::default();
         while !pending.is_empty() {
             let left = pending.len();
             self.job.progress(|| format!("{label}: {left} shards left, {} uploaded", mebibytes(self.bytes)));
             let cursors: Vec<Cursor> = pending.drain(..left.min(SHARDS_AT_ONCE)).collect();
-            let cursors = try_join_all(cursors.into_iter().map(|cursor| self.pass_released(stream, cursor))).await?;
             let pages = try_join_all(cursors.iter().map(|cursor| self.export(uid, cursor.shard, cursor.from))).await?;
             for (cursor, (ReadablePage { page, is_gap }, chunks)) in cursors.into_iter().zip(pages) {
                 let records = self.streams.entry(uid).or_default();

@@ -33,6 +33,9 @@ pub struct Verified {
     pub missing: BTreeMap<String, Vec<MissingRange>>,
     /// The problems of each salvaged backup that has any, by its id.
     pub problems: BTreeMap<String, Vec<String>>,
+    /// The ids of the backups that refer to the tier, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub referring: Vec<String>,
 }
 
 /// An object that is missing or is not what was written.
@@ -172,6 +175,7 @@ impl Verification<'_> {
         if !manifest.problems.is_empty() {
             self.verified.problems.insert(id.to_owned(), manifest.problems.clone());
         }
+        self.verified.referring.extend(manifest.references().next().map(|_| id.to_owned()));
         let state = self.state(&manifest).await?;
         self.read_segments(&manifest).await?;
         // A backup that was pruned meanwhile loses its objects, which is no fault.

@@ -61,6 +61,7 @@ pub(crate) async fn describe(gateway: &Gateway, map: &StreamMap) -> Option<Strea
         local_retention: map.stream.tiering.local_retention(),
         tiered_bytes: sum(|reply| reply.bytes),
         backlog_bytes: sum(|reply| reply.backlog_bytes),
+        has_borrowed_objects: replies.iter().flatten().any(|reply| reply.has_borrowed),
     })
 }
 

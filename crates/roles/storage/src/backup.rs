@@ -5,7 +5,7 @@ mod export;
 
 use crate::coordination;
 use crate::hosted_group::HostedGroup;
-use crate::tier::Lookup;
+use crate::tier::{Lookup, references};
 use anabranch_catalog::COMPRESSION_LEVEL;
 use anabranch_cluster::{BackupCall, ChunkPage, NodeError, ReadablePage, ShardKey, pack, unpack};
 use anabranch_runtime::blocking;
@@ -54,6 +54,15 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
         BackupCall::ImportChunks(stream, shard) => {
             host.unless_moved(ShardKey { stream, shard }, import(host, stream, shard, &payload).await)
         }
+        BackupCall::ExportTier(stream, shard) => {
+            host.read_barrier().await?;
+            let key = ShardKey { stream, shard };
+            let reply = references::export(&host.current.load().state.read(), key);
+            host.unless_moved(key, reply.ok_or(NodeError::NoSuchShard { group: host.id() }))
+        }
+        BackupCall::CheckTier(shard) => references::check(host, shard, &payload).await,
+        BackupCall::ImportTier(stream, shard) => references::import(host, ShardKey { stream, shard }, &payload).await,
+        BackupCall::AdoptTier => references::adopt(host).await,
     }
 }
 

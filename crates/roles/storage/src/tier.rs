@@ -1,12 +1,14 @@
 //! Keeps the older records of tiered streams in object storage (docs/internals/adr/0032-tiering.md).
 //!
-//! A group's leader runs `upload`, `release` and `removal`. Each node runs `marker`, and one runs `sweep`. Readers start
-//! with a [`Lookup`], and get its page from the `cache`.
+//! A group's leader runs `upload`, `release` and `removal`. Each node runs `marker` and `adoption`, and one runs
+//! `sweep`. Readers start with a [`Lookup`], and get its page from the `cache`.
 
+mod adoption;
 mod cache;
 mod lookup;
 mod marker;
 mod objects;
+pub(crate) mod references;
 mod release;
 mod removal;
 mod status;
@@ -20,6 +22,7 @@ pub(crate) use verify::serve;
 
 use crate::hosted_group::HostedGroup;
 use crate::hosting::Hosting;
+use adoption::Adoptions;
 use anabranch_catalog::{ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure};
@@ -61,6 +64,7 @@ pub struct Tier {
     objects: TierObjects,
     cache: Arc<Cache>,
     status: Status,
+    adoptions: Adoptions,
     /// The size at which an object ends, before compression.
     object_bytes: u64,
     uploads: Semaphore,
@@ -85,6 +89,7 @@ impl Tier {
             cache: Arc::new(Cache::new(objects.clone(), memory.clone(), env.clone())),
             objects,
             status: Status::default(),
+            adoptions: Adoptions::default(),
             object_bytes: (memory_bytes / OBJECT_DIVISOR).clamp(OBJECT_BYTES_MIN, OBJECT_BYTES_MAX),
             uploads: Semaphore::new(uploads_max),
             uploads_max,
@@ -104,7 +109,7 @@ pub(crate) fn start(hosting: &Hosting) {
     let Some(tier) = hosting.storage.own_tier() else { return };
     let hosting = hosting.clone();
     tier.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
-        let work = futures::future::join3(marker::run(&hosting, &tier), sweep::run(&hosting, &tier), tier.cache.run());
+        let work = futures::future::join4(marker::run(&hosting, &tier), adoption::run(&hosting, &tier), sweep::run(&hosting, &tier), tier.cache.run());
         tier.env.tasks.stopping().run_until_cancelled(work).await;
     });
 }

@@ -298,6 +298,7 @@ commands! {
     SetTier = 130, TIERING_LEVEL, High;
     SetLocalRetention = 131, TIERING_LEVEL, High;
     SweepTier = 132, TIERING_LEVEL, Normal;
+    BorrowTier = 133, TIERING_LEVEL, Normal;
 }
 
 impl CommandKind {

@@ -21,7 +21,7 @@ use crate::stream::encryption::EncryptionSetting;
 use crate::stream::shard::Shard;
 use crate::stream::{Stream, StreamMap, StreamStatus};
 use crate::tier::{TierFolder, TierSettings, Tiering};
-use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, ReplicaId, StreamName, StreamUid, Timestamp};
+use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, ReplicaId, ShardId, StreamName, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -315,6 +315,22 @@ impl<'a> Edit<'a> {
         Arc::make_mut(&mut self.map().tier_garbage).insert(folder, since);
     }
 
+    /// Lets the sweep delete the objects of a stream, or of one of its shards.
+    pub fn abandon_tier_folders(&mut self, uid: StreamUid, shard: Option<ShardId>) {
+        for folder in self.catalog.map.tier_folders(uid, shard) {
+            self.put_tier_garbage(folder, None);
+        }
+        if shard.is_none() && self.catalog.map.tier_sources.contains_key(&uid) {
+            self.delete(RowKey::TierSources(uid));
+            Arc::make_mut(&mut self.map().tier_sources).remove(&uid);
+        }
+    }
+
+    pub fn put_tier_sources(&mut self, uid: StreamUid, folders: BTreeSet<TierFolder>) {
+        self.put(RowKey::TierSources(uid), &folders);
+        Arc::make_mut(&mut self.map().tier_sources).insert(uid, folders);
+    }
+
     pub fn remove_tier_garbage(&mut self, folder: TierFolder) {
         if self.catalog.map.tier_garbage.contains_key(&folder) {
             self.delete(RowKey::TierGarbage(folder));
@@ -450,7 +466,7 @@ impl<'a> Edit<'a> {
         let uid = gone.stream.uid;
         self.delete(RowKey::Stream(uid));
         if gone.stream.tiering != Tiering::Never {
-            self.put_tier_garbage((uid, None), None);
+            self.abandon_tier_folders(uid, None);
         }
         for shard in gone.shards() {
             self.delete(RowKey::Shard(uid, shard.id));

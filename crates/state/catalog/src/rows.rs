@@ -79,6 +79,7 @@ pub(crate) enum RowKey {
     Erasure,
     Tier,
     TierGarbage(TierFolder),
+    TierSources(StreamUid),
 }
 
 impl RowKey {
@@ -118,6 +119,7 @@ impl RowKey {
             RowKey::Erasure => vec![121],
             RowKey::Tier => vec![130],
             RowKey::TierGarbage(folder) => key_of(131, folder),
+            RowKey::TierSources(uid) => key_of(132, uid),
         };
         key.into()
     }
@@ -170,6 +172,7 @@ impl RowKey {
             121 => RowKey::Erasure,
             130 => RowKey::Tier,
             131 => RowKey::TierGarbage(Field::read(&mut input)?),
+            132 => RowKey::TierSources(StreamUid::read(&mut input)?),
             _ => return Err(DecodeError::Invalid { what: "kind of catalog row" }),
         };
         input.end()?;
@@ -226,6 +229,7 @@ row_values! {
     Erasure = "erasure row";
     TierSettings = "tier row";
     Option<Timestamp> = "tier garbage row";
+    std::collections::BTreeSet<TierFolder> = "tier sources row";
     Recovery = "recovery row";
     Timestamp = "last backup row";
 }

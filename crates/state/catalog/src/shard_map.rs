@@ -19,7 +19,7 @@ use crate::restore::Restore;
 use crate::stream::StreamMap;
 use crate::stream::deleted::DeletedStream;
 use crate::stream::shard::Shard;
-use crate::tier::{TierGarbage, TierSettings};
+use crate::tier::{TierGarbage, TierSettings, TierSources};
 use anabranch_types::{AccountId, GroupId, HashKey, MapVersion, NodeId, RequestId, StreamName, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,6 +48,7 @@ pub struct ShardMap {
     pub(crate) erasure: Arc<Erasure>,
     pub(crate) tier: Option<Arc<TierSettings>>,
     pub(crate) tier_garbage: Arc<TierGarbage>,
+    pub(crate) tier_sources: Arc<TierSources>,
     pub(crate) last_backup: Option<Timestamp>,
     /// The streams that [`crate::Catalog::published_map`] hides during a restore. Empty in the catalog's own map.
     pub(crate) hidden: Arc<BTreeMap<StreamUid, Arc<StreamMap>>>,
@@ -82,6 +83,7 @@ impl Default for ShardMap {
             erasure: Arc::default(),
             tier: None,
             tier_garbage: Arc::default(),
+            tier_sources: Arc::default(),
             last_backup: None,
             hidden: Arc::default(),
         }

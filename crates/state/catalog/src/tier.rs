@@ -4,9 +4,9 @@
 use crate::codec::{fields, variants};
 use crate::rows::{RowKey, encode_value};
 use crate::shard_map::ShardMap;
-use anabranch_types::{ShardId, StreamUid, Timestamp};
+use anabranch_types::{ClusterId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,8 +47,19 @@ impl Tiering {
     }
 }
 
-/// The objects of a deleted stream, or of a closed shard that has expired.
-pub type TierFolder = (StreamUid, Option<ShardId>);
+/// The objects of a stream, or of one of its shards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TierFolder {
+    /// `None` for this cluster.
+    pub cluster: Option<ClusterId>,
+    pub stream: StreamUid,
+    pub shard: Option<ShardId>,
+}
+
+fields!(TierFolder { cluster, stream, shard });
+
+/// The folders that each restored stream reads besides its own.
+pub(crate) type TierSources = BTreeMap<StreamUid, BTreeSet<TierFolder>>;
 
 /// The start of each folder's grace period, once a node has dated it.
 pub type TierGarbage = BTreeMap<TierFolder, Option<Timestamp>>;
@@ -62,6 +73,17 @@ impl ShardMap {
     /// The catalog keeps these, because their groups may be retired or lost before the grace period ends.
     pub fn tier_garbage(&self) -> &TierGarbage {
         &self.tier_garbage
+    }
+
+    /// The folders of other streams whose objects restored streams read.
+    pub fn borrowed_folders(&self) -> impl Iterator<Item = &TierFolder> {
+        self.tier_sources.values().flatten()
+    }
+
+    /// Every folder that can have objects of a stream, or of one of its shards.
+    pub(crate) fn tier_folders(&self, stream: StreamUid, shard: Option<ShardId>) -> Vec<TierFolder> {
+        let sources = self.tier_sources.get(&stream).into_iter().flatten().map(|source| TierFolder { shard, ..*source });
+        sources.chain([TierFolder { cluster: None, stream, shard }]).collect()
     }
 
     /// Whether the tier may hold records. This takes time proportional to the number of streams.
@@ -80,6 +102,8 @@ impl ShardMap {
         let settings = self.tier().map(|row| (RowKey::Tier.encode(), encode_value(row)));
         let garbage = self.tier_garbage.iter();
         let garbage = garbage.map(|(folder, since)| (RowKey::TierGarbage(*folder).encode(), encode_value(since)));
-        settings.into_iter().chain(garbage)
+        let sources = self.tier_sources.iter();
+        let sources = sources.map(|(uid, folders)| (RowKey::TierSources(*uid).encode(), encode_value(folders)));
+        settings.into_iter().chain(garbage).chain(sources)
     }
 }

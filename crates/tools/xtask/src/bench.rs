@@ -25,6 +25,7 @@ mod samples;
 pub mod scale;
 mod settings;
 mod tables;
+pub mod tier;
 mod traffic;
 
 use crate::build::{Builder, Profile};
@@ -110,6 +111,12 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
     Ok(())
 }
 
+/// Returns the path of the load generator.
+fn build_client(release: &Builder<'_>) -> anyhow::Result<PathBuf> {
+    workspace::run(release.tooling_cargo().args(["build", "--release", "--package", "anabranch-bench"]))?;
+    Ok(release.tooling_program("anabranch-bench"))
+}
+
 impl<'a> Harness<'a> {
     /// Builds the programs that the options do not provide.
     fn prepare(workspace: &'a Workspace, suite: Suite, options: Options) -> anyhow::Result<Harness<'a>> {
@@ -119,7 +126,7 @@ impl<'a> Harness<'a> {
             release.server()?;
         }
         if !options.as_built && options.client.is_none() {
-            workspace::run(release.tooling_cargo().args(["build", "--release", "--package", "anabranch-bench"]))?;
+            build_client(&release)?;
         }
         let server = options.server.clone().unwrap_or_else(|| release.program("anabranch"));
         let client = options.client.clone().unwrap_or_else(|| release.tooling_program("anabranch-bench"));

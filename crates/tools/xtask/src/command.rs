@@ -20,6 +20,7 @@ usage: cargo xtask <command>
   bench catalog         compare the CPU time of CreateStream at 100 and 10,000 streams (up to 5 minutes)
   bench mirror          measure the rate, memory and lag of a mirror (2 minutes)
   bench scale           measure a stream on 3, 6 and 12 nodes (12 minutes); takes --server and --megabits
+  bench tier            measure uploads to object storage and reads from it (12 minutes); takes --server and --client
   show [NAME]           run one long-running test, or list them
   sim [--seeds A..B]    simulate whole clusters; --seed N runs one and keeps its trace
   chaos [--minutes M]   kill, pause and replace real nodes under load; --seed N repeats a run
@@ -60,6 +61,7 @@ pub enum Command {
     BenchCatalog,
     BenchMirror,
     BenchScale { options: bench::Options },
+    BenchTier { options: bench::Options },
     Show { name: Option<String> },
     Sim { words: Vec<String> },
     Chaos { words: Vec<String> },
@@ -104,6 +106,7 @@ impl Command {
             ["bench", "consumers"] => Ok(Command::BenchConsumers),
             ["bench", "clients"] => Ok(Command::BenchClients),
             ["bench", "scale", options @ ..] => Ok(Command::BenchScale { options: bench::scale::parse(options)? }),
+            ["bench", "tier", options @ ..] => Ok(Command::BenchTier { options: bench::tier::parse(options)? }),
             ["bench", what, options @ ..] => {
                 Ok(Command::Bench { what: bench::Suite::parse(what)?, options: bench::Options::parse(options)? })
             }
@@ -131,6 +134,7 @@ impl Command {
             Command::Dist { server } => dist::dist(workspace, server.as_deref()),
             Command::Bench { what, options } => bench::bench(workspace, what, options),
             Command::BenchScale { options } => bench::scale::run(workspace, options),
+            Command::BenchTier { options } => bench::tier::run(workspace, options),
             Command::BenchAgent => {
                 python::pytest(workspace, build::Profile::Release, &["tests/aws/agent/bench_agent.py", "-s"], &[])
             }

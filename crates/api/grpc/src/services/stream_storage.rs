@@ -28,6 +28,7 @@ pub(super) async fn describe_stream_storage(
             local_retention: tier.local_retention.and_then(|span| span.try_into().ok()),
             tiered_bytes: tier.tiered_bytes,
             backlog_bytes: tier.backlog_bytes,
+            has_borrowed_objects: tier.has_borrowed_objects,
         }),
     })
 }

@@ -9,6 +9,7 @@ use crate::call::{Call, best_page};
 use crate::error::{BackupError, failed, unreadable};
 use crate::manifest::Position;
 use crate::node::Node;
+use crate::references::exported_row;
 use crate::refill::split;
 use crate::upload::Upload;
 use anabranch_catalog::{Shard, StreamMap};
@@ -122,9 +123,10 @@ impl Node for Reader<'_> {
         Box::pin(async move {
             match unpack(&message).map_err(unreadable)? {
                 (Call::ExportReadable(uid, shard, from), _) => self.export(uid, shard, from).await,
-                (Call::Released(uid, shard), _) => {
-                    let last = self.replicas(uid, shard).next().and_then(|(_, row)| row.released());
-                    Ok(pack(&last.map(|last| (last.counter, last.arrival)), &[]))
+                (Call::ExportTier(uid, shard), _) => {
+                    let newest = self.replicas(uid, shard).next();
+                    let reply = newest.and_then(|(replica, _)| replica.contents.export_tier(ShardKey { stream: uid, shard }));
+                    exported_row(reply, &self.survivors.catalog).map_err(unreadable)
                 }
                 (call, _) => unreachable!("an upload of records does not call {call:?}"),
             }

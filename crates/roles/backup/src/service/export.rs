@@ -4,7 +4,7 @@ use super::{BackupService, CallFailed, rejected};
 use crate::call::best_page;
 use anabranch_catalog::{Image, RESTORE_REMEDY, RoundStage, ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{
-    BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, ShardKey, StorageNode, TierCall, pack,
+    BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, ShardKey, pack,
     unpack,
 };
 use anabranch_coordination::{Snapshot, encode};
@@ -75,17 +75,6 @@ impl BackupService {
         }))
     }
 
-    /// `None` is always a safe reply, so this does not follow a shard that moves.
-    pub(super) async fn released(&self, uid: StreamUid, shard: ShardId) -> Result<Bytes, CallFailed> {
-        let mut released = None;
-        if let Some(group) = self.find(move |map| group_of(map, uid, shard)).await? {
-            let call =
-                move |node: Arc<dyn StorageNode>| async move { node.tier(group, TierCall::Released(uid, shard)).await };
-            released = self.router.call(group, self.deadline(), call).await?.released;
-        }
-        Ok(pack(&released, &[]))
-    }
-
     pub(super) async fn export_queue(&self, key: QueueKey, shard: ShardId) -> Result<Bytes, CallFailed> {
         if let Some(group) = self.find(move |map| group_of(map, key.stream, shard)).await? {
             let export = move |group| self.call_queue(group, QueueCall::Export(shard).encode(key));
@@ -147,7 +136,7 @@ fn expand(chunks: Bytes) -> Result<Bytes, NodeError> {
     StoredChunk::expand_list(chunks).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
 }
 
-fn group_of(map: &ShardMap, uid: StreamUid, shard: ShardId) -> Option<GroupId> {
+pub(super) fn group_of(map: &ShardMap, uid: StreamUid, shard: ShardId) -> Option<GroupId> {
     Some(served(map, uid)?.shard(shard)?.group)
 }
 

@@ -5,7 +5,7 @@ use crate::call::{Call, LatestRestore, RESTORE_ENDED, RestoreInfo};
 use crate::manifest::time_of;
 use anabranch_api::{Principal, RequestContext};
 use anabranch_catalog::{
-    AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, CHANNELS_LEVEL, CancelRestore, Command,
+    AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, BorrowTier, CHANNELS_LEVEL, CancelRestore, Command,
     FinishRestore, Image, Restore, RestoreError, RestoreStage, RestoreStream, STREAM_RESTORE_LEVEL, Shard, ShardMap,
     StreamMap, StreamStatus, TokenSecret,
 };
@@ -13,7 +13,7 @@ use anabranch_cluster::{BackupCall, NewShards, pack, propose, unpack};
 use anabranch_coordination::{CHANNEL_ROWS, Command as CoordinationCommand, Reply, decode};
 use anabranch_queue::{Call as QueueCall, QueueKey};
 use anabranch_types::limits::RETENTION_MAX;
-use anabranch_types::{AccountId, AttachmentId, GroupId, Region, RequestId, ShardId, StreamName, StreamUid};
+use anabranch_types::{AccountId, AttachmentId, ClusterId, GroupId, Region, RequestId, ShardId, StreamName, StreamUid};
 use bytes::Bytes;
 use futures::future::{select, try_join_all};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,9 @@ impl BackupService {
         match call {
             Call::DescribeRestore => return self.describe_restore().await,
             Call::CheckKeys => return self.check_keys(&image()?).await,
-            Call::ImportChunks(uid, shard) => return self.import_chunks(uid, shard, payload).await,
+            Call::ImportChunks(uid, shard) => return self.import(uid, shard, BackupCall::ImportChunks, payload).await,
+            Call::ImportTier(uid, shard) => return self.import(uid, shard, BackupCall::ImportTier, payload).await,
+            Call::CheckTier(shard) => return self.check_tier(shard, payload).await,
             Call::AdoptStream { retention_min } => return self.adopt_stream(image()?, retention_min).await,
             Call::CancelRestore(generation) => return self.cancel_restore(generation).await,
             Call::BeginRestore { backup, .. }
@@ -64,6 +66,10 @@ impl BackupService {
                 self.create_shards(stream).await?;
             }
             Call::ImportQueue(key, shard) => self.import_queue(key, shard, payload).await?,
+            Call::BorrowTier(uid, sources) => {
+                let sources = sources.into_iter().map(|(cluster, stream)| (ClusterId(cluster), stream)).collect();
+                self.change_catalog(&BorrowTier { uid, sources }).await?;
+            }
             Call::SealShards(uid) => self.seal_shards(uid).await?,
             Call::FinishRestore { backup } => {
                 self.change_catalog(&FinishRestore { backup: backup.clone() }).await?;
@@ -245,10 +251,10 @@ impl BackupService {
         Ok(())
     }
 
-    async fn import_chunks(&self, uid: StreamUid, shard: ShardId, chunks: &[u8]) -> Result<Bytes, CallFailed> {
+    async fn import(&self, uid: StreamUid, shard: ShardId, call: fn(StreamUid, ShardId) -> BackupCall, payload: &[u8]) -> Result<Bytes, CallFailed> {
         let (map, _) = self.hidden_stream(uid).await?;
         let group = map.shard(shard).ok_or_else(|| rejected(format!("stream {uid} has no {shard}")))?.group;
-        Ok(self.call_group(group, BackupCall::ImportChunks(uid, shard), chunks).await?)
+        Ok(self.call_group(group, call(uid, shard), payload).await?)
     }
 
     async fn import_queue(&self, key: QueueKey, shard: ShardId, progress: &[u8]) -> Result<(), CallFailed> {

@@ -10,7 +10,7 @@ const INTERVAL: Duration = Duration::from_secs(5);
 const ROUNDS_PER_HOUR: u64 = 720;
 
 /// Thousands of synced writes would be slow.
-fn in_memory() -> Place {
+pub(super) fn in_memory() -> Place {
     let mut place = Place::new();
     place.repository.store = anabranch_s3::Clients::of(std::sync::Arc::new(InMemory::new()));
     place
@@ -112,7 +112,7 @@ async fn the_older_of_two_series_ends_and_neither_pushes_out_the_history() {
     let first = place.create(&source, 0).await.expect("a backup").backup.id;
     let series = async |delay| {
         place.env.sleep(delay).await;
-        place.job().create_every(&source, INTERVAL, CreateOptions { keep, take_over: false }, &|_| ()).await
+        place.job().create_every(&source, INTERVAL, CreateOptions { keep, ..CreateOptions::default() }, &|_| ()).await
     };
     let (older, newer) = (pin!(series(Duration::ZERO)), pin!(series(INTERVAL / 2)));
     let Either::Left((ended, newer)) = select(older, newer).await else { panic!("the newer series has ended") };

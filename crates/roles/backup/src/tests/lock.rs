@@ -29,7 +29,7 @@ fn stalling(cluster: &Cluster) -> Stalling<'_> {
 }
 
 const KEEP_ONE: CreateOptions =
-    CreateOptions { keep: Keep { count: Some(NonZeroUsize::MIN), duration: None }, take_over: false };
+    CreateOptions { keep: Keep { count: Some(NonZeroUsize::MIN), duration: None }, take_over: false, refers_to_tier: false };
 
 #[tokio::test(start_paused = true)]
 async fn runs_that_start_together_take_turns() {

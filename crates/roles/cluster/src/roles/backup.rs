@@ -31,6 +31,26 @@ pub enum BackupCall {
     /// Like `ExportChunks`, but any replica serves it from the entries that it has applied, and corruption is not an
     /// error. The reply is a [`ReadablePage`] with the chunks as its payload.
     ExportReadable(StreamUid, ShardId, Counter),
+    /// The reply is the time before which the shard's records have expired. Its payload is the shard's row of the tier,
+    /// if it has one. This and the following calls need feature level 22.
+    ExportTier(StreamUid, ShardId),
+    /// The payload is a row from a backup. The reply is that row without the objects that are gone.
+    CheckTier(ShardId),
+    /// Gives an empty shard its objects. The payload is the time of `ExportTier`, the optional counter and arrival of the
+    /// last trimmed record, and the result of `CheckTier`.
+    ImportTier(StreamUid, ShardId),
+    /// The reply is a list of `(u128, Adoption)`, for the clusters whose objects this one has borrowed.
+    AdoptTier,
+}
+
+/// How far a cluster is in taking over the objects of another one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Adoption {
+    /// It is waiting for objections.
+    Pending,
+    Done,
+    /// A running cluster has objected.
+    InUse,
 }
 
 /// Describes the chunks that one call exported.

@@ -1,7 +1,7 @@
 //! The messages of [`StorageNode::tier`](crate::StorageNode::tier), in the `postcard` encoding. Add variants at the end,
 //! and never add a field.
 
-use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
+use anabranch_types::{Counter, ShardId, StreamUid};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -14,8 +14,6 @@ pub enum TierCall {
     Verify(StreamUid, ShardId, Counter),
     /// Lets readers skip the unreadable range that has this counter, up to and including it.
     GiveUp(StreamUid, ShardId, Counter),
-    /// Returns the last record of a shard whose local copy was released. It does not use the store.
-    Released(StreamUid, ShardId),
 }
 
 /// Only the fields of the call are set.
@@ -28,7 +26,8 @@ pub struct TierReply {
     /// Where the verification continues, unless it is complete.
     pub next: Option<Counter>,
     pub unreadable: Option<UnreadableRange>,
-    pub released: Option<(Counter, Timestamp)>,
+    /// Whether some objects belong to another cluster.
+    pub has_borrowed: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -57,6 +57,11 @@ impl Contents {
         Ok(Some((page, chunks.into())))
     }
 
+    /// As [`anabranch_cluster::BackupCall::ExportTier`]. Returns `None` if there is no such shard.
+    pub fn export_tier(&self, key: ShardKey) -> Option<Bytes> {
+        crate::tier::references::export(&self.0.state.read(), key)
+    }
+
     pub fn queue(&self, key: QueueKey, shard: ShardId) -> Option<ShardProgress> {
         self.0.queues.read().get(key).export(shard)
     }

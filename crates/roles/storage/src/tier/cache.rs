@@ -203,11 +203,13 @@ impl Cache {
     ) -> Result<(Arc<ObjectHeader>, Page), Option<Outcome>> {
         let Lookup { key, row, .. } = lookup;
         let mut search = ObjectSearch::new(row, target).expect("the released records are uploaded");
-        let names = self.objects.name(*key, row, row.first)..=self.objects.name(*key, row, row.next);
-        for (name, (header, used_at)) in contents.headers.range_mut(names) {
-            if name.generation == row.generation_of(name.number) && search.recall(header) {
-                *used_at = self.env.clock.monotonic();
-                return Ok((Arc::clone(header), header.page_of(target).expect("its last page reaches the target")));
+        for (run, numbers) in row.runs().filter(|(_, numbers)| !numbers.is_empty()) {
+            let names = self.objects.name(*key, row, numbers.start)..=self.objects.name(*key, row, numbers.end - 1);
+            for (name, (header, used_at)) in contents.headers.range_mut(names) {
+                if name.generation == run.generation && search.recall(header) {
+                    *used_at = self.env.clock.monotonic();
+                    return Ok((Arc::clone(header), header.page_of(target).expect("its last page reaches the target")));
+                }
             }
         }
         let (cache, key, row) = (Arc::clone(self), *key, row.clone());

@@ -1,4 +1,4 @@
-//! Reads, writes and deletes one cluster's objects. Nothing is cached here.
+//! Reads, writes and deletes a cluster's objects. Nothing is cached here.
 
 use crate::metrics;
 use anabranch_cluster::ShardKey;
@@ -7,7 +7,7 @@ use anabranch_s3::TierStore;
 use anabranch_shard::{
     BuiltObject, HEADER_BYTES_MAX, ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, TierRow, counter_after,
 };
-use anabranch_types::{ClusterId, Counter};
+use anabranch_types::{ClusterId, Counter, ShardId, StreamUid};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use std::ops::Range;
@@ -44,11 +44,10 @@ impl TierObjects {
     }
 
     pub(super) fn name(&self, key: ShardKey, row: &TierRow, number: u64) -> ObjectName {
-        let generation = row.generation_of(number);
-        ObjectName { cluster: self.cluster, stream: key.stream, shard: key.shard, number, generation }
+        row.name((self.cluster, key.stream), key.shard, number)
     }
 
-    async fn get(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>, String> {
+    pub(super) async fn get(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>, String> {
         if range.is_empty() {
             return Ok(Some(Bytes::new()));
         }
@@ -57,14 +56,14 @@ impl TierObjects {
         result
     }
 
-    async fn put(&self, key: &str, body: Bytes) -> Result<(), String> {
+    pub(super) async fn put(&self, key: &str, body: Bytes) -> Result<(), String> {
         let bytes = body.len();
         let result = self.store.put(key, body).await;
         metrics::tier_request("put", result.is_ok().then_some(bytes));
         result
     }
 
-    async fn delete(&self, key: &str) -> Result<(), String> {
+    pub(super) async fn delete(&self, key: &str) -> Result<(), String> {
         let result = self.store.delete(key).await;
         metrics::tier_request("delete", result.is_ok().then_some(0));
         result
@@ -108,6 +107,31 @@ impl TierObjects {
                 Err(Fault::Unreadable { counters: search.remaining(), reason })
             }
         }
+    }
+
+    /// Removes the objects that are gone from a row of [`TierRow::referenced`]. Their owner deletes the oldest first.
+    ///
+    /// # Errors
+    /// The cause, if the store does not respond.
+    pub async fn surviving(&self, shard: ShardId, mut row: TierRow) -> Result<TierRow, String> {
+        let key = ShardKey { stream: StreamUid(0), shard };
+        let mut numbers = row.first..row.next;
+        let mut probe = numbers.start;
+        let mut oldest = None;
+        while !numbers.is_empty() {
+            let mut header = self.header(self.name(key, &row, probe)).await?;
+            // One lost object must not pass for the end of the deleted ones.
+            if header.is_err() && probe > numbers.start {
+                header = self.header(self.name(key, &row, probe - 1)).await?;
+            }
+            match header {
+                Ok(header) => numbers.end = oldest.insert(header).name.number,
+                Err(_) => numbers.start = probe + 1,
+            }
+            probe = numbers.start.midpoint(numbers.end);
+        }
+        row.start_at(oldest.as_ref());
+        Ok(row)
     }
 
     /// Reads a page. `Ok(Err(_))` has the new header of an object that was replaced, as after a trim.
@@ -177,13 +201,14 @@ impl TierObjects {
         Ok(())
     }
 
-    /// Deletes every object in a folder of this cluster.
+    /// Deletes the objects of records in a folder that this cluster owns. Anything else was put there by someone else.
     pub(super) async fn empty_folder(&self, folder: &str) -> Result<(), String> {
         let mut deleted = Vec::new();
         loop {
             let listed = self.store.list(folder).await;
             metrics::tier_request("list", listed.is_ok().then_some(0));
-            let keys = listed?;
+            let mut keys = listed?;
+            keys.retain(|key| ObjectName::is_key(key));
             if keys.is_empty() {
                 return Ok(());
             }

@@ -5,8 +5,8 @@
 use super::lookup::Lookup;
 use super::objects::Fault;
 use super::status::Activity;
-use super::{Leader, RETRY_AFTER, ROUND, live_stream, propose};
-use anabranch_shard::{ObjectBuilder, ObjectName, ObjectSearch, ObjectStep, Removal, TierRow, TierStep, is_older};
+use super::{Leader, RETRY_AFTER, ROUND, Tier, live_stream, propose};
+use anabranch_shard::{ObjectBuilder, ObjectName, ObjectSearch, ObjectStep, Removal, TierStep, is_older, tier_folder};
 use anabranch_types::{Counter, Timestamp};
 use futures::future::join_all;
 use std::time::Duration;
@@ -25,9 +25,11 @@ pub(super) async fn run(leader: Leader<'_>) {
     }
 }
 
-/// The removals whose grace period has ended, as one.
-fn due_removal(row: &TierRow, grace: Duration, now: Timestamp) -> Option<Removal> {
-    row.removals.iter().copied().take_while(|removal| removal.at.plus(grace) <= now).reduce(Removal::merge)
+/// The removals whose grace period has ended, as one. It waits for an adoption if it ends among borrowed objects.
+fn due_removal(tier: &Tier, Lookup { key, row, .. }: &Lookup, grace: Duration, now: Timestamp) -> Option<Removal> {
+    let due = row.removals.iter().copied().take_while(|removal| removal.at.plus(grace) <= now).reduce(Removal::merge)?;
+    let last = if due.kept_from > Counter::ZERO && due.below < row.next { due.below } else { due.below.saturating_sub(1) };
+    tier.owns(tier.objects.name(*key, row, last).cluster).then_some(due)
 }
 
 /// `lookup` is for the shard's first visible record.
@@ -49,7 +51,7 @@ fn due(leader: Leader<'_>, grace: Duration, now: Timestamp) -> Vec<Lookup> {
     });
     let lookups =
         shards.filter_map(|shard| Lookup::of(&state, shard, state.target(shard, Counter::ZERO, Timestamp::EPOCH)));
-    lookups.filter(|of| is_expiry_due(of, grace, now) || due_removal(&of.row, grace, now).is_some()).collect()
+    lookups.filter(|of| is_expiry_due(of, grace, now) || due_removal(leader.tier, of, grace, now).is_some()).collect()
 }
 
 async fn round(leader: Leader<'_>) -> Result<(), String> {
@@ -83,7 +85,7 @@ async fn next_step(
     agreed: Timestamp,
 ) -> Result<Option<ObjectStep>, String> {
     let now = leader.host.env.now();
-    if let Some(removal) = due_removal(&lookup.row, grace, agreed.min(now)) {
+    if let Some(removal) = due_removal(leader.tier, lookup, grace, agreed.min(now)) {
         remove(leader, lookup, removal).await?;
         return Ok(Some(ObjectStep::Removed(removal)));
     }
@@ -107,13 +109,21 @@ async fn expire(leader: Leader<'_>, lookup: &Lookup, at: Timestamp) -> Result<Ob
 async fn remove(leader: Leader<'_>, lookup: &Lookup, removal: Removal) -> Result<(), String> {
     let Lookup { key, row, .. } = lookup;
     let objects = &leader.tier.objects;
-    let numbers = row.deleted..removal.below;
-    objects.delete_numbers(*key, row, numbers.clone()).await?;
-    // Earlier generations can have objects whose entries a recovery has lost. No row names them.
-    if let Some(number) = row.last_run_in(numbers) {
-        let name = objects.name(*key, row, number);
-        for generation in 0..name.generation {
+    for (run, numbers) in Vec::from_iter(row.runs()) {
+        let due = numbers.start.max(row.deleted)..numbers.end.min(removal.below);
+        let name = objects.name(*key, row, due.start);
+        if due.is_empty() || !leader.tier.owns(name.cluster) {
+            continue;
+        }
+        objects.delete_numbers(*key, row, due.clone()).await?;
+        // Earlier generations can have objects whose entries a recovery has lost. No row names them.
+        for generation in (0..name.generation).filter(|_| due.start == numbers.start) {
             objects.empty_folder(&ObjectName { generation, ..name }.folder()).await?;
+        }
+        // The same holds for the objects that a source uploaded after the backup.
+        let is_continued = row.runs().any(|(later, _)| later.first > run.first && later.source == run.source);
+        if run.source.is_some() && due.end == numbers.end && !is_continued {
+            objects.empty_folder(&tier_folder(name.cluster, name.stream, Some(name.shard))).await?;
         }
     }
     if removal.kept_from == Counter::ZERO || removal.below == row.next {

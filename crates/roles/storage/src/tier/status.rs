@@ -19,6 +19,7 @@ pub(super) enum Activity {
     Upload(GroupId),
     Removal(GroupId),
     Sweep,
+    Adoption,
 }
 
 struct Unreadable {

@@ -1,6 +1,6 @@
 //! Deletes the objects of deleted streams and expired shards, once their grace period has ended.
 //!
-//! It deletes only below the cluster's own id, and only the folders that a committed entry of the catalog names (D8).
+//! It deletes only below the cluster's own id or an adopted one, and only the folders that a committed entry of the catalog names (D8).
 
 use super::status::Activity;
 use super::{RETRY_AFTER, ROUND, Tier};
@@ -27,9 +27,11 @@ fn is_responsible(hosting: &Hosting, map: &ShardMap) -> bool {
     first.and_then(|group| hosting.storage.hosted(group.id)).is_some_and(|host| host.group.is_leader())
 }
 
-fn due(map: &ShardMap, now: Timestamp) -> Vec<TierFolder> {
-    let Some(tier) = map.tier() else { return Vec::new() };
-    let due = map.tier_garbage().iter().filter(|(_, since)| since.is_some_and(|since| since.plus(tier.grace) <= now));
+fn due(tier: &Tier, map: &ShardMap, now: Timestamp) -> Vec<TierFolder> {
+    let Some(settings) = map.tier() else { return Vec::new() };
+    let due = map.tier_garbage().iter().filter(|(folder, since)| {
+        since.is_some_and(|since| since.plus(settings.grace) <= now) && folder.cluster.is_none_or(|id| tier.owns(id))
+    });
     due.map(|(folder, _)| *folder).take(FOLDERS_PER_ROUND_MAX).collect()
 }
 
@@ -40,19 +42,23 @@ async fn sweep(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
         return Ok(());
     }
     let has_undated = map.tier_garbage().values().any(Option::is_none);
-    if !has_undated && due(map, tier.env.now()).is_empty() {
+    if !has_undated && due(tier, map, tier.env.now()).is_empty() {
         return Ok(());
     }
     // One wrong clock must neither end a grace period nor backdate its start (D5).
     let Some(agreed) = hosting.router.agreed_time(GroupId::METADATA).await else { return Ok(()) };
     let mut emptied = Vec::new();
     let mut result = Ok(());
-    for (stream, shard) in due(map, agreed.min(tier.env.now())) {
-        let folder = tier_folder(tier.objects.cluster, stream, shard);
+    for garbage in due(tier, map, agreed.min(tier.env.now())) {
+        // A restore may have taken it back meanwhile.
+        if !hosting.view.load().map.tier_garbage().contains_key(&garbage) {
+            continue;
+        }
+        let folder = tier_folder(garbage.cluster.unwrap_or(tier.objects.cluster), garbage.stream, garbage.shard);
         match tier.objects.empty_folder(&folder).await {
             Ok(()) => {
                 tracing::info!(folder, "deleted the objects of a deleted stream or an expired shard");
-                emptied.push((stream, shard));
+                emptied.push(garbage);
             }
             Err(cause) => result = Err(cause),
         }

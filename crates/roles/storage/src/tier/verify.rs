@@ -7,7 +7,7 @@ use super::{Tier, propose};
 use crate::backup::PAGE_BYTES;
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, ShardKey, TierCall, TierReply, UnreadableRange};
-use anabranch_shard::{LOST_RANGES_MAX, ObjectSearch, ObjectStep, Target, TierStep, plain_chunk_bytes};
+use anabranch_shard::{LOST_RANGES_MAX, ObjectSearch, ObjectStep, Source, Target, TierStep, plain_chunk_bytes};
 use anabranch_types::{Counter, StreamUid, Timestamp};
 use std::time::Duration;
 
@@ -22,10 +22,6 @@ pub(crate) async fn serve(host: &HostedGroup, call: TierCall) -> Result<TierRepl
             let key = ShardKey { stream, shard };
             host.unless_moved(key, verify(host, key, from, VERIFY_TIME).await)
         }
-        TierCall::Released(stream, shard) => {
-            let last = host.current.load().state.read().shard(stream, shard).and_then(|shard| shard.released());
-            Ok(TierReply { released: last.map(|last| (last.counter, last.arrival)), ..TierReply::default() })
-        }
         TierCall::GiveUp(stream, shard, through) => {
             let key = ShardKey { stream, shard };
             host.unless_moved(key, give_up(host, key, through).await)
@@ -37,7 +33,11 @@ fn measure(host: &HostedGroup, stream: StreamUid) -> TierReply {
     let shared = host.current.load();
     let state = shared.state.read();
     let shards = || state.shards().filter(|shard| shard.stream == stream);
+    let rows = shards().filter_map(|shard| shard.tier.as_deref());
+    let mut runs = rows.flat_map(|row| row.runs().filter(|(_, numbers)| numbers.end > row.deleted));
+    let is_foreign = |(cluster, _): Source| host.options.tier.as_ref().is_none_or(|tier| !tier.owns(cluster));
     TierReply {
+        has_borrowed: runs.any(|(run, _)| run.source.is_some_and(is_foreign)),
         bytes: shards().filter_map(|shard| Some(shard.tier.as_ref()?.bytes())).sum(),
         backlog_bytes: shards().map(|shard| backlog_bytes(&state, shard)).sum(),
         ..TierReply::default()
@@ -45,7 +45,7 @@ fn measure(host: &HostedGroup, stream: StreamUid) -> TierReply {
 }
 
 /// In a wrong or emptied store every object is missing, and none of them must be given up.
-async fn confirmed_tier(host: &HostedGroup) -> Result<&Tier, NodeError> {
+pub(super) async fn confirmed_tier(host: &HostedGroup) -> Result<&Tier, NodeError> {
     let marker = host.options.view.as_ref().and_then(|view| view.load().map.tier().map(|tier| tier.marker));
     let Some((tier, marker)) = host.options.tier.as_deref().zip(marker) else {
         return Err(unreachable_error("the shard's leader has no tier in its configuration"));

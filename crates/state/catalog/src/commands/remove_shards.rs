@@ -100,7 +100,7 @@ impl Gated for RemoveShards {
         let after = stream.with_shards(left.into_iter().copied().collect());
         edit.replace_stream(&stream, after.with_history(Some(history)));
         if stream.stream.tiering != Tiering::Never {
-            gone.into_iter().for_each(|shard| edit.put_tier_garbage((uid, Some(shard)), None));
+            gone.into_iter().for_each(|shard| edit.abandon_tier_folders(uid, Some(shard)));
         }
         Ok(edit.recorded())
     }

@@ -162,7 +162,7 @@ impl Gated for RestoreStream {
             return Ok(edit.recorded());
         }
         // The uid of a deleted stream can name a folder of the tier that waits for its deletion.
-        let was_used = catalog.map.tier_garbage().keys().any(|(uid, _)| *uid == header.uid);
+        let was_used = catalog.map.tier_garbage().keys().any(|of| of.cluster.is_none() && of.stream == header.uid);
         if named.is_some()
             || was_used
             || catalog.map.stream(header.uid).is_some()

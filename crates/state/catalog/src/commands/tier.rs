@@ -2,12 +2,15 @@
 
 use crate::commands::checks::{Gated, check_stream_serving, find_stream};
 use crate::commands::declare::{command, command_errors};
+use crate::commands::restore::{RestoreError, invalid};
 use crate::edit::Edit;
 use crate::recent::with_recent_call;
 use crate::recorded::Recorded;
+use crate::stream::Stream;
 use crate::tier::{TierFolder, TierSettings, Tiering};
 use anabranch_types::limits::{LOCAL_RETENTION_MIN, RETENTION_MAX};
-use anabranch_types::{RequestId, StreamUid, Timestamp};
+use anabranch_types::{ClusterId, RequestId, StreamUid, Timestamp};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 command! {
@@ -36,6 +39,14 @@ command! {
     pub struct SweepTier -> Result<Recorded, TierError> {
         pub now: Timestamp,
         pub emptied: Vec<TierFolder>,
+    }
+}
+
+command! {
+    /// Lets a stream that is being restored read the folders of earlier streams, and cancels their deletion. Idempotent.
+    pub struct BorrowTier -> Result<Recorded, RestoreError> {
+        pub uid: StreamUid,
+        pub sources: BTreeSet<(ClusterId, StreamUid)>,
     }
 }
 
@@ -116,6 +127,40 @@ impl Gated for SweepTier {
             garbage.filter(|(_, since)| since.is_none()).map(|(folder, _)| *folder).collect();
         for folder in undated {
             edit.put_tier_garbage(folder, Some(self.now));
+        }
+        Ok(edit.recorded())
+    }
+}
+
+impl Gated for BorrowTier {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RestoreError> {
+        let catalog = edit.catalog();
+        let map = catalog.map.reserved_streams().find(|map| map.stream.uid == self.uid).cloned();
+        let map = map.ok_or_else(|| invalid(format!("stream {} is not being restored", self.uid)))?;
+        if catalog.map.tier().is_none() {
+            return Err(invalid("the cluster has no tier"));
+        }
+        let folder =
+            |(cluster, stream)| TierFolder { cluster: Some(cluster).filter(|id| !catalog.is_of(*id)), stream, shard: None };
+        let folders: BTreeSet<TierFolder> = self.sources.into_iter().map(folder).collect();
+        // Each of two streams would delete the objects of the other.
+        let is_used = |folder: &&TierFolder| {
+            let mut others = catalog.map.tier_sources.iter().filter(|(uid, _)| **uid != self.uid);
+            (folder.cluster.is_none() && catalog.map.stream(folder.stream).is_some())
+                || others.any(|(_, theirs)| theirs.contains(*folder))
+        };
+        if let Some(folder) = folders.iter().find(is_used) {
+            return Err(invalid(format!("another stream uses the objects of stream {} in the tier", folder.stream)));
+        }
+        let is_needed = |folder: &TierFolder| {
+            folders.contains(&TierFolder { shard: None, ..*folder })
+                && folder.shard.is_none_or(|shard| map.shard(shard).is_some())
+        };
+        let needed: Vec<TierFolder> = catalog.map.tier_garbage().keys().copied().filter(is_needed).collect();
+        needed.into_iter().for_each(|folder| edit.remove_tier_garbage(folder));
+        edit.put_tier_sources(self.uid, folders);
+        if map.stream.tiering == Tiering::Never {
+            edit.replace_stream(&map, map.with_stream(Stream { tiering: Tiering::Stopped, ..map.stream.clone() }));
         }
         Ok(edit.recorded())
     }

@@ -112,6 +112,7 @@ impl Loading {
             RowKey::Erasure => self.set_erasure(read_as(&key, value, |row: &Erasure| row.last_trim > 0)?),
             RowKey::Tier => self.map.tier.replace(Arc::new(read(&key, value)?)).is_some(),
             RowKey::TierGarbage(folder) => insert_shared(&mut self.map.tier_garbage, *folder, read(&key, value)?),
+            RowKey::TierSources(uid) => insert_shared(&mut self.map.tier_sources, *uid, read(&key, value)?),
             RowKey::Node(id) => self.add_node(read_as(&key, value, |node: &crate::Node| node.id == *id)?),
             RowKey::Group(id) => self.add_group(read_as(&key, value, |group: &crate::Group| group.id == *id)?),
             RowKey::GroupChanges => self.set_changes(read_as(&key, value, |row| *row != GroupChanges::default())?),

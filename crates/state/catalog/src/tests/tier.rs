@@ -16,6 +16,10 @@ fn local(uid: StreamUid, local_retention: Option<Duration>, request: u128) -> Se
     SetLocalRetention { uid, local_retention, request: RequestId(request) }
 }
 
+fn folder(stream: StreamUid) -> TierFolder {
+    TierFolder { cluster: None, stream, shard: None }
+}
+
 fn with_tiered_stream() -> (World, StreamUid) {
     let mut world = World::bootstrapped();
     world.apply(set_tier(None, 1, None)).expect("the first tier");
@@ -59,7 +63,7 @@ fn another_store_replaces_the_tier_only_while_that_has_no_objects() {
     world.apply(set_tier(Some(1), 1, Some(HOUR))).expect("the same store with other settings");
     world.delete("tiered");
     assert_eq!(world.apply(set_tier(Some(1), 2, None)), other, "the deleted stream's objects remain");
-    world.apply(SweepTier { now: START, emptied: vec![(uid, None)] }).expect("a sweep");
+    world.apply(SweepTier { now: START, emptied: vec![folder(uid)] }).expect("a sweep");
     assert_eq!(world.apply(set_tier(None, 2, None)), other, "that node has not seen the first marker");
     world.apply(set_tier(Some(1), 2, None)).expect("unused");
 }
@@ -71,11 +75,11 @@ fn a_deleted_stream_leaves_its_folder_with_the_date_of_the_first_sweep() {
     world.apply(local(uid, None, 2)).expect("its objects stay");
     world.delete("plain");
     world.delete("tiered");
-    assert_eq!(*world.catalog.shard_map().tier_garbage(), TierGarbage::from([((uid, None), None)]));
+    assert_eq!(*world.catalog.shard_map().tier_garbage(), TierGarbage::from([(folder(uid), None)]));
     for now in [START, START.plus(HOUR)] {
         world.apply(SweepTier { now, emptied: Vec::new() }).expect("a sweep");
     }
-    assert_eq!(*world.catalog.shard_map().tier_garbage(), TierGarbage::from([((uid, None), Some(START))]));
+    assert_eq!(*world.catalog.shard_map().tier_garbage(), TierGarbage::from([(folder(uid), Some(START))]));
     assert_eq!(Catalog::load(world.stored.clone().into_iter()).as_ref(), Ok(&world.catalog));
 }
 
@@ -99,4 +103,30 @@ fn a_restored_stream_is_tiered_if_its_new_cluster_has_a_tier() {
     assert!(matches!(older.apply(set_tier(None, 2, None)), Err(TierError::FeatureLevel { .. })));
     let error = restore(&mut older).expect_err("too old");
     assert!(error.to_string().contains("needs feature level 22"), "{error}");
+}
+
+#[test]
+fn a_restore_that_borrows_a_deleted_streams_folder_cancels_its_deletion_until_it_is_deleted_too() {
+    let (mut world, old) = with_tiered_stream();
+    let image = Image::of_stream(&world.stream(old));
+    let other = world.active("other", 1, START);
+    world.delete("tiered");
+    let streams = [(AccountId::DEFAULT, StreamName::new("tiered").expect("valid"))].into();
+    world.apply(BeginStreamRestore { backup: "b".to_owned(), generation: 1, streams }).expect("the name is free");
+    world.apply(AdoptStream { image, retention_min: Duration::ZERO }).expect("a valid image");
+    let uid = world.catalog.published_map().hidden_streams().next().expect("it is being restored").stream.uid;
+    let own = bootstrap(1).cluster;
+    let foreign = ClusterId(own.0 + 1);
+    let borrow = |uid, stream| BorrowTier { uid, sources: [(own, stream), (foreign, old)].into() };
+    assert!(world.apply(borrow(other, old)).is_err(), "that stream is not being restored");
+    assert!(world.apply(borrow(uid, other)).is_err(), "that folder is in use");
+
+    world.apply(borrow(uid, old)).expect("a deleted stream");
+    assert!(world.catalog.shard_map().tier_garbage().is_empty());
+    assert_eq!(Catalog::load(world.stored.clone().into_iter()).as_ref(), Ok(&world.catalog));
+    world.apply(FinishRestore { backup: "b".to_owned() }).expect("pending");
+    world.delete("tiered");
+    let folders = [folder(old), folder(uid), TierFolder { cluster: Some(foreign), ..folder(old) }];
+    assert_eq!(*world.catalog.shard_map().tier_garbage(), TierGarbage::from(folders.map(|one| (one, None))));
+    assert_eq!(world.catalog.shard_map().borrowed_folders().count(), 0);
 }

@@ -18,6 +18,7 @@ use crate::group_state::buckets::RetentionRules;
 use crate::group_state::extent::Extent;
 use crate::group_state::shard::ShardState;
 use crate::stored_chunk::StoredChunk;
+use crate::tier::counter_after;
 use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 
@@ -127,7 +128,8 @@ impl ImportChunks {
         let shard = state.shard(self.stream, self.shard).ok_or(Rejection::NotFound)?;
         let (visible_from, mut previous) = (state.visible_from(shard), shard.newest);
         let is_new = |chunk: &StoredChunk| shard.newest.is_none_or(|newest| chunk.last > newest.last);
-        self.chunks.retain(|chunk| chunk.arrival >= visible_from && is_new(chunk));
+        let uploaded_to = counter_after(shard.uploaded());
+        self.chunks.retain(|chunk| chunk.arrival >= visible_from && chunk.last >= uploaded_to && is_new(chunk));
         let end = Counter::new(state.generation, 0, 0);
         for chunk in &self.chunks {
             let follows = previous.is_none_or(|before| chunk.first > before.last && chunk.arrival >= before.arrival);

@@ -12,12 +12,13 @@ use crate::command;
 use crate::command::outcome::{Outcome, Rejection};
 use crate::effects::Effects;
 use crate::group_state::GroupState;
+use crate::group_state::bucket::Newest;
 use crate::group_state::policy::{read_span, write_span};
 use crate::group_state::row_key::RowKey;
-use crate::group_state::shard::{read_cut, write_cut};
+use crate::group_state::shard::{ShardState, read_cut, write_cut};
 use crate::group_state::split::read_key;
 use crate::tier::row::{
-    LOST_RANGES_MAX, REMOVALS_MAX, Removal, TierRow, read_counters, read_removal, write_counters, write_removal,
+    LOST_RANGES_MAX, REMOVALS_MAX, Removal, Run, TierRow, read_counters, read_removal, write_counters, write_removal,
 };
 use crate::tier::{counter_after, read_mark, write_mark};
 use anabranch_types::{Counter, RecordMark, ShardId, StreamUid, Timestamp};
@@ -44,6 +45,20 @@ pub enum TierStep {
         now: Timestamp,
     },
     Shard(StreamUid, ShardId, ObjectStep),
+    Import(Box<ImportRow>),
+}
+
+/// Gives an empty shard the objects that a backup refers to. Its other records are imported afterwards.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImportRow {
+    pub stream: StreamUid,
+    pub shard: ShardId,
+    /// From [`TierRow::referenced`].
+    pub row: TierRow,
+    /// Earlier records had expired at the backup. A longer retention must not bring them back (I11).
+    pub visible_from: Timestamp,
+    /// The last trimmed record.
+    pub cut: Option<RecordMark>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,6 +98,10 @@ impl Tier {
                     out.put_u32(shard.0);
                     step.write(&mut out);
                 }
+                TierStep::Import(import) => {
+                    out.put_u8(4);
+                    import.write(&mut out);
+                }
             }
         }
         out.into()
@@ -103,6 +122,7 @@ impl Tier {
                     let (stream, shard) = read_key(reader)?;
                     TierStep::Shard(stream, shard, ObjectStep::read(reader)?)
                 }
+                4 => TierStep::Import(Box::new(ImportRow::read(reader)?)),
                 _ => return Err(invalid),
             });
         }
@@ -124,9 +144,49 @@ impl Tier {
                 }
                 TierStep::Release { now } => state.release_extents(now, effects),
                 TierStep::Shard(stream, shard, step) => step.apply(state, (stream, shard), effects),
+                TierStep::Import(import) => import.apply(state, effects),
             }
         }
         Outcome::Tiered
+    }
+}
+
+impl ImportRow {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.put_u64(self.stream.0);
+        out.put_u32(self.shard.0);
+        self.row.write(out);
+        out.timestamp(self.visible_from);
+        write_mark(out, self.cut);
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let (stream, shard) = read_key(reader)?;
+        let row = TierRow::read(reader)?;
+        Ok(ImportRow { stream, shard, row, visible_from: reader.timestamp("expiry")?, cut: read_mark(reader, "cut")? })
+    }
+
+    fn apply(self, state: &mut GroupState, effects: &mut Effects) {
+        let ImportRow { row, mut cut, .. } = self;
+        let Some((shard, last)) = state.shard(self.stream, self.shard).zip(row.uploaded) else { return };
+        let is_empty = shard.tier.is_none() && shard.extents.is_empty() && shard.state == ShardState::Open;
+        let is_earlier = |mark: RecordMark| mark.counter < Counter::new(state.generation, 0, 0);
+        let has_sources = !row.runs.is_empty() && row.runs.iter().all(|run| run.source.is_some());
+        if !is_empty || !has_sources || ![Some(last), cut, row.hidden].into_iter().flatten().all(is_earlier) {
+            return;
+        }
+        let no = shard.no;
+        let stream = state.streams.get_mut(&self.stream).expect("every shard has a stream");
+        stream.trim_floor = stream.trim_floor.max(self.visible_from);
+        effects.put_row(RowKey::Stream(self.stream).encode(), stream.encode());
+        // The restore has left out objects that are gone, and no reader may wait for them.
+        let is_visible = |mark: &RecordMark| mark.arrival >= stream.trim_floor && mark.counter >= counter_after(cut);
+        cut = row.hidden.filter(is_visible).or(cut);
+        let shard = state.shards.get_mut(&no).expect("it was found above");
+        shard.cut = [shard.cut, cut].into_iter().flatten().max_by_key(|mark| mark.counter);
+        shard.newest = Some(Newest { last: last.counter, arrival: last.arrival });
+        shard.tier = Some(Box::new(TierRow { pending: None, released: Some(last), ..row }));
+        effects.put_row(RowKey::Shard(no).encode(), shard.encode());
     }
 }
 
@@ -232,9 +292,9 @@ impl ObjectStep {
 
 impl TierRow {
     fn begin(&mut self, generation: u8, last: RecordMark) {
-        self.runs.retain(|(from, _)| *from < self.next);
-        if self.runs.last().is_none_or(|(_, newest)| *newest != generation) {
-            self.runs.push((self.next, generation));
+        self.runs.retain(|run| run.first < self.next);
+        if self.runs.last().is_none_or(|run| run.generation != generation || run.source.is_some()) {
+            self.runs.push(Run { first: self.next, generation, source: None });
         }
         self.pending = Some(last);
     }
@@ -279,7 +339,7 @@ impl TierRow {
         };
         let count = self.removals.iter().take_while(is_done).count();
         self.deleted = self.removals.drain(..count).map(|removal| removal.below).fold(self.deleted, u64::max);
-        let current = self.runs.iter().rposition(|(from, _)| *from <= self.deleted);
+        let current = self.runs.iter().rposition(|run| run.first <= self.deleted);
         self.runs.drain(..current.unwrap_or(0));
     }
 

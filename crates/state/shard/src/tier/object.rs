@@ -43,6 +43,12 @@ impl ObjectName {
         format!("{}/{:012}", self.folder(), self.number)
     }
 
+    /// Whether `text` has the form of a key.
+    pub fn is_key(text: &str) -> bool {
+        let mut numbers = text.split('/').skip(1);
+        numbers.clone().count() == 4 && numbers.all(|part| part.parse::<u64>().is_ok())
+    }
+
     /// The folder of the shard's objects of this generation.
     pub fn folder(&self) -> String {
         format!("{}/{}", tier_folder(self.cluster, self.stream, Some(self.shard)), self.generation)

@@ -1,9 +1,10 @@
 //! What a group knows about one shard's objects. Its size does not depend on their number.
 
+use super::object::{ObjectHeader, ObjectName};
 use super::{read_mark, write_mark};
 use crate::chunk_key::counter;
 use crate::codec::{Malformed, Reader, Writer};
-use anabranch_types::{Counter, RecordMark, Timestamp};
+use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid, Timestamp};
 use bytes::BufMut;
 use std::ops::Range;
 
@@ -17,8 +18,8 @@ const OBJECTS_MAX: u64 = 1 << 60;
 /// Objects are numbered from 0 without gaps, and `deleted <= first <= next`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TierRow {
-    /// The first number that each recovery generation has written, ascending in both.
-    pub(crate) runs: Vec<(u64, u8)>,
+    /// Ascending by their first number.
+    pub(crate) runs: Vec<Run>,
     /// The objects below this number are deleted.
     pub deleted: u64,
     /// The objects below this number have no visible record.
@@ -49,6 +50,19 @@ pub struct TierRow {
     pub lost: Vec<Range<Counter>>,
 }
 
+/// The folder of a stream in the tier.
+pub type Source = (ClusterId, StreamUid);
+
+/// The objects from a number on, up to the next run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Run {
+    pub first: u64,
+    /// The recovery generation that wrote them.
+    pub generation: u8,
+    /// `None` for the stream's own folder. A restore from a backup that refers to the tier adds the others.
+    pub source: Option<Source>,
+}
+
 /// Work that waits for the grace period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Removal {
@@ -69,20 +83,43 @@ impl Removal {
 }
 
 impl TierRow {
-    /// The recovery generation in the name of an object that is not deleted.
-    pub fn generation_of(&self, number: u64) -> u8 {
-        self.runs.iter().rfind(|(from, _)| *from <= number).map_or(0, |(_, generation)| *generation)
+    /// The run of an object that is not deleted.
+    pub fn run_of(&self, number: u64) -> Run {
+        self.runs.iter().copied().rfind(|run| run.first <= number).unwrap_or_default()
     }
 
-    /// The highest of `numbers` that is the first of its generation.
-    pub fn last_run_in(&self, numbers: Range<u64>) -> Option<u64> {
-        self.runs.iter().map(|(from, _)| *from).rfind(|from| numbers.contains(from))
+    /// Each run with the numbers of its uploaded objects.
+    pub fn runs(&self) -> impl Iterator<Item = (Run, Range<u64>)> + '_ {
+        let ends = self.runs.iter().skip(1).map(|run| run.first).chain([self.next]);
+        self.runs.iter().zip(ends).map(|(run, end)| (*run, run.first..end))
+    }
+
+    pub fn name(&self, own: Source, shard: ShardId, number: u64) -> ObjectName {
+        let Run { generation, source, .. } = self.run_of(number);
+        let (cluster, stream) = source.unwrap_or(own);
+        ObjectName { cluster, stream, shard, number, generation }
     }
 
     /// The last record of object `next`, if a group in this `generation` must complete that range. A recovery can
     /// follow lost entries that gave the number another range, so each generation has its own names.
     pub fn pending_in(&self, generation: u8) -> Option<RecordMark> {
-        self.pending.filter(|_| self.generation_of(self.next) == generation)
+        self.pending.filter(|_| self.run_of(self.next).generation == generation)
+    }
+
+    /// The row as another stream would need it: each run names its folder. `None` if it has no uploaded object left.
+    pub fn referenced(mut self, own: Source) -> Option<TierRow> {
+        let next = self.next;
+        self.runs.retain(|run| run.first < next);
+        self.runs.iter_mut().for_each(|run| run.source = run.source.or(Some(own)));
+        (!self.runs.is_empty()).then_some(TierRow { pending: None, ..self })
+    }
+
+    /// Forgets the objects before that of `header`, or all.
+    pub fn start_at(&mut self, header: Option<&ObjectHeader>) {
+        self.first = header.map_or(self.next, |header| header.name.number);
+        self.hidden = header.map_or(self.uploaded, |header| header.previous);
+        self.oldest = header.map(ObjectHeader::last).or(self.uploaded);
+        self.hidden_bytes = header.map_or(self.uploaded_bytes, |header| header.earlier_bytes);
     }
 
     /// The bytes of the objects that may have visible records, before compression.
@@ -105,11 +142,26 @@ impl TierRow {
     pub(crate) fn is_consistent(&self) -> bool {
         let counter = |mark: Option<RecordMark>| mark.map(|mark| mark.counter);
         [self.deleted, self.first, self.next, OBJECTS_MAX].is_sorted()
-            && self.runs.is_sorted_by(|earlier, later| earlier.0 < later.0 && earlier.1 < later.1)
-            && self.runs.iter().all(|(_, generation)| *generation <= Counter::GENERATION_MAX)
+            && self.runs.len() <= usize::from(u8::MAX)
+            && self.runs.is_sorted_by(|earlier, later| earlier.first < later.first)
+            && self.runs.iter().all(|run| run.generation <= Counter::GENERATION_MAX && run.first <= self.next)
             && self.uploaded.is_some() == (self.next > 0)
             && counter(self.released) <= counter(self.uploaded)
             && self.removals.iter().all(|removal| removal.below <= self.first)
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.write(&mut out);
+        out
+    }
+
+    /// # Errors
+    /// [`Malformed`] unless `bytes` are one consistent row.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::of_slice(bytes);
+        let row = TierRow::read(&mut reader)?;
+        reader.end("tier row").map(|()| row)
     }
 
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
@@ -121,11 +173,8 @@ impl TierRow {
         }
         out.timestamp(self.since);
         out.put_u64(self.erased.bits());
-        out.put_u8(u8::try_from(self.runs.len()).expect("generations have 7 bits"));
-        for (from, generation) in &self.runs {
-            out.put_u64(*from);
-            out.put_u8(*generation);
-        }
+        out.put_u8(u8::try_from(self.runs.len()).expect("the row is consistent"));
+        self.runs.iter().for_each(|run| write_run(out, run));
         out.put_u8(u8::try_from(self.removals.len()).expect("removals are merged"));
         self.removals.iter().for_each(|removal| write_removal(out, removal));
         out.put_u8(u8::try_from(self.lost.len()).expect("lost ranges are limited"));
@@ -147,7 +196,7 @@ impl TierRow {
             oldest: read_mark(reader, "oldest record")?,
             since: reader.timestamp("earliest arrival")?,
             erased: counter(reader, "erased counter")?,
-            runs: read_list(reader, |reader| Ok((reader.u64("object number")?, reader.u8("generation")?)))?,
+            runs: read_list(reader, read_run)?,
             removals: read_list(reader, read_removal)?,
             lost: read_list(reader, read_counters)?,
         };
@@ -162,6 +211,27 @@ pub(crate) fn read_list<T>(
 ) -> Result<Vec<T>, Malformed> {
     let count = reader.u8("item count")?;
     (0..count).map(|_| read(reader)).collect()
+}
+
+fn write_run(out: &mut Vec<u8>, run: &Run) {
+    out.put_u64(run.first);
+    out.extend([run.generation, run.source.is_some().into()]);
+    if let Some((cluster, stream)) = run.source {
+        out.put_u128(cluster.0);
+        out.put_u64(stream.0);
+    }
+}
+
+fn read_run(reader: &mut Reader<'_>) -> Result<Run, Malformed> {
+    let first = reader.u64("object number")?;
+    let generation = reader.u8("generation")?;
+    let invalid = reader.malformed("source");
+    let source = match reader.u8("source")? {
+        0 => None,
+        1 => Some((ClusterId(reader.u128("cluster")?), StreamUid(reader.u64("stream uid")?))),
+        _ => return Err(invalid),
+    };
+    Ok(Run { first, generation, source })
 }
 
 pub(crate) fn write_removal(out: &mut Vec<u8>, removal: &Removal) {

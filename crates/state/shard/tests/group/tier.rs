@@ -214,6 +214,54 @@ fn objects_count_as_deleted_only_after_their_records_have_expired_and_their_remo
     assert_eq!((tiered.row().deleted, tiered.row().removals), (3, Vec::new()));
 }
 
+/// An empty shard of the next generation, after the import of `row`.
+fn imported(row: &TierRow, visible_from: Timestamp) -> Tiered {
+    let mut restored = Tiered::new();
+    restored.world.run(&PrepareImport { stream: STREAM, generation: 4 }.encode());
+    restored.world.run(&create(1, 1, RETENTION).encode());
+    let import = ImportRow { stream: STREAM, shard: ShardId(0), row: row.clone(), visible_from, cut: None };
+    let command = Tier { steps: vec![TierStep::Import(Box::new(import))] };
+    assert_eq!(Command::decode(1, &command.encode()), Ok(Command::Tier(command.clone())));
+    restored.world.run(&command.encode());
+    restored.world.state = restored.world.disk.load();
+    restored
+}
+
+#[test]
+fn an_imported_row_serves_the_objects_of_its_source_and_continues_in_its_own_folder() {
+    let source = Tiered::with_objects(3);
+    assert_eq!(imported(&source.row(), Timestamp::EPOCH).shard().tier, None, "the row names no folder");
+    let row = source.row().referenced((ClusterId(9), STREAM)).expect("it has objects");
+    assert_eq!(TierRow::decode(&row.encode()).as_ref(), Ok(&row));
+    let mut restored = imported(&row, Timestamp::EPOCH);
+    restored.objects = source.objects.clone();
+    assert_eq!(restored.counters(ShardNo(0)), source.counters(ShardNo(0)));
+
+    restored.world.now_ms = source.world.now_ms;
+    restored.put(3);
+    let newest = restored.shard().newest.expect("it has records");
+    let last = RecordMark { counter: newest.last, arrival: newest.arrival };
+    restored.step(ObjectStep::Begin { generation: 4, number: 3, last });
+    let names = [2, 3].map(|number| restored.row().name((ClusterId(10), STREAM), ShardId(0), number));
+    assert_eq!(names.map(|name| (name.cluster.0, name.generation)), [(9, 3), (10, 4)]);
+}
+
+#[test]
+fn an_import_hides_the_records_that_had_expired_and_those_of_objects_that_are_gone() {
+    let source = Tiered::with_objects(3);
+    let mut row = source.row().referenced((ClusterId(9), STREAM)).expect("it has objects");
+    let visible = |row: &TierRow, visible_from| {
+        Tiered { objects: source.objects.clone(), ..imported(row, visible_from) }.counters(ShardNo(0))
+    };
+    let all = source.counters(ShardNo(0));
+    assert_eq!(visible(&row, source.now()), all[2..]);
+    let (name, bytes) = source.objects.iter().nth(1).expect("three objects");
+    row.start_at(Some(&ObjectHeader::decode(*name, bytes).expect("intact")));
+    assert_eq!(visible(&row, Timestamp::EPOCH), all[1..]);
+    row.start_at(None);
+    assert_eq!(visible(&row, Timestamp::EPOCH), []);
+}
+
 #[test]
 fn a_setting_from_an_older_catalog_is_ignored() {
     let mut tiered = Tiered::with_objects(0);

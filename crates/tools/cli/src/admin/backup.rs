@@ -34,6 +34,9 @@ pub enum BackupCommand {
         every: Option<Duration>,
         #[command(flatten)]
         keep: KeepArgs,
+        /// Name the objects of the tier instead of copying their records. A restore then needs that tier.
+        #[arg(long)]
+        refer_to_tier: bool,
         /// Back up although the location belongs to another cluster. A plain restore then restores this cluster.
         #[arg(long)]
         take_over: bool,
@@ -48,6 +51,9 @@ pub enum BackupCommand {
         /// The cluster's tier, which is read with the same S3 options. `none` leaves its records out, as gaps.
         #[arg(long, value_name = "LOCATION")]
         tier: Option<String>,
+        /// Name the objects of the tier instead of copying their records. A restore then needs that tier.
+        #[arg(long, conflicts_with = "tier")]
+        refer_to_tier: bool,
         /// Add the backup although the location belongs to another cluster.
         #[arg(long)]
         take_over: bool,
@@ -61,6 +67,9 @@ pub enum BackupCommand {
         /// ID of one backup [default: all].
         #[arg(long)]
         id: Option<String>,
+        /// The tier that backups refer to, which is read with the same S3 options.
+        #[arg(long, value_name = "LOCATION")]
+        tier: Option<String>,
         #[command(flatten)]
         args: BackupArgs,
     },
@@ -99,6 +108,8 @@ pub enum BackupCommand {
     },
     /// Undo an unfinished restore: delete the streams and tables that it has created. Needs no location.
     CancelRestore(ClientArgs),
+    /// Let a restored cluster delete the objects of the tier that it has borrowed. Fails while another cluster uses them.
+    AdoptTier(ClientArgs),
 }
 
 #[derive(Debug, Clone, Copy, Args)]
@@ -172,6 +183,7 @@ pub(super) async fn run(command: &BackupCommand) -> anyhow::Result<()> {
         Create { args, .. } | Ls(args) | Verify { args, .. } | Prune { args, .. } | Restore { args, .. } => args,
         Salvage { args, .. } => args,
         BackupCommand::CancelRestore(client) => return cancel_restore(client).await,
+        BackupCommand::AdoptTier(client) => return adopt_tier(client).await,
     };
     let may_create = matches!(command, Create { .. } | Salvage { .. });
     let repository = match Repository::open(&args.location, &args.s3_options()?, may_create) {
@@ -197,8 +209,9 @@ async fn execute(
 ) -> anyhow::Result<()> {
     match command.clone() {
         BackupCommand::Ls(_) => list(repository, client).await,
-        BackupCommand::Create { every, keep, take_over, .. } => {
-            let (node, options) = (RetryingNode::new(client.client()?), CreateOptions { keep: keep.into(), take_over });
+        BackupCommand::Create { every, keep, take_over, refer_to_tier, .. } => {
+            let node = RetryingNode::new(client.client()?);
+            let options = CreateOptions { keep: keep.into(), take_over, refers_to_tier: refer_to_tier };
             let print = |created: &Created| client.print(created, &text::created(created));
             let Some(interval) = every else {
                 let created = job.create(&node, options).await?;
@@ -215,11 +228,13 @@ async fn execute(
             };
             match job.create_every(&node, interval, options, &done).await? {}
         }
-        BackupCommand::Salvage { data_dir, tier, take_over, args } => {
-            salvage::run(job, &data_dir, (tier.as_deref(), &args.s3_options()?), take_over, client).await
+        BackupCommand::Salvage { data_dir, tier, refer_to_tier, take_over, args } => {
+            let survivors = salvage::open(job, &data_dir, (tier.as_deref(), &args.s3_options()?), refer_to_tier).await?;
+            salvage::run(job, &survivors, take_over, client).await
         }
-        BackupCommand::Verify { id, .. } => {
-            let verified = job.verify(id.as_deref()).await?;
+        BackupCommand::Verify { id, tier, args } => {
+            let mut verified = job.verify(id.as_deref()).await?;
+            job.verify_references(&mut verified, tier.as_deref().zip(Some(&args.s3_options()?))).await?;
             client.print(&verified, &text::verified(&verified))?;
             ensure!(verified.corrupt.is_empty(), "{}", text::VERIFY_REMEDY);
             ensure!(
@@ -249,12 +264,18 @@ async fn execute(
             Ok(())
         }
         BackupCommand::CancelRestore(_) => cancel_restore(client).await,
+        BackupCommand::AdoptTier(_) => adopt_tier(client).await,
     }
 }
 
 async fn cancel_restore(client: &ClientArgs) -> anyhow::Result<()> {
     let cancelled = anabranch_backup::cancel_restore(&RetryingNode::new(client.client()?)).await?;
     client.print(&cancelled, &text::cancelled(&cancelled))
+}
+
+async fn adopt_tier(client: &ClientArgs) -> anyhow::Result<()> {
+    let clusters = anabranch_backup::adopt_tier(&RetryingNode::new(client.client()?), &Env::system(), &note).await?;
+    client.print(&serde_json::json!({ "adopted_clusters": clusters }), &text::adopted(&clusters))
 }
 
 /// An unreadable manifest gets a warning, so that the other backups are still listed.

@@ -29,6 +29,7 @@ pub(super) struct Tier {
     local_retention_seconds: Option<u64>,
     tiered_bytes: Option<u64>,
     backlog_bytes: Option<u64>,
+    pub has_borrowed_objects: bool,
 }
 
 impl Tier {
@@ -46,7 +47,9 @@ impl Tier {
     }
 
     pub fn usage(&self) -> String {
-        format!("{}, with a backlog of {}", cell(self.tiered_bytes.map(size)), cell(self.backlog_bytes.map(size)))
+        let [tiered, backlog] = [self.tiered_bytes, self.backlog_bytes].map(|bytes| cell(bytes.map(size)));
+        let borrowed = if self.has_borrowed_objects { "; some objects belong to another cluster" } else { "" };
+        format!("{tiered}, with a backlog of {backlog}{borrowed}")
     }
 }
 
@@ -78,6 +81,7 @@ impl Storage {
                 local_retention_seconds: tier.local_retention.map(|span| span.as_secs()),
                 tiered_bytes: tier.tiered_bytes,
                 backlog_bytes: tier.backlog_bytes,
+                has_borrowed_objects: tier.has_borrowed_objects,
             }),
         })
     }

@@ -67,9 +67,11 @@ pub(super) async fn run(client: &Client, args: TrimArgs) -> anyhow::Result<()> {
     }
     ensure!(obstacles.is_empty(), "{}. Then {repeat}", obstacles.join(". "));
     print(if left.is_empty() { "erased from all nodes" } else { "erased from all running nodes" })?;
-    if super::storage::Storage::of(client, stream).await.is_some_and(|storage| storage.tier.is_some()) {
-        print("the tier keeps its copy of the records until its grace period has ended")?;
-    }
+    let Some(tier) = super::storage::Storage::of(client, stream).await.and_then(|storage| storage.tier) else {
+        return Ok(());
+    };
+    print("the tier keeps its copy of the records until its grace period has ended")?;
+    ensure!(!tier.has_borrowed_objects, "some objects belong to another cluster, and stay until `anabranch backup adopt-tier`");
     Ok(())
 }
 

@@ -12,26 +12,31 @@ const UNKNOWN: &str = "A survivor may have lagged, and cannot know by how much. 
     of a shard that is not sealed may be lost, and so may later streams, shards and checkpoints. The last records may \
     include some that were never acknowledged.";
 
-pub(super) async fn run(
+pub(super) async fn open(
     job: &Job<'_>,
     dirs: &[PathBuf],
     (tier, s3): (Option<&str>, &S3Options),
-    take_over: bool,
-    client: &ClientArgs,
-) -> anyhow::Result<()> {
+    refers_to_tier: bool,
+) -> anyhow::Result<Survivors> {
     // Every log segment and store is open at once. If the limit stays too low, the report names the unread parts.
     let maximum = getrlimit(Resource::Nofile).maximum;
     let _unchanged = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     let mut survivors = Survivors::open(job, dirs).await?;
+    survivors.refers_to_tier = refers_to_tier;
     match (tier, survivors.tier_location()) {
-        (None, Some(location)) => bail!(
-            "older records are in the tier: pass --tier {} to include them, or --tier none to leave them out",
+        (None, Some(location)) if !refers_to_tier => bail!(
+            "older records are in the tier: pass --tier {} to copy them, --refer-to-tier to name their objects, or \
+             --tier none to leave them out",
             location.escape_debug()
         ),
         (Some("none") | None, _) => {}
         (Some(location), _) => survivors.open_tier(location, s3).await?,
     }
-    let salvaged = job.salvage(&survivors, take_over).await?;
+    Ok(survivors)
+}
+
+pub(super) async fn run(job: &Job<'_>, survivors: &Survivors, take_over: bool, client: &ClientArgs) -> anyhow::Result<()> {
+    let salvaged = job.salvage(survivors, take_over).await?;
     client.print(&salvaged, &describe(&salvaged))?;
     note(UNKNOWN);
     let backup = &salvaged.created.backup;

@@ -1,7 +1,7 @@
 //! The text output of the backup commands.
 
 use anabranch_backup::{
-    Cancelled, CorruptObject, Created, Gap, MissingRange, Pruned, Restored, ShardGap, Summary, Verified,
+    Cancelled, CorruptObject, Created, Gap, MissingRange, Pruned, Restored, ShardGap, Summary, TierReferences, Verified,
 };
 
 /// How many shards of a gap are printed. The JSON output has all.
@@ -25,11 +25,18 @@ fn problems(problems: &[String]) -> String {
     problems.iter().map(|problem| format!("problem of the salvage: {problem}\n")).collect()
 }
 
+fn references(backup: &Summary) -> String {
+    let line = |TierReferences { bytes, kept_until }: &TierReferences| {
+        format!("refers to {bytes} bytes in the tier; after {kept_until}, the tier can delete those that the cluster no longer has\n")
+    };
+    backup.tier.iter().map(line).collect()
+}
+
 pub(super) fn list(backups: &[Summary]) -> String {
     let head = format!("{:<22}{:>7}{:>8}{:>8}{:>14}{:>16}", "ID", "STREAMS", "TABLES", "GROUPS", "RECORDS", "BYTES");
     let rows = backups.iter().map(|backup| {
         let Summary { id, streams, tables, consumer_groups, records, bytes, cluster, .. } = backup;
-        let gaps = missing(&backup.missing) + &problems(&backup.problems);
+        let gaps = references(backup) + &missing(&backup.missing) + &problems(&backup.problems);
         let gaps = gaps.lines().map(|line| format!("  {line}\n")).collect::<String>();
         format!("{id:<22}{streams:>7}{tables:>8}{consumer_groups:>8}{records:>14}{bytes:>16}  {cluster}\n{gaps}")
     });
@@ -48,7 +55,7 @@ fn deleted(ids: &[String]) -> String {
 pub(super) fn created(created: &Created) -> String {
     let Created { backup, uploaded_records, uploaded_bytes, .. } = created;
     let uploaded = format!("uploaded {uploaded_records} records, {uploaded_bytes} bytes");
-    let rest = missing(&backup.missing) + &deleted(&created.deleted);
+    let rest = references(backup) + &missing(&backup.missing) + &deleted(&created.deleted);
     format!("created backup {}: {}\n{uploaded}\n{rest}", backup.id, contents(backup))
 }
 
@@ -57,7 +64,7 @@ pub(super) fn pruned(Pruned { deleted: ids, deleted_objects, deleted_bytes }: &P
 }
 
 pub(super) fn verified(
-    Verified { intact, objects, bytes, corrupt, missing: gaps, problems: salvages }: &Verified,
+    Verified { intact, objects, bytes, corrupt, missing: gaps, problems: salvages, .. }: &Verified,
 ) -> String {
     let mut text = String::new();
     for CorruptObject { object, fault, stream, records, backups } in corrupt {
@@ -71,6 +78,11 @@ pub(super) fn verified(
 
 pub(super) fn restored(restored: &Restored) -> String {
     let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
+    if let Some(TierReferences { bytes, .. }) = restored.backup.tier {
+        text += &format!(
+            "{bytes} more bytes are in the tier; if this cluster replaces another one, run `anabranch backup adopt-tier`\n"
+        );
+    }
     text += &missing(&restored.backup.missing);
     text += &problems(&restored.backup.problems);
     for Gap { stream, object, fault, records, shards } in &restored.gaps {
@@ -96,6 +108,13 @@ pub(super) fn cancelled(Cancelled { id, deleting_streams, .. }: &Cancelled) -> S
         0 => text,
         count => format!("{text}\n{count} of its streams are still being deleted: `anabranch stream ls` shows them"),
     }
+}
+
+pub(super) fn adopted(clusters: &[String]) -> String {
+    if clusters.is_empty() {
+        return "the cluster has borrowed no objects".to_owned();
+    }
+    clusters.iter().map(|cluster| format!("adopted the objects of cluster {cluster}\n")).collect()
 }
 
 pub(super) fn warnings(restored: &Restored) -> Vec<String> {

@@ -1,0 +1,119 @@
+//! The part of a backup that only names objects of the tier (docs/internals/adr/0032-tiering.md#backups).
+
+mod adopt;
+mod check;
+
+pub use adopt::adopt_tier;
+
+use crate::call::Call;
+use crate::error::{BackupError, unreadable};
+use crate::manifest::{Position, Records};
+use crate::upload::Upload;
+use anabranch_catalog::ShardMap;
+use anabranch_cluster::{NodeError, pack, unpack};
+use anabranch_shard::{TierRow, counter_after};
+use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid, Timestamp};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The objects of one shard.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "(Vec<u8>, Timestamp)", into = "(Vec<u8>, Timestamp)")]
+pub(crate) struct Reference {
+    /// From [`TierRow::referenced`].
+    pub row: TierRow,
+    /// No object with a visible record is deleted before this time, unless the grace period is shortened.
+    pub kept_until: Timestamp,
+}
+
+impl TryFrom<(Vec<u8>, Timestamp)> for Reference {
+    type Error = &'static str;
+
+    fn try_from((row, kept_until): (Vec<u8>, Timestamp)) -> Result<Self, Self::Error> {
+        let row = TierRow::decode(&row).ok().filter(|row| row.uploaded.is_some()).ok_or("an invalid row")?;
+        Ok(Reference { row, kept_until })
+    }
+}
+
+impl From<Reference> for (Vec<u8>, Timestamp) {
+    fn from(reference: Reference) -> Self {
+        (reference.row.encode(), reference.kept_until)
+    }
+}
+
+impl Reference {
+    pub fn last(&self) -> RecordMark {
+        self.row.uploaded.expect("a referenced row has an object")
+    }
+}
+
+/// The references of a backup, as the commands print them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct TierReferences {
+    /// The records that only the tier has, before compression.
+    pub bytes: u64,
+    /// In RFC 3339. From then on, the tier can lack records that have expired, or were trimmed or deleted, since the backup.
+    pub kept_until: String,
+}
+
+impl TierReferences {
+    pub(crate) fn of<'a>(references: impl Iterator<Item = &'a Reference> + Clone) -> Option<Self> {
+        let kept_until = references.clone().map(|reference| reference.kept_until).min()?.to_rfc3339();
+        Some(TierReferences { bytes: references.map(|reference| reference.row.bytes()).sum(), kept_until })
+    }
+}
+
+/// Turns a replica's reply into that of [`Call::ExportTier`].
+pub(crate) fn exported_row(reply: Option<Bytes>, map: &ShardMap) -> Result<Bytes, NodeError> {
+    let (visible_from, row) = reply.as_ref().map(unpack::<Timestamp>).transpose()?.unwrap_or_default();
+    let grace = map.tier().map(|tier| tier.grace).unwrap_or_default();
+    Ok(pack(&(!row.is_empty()).then_some((visible_from, grace)), &row))
+}
+
+impl Upload<'_> {
+    /// The shard's objects, and the time before which its records have expired.
+    pub(crate) async fn reference(
+        &self,
+        uid: StreamUid,
+        shard: ShardId,
+    ) -> Result<Option<(Reference, Timestamp)>, BackupError> {
+        let asked = self.job.env.clock.wall();
+        let (times, row) = self.node.query::<Option<(Timestamp, Duration)>>(Call::ExportTier(uid, shard), &[]).await?;
+        let Some((visible_from, grace)) = times else { return Ok(None) };
+        let row = TierRow::decode(&row).map_err(unreadable)?.referenced((ClusterId(self.start.cluster.id), uid));
+        Ok(row.map(|row| (Reference { row, kept_until: asked.plus(grace) }, visible_from)))
+    }
+}
+
+impl Records {
+    /// Moves the shard's position past the objects of `reference`.
+    pub fn refer(&mut self, shard: ShardId, reference: Reference, visible_from: Timestamp) {
+        let last = reference.last();
+        let known = self.shards.get(&shard).copied();
+        if known.is_none_or(|known| known.last < last.counter) {
+            let visible_from = known.map_or(visible_from, |known| known.visible_from.max(visible_from));
+            self.shards.insert(shard, Position { last: last.counter, arrival: last.arrival, visible_from });
+        }
+        // After a recovery, the cluster can know fewer objects. The segments no longer have the records of the others.
+        if self.referenced_to(shard) <= last.counter.next() {
+            self.tier.insert(shard, reference);
+        }
+    }
+
+    /// Lets a merge start from these earlier records. The segments that `later` has dropped may be deleted.
+    pub fn keep_only_from(&mut self, later: &Records) {
+        let kept: BTreeSet<&String> = later.segments.iter().map(|segment| &segment.object.name).collect();
+        self.segments.retain(|segment| kept.contains(&segment.object.name));
+        for (shard, reference) in &later.tier {
+            let visible_from = later.shards.get(shard).map(|position| position.visible_from).unwrap_or_default();
+            self.refer(*shard, reference.clone(), visible_from);
+        }
+    }
+
+    /// The counter from which the segments must have the shard's records.
+    pub fn referenced_to(&self, shard: ShardId) -> Counter {
+        counter_after(self.tier.get(&shard).map(Reference::last))
+    }
+}

@@ -1,0 +1,60 @@
+//! Serves the calls about the objects of the tier that a backup refers to.
+
+use super::export::group_of;
+use super::{BackupService, CallFailed, rejected};
+use crate::references::exported_row;
+use anabranch_cluster::{Adoption, BackupCall, NodeError, ShardKey, pack};
+use anabranch_types::{Counter, ShardId, StreamUid};
+use bytes::Bytes;
+use std::time::Duration;
+
+/// A node that has just started may still be writing the tier's marker.
+const TIER_WAIT: Duration = Duration::from_secs(3);
+/// How much longer than other calls a leader may take with a slow store.
+const STORE_TIME: Duration = Duration::from_secs(18);
+
+impl BackupService {
+    pub(super) async fn export_tier(&self, uid: StreamUid, shard: ShardId) -> Result<Bytes, CallFailed> {
+        let mut reply = None;
+        if let Some(group) = self.find(move |map| group_of(map, uid, shard)).await? {
+            let export = |group| self.call_group(group, BackupCall::ExportTier(uid, shard), &[]);
+            let key = ShardKey { stream: uid, shard };
+            match self.view.follow_shard(&self.env, key, group, self.deadline(), export).await {
+                Err(NodeError::NoSuchShard { .. }) if self.view.group_of(key).is_none() => {}
+                exported => reply = Some(exported?),
+            }
+        }
+        Ok(exported_row(reply, &self.view.load().map)?)
+    }
+
+    pub(super) async fn check_tier(&self, shard: ShardId, row: &[u8]) -> Result<Bytes, CallFailed> {
+        if self.view.wait_within(TIER_WAIT, |view| view.map.tier().is_some()).await.is_none() {
+            return Ok(pack(&false, &[]));
+        }
+        Ok(pack(&true, &self.call_any_leader(BackupCall::CheckTier(shard), row).await?))
+    }
+
+    pub(super) async fn adopt_tier(&self) -> Result<Bytes, CallFailed> {
+        let map = self.newest_map().await?;
+        if map.generation() == Counter::GENERATION_MAX {
+            return Err(rejected("this cluster has the last recovery generation, as a drill does, so it adopts nothing"));
+        }
+        if map.tier().is_none() {
+            return Ok(pack(&Vec::<(u128, Adoption)>::new(), &[]));
+        }
+        self.call_any_leader(BackupCall::AdoptTier, &[]).await
+    }
+
+    /// This node may have no access to the tier.
+    async fn call_any_leader(&self, call: BackupCall, payload: &[u8]) -> Result<Bytes, CallFailed> {
+        let map = self.view.load().map.clone();
+        let group = map.data_groups().map(|group| group.id).find(|group| map.is_available(*group));
+        let group = group.ok_or_else(|| CallFailed::Unavailable("no data group is available".to_owned()))?;
+        let message = pack(&call, payload);
+        let called = self.router.call_long_poll(group, self.deadline(), STORE_TIME, move |node, _| {
+            let message = message.clone();
+            async move { node.backup(group, message).await }
+        });
+        Ok(called.await?)
+    }
+}

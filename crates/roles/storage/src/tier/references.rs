@@ -1,0 +1,48 @@
+//! Serves the calls of backups that refer to the tier, and of their restores.
+
+use super::lookup::unreachable_error;
+use super::propose;
+use super::verify::confirmed_tier;
+use crate::hosted_group::HostedGroup;
+use anabranch_cluster::{NodeError, ShardKey, pack, unpack};
+use anabranch_shard::{GroupState, ImportRow, TierRow, TierStep};
+use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
+use bytes::Bytes;
+
+fn decode(row: &[u8]) -> Result<TierRow, NodeError> {
+    TierRow::decode(row).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
+}
+
+/// The reply of [`anabranch_cluster::BackupCall::ExportTier`]. `None` if there is no such shard.
+pub(crate) fn export(state: &GroupState, key: ShardKey) -> Option<Bytes> {
+    let shard = state.shard(key.stream, key.shard)?;
+    Some(pack(&state.visible_from(shard), &shard.tier.as_ref().map(|row| row.encode()).unwrap_or_default()))
+}
+
+pub(crate) async fn check(host: &HostedGroup, shard: ShardId, row: &[u8]) -> Result<Bytes, NodeError> {
+    let surviving = confirmed_tier(host).await?.objects.surviving(shard, decode(row)?).await;
+    Ok(surviving.map_err(|cause| unreachable_error(&cause))?.encode().into())
+}
+
+pub(crate) async fn import(host: &HostedGroup, key: ShardKey, payload: &Bytes) -> Result<Bytes, NodeError> {
+    let ((visible_from, cut), row) = unpack::<(Timestamp, Option<(Counter, Timestamp)>)>(payload)?;
+    let row = decode(&row)?;
+    let next = row.next;
+    let cut = cut.map(|(counter, arrival)| RecordMark { counter, arrival });
+    let import = ImportRow { stream: key.stream, shard: key.shard, row, visible_from, cut };
+    propose(host, vec![TierStep::Import(Box::new(import))]).await?;
+    let shared = host.current.load();
+    let state = shared.state.read();
+    let shard = state.shard(key.stream, key.shard).ok_or(NodeError::NoSuchShard { group: host.id() })?;
+    if shard.tier.as_ref().is_some_and(|own| own.next >= next) {
+        return Ok(Bytes::new());
+    }
+    let reason = format!("{} has other records: start over after `anabranch backup cancel-restore`", key.shard);
+    Err(NodeError::Corrupt { reason })
+}
+
+pub(crate) async fn adopt(host: &HostedGroup) -> Result<Bytes, NodeError> {
+    let tier = confirmed_tier(host).await?;
+    let map = host.options.view.as_ref().map(|view| view.load().map.clone()).unwrap_or_default();
+    Ok(pack(&tier.adopt(&map).await.map_err(|cause| unreachable_error(&cause))?, &[]))
+}

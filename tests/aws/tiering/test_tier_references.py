@@ -1,0 +1,184 @@
+"""Backups that only refer to the tier, and clusters that borrow its objects."""
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import clients
+import pytest
+import tiered
+from cluster import wait_until
+from data_commands import Commands
+from tiered import LOCAL, in_tier, put, put_object, read, wait_for_release
+
+
+@pytest.fixture
+def tier(tmp_path):
+    return tmp_path / "tier"
+
+
+@pytest.fixture
+def backups(tmp_path):
+    return tmp_path / "backups"
+
+
+@pytest.fixture
+def start(start_node, tier):
+    def start(*more, grace="1s"):
+        return start_node("--no-limits", f"--tier={tier}", f"--tier-grace={grace}", LOCAL, *more)
+
+    return start
+
+
+def _back_up(api, backups):
+    return Commands(api).json("backup", "create", backups, "--refer-to-tier")
+
+
+def _with_local_records(api, records):
+    Commands(api).output("stream", "retention", "orders", "--local=1h")
+    return records | put(api, "orders")
+
+
+def a_backup_holds_only_local_records_and_says_how_long_the_tier_keeps_the_others(start, backups):
+    source = start("--stream=orders:2", grace="2d").api
+    records = _with_local_records(source, put_object(source, "orders") | put_object(source, "orders"))
+    created = _back_up(source, backups)
+    assert created["records"] == 20 and created["tier"]["bytes"] > 40 * 300
+    kept_for = datetime.fromisoformat(created["tier"]["kept_until"]) - datetime.now(UTC)
+    assert timedelta(hours=47) < kept_for < timedelta(hours=48)
+    assert created["tier"]["kept_until"].encode() in Commands(source).output("backup", "ls", backups)
+
+    api = start(grace="2d").api
+    assert b"adopt-tier" in Commands(api).output("backup", "restore", backups)
+    assert read(api, "orders") == records
+    assert tiered.storage(api, "orders")["tier"]["has_borrowed_objects"]
+    whole = Commands(source).json("backup", "create", backups)
+    assert whole["records"] == 60 and "tier" not in whole
+
+
+def a_drill_that_trims_and_deletes_its_streams_changes_no_object_of_its_source(start, tier, backups):
+    source = start("--stream=orders:1").api
+    records = put_object(source, "orders") | put_object(source, "orders")
+    _back_up(source, backups)
+    before = {path: path.read_bytes() for path in tiered.objects(tier)}
+
+    drill = start().api
+    run = Commands(drill)
+    run.output("backup", "restore", backups)
+    assert "is running and uses its objects" in run.error("backup", "adopt-tier")
+    numbers = list(records.values())
+    assert "another cluster" in run.error("stream", "trim", "orders", "--before-sequence-number", numbers[30], "--yes")
+    own = put_object(drill, "orders")
+    assert read(drill, "orders") == dict(list(records.items())[30:]) | own
+    assert "another cluster" in run.error("stream", "trim", "orders", "--before-sequence-number", max(own.values()), "--yes")
+    wait_until(lambda: len(in_tier(tier, own)) == 1, "the erasure of the drill's own records")
+    clients.kinesis(drill).delete_stream(StreamName="orders")
+    wait_until(lambda: not in_tier(tier, own), "the deletion of the drill's objects")
+    assert {path: path.read_bytes() for path in tiered.objects(tier)} == before
+    assert read(source, "orders") == records
+
+
+def the_successor_of_a_lost_cluster_adopts_its_objects_and_is_restored_in_turn(start, tier, backups):
+    lost = start("--stream=orders:1", "--stream=other:1")
+    trimmed = put_object(lost.api, "orders")
+    records = put_object(lost.api, "orders")
+    deleted = put_object(lost.api, "other")
+    _back_up(lost.api, backups)
+    lost.kill()
+
+    second = start()
+    run = Commands(second.api)
+    run.output("backup", "restore", backups)
+    run.error("stream", "trim", "orders", "--before-sequence-number", min(records.values()), "--yes")
+    clients.kinesis(second.api).delete_stream(StreamName="other")
+    records |= put_object(second.api, "orders")
+    assert in_tier(tier, trimmed | deleted) == trimmed | deleted
+    assert len(run.json("backup", "adopt-tier")["adopted_clusters"]) == 1
+    wait_until(lambda: not in_tier(tier, trimmed | deleted), "the deletion")
+    assert not tiered.storage(second.api, "orders")["tier"]["has_borrowed_objects"]
+    assert _back_up(second.api, backups)["records"] == 0
+    second.kill()
+
+    third = start().api
+    Commands(third).output("backup", "restore", backups)
+    assert read(third, "orders") == records
+
+
+def an_owner_that_comes_back_ends_the_adoption(start, tier, backups):
+    source = start("--stream=orders:1")
+    put_object(source.api, "orders")
+    _back_up(source.api, backups)
+    source.stop()
+    api = start().api
+    Commands(api).output("backup", "restore", backups)
+    Commands(api).output("backup", "adopt-tier")
+    wait_until(lambda: not tiered.storage(api, "orders")["tier"]["has_borrowed_objects"], "the adoption")
+    source.restart()
+    wait_until(lambda: tiered.storage(api, "orders")["tier"]["has_borrowed_objects"], "its end")
+    assert not list(tier.glob("*/heir"))
+
+
+def a_deleted_stream_that_is_restored_in_its_grace_period_keeps_its_objects(start, tier, backups):
+    node = start("--stream=orders:2", "--stream=other:1", grace="1h")
+    records = put_object(node.api, "orders")
+    others = put_object(node.api, "other")
+    _back_up(node.api, backups)
+    for stream in ("orders", "other"):
+        clients.kinesis(node.api).delete_stream(StreamName=stream)
+    Commands(node.api).output("backup", "restore", backups, "--stream=orders")
+    node.stop()
+    node.arguments[node.arguments.index("--tier-grace=1h")] = "--tier-grace=1s"
+    api = node.restart().api
+    wait_until(lambda: not in_tier(tier, others), "the end of the grace period")
+    assert read(api, "orders") == records
+    clients.kinesis(api).delete_stream(StreamName="orders")
+    wait_until(lambda: not tiered.objects(tier), "the deletion")
+
+
+def objects_that_the_source_has_deleted_since_are_a_gap(start, start_node, tier, backups):
+    source = start("--stream=orders:1").api
+    run = Commands(source)
+    parts = [put_object(source, "orders") for _ in range(5)]
+    local = _with_local_records(source, {})
+    _back_up(source, backups)
+    run.output("backup", "verify", backups, "--tier", tier)
+    run.output("stream", "trim", "orders", "--before-sequence-number", min(parts[3].values()), "--yes")
+    wait_until(lambda: len(tiered.objects(tier)) == 2, "the deletion")
+    assert b"not checked" in run.run("backup", "verify", backups).stderr
+    assert "gaps" in run.error("backup", "verify", backups, "--tier", tier)
+
+    for api, cause, left in [(start().api, "lacks the records", parts[3] | parts[4]), (start_node().api, "has none", {})]:
+        assert cause in Commands(api).error("backup", "restore", backups)
+        assert not clients.kinesis(api).list_streams()["StreamNames"]
+        done = Commands(api).run("backup", "restore", backups, "--allow-gaps", "--output=json")
+        [gap] = json.loads(done.stdout)["missing"]
+        assert done.returncode == 1 and max(parts[2].values()) < gap["until"] < min((left | local).values())
+        assert read(api, "orders") == left | local
+
+
+def a_salvage_can_refer_to_the_tier_without_reading_it(start, tier, backups):
+    node = start("--stream=orders:2")
+    run = Commands(node.api)
+    records = put_object(node.api, "orders")
+    _back_up(node.api, backups)
+    records = _with_local_records(node.api, records | put_object(node.api, "orders"))
+    node.kill()
+    away = tier.rename(tier.with_name("away"))
+    assert run.json("backup", "salvage", backups, "--data-dir", node.data_dir, "--refer-to-tier")["records"] == 20
+    away.rename(tier)
+    api = start().api
+    Commands(api).output("backup", "restore", backups)
+    assert read(api, "orders") == records
+
+
+def encrypted_records_are_readable_under_a_new_uid(start, backups):
+    api = start("--stream=orders:1", grace="1h").api
+    client = clients.kinesis(api)
+    client.start_stream_encryption(StreamName="orders", EncryptionType="KMS", KeyId="alias/aws/kinesis")
+    client.get_waiter("stream_exists").wait(StreamName="orders", WaiterConfig={"Delay": 0.05, "MaxAttempts": 2000})
+    records = put_object(api, "orders")
+    _back_up(api, backups)
+    client.delete_stream(StreamName="orders")
+    Commands(api).output("backup", "restore", backups, "--stream=orders")
+    records |= put(api, "orders")
+    wait_for_release(api, "orders")
+    assert read(api, "orders") == records
