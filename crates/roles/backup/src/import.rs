@@ -106,7 +106,8 @@ impl Import<'_> {
             let mut list = Vec::new();
             let kept_from = self.stream.stream.kept_from(shard);
             let referenced_to = self.records.referenced_to(shard);
-            let is_needed = |chunk: &StoredChunk| chunk.arrival() >= position.visible_from && chunk.last() >= referenced_to;
+            let is_needed =
+                |chunk: &StoredChunk| chunk.arrival() >= position.visible_from && chunk.last() >= referenced_to;
             for chunk in chunks.into_iter().filter(is_needed) {
                 // A backup shares objects with those from before a trim.
                 let Some(chunk) = chunk.starting_at(kept_from).map_err(crate::error::unreadable)? else { continue };

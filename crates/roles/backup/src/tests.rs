@@ -143,7 +143,8 @@ impl State {
             Call::RestoreStream { .. } => self.image = payload.to_vec(),
             Call::ImportChunks(_, shard) => {
                 let chunks = self.shards.entry(shard).or_default();
-                let newest = chunks.last().map(StoredChunk::last).max(self.uploaded.get(&shard).map(|last| last.counter));
+                let newest =
+                    chunks.last().map(StoredChunk::last).max(self.uploaded.get(&shard).map(|last| last.counter));
                 let sent = StoredChunk::read_list(payload);
                 chunks.extend(sent.expect("a list").into_iter().filter(|chunk| Some(chunk.last()) > newest));
                 return pack(&newest, &[]);

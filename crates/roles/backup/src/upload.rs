@@ -173,9 +173,11 @@ impl<'a> Upload<'a> {
                     records.refer(shard, reference, visible_from);
                 }
             }
-            let known = records.shards.get(&shard).map(|known| RecordMark { counter: known.last, arrival: known.arrival });
+            let known =
+                records.shards.get(&shard).map(|known| RecordMark { counter: known.last, arrival: known.arrival });
             let is_continued = known.is_some() && known == passed;
-            let from = known.map_or(Counter::ZERO, |last| if is_continued { last.counter.next() } else { last.counter });
+            let from =
+                known.map_or(Counter::ZERO, |last| if is_continued { last.counter.next() } else { last.counter });
             Cursor { shard, from, until: None, is_continued }
         });
         Ok(cursors.collect())
@@ -200,7 +202,8 @@ impl<'a> Upload<'a> {
         known.retain(|shard, _| stream.shard(*shard).is_some());
         let is_kept = |gap: &Unread| gap.is_interior(known) || !is_wanted(gap.shard.shard);
         unread.retain(|gap| stream.shard(gap.shard.shard).is_some() && is_kept(gap));
-        let wanted: Vec<ShardId> = stream.shards().iter().map(|shard| shard.id).filter(|shard| is_wanted(*shard)).collect();
+        let wanted: Vec<ShardId> =
+            stream.shards().iter().map(|shard| shard.id).filter(|shard| is_wanted(*shard)).collect();
         let mut pending = VecDeque::new();
         for some in wanted.chunks(SHARDS_AT_ONCE) {
             pending.extend(self.cursors(stream, some).await?);

@@ -109,7 +109,12 @@ pub(crate) fn start(hosting: &Hosting) {
     let Some(tier) = hosting.storage.own_tier() else { return };
     let hosting = hosting.clone();
     tier.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
-        let work = futures::future::join4(marker::run(&hosting, &tier), adoption::run(&hosting, &tier), sweep::run(&hosting, &tier), tier.cache.run());
+        let work = futures::future::join4(
+            marker::run(&hosting, &tier),
+            adoption::run(&hosting, &tier),
+            sweep::run(&hosting, &tier),
+            tier.cache.run(),
+        );
         tier.env.tasks.stopping().run_until_cancelled(work).await;
     });
 }

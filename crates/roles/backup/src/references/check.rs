@@ -47,7 +47,8 @@ impl Job<'_> {
         let mut surviving = Surviving::default();
         let mut has_tier = true;
         for (uid, records) in manifest.streams.iter().filter(|(_, records)| !records.tier.is_empty()) {
-            let stream = stream_of(*uid, state.streams.get(uid).ok_or_else(|| unreadable("the state lacks a stream"))?)?;
+            let stream =
+                stream_of(*uid, state.streams.get(uid).ok_or_else(|| unreadable("the state lacks a stream"))?)?;
             let horizon = self.env.clock.wall().minus(stream.stream.retention.max(retention_min));
             let mut gaps = Vec::new();
             for some in Vec::from_iter(&records.tier).chunks(SHARDS_AT_ONCE) {
@@ -80,7 +81,8 @@ impl Job<'_> {
     ) -> Result<Surviving, BackupError> {
         let check = async |shard: ShardId, row: &TierRow| check_in_cluster(node, shard, row).await;
         let surviving = self.surviving(backup, options.retention_min, check).await?;
-        let Some(MissingRange { stream, shard_id, from, until }) = surviving.missing.first().filter(|_| !options.allow_gaps)
+        let Some(MissingRange { stream, shard_id, from, until }) =
+            surviving.missing.first().filter(|_| !options.allow_gaps)
         else {
             return Ok(surviving);
         };
@@ -122,7 +124,8 @@ impl Job<'_> {
                 let Some(row) = rows.get(&(*source, *shard)) else { continue };
                 self.progress(|| format!("giving {shard} of {} its objects", stream.stream.name));
                 let cut = stream.stream.cuts.get(shard).map(|cut| (cut.counter, cut.arrival));
-                node.run(Call::ImportTier(uids[source], *shard), &pack(&(position.visible_from, cut), &row.encode())).await?;
+                node.run(Call::ImportTier(uids[source], *shard), &pack(&(position.visible_from, cut), &row.encode()))
+                    .await?;
             }
             self.warn_of_expiry(&stream, records, options.retention_min);
         }
@@ -168,8 +171,9 @@ impl Job<'_> {
                 self.repository.state(&manifest).await.map(|state| (manifest, state))
             };
             let Ok((manifest, state)) = survivable(read.await)? else { continue };
-            let check =
-                async |shard: ShardId, row: &TierRow| objects.surviving(shard, row.clone()).await.map(Some).map_err(unusable);
+            let check = async |shard: ShardId, row: &TierRow| {
+                objects.surviving(shard, row.clone()).await.map(Some).map_err(unusable)
+            };
             let Surviving { missing, .. } = self.surviving((&manifest, &state), Duration::ZERO, check).await?;
             if !missing.is_empty() {
                 verified.missing.entry(id.clone()).or_default().extend(missing);

@@ -125,7 +125,8 @@ impl Node for Reader<'_> {
                 (Call::ExportReadable(uid, shard, from), _) => self.export(uid, shard, from).await,
                 (Call::ExportTier(uid, shard), _) => {
                     let newest = self.replicas(uid, shard).next();
-                    let reply = newest.and_then(|(replica, _)| replica.contents.export_tier(ShardKey { stream: uid, shard }));
+                    let reply =
+                        newest.and_then(|(replica, _)| replica.contents.export_tier(ShardKey { stream: uid, shard }));
                     exported_row(reply, &self.survivors.catalog).map_err(unreadable)
                 }
                 (call, _) => unreachable!("an upload of records does not call {call:?}"),

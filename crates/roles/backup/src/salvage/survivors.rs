@@ -117,7 +117,8 @@ impl Survivors {
         let shared = SharedResources::new(&SharedOptions::default()).or_else(|error| failed(error.to_string()))?;
         let (catalog, replicas, problems) = Default::default();
         let _locks = locks.into_iter().flatten().collect();
-        let mut all = Survivors { cluster, catalog, replicas, problems, tier: None, refers_to_tier: false, scratch, _locks };
+        let mut all =
+            Survivors { cluster, catalog, replicas, problems, tier: None, refers_to_tier: false, scratch, _locks };
         let (shared, mut newest) = (Arc::new(shared), (0, 0));
         for (nth, dir) in dirs.iter().enumerate() {
             (job.report)(&format!("reading {}", dir.display()));

@@ -4,8 +4,7 @@ use super::{BackupService, CallFailed, rejected};
 use crate::call::best_page;
 use anabranch_catalog::{Image, RESTORE_REMEDY, RoundStage, ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{
-    BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, ShardKey, pack,
-    unpack,
+    BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, ShardKey, pack, unpack,
 };
 use anabranch_coordination::{Snapshot, encode};
 use anabranch_queue::{Call as QueueCall, QueueKey, ShardProgress};

@@ -5,9 +5,9 @@ use crate::call::{Call, LatestRestore, RESTORE_ENDED, RestoreInfo};
 use crate::manifest::time_of;
 use anabranch_api::{Principal, RequestContext};
 use anabranch_catalog::{
-    AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, BorrowTier, CHANNELS_LEVEL, CancelRestore, Command,
-    FinishRestore, Image, Restore, RestoreError, RestoreStage, RestoreStream, STREAM_RESTORE_LEVEL, Shard, ShardMap,
-    StreamMap, StreamStatus, TokenSecret,
+    AdoptStream, BeginDeleteStreamByUid, BeginRestore, BeginStreamRestore, BorrowTier, CHANNELS_LEVEL, CancelRestore,
+    Command, FinishRestore, Image, Restore, RestoreError, RestoreStage, RestoreStream, STREAM_RESTORE_LEVEL, Shard,
+    ShardMap, StreamMap, StreamStatus, TokenSecret,
 };
 use anabranch_cluster::{BackupCall, NewShards, pack, propose, unpack};
 use anabranch_coordination::{CHANNEL_ROWS, Command as CoordinationCommand, Reply, decode};
@@ -251,7 +251,13 @@ impl BackupService {
         Ok(())
     }
 
-    async fn import(&self, uid: StreamUid, shard: ShardId, call: fn(StreamUid, ShardId) -> BackupCall, payload: &[u8]) -> Result<Bytes, CallFailed> {
+    async fn import(
+        &self,
+        uid: StreamUid,
+        shard: ShardId,
+        call: fn(StreamUid, ShardId) -> BackupCall,
+        payload: &[u8],
+    ) -> Result<Bytes, CallFailed> {
         let (map, _) = self.hidden_stream(uid).await?;
         let group = map.shard(shard).ok_or_else(|| rejected(format!("stream {uid} has no {shard}")))?.group;
         Ok(self.call_group(group, call(uid, shard), payload).await?)

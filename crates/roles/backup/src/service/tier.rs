@@ -37,7 +37,9 @@ impl BackupService {
     pub(super) async fn adopt_tier(&self) -> Result<Bytes, CallFailed> {
         let map = self.newest_map().await?;
         if map.generation() == Counter::GENERATION_MAX {
-            return Err(rejected("this cluster has the last recovery generation, as a drill does, so it adopts nothing"));
+            return Err(rejected(
+                "this cluster has the last recovery generation, as a drill does, so it adopts nothing",
+            ));
         }
         if map.tier().is_none() {
             return Ok(pack(&Vec::<(u128, Adoption)>::new(), &[]));

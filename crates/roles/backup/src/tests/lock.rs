@@ -28,8 +28,11 @@ fn stalling(cluster: &Cluster) -> Stalling<'_> {
     Stalling { cluster, has_stalled: false.into(), reached: Notify::new(), released: Notify::new() }
 }
 
-const KEEP_ONE: CreateOptions =
-    CreateOptions { keep: Keep { count: Some(NonZeroUsize::MIN), duration: None }, take_over: false, refers_to_tier: false };
+const KEEP_ONE: CreateOptions = CreateOptions {
+    keep: Keep { count: Some(NonZeroUsize::MIN), duration: None },
+    take_over: false,
+    refers_to_tier: false,
+};
 
 #[tokio::test(start_paused = true)]
 async fn runs_that_start_together_take_turns() {

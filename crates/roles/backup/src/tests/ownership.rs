@@ -125,7 +125,8 @@ async fn a_backup_from_the_future_expires_no_other_and_copies_of_objects_stay() 
         std::fs::write(junk, "junk").expect("writable");
     }
     let keep = Keep { count: None, duration: Some(Duration::from_secs(3_600)) };
-    let created = place.job().create(&source, CreateOptions { keep, ..CreateOptions::default() }).await.expect("a backup");
+    let created =
+        place.job().create(&source, CreateOptions { keep, ..CreateOptions::default() }).await.expect("a backup");
     assert_eq!(created.deleted, Vec::<String>::new());
     let options = PruneOptions { ids: vec!["20991231T000000.000Z".to_owned()], ..PruneOptions::default() };
     place.job().prune(&options).await.expect("it exists");

@@ -42,7 +42,9 @@ fn upload(cluster: &Cluster, shard: u32, through: u64) {
     let state = &mut *cluster.0.borrow_mut();
     let chunks = state.shards.get(&ShardId(shard)).into_iter().flatten();
     let last = chunks.take_while(|chunk| chunk.last().log_index() <= through).last();
-    state.uploaded.extend(last.map(|last| (ShardId(shard), RecordMark { counter: last.last(), arrival: last.arrival() })));
+    state
+        .uploaded
+        .extend(last.map(|last| (ShardId(shard), RecordMark { counter: last.last(), arrival: last.arrival() })));
 }
 
 /// The restored cluster has the same objects, and every chunk that they lack.
@@ -114,7 +116,9 @@ async fn every_backup_of_a_series_is_whole_while_shards_move_to_the_tier_at_thei
             assert!(created.backup.records < 150, "round {round}: {created:?}");
             source.write([1, 1, 20, 0, 2][round % 5]);
             let written = source.0.borrow().written;
-            (0..3).filter(|shard| round % (*shard as usize + 2) == 1).for_each(|shard| upload(&source, shard, written - 1));
+            (0..3)
+                .filter(|shard| round % (*shard as usize + 2) == 1)
+                .for_each(|shard| upload(&source, shard, written - 1));
         }
     };
     let backups = job.create_every(&source, interval, REFERRING, &done);

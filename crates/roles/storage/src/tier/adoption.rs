@@ -73,7 +73,10 @@ async fn check(objects: &TierObjects, map: &ShardMap) -> Result<BTreeSet<Cluster
     let claims = lenders(map).into_iter().chain([objects.cluster]).map(|folder| (Note::Claim, folder));
     for (note, folder) in Vec::from_iter(claims.chain([(Note::Heir, objects.cluster)])) {
         if note.is_own(objects, folder).await? == Some(false) {
-            tracing::warn!(key = note.key(folder), "rejecting another cluster's adoption of objects that this one uses");
+            tracing::warn!(
+                key = note.key(folder),
+                "rejecting another cluster's adoption of objects that this one uses"
+            );
             objects.delete(&note.key(folder)).await?;
         }
     }

@@ -27,8 +27,10 @@ pub(super) async fn run(leader: Leader<'_>) {
 
 /// The removals whose grace period has ended, as one. It waits for an adoption if it ends among borrowed objects.
 fn due_removal(tier: &Tier, Lookup { key, row, .. }: &Lookup, grace: Duration, now: Timestamp) -> Option<Removal> {
-    let due = row.removals.iter().copied().take_while(|removal| removal.at.plus(grace) <= now).reduce(Removal::merge)?;
-    let last = if due.kept_from > Counter::ZERO && due.below < row.next { due.below } else { due.below.saturating_sub(1) };
+    let due =
+        row.removals.iter().copied().take_while(|removal| removal.at.plus(grace) <= now).reduce(Removal::merge)?;
+    let last =
+        if due.kept_from > Counter::ZERO && due.below < row.next { due.below } else { due.below.saturating_sub(1) };
     tier.owns(tier.objects.name(*key, row, last).cluster).then_some(due)
 }
 

@@ -140,8 +140,11 @@ impl Gated for BorrowTier {
         if catalog.map.tier().is_none() {
             return Err(invalid("the cluster has no tier"));
         }
-        let folder =
-            |(cluster, stream)| TierFolder { cluster: Some(cluster).filter(|id| !catalog.is_of(*id)), stream, shard: None };
+        let folder = |(cluster, stream)| TierFolder {
+            cluster: Some(cluster).filter(|id| !catalog.is_of(*id)),
+            stream,
+            shard: None,
+        };
         let folders: BTreeSet<TierFolder> = self.sources.into_iter().map(folder).collect();
         // Each of two streams would delete the objects of the other.
         let is_used = |folder: &&TierFolder| {

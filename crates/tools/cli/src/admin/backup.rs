@@ -229,7 +229,8 @@ async fn execute(
             match job.create_every(&node, interval, options, &done).await? {}
         }
         BackupCommand::Salvage { data_dir, tier, refer_to_tier, take_over, args } => {
-            let survivors = salvage::open(job, &data_dir, (tier.as_deref(), &args.s3_options()?), refer_to_tier).await?;
+            let survivors =
+                salvage::open(job, &data_dir, (tier.as_deref(), &args.s3_options()?), refer_to_tier).await?;
             salvage::run(job, &survivors, take_over, client).await
         }
         BackupCommand::Verify { id, tier, args } => {

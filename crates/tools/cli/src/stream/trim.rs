@@ -71,7 +71,10 @@ pub(super) async fn run(client: &Client, args: TrimArgs) -> anyhow::Result<()> {
         return Ok(());
     };
     print("the tier keeps its copy of the records until its grace period has ended")?;
-    ensure!(!tier.has_borrowed_objects, "some objects belong to another cluster, and stay until `anabranch backup adopt-tier`");
+    ensure!(
+        !tier.has_borrowed_objects,
+        "some objects belong to another cluster, and stay until `anabranch backup adopt-tier`"
+    );
     Ok(())
 }
 

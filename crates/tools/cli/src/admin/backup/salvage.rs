@@ -35,7 +35,12 @@ pub(super) async fn open(
     Ok(survivors)
 }
 
-pub(super) async fn run(job: &Job<'_>, survivors: &Survivors, take_over: bool, client: &ClientArgs) -> anyhow::Result<()> {
+pub(super) async fn run(
+    job: &Job<'_>,
+    survivors: &Survivors,
+    take_over: bool,
+    client: &ClientArgs,
+) -> anyhow::Result<()> {
     let salvaged = job.salvage(survivors, take_over).await?;
     client.print(&salvaged, &describe(&salvaged))?;
     note(UNKNOWN);
