@@ -13,7 +13,7 @@ usage: cargo xtask <command>
   build --last-release  the same for the last release, which the upgrade tests start from
   dist [--server PATH]  package a release build, or that binary, and the chart into target/dist
   bench quick           measure throughput, latency and CPU on one and three nodes (15 minutes)
-  bench compare         the same against ferrokinesis, JetStream and Kafka (1 hour; alias: full)
+  bench compare         the same against ferrokinesis, JetStream and Kafka (80 minutes; alias: full)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
