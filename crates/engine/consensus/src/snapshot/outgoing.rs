@@ -325,12 +325,13 @@ mod tests {
 
     const LAST: LogId = LogId { term: 1, index: 5 };
 
-    /// Fails any transfer that does not fall back to files.
-    struct BrokenPages;
+    /// Its copies cover one entry more than [`LAST`].
+    struct NewerPages(AppliedState);
 
-    impl Pages for BrokenPages {
+    impl Pages for NewerPages {
         fn export(&self, _: &Path) -> Result<crate::Export, crate::MachineError> {
-            Err(crate::MachineError("an older receiver cannot pull pages".to_owned()))
+            let applied = AppliedState { last: Some(LogId { index: LAST.index + 1, ..LAST }), ..self.0.clone() };
+            Ok(crate::Export { applied, summary: Bytes::new(), total_bytes: 0, read_page: Box::new(Ok) })
         }
 
         fn import(&self, _: &Path, _: Bytes) -> Result<Box<dyn crate::Import>, crate::MachineError> {
@@ -349,6 +350,7 @@ mod tests {
         let members = BTreeMap::from([(1_u64, Member { node: NodeId(1) })]);
         let members = RaftMembership::new(vec![BTreeSet::from([1])], members).expect("the voter is a member");
         let covers = AppliedState { last: Some(LAST), membership: Some((LAST, encode_membership(&members))) };
+        let pages = Arc::new(NewerPages(covers.clone()));
         let begin = move |dir: PathBuf| {
             let (copied, work) = (covers.clone(), work.clone());
             let job: CheckpointJob = Box::new(move |is_wanted| {
@@ -360,17 +362,7 @@ mod tests {
         };
         let options = SnapshotOptions { offer_every: Duration::ZERO, ..SnapshotOptions::in_dir(dir.to_owned()) };
         let (snapshots, log) = (Snapshots::new(options, env.clone()), walog.group(GroupId(1)));
-        (
-            Arc::new(Outgoing::new(
-                GroupId(1),
-                ReplicaId(1),
-                snapshots,
-                log,
-                Box::new(begin),
-                Some(Arc::new(BrokenPages)),
-            )),
-            walog,
-        )
+        (Arc::new(Outgoing::new(GroupId(1), ReplicaId(1), snapshots, log, Box::new(begin), Some(pages))), walog)
     }
 
     async fn stop(outgoing: &Outgoing, env: &Env, walog: Walog) {
@@ -446,9 +438,13 @@ mod tests {
         stop(&outgoing, &env, walog).await;
     }
 
-    /// A replica of an older build. It responds to heartbeats, rejects positions, and pops one response for each offer.
+    /// A replica that responds to heartbeats, and pops one response for each offer.
     #[derive(Debug)]
-    struct Receiver(Mutex<Vec<OfferResponse>>);
+    struct Receiver {
+        responses: Mutex<Vec<OfferResponse>>,
+        /// An older build does not, and rejects positions.
+        pulls_pages: bool,
+    }
 
     impl Transport for Receiver {
         fn request(
@@ -458,13 +454,13 @@ mod tests {
             _: Bytes,
             _: Duration,
         ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
-            if kind == MessageKind::Heartbeat {
+            if kind == MessageKind::Heartbeat || (kind == MessageKind::Positions && self.pulls_pages) {
                 return ready(Ok(Bytes::new())).boxed();
             }
             if kind == MessageKind::Positions {
                 return ready(Err(TransportError::Rejected { peer, reason: "unknown kind".to_owned() })).boxed();
             }
-            let response = self.0.lock().pop().expect("there is a response for each offer");
+            let response = self.responses.lock().pop().expect("there is a response for each offer");
             ready(Ok(offer_response(&response))).boxed()
         }
 
@@ -488,6 +484,17 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn openraft_retries_without_a_backoff_after_a_newer_copy_was_installed() {
+        let (temporary, env) = (tempfile::tempdir().expect("temporary directory"), Env::system());
+        let (outgoing, walog) = start(temporary.path(), &env, |_| {});
+        let responses = Mutex::new(vec![OfferResponse::Installed { vote: RaftVote::new_committed(1, 1) }]);
+        let sent = send(&outgoing, Receiver { responses, pulls_pages: true }).await;
+        assert!(matches!(sent, Err(StreamingError::Timeout(_))), "{sent:?}");
+        assert!(outgoing.exported().is_some_and(|exported| exported.last > Some(LAST)));
+        stop(&outgoing, &env, walog).await;
+    }
+
+    #[tokio::test]
     async fn a_copy_is_in_use_while_its_receiver_pulls_and_not_while_it_waits() {
         let (temporary, env) = (tempfile::tempdir().expect("temporary directory"), Env::system());
         let (outgoing, walog) = start(temporary.path(), &env, |_| {});
@@ -495,8 +502,8 @@ mod tests {
         let vote = RaftVote::new_committed(1, 1);
         for (response, is_use) in [(OfferResponse::Waiting, false), (OfferResponse::Pulling { bytes: 0 }, true)] {
             let used = *kept.copy.used.lock();
-            let receiver = Receiver(Mutex::new(vec![OfferResponse::Installed { vote }, response]));
-            send(&outgoing, receiver).await.expect("the receiver installed it");
+            let responses = Mutex::new(vec![OfferResponse::Installed { vote }, response]);
+            send(&outgoing, Receiver { responses, pulls_pages: false }).await.expect("the receiver installed it");
             assert_eq!(*kept.copy.used.lock() > used, is_use);
         }
         stop(&outgoing, &env, walog).await;

@@ -30,10 +30,6 @@ pub(crate) enum SendError {
     /// The copy was removed because it was idle or this replica lost leadership.
     #[error("the snapshot for {0} is no longer kept")]
     GivenUp(Peer),
-    /// The receiver installed a newer copy than openraft knows of. Its retry reads that copy as the current snapshot
-    /// and succeeds at once.
-    #[error("{0} has installed a newer snapshot than the one that was requested")]
-    Newer(Peer),
     /// The receiver's pull failed.
     #[error("{peer} failed to install the snapshot: {reason}")]
     Failed {
@@ -79,7 +75,10 @@ impl Client {
             })?;
             match decode_offer_response(response).map_err(unreachable)? {
                 OfferResponse::Installed { .. } if format == Format::Pages && copy.id.last > at_least => {
-                    return Err(unreachable(SendError::Newer(peer)).into());
+                    // openraft must read this copy as its current snapshot before the log is purged past it. It
+                    // retries a timeout at once, and backs off after every other error.
+                    let retry = TransportError::Timeout { peer, within: Duration::ZERO };
+                    return Err(self.rpc_error(RPCTypes::InstallSnapshot, retry).into());
                 }
                 OfferResponse::Installed { vote } | OfferResponse::HigherVote { vote } => {
                     tracing::info!(%peer, snapshot = %offered.id, "snapshot transfer finished");
