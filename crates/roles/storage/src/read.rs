@@ -526,7 +526,8 @@ fn copy_records(
 
 /// Like [`copy_records`], for all records of a compressed chunk or none. Returns `None` if the chunk must be divided.
 ///
-/// A reply ends before a chunk that exceeds its bytes, so that neither this read nor the next one expands it.
+/// A reply ends before a chunk that exceeds its bytes, so that neither this read nor the next one expands it. The record
+/// limit takes precedence, because a follower repeats the leader's scan with exactly its records and bytes as limits.
 fn copy_compressed(
     chunk: &CheckedChunk<'_>,
     request: &ReadRequest,
@@ -540,7 +541,8 @@ fn copy_compressed(
     let (count_before, bytes_before) = found.taken;
     let count = count_before + chunk.record_count();
     let bytes = bytes_before + chunk.counted_bytes();
-    if count_before > 0 && (count_before >= request.records_max || bytes > request.bytes_max) {
+    let exceeds_only_bytes = bytes > request.bytes_max && count <= request.records_max;
+    if count_before > 0 && (count_before >= request.records_max || exceeds_only_bytes) {
         return Some(ControlFlow::Break(Some(Stopped::Full)));
     }
     if count > 1 && (count > request.records_max || bytes > request.bytes_max) {

@@ -51,11 +51,16 @@ async fn a_read_divides_a_chunk_only_for_its_start_its_record_limit_or_its_first
         (0, 100, 999_000, 100, false),
         (0, 999, 10_500, 10, false),
         (65, 999, 1, 66, false),
+        (60, 25, 999_000, 85, false),
     ] {
         let request = ReadRequest { records_max, bytes_max, ..read_of(FIRST, counters[start as usize]) };
         let reply = world.storage.read(request).await.unwrap();
         assert!(texts(&reply) == texts_of(start..end), "{request:?}");
         assert_eq!((reply.records.counted_bytes(), is_compressed(&reply)), ((end - start) * 1_000, is_whole));
+        // These are the limits with which a follower repeats the read.
+        let exact =
+            ReadRequest { records_max: reply.records.len(), bytes_max: reply.records.counted_bytes(), ..request };
+        assert!(texts(&world.storage.read(exact).await.unwrap()) == texts(&reply), "{exact:?}");
         assert!(world.read(FIRST, reply.next).await.records.len() as u64 == 200 - end, "{request:?}");
     }
     world.crash().await;
