@@ -7,7 +7,7 @@ use crate::metrics;
 use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
 use anabranch_queue::{Batch, Claim, Delivered, Kind, Outcome, Receive, RecordKey, Settlement, encode};
-use anabranch_runtime::response_cost;
+use anabranch_runtime::{MemoryBudget, response_cost};
 use anabranch_types::{RecordOut, ShardId, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 
@@ -109,6 +109,8 @@ impl Round {
                         return;
                     }
                     self.taken.insert((shard, record.counter));
+                    let is_small = record.counted_bytes() < reply.records.counted_bytes() / 2;
+                    let record = if is_small { detach(record, &reader.host.options.memory) } else { record };
                     self.claim(response, shard, record);
                 }
             }
@@ -159,5 +161,35 @@ impl Round {
     pub fn fail(self, error: &NodeError) {
         let replies = self.settles.into_iter().map(|call| call.1).chain(self.receives.into_iter().map(|call| call.1));
         replies.for_each(|reply| drop(reply.send(Err(error.clone()))));
+    }
+}
+
+/// Copies a record, unless memory is short. The original holds the memory of its whole scan, and a redelivery may need
+/// nothing else of that.
+fn detach(record: RecordOut, memory: &MemoryBudget) -> RecordOut {
+    let key = record.partition_key.as_deref();
+    let Ok(charge) = memory.charge(key.map_or(0, <[u8]>::len) + record.data.len()) else { return record };
+    let mut data = charge.hold([key.unwrap_or_default(), &record.data].concat().into());
+    RecordOut { partition_key: key.map(|key| data.split_to(key.len())), data, ..record }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_types::Counter;
+
+    #[test]
+    fn a_detached_record_is_equal_and_holds_only_its_own_memory() {
+        let memory = MemoryBudget::new(1 << 20);
+        for key_bytes in [Some(3), None] {
+            let scan = memory.charge(1 << 16).unwrap().hold(Vec::from_iter((0..=255).cycle().take(1 << 16)).into());
+            let partition_key = key_bytes.map(|bytes| scan.slice(..bytes));
+            let record =
+                RecordOut { counter: Counter::ZERO, arrival: Timestamp::EPOCH, partition_key, data: scan.slice(5..9) };
+            let detached = detach(record.clone(), &memory);
+            assert_eq!(detached, record);
+            drop((scan, record));
+            assert_eq!(memory.usage().taken_bytes, detached.counted_bytes());
+        }
     }
 }
