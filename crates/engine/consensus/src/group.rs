@@ -464,6 +464,11 @@ impl Group {
         GroupStatus::of(self.id, self.replica, &self.raft.metrics().borrow_watched())
     }
 
+    /// As [`GroupLog::body_bytes`].
+    pub fn entry_bytes(&self, indexes: std::ops::Range<u64>) -> u64 {
+        self.log.body_bytes(indexes)
+    }
+
     /// Waits until the status satisfies `wanted`. Cancel-safe.
     ///
     /// # Errors

@@ -323,6 +323,13 @@ impl GroupLog {
         Ok(cached.collect())
     }
 
+    /// The size of the bodies of those entries in `indexes` that the log has. It takes time proportional to their number.
+    pub fn body_bytes(&self, indexes: Range<u64>) -> u64 {
+        let state = self.shared.state.lock();
+        let Some(group) = state.groups.get(&self.group) else { return 0 };
+        indexes.filter_map(|index| group.slot(index)).map(|slot| u64::from(slot.body_bytes)).sum()
+    }
+
     fn find(&self, indexes: Range<u64>, bytes_max: u64) -> Result<Vec<Found>, LogError> {
         let mut state = self.shared.state.lock();
         if let Some(reason) = &state.poisoned {

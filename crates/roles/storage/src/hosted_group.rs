@@ -20,7 +20,7 @@ use crate::split::Splits;
 use crate::usage::Traffic;
 
 use anabranch_catalog::ReplicaCondition;
-use anabranch_cluster::{GroupReport, NodeError, Router, ShardKey, Writable};
+use anabranch_cluster::{GroupReport, MemberReport, NodeError, Router, ShardKey, Writable};
 use anabranch_consensus::{BarrierError, Group, GroupOptions, ProposeError, TransferError};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_shard::{Init, Outcome, ShardNo};
@@ -345,7 +345,15 @@ impl HostedGroup {
     }
 
     pub(crate) fn report(&self) -> GroupReport {
-        let mut report = GroupReport::from(self.group.status());
+        let status = self.group.status();
+        let end = status.applied_index.map_or(0, |index| index + 1);
+        let oldest_counted = end.saturating_sub(MemberReport::LAG_ENTRIES_MAX);
+        let mut report = GroupReport::from(status.clone());
+        for member in &mut report.members {
+            let Some(progress) = status.progress.iter().find(|other| other.replica == member.replica) else { continue };
+            let first_lacking = progress.matched_index.map_or(0, |index| index + 1);
+            member.lag_bytes = self.group.entry_bytes(first_lacking.max(oldest_counted)..end);
+        }
         let faults = self.current.load().faults();
         let earlier = faults.was_corrupt.then_some("found before the last restart");
         let corruption =

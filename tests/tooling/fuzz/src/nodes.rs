@@ -155,6 +155,7 @@ fn report(input: &mut Input<'_>) -> GroupReport {
         node: NodeId(input.u64()),
         votes: input.byte() & 1 != 0,
         lag_entries: (input.byte() & 1 != 0).then(|| input.u64()),
+        lag_bytes: 0,
         needs_snapshot: input.byte() & 1 != 0,
     };
     GroupReport {

@@ -48,8 +48,20 @@ pub struct MemberReport {
     pub votes: bool,
     /// How many entries it is behind. Known only to the leader.
     pub lag_entries: Option<u64>,
+    /// The size of the committed ones among them, up to [`MemberReport::LAG_ENTRIES_MAX`] entries. 0 if it is unknown.
+    pub lag_bytes: u64,
     /// Whether it lacks entries that the log no longer has. Known only to the leader.
     pub needs_snapshot: bool,
+}
+
+impl MemberReport {
+    /// A replica that lacks more entries or bytes is catching up, and does not count as a copy.
+    pub const LAG_ENTRIES_MAX: u64 = 1_024;
+    const LAG_BYTES_MAX: u64 = 32 << 20;
+
+    pub fn is_catching_up(&self) -> bool {
+        self.needs_snapshot || self.lag_entries > Some(Self::LAG_ENTRIES_MAX) || self.lag_bytes > Self::LAG_BYTES_MAX
+    }
 }
 
 impl GroupReport {
@@ -87,6 +99,8 @@ impl From<GroupStatus> for GroupReport {
             node: *node,
             votes: status.voters.contains(replica),
             lag_entries: progress(*replica).map(|other| other.lag_entries),
+            // The storage role fills this in.
+            lag_bytes: 0,
             needs_snapshot: progress(*replica).is_some_and(|other| other.needs_snapshot),
         };
         GroupReport {

@@ -74,6 +74,7 @@ fn report() -> GroupReport {
         node: NodeId(2),
         votes: lag_entries.is_none(),
         lag_entries,
+        lag_bytes: lag_entries.map_or(0, |_| 70),
         needs_snapshot: lag_entries.is_some(),
     };
     GroupReport {

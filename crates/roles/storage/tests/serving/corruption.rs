@@ -325,6 +325,16 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_reports_the_bytes_that_a_replica_lacks() {
+    let cluster = Cluster::start(1).await;
+    cluster.on_leader(async |group| group.add_learner(ReplicaId(2), NodeId(2)).await.is_ok()).await;
+    cluster.put(&[&"x".repeat(100_000), "last"]).await;
+    let members = &cluster.nodes[0].storage.reports()[0].members;
+    assert_eq!(Vec::from_iter(members.iter().map(|member| member.lag_bytes / 10_000)), [0, 10]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn i2_a_record_corrupt_at_the_leader_is_read_from_another_replica() {
     let cluster = Cluster::start(3).await;
     cluster.put(&["whole"]).await;

@@ -13,8 +13,6 @@ use std::time::Duration;
 
 /// How long a node may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A replica that lacks more entries is catching up, and does not count as a copy.
-const LAG_ENTRIES_MAX: u64 = 1_024;
 
 #[derive(Clone)]
 pub(in crate::node) struct Surveyor {
@@ -98,8 +96,7 @@ impl Survey {
 
     fn is_healthy(&self, group: &Group, member: &Replica) -> bool {
         let runs = self.report(member.node, group.id).is_none_or(|report| report.failure.is_none());
-        let is_current = self.lag(group, member).is_none_or(|lag| lag <= LAG_ENTRIES_MAX)
-            && self.progress(group, member).is_none_or(|progress| !progress.needs_snapshot);
+        let is_current = !self.progress(group, member).is_some_and(MemberReport::is_catching_up);
         !self.is_lost(member.node) && !self.down.contains(&member.node) && runs && is_current
     }
 

@@ -61,6 +61,7 @@ fn survey(catalog: &Catalog, applied: [Option<u64>; 3]) -> Survey {
         node: own.node,
         votes: true,
         lag_entries: lag(own.node),
+        lag_bytes: 0,
         needs_snapshot: false,
     });
     let members: Vec<_> = members.collect();
@@ -102,11 +103,15 @@ fn health_names_down_nodes_lagging_replicas_and_lost_quorums() {
 }
 
 #[test]
-fn a_replica_that_needs_a_snapshot_is_unhealthy_even_if_it_lacks_one_entry() {
-    let mut survey = survey(&catalog(3), [Some(9), Some(9), Some(8)]);
-    assert_eq!(survey.health().problems, Vec::<String>::new());
-    survey.reports.get_mut(&NodeId(1)).expect("the leader")[0].members[2].needs_snapshot = true;
-    assert_eq!(survey.health().problems, ["group 1 has 2 of 3 healthy replicas"]);
+fn a_replica_that_lacks_few_entries_is_unhealthy_if_they_are_purged_or_large() {
+    for (needs_snapshot, lag_bytes, is_healthy) in [(false, 4 << 20, true), (true, 0, false), (false, 60 << 20, false)]
+    {
+        let mut survey = survey(&catalog(3), [Some(9), Some(9), Some(3)]);
+        let member = &mut survey.reports.get_mut(&NodeId(1)).expect("the leader")[0].members[2];
+        *member = MemberReport { needs_snapshot, lag_bytes, ..*member };
+        let expected = (!is_healthy).then_some("group 1 has 2 of 3 healthy replicas");
+        assert_eq!(survey.health().problems, Vec::from_iter(expected));
+    }
 }
 
 #[test]

@@ -40,6 +40,7 @@ fn report_out(report: GroupReport) -> proto::ReplicaReport {
         node: member.node.0,
         votes: member.votes,
         lag_entries: member.lag_entries,
+        lag_bytes: member.lag_bytes,
         needs_snapshot: member.needs_snapshot,
     };
     let condition = match report.condition {
@@ -68,6 +69,7 @@ fn report_in(report: proto::ReplicaReport) -> GroupReport {
         node: NodeId(member.node),
         votes: member.votes,
         lag_entries: member.lag_entries,
+        lag_bytes: member.lag_bytes,
         needs_snapshot: member.needs_snapshot,
     };
     let condition = match report.condition() {
