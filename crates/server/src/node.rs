@@ -178,10 +178,7 @@ impl Node {
         let group = groups::start_metadata_group(&identity, machine, log, stores.group_options()).await?;
         net.links.check_epochs(&view).await?;
         net.served.replicas.insert(Arc::new(group.clone()));
-        let metadata = Metadata::new(group, view.clone(), self.writable.clone(), work.clone());
-        let metadata =
-            metadata.with_shards_max(config.quotas.shards).with_replace_down_after(config.replace_down_after);
-        let metadata = metadata.with_placement(PlacementOptions { groups_min: config.groups, ..Default::default() });
+        let metadata = configured(Metadata::new(group, view.clone(), self.writable.clone(), work.clone()), config);
         let metadata = &*self.metadata.insert(metadata.with_vitals(Arc::clone(&net.options.vitals)));
         let tier = tier::open(config, identity.cluster, &memory.requests, &work)?;
         disk_watch::start(&work, directory.path(), log, &self.writable, tier.clone());
@@ -302,6 +299,14 @@ async fn wait_for_catalog(view: &ViewWatch, identity: &Identity, env: &Env) {
         let waited = env.clock.monotonic();
         tracing::info!(%node, ?waited, "waiting for the catalog: its leader must be able to reach this node's peer address");
     }
+}
+
+fn configured(metadata: Metadata, config: &NodeConfig) -> Metadata {
+    let placement = PlacementOptions { groups_min: config.groups, ..Default::default() };
+    metadata
+        .with_shards_max(config.quotas.shards)
+        .with_replace_down_after(config.replace_down_after)
+        .with_placement(placement)
 }
 
 fn storage_options(config: &NodeConfig, stores: &Stores, memory: &MemoryShares) -> StorageOptions {
