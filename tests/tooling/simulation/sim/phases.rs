@@ -86,15 +86,7 @@ pub async fn play(
     if world.plan.reshards {
         clients.spawn_local(world.clone().reshard(Arc::clone(&stop), Arc::clone(&resharded)));
     }
-    if world.plan.has_tier() {
-        clients.spawn_local(world.clone().use_tier(Arc::clone(&stop)));
-    }
-    if world.plan.deletes_streams {
-        clients.spawn_local(world.clone().use_scratch_streams(Arc::clone(&stop)));
-    }
-    if world.plan.splits == Splits::DuringFaults {
-        clients.spawn_local(world.clone().split_and_retire_groups(Arc::clone(&stop)));
-    }
+    spawn_operators(&world, &mut clients, &stop);
     let mut settings_clients = JoinSet::new();
     if world.plan.changes_settings {
         settings_clients.spawn_local(world.clone().change_settings(Arc::clone(&stop)));
@@ -215,5 +207,17 @@ impl World {
         });
         let hashes = futures::future::join_all(hashes).await;
         hashes.into_iter().filter_map(|hash| hash.ok().and_then(Result::ok)).collect()
+    }
+}
+
+fn spawn_operators(world: &World, clients: &mut JoinSet<()>, stop: &Arc<AtomicBool>) {
+    if world.plan.has_tier() {
+        clients.spawn_local(world.clone().use_tier(Arc::clone(stop)));
+    }
+    if world.plan.deletes_streams {
+        clients.spawn_local(world.clone().use_scratch_streams(Arc::clone(stop)));
+    }
+    if world.plan.splits == Splits::DuringFaults {
+        clients.spawn_local(world.clone().split_and_retire_groups(Arc::clone(stop)));
     }
 }

@@ -85,7 +85,9 @@ fn due(leader: Leader<'_>) -> Vec<Upload> {
     let state = shared.state.read();
     let now = leader.host.env.now();
     let of_shard = |shard: &Shard| {
-        let local = state.stream(shard.stream)?.tiered_after();
+        let map = live_stream(&view.map, shard.stream)?;
+        // The group learns of a changed setting after the catalog.
+        let local = state.stream(shard.stream)?.tiered_after().and(map.stream.tiering.local_retention());
         let logged = shard.tier.as_ref().and_then(|row| row.pending_in(state.generation()));
         let bytes = backlog_bytes(&state, shard).min(leader.tier.object_bytes);
         let since = local.and_then(|_| state.backlog_since(shard));
@@ -94,7 +96,7 @@ fn due(leader: Leader<'_>) -> Vec<Upload> {
             return None;
         }
         // Nothing may be added to a folder that the catalog is about to delete.
-        live_stream(&view.map, shard.stream)?.shard(shard.epoch.shard)?;
+        map.shard(shard.epoch.shard)?;
         let newest = shard.extents.last().map(|extent| RecordMark { counter: extent.last, arrival: extent.arrival });
         let (number, earlier_bytes) = shard.tier.as_ref().map_or((0, 0), |row| (row.next, row.uploaded_bytes));
         let cluster = leader.tier.objects.cluster;

@@ -42,6 +42,8 @@ pub(super) async fn run(client: &Client, args: TrimArgs) -> anyhow::Result<()> {
     if !args.yes {
         confirm(&records).await?;
     }
+    // A stream forgets borrowed objects once their records are removed.
+    let tier = super::storage::Storage::of(client, stream).await.and_then(|storage| storage.tier);
     // Repeating `now` or an age would remove newer records.
     let repeat = format!("run `anabranch stream trim {stream} {option}` against the same cluster");
     let trim = client.trim_stream(stream, point).await.inspect_err(|error| {
@@ -67,9 +69,7 @@ pub(super) async fn run(client: &Client, args: TrimArgs) -> anyhow::Result<()> {
     }
     ensure!(obstacles.is_empty(), "{}. Then {repeat}", obstacles.join(". "));
     print(if left.is_empty() { "erased from all nodes" } else { "erased from all running nodes" })?;
-    let Some(tier) = super::storage::Storage::of(client, stream).await.and_then(|storage| storage.tier) else {
-        return Ok(());
-    };
+    let Some(tier) = tier else { return Ok(()) };
     print("the tier keeps its copy of the records until its grace period has ended")?;
     ensure!(
         !tier.has_borrowed_objects,
