@@ -121,6 +121,17 @@ def backups_of_format_version_2_are_restored_with_their_gaps_and_problems(start_
         assert _data(node.api, "orders") == sorted(digest.encode() * 320 for digest in digests)
 
 
+def a_backup_of_format_version_3_is_restored_with_the_records_that_it_refers_to(start_node, tmp_path):
+    """The fixture has the tier too. Five records were trimmed, and the clock was in 2077."""
+    with tarfile.open(Path(__file__).parents[1] / "fixtures/backup-3.tar.xz") as fixture:
+        fixture.extractall(tmp_path)
+    assert [path.read_bytes()[:5] for path in tmp_path.glob("backups/manifests/*")] == [b"ANBK\x03"]
+    run = Commands(start_node(f"--tier={tmp_path / 'tier'}").api)
+    run.output("backup", "restore", tmp_path / "backups")
+    expected = [f"{part} {number:0500}" for part in ("flushed", "logged", "local") for number in range(20)]
+    assert run.output("tail", "orders", "--exit-at-end").decode().splitlines() == expected[5:]
+
+
 def every_put_to_a_bucket_has_the_checksum_that_object_lock_requires(node):
     class Store(http.server.BaseHTTPRequestHandler):
         def do_PUT(self):

@@ -188,6 +188,14 @@ def a_directory_of_feature_level_21_keeps_its_compressed_chunks(start_node, tmp_
     assert run.output("tail", "orders", "--exit-at-end").decode().splitlines() == expected
 
 
+def a_directory_of_feature_level_22_keeps_its_tiered_records(start_node, tmp_path):
+    """Only the tier has `flushed` and `logged`, and five records are trimmed. A kill followed `local`."""
+    run = Commands(start_node(f"--tier={tmp_path / 'tier'}", data_dir=_unpack(22, tmp_path)).api)
+    expected = [f"{part} {number:0500}" for part in ("flushed", "logged", "local") for number in range(20)]
+    assert run.output("tail", "orders", "--exit-at-end").decode().splitlines() == expected[5:]
+    assert run.json("stream", "describe", "orders")["storage"]["tier"]["local_retention_seconds"] == 3600
+
+
 @pytest.mark.parametrize("level", [8, 11])
 def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
     cluster = make_cluster(groups=1)
