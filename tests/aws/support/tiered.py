@@ -6,7 +6,7 @@ import re
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 from urllib.parse import unquote
 
 import clients
@@ -93,7 +93,7 @@ class Store(ThreadingHTTPServer):
             "ANABRANCH_S3_SECRET_ACCESS_KEY": "store-secret",
         }
 
-    def __enter__(self) -> "Store":
+    def __enter__(self) -> Self:
         threading.Thread(target=self.serve_forever, args=(0.01,)).start()
         return self
 
