@@ -96,7 +96,9 @@ def uploads_cost_little_of_the_put_rate(nodes, store, tmp_path, data):
     options = {}
     if data == "json":
         options["events"] = tmp_path / "events.jsonl"
-        subprocess.check_call([os.environ["BENCH_CLIENT"], "events", "--count", "262144", "--events", options["events"]])
+        subprocess.check_call(
+            [os.environ["BENCH_CLIENT"], "events", "--count", "262144", "--events", options["events"]]
+        )
     _put_rate(nodes, store, "warm-up", "off", **options)
     rates = {"off": [], "10s": []}
     for repeat in range(REPEATS):

@@ -48,7 +48,7 @@ class ManyObjects(dict[str, bytes]):
         body = self._mark(number) + self.template[BODY + MARK_BYTES :]
         previous = b"\1" + self._mark(number - 1) if number else b"\0"
         page = self._mark(number) + struct.pack(">BII", 0, len(body), len(body)) + _crc32c(body)
-        header = self.template[: NUMBER] + struct.pack(">Q", number) + previous + struct.pack(">QB", 0, 1) + page
+        header = self.template[:NUMBER] + struct.pack(">Q", number) + previous + struct.pack(">QB", 0, 1) + page
         return header + _crc32c(header) + body
 
     def rewrite(self, manifest: Path) -> None:

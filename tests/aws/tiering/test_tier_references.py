@@ -69,7 +69,9 @@ def a_drill_that_trims_and_deletes_its_streams_changes_no_object_of_its_source(s
     assert "another cluster" in run.error("stream", "trim", "orders", "--before-sequence-number", numbers[30], "--yes")
     own = put_object(drill, "orders")
     assert read(drill, "orders") == dict(list(records.items())[30:]) | own
-    assert "another cluster" in run.error("stream", "trim", "orders", "--before-sequence-number", max(own.values()), "--yes")
+    assert "another cluster" in run.error(
+        "stream", "trim", "orders", "--before-sequence-number", max(own.values()), "--yes"
+    )
     wait_until(lambda: len(in_tier(tier, own)) == 1, "the erasure of the drill's own records")
     clients.kinesis(drill).delete_stream(StreamName="orders")
     wait_until(lambda: not in_tier(tier, own), "the deletion of the drill's objects")
@@ -146,7 +148,10 @@ def objects_that_the_source_has_deleted_since_are_a_gap(start, start_node, tier,
     assert b"not checked" in run.run("backup", "verify", backups).stderr
     assert "gaps" in run.error("backup", "verify", backups, "--tier", tier)
 
-    for api, cause, left in [(start().api, "lacks the records", parts[3] | parts[4]), (start_node().api, "has none", {})]:
+    for api, cause, left in [
+        (start().api, "lacks the records", parts[3] | parts[4]),
+        (start_node().api, "has none", {}),
+    ]:
         assert cause in Commands(api).error("backup", "restore", backups)
         assert not clients.kinesis(api).list_streams()["StreamNames"]
         done = Commands(api).run("backup", "restore", backups, "--allow-gaps", "--output=json")

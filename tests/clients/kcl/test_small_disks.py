@@ -111,9 +111,7 @@ def _drain(queue, wanted):
 
 
 @pytest.mark.alone
-def every_reader_gets_ten_disks_of_records_after_a_reshard_a_group_split_and_a_restart(
-    request, tmp_path, monkeypatch
-):
+def every_reader_gets_ten_disks_of_records_after_a_reshard_a_group_split_and_a_restart(request, tmp_path, monkeypatch):
     if reason := disks.lacking(tmp_path):
         pytest.skip(reason)
     for name, value in KEYS.items():
@@ -156,4 +154,6 @@ def every_reader_gets_ten_disks_of_records_after_a_reshard_a_group_split_and_a_r
         kcl.start(["sh", "-c", '"$@" | stdbuf -oL cut -d " " -f 1', "sh", *consumer])
         expected = set(map(str, writers.acknowledged))
         wait_until(lambda: expected <= set(kcl.lines()), lambda: f"KCL, at {len(kcl.lines())}", READ_SECONDS_MAX)
-    print(f"{sum(metric(api, 'anabranch_tier_requests_total') for api in cluster.apis()):.0f} requests since the restart")
+    print(
+        f"{sum(metric(api, 'anabranch_tier_requests_total') for api in cluster.apis()):.0f} requests since the restart"
+    )
