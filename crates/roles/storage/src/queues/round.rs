@@ -189,7 +189,7 @@ mod tests {
             let detached = detach(record.clone(), &memory);
             assert_eq!(detached, record);
             drop((scan, record));
-            assert_eq!(memory.usage().taken_bytes, detached.counted_bytes());
+            assert_eq!(memory.usage().taken_bytes, key_bytes.unwrap_or(0) as u64 + 4);
         }
     }
 }
