@@ -15,6 +15,7 @@ from cluster import page, wait_until
 from data_commands import Commands
 
 LOCAL = "--tier-local-retention=1s"
+KEYS = {"AWS_ACCESS_KEY_ID": clients.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": clients.SECRET_KEY}
 RECORDS_KEY = re.compile(r"/\d{12}$")
 # The sequence number of each payload.
 Records = dict[bytes, str]
@@ -39,7 +40,7 @@ def read(api: str, stream: str) -> Records:
 
 
 def storage(api: str, stream: str) -> Any:
-    return Commands(api).json("stream", "describe", stream).get("storage") or {}
+    return Commands(api, **KEYS).json("stream", "describe", stream).get("storage") or {}
 
 
 def metric(api: str, name: str) -> float:
@@ -83,7 +84,7 @@ class Store(ThreadingHTTPServer):
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
-        self.is_down = False
+        self.is_down = self.denies_records = False
         self.objects: dict[str, bytes] = {}
         self.before = self.after = lambda _method, _key: None
         self.variables = {
@@ -137,6 +138,9 @@ class _Handler(BaseHTTPRequestHandler):
     def begin(self) -> bool:
         if RECORDS_KEY.search(self.path):
             self.server.before(self.command, self.path)
+            if self.server.denies_records:
+                self.respond(403)
+                return False
         is_down = self.server.is_down
         if is_down:
             self.respond(503)

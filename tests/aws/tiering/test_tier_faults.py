@@ -1,9 +1,11 @@
 """The store fails, is slow or loses an object, and leaders fail during an upload."""
 
+import json
 import re
 import signal
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import clients
@@ -13,6 +15,7 @@ import tiered
 from botocore.exceptions import ClientError
 from cluster import wait_until
 from data_commands import SECONDS_MAX, Commands
+from node import Node, binary
 from queue_client import Queue, numbers
 from seaweed import BUCKET, Seaweed
 from tiered import LOCAL, payloads, put, put_object, read, wait_for_release
@@ -64,6 +67,68 @@ def an_outage_keeps_new_records_on_disk_fails_only_old_reads_and_shows_in_health
     wait_until(lambda: "tier" not in _health(api), "the end of the fault")
 
 
+@pytest.mark.parametrize("is_partial", [False, True])
+def a_lasting_failure_of_reads_shows_in_health_and_is_a_gap_in_a_backup(start_node, store, tmp_path, is_partial):
+    api = start_node("--no-limits", LOCAL, "--stream=orders:1", environment=store.variables).api
+    run = Commands(api)
+    old = put_object(api, "orders")
+    run.output("stream", "retention", "orders", "--local=1h")
+    recent = put(api, "orders")
+    store.is_down, store.denies_records = not is_partial, is_partial
+    done = run.run("backup", "create", tmp_path / "backups", "--output=json")
+    created = json.loads(done.stdout)
+    assert done.returncode == 1 and b"tier" in done.stderr
+    assert created["records"] == len(recent) and len(created["missing"]) == 1
+    wait_until(lambda: "the tier fails on node 1" in _health(api), "the fault")
+
+    store.is_down = store.denies_records = False
+    assert read(api, "orders") == old | recent
+    wait_until(lambda: "tier" not in _health(api), "the end of the fault")
+    assert run.json("backup", "create", tmp_path / "backups")["records"] == len(old | recent)
+
+
+@pytest.fixture
+def small_node(store, tmp_path):
+    """Its fetches have room for fewer than 40 requests."""
+    config = tmp_path / "node.toml"
+    config.write_text(f"""
+data_dir = "{tmp_path / "data"}"
+listen = "127.0.0.1:0"
+tls_listen = "127.0.0.1:0"
+memory = {{ budget_bytes = {176 << 20} }}
+credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
+[tier]
+location = "s3://records/tier"
+endpoint = "{store.variables["ANABRANCH_S3_ENDPOINT"]}"
+access_key = "STOREKEY"
+secret_key = "store-secret"
+""")
+    node = Node(tmp_path / "data")
+    node.command = lambda: [binary(), "server", "--bootstrap", "--config", str(config)]
+    yield node.start()
+    node.end()
+
+
+def requests_that_hang_for_one_stream_leave_room_for_another(small_node, store):
+    api = small_node.api
+    run = Commands(api, **tiered.KEYS)
+    for stream, shards in [("orders", 40), ("other", 1)]:
+        run.output("stream", "create", stream, "--shards", shards)
+        wait_until(lambda own=stream: not run.run("stream", "retention", own, "--local=1s").returncode, "the tier")
+    put_object(api, "orders", count=400)
+    hanging = {key for key in store.objects if tiered.RECORDS_KEY.search(key)}
+    others = put_object(api, "other")
+    resumed = threading.Event()
+    store.before = lambda _method, key: key in hanging and resumed.wait(SECONDS_MAX)
+    client = clients.kinesis(api)
+    iterators = [reading.iterator(client, "orders", f"shardId-{number:012}") for number in range(40)]
+    with ThreadPoolExecutor(len(iterators)) as readers:
+        list(readers.map(lambda iterator: _failure(client, iterator), iterators))
+    response = client.get_records(ShardIterator=reading.iterator(client, "other", SHARD))
+    resumed.set()
+    assert payloads(response["Records"]) == others
+
+
 def a_store_that_takes_five_seconds_for_each_request_still_delivers(start_node, store):
     api = start_node("--no-limits", LOCAL, "--stream=orders:1", environment=store.variables).api
     records = put_object(api, "orders")
@@ -101,6 +166,7 @@ def a_lost_object_is_an_error_that_costs_only_its_range(start_node, tmp_path, ha
     verified = run.run("tier", "verify", "orders")
     [through] = re.findall(r"unreadable: .* through (\d+)", verified.stdout.decode())
     assert verified.returncode == 1 and min(lost.values()) < through < min(last.values())
+    wait_until(lambda: path.name in _health(api), "the fault")
     client = clients.kinesis(api)
     response = client.get_records(ShardIterator=reading.iterator(client, "orders", SHARD))
     assert payloads(response["Records"]) == first and response["MillisBehindLatest"] > 0
@@ -139,6 +205,8 @@ def a_node_with_another_store_uploads_and_gives_up_nothing(start_node, tmp_path)
     assert "marker" in Commands(api).error("tier", "give-up", "orders", "--through", max(records.values()))
     records |= put(api, "orders")
     wait_until(lambda: "is not the cluster's tier" in _health(api), "the fault")
+    client = clients.kinesis(api)
+    assert "is not the cluster's tier" in _failure(client, reading.iterator(client, "orders", SHARD))["Message"]
     node.stop()
     assert not tiered.objects(tmp_path / "other")
     (tmp_path / "own").rename(tmp_path / "moved")
@@ -217,5 +285,5 @@ def seaweedfs_holds_several_large_objects_and_loses_them_with_their_stream(start
         Commands(node.api).output("tier", "verify", "orders")
         assert sum(seaweed.objects().values()) > 40_000_000
         clients.kinesis(node.api).delete_stream(StreamName="orders")
-        wait_until(lambda: all("marker" in key for key in seaweed.objects()), "the deletion")
+        wait_until(lambda: not any(map(tiered.RECORDS_KEY.search, seaweed.objects())), "the deletion")
         node.stop()

@@ -1,5 +1,7 @@
 """Objects go when their records do and the grace period has ended. Backups and recoveries keep the records."""
 
+import shutil
+
 import clients
 import operators
 import pytest
@@ -19,8 +21,8 @@ def tier(tmp_path):
 
 @pytest.fixture
 def start(start_node, tier):
-    def start(*more, grace="1s"):
-        return start_node("--no-limits", f"--tier={tier}", f"--tier-grace={grace}", LOCAL, *more)
+    def start(*more, grace="1s", **place):
+        return start_node("--no-limits", f"--tier={tier}", f"--tier-grace={grace}", LOCAL, *more, **place)
 
     return start
 
@@ -88,6 +90,19 @@ def a_drill_restores_into_the_same_location_and_deletes_nothing_of_its_source(st
     clients.kinesis(drill).delete_stream(StreamName="orders")
     wait_until(lambda: tiered.objects(tier) == own, "the deletion of the drill's objects")
     assert read(source, "orders") == records
+
+
+def a_copy_of_the_disks_that_starts_beside_the_original_deletes_nothing(start, tmp_path):
+    original = start("--stream=orders:1")
+    records = put_object(original.api, "orders")
+    original.stop()
+    disks = shutil.copytree(original.data_dir, tmp_path / "copy")
+    records |= put_object(original.restart().api, "orders")
+    run = Commands(start(data_dir=disks).api)
+    run.output("stream", "delete", "orders")
+    wait_until(lambda: b"a copy of the other's disks" in run.run("health").stdout, "the fault", seconds=120)
+    Commands(original.api).output("health")
+    assert read(original.api, "orders") == records
 
 
 def a_backup_restores_tiered_records_into_a_cluster_without_a_tier(start, start_node, tmp_path):

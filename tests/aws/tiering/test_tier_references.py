@@ -1,6 +1,7 @@
 """Backups that only refer to the tier, and clusters that borrow its objects."""
 
 import json
+import shutil
 from datetime import UTC, datetime, timedelta
 
 import clients
@@ -105,18 +106,52 @@ def the_successor_of_a_lost_cluster_adopts_its_objects_and_is_restored_in_turn(s
     assert read(third, "orders") == records
 
 
-def an_owner_that_comes_back_ends_the_adoption(start, tier, backups):
-    source = start("--stream=orders:1")
+def an_owner_that_comes_back_in_its_grace_period_ends_the_adoption_and_loses_nothing(start, tier, backups):
+    source = start("--stream=orders:1", "--stream=other:1", grace="1h")
     put_object(source.api, "orders")
+    others = put_object(source.api, "other")
     _back_up(source.api, backups)
     source.stop()
     api = start().api
     Commands(api).output("backup", "restore", backups)
     Commands(api).output("backup", "adopt-tier")
     wait_until(lambda: not tiered.storage(api, "orders")["tier"]["has_borrowed_objects"], "the adoption")
+    own = put_object(api, "other")
+    clients.kinesis(api).delete_stream(StreamName="other")
+    wait_until(lambda: not in_tier(tier, own), "the deletion of the heir's own objects")
     source.restart()
     wait_until(lambda: tiered.storage(api, "orders")["tier"]["has_borrowed_objects"], "its end")
-    assert not list(tier.glob("*/heir"))
+    assert read(source.api, "other") == others
+
+
+def an_owner_that_may_not_delete_still_rejects_an_adoption(start_node, backups):
+    with tiered.Store() as store:
+        source = start_node("--no-limits", LOCAL, "--stream=orders:1", environment=store.variables).api
+        put_object(source, "orders")
+        _back_up(source, backups)
+        run = Commands(start_node(environment=store.variables).api)
+        run.output("backup", "restore", backups)
+        assert "is running and uses its objects" in run.error("backup", "adopt-tier")
+
+
+@pytest.mark.parametrize("rewritten", [1, 2])
+def objects_that_were_written_again_after_a_rollback_of_the_disks_are_a_gap(start, tier, backups, tmp_path, rewritten):
+    node = start("--stream=orders:1")
+    put_object(node.api, "orders")
+    node.stop()
+    image = shutil.copytree(node.data_dir, tmp_path / "image")
+    api = node.restart().api
+    for _ in range(2):
+        put_object(api, "orders")
+    _back_up(api, backups)
+    node.stop()
+    for path in tiered.objects(tier)[1:]:
+        path.unlink()
+    node.data_dir = image
+    api = node.restart().api
+    for _ in range(rewritten):
+        put_object(api, "orders")
+    assert "lacks the records" in Commands(start().api).error("backup", "restore", backups)
 
 
 def a_deleted_stream_that_is_restored_in_its_grace_period_keeps_its_objects(start, tier, backups):

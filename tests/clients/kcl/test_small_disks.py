@@ -19,14 +19,13 @@ from node import binary
 from queue_client import Queue, pb, rpc
 from signed_consumer import signed_channel
 from splitting import groups_of, split
-from tiered import metric
+from tiered import KEYS, metric
 
 STREAM = "ledger"
 DISK_MIB = 512
 RECORDS_PER_CALL = 32
 WRITERS = 3
 READ_SECONDS_MAX = 1_800
-KEYS = {"AWS_ACCESS_KEY_ID": clients.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": clients.SECRET_KEY}
 BLOCKS = [base64.b64encode(random.Random(seed).randbytes(48 << 10)) for seed in range(251)]
 
 

@@ -9,7 +9,7 @@ use crate::call::Call;
 use crate::error::{BackupError, unreadable};
 use crate::manifest::{Position, Records};
 use crate::upload::Upload;
-use anabranch_catalog::ShardMap;
+use anabranch_catalog::{ShardMap, TierSettings};
 use anabranch_cluster::{NodeError, pack, unpack};
 use anabranch_shard::{TierRow, counter_after};
 use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid, Timestamp};
@@ -68,7 +68,7 @@ impl TierReferences {
 /// Turns a replica's reply into that of [`Call::ExportTier`].
 pub(crate) fn exported_row(reply: Option<Bytes>, map: &ShardMap) -> Result<Bytes, NodeError> {
     let (visible_from, row) = reply.as_ref().map(unpack::<Timestamp>).transpose()?.unwrap_or_default();
-    let grace = map.tier().map(|tier| tier.grace).unwrap_or_default();
+    let grace = map.tier().map(TierSettings::grace).unwrap_or_default();
     Ok(pack(&(!row.is_empty()).then_some((visible_from, grace)), &row))
 }
 

@@ -1,13 +1,14 @@
 //! Keeps the older records of tiered streams in object storage (docs/internals/adr/0032-tiering.md).
 //!
-//! A group's leader runs `upload`, `release` and `removal`. Each node runs `marker` and `adoption`, and one runs
-//! `sweep`. Readers start with a [`Lookup`], and get its page from the `cache`.
+//! A group's leader runs `upload`, `release` and `removal`. Each node runs `marker`, `presence` and `adoption`, and one
+//! runs `sweep`. Readers start with a [`Lookup`], and get its page from the `cache`.
 
 mod adoption;
 mod cache;
 mod lookup;
 mod marker;
 mod objects;
+mod presence;
 pub(crate) mod references;
 mod release;
 mod removal;
@@ -88,7 +89,7 @@ impl Tier {
             options,
             cache: Arc::new(Cache::new(objects.clone(), memory.clone(), env.clone())),
             objects,
-            status: Status::default(),
+            status: Status::new(env.clone()),
             adoptions: Adoptions::default(),
             object_bytes: (memory_bytes / OBJECT_DIVISOR).clamp(OBJECT_BYTES_MIN, OBJECT_BYTES_MAX),
             uploads: Semaphore::new(uploads_max),
@@ -100,7 +101,7 @@ impl Tier {
 
     /// The most important of this node's present failures, with its remedy.
     pub fn fault(&self) -> Option<String> {
-        self.status.fault(self.env.clock.monotonic())
+        self.status.fault()
     }
 }
 
@@ -109,8 +110,9 @@ pub(crate) fn start(hosting: &Hosting) {
     let Some(tier) = hosting.storage.own_tier() else { return };
     let hosting = hosting.clone();
     tier.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
-        let work = futures::future::join4(
+        let work = futures::future::join5(
             marker::run(&hosting, &tier),
+            presence::run(&hosting, &tier),
             adoption::run(&hosting, &tier),
             sweep::run(&hosting, &tier),
             tier.cache.run(),
@@ -138,9 +140,8 @@ struct Leader<'a> {
 }
 
 impl Leader<'_> {
-    /// Whether this replica leads, and has recently found the cluster's marker in its store.
     fn may_use_store(self) -> bool {
-        self.host.group.is_leader() && self.tier.status.is_confirmed()
+        self.host.group.is_leader() && self.tier.status.may_write()
     }
 }
 

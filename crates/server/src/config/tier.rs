@@ -18,7 +18,7 @@ pub struct TierConfig {
     pub may_create: bool,
 }
 
-#[derive(Deserialize, Default)]
+#[derive(Deserialize, Default, PartialEq)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct TierFile {
     location: Option<String>,
@@ -69,13 +69,8 @@ impl TierConfig {
 
 impl TierFile {
     pub fn resolve(self) -> Result<Option<TierConfig>, Violation> {
-        let Some(location) = self.location else {
-            let is_unused = self.local_retention_seconds.is_none();
-            return if is_unused {
-                Ok(None)
-            } else {
-                Err(violation("tier.local_retention_seconds", "needs tier.location"))
-            };
+        let Some(location) = self.location.clone() else {
+            return if self == TierFile::default() { Ok(None) } else { Err(violation("tier", "needs tier.location")) };
         };
         let credentials = match (self.access_key, self.secret_key, self.instance_credentials) {
             (Some(id), Some(secret), false) => S3Credentials::Keys { id, secret: secret.expose().into(), token: None },
@@ -117,6 +112,7 @@ mod tests {
             ("location = 's3://lake'", "either access_key"),
             ("location = 'gs://lake'", "s3://BUCKET/PREFIX"),
             ("local_retention_seconds = 3600", "needs tier.location"),
+            (KEYS, "needs tier.location"),
             (format!("{valid}\ngrace_seconds = 0").as_str(), "from 1 to"),
             (format!("{valid}\nendpoint = 'store:9000'").as_str(), "http://"),
         ] {

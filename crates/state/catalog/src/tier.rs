@@ -4,7 +4,8 @@
 use crate::codec::{fields, variants};
 use crate::rows::{RowKey, encode_value};
 use crate::shard_map::ShardMap;
-use anabranch_types::{ClusterId, ShardId, StreamUid, Timestamp};
+use anabranch_types::limits::RETENTION_MAX;
+use anabranch_types::{ClusterId, NodeId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,13 +16,21 @@ pub struct TierSettings {
     pub marker: u128,
     /// For people. Each node reaches the store by its own configuration.
     pub location: String,
-    /// How long an object stays after its records have expired, or were trimmed or deleted.
-    pub grace: Duration,
+    /// The grace period that each node has asked for.
+    pub graces: BTreeMap<NodeId, Duration>,
     /// The local retention of new streams.
     pub local_retention: Option<Duration>,
 }
 
-fields!(TierSettings { marker, location, grace, local_retention });
+fields!(TierSettings { marker, location, graces, local_retention });
+
+impl TierSettings {
+    /// How long an object stays after its records have expired, or were trimmed or deleted. The longest period counts, so
+    /// that one wrong configuration deletes nothing.
+    pub fn grace(&self) -> Duration {
+        self.graces.values().copied().max().unwrap_or(RETENTION_MAX)
+    }
+}
 
 /// Whether a stream's records move to the tier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

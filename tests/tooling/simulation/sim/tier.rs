@@ -5,6 +5,7 @@ use crate::client::{RESPONSE_TIMEOUT, World, context, stream};
 use anabranch_api::{Kinesis, UpdateLocalRetention};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_s3::{TierRequest, TierStore};
+use anabranch_shard::ObjectName;
 use anabranch_storage::{StorageOptions, Tier, TierObjects, TierOptions};
 use anabranch_types::{ClusterId, RequestId};
 use bytes::Bytes;
@@ -105,7 +106,7 @@ impl Client {
 impl TierStore for Client {
     fn put<'a>(&'a self, key: &'a str, body: Bytes) -> TierRequest<'a, ()> {
         Box::pin(self.call(move |objects| {
-            if objects.insert(key.to_owned(), body).is_some() && !key.contains("marker") {
+            if objects.insert(key.to_owned(), body).is_some() && ObjectName::is_key(key) {
                 tracing::info!(key, "an upload to the tier was repeated");
             }
         }))

@@ -35,7 +35,9 @@ async function sample({ arn: QueueARN, counts }) {
       letters.set(id, { id, handle, key, time: seconds * 1000, preview: preview(record.Data) });
     }
   }
-  if (!letters.size) throw new Error('No dead letter is visible. Another client may be holding them; retry later.');
+  if (!letters.size) {
+    throw new Error('No dead letter is visible. Another client may be holding them, or the tier may be failing; retry later.');
+  }
   const Entries = Array.from(letters.values(), one => ({ ReceiptHandle: one.handle, VisibilityTimeoutSeconds: 0 }));
   // If this fails, the timeout releases them.
   await kinesis('UpdateDeadLetterQueueRecordsVisibility', { QueueARN, Entries }).catch(() => {});

@@ -161,6 +161,11 @@ impl Job<'_> {
         let store = location.map(|(text, s3)| open_tier(text, s3, false)).transpose().map_err(unusable)?;
         // Every referenced row names its own clusters.
         let objects = store.map(|store| TierObjects::new(Arc::new(store), ClusterId(0)));
+        if objects.is_some() && !verified.referring.is_empty() {
+            self.warn(
+                "only a few headers in the tier are read: `anabranch tier verify` finds lost and corrupt objects",
+            );
+        }
         for id in &verified.referring {
             let Some(objects) = &objects else {
                 self.warn("backups refer to the tier, which was not checked: pass --tier LOCATION");

@@ -32,7 +32,8 @@ pub(super) fn import(state: &mut State, shard: ShardId, payload: &Bytes) {
 
 fn tiered(chunks: u64) -> Cluster {
     let cluster = Cluster::with_chunks(chunks);
-    let settings = TierSettings { marker: 1, location: "tier".to_owned(), grace: GRACE, local_retention: Some(GRACE) };
+    let graces = [(anabranch_types::NodeId(1), GRACE)].into();
+    let settings = TierSettings { marker: 1, location: "tier".to_owned(), graces, local_retention: Some(GRACE) };
     cluster.0.borrow_mut().image = image_after(&[SetTier { replaces: None, settings }.encode()], START);
     cluster
 }

@@ -8,7 +8,7 @@ use super::objects::{Fault, TierObjects};
 use anabranch_cluster::ShardKey;
 use anabranch_runtime::{Charge, Env, MemoryBudget, OnFailure};
 use anabranch_shard::{ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, Target};
-use anabranch_types::Counter;
+use anabranch_types::{Counter, StreamUid};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,6 +19,8 @@ use tokio::sync::{Semaphore, SetOnce};
 const MEMORY_DIVISOR: u64 = 8;
 const BYTES_MIN: u64 = 4 << 20;
 const BYTES_MAX: u64 = 256 << 20;
+/// A stream has this part of the bytes in flight. Requests that hang for its objects then leave room for other streams.
+const SHARE_DIVISOR: usize = 2;
 /// A fetch counts as at least this much, which bounds the concurrent requests.
 const FETCH_BYTES_MIN: usize = 256 << 10;
 /// A cached page counts as at least this much, which bounds their number.
@@ -94,6 +96,8 @@ struct Contents {
     headers: BTreeMap<ObjectName, (Arc<ObjectHeader>, Duration)>,
     pages: BTreeMap<PageKey, Cached>,
     fetches: BTreeMap<FetchKey, Outcome>,
+    /// Each stream's part of the bytes in flight.
+    shares: BTreeMap<StreamUid, Arc<Semaphore>>,
 }
 
 impl Contents {
@@ -144,7 +148,17 @@ impl Cache {
             let mut contents = self.contents.lock();
             contents.pages.retain(|_, cached| now < cached.used_at + PAGE_IDLE_MAX);
             contents.headers.retain(|_, (_, used_at)| now < *used_at + HEADER_IDLE_MAX);
+            contents.shares.retain(|_, share| Arc::strong_count(share) > 1);
         }
+    }
+
+    /// Waits until `bytes` more may be in flight for `stream`. They count until the result is dropped.
+    async fn admit(&self, stream: StreamUid, bytes: usize) -> impl Sized {
+        let share_bytes = self.bytes_max / SHARE_DIVISOR;
+        let new = || Arc::new(Semaphore::new(share_bytes));
+        let share = Arc::clone(self.contents.lock().shares.entry(stream).or_insert_with(new));
+        let own = share.acquire_many_owned(bytes.clamp(FETCH_BYTES_MIN, share_bytes) as u32).await;
+        (own, self.in_flight.acquire_many(bytes.clamp(FETCH_BYTES_MIN, self.bytes_max) as u32).await)
     }
 
     /// The page with the record of `lookup`. `None` if it has not arrived within `wait`.
@@ -214,7 +228,7 @@ impl Cache {
         }
         let (cache, key, row) = (Arc::clone(self), *key, row.clone());
         Err(self.start(contents, FetchKey::Search(key, target), async move {
-            let _permit = cache.in_flight.acquire_many(FETCH_BYTES_MIN as u32).await;
+            let _permit = cache.admit(key.stream, 0).await;
             let keep = |header: &ObjectHeader| {
                 cache.contents.lock().add_header(header.clone(), cache.env.clock.monotonic());
             };
@@ -250,8 +264,7 @@ impl Cache {
     /// Succeeds without the page if memory is short or the object was replaced. The caller then starts over.
     async fn load(&self, header: &ObjectHeader, page: Page) -> Result<(), Fault> {
         let now = || self.env.clock.monotonic();
-        let _permit =
-            self.in_flight.acquire_many(page.list_bytes().clamp(FETCH_BYTES_MIN, self.bytes_max) as u32).await;
+        let _permit = self.admit(page.object.stream, page.list_bytes()).await;
         // Each reservation ends by itself.
         while self.contents.lock().bytes_of(|cached| cached.is_reserved(now())) >= self.bytes_max {
             self.env.sleep(PAUSE).await;

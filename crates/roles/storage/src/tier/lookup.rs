@@ -1,5 +1,6 @@
 //! A reader's request for a record that only the tier has.
 
+use super::Tier;
 use super::cache::{FetchedPage, Need};
 use super::objects::{Fault, TierObjects};
 use crate::hosted_group::HostedGroup;
@@ -62,16 +63,31 @@ impl Lookup {
             let cause = "the shard's leader has no tier in its configuration";
             return Err(Miss::Fault(Fault::Unreachable(cause.to_owned())));
         };
-        let fetched = tier.cache.page(self, need, wait).await;
+        let fetched = match (tier.cache.page(self, need, wait).await, tier.status.probe_failure()) {
+            (Ok(fetched), _) => fetched.ok_or(Miss::Late),
+            // In a wrong or emptied store, every object is missing.
+            (Err(Fault::Unreadable { .. }), Some(cause)) => Err(Miss::Fault(Fault::Unreachable(cause))),
+            (Err(fault), _) => Err(Miss::Fault(fault)),
+        };
+        let stalled = |cause: &str| {
+            tier.status.note_stalled(self.key, format!("cannot read {} of {}: {cause}", self.key.shard, self.stream));
+        };
         match &fetched {
-            Ok(Some(fetched)) if need != Need::Bounds => tier.status.note_passed(self.key, fetched.page.last().counter),
-            Err(Fault::Unreadable { counters, reason }) if self.given_up_until(counters).is_none() => {
-                let text = self.describe(counters, reason).to_string();
-                tier.status.note_unreadable(self.key, counters.clone(), &text, host.env.clock.monotonic());
+            Err(Miss::Fault(Fault::Unreadable { counters, reason })) if self.given_up_until(counters).is_none() => {
+                self.note_unreadable(tier, counters, reason);
             }
-            _ => {}
+            _ if need == Need::Bounds => {}
+            Ok(fetched) => tier.status.note_passed(self.key, fetched.page.last().counter),
+            Err(Miss::Fault(Fault::Unreadable { counters, .. })) => tier.status.note_passed(self.key, counters.start),
+            Err(Miss::Fault(Fault::Unreachable(cause))) => stalled(cause),
+            Err(Miss::Late) if wait.is_zero() => {}
+            Err(Miss::Late) => stalled("the store is too slow, or the request memory is exhausted"),
         }
-        fetched.map_err(Miss::Fault)?.ok_or(Miss::Late)
+        fetched
+    }
+
+    pub(super) fn note_unreadable(&self, tier: &Tier, counters: &Range<Counter>, reason: &str) {
+        tier.status.note_unreadable(self.key, counters.clone(), &self.describe(counters, reason).to_string());
     }
 
     /// The page with the record. `is_replay` also fetches the following ones.
@@ -132,14 +148,22 @@ impl Lookup {
         Ok(last.or(fetched.page.previous).filter(|last| last.counter < below))
     }
 
-    /// A page for a backup, from the chunk with the record. A missing or corrupt object is a gap, so that it does not stop
-    /// the backup of other records.
+    /// A page for a backup, from the chunk with the record. A missing or corrupt object is a gap, and so is a lasting outage.
+    /// Neither must stop the backup of other records.
     pub async fn export(&self, host: &HostedGroup, tip: Counter) -> Result<(ReadablePage, Vec<u8>), NodeError> {
         match self.fetch(host, Need::Replay, super::FETCH_WAIT).await {
             Ok(fetched) => self.exported(fetched.page, &fetched.chunks, tip),
             Err(Miss::Fault(Fault::Unreadable { counters, .. })) => Ok(self.gap(counters.end, tip)),
+            Err(miss) if self.is_outage(host, &miss) => Ok(self.gap(Counter::END, tip)),
             Err(miss) => Err(self.error(miss)),
         }
+    }
+
+    /// A store that is only slow delivers in the end.
+    fn is_outage(&self, host: &HostedGroup, miss: &Miss) -> bool {
+        host.options.tier.as_ref().is_none_or(|tier| {
+            tier.status.is_store_down() || (!matches!(miss, Miss::Late) && tier.status.is_stalled(self.key))
+        })
     }
 
     /// Like [`Lookup::export`], without a running node.
@@ -195,7 +219,7 @@ impl Lookup {
         }
     }
 
-    pub(super) fn describe(&self, counters: &Range<Counter>, reason: &str) -> NodeError {
+    fn describe(&self, counters: &Range<Counter>, reason: &str) -> NodeError {
         let number = |counter| SequenceNumber::of_record(self.epoch, counter, Timestamp::EPOCH);
         let first = number(counters.start);
         let last = number(counters.end.previous()).just_after();

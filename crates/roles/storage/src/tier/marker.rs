@@ -21,7 +21,8 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
         let found = tokio::time::timeout(PROBE_TIMEOUT, probe.find_marker()).await.unwrap_or_else(|_| late());
         let location = &tier.options.location;
         tier.status.set_confirmed(matches!(found, Ok(Marker::Known(_))));
-        tier.status.set(Activity::Probe, found.as_ref().err().map(|cause| format!("cannot use {location}: {cause}")));
+        let failure = found.as_ref().err().map(|cause| format!("cannot use {location}: {cause}"));
+        tier.status.set(Activity::Probe, failure);
         let was_announced = probe.is_announced;
         if let Ok(marker) = found
             && !was_announced
@@ -75,13 +76,14 @@ impl Probe<'_> {
     }
 
     async fn announce(&mut self, found: Marker) {
-        let Hosting { metadata, view, .. } = self.hosting;
+        let Hosting { node, metadata, view, .. } = self.hosting;
         let (marker, replaces) = match found {
             Marker::Known(marker) => (marker, Some(marker)),
             Marker::Written { replaces } => (self.own_marker, replaces),
         };
         let TierOptions { location, grace, local_retention } = self.tier.options.clone();
-        let command = SetTier { replaces, settings: TierSettings { marker, location, grace, local_retention } };
+        let graces = [(*node, grace)].into();
+        let command = SetTier { replaces, settings: TierSettings { marker, location, graces, local_retention } };
         match propose(&**metadata, &command).await {
             Ok(Ok(recorded)) => {
                 view.wait(|view| view.map.version() >= recorded.version).await;

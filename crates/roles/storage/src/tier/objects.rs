@@ -130,8 +130,35 @@ impl TierObjects {
             }
             probe = numbers.start.midpoint(numbers.end);
         }
+        if let Some(header) = &oldest
+            && self.has_other_records(key, &row, header).await?
+        {
+            oldest = None;
+        }
         row.start_at(oldest.as_ref());
         Ok(row)
+    }
+
+    /// Whether the newest of the row's objects was written again, as by a cluster that was rolled back to older disks.
+    async fn has_other_records(&self, key: ShardKey, row: &TierRow, oldest: &ObjectHeader) -> Result<bool, String> {
+        let mut newest = (oldest.name.number, oldest.last());
+        let mut numbers = newest.0 + 1..row.next;
+        let mut probe = row.next - 1;
+        while !numbers.is_empty() {
+            match self.header(self.name(key, row, probe)).await? {
+                Ok(header) => (newest, numbers.start) = ((probe, header.last()), probe + 1),
+                Err(_) => numbers.end = probe,
+            }
+            probe = numbers.start.midpoint(numbers.end);
+        }
+        let (number, last) = newest;
+        Ok(row.uploaded.is_some_and(|known| {
+            if number + 1 == row.next {
+                last != known
+            } else {
+                last.counter >= known.counter || last.arrival > known.arrival
+            }
+        }))
     }
 
     /// Reads a page. `Ok(Err(_))` has the new header of an object that was replaced, as after a trim.
@@ -172,8 +199,9 @@ impl TierObjects {
             && (found.previous, found.last()) != (header.previous, header.last())
         {
             return Err(format!(
-                "{key} exists with other records, so a copy of this cluster's disks has written to the tier. Stop that \
-                 copy, and move this object and the later ones of its folder elsewhere"
+                "{key} exists with other records, so the disks were rolled back, or a copy of them has written to \
+                 the tier. Stop any copy. Then move this object and the later ones of its folder elsewhere, and keep \
+                 them: they may have the only copy of their records"
             ));
         }
         self.put(&key, bytes.clone()).await?;

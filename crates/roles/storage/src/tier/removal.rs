@@ -6,6 +6,7 @@ use super::lookup::Lookup;
 use super::objects::Fault;
 use super::status::Activity;
 use super::{Leader, RETRY_AFTER, ROUND, Tier, live_stream, propose};
+use anabranch_catalog::TierSettings;
 use anabranch_shard::{ObjectBuilder, ObjectName, ObjectSearch, ObjectStep, Removal, TierStep, is_older, tier_folder};
 use anabranch_types::{Counter, Timestamp};
 use futures::future::join_all;
@@ -25,13 +26,18 @@ pub(super) async fn run(leader: Leader<'_>) {
     }
 }
 
-/// The removals whose grace period has ended, as one. It waits for an adoption if it ends among borrowed objects.
+/// The removals whose grace period has ended, as one. It waits for an adoption if it ends among borrowed objects, and
+/// for the grace period of an adoption.
 fn due_removal(tier: &Tier, Lookup { key, row, .. }: &Lookup, grace: Duration, now: Timestamp) -> Option<Removal> {
     let due =
         row.removals.iter().copied().take_while(|removal| removal.at.plus(grace) <= now).reduce(Removal::merge)?;
+    let mut adoptions = row.runs().filter_map(|(run, _)| tier.owned_from(run.source?.0));
+    if !tier.status.may_delete() || adoptions.any(|from| now < from) {
+        return None;
+    }
     let last =
         if due.kept_from > Counter::ZERO && due.below < row.next { due.below } else { due.below.saturating_sub(1) };
-    tier.owns(tier.objects.name(*key, row, last).cluster).then_some(due)
+    tier.owns(tier.objects.name(*key, row, last).cluster, now).then_some(due)
 }
 
 /// `lookup` is for the shard's first visible record.
@@ -58,7 +64,7 @@ fn due(leader: Leader<'_>, grace: Duration, now: Timestamp) -> Vec<Lookup> {
 
 async fn round(leader: Leader<'_>) -> Result<(), String> {
     let host = leader.host;
-    let Some(grace) = leader.view.load().map.tier().map(|tier| tier.grace) else { return Ok(()) };
+    let Some(grace) = leader.view.load().map.tier().map(TierSettings::grace) else { return Ok(()) };
     let due = due(leader, grace, host.env.now());
     let Some(router) = host.router.upgrade().filter(|_| !due.is_empty()) else { return Ok(()) };
     // One wrong clock must neither end a grace period nor backdate its start (D5).
@@ -88,7 +94,7 @@ async fn next_step(
 ) -> Result<Option<ObjectStep>, String> {
     let now = leader.host.env.now();
     if let Some(removal) = due_removal(leader.tier, lookup, grace, agreed.min(now)) {
-        remove(leader, lookup, removal).await?;
+        remove(leader, lookup, removal, agreed.min(now)).await?;
         return Ok(Some(ObjectStep::Removed(removal)));
     }
     if is_expiry_due(lookup, grace, now) { expire(leader, lookup, agreed.max(now)).await.map(Some) } else { Ok(None) }
@@ -108,13 +114,13 @@ async fn expire(leader: Leader<'_>, lookup: &Lookup, at: Timestamp) -> Result<Ob
     Ok(ObjectStep::Expire { removal: Removal { at, below, kept_from: target.from }, hidden, oldest, bytes })
 }
 
-async fn remove(leader: Leader<'_>, lookup: &Lookup, removal: Removal) -> Result<(), String> {
+async fn remove(leader: Leader<'_>, lookup: &Lookup, removal: Removal, now: Timestamp) -> Result<(), String> {
     let Lookup { key, row, .. } = lookup;
     let objects = &leader.tier.objects;
     for (run, numbers) in Vec::from_iter(row.runs()) {
         let due = numbers.start.max(row.deleted)..numbers.end.min(removal.below);
         let name = objects.name(*key, row, due.start);
-        if due.is_empty() || !leader.tier.owns(name.cluster) {
+        if due.is_empty() || !leader.tier.owns(name.cluster, now) {
             continue;
         }
         objects.delete_numbers(*key, row, due.clone()).await?;

@@ -1,7 +1,9 @@
-//! The failures of a node's tier, for `health`. Each is logged when it begins and when it ends.
+//! What a node may do with its tier, and the failures for `health`. Each is logged when it begins.
 
+use super::presence::Presence;
 use crate::metrics;
 use anabranch_cluster::ShardKey;
+use anabranch_runtime::Env;
 use anabranch_types::{Counter, GroupId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -11,33 +13,60 @@ use std::time::Duration;
 
 /// How long an unreadable range counts after a read has met it.
 const UNREADABLE_FOR: Duration = Duration::from_secs(60);
+/// A store that fails for less than this may only be restarting.
+const OUTAGE_AFTER: Duration = Duration::from_secs(20);
+/// How long a shard's failed reads count after the last one.
+const STALLED_FOR: Duration = Duration::from_secs(30);
 
 /// Ordered by importance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Activity {
     Probe,
+    Presence,
     Upload(GroupId),
     Removal(GroupId),
     Sweep,
     Adoption,
 }
 
-struct Unreadable {
-    counters: Range<Counter>,
+/// The times are monotonic.
+struct Failure {
     text: String,
-    /// Monotonic time.
-    until: Duration,
+    since: Duration,
+    latest: Duration,
 }
 
-#[derive(Default)]
+impl Failure {
+    fn new(text: String, now: Duration) -> Self {
+        Failure { text, since: now, latest: now }
+    }
+
+    fn is_lasting(&self) -> bool {
+        self.latest >= self.since + OUTAGE_AFTER
+    }
+}
+
 pub(super) struct Status {
     is_confirmed: AtomicBool,
-    failures: Mutex<BTreeMap<Activity, String>>,
+    presence: Mutex<Presence>,
+    failures: Mutex<BTreeMap<Activity, Failure>>,
     /// The latest range of each shard.
-    unreadable: Mutex<BTreeMap<ShardKey, Unreadable>>,
+    unreadable: Mutex<BTreeMap<ShardKey, (Range<Counter>, Failure)>>,
+    /// The shards whose reads have got nothing from the store since their last success.
+    stalled: Mutex<BTreeMap<ShardKey, Failure>>,
+    env: Env,
 }
 
 impl Status {
+    pub fn new(env: Env) -> Self {
+        let (is_confirmed, presence, failures, unreadable, stalled) = Default::default();
+        Status { is_confirmed, presence, failures, unreadable, stalled, env }
+    }
+
+    fn now(&self) -> Duration {
+        self.env.clock.monotonic()
+    }
+
     /// Whether the last probe has found the cluster's marker.
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Relaxed)
@@ -47,15 +76,40 @@ impl Status {
         self.is_confirmed.store(is_confirmed, Ordering::Relaxed);
     }
 
+    pub fn set_presence(&self, presence: Presence) {
+        *self.presence.lock() = presence;
+    }
+
+    /// An upload replaces no other records, so it need not wait for a proof.
+    pub fn may_write(&self) -> bool {
+        self.is_confirmed() && *self.presence.lock() != Presence::Copy
+    }
+
+    pub fn may_delete(&self) -> bool {
+        self.is_confirmed() && *self.presence.lock() == Presence::Alone
+    }
+
     pub fn set(&self, activity: Activity, failure: Option<String>) {
         let mut failures = self.failures.lock();
-        match failure {
-            Some(reason) if failures.insert(activity, reason.clone()).is_none() => {
-                tracing::warn!(?activity, reason, "the tier fails; will retry");
-            }
-            None if failures.remove(&activity).is_some() => tracing::info!(?activity, "the tier no longer fails"),
-            Some(_) | None => {}
+        let earlier = failures.remove(&activity);
+        match (&failure, &earlier) {
+            (Some(reason), None) => tracing::warn!(?activity, reason, "the tier fails; will retry"),
+            (None, Some(_)) => tracing::info!(?activity, "the tier no longer fails"),
+            _ => {}
         }
+        if let Some(text) = failure {
+            let latest = self.now();
+            failures.insert(activity, Failure { text, since: earlier.map_or(latest, |known| known.since), latest });
+        }
+    }
+
+    /// Why the last probe has not found the marker.
+    pub fn probe_failure(&self) -> Option<String> {
+        self.failures.lock().get(&Activity::Probe).map(|failure| failure.text.clone())
+    }
+
+    pub fn is_store_down(&self) -> bool {
+        self.failures.lock().get(&Activity::Probe).is_some_and(Failure::is_lasting)
     }
 
     pub fn forget_group(&self, group: GroupId) {
@@ -63,31 +117,51 @@ impl Status {
         self.failures.lock().retain(|activity, _| !own.contains(activity));
     }
 
-    pub fn note_unreadable(&self, shard: ShardKey, counters: Range<Counter>, text: &str, now: Duration) {
-        let noted = Unreadable { counters, text: text.to_owned(), until: now + UNREADABLE_FOR };
-        if self.unreadable.lock().insert(shard, noted).is_none() {
+    pub fn note_unreadable(&self, shard: ShardKey, counters: Range<Counter>, text: &str) {
+        if self.unreadable.lock().insert(shard, (counters, Failure::new(text.to_owned(), self.now()))).is_none() {
             tracing::error!(reason = text, "cannot read records from the tier");
         }
     }
 
-    /// Forgets the shard's unreadable range if it has `counter`, which was read or given up.
+    pub fn note_stalled(&self, shard: ShardKey, text: String) {
+        let mut stalled = self.stalled.lock();
+        let mut failure = Failure::new(text, self.now());
+        if let Some(earlier) = stalled.get(&shard).filter(|earlier| failure.latest < earlier.latest + STALLED_FOR) {
+            failure.since = earlier.since;
+            if failure.is_lasting() && !earlier.is_lasting() {
+                tracing::warn!(reason = failure.text, "reads from the tier keep failing");
+            }
+        }
+        stalled.insert(shard, failure);
+    }
+
+    pub fn is_stalled(&self, shard: ShardKey) -> bool {
+        self.stalled.lock().get(&shard).is_some_and(Failure::is_lasting)
+    }
+
+    /// Forgets the shard's failed reads, and its unreadable range if that has `counter`, which was read or given up.
     pub fn note_passed(&self, shard: ShardKey, counter: Counter) {
+        self.stalled.lock().remove(&shard);
         let mut unreadable = self.unreadable.lock();
-        if unreadable.get(&shard).is_some_and(|noted| noted.counters.contains(&counter)) {
+        if unreadable.get(&shard).is_some_and(|(counters, _)| counters.contains(&counter)) {
             unreadable.remove(&shard);
         }
     }
 
     pub fn unreadable_range(&self, shard: ShardKey) -> Option<Range<Counter>> {
-        self.unreadable.lock().get(&shard).map(|noted| noted.counters.clone())
+        self.unreadable.lock().get(&shard).map(|(counters, _)| counters.clone())
     }
 
     /// Also exports the result as a metric.
-    pub fn fault(&self, now: Duration) -> Option<String> {
-        let mut unreadable = self.unreadable.lock();
-        unreadable.retain(|_, noted| now < noted.until);
-        let failure = self.failures.lock().values().next().cloned();
-        let fault = failure.or_else(|| unreadable.values().next().map(|noted| noted.text.clone()));
+    pub fn fault(&self) -> Option<String> {
+        let now = self.now();
+        let (failures, mut unreadable, mut stalled) =
+            (self.failures.lock(), self.unreadable.lock(), self.stalled.lock());
+        unreadable.retain(|_, (_, failure)| now < failure.latest + UNREADABLE_FOR);
+        stalled.retain(|_, failure| now < failure.latest + STALLED_FOR);
+        let of_reads =
+            unreadable.values().map(|(_, failure)| failure).chain(stalled.values().filter(|one| one.is_lasting()));
+        let fault = failures.values().chain(of_reads).next().map(|failure| failure.text.clone());
         metrics::tier_failing(fault.is_some());
         fault
     }

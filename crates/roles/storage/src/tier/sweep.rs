@@ -30,7 +30,8 @@ fn is_responsible(hosting: &Hosting, map: &ShardMap) -> bool {
 fn due(tier: &Tier, map: &ShardMap, now: Timestamp) -> Vec<TierFolder> {
     let Some(settings) = map.tier() else { return Vec::new() };
     let due = map.tier_garbage().iter().filter(|(folder, since)| {
-        since.is_some_and(|since| since.plus(settings.grace) <= now) && folder.cluster.is_none_or(|id| tier.owns(id))
+        since.is_some_and(|since| since.plus(settings.grace()) <= now)
+            && folder.cluster.is_none_or(|id| tier.owns(id, now))
     });
     due.map(|(folder, _)| *folder).take(FOLDERS_PER_ROUND_MAX).collect()
 }
@@ -38,7 +39,7 @@ fn due(tier: &Tier, map: &ShardMap, now: Timestamp) -> Vec<TierFolder> {
 async fn sweep(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
     let view = hosting.view.load();
     let map = &view.map;
-    if !tier.status.is_confirmed() || !is_responsible(hosting, map) {
+    if !tier.status.may_delete() || !is_responsible(hosting, map) {
         return Ok(());
     }
     let has_undated = map.tier_garbage().values().any(Option::is_none);

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// A call reads no further page after this time.
 const VERIFY_TIME: Duration = Duration::from_secs(3);
+/// Below the caller's timeout, so that its error names the tier.
+const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn serve(host: &HostedGroup, call: TierCall) -> Result<TierReply, NodeError> {
     host.read_barrier().await?;
@@ -35,7 +37,8 @@ fn measure(host: &HostedGroup, stream: StreamUid) -> TierReply {
     let shards = || state.shards().filter(|shard| shard.stream == stream);
     let rows = shards().filter_map(|shard| shard.tier.as_deref());
     let mut runs = rows.flat_map(|row| row.runs().filter(|(_, numbers)| numbers.end > row.deleted));
-    let is_foreign = |(cluster, _): Source| host.options.tier.as_ref().is_none_or(|tier| !tier.owns(cluster));
+    let is_foreign =
+        |(cluster, _): Source| host.options.tier.as_ref().is_none_or(|tier| tier.owned_from(cluster).is_none());
     TierReply {
         has_borrowed: runs.any(|(run, _)| run.source.is_some_and(is_foreign)),
         bytes: shards().filter_map(|shard| Some(shard.tier.as_ref()?.bytes())).sum(),
@@ -50,7 +53,9 @@ pub(super) async fn confirmed_tier(host: &HostedGroup) -> Result<&Tier, NodeErro
     let Some((tier, marker)) = host.options.tier.as_deref().zip(marker) else {
         return Err(unreachable_error("the shard's leader has no tier in its configuration"));
     };
-    if !tier.objects.has_marker(marker).await.map_err(|cause| unreachable_error(&cause))? {
+    let late = |_| Err(format!("no response within {MARKER_TIMEOUT:?}"));
+    let found = tokio::time::timeout(MARKER_TIMEOUT, tier.objects.has_marker(marker)).await.unwrap_or_else(late);
+    if !found.map_err(|cause| unreachable_error(&cause))? {
         return Err(unreachable_error("the leader's store lacks the cluster's marker; see `anabranch health`"));
     }
     Ok(tier)
@@ -74,6 +79,9 @@ async fn verify(host: &HostedGroup, key: ShardKey, from: Counter, time: Duration
         Err(Fault::Unreachable(cause)) => return Err(unreachable_error(&cause)),
         Err(Fault::Unreadable { mut counters, reason }) => {
             let given_up_until = lookup.given_up_until(&counters);
+            if given_up_until.is_none() {
+                lookup.note_unreadable(tier, &counters, &reason);
+            }
             counters.end = given_up_until.unwrap_or(counters.end);
             reply.next = Some(counters.end);
             reply.unreadable = Some(UnreadableRange { counters, reason, is_given_up: given_up_until.is_some() });
@@ -92,6 +100,7 @@ async fn read_pages(tier: &Tier, lookup: &mut Lookup, until: Duration, reply: &m
         let header = tier.objects.search(lookup.key, &lookup.row, &mut search, |_| {}).await?;
         while let Some(page) = header.page_of(lookup.target) {
             let chunks = tier.objects.chunks(&header, page).await?;
+            tier.status.note_passed(lookup.key, page.last().counter);
             reply.bytes += chunks.iter().map(|chunk| plain_chunk_bytes(chunk.value()) as u64).sum::<u64>();
             lookup.target = Target { from: page.counters().end, ..lookup.target };
             let gap =

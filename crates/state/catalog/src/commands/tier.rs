@@ -18,6 +18,7 @@ command! {
     pub struct SetTier -> Result<Recorded, TierError> {
         /// The marker that the node has seen in the catalog. Of two nodes that write one each, only the first succeeds.
         pub replaces: Option<u128>,
+        /// The other members keep their grace periods.
         pub settings: TierSettings,
     }
 }
@@ -81,13 +82,17 @@ fn check_bounds(local_retention: Option<Duration>) -> Result<(), TierError> {
 }
 
 impl Gated for SetTier {
-    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TierError> {
+    fn change(mut self, edit: &mut Edit<'_>) -> Result<Recorded, TierError> {
         check_bounds(self.settings.local_retention)?;
         let map = &edit.catalog().map;
         if let Some(known) = map.tier().filter(|known| known.marker != self.settings.marker)
             && (self.replaces != Some(known.marker) || map.is_tier_used())
         {
             return Err(TierError::OtherTier { location: known.location.clone() });
+        }
+        let known = map.tier().into_iter().flat_map(|known| &known.graces);
+        for (node, grace) in known.filter(|(node, _)| map.node(**node).is_some()) {
+            self.settings.graces.entry(*node).or_insert(*grace);
         }
         if map.tier() != Some(&self.settings) {
             edit.put_tier(self.settings);

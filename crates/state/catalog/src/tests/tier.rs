@@ -9,7 +9,8 @@ const HOUR: Duration = Duration::from_secs(3600);
 
 fn set_tier(replaces: Option<u128>, marker: u128, local_retention: Option<Duration>) -> SetTier {
     let location = format!("s3://tier-{marker}");
-    SetTier { replaces, settings: TierSettings { marker, location, grace: HOUR, local_retention } }
+    let graces = [(NodeId(1), HOUR)].into();
+    SetTier { replaces, settings: TierSettings { marker, location, graces, local_retention } }
 }
 
 fn local(uid: StreamUid, local_retention: Option<Duration>, request: u128) -> SetLocalRetention {
@@ -43,6 +44,21 @@ fn a_stream_is_tiered_only_once_the_cluster_has_a_tier() {
     }
     assert_eq!(world.stream(uid).stream.tiering, Tiering::Stopped, "a late retry changes nothing");
     assert_eq!(Catalog::load(world.stored.clone().into_iter()).as_ref(), Ok(&world.catalog));
+}
+
+#[test]
+fn the_grace_period_is_the_longest_one_among_the_members() {
+    let mut world = World::bootstrapped();
+    let mut grace_after = |node, hours: u32| {
+        let mut command = set_tier(Some(1), 1, None);
+        command.settings.graces = [(NodeId(node), hours * HOUR)].into();
+        world.apply(command).expect("the same store");
+        world.catalog.shard_map().tier().expect("it is set").grace()
+    };
+    let (member, stranger) = (1, 99);
+    assert_eq!(grace_after(member, 5), 5 * HOUR);
+    assert_eq!(grace_after(stranger, 4), 5 * HOUR);
+    assert_eq!(grace_after(member, 2), 2 * HOUR);
 }
 
 #[test]

@@ -16,7 +16,8 @@ use tokio_util::sync::CancellationToken;
 /// How long dead letters stay hidden if the command is killed.
 const HIDE_SECONDS: u32 = 120;
 const WAIT_SECONDS: u32 = 3;
-const HIDDEN: &str = "another client may be holding them, so run the command again later";
+const HIDDEN: &str = "another client may be holding them, or the tier may be failing, so check `anabranch health` \
+    and run the command again later";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum DeadCommand {

@@ -3,6 +3,7 @@
 use anabranch_backup::{
     Cancelled, CorruptObject, Created, Gap, MissingRange, Pruned, Restored, ShardGap, Summary, TierReferences, Verified,
 };
+use anabranch_types::Counter;
 
 /// How many shards of a gap are printed. The JSON output has all.
 const SHARDS_MAX: usize = 10;
@@ -10,8 +11,9 @@ const SHARDS_MAX: usize = 10;
 pub(super) const VERIFY_REMEDY: &str = "the location has corrupt objects. If they break the newest backup, run \
     `anabranch backup create` now, which uploads their records again. Older backups stay corrupt until they are pruned";
 
-pub(super) const GAPS_REMEDY: &str = "the backup has gaps, because no replica could read some records. It has all \
-    others, and `anabranch backup restore --allow-gaps` restores them. Start any stopped node: each backup tries again";
+pub(super) const GAPS_REMEDY: &str = "the backup has gaps, because the cluster could not read some records. It has \
+    all others, and `anabranch backup restore --allow-gaps` restores them. Start any stopped node, and look for a failing \
+    tier in `anabranch health`: each backup tries again";
 
 fn missing(ranges: &[MissingRange]) -> String {
     let lines = ranges.iter().take(SHARDS_MAX).map(|MissingRange { stream, shard_id, from, until }| {
@@ -81,9 +83,10 @@ pub(super) fn verified(
 pub(super) fn restored(restored: &Restored) -> String {
     let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
     if let Some(TierReferences { bytes, .. }) = restored.backup.tier {
-        text += &format!(
-            "{bytes} more bytes are in the tier; if this cluster replaces another one, run `anabranch backup adopt-tier`\n"
-        );
+        text += &format!("{bytes} more bytes are in the tier and were not read; `anabranch tier verify` reads them\n");
+        if restored.generation < Counter::GENERATION_MAX {
+            text += "if this cluster replaces a lost one, run `anabranch backup adopt-tier`\n";
+        }
     }
     text += &missing(&restored.backup.missing);
     text += &problems(&restored.backup.problems);
@@ -116,7 +119,8 @@ pub(super) fn adopted(clusters: &[String]) -> String {
     if clusters.is_empty() {
         return "the cluster has borrowed no objects".to_owned();
     }
-    clusters.iter().map(|cluster| format!("adopted the objects of cluster {cluster}\n")).collect()
+    let lines = clusters.iter().map(|cluster| format!("adopted the objects of cluster {cluster}\n"));
+    lines.collect::<String>() + "none is deleted before the grace periods of both clusters have passed"
 }
 
 pub(super) fn warnings(restored: &Restored) -> Vec<String> {
