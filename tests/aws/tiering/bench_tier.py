@@ -25,6 +25,8 @@ from tiered import RECORDS_KEY, wait_for_release
 
 REPEATS = 3
 SECONDS = int(os.environ.get("BENCH_SECONDS", "15"))
+# One slow sync decides a p99, so it is measured in many short turns.
+PUT_REPEATS, PUT_SECONDS = 11, 4
 LATENCY_SECONDS = 0.03
 OBJECTS = 100_000
 RECORDS_PER_MIB = 1024
@@ -39,7 +41,7 @@ def store():
 
 @pytest.fixture
 def nodes(make_cluster, store):
-    place = SimpleNamespace(environment=store.variables, data=None, proxy=None)
+    place = SimpleNamespace(environment=store.variables, data=None, proxy=None, disk=None)
     return make_cluster().start_at([place] * 3, "unused:1")
 
 
@@ -162,19 +164,19 @@ def _replaying(nodes, count):
 
 def a_replay_at_the_default_limits_hardly_delays_puts(nodes, store):
     run = _create(nodes, "history", 8, "1s")
-    count = _fill(nodes, "history", 16 * (SECONDS + 15))
+    count = _fill(nodes, "history", 16 * (PUT_SECONDS + 15))
     wait_for_release(nodes.apis()[0], "history")
     run.output("stream", "limits", "history", "--reset")
     _slow_down(store)
 
     def p99():
-        options = {"records": 1, "connections": 64, "records_per_second": 500, "seconds": SECONDS}
+        options = {"records": 1, "connections": 64, "records_per_second": 500, "seconds": PUT_SECONDS}
         return _run(nodes, "put", "history", **options)["latency_p99_ms"]
 
     run.output("stream", "retention", "history", "--local=1h")
     p99()
     alone, during = [], []
-    for _ in range(REPEATS):
+    for _ in range(PUT_REPEATS):
         alone.append(p99())
         with _replaying(nodes, count):
             during.append(p99())

@@ -83,7 +83,7 @@ pub(crate) async fn export_local(
     key: ShardKey,
     from: Counter,
 ) -> Result<(ChunkPage, Bytes), NodeError> {
-    unpack(&Export::run(host, (key.stream, key.shard, from), Export::whole).await?)
+    unpack(&Export::run(host, (key.stream, key.shard, from), Export::copied).await?)
 }
 
 async fn import(host: &HostedGroup, stream: StreamUid, shard: ShardId, list: &Bytes) -> Result<Bytes, NodeError> {

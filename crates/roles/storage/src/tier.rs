@@ -46,8 +46,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 const OBJECT_DIVISOR: u64 = 8;
 const OBJECT_BYTES_MIN: u64 = 4 << 20;
 const OBJECT_BYTES_MAX: u64 = 16 << 20;
-/// A node uploads one batch at a time for each so many bytes of request memory.
-const MEMORY_BYTES_PER_UPLOAD: u64 = 128 << 20;
+/// A node's uploads have this part of the request memory, or enough for one.
+const UPLOADS_DIVISOR: u64 = 3;
 const UPLOADS_MAX: u64 = 8;
 
 /// What a node's configuration proposes for the whole cluster.
@@ -84,14 +84,16 @@ impl Tier {
     /// Sends no request. Pages and uploads are charged to `memory`.
     pub fn new(options: TierOptions, objects: TierObjects, memory: MemoryBudget, env: Env) -> Self {
         let memory_bytes = memory.usage().bytes_max;
-        let uploads_max = (memory_bytes / MEMORY_BYTES_PER_UPLOAD).clamp(1, UPLOADS_MAX) as usize;
+        let object_bytes = (memory_bytes / OBJECT_DIVISOR).clamp(OBJECT_BYTES_MIN, OBJECT_BYTES_MAX);
+        let upload_bytes = object_bytes + objects::READ_BACK_BYTES as u64;
+        let uploads_max = (memory_bytes / UPLOADS_DIVISOR / upload_bytes).clamp(1, UPLOADS_MAX) as usize;
         Tier {
             options,
             cache: Arc::new(Cache::new(objects.clone(), memory.clone(), env.clone())),
             objects,
             status: Status::new(env.clone()),
             adoptions: Adoptions::default(),
-            object_bytes: (memory_bytes / OBJECT_DIVISOR).clamp(OBJECT_BYTES_MIN, OBJECT_BYTES_MAX),
+            object_bytes,
             uploads: Semaphore::new(uploads_max),
             uploads_max,
             memory,

@@ -86,8 +86,11 @@ impl StoredChunk {
         Ok(out.into())
     }
 
-    /// Call it before a chunk is rewritten, or its new checksum would hide corruption.
-    fn verify_checksum(&self) -> Result<(), ChunkError> {
+    /// Expands nothing. Call it before a chunk is rewritten, or its new checksum would hide corruption.
+    ///
+    /// # Errors
+    /// [`ChunkError`] when it is not what was written.
+    pub fn verify_checksum(&self) -> Result<(), ChunkError> {
         self.records().map(drop)
     }
 

@@ -27,6 +27,8 @@ pub(super) struct Export {
 /// The chunks of one page, while they are read.
 #[derive(Default)]
 struct Page {
+    /// Whether only checksums are verified, which saves the expansion of each chunk.
+    is_copied: bool,
     chunks: Vec<u8>,
     /// Includes expired chunks, so that skipping them is bounded too.
     read_bytes: usize,
@@ -81,7 +83,15 @@ impl Export {
 
     /// Returns an encoded [`ChunkPage`] with its chunks.
     pub fn whole(&self) -> Result<Bytes, NodeError> {
-        let mut page = Page::default();
+        self.encoded(Page::default())
+    }
+
+    /// Like [`Export::whole`], for chunks that stay as they are stored.
+    pub fn copied(&self) -> Result<Bytes, NodeError> {
+        self.encoded(Page { is_copied: true, ..Page::default() })
+    }
+
+    fn encoded(&self, mut page: Page) -> Result<Bytes, NodeError> {
         self.fill(&mut page).map_err(|(_, error)| error)?;
         Ok(pack(&self.header(page.rest), &page.chunks))
     }
@@ -144,7 +154,7 @@ impl Export {
             return Ok(ControlFlow::Break(()));
         }
         page.read_bytes += anabranch_shard::CHUNK_KEY_BYTES + bytes;
-        if let Some(chunk) = self.open(key, value)? {
+        if let Some(chunk) = self.open(key, value, page.is_copied)? {
             chunk.write(&mut page.chunks);
         }
         page.last = Some(key.last);
@@ -152,12 +162,12 @@ impl Export {
     }
 
     /// Returns `None` if the chunk has expired. Leaves out its trimmed records.
-    fn open(&self, key: ChunkKey, value: &[u8]) -> Result<Option<StoredChunk>, ChunkError> {
+    fn open(&self, key: ChunkKey, value: &[u8], is_copied: bool) -> Result<Option<StoredChunk>, ChunkError> {
         if key.arrival < self.plan.visible_from {
             return Ok(None);
         }
         let chunk = StoredChunk::new(key.last, key.arrival, Bytes::copy_from_slice(value))?;
-        chunk.verify()?;
+        if is_copied { chunk.verify_checksum() } else { chunk.verify() }?;
         chunk.starting_at(self.kept_from)
     }
 
