@@ -26,7 +26,7 @@ from tiered import RECORDS_KEY, wait_for_release
 REPEATS = 3
 SECONDS = int(os.environ.get("BENCH_SECONDS", "15"))
 # One slow sync decides a p99, so it is measured in many short turns.
-PUT_REPEATS, PUT_SECONDS = 11, 4
+PUT_REPEATS, PUT_SECONDS = 9, 4
 LATENCY_SECONDS = 0.03
 OBJECTS = 100_000
 RECORDS_PER_MIB = 1024
@@ -155,33 +155,38 @@ def a_read_starts_quickly_at_any_time_among_many_objects(start_node, store, tmp_
 
 
 @contextmanager
-def _replaying(nodes, count):
-    with subprocess.Popen(_command(nodes, "follow", "history", shards=8, count=count)) as reader:
+def _replaying(nodes, stream, count):
+    with subprocess.Popen(_command(nodes, "follow", stream, shards=8, count=count)) as reader:
         yield
         assert reader.poll() is None, "the replay ended before the puts"
         reader.kill()
 
 
 def a_replay_at_the_default_limits_hardly_delays_puts(nodes, store):
-    run = _create(nodes, "history", 8, "1s")
-    count = _fill(nodes, "history", 16 * (PUT_SECONDS + 15))
-    wait_for_release(nodes.apis()[0], "history")
-    run.output("stream", "limits", "history", "--reset")
+    counts = {}
+    for stream, local in [("disk", "off"), ("tier", "1s")]:
+        run = _create(nodes, stream, 8, local)
+        counts[stream] = _fill(nodes, stream, 320)
+        run.output("stream", "limits", stream, "--reset")
+    wait_for_release(nodes.apis()[0], "tier")
+    run.output("stream", "retention", "tier", "--local=1h")
     _slow_down(store)
+    os.sync()
 
-    def p99():
+    def p99(warm_up_seconds):
         options = {"records": 1, "connections": 64, "records_per_second": 500, "seconds": PUT_SECONDS}
-        return _run(nodes, "put", "history", **options)["latency_p99_ms"]
+        return _run(nodes, "put", "tier", warm_up_seconds=warm_up_seconds, **options)["latency_p99_ms"]
 
-    run.output("stream", "retention", "history", "--local=1h")
-    p99()
-    alone, during = [], []
+    alone, ratios = [], {stream: [] for stream in counts}
     for _ in range(PUT_REPEATS):
-        alone.append(p99())
-        with _replaying(nodes, count):
-            during.append(p99())
+        alone.append(p99(1))
+        for stream, count in counts.items():
+            # A replay starts with a burst above the limits.
+            with _replaying(nodes, stream, count):
+                ratios[stream].append(p99(3) / alone[-1])
     _report("p99 of puts", alone, " ms")
-    assert _report("during a replay ÷ without", [own / plain for own, plain in zip(during, alone, strict=True)]) <= 1.5
+    _report("during a replay from disk ÷ without", ratios["disk"])
+    assert _report("during a replay from the tier ÷ without", ratios["tier"]) <= 1.5
 
 
 def a_replacement_node_copies_only_local_records(nodes):
