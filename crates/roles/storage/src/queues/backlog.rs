@@ -49,11 +49,12 @@ pub(super) async fn count(host: &HostedGroup, key: QueueKey) -> Result<Counts, N
     for (shard, mut at) in cursors {
         let mut has_first = false;
         let shard_key = ShardKey { stream: key.stream, shard };
-        // Counting the records in the tier would download them all.
+        // Counting the records in the tier would download them all. A count of 0 would let an autoscaler stop every worker.
         if let Some(lookup) = Lookup::released(&host.current.load(), shard_key, at, not_before(&definition.attachment))
         {
             let arrival = lookup.arrival(host, until.saturating_sub(host.env.clock.monotonic())).await;
             counts.oldest_arrival = Some(counts.oldest_arrival.map_or(arrival, |oldest| oldest.min(arrival)));
+            counts.visible += 1;
             counts.has_more_visible = true;
             has_first = true;
         }
