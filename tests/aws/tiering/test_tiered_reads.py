@@ -101,6 +101,20 @@ def a_read_starts_at_any_number_or_time_in_the_tier(start):
             assert reading.to_tip(client, iterator) == records[first:], (kind, nth)
 
 
+def a_response_has_the_records_of_several_objects(start):
+    api = start(LOCAL, "--stream=orders:1").api
+    records = put_object(api, "orders") | put_object(api, "orders") | put_object(api, "orders")
+    client = clients.kinesis(api)
+    iterator = reading.iterator(client, "orders", SHARD)
+
+    # A response ends early if the next object is slow to arrive.
+    def full():
+        found = client.get_records(ShardIterator=iterator, Limit=50)["Records"]
+        return len(found) == 50 and found
+
+    assert tiered.payloads(wait_until(full, "a full response")) == dict(list(records.items())[:50])
+
+
 def follow_fan_out_and_a_consumer_group_get_large_and_compressed_records(start):
     api = start(LOCAL, "--stream=orders:1").api
     run = Commands(api)
@@ -124,7 +138,10 @@ def a_queue_delivers_released_records_and_delivers_them_again(start):
     queue = Queue(start(LOCAL).api, shards=1)
     queue.put(range(30))
     wait_for_release(queue.api, "jobs")
-    taken = queue.create("TRIM_HORIZON").take(30)
+    queue.create("TRIM_HORIZON", receives=0)
+    counts = Commands(queue.api).json("queue", "describe", queue.arn)["counts"]
+    assert (counts["visible"], counts["has_more_visible"]) == (1, True)
+    taken = queue.take(30)
     assert numbers(taken) == list(range(30))
     assert queue.hide(taken[:5], 0) == []
     assert numbers(queue.take(5)) == numbers(taken[:5])

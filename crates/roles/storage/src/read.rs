@@ -344,7 +344,7 @@ impl ScanLimit {
 
 struct ScanProgress<'a> {
     limit: &'a ScanLimit,
-    records: Collected<'a>,
+    records: Collected,
     /// The number of records, and their data and key bytes.
     taken: (usize, u64),
     /// No record below this counter is left to read.

@@ -17,6 +17,7 @@ mod sweep;
 mod upload;
 mod verify;
 
+pub(crate) use cache::FetchedPage;
 pub(crate) use lookup::Lookup;
 pub use objects::TierObjects;
 pub(crate) use verify::serve;

@@ -3,16 +3,16 @@
 use anabranch_runtime::{BudgetExhausted, Charge, MemoryBudget};
 use anabranch_types::{CheckedChunk, Chunks, ChunksBuilder};
 
-pub(super) struct Collected<'a> {
-    memory: &'a MemoryBudget,
+pub(super) struct Collected {
+    memory: MemoryBudget,
     chunks: ChunksBuilder,
     /// One per list, so that memory is released while a response is sent.
     charges: Vec<Charge>,
 }
 
-impl<'a> Collected<'a> {
-    pub fn new(memory: &'a MemoryBudget) -> Self {
-        Collected { memory, chunks: ChunksBuilder::default(), charges: Vec::new() }
+impl Collected {
+    pub fn new(memory: &MemoryBudget) -> Self {
+        Collected { memory: memory.clone(), chunks: ChunksBuilder::default(), charges: Vec::new() }
     }
 
     pub fn is_empty(&self) -> bool {

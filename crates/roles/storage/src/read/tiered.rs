@@ -1,17 +1,20 @@
-//! Reads the records whose local copy was released, one page of the tier at a time.
+//! Reads the records whose local copy was released.
 
 use super::collected::Collected;
 use super::{MEMORY_PAUSE, ReadBudget, SCAN_MAX, ScanLimit, ScanProgress, Stopped};
 use super::{collect_chunk, empty_reply, read_own_copy, replicas, shard_no};
 use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
-use crate::tier::Lookup;
+use crate::tier::{FetchedPage, Lookup};
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
 use anabranch_runtime::blocking;
 use anabranch_shard::{ChunkKey, ShardNo};
 use anabranch_types::{Counter, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// How long a read adds further pages to its first. KCL pauses between its calls, so it needs full responses.
+const FILL_TIME: Duration = Duration::from_millis(250);
 
 /// Like [`super::read_replica`], on the leader and from wherever the records are. It waits for the tier for at most
 /// `fetch_wait`.
@@ -73,32 +76,25 @@ async fn read(
     request: ReadRequest,
     wait: Duration,
 ) -> Result<Option<ReadReply>, NodeError> {
-    let Some(lookup) = Lookup::released(shared, request.shard, request.from, Timestamp::EPOCH) else { return Ok(None) };
-    let fetched = lookup.page(host, request.records_max > 1, wait).await?;
-    let published = shared.published();
-    // Records may have expired during the wait.
-    let plan = shared.state.read().read_plan(no, request.from).ok_or(NodeError::NoSuchShard { group: host.id() })?;
-    let memory = host.options.memory.clone();
-    let caller = Arc::new(());
-    let until = host.env.clock.monotonic() + SCAN_MAX;
-    let limit = ScanLimit { clock: Arc::clone(&host.env.clock), until, caller: Arc::downgrade(&caller) };
-    let copy = move || {
-        let records = Collected::new(&memory);
-        let mut found = ScanProgress { limit: &limit, records, taken: (0, 0), passed: plan.from, stopped: None };
-        let flow = fetched.chunks.iter().filter(|chunk| chunk.last() >= plan.from).try_for_each(|chunk| {
-            let key = ChunkKey { shard: no, last: chunk.last(), arrival: chunk.arrival() }.encode();
-            collect_chunk(&plan, &request, published, &key, chunk.value(), &mut found)
-        });
-        let records = found.records.finish();
-        let next = if flow.is_continue() {
-            fetched.page.counters().end.max(plan.from)
-        } else {
-            records.last().map_or(found.passed, |record| record.counter.next())
-        };
-        (records, next, found.stopped)
-    };
-    let (records, next, stopped) =
-        blocking(copy).await.map_err(|error| NodeError::Unknown { reason: error.to_string() })?;
+    let lookup = |from| Lookup::released(shared, request.shard, from, Timestamp::EPOCH);
+    let now = || host.env.clock.monotonic();
+    let Some(first) = lookup(request.from) else { return Ok(None) };
+    let ends_at = now() + wait;
+    let mut fetched = first.page(host, request.records_max > 1, wait).await?;
+    let ends_at = ends_at.min(now() + FILL_TIME);
+    let records = Collected::new(&host.options.memory);
+    let mut copied = Copied { records, taken: (0, 0), passed: request.from, stopped: None, is_whole: true };
+    loop {
+        copied = copied.add(host, shared, no, request, fetched).await?;
+        let has_room = copied.is_whole && copied.taken.0 < request.records_max && copied.taken.1 < request.bytes_max;
+        let Some(more) = lookup(copied.passed).filter(|_| has_room && now() < ends_at) else { break };
+        // The next read reports a failure.
+        let Ok(page) = more.page(host, true, ends_at.saturating_sub(now())).await else { break };
+        fetched = page;
+    }
+    let Copied { records, passed, stopped, is_whole, .. } = copied;
+    let records = records.finish();
+    let next = records.last().filter(|_| !is_whole).map_or(passed, |record| record.counter.next());
     match stopped.filter(|_| records.is_empty()) {
         Some(Stopped::NoMemory(_)) => {
             host.env.sleep(MEMORY_PAUSE.min(wait)).await;
@@ -114,4 +110,45 @@ async fn read(
             ReadReply { records, next, millis_behind_latest: behind.max(1), ended: false, trimmed: None }
         }
     }))
+}
+
+/// A [`ScanProgress`] between two pages.
+struct Copied {
+    records: Collected,
+    taken: (usize, u64),
+    passed: Counter,
+    stopped: Option<Stopped>,
+    /// Whether no record of the last page was left out.
+    is_whole: bool,
+}
+
+impl Copied {
+    async fn add(
+        self,
+        host: &HostedGroup,
+        shared: &SharedState,
+        no: ShardNo,
+        request: ReadRequest,
+        fetched: Arc<FetchedPage>,
+    ) -> Result<Self, NodeError> {
+        let published = shared.published();
+        // Records may have expired during the wait.
+        let plan = shared.state.read().read_plan(no, self.passed).ok_or(NodeError::NoSuchShard { group: host.id() })?;
+        let caller = Arc::new(());
+        let until = host.env.clock.monotonic() + SCAN_MAX;
+        let limit = ScanLimit { clock: Arc::clone(&host.env.clock), until, caller: Arc::downgrade(&caller) };
+        let copy = move || {
+            let Copied { records, taken, .. } = self;
+            let mut found = ScanProgress { limit: &limit, records, taken, passed: plan.from, stopped: None };
+            let flow = fetched.chunks.iter().filter(|chunk| chunk.last() >= plan.from).try_for_each(|chunk| {
+                let key = ChunkKey { shard: no, last: chunk.last(), arrival: chunk.arrival() }.encode();
+                collect_chunk(&plan, &request, published, &key, chunk.value(), &mut found)
+            });
+            let ScanProgress { records, taken, passed, stopped, .. } = found;
+            let is_whole = flow.is_continue();
+            let passed = if is_whole { fetched.page.counters().end.max(plan.from) } else { passed };
+            Copied { records, taken, passed, stopped, is_whole }
+        };
+        blocking(copy).await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
+    }
 }
