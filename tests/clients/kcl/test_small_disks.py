@@ -4,6 +4,7 @@ import base64
 import itertools
 import random
 import re
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
@@ -22,9 +23,11 @@ from splitting import groups_of, split
 from tiered import KEYS, metric
 
 STREAM = "ledger"
-DISK_MIB = 512
+# The log and the reserve for flushes take over 400 MiB of it.
+DISK_MIB = 640
 RECORDS_PER_CALL = 32
 WRITERS = 3
+BACKOFF_SECONDS = 0.2
 READ_SECONDS_MAX = 1_800
 BLOCKS = [base64.b64encode(random.Random(seed).randbytes(48 << 10)) for seed in range(251)]
 
@@ -56,6 +59,7 @@ data_dir = "{disk.data}"
 listen = "{free_address()}"
 limits = "off"
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
+log = {{ segment_bytes = {48 << 20}, quota_bytes = {64 << 20} }}
 cluster = {{ peer_listen = "{peer}", {origin}, election_timeout_ms = 3000 }}
 channels = {{ buckets = ["lake"], endpoint = "{lake.variables["ANABRANCH_S3_ENDPOINT"]}", {keys} }}
 tier = {{ location = "s3://{seaweed.BUCKET}/tier", endpoint = "{tier.endpoint}", {keys} }}
@@ -75,7 +79,9 @@ class _Writers:
 
         def write(api):
             connection = clients.Kept(api, SECONDS_MAX)
+            ends_at = time.monotonic() + READ_SECONDS_MAX
             while len(self.acknowledged) * 48 < mib << 10:
+                assert time.monotonic() < ends_at, "the disks stay full"
                 numbers = list(itertools.islice(self.numbers, RECORDS_PER_CALL))
                 payloads = [b'{"n":%d,"p":"%s"}' % (number, BLOCKS[number % len(BLOCKS)]) for number in numbers]
                 records = [
@@ -86,6 +92,8 @@ class _Writers:
                 assert response.status == 200 or response.status >= 500, response.body
                 results = response.json().get("Records", [])
                 self.acknowledged.update(own for own, put in zip(numbers, results, strict=False) if "ShardId" in put)
+                if not any("ShardId" in put for put in results):
+                    time.sleep(BACKOFF_SECONDS)
             connection.close()
 
         with ThreadPoolExecutor(WRITERS) as pool:

@@ -36,7 +36,7 @@ async function sample({ arn: QueueARN, counts }) {
     }
   }
   if (!letters.size) {
-    throw new Error('No dead letter is visible. Another client may be holding them, or the tier may be failing; retry later.');
+    throw new Error('No dead letter is visible. Another client may hold them, or the tier may fail; retry later.');
   }
   const Entries = Array.from(letters.values(), one => ({ ReceiptHandle: one.handle, VisibilityTimeoutSeconds: 0 }));
   // If this fails, the timeout releases them.
