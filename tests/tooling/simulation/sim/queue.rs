@@ -2,6 +2,7 @@
 //! deadlines and restore dead letters.
 
 use crate::client::{RESPONSE_TIMEOUT, World, context, op_of, stream};
+use crate::client_port::ClientPort;
 use crate::history::digest;
 use anabranch_api::{
     AcknowledgeQueueRecords, CountQueueRecords, CreateQueue, ErrorCode, Kinesis, ListQueues, QUEUE_BATCH_MAX,
@@ -31,6 +32,8 @@ struct Worker<'a> {
     queue: &'a AttachmentArn,
     rng: StdRng,
     dead_letters: bool,
+    /// The node that has just responded. Records in the tier take many receives, which removed nodes would slow down.
+    chosen: Option<&'a ClientPort>,
 }
 
 impl World {
@@ -93,11 +96,15 @@ impl World {
 
     fn queue_worker<'a>(&'a self, queue: &'a AttachmentArn, dead_letters: bool) -> Worker<'a> {
         let rng = self.plan.random_for(&format!("queue worker {}", self.history.next_op()));
-        Worker { world: self, queue, rng, dead_letters }
+        Worker { world: self, queue, rng, dead_letters, chosen: None }
     }
 }
 
-impl Worker<'_> {
+impl<'a> Worker<'a> {
+    fn node(&mut self) -> &'a ClientPort {
+        self.chosen.unwrap_or_else(|| self.world.any_node(&mut self.rng))
+    }
+
     async fn work(mut self, stop: &AtomicBool) {
         while !stop.load(Ordering::Relaxed) {
             let (limit, timeout_ms) = (self.rng.random_range(1..=100), self.any_timeout_ms());
@@ -117,10 +124,12 @@ impl Worker<'_> {
     async fn drain(mut self) {
         loop {
             let (request, queue) = (RequestId(self.rng.random()), self.queue.clone());
-            let counted = self.world.any_node(&mut self.rng).call(RESPONSE_TIMEOUT, move |serving| async move {
+            let node = self.node();
+            let counted = node.call(RESPONSE_TIMEOUT, move |serving| async move {
                 serving.gateway.count_queue_records(&context(&serving, request), CountQueueRecords { queue }).await
             });
             let counted = counted.await;
+            self.chosen = matches!(counted, Ok(Ok(_))).then_some(node);
             tracing::debug!(?counted, "counted the queue's records");
             match counted {
                 Ok(Ok(left)) if left.visible + left.in_flight + left.dead_letters == 0 && !left.has_more_visible => {
@@ -146,7 +155,7 @@ impl Worker<'_> {
         history.record(Event::Receive(Receive { op, at_ms: now_ms(), timeout_ms, dead_letters }));
         let (queue, visibility_timeout) = (self.queue.clone(), Some(Duration::from_millis(timeout_ms)));
         let receive = ReceiveQueueRecords { queue, limit: Some(limit), wait: Some(WAIT), visibility_timeout };
-        let received = self.world.any_node(&mut self.rng).call(RESPONSE_TIMEOUT, move |serving| async move {
+        let received = self.node().call(RESPONSE_TIMEOUT, move |serving| async move {
             let call = context(&serving, request);
             let received = if dead_letters {
                 serving.gateway.receive_dead_letter_queue_records(&call, receive).await
@@ -173,7 +182,7 @@ impl Worker<'_> {
         let (request, dead_letters) = (RequestId(self.rng.random()), self.dead_letters);
         let receipt_handles = records.iter().map(|record| record.receipt_handle.clone()).collect();
         let handles = AcknowledgeQueueRecords { queue: self.queue.clone(), receipt_handles };
-        let settled = self.world.any_node(&mut self.rng).call(RESPONSE_TIMEOUT, move |serving| async move {
+        let settled = self.node().call(RESPONSE_TIMEOUT, move |serving| async move {
             let (call, gateway) = (context(&serving, request), &serving.gateway);
             match (settlement, dead_letters) {
                 (Settlement::Acknowledge, false) => gateway.acknowledge_queue_records(&call, handles).await,
