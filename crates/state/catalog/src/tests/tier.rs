@@ -55,9 +55,9 @@ fn the_grace_period_is_the_longest_one_among_the_members() {
         world.apply(command).expect("the same store");
         world.catalog.shard_map().tier().expect("it is set").grace()
     };
-    let (member, stranger) = (1, 99);
+    let (member, non_member) = (1, 99);
     assert_eq!(grace_after(member, 5), 5 * HOUR);
-    assert_eq!(grace_after(stranger, 4), 5 * HOUR);
+    assert_eq!(grace_after(non_member, 4), 5 * HOUR);
     assert_eq!(grace_after(member, 2), 2 * HOUR);
 }
 
