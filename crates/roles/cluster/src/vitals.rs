@@ -28,6 +28,20 @@ pub struct NodeCondition {
     pub users_file: Option<UsersFileState>,
     /// Why it cannot use the tier, or which of its objects it cannot read.
     pub tier_fault: Option<String>,
+    /// `None` for an older version, and for a node that needs no tier.
+    pub tier_access: Option<TierAccess>,
+}
+
+/// What a node may do with the tier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TierAccess {
+    /// It does not know yet whether it is a copy.
+    Unproven,
+    Full,
+    /// Its settings are wrong or missing, or the store fails.
+    Failing,
+    /// An older process uses the tier as this node, so the cluster may run on a copy of another's disks.
+    Copy,
 }
 
 /// The users file that a node applies.

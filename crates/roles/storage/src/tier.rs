@@ -26,12 +26,13 @@ use crate::hosted_group::HostedGroup;
 use crate::hosting::Hosting;
 use adoption::Adoptions;
 use anabranch_catalog::{ShardMap, StreamMap, StreamStatus};
-use anabranch_cluster::{NodeError, ViewWatch};
+use anabranch_cluster::{NodeError, NodeVitals, TierAccess, ViewWatch};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure};
 use anabranch_shard::{Outcome, TierStep};
-use anabranch_types::StreamUid;
+use anabranch_types::{NodeId, StreamUid};
 use cache::Cache;
 use status::Status;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,6 +106,15 @@ impl Tier {
     /// The most important of this node's present failures, with its remedy.
     pub fn fault(&self) -> Option<String> {
         self.status.fault()
+    }
+
+    pub fn access(&self) -> TierAccess {
+        self.status.access()
+    }
+
+    /// Takes the `vitals` of the nodes that respond. Nothing is deleted while one of them may be a copy.
+    pub fn observe_nodes(&self, map: &ShardMap, vitals: &BTreeMap<NodeId, NodeVitals>) {
+        self.status.observe_nodes(map, vitals);
     }
 }
 

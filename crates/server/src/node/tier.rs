@@ -3,7 +3,7 @@
 use super::error::StartError;
 use crate::config::NodeConfig;
 use anabranch_catalog::{NodeRole, ShardMap, TIERING_LEVEL};
-use anabranch_cluster::ViewWatch;
+use anabranch_cluster::{TierAccess, ViewWatch};
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_storage::{Tier, TierObjects};
 use anabranch_types::{ClusterId, NodeId};
@@ -38,14 +38,13 @@ pub(super) async fn wait_for_default(config: &NodeConfig, view: &ViewWatch) {
     view.wait_within(ANNOUNCE_WAIT, is_settled).await;
 }
 
-/// Why `node` cannot upload or read records, if it needs to.
-pub(super) fn fault(tier: Option<&Tier>, node: NodeId, map: &ShardMap) -> Option<String> {
-    match tier {
-        Some(tier) => tier.fault(),
-        None => {
-            let stores_records = map.node(node).is_some_and(|own| own.roles.has(NodeRole::Storage));
-            let location = &map.tier().filter(|_| stores_records && map.is_tier_used())?.location;
-            Some(format!("its configuration has none, but streams are tiered to {location}"))
-        }
+/// What `node` may do with the tier and why it fails, if it has or needs one.
+pub(super) fn condition(tier: Option<&Tier>, node: NodeId, map: &ShardMap) -> (Option<TierAccess>, Option<String>) {
+    if let Some(tier) = tier {
+        return (Some(tier.access()), tier.fault());
     }
+    let stores_records = map.node(node).is_some_and(|own| own.roles.has(NodeRole::Storage));
+    let needed = map.tier().filter(|_| stores_records && map.is_tier_used());
+    let fault = needed.map(|tier| format!("its configuration has none, but streams are tiered to {}", tier.location));
+    (needed.map(|_| TierAccess::Failing), fault)
 }

@@ -69,17 +69,23 @@ impl VitalsWatch {
             disk.observe(self.log.stats().counters, others.collect(), now);
             let hosted = map.groups().filter_map(|group| Some(self.storage.hosted(group.id)?.group().status()));
             let positions = hosted.chain([self.metadata.group().status()]).map(Into::into);
+            let tier = self.storage.own_tier();
+            let (tier_access, tier_fault) = super::tier::condition(tier.as_deref(), self.this, &map);
             let condition = NodeCondition {
                 sync_latency: disk.latency(),
                 is_disk_slow: disk.is_slow(),
                 is_memory_exhausted: memory.observe(self.memory.usage(), now),
                 stalled_groups: stalls.observe(positions, now),
                 users_file: (self.users_file)(now),
-                tier_fault: super::tier::fault(self.storage.own_tier().as_deref(), self.this, &map),
+                tier_fault,
+                tier_access,
             };
             let broken_paths = diagnosis.broken_paths().count();
             crate::metrics::vitals(condition.is_disk_slow, diagnosis.stalled_groups().count(), broken_paths);
             self.metadata.vitals().publish(condition);
+            if let Some(tier) = tier {
+                tier.observe_nodes(&map, &self.metadata.vitals().all(self.this, now));
+            }
             if diagnosis.is_cut_off() {
                 self.health.unready(PART, CUT_OFF);
             } else {

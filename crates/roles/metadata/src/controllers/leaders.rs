@@ -1,12 +1,14 @@
 //! The leader controller. Balances leadership and traffic across the nodes, and moves leadership off nodes that are
-//! stopping, have a skewed clock or a slow disk, or reject writes. Its only state is the recent history of clocks, disks
-//! and traffic.
+//! stopping, have a skewed clock or a slow disk, reject writes, or cannot use the tier. Its only state is the recent
+//! history of those faults and of the traffic.
 
 mod clocks;
 mod disks;
+mod tiers;
 
 use self::clocks::SkewedClocks;
 use self::disks::StuckDisks;
+use self::tiers::FailingTiers;
 use crate::controllers::placement::{down_nodes, map_of};
 use crate::metadata::MetadataService;
 use anabranch_catalog::{LeaderBalancer, LeaderMove, NodeState, ReplicaFault, ShardMap};
@@ -31,6 +33,7 @@ pub(crate) async fn run(service: &MetadataService) {
     let stopping = metadata.env.tasks.stopping();
     let mut clocks = SkewedClocks::default();
     let mut disks = StuckDisks::default();
+    let mut tiers = FailingTiers::default();
     let mut balancer = LeaderBalancer::new(&metadata.placement.thresholds);
     loop {
         tokio::select! {
@@ -39,16 +42,17 @@ pub(crate) async fn run(service: &MetadataService) {
         }
         tokio::select! {
             () = stopping.cancelled() => return,
-            () = poll(service, &mut clocks, &mut disks, &mut balancer) => {}
+            () = poll(service, &mut clocks, &mut disks, &mut tiers, &mut balancer) => {}
         }
     }
 }
 
-/// Evaluates clocks and disks, and balances leadership if this replica leads.
+/// Evaluates the nodes, and balances leadership if this replica leads.
 async fn poll(
     service: &MetadataService,
     clocks: &mut SkewedClocks,
     disks: &mut StuckDisks,
+    tiers: &mut FailingTiers,
     balancer: &mut LeaderBalancer,
 ) {
     let (map, group) = (map_of(service), &service.metadata.group);
@@ -57,6 +61,7 @@ async fn poll(
         // Only a voter can lead next. If this node becomes one, it starts without history, as after a restart.
         *clocks = SkewedClocks::default();
         *disks = StuckDisks::default();
+        *tiers = FailingTiers::default();
         service.metadata.observations.send_replace(Default::default());
         return;
     }
@@ -67,7 +72,10 @@ async fn poll(
     disks.observe(&reports, service.metadata.env.clock.monotonic());
     let status = group.status();
     if let Some(this) = status.node_of(status.replica) {
-        disks.observe_speeds(&service.metadata.vitals.all(this, service.metadata.env.clock.monotonic()));
+        let now = service.metadata.env.clock.monotonic();
+        let vitals = service.metadata.vitals.all(this, now);
+        disks.observe_speeds(&vitals);
+        tiers.observe(&vitals, now);
     }
     service.metadata.observations.send_modify(|observations| observations.update(&map, &reports));
     // Followers evaluate too, because they may lead next. By then too few nodes may be left to identify a skewed clock,
@@ -82,7 +90,7 @@ async fn poll(
     // until the next election.
     down.extend(map.nodes().map(|node| node.id).filter(|node| !reports.contains_key(node)));
     down.extend(skewed);
-    let faults = faults(&map, &leaders, &reports, disks);
+    let faults = faults(&map, &leaders, &reports, disks, tiers);
     let usage = service.metadata.usage.borrow().clone();
     let moves = balancer.plan(&map, &leaders, &down, &faults, usage.as_deref(), service.metadata.env.clock.monotonic());
     let moves = moves.into_iter().filter_map(|step| Some((service.router.node(*leaders.get(&step.group)?)?, step)));
@@ -105,10 +113,14 @@ fn faults(
     leaders: &BTreeMap<GroupId, NodeId>,
     reports: &BTreeMap<NodeId, Vec<GroupReport>>,
     disks: &StuckDisks,
+    tiers: &FailingTiers,
 ) -> BTreeMap<ReplicaId, ReplicaFault> {
     let led = leaders.iter().filter_map(|(group, leader)| Some((map.group(*group)?, *leader)));
     let mut faults: BTreeMap<ReplicaId, ReplicaFault> =
         led.flat_map(|(group, leader)| disks.faults(group, leader)).collect();
+    if map.is_tier_used() {
+        faults.extend(map.data_groups().flat_map(|group| tiers.faults(group)));
+    }
     let corrupt = reports.values().flatten().filter(|report| report.failure.is_some());
     faults.extend(corrupt.map(|report| (report.replica, ReplicaFault::Corrupt)));
     faults

@@ -41,8 +41,9 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
         status.set(Activity::Presence, failure.map(|cause| format!("cannot use {}: {cause}", notes.key)));
         env.sleep(CHECK_INTERVAL).await;
     }
-    let fault = "an older process uses it as this node, so one of the two has a copy of the other's disks. This one \
-        uploads, releases and deletes nothing. Stop the copy, and restart this node if it is the original";
+    let fault = "an older process uses it as this node, so one of the two has a copy of the other's disks. This node \
+        uploads and releases nothing, and its cluster deletes no objects. Stop the copy, and restart this node if it is the \
+        original";
     status.set(Activity::Presence, Some(fault.to_owned()));
 }
 

@@ -2,9 +2,10 @@
 
 use super::presence::Presence;
 use crate::metrics;
-use anabranch_cluster::ShardKey;
+use anabranch_catalog::ShardMap;
+use anabranch_cluster::{NodeVitals, ShardKey, TierAccess};
 use anabranch_runtime::Env;
-use anabranch_types::{Counter, GroupId};
+use anabranch_types::{Counter, GroupId, NodeId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -49,6 +50,8 @@ impl Failure {
 pub(super) struct Status {
     is_confirmed: AtomicBool,
     presence: Mutex<Presence>,
+    /// The cluster's nodes that are a copy, or may be one.
+    suspects: Mutex<BTreeMap<NodeId, TierAccess>>,
     failures: Mutex<BTreeMap<Activity, Failure>>,
     /// The latest range of each shard.
     unreadable: Mutex<BTreeMap<ShardKey, (Range<Counter>, Failure)>>,
@@ -59,8 +62,8 @@ pub(super) struct Status {
 
 impl Status {
     pub fn new(env: Env) -> Self {
-        let (is_confirmed, presence, failures, unreadable, stalled) = Default::default();
-        Status { is_confirmed, presence, failures, unreadable, stalled, env }
+        let (is_confirmed, presence, suspects, failures, unreadable, stalled) = Default::default();
+        Status { is_confirmed, presence, suspects, failures, unreadable, stalled, env }
     }
 
     fn now(&self) -> Duration {
@@ -85,8 +88,29 @@ impl Status {
         self.is_confirmed() && *self.presence.lock() != Presence::Copy
     }
 
+    /// This node may be alone only because its original is down, so every node's result counts.
     pub fn may_delete(&self) -> bool {
-        self.is_confirmed() && *self.presence.lock() == Presence::Alone
+        self.is_confirmed() && *self.presence.lock() == Presence::Alone && self.suspects.lock().is_empty()
+    }
+
+    pub fn access(&self) -> TierAccess {
+        let presence = *self.presence.lock();
+        let is_failing = self.failures.lock().keys().any(|of| matches!(of, Activity::Probe | Activity::Presence));
+        match presence {
+            Presence::Copy => TierAccess::Copy,
+            _ if is_failing => TierAccess::Failing,
+            Presence::Unproven => TierAccess::Unproven,
+            Presence::Alone => TierAccess::Full,
+        }
+    }
+
+    /// A copy that stops responding remains one, until it is removed from the cluster.
+    pub fn observe_nodes(&self, map: &ShardMap, vitals: &BTreeMap<NodeId, NodeVitals>) {
+        let mut suspects = self.suspects.lock();
+        suspects.retain(|node, access| *access == TierAccess::Copy && !vitals.contains_key(node));
+        let reported = vitals.iter().filter_map(|(node, vitals)| Some((*node, vitals.condition.tier_access?)));
+        suspects.extend(reported.filter(|(_, access)| matches!(access, TierAccess::Unproven | TierAccess::Copy)));
+        suspects.retain(|node, _| map.node(*node).is_some());
     }
 
     pub fn set(&self, activity: Activity, failure: Option<String>) {

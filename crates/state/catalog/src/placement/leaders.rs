@@ -49,6 +49,8 @@ pub enum ReplicaFault {
     /// Its node recently rejected writes, but accepts them now.
     RecentlyRejectedWrites,
     RejectsWrites,
+    /// Its node cannot use the tier. That is worse than a full disk, which only a leader with a tier can free.
+    LacksTier,
     /// Part of its state is corrupt. It leads only as a last resort, since most of it is intact.
     Corrupt,
 }

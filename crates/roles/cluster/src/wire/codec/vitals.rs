@@ -1,6 +1,6 @@
 //! The response to a probe.
 
-use crate::vitals::{NodeCondition, NodeVitals, PeerPath, SurveySummary, UsersFileState};
+use crate::vitals::{NodeCondition, NodeVitals, PeerPath, SurveySummary, TierAccess, UsersFileState};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{GroupId, NodeId};
 use std::time::Duration;
@@ -23,6 +23,13 @@ impl From<NodeVitals> for proto::ProbeReply {
             replica_lag_entries: summary.replica_lag_entries,
             repairs: summary.repairs,
         });
+        let tier_access = match condition.tier_access {
+            None => proto::TierAccess::Unspecified,
+            Some(TierAccess::Unproven) => proto::TierAccess::Unproven,
+            Some(TierAccess::Full) => proto::TierAccess::Full,
+            Some(TierAccess::Failing) => proto::TierAccess::Failing,
+            Some(TierAccess::Copy) => proto::TierAccess::Copy,
+        };
         proto::ProbeReply {
             survey,
             paths: paths.collect(),
@@ -30,6 +37,7 @@ impl From<NodeVitals> for proto::ProbeReply {
             is_disk_slow: condition.is_disk_slow,
             is_memory_exhausted: condition.is_memory_exhausted,
             tier_fault: condition.tier_fault,
+            tier_access: tier_access.into(),
             stalled_groups: condition.stalled_groups.into_iter().map(|group| group.0).collect(),
             users_file: condition.users_file.map(|UsersFileState { digest, age, is_rejected }| proto::UsersFileState {
                 digest,
@@ -42,6 +50,13 @@ impl From<NodeVitals> for proto::ProbeReply {
 
 impl From<proto::ProbeReply> for NodeVitals {
     fn from(reply: proto::ProbeReply) -> Self {
+        let tier_access = match reply.tier_access() {
+            proto::TierAccess::Unspecified => None,
+            proto::TierAccess::Unproven => Some(TierAccess::Unproven),
+            proto::TierAccess::Full => Some(TierAccess::Full),
+            proto::TierAccess::Failing => Some(TierAccess::Failing),
+            proto::TierAccess::Copy => Some(TierAccess::Copy),
+        };
         let paths = reply.paths.into_iter().map(|path| {
             let round_trip = path.round_trip_micros.map(Duration::from_micros);
             let lasted = Duration::from_micros(path.lasted_micros);
@@ -52,6 +67,7 @@ impl From<proto::ProbeReply> for NodeVitals {
             is_disk_slow: reply.is_disk_slow,
             is_memory_exhausted: reply.is_memory_exhausted,
             tier_fault: reply.tier_fault,
+            tier_access,
             stalled_groups: reply.stalled_groups.into_iter().map(GroupId).collect(),
             users_file: reply.users_file.map(|proto::UsersFileState { digest, age_micros, is_rejected }| {
                 UsersFileState { digest, age: Duration::from_micros(age_micros), is_rejected }
@@ -87,6 +103,7 @@ mod tests {
             survey: Option<(BTreeSet<u64>, u64, u64, Vec<String>)>,
             users: Option<(u64, u64, bool)>,
             tier_fault: Option<String>,
+            tier_access in 0..=4,
         ) {
             let paths = paths.into_iter().map(|(node, (round_trip_micros, lasted_micros, relay))| {
                 proto::PeerPath { node, round_trip_micros, lasted_micros, relay }
@@ -101,6 +118,7 @@ mod tests {
             });
             let reply = proto::ProbeReply {
                 paths, sync_micros, is_disk_slow, is_memory_exhausted, stalled_groups, users_file, survey, tier_fault,
+                tier_access,
             };
             prop_assert_eq!(proto::ProbeReply::from(NodeVitals::from(reply.clone())), reply);
         }
