@@ -56,6 +56,20 @@ def a_backup_holds_only_local_records_and_says_how_long_the_tier_keeps_the_other
     assert whole["records"] == 60 and "tier" not in whole
 
 
+def pruning_keeps_the_last_backup_that_needs_no_tier(start, start_node, backups):
+    source = start("--stream=orders:1").api
+    run = Commands(source)
+    records = put_object(source, "orders")
+    older, copy = (run.json("backup", "create", backups)["id"] for _ in range(2))
+    put_object(source, "orders")
+    referring = _back_up(source, backups)["id"]
+    put_object(source, "orders")
+    assert run.json("backup", "create", backups, "--refer-to-tier", "--keep=1")["deleted"] == [older, referring]
+    api = start_node("--no-limits").api
+    Commands(api).output("backup", "restore", backups, "--id", copy)
+    assert read(api, "orders") == records
+
+
 def a_drill_that_trims_and_deletes_its_streams_changes_no_object_of_its_source(start, tier, backups):
     source = start("--stream=orders:1").api
     records = put_object(source, "orders") | put_object(source, "orders")

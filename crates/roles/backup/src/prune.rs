@@ -62,6 +62,7 @@ struct Backup {
     is_corrupt: bool,
     /// Or it is a salvage with problems.
     has_gaps: bool,
+    refers_to_tier: bool,
 }
 
 impl Job<'_> {
@@ -109,6 +110,7 @@ impl Job<'_> {
                     created: manifest.created,
                     is_corrupt,
                     has_gaps: manifest.has_gaps() || !manifest.problems.is_empty(),
+                    refers_to_tier: manifest.references().next().is_some(),
                 }
             };
             owners.insert(id, manifest.ok().map(backup));
@@ -146,11 +148,17 @@ impl Job<'_> {
         let intact = own.iter().rfind(|(_, backup)| !backup.is_corrupt).map(|(id, _)| *id);
         let whole = own.iter().filter(|(_, backup)| !backup.has_gaps);
         let whole = whole.max_by_key(|(id, backup)| (!backup.is_corrupt, *id)).map(|(id, _)| *id);
+        let copies = own.iter().filter(|(_, backup)| !backup.refers_to_tier);
+        let copy = copies.max_by_key(|(id, backup)| (!backup.is_corrupt, !backup.has_gaps, *id)).map(|(id, _)| *id);
         for id in options.keep.expired(&own, self.env.clock.wall().min(lock.acquired())) {
             if Some(id) == intact {
                 self.warn(format!("kept backup {id}, because all newer ones are corrupt"));
             } else if Some(id) == whole {
                 self.warn(format!("kept backup {id}, because all newer ones are incomplete or corrupt"));
+            } else if Some(id) == copy {
+                (self.report)(&format!(
+                    "kept backup {id}, because the newer ones need the tier: `anabranch backup prune --id {id}` deletes it"
+                ));
             } else if self.stays_pinned(lock, id).await? {
                 (self.report)(&format!(
                     "kept backup {id} for an unfinished restore, or for records that the cluster lost"
@@ -292,7 +300,9 @@ mod tests {
     fn a_clock_that_is_a_year_ahead_ages_no_backup_for_a_day() {
         let expired = |hours: &[u64]| {
             let times = hours.iter().map(|hour| Timestamp::from_millis(hour * 3_600_000));
-            let backup = |created| ("id", Backup { cluster: 1, created, is_corrupt: false, has_gaps: false });
+            let backup = |created| {
+                ("id", Backup { cluster: 1, created, is_corrupt: false, has_gaps: false, refers_to_tier: false })
+            };
             let backups: Vec<_> = times.map(backup).collect();
             let keep = Keep { count: None, duration: Some(Duration::from_secs(48 * 3_600)) };
             keep.expired(&backups, backups[hours.len() - 1].1.created).len()
