@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, RwLock};
 
 /// The node's request to a replica's reclaim task.
 #[derive(Default)]
@@ -25,6 +25,8 @@ pub(crate) struct ErasureRequest {
     trim: AtomicU64,
     pub due: Notify,
     failure: Mutex<Option<String>>,
+    /// Shared by the reads of the scrub. Such a read keeps deleted files open, with their records and their space.
+    pub open_files: RwLock<()>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,6 +91,9 @@ pub(super) async fn run_if_due(host: &HostedGroup, shared: &Arc<SharedState>) ->
         return false;
     }
     let result = erase(host, shared, applied, buckets).await;
+    if result.is_ok() {
+        drop(host.erasure.open_files.write().await);
+    }
     // A snapshot that was created meanwhile links to the old files.
     if result.is_ok() && discard_unused_snapshots(host).await {
         shared.erased_trim.store(trim, Ordering::Relaxed);

@@ -32,6 +32,7 @@ pub(super) async fn read_on(
     place: Place,
     bytes_per_second: Option<NonZeroU64>,
 ) -> Result<Option<Place>, NodeError> {
+    let _open = host.erasure.open_files.read().await;
     let shared = host.current.load();
     let store = Arc::clone(&shared.store);
     let (pieces, mut received) = mpsc::channel(1);
