@@ -29,7 +29,8 @@ impl FailingTiers {
         for (node, vitals) in vitals {
             match vitals.condition.tier_access {
                 Some(TierAccess::Failing | TierAccess::Copy) if is_store_up => {
-                    if now >= *self.since.entry(*node).or_insert(now) + PATIENCE && self.unfit.insert(*node) {
+                    let since = *self.since.entry(*node).or_insert(now);
+                    if now >= since + PATIENCE && self.unfit.insert(*node) {
                         tracing::warn!(%node, "node cannot use the tier; it should not lead");
                     }
                 }
