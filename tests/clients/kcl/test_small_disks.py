@@ -4,6 +4,7 @@ import base64
 import itertools
 import random
 import re
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -25,6 +26,8 @@ from tiered import KEYS, metric
 STREAM = "ledger"
 # The log and the reserve for flushes take over 400 MiB of it.
 DISK_MIB = 640
+# A split needs space above the reserve, which the writers leave only once the released buckets are deleted.
+SPLIT_FREE_MIB = 270
 RECORDS_PER_CALL = 32
 WRITERS = 3
 BACKOFF_SECONDS = 0.2
@@ -67,6 +70,10 @@ tier = {{ location = "s3://{seaweed.BUCKET}/tier", endpoint = "{tier.endpoint}",
     log = cluster.open_log(f"{config.stem}.log")
     member = Member([binary(), "server", "--config", str(config)], disk.data, log, peer).start()
     cluster.nodes[member.id] = member
+
+
+def _free_mib(small):
+    return min(shutil.disk_usage(disk.folder).free for disk in small) >> 20
 
 
 class _Writers:
@@ -146,6 +153,7 @@ def every_reader_gets_ten_disks_of_records_after_a_reshard_a_group_split_and_a_r
     writers.fill_to(cluster.apis(), 4 * DISK_MIB)
     queue.reshard(6)
     writers.fill_to(cluster.apis(), 7 * DISK_MIB)
+    wait_until(lambda: _free_mib(small) >= SPLIT_FREE_MIB, lambda: f"more than {_free_mib(small)} MiB free", 300)
     split(api, groups_of(api, STREAM).most_common(1)[0][0])
     writers.fill_to(cluster.apis(), 10 * DISK_MIB)
     cluster.kill_all()
