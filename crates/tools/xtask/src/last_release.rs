@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 /// Names the binary for the tests. If it is already set, the full tier builds none.
 pub const VARIABLE: &str = "ANABRANCH_TEST_RELEASE_BIN";
-/// Version 0.2.0.
-const COMMIT: &str = "7e1020c835de671a2b7fa6a09308ad1ebfa12ff1";
+/// Version 0.3.0.
+const COMMIT: &str = "2cb9aadf045cd1f04b0eca2a359f3500b1450fe5";
 
 /// Returns the path of the cached binary, after building it if necessary.
 ///
