@@ -13,6 +13,7 @@ mod coordination;
 mod create_shards;
 mod drop_stream;
 mod error;
+mod forget_shards;
 mod hosted_group;
 mod hosting;
 mod limits;

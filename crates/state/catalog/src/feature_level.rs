@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 22;
+pub const FEATURE_LEVEL: u16 = 23;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -112,3 +112,9 @@ pub const COMPRESSION_LEVEL: u16 = 21;
 
 /// Streams can move their older records to object storage.
 pub const TIERING_LEVEL: u16 = 22;
+
+/// Data groups forget the shards that have left the catalog.
+pub const FORGET_SHARDS_LEVEL: u16 = 23;
+
+/// A data group that has used half of its log indexes is replaced.
+pub(crate) const AGED_GROUPS_LEVEL: u16 = 23;

@@ -472,6 +472,12 @@ impl StreamMap {
         self.shards.len() + children < self.stream.next_shard.0 as usize
     }
 
+    /// Whether `id` is such a shard. Every later version of the stream agrees, because ids are never reused.
+    pub fn has_forgotten(&self, id: ShardId) -> bool {
+        let is_child = |round: &Round| round.children.binary_search_by_key(&id, |child| child.id).is_ok();
+        id < self.stream.next_shard && self.shard(id).is_none() && !self.round.as_deref().is_some_and(is_child)
+    }
+
     /// The groups that hold its shards or pending children, sorted and distinct.
     pub fn groups(&self) -> Vec<GroupId> {
         let children = self.round.iter().flat_map(|round| &round.children);

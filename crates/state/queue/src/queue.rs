@@ -45,6 +45,11 @@ impl Queue {
         self.cursors.get(&shard).copied()
     }
 
+    /// The shards that have a cursor.
+    pub fn shards(&self) -> impl Iterator<Item = ShardId> {
+        self.cursors.keys().copied()
+    }
+
     pub fn pending_count(&self, kind: Kind) -> usize {
         self.pending.visible(kind).len() + self.pending.in_flight(kind).len()
     }

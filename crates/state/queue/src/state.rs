@@ -76,7 +76,7 @@ impl Queues {
         Ok(encode(&outcome))
     }
 
-    /// Removes the progress of the shards that a split has left to the other group.
+    /// Removes the progress of the shards that have left the group.
     pub fn remove_shards(&mut self, shards: &BTreeSet<(StreamUid, ShardId)>, changes: &mut Vec<RowChange>) {
         for (key, queue) in &mut self.queues {
             for (shard, _) in queue.cursors.extract_if(.., |shard, _| shards.contains(&(key.stream, *shard))) {

@@ -6,6 +6,7 @@
 pub(crate) mod create_shards;
 pub(crate) mod drop_stream;
 pub(crate) mod enable_extents;
+pub(crate) mod forget_shards;
 pub(crate) mod import;
 pub(crate) mod index_bucket;
 pub(crate) mod init;
@@ -24,6 +25,7 @@ pub(crate) mod trim;
 use self::create_shards::CreateShards;
 use self::drop_stream::DropStream;
 use self::enable_extents::EnableExtents;
+use self::forget_shards::ForgetShards;
 use self::import::{ImportChunks, PrepareImport};
 use self::index_bucket::IndexBucket;
 use self::init::Init;
@@ -51,7 +53,8 @@ pub(crate) const IMPORT_CHUNKS: u8 = 11;
 pub(crate) const SPLIT: u8 = 12;
 pub(crate) const TRIM: u8 = 13;
 pub(crate) const TIER: u8 = 14;
-const KIND_MAX: u8 = TIER;
+pub(crate) const FORGET_SHARDS: u8 = 15;
+const KIND_MAX: u8 = FORGET_SHARDS;
 
 /// The base version of every command.
 pub(crate) const VERSION: u8 = 1;
@@ -129,6 +132,8 @@ pub enum Command {
     Trim(Trim),
     /// Moves records to object storage, or removes them from there.
     Tier(Tier),
+    /// Removes shards that have left the catalog.
+    ForgetShards(ForgetShards),
 }
 
 /// The entry cannot be applied, so the node must stop. Nothing was changed.
@@ -190,6 +195,7 @@ impl Command {
             SPLIT => Split::read(reader).map(Command::Split),
             TRIM => Trim::read(reader).map(Command::Trim),
             TIER => Tier::read(reader).map(Command::Tier),
+            FORGET_SHARDS => ForgetShards::read(reader).map(Command::ForgetShards),
             _ => Err(reader.malformed("command kind")),
         }
     }

@@ -62,7 +62,7 @@ pub struct Effects {
     pub appended: Vec<Appended>,
     pub sealed: Vec<ShardNo>,
     pub dropped: Vec<StreamUid>,
-    /// The shards that a split has left to the other group.
+    /// The shards that were forgotten, or that a split has left to the other group.
     pub departed: ShardSet,
     /// The bytes of their extents.
     pub departed_bytes: u64,

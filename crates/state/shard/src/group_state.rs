@@ -60,6 +60,8 @@ pub struct GroupState {
     pub(crate) numbers: BTreeMap<(StreamUid, ShardId), ShardNo>,
     /// The shards that have moved to other groups. None of them is in `numbers`.
     pub(crate) tombstones: BTreeMap<(StreamUid, ShardId), ShardNo>,
+    /// See [`GroupState::has_forgotten`]. An entry outlives its stream's last shard in the group.
+    pub(crate) highest_forgotten: BTreeMap<StreamUid, ShardId>,
     pub(crate) split: Option<LatestSplit>,
     pub(crate) buckets: Buckets,
     pub(crate) requests: RequestTable,
@@ -107,6 +109,7 @@ impl GroupState {
             Command::Split(step) => step.apply(self, effects).encode(),
             Command::Trim(trim) => trim.apply(self, effects).encode(),
             Command::Tier(tier) => tier.apply(self, effects).encode(),
+            Command::ForgetShards(forget) => forget.apply(self, effects).encode(),
         };
         effects.group_row = Some(self.group_row());
         Ok(response)

@@ -23,6 +23,7 @@ pub use codec::Malformed;
 pub use command::create_shards::{CreateShards, NewShard};
 pub use command::drop_stream::DropStream;
 pub use command::enable_extents::EnableExtents;
+pub use command::forget_shards::ForgetShards;
 pub use command::import::{ImportChunks, PrepareImport};
 pub use command::index_bucket::IndexBucket;
 pub use command::init::Init;

@@ -19,9 +19,11 @@ impl BackupService {
         if let Some(group) = self.find(move |map| group_of(map, uid, shard)).await? {
             let export = |group| self.call_group(group, BackupCall::ExportTier(uid, shard), &[]);
             let key = ShardKey { stream: uid, shard };
-            match self.view.follow_shard(&self.env, key, group, self.deadline(), export).await {
-                Err(NodeError::NoSuchShard { .. }) if self.view.group_of(key).is_none() => {}
-                exported => reply = Some(exported?),
+            let exported = self.view.follow_shard(&self.env, key, group, self.deadline(), export).await;
+            // The group may have forgotten an expired shard that this node's view still has.
+            let is_absent = matches!(exported, Err(NodeError::NoSuchShard { .. }));
+            if !is_absent || group_of(&*self.newest_map().await?, uid, shard).is_some() {
+                reply = Some(exported?);
             }
         }
         Ok(exported_row(reply, &self.view.load().map)?)

@@ -129,6 +129,7 @@ impl<'h> Reader<'h> {
 
     pub fn seek(&mut self, cursors: Vec<RecordKey>) {
         (self.positions, self.ahead) = (cursors.into_iter().collect(), VecDeque::new());
+        self.paused.retain(|shard, _| self.positions.contains_key(shard));
     }
 
     /// Frees the records that were read ahead, unless they may stay. Call it before each wait.

@@ -5,6 +5,7 @@
 mod compression;
 mod corruption;
 mod doubles;
+mod expired_shards;
 mod follower_reads;
 mod idempotence;
 mod limits;

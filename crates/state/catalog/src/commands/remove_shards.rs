@@ -3,6 +3,7 @@
 use crate::commands::checks::{Gated, find_stream};
 use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
+use crate::feature_level::FORGET_SHARDS_LEVEL;
 use crate::recorded::Recorded;
 use crate::stream::StreamMap;
 use crate::stream::shard::Shard;
@@ -64,13 +65,10 @@ impl RemoveShards {
     fn validate(&self, stream: &StreamMap) -> Result<BTreeSet<ShardId>, RemoveShardsError> {
         let mut gone = BTreeSet::new();
         for shard in self.shards.iter().copied() {
-            let preparing = stream
-                .round()
-                .is_some_and(|round| round.children.binary_search_by_key(&shard, |child| child.id).is_ok());
             match stream.shard(shard) {
                 None if shard >= stream.stream.next_shard => return Err(RemoveShardsError::NoShard { shard }),
-                None if preparing => return Err(RemoveShardsError::NotClosed { shard }),
-                None => {}
+                None if stream.has_forgotten(shard) => {}
+                None => return Err(RemoveShardsError::NotClosed { shard }),
                 Some(found) => {
                     let until = stream.kept_until(found).ok_or(RemoveShardsError::NotClosed { shard })?;
                     if self.now <= until {
@@ -97,7 +95,10 @@ impl Gated for RemoveShards {
         let mut history = stream.history().cloned().unwrap_or_default();
         let ends = removed.into_iter().filter_map(|shard| shard.closed).map(|closed| closed.at);
         history.removed_until = ends.fold(history.removed_until, Timestamp::max);
-        let after = stream.with_shards(left.into_iter().copied().collect());
+        let mut after = stream.with_shards(left.into_iter().copied().collect());
+        if catalog.feature_level() >= FORGET_SHARDS_LEVEL {
+            after.stream.cuts.retain(|shard, _| stream.shard(*shard).is_some() && !gone.contains(shard));
+        }
         edit.replace_stream(&stream, after.with_history(Some(history)));
         if stream.stream.tiering != Tiering::Never {
             gone.into_iter().for_each(|shard| edit.abandon_tier_folders(uid, Some(shard)));

@@ -1,5 +1,6 @@
 //! Cuts, and the nodes that must erase.
 
+use super::resharding::split;
 use super::world::*;
 use crate::*;
 use anabranch_types::*;
@@ -25,6 +26,20 @@ fn a_cut_only_advances_and_a_pass_covers_only_the_trims_before_it() {
     assert_eq!(world.stream(uid).stream.kept_from(ShardId(0)), Counter::new(0, 9, 1));
     assert_eq!(report(&mut world, 1, first), Some(second.0));
     assert_eq!(report(&mut world, 1, second), None);
+}
+
+#[test]
+fn a_cut_leaves_with_its_shard_once_every_node_would_remove_it() {
+    for (feature_level, cuts_left) in [(FORGET_SHARDS_LEVEL - 1, 1), (FORGET_SHARDS_LEVEL, 0)] {
+        let mut world = World::default();
+        world.apply(Bootstrap { feature_level, ..bootstrap(2) }).expect("the first bootstrap");
+        let uid = world.active("s", 1, START);
+        trim(&mut world, uid, 9);
+        world.resharded(uid, &[split(0, HashKey(1 << 100))], START);
+        let now = START.plus(world.stream(uid).stream.retention * 2);
+        world.apply(RemoveShards { uid, shards: vec![ShardId(0)], now }).expect("expired");
+        assert_eq!(world.stream(uid).stream.cuts.len(), cuts_left);
+    }
 }
 
 #[test]

@@ -126,6 +126,9 @@ impl CreateShards {
             check_retention(state, self.retention)?;
         }
         for wanted in &self.shards {
+            if state.has_forgotten(self.stream, wanted.epoch.shard) {
+                return Err(Rejection::NotFound);
+            }
             if let Some(found) = state.shard(self.stream, wanted.epoch.shard) {
                 let same =
                     found.epoch == wanted.epoch && found.range == wanted.range && found.parents == wanted.parents;

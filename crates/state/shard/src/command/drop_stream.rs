@@ -21,7 +21,7 @@ pub(crate) const DROPPED_ROW_VERSION: u8 = 1;
 /// How many dropped streams are tracked. Apply depends on this value, so changing it needs a new command version.
 pub(crate) const DROPPED_MAX: usize = 4_096;
 
-/// Removes one incarnation of a stream. Nothing else ever deletes shards (D8).
+/// Removes one incarnation of a stream. Nothing else deletes a shard that has records (D8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DropStream {
     pub stream: StreamUid,

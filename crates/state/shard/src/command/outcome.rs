@@ -41,7 +41,7 @@ pub enum Outcome {
         /// Shards that already existed.
         existing: u32,
     },
-    /// The stream does not exist here any more.
+    /// A stream was dropped, or shards were forgotten.
     Dropped {
         /// Shards that this command removed.
         shards: u32,

@@ -131,6 +131,10 @@ impl GroupState {
             digest.add(&no.0.to_be_bytes());
             digest.add(&tombstone_row(*key));
         }
+        for (stream, shard) in &self.highest_forgotten {
+            digest.add(&stream.0.to_be_bytes());
+            digest.add(&shard.0.to_be_bytes());
+        }
         digest.0
     }
 }

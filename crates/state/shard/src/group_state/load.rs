@@ -3,6 +3,7 @@
 use crate::chunk_key::{ChunkKey, ShardNo};
 use crate::codec::{Malformed, Reader};
 use crate::command::drop_stream::{DROPPED_MAX, DROPPED_ROW_VERSION};
+use crate::command::forget_shards::FORGOTTEN_ROW_VERSION;
 use crate::command::init::POLICY_ROW_VERSION;
 use crate::command::set_retention::check_retention;
 use crate::command::trim::TRIM_ROW_VERSION;
@@ -18,7 +19,7 @@ use crate::group_state::row_key::RowKey;
 use crate::group_state::shard::{SHARD_ROW_VERSION, Shard};
 use crate::group_state::split::{LatestSplit, SPLIT_ROW_VERSION, read_key};
 use crate::group_state::stream::{STREAM_ROW_VERSION, Stream};
-use anabranch_types::{Counter, Timestamp};
+use anabranch_types::{Counter, ShardId, Timestamp};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -149,6 +150,10 @@ impl GroupState {
                     return Err(reader.malformed("tombstone (must be the shard's only one)"));
                 }
                 reader.end("tombstone row")?;
+            }
+            RowKey::Forgotten(uid) => {
+                self.highest_forgotten.insert(uid, ShardId(reader.u32("shard id")?));
+                reader.end("row of forgotten shards")?;
             }
             RowKey::Dropped(log_index) => self.dropped.load(log_index, &row)?,
             RowKey::Extent(no, bucket) => {
@@ -337,6 +342,7 @@ const fn known_version(key: RowKey) -> u8 {
         RowKey::Receipt(_) | RowKey::Evicted => RECEIPT_ROW_VERSION,
         RowKey::Split | RowKey::Tombstone(_) => SPLIT_ROW_VERSION,
         RowKey::Trim => TRIM_ROW_VERSION,
+        RowKey::Forgotten(_) => FORGOTTEN_ROW_VERSION,
     }
 }
 

@@ -14,6 +14,7 @@
 //! S f                  the latest split
 //! S c                  the number of the latest trim
 //! S m | number u32     the tombstone of a shard that has moved
+//! S r | uid u64        a stream's highest forgotten shard id
 //! ```
 //!
 //! Other users of the meta column family must not use keys that begin with `S`.
@@ -43,6 +44,7 @@ pub(crate) enum RowKey {
     Split,
     Trim,
     Tombstone(ShardNo),
+    Forgotten(StreamUid),
 }
 
 impl RowKey {
@@ -62,6 +64,7 @@ impl RowKey {
             RowKey::Split => key.push(b'f'),
             RowKey::Trim => key.push(b'c'),
             RowKey::Tombstone(no) => append(&mut key, b'm', &no.0.to_be_bytes()),
+            RowKey::Forgotten(uid) => append(&mut key, b'r', &uid.0.to_be_bytes()),
             RowKey::Extent(no, id) => {
                 append(&mut key, b'x', &no.0.to_be_bytes());
                 key.extend_from_slice(&id.0.to_be_bytes());
@@ -88,6 +91,7 @@ impl RowKey {
             b'f' => id.is_empty().then_some(RowKey::Split),
             b'c' => id.is_empty().then_some(RowKey::Trim),
             b'm' => narrow().map(|no| RowKey::Tombstone(ShardNo(no))),
+            b'r' => wide().map(|uid| RowKey::Forgotten(StreamUid(uid))),
             _ => None,
         }
     }
@@ -115,6 +119,7 @@ mod tests {
             RowKey::Extent(ShardNo(12), BucketId(13)),
             RowKey::Receipt(Counter::new(1, 14, 15)),
             RowKey::Evicted,
+            RowKey::Forgotten(StreamUid(16)),
         ] {
             let bytes = key.encode();
             assert_eq!(RowKey::decode(&bytes), Some(key));

@@ -117,9 +117,13 @@ impl GroupState {
         self.remove_shards(|key| !shards.contains(key), effects);
     }
 
+    /// Lets the moved and the forgotten shards of some streams be created again.
     pub(crate) fn remove_tombstones(&mut self, is_removed: impl Fn(StreamUid) -> bool, effects: &mut Effects) {
         for (_, no) in self.tombstones.extract_if(.., |(stream, _), _| is_removed(*stream)) {
             effects.delete_row(RowKey::Tombstone(no).encode());
+        }
+        for (stream, _) in self.highest_forgotten.extract_if(.., |stream, _| is_removed(*stream)) {
+            effects.delete_row(RowKey::Forgotten(stream).encode());
         }
     }
 
@@ -132,14 +136,18 @@ impl GroupState {
             effects.delete_row(RowKey::Shard(no).encode());
             effects.departed.insert(key);
         }
-        // The catalog sends a stream's changes and its deletion only to the groups that have its shards.
+        self.remove_streams_without_shards(effects);
+        // Rewrites and snapshots leave out the other half only of a closed bucket.
+        self.buckets.close_if(Counter::new(self.generation, self.applied, 0), effects, |_| true);
+        self.trim(effects);
+    }
+
+    /// Only the groups that have a stream's shards are certain to get its changes and its deletion.
+    pub(crate) fn remove_streams_without_shards(&mut self, effects: &mut Effects) {
         let remaining: BTreeSet<StreamUid> = self.numbers.keys().map(|(stream, _)| *stream).collect();
         for (uid, _) in self.streams.extract_if(.., |uid, _| !remaining.contains(uid)) {
             effects.delete_row(RowKey::Stream(uid).encode());
         }
-        // Rewrites and snapshots leave out the other half only of a closed bucket.
-        self.buckets.close_if(Counter::new(self.generation, self.applied, 0), effects, |_| true);
-        self.trim(effects);
     }
 }
 

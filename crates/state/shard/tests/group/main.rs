@@ -4,6 +4,7 @@ mod codecs;
 mod commands;
 mod determinism;
 mod extents;
+mod forgetting;
 mod import;
 mod receipts;
 mod records;

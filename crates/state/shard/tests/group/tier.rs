@@ -1,5 +1,6 @@
 //! Uploads, releases and removals by example and in random histories, and the objects that they describe.
 
+use crate::forgetting::forget;
 use crate::world::{Op, World, create, put_one, steps};
 use anabranch_shard::*;
 use anabranch_types::*;
@@ -165,6 +166,16 @@ fn a_sealed_shard_whose_records_are_all_in_the_tier_is_not_empty_after_a_restart
     assert!(before.extents.is_empty() && before.newest.is_some());
     tiered.world.state = tiered.world.disk.load();
     assert_eq!(tiered.shard(), before);
+}
+
+#[test]
+fn a_shard_is_not_forgotten_while_the_tier_has_a_visible_record() {
+    let mut tiered = Tiered::with_objects(2);
+    tiered.release_all();
+    assert_eq!(tiered.shard().extents, []);
+    assert!(!forget(&mut tiered.world, 0));
+    tiered.world.run(&Tick { now: tiered.now().plus(RETENTION) }.encode());
+    assert!(forget(&mut tiered.world, 0));
 }
 
 #[test]
