@@ -18,6 +18,7 @@ from botocore.config import Config
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 from cluster import page, wait_until
+from data_commands import Commands
 from grpc_stubs import consumer_groups, pb
 
 MEDIA_TYPES = {"query": "text/xml", "json": "application/x-amz-json-1.0", "smithy-rpc-v2-cbor": "application/cbor"}
@@ -260,6 +261,34 @@ def a_stream_has_metrics_always_and_a_shard_with_enhanced_monitoring(node, cloud
     assert len(next(event for event in events if event.HasField("records")).records.records) == 4
     events.cancel()
     assert (total("OutgoingRecords", ShardId=shard), total("GetRecords.Records")) == (8, 8)
+
+
+def a_deleted_consumer_queue_or_stream_leaves_prometheus_but_stays_in_cloudwatch(start_node):
+    node = start_node("--stream", "orders:1")
+    client, anabranch = clients.kinesis(node.api), Commands(node.api)
+    anabranch.output("queue", "create", "jobs", "--stream", "orders", "--from", "start")
+    shard = client.put_record(StreamName="orders", PartitionKey="k", Data=b"x")["ShardId"]
+    anabranch.output("queue", "receive", "jobs", "--count", 1, "--wait", 20)
+    arn = client.describe_stream_summary(StreamName="orders")["StreamDescriptionSummary"]["StreamARN"]
+    consumer = client.register_stream_consumer(StreamARN=arn, ConsumerName="audit")["Consumer"]["ConsumerARN"]
+    start = {"ConsumerARN": consumer, "ShardId": shard, "StartingPosition": {"Type": "LATEST"}}
+    client.subscribe_to_shard(**start)["EventStream"].close()
+
+    def wait_for(*names):
+        def exported():
+            labels = " ".join(re.findall(r"(?m)^anabranch_(?:stream|queue)_metric.*", page(node.api, "/metrics")))
+            return set(re.findall(r'(?:stream|consumer|queue)="(\w+)"', labels))
+
+        wait_until(lambda: exported() == set(names), lambda: f"{names} instead of {exported()}")
+
+    wait_for("orders", "jobs", "audit")
+    client.deregister_stream_consumer(ConsumerARN=consumer)
+    wait_for("orders", "jobs")
+    anabranch.output("queue", "delete", "jobs")
+    wait_for("orders")
+    client.delete_stream(StreamName="orders")
+    wait_for()
+    assert _total(_client("cloudwatch", node.api), "AWS/Kinesis", "IncomingRecords", StreamName="orders") == 1
 
 
 def client_metrics_are_valid_prometheus_text(node, cloudwatch, new_name):

@@ -4,7 +4,7 @@ use crate::call_rates::{CallRates, CallsPerSecond};
 use crate::coordination::CoordinationCache;
 use crate::encryption::DataKeys;
 use crate::groups::LagMetrics;
-use crate::monitoring::ShardMeters;
+use crate::monitoring::{ShardMeters, sources_in};
 use crate::queue_records::QueueWatches;
 use crate::records::backlog::Backlogs;
 use crate::records::cap::Caps;
@@ -153,6 +153,9 @@ impl Gateway {
         env: Env,
         options: GatewayOptions,
     ) -> Self {
+        let catalog = view.clone();
+        options.metrics.follow_catalog(move || sources_in(Arc::clone(&catalog.load().map)));
+
         let backlogs = Backlogs::new(options.group_bytes_max);
         let (refresh, meters, failures) = (Refresh::default(), ShardMeters::default(), FailureLog::default());
         let rates = CallRates::new(options.limits_call_rates, &options.calls_per_second, env.clock.monotonic());

@@ -12,8 +12,27 @@ use anabranch_api::{
     ApiError, DisableEnhancedMonitoring, EnableEnhancedMonitoring, EnhancedMonitoringOutput, RequestContext,
     StreamSelector, messages,
 };
-use anabranch_catalog::{CommandKind, MetricsChange, SetShardMetrics, SetShardMetricsError};
+use anabranch_catalog::{CommandKind, MetricsChange, SetShardMetrics, SetShardMetricsError, ShardMap, StreamMap};
+use anabranch_metric_store::{Exists, Scope, Source};
 use anabranch_types::ShardMetrics;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Finds the sources of metrics in `map`. A series names no account, so a stream of any account counts.
+pub(crate) fn sources_in(map: Arc<ShardMap>) -> Exists {
+    let accounts: BTreeSet<_> = map.streams().map(|own| own.stream.account).collect();
+    let has = |stream: &StreamMap, scope: &Scope| match scope {
+        Scope::Stream => true,
+        Scope::Consumer(name) => stream.consumer(name).is_some(),
+        Scope::Shard(id) => stream.shard(*id).is_some(),
+    };
+    Box::new(move |source| match source {
+        Source::Queue(id, _) => map.attachment(*id).is_some(),
+        Source::Stream(name, scope) => {
+            accounts.iter().filter_map(|account| map.stream_named(*account, name)).any(|stream| has(stream, scope))
+        }
+    })
+}
 
 pub(crate) async fn enable_enhanced_monitoring(
     gateway: &Gateway,

@@ -102,14 +102,14 @@ pub enum Scope {
 
 /// The dimensions of a metric in `AWS/Kinesis`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Source {
+pub enum Source {
     Stream(StreamName, Scope),
     Queue(AttachmentId, ConsumerName),
 }
 
 impl Source {
     /// The inverse of [`Self::metric`].
-    pub fn of(metric: &Metric) -> Option<Self> {
+    pub(crate) fn of(metric: &Metric) -> Option<Self> {
         let (scope, stream) = match metric.dimensions().collect::<Vec<_>>()[..] {
             _ if metric.namespace != NAMESPACE => return None,
             [("StreamName", stream)] => (Scope::Stream, stream),
@@ -125,7 +125,7 @@ impl Source {
         Some(Source::Stream(StreamName::new(stream).ok()?, scope))
     }
 
-    pub fn metric(&self, metric: KinesisMetric) -> Metric {
+    pub(crate) fn metric(&self, metric: KinesisMetric) -> Metric {
         let named = |stream: &StreamName| ("StreamName", stream.to_string());
         let dimensions = match self {
             Source::Stream(stream, Scope::Stream) => vec![named(stream)],

@@ -15,7 +15,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use kinesis::{KinesisMetric, Scope};
+pub use kinesis::{KinesisMetric, Scope, Source};
 pub use metric::{Datum, InvalidMetric, Metric, Minute, Statistics, Unit};
 pub use query::{Filter, Points, Query, Reply, Selection, Undecodable, decode, encode};
-pub use store::{MetricStore, TooManySeries};
+pub use store::{Exists, MetricStore, TooManySeries};

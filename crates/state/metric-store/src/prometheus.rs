@@ -14,14 +14,18 @@ const OMITTED: &str = "anabranch_cloudwatch_omitted_series";
 const DROPPED: &str = "anabranch_cloudwatch_dropped_samples_total";
 
 impl MetricStore {
-    /// Renders the client and stream metrics, and the size of each table.
+    /// Renders the client and stream metrics, and the size of each table. Deleted sources are left out.
     pub fn render(&self, now: Minute) -> String {
         self.sweep(now);
         let mut text = String::new();
-        let clients = self.clients.lock().summaries(now);
+        let mut clients = self.clients.lock().summaries(now);
+        clients.sort_by_key(|(.., summary)| rank(summary));
         let clients = clients.into_iter().map(|(metric, unit, summary)| (client_labels(&metric, unit), summary));
         let clients_omitted = push_series(&mut text, CLIENT, "Samples that clients sent with PutMetricData.", clients);
-        let kinesis = self.streams.lock().summaries(now);
+        let mut kinesis = self.streams.lock().summaries(now);
+        let exists = self.existing();
+        kinesis.retain(|(source, ..)| exists(source));
+        kinesis.sort_by_key(|(.., summary)| rank(summary));
         let (queues, streams): (Vec<_>, Vec<_>) =
             kinesis.into_iter().partition(|(source, ..)| matches!(source, Source::Queue(..)));
         let [queues, streams] = [queues, streams].map(|series| series.into_iter().map(kinesis_series));
@@ -47,6 +51,11 @@ impl MetricStore {
     }
 }
 
+/// Idle sources come last. The active ones rank alike, so that the start of a minute does not change which of them fit.
+fn rank(summary: &Summary) -> u32 {
+    summary.idle_minutes.max(1)
+}
+
 /// These names contain nothing that a label would have to escape.
 fn kinesis_series((source, metric, summary): (Source, KinesisMetric, Summary)) -> (String, Summary) {
     let labels = match source {
@@ -70,7 +79,7 @@ fn push_series(
 ) -> u64 {
     let (mut totals, mut maxima) = (String::new(), String::new());
     while totals.len() + maxima.len() < EXPORT_BYTES_MAX
-        && let Some((labels, Summary { count, sum, maximum })) = series.next()
+        && let Some((labels, Summary { count, sum, maximum, .. })) = series.next()
     {
         totals += &format!("{name}_sum{{{labels}}} {sum}\n{name}_count{{{labels}}} {count}\n");
         maxima.extend(maximum.map(|maximum| format!("{max_name}{{{labels}}} {maximum}\n")));

@@ -10,13 +10,17 @@ use crate::table::Table;
 use anabranch_types::{AttachmentId, ConsumerName, StreamName};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::fmt;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
+
+/// Whether a source is in one version of the catalog.
+pub type Exists = Box<dyn Fn(&Source) -> bool>;
 
 /// The metrics that one node has received or measured.
 ///
 /// Client metrics cannot displace those of `AWS/Kinesis`, and shard metrics cannot displace stream metrics.
-#[derive(Debug)]
+/// Those of deleted sources stay only while there is ample memory.
 pub struct MetricStore {
     pub(crate) clients: Mutex<Table<Arc<Metric>, Unit>>,
     /// Also holds the metrics of consumers and queues.
@@ -24,6 +28,13 @@ pub struct MetricStore {
     pub(crate) shards: Mutex<Table<Source, KinesisMetric>>,
     /// The [`Minute`] of the last sweep.
     swept_at: AtomicU32,
+    catalog: OnceLock<Box<dyn Fn() -> Exists + Send + Sync>>,
+}
+
+impl fmt::Debug for MetricStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MetricStore").finish_non_exhaustive()
+    }
 }
 
 /// The table of client metrics is full.
@@ -56,12 +67,30 @@ impl MetricStore {
             streams: Mutex::new(Table::new(stream_series, stream_bytes)),
             shards: Mutex::new(Table::new(SERIES_MAX, KINESIS_TABLE_BYTES)),
             swept_at: AtomicU32::new(0),
+            catalog: OnceLock::new(),
+        }
+    }
+
+    /// Sets the function that reads the current catalog, once. Until then, every source exists.
+    pub fn follow_catalog(&self, current: impl Fn() -> Exists + Send + Sync + 'static) {
+        self.catalog.get_or_init(|| Box::new(current));
+    }
+
+    pub(crate) fn existing(&self) -> Exists {
+        match self.catalog.get() {
+            Some(current) => current(),
+            None => Box::new(|_| true),
         }
     }
 
     /// Sweeps all tables once a minute. The streams keep more points in the memory that the other tables do not need.
     pub(crate) fn sweep(&self, now: Minute) {
         if self.swept_at.swap(now.0, Ordering::Relaxed) != now.0 {
+            let kinesis = [&self.streams, &self.shards];
+            if kinesis.iter().any(|table| table.lock().is_crowded()) {
+                // Read under the lock, so that the catalog is newer than every series.
+                kinesis.iter().for_each(|table| table.lock().retain(self.existing()));
+            }
             let of_clients = self.clients.lock().sweep(0, now);
             let of_shards = self.shards.lock().sweep(0, now);
             self.streams.lock().sweep(of_clients + of_shards, now);

@@ -50,6 +50,8 @@ pub(crate) struct Summary {
     pub sum: f64,
     /// The largest sample since the start of the previous minute.
     pub maximum: Option<f64>,
+    /// The time since any series of its key received a sample.
+    pub idle_minutes: u32,
 }
 
 impl Series {
@@ -77,9 +79,10 @@ impl Series {
         self.points.iter().copied().filter(move |(minute, _)| now.0.saturating_sub(minute.0) < RETENTION_MINUTES)
     }
 
-    fn summary(&self, now: Minute) -> Summary {
+    fn summary(&self, idle_minutes: u32, now: Minute) -> Summary {
         let recent = self.points.iter().rev().take_while(|(minute, _)| now.0.saturating_sub(minute.0) <= 1);
-        Summary { count: self.count, sum: self.sum, maximum: recent.map(|(_, point)| point.maximum).reduce(f64::max) }
+        let maximum = recent.map(|(_, point)| point.maximum).reduce(f64::max);
+        Summary { count: self.count, sum: self.sum, maximum, idle_minutes }
     }
 }
 
@@ -134,10 +137,25 @@ impl<K: Key, M: Copy + PartialEq> Table<K, M> {
         self.len = self.rows.values().map(Vec::len).sum();
     }
 
+    /// Drops the series of the keys that fail `keeps`.
+    pub fn retain(&mut self, keeps: impl Fn(&K) -> bool) {
+        self.rows.retain(|key, _| keeps(key));
+        self.len = self.rows.values().map(Vec::len).sum();
+    }
+
+    /// Whether the series would exceed the table's own memory at full length. A table is crowded long before it is full.
+    pub fn is_crowded(&self) -> bool {
+        self.row_bytes() + self.len * POINTS_MAX * POINT_BYTES > self.bytes_max
+    }
+
+    /// The memory without the points.
+    fn row_bytes(&self) -> usize {
+        self.rows.iter().map(|(key, row)| key.memory_bytes() + row.capacity() * size_of::<(M, Series)>()).sum()
+    }
+
     /// Shortens all series alike if they would not fit at full length. Returns the spare bytes.
     fn fit_memory(&mut self, bytes: usize) -> usize {
-        let rows = self.rows.iter().map(|(key, row)| key.memory_bytes() + row.capacity() * size_of::<(M, Series)>());
-        let for_points = bytes.saturating_sub(rows.sum());
+        let for_points = bytes.saturating_sub(self.row_bytes());
         let points = for_points / POINT_BYTES / self.len.max(1);
         self.points_max = (points - points % POINTS_STEP).clamp(POINTS_STEP, POINTS_MAX);
         for (_, series) in self.rows.values_mut().flatten() {
@@ -187,7 +205,8 @@ impl<K: Key, M: Copy + PartialEq> Table<K, M> {
     pub fn summaries(&self, now: Minute) -> Vec<(K, M, Summary)> {
         let mut all = Vec::with_capacity(self.len);
         for (key, row) in &self.rows {
-            all.extend(row.iter().map(|(member, series)| (key.clone(), *member, series.summary(now))));
+            let idle = row.iter().map(|(_, series)| series.updated.0.abs_diff(now.0)).min().unwrap_or(0);
+            all.extend(row.iter().map(|(member, series)| (key.clone(), *member, series.summary(idle, now))));
         }
         all
     }

@@ -168,6 +168,32 @@ fn the_export_is_bounded_and_reports_what_it_omits() {
     assert!(text.contains(&format!("anabranch_cloudwatch_omitted_series{{table=\"clients\"}} {omitted}\n")));
 }
 
+#[test]
+fn idle_sources_are_the_first_to_be_omitted() {
+    let store = MetricStore::default();
+    record_consumers(&store, 4_000, NOW);
+    let last = StreamName::new("z").unwrap();
+    store.record(&last, Scope::Stream, [(KinesisMetric::IncomingBytes, 7.0)], after(2));
+    let text = store.render(after(2));
+    assert!(!text.contains("omitted_series{table=\"streams\"} 0"));
+    assert!(text.contains("stream=\"z\""));
+}
+
+#[test]
+fn deleted_sources_are_not_exported_and_cost_a_live_one_no_points() {
+    let store = MetricStore::default();
+    store.follow_catalog(|| Box::new(|source| matches!(source, Source::Stream(_, Scope::Stream))));
+    (0..100).for_each(|minute| record(&store, Scope::Stream, after(minute)));
+    record_consumers(&store, 1, after(99));
+    assert_eq!(store.render(after(100)).matches("anabranch_stream_metric_sum{").count(), 1);
+    assert_eq!(list(&store, Filter::default(), after(100)).len(), 6, "CloudWatch keeps them while there is space");
+
+    record_consumers(&store, 5_000, after(100));
+    let incoming = Metric::new("AWS/Kinesis", "IncomingBytes", &[("StreamName", "orders")]).unwrap();
+    assert_eq!(sums(&store, incoming.clone(), after(101)).len(), 100);
+    assert_eq!(list(&store, Filter::default(), after(101)), [incoming]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 

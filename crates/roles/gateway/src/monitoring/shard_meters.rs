@@ -9,11 +9,15 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The counts of this node. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct ShardMeters(Arc<Mutex<BTreeMap<StreamUid, Shards>>>);
+pub(crate) struct ShardMeters {
+    streams: Arc<Mutex<BTreeMap<StreamUid, Shards>>>,
+    swept_minute: Arc<AtomicU64>,
+}
 
 type Shards = BTreeMap<ShardId, Counts>;
 
@@ -74,7 +78,7 @@ impl ShardMeters {
         samples: impl Iterator<Item = (ShardMetric, u64)>,
         now: Duration,
     ) {
-        let mut streams = self.0.lock();
+        let mut streams = self.streams.lock();
         let counts = streams.entry(map.stream.uid).or_default().entry(shard).or_default();
         for (metric, value) in samples {
             match metric {
@@ -83,6 +87,13 @@ impl ShardMeters {
             }
         }
         counts.keep(map.shard_metrics());
+    }
+
+    /// Drops the counts of deleted streams and expired shards once a minute, because a node may never be scraped.
+    pub fn sweep(&self, map: &ShardMap, now: Duration) {
+        if self.swept_minute.fetch_max(minute(now), Ordering::Relaxed) < minute(now) {
+            self.collect_series(map, now);
+        }
     }
 
     /// Renders the enabled metrics of existing shards as Prometheus text. All other counts are dropped, so a metric
@@ -112,7 +123,7 @@ impl ShardMeters {
     /// Copies the series to export, and drops the rest. Only this step holds the lock that puts and reads need.
     fn collect_series(&self, map: &ShardMap, now: Duration) -> Vec<(String, Counts)> {
         let mut series = Vec::new();
-        self.0.lock().retain(|uid, shards| {
+        self.streams.lock().retain(|uid, shards| {
             let Some(stream) = map.stream(*uid) else { return false };
             shards.retain(|shard, counts| {
                 counts.keep(stream.shard_metrics());
@@ -169,4 +180,22 @@ fn exposed(metric: ShardMetric) -> Exposed {
         ),
     };
     Exposed { name, kind, help }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_counts_of_a_deleted_stream_go_without_a_scrape() {
+        let meters = ShardMeters::default();
+        let mut counts = Counts::default();
+        counts.add(ShardMetric::IncomingBytes, 1);
+        meters.streams.lock().insert(StreamUid(1), Shards::from([(ShardId(0), counts)]));
+        let kept = [59, 60].map(|second| {
+            meters.sweep(&ShardMap::default(), Duration::from_secs(second));
+            meters.streams.lock().len()
+        });
+        assert_eq!(kept, [1, 0]);
+    }
 }

@@ -163,7 +163,9 @@ fn record_shard(gateway: &Gateway, map: &StreamMap, shard: ShardId, samples: &[(
     if enabled.clone().next().is_none() {
         return;
     }
-    gateway.meters.count(map, shard, enabled.clone(), gateway.env.clock.monotonic());
+    let now = gateway.env.clock.monotonic();
+    gateway.meters.sweep(&gateway.view.load().map, now);
+    gateway.meters.count(map, shard, enabled.clone(), now);
     let samples = enabled.map(|(metric, value)| (metric.into(), value as f64));
     gateway.options.metrics.record(&map.stream.name, Scope::Shard(shard), samples, Minute::of(gateway.now()));
 }
