@@ -464,6 +464,22 @@ tests:
               runbook: docs/operations/runbook.md#anabranchstreamnearcap
       - {alertname: AnabranchStreamNearCap, eval_time: 11m}
 
+  - name: an aged group is reported until its shards have moved
+    interval: 1m
+    input_series:
+      - series: anabranch_cluster_groups_aged{job="anabranch", instance="a"}
+        values: 0x19 1x19 0x4
+    alert_rule_test:
+      - {alertname: AnabranchGroupAged, eval_time: 19m}
+      - alertname: AnabranchGroupAged
+        eval_time: 38m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: A replication group has used half of its log indexes. Rebalance its streams.
+              runbook: docs/operations/runbook.md#anabranchgroupaged
+      - {alertname: AnabranchGroupAged, eval_time: 42m}
+
   - name: a failing tier and a growing backlog are reported, and a shrinking backlog is not
     interval: 1m
     input_series:

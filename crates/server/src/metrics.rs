@@ -20,6 +20,10 @@ pub(crate) fn describe() {
     describe_counter!("anabranch_aws_tls_handshakes_failed_total", "TLS handshakes that failed or timed out");
     describe_gauge!("anabranch_backup_last_success_timestamp_seconds", "when the last backup without gaps began");
     describe_gauge!("anabranch_cluster_feature_level", "feature level that the cluster uses");
+    describe_gauge!(
+        "anabranch_cluster_groups_aged",
+        "groups with open shards that have used half of their log indexes"
+    );
     describe_gauge!("anabranch_cluster_groups_stalled", "groups that have entries and commit none");
     describe_gauge!("anabranch_cluster_groups_under_replicated", "groups with too few healthy replicas");
     describe_gauge!("anabranch_cluster_groups_without_leader", "groups that cannot commit");
@@ -63,6 +67,10 @@ pub(crate) fn cluster(health: &ClusterHealth, groups_without_leader: usize) {
     gauge!("anabranch_cluster_groups_without_leader").set(groups_without_leader as f64);
     gauge!("anabranch_cluster_groups_under_replicated").set(health.groups_under_replicated as f64);
     gauge!("anabranch_cluster_replica_lag_entries").set(health.replica_lag_entries as f64);
+}
+
+pub(crate) fn aged_groups(count: usize) {
+    gauge!("anabranch_cluster_groups_aged").set(count as f64);
 }
 
 pub(crate) fn survey() {

@@ -260,6 +260,14 @@ groups:
           summary: Stream {{ $labels.stream }} stores {{ $value | humanizePercentage }} of its cap.
           runbook: docs/operations/runbook.md#anabranchstreamnearcap
 
+      - alert: AnabranchGroupAged
+        expr: max by (job, namespace) (anabranch_cluster_groups_aged{job="anabranch"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A replication group has used half of its log indexes. Rebalance its streams.
+          runbook: docs/operations/runbook.md#anabranchgroupaged
+
       # A cluster that has never had a backup does not export the metric.
       - alert: AnabranchBackupTooOld
         expr: time() - max by (job, namespace) (anabranch_backup_last_success_timestamp_seconds{job="anabranch"}) > 26 * 3600

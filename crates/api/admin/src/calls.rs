@@ -156,4 +156,7 @@ pub struct ClusterHealth {
     /// One sentence for each group whose latest split was recently cancelled. The cluster is healthy despite them.
     #[serde(default)]
     pub cancelled_splits: Vec<String>,
+    /// One sentence for each group that has open shards and has used half of its log indexes. These are warnings too.
+    #[serde(default)]
+    pub aged_groups: Vec<String>,
 }

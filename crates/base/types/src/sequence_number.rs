@@ -43,8 +43,8 @@ impl Counter {
     /// The counter of the record at `position` among its shard's records in the log entry at `log_index`.
     ///
     /// # Panics
-    /// If `log_index` exceeds 40 bits or `generation` exceeds 7, since numbers would then repeat. 40 bits last 139
-    /// years at 250 entries a second.
+    /// If `log_index` exceeds 40 bits or `generation` exceeds 7, since numbers would then repeat. A group rejects
+    /// puts well before that.
     pub fn new(generation: u8, log_index: u64, position: u16) -> Self {
         assert!(generation <= Self::GENERATION_MAX, "recovery generation {generation} needs more than 7 bits");
         assert!(log_index <= Self::LOG_INDEX_MAX, "log index {log_index} needs more than 40 bits");

@@ -13,6 +13,7 @@ pub(crate) mod routing;
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use admission::AdmittedPut;
+use anabranch_catalog::EXHAUSTED_LOG_INDEX;
 use anabranch_cluster::{Attempt, NodeError, PutItem, PutReply, PutRequest, RecordResult};
 use anabranch_shard::{ItemOutcome, RequestOutcome};
 use anabranch_types::{Counter, Timestamp};
@@ -90,6 +91,11 @@ async fn write(
 /// Checks that the group can accept `request` now, and loads the budgets of its shards.
 async fn prepare(host: &HostedGroup, request: &PutRequest, attempt: Attempt) -> Result<(), NodeError> {
     host.check_writable()?;
+    if host.current.load().published().log_index() >= EXHAUSTED_LOG_INDEX {
+        let reason =
+            format!("group {} has run out of log indexes: run `anabranch stream rebalance` on this stream", host.id());
+        return Err(NodeError::Unavailable { reason });
+    }
     host.count_put(request);
     batches::check_backlog(host, attempt)?;
     let shards: Vec<_> = request.items.iter().map(|item| item.shard).collect();

@@ -62,6 +62,7 @@ impl Operations for NodeOperations {
             let now = self.env.clock.monotonic();
             let mut health = Diagnosis::new(self.this, &survey.map, self.own_metadata.vitals(), now).health(&survey);
             health.problems.extend(survey.stalled_reshards(self.env.now()));
+            survey.add_aged_groups(&mut health);
             health.cancelled_splits = balancing::cancelled_splits(&survey.map, self.env.now());
             Ok(health)
         })

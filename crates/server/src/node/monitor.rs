@@ -92,6 +92,7 @@ impl Monitor {
                 crate::metrics::cluster(&survey.health(), leaderless.reported.len());
                 self.publish_repairs(survey.repairs());
             }
+            crate::metrics::aged_groups(map.aged_groups_in_use().count());
             map.last_backup().into_iter().for_each(crate::metrics::last_backup);
             env.sleep(if is_ready { INTERVAL } else { STARTING_INTERVAL }).await;
         }

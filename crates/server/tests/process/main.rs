@@ -1,6 +1,7 @@
 //! Tests of the real binary as a process: its usage and lifecycle, bad input, full disks, kill -9 and idle cost.
 #![allow(clippy::disallowed_methods, reason = "real processes need real time")]
 
+mod aged_groups;
 mod bad_input;
 mod binary;
 mod certificate;

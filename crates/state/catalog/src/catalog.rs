@@ -182,12 +182,17 @@ impl Catalog {
         let before = before.chain(deleted).chain(self.busy_groups_row()).chain(self.restore_row());
         let before = before.chain(self.last_backup_row()).chain(self.map.outage_rows()).chain(self.limited_nodes_row());
         let before = before.chain(self.map.attachment_rows()).chain(self.map.group_changes_row());
-        before.chain(self.map.erasure_row()).chain(self.map.tier_rows())
+        before.chain(self.map.erasure_row()).chain(self.aged_groups_row()).chain(self.map.tier_rows())
     }
 
     fn limited_nodes_row(&self) -> Option<(Bytes, Bytes)> {
         let nodes = &self.map.limited_nodes;
         (!nodes.is_empty()).then(|| (RowKey::LimitedNodes.encode(), encode_value(nodes)))
+    }
+
+    fn aged_groups_row(&self) -> Option<(Bytes, Bytes)> {
+        let groups = &self.map.aged_groups;
+        (!groups.is_empty()).then(|| (RowKey::AgedGroups.encode(), encode_value(groups)))
     }
 
     fn busy_groups_row(&self) -> Option<(Bytes, Bytes)> {

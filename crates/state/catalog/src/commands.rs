@@ -30,6 +30,7 @@ mod finish_retention;
 mod finish_scaling;
 mod forget_replica;
 mod label_node;
+mod mark_aged_group;
 mod move_replica;
 mod pending_drop;
 mod promote_replica;
@@ -104,6 +105,7 @@ pub use finish_retention::*;
 pub use finish_scaling::*;
 pub use forget_replica::*;
 pub use label_node::*;
+pub use mark_aged_group::*;
 pub use move_replica::*;
 pub use pending_drop::*;
 pub use promote_replica::*;
@@ -154,9 +156,9 @@ pub use update_stream_mode::*;
 pub use update_warm_throughput::*;
 
 use crate::feature_level::{
-    BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL, DISTRIBUTION_LEVEL,
-    GROUPS_LEVEL, MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, QUEUES_LEVEL, REBALANCE_LEVEL,
-    RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, SPLITS_LEVEL, STORAGE_LIMITS_LEVEL,
+    AGED_GROUPS_LEVEL, BACKUP_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DELETED_STREAMS_LEVEL,
+    DISTRIBUTION_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, QUEUES_LEVEL,
+    REBALANCE_LEVEL, RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, SPLITS_LEVEL, STORAGE_LIMITS_LEVEL,
     STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL, TIERING_LEVEL, WHOLE_CALLS_LEVEL,
 };
 
@@ -299,6 +301,7 @@ commands! {
     SetLocalRetention = 131, TIERING_LEVEL, High;
     SweepTier = 132, TIERING_LEVEL, Normal;
     BorrowTier = 133, TIERING_LEVEL, Normal;
+    MarkAgedGroup = 135, AGED_GROUPS_LEVEL, Normal;
 }
 
 impl CommandKind {

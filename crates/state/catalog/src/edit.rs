@@ -171,6 +171,11 @@ impl<'a> Edit<'a> {
         self.map().busy_groups = groups;
     }
 
+    pub fn put_aged_groups(&mut self, groups: BTreeSet<GroupId>) {
+        self.put_set(RowKey::AgedGroups, &groups);
+        self.map().aged_groups = groups;
+    }
+
     pub fn put_unavailable_groups(&mut self, groups: BTreeSet<GroupId>) {
         self.put_set(RowKey::UnavailableGroups, &groups);
         self.map().unavailable_groups = groups;
@@ -265,6 +270,12 @@ impl<'a> Edit<'a> {
         self.catalog.floors.insert((account, name), floor);
     }
 
+    pub fn remove_floor(&mut self, account: AccountId, name: StreamName) {
+        if self.catalog.floors.remove(&(account, name.clone())).is_some() {
+            self.delete(RowKey::CreatedFloor(account, name));
+        }
+    }
+
     /// Records the call that created a stream that is now deleted. At the limit it forgets the oldest stream, whose
     /// call is the least likely to be retried.
     pub fn put_deleted_stream(&mut self, stream: &Stream) {
@@ -350,9 +361,7 @@ impl<'a> Edit<'a> {
         let counters = &mut self.catalog.counters;
         counters.map_version = counters.map_version.max(version);
         counters.next_stream = counters.next_stream.max(StreamUid(uid.0 + 1));
-        if self.catalog.floors.remove(&(account, name.clone())).is_some() {
-            self.delete(RowKey::CreatedFloor(account, name));
-        }
+        self.remove_floor(account, name);
         if self.catalog.map.deleted.contains_key(&uid) {
             Arc::make_mut(&mut self.map().deleted).remove(&uid);
             self.delete(RowKey::DeletedStream(uid));

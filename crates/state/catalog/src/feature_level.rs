@@ -118,3 +118,5 @@ pub const FORGET_SHARDS_LEVEL: u16 = 23;
 
 /// A data group that has used half of its log indexes is replaced.
 pub(crate) const AGED_GROUPS_LEVEL: u16 = 23;
+/// The catalog keeps a bounded number of the names of deleted streams.
+pub(crate) const BOUNDED_FLOORS_LEVEL: u16 = 23;

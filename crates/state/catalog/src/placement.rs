@@ -61,7 +61,7 @@ pub struct PlacementOptions {
     pub metadata_voters: u32,
     /// Data groups per active node. Groups are added when nodes join, and empty ones retire when nodes leave.
     pub groups_per_node: u32,
-    /// No group retires from a cluster that has at most this many.
+    /// Only aged groups retire from a cluster that has at most this many.
     pub groups_min: u32,
     pub thresholds: Thresholds,
 }

@@ -35,6 +35,7 @@ pub struct ShardMap {
     pub(crate) groups: Arc<BTreeMap<GroupId, Group>>,
     pub(crate) group_changes: Arc<GroupChanges>,
     pub(crate) coordination_group: Option<GroupId>,
+    pub(crate) aged_groups: BTreeSet<GroupId>,
     pub(crate) busy_groups: BTreeSet<GroupId>,
     pub(crate) unavailable_groups: BTreeSet<GroupId>,
     /// The groups that must drop a stream after it has left the catalog. No set is empty.
@@ -72,6 +73,7 @@ impl Default for ShardMap {
             groups: Arc::default(),
             group_changes: Arc::default(),
             coordination_group: None,
+            aged_groups: BTreeSet::new(),
             busy_groups: BTreeSet::new(),
             unavailable_groups: BTreeSet::new(),
             pending_drops: Arc::default(),
@@ -185,6 +187,16 @@ impl ShardMap {
     /// The data groups that new shards avoid, because of their traffic, their size or their nodes' disks.
     pub fn busy_groups(&self) -> &BTreeSet<GroupId> {
         &self.busy_groups
+    }
+
+    /// Whether the group has reached [`crate::AGED_LOG_INDEX`].
+    pub fn is_aged(&self, group: GroupId) -> bool {
+        self.aged_groups.contains(&group)
+    }
+
+    /// The aged groups that still have open shards, which an operator must move.
+    pub fn aged_groups_in_use(&self) -> impl Iterator<Item = GroupId> {
+        self.aged_groups.iter().copied().filter(|group| self.open_shards_in(*group) > 0)
     }
 
     pub fn group(&self, id: GroupId) -> Option<&Group> {

@@ -1,9 +1,11 @@
 //! The outage controller. Records the groups that have lost their majority, so that new shards and deletions do not
 //! wait for them. When such a group returns, it drops the streams that were deleted meanwhile.
+//!
+//! It also records the aged groups, which would otherwise run out of log indexes.
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
-use anabranch_catalog::{CommandKind, FinishDrop, SetUnavailableGroups};
+use anabranch_catalog::{CommandKind, FinishDrop, MarkAgedGroup, SetUnavailableGroups};
 use anabranch_cluster::{MetadataNode, NodeError};
 use anabranch_types::GroupId;
 use futures::future::join_all;
@@ -22,6 +24,7 @@ pub(crate) async fn run(service: &MetadataService) {
             if is_supported && metadata.group.is_leader() {
                 record_unavailable(service).await;
                 drop_deleted(service).await;
+                record_aged(service).await;
             }
         }
     };
@@ -41,6 +44,21 @@ async fn record_unavailable(service: &MetadataService) {
         Ok(Ok(_)) => tracing::warn!(groups = ?command.groups, "these groups have no majority; new shards avoid them"),
         Ok(Err(rejection)) => tracing::debug!(%rejection, "unavailable groups rejected"),
         Err(error) => tracing::info!(%error, "failed to record the unavailable groups; will retry"),
+    }
+}
+
+async fn record_aged(service: &MetadataService) {
+    let metadata = &service.metadata;
+    if metadata.view.load().feature_level < CommandKind::MarkAgedGroup.level() {
+        return;
+    }
+    let groups = metadata.observations.borrow().newly_aged.clone();
+    for group in groups {
+        match propose(&metadata.group, &MarkAgedGroup { group }).await {
+            Ok(Ok(_)) => tracing::warn!(%group, "the group has used half of its log indexes: see `anabranch health`"),
+            Ok(Err(rejection)) => tracing::debug!(%rejection, "aged group rejected"),
+            Err(error) => tracing::info!(%error, "failed to record an aged group; will retry"),
+        }
     }
 }
 

@@ -6,7 +6,9 @@
 use crate::controllers::placement::{Downtimes, down_for};
 use crate::metadata::{Metadata, MetadataService};
 use crate::metrics;
-use anabranch_catalog::{Diagnosis, Group, NodeState, REPAIR_LEVEL, Replica, ReplicaCondition, ShardMap, Step};
+use anabranch_catalog::{
+    AGED_LOG_INDEX, Diagnosis, Group, NodeState, REPAIR_LEVEL, Replica, ReplicaCondition, ShardMap, Step,
+};
 use anabranch_cluster::{ClusterView, GroupReport, confirmed_leader, leaders_of};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use futures::future::join_all;
@@ -25,6 +27,8 @@ pub(crate) struct Observations {
     responding: BTreeSet<NodeId>,
     /// The node that led each group at the last poll.
     pub leaders: BTreeMap<GroupId, NodeId>,
+    /// The data groups that have reached [`AGED_LOG_INDEX`] but are not marked in the catalog.
+    pub newly_aged: Vec<GroupId>,
     conditions: BTreeMap<ReplicaId, ReplicaCondition>,
     /// For how many polls in a row each group has lacked both a leader and one of its voters.
     failed_polls: BTreeMap<GroupId, u32>,
@@ -52,6 +56,9 @@ impl Observations {
             }
         }
         self.leaders = leaders.iter().map(|(group, (node, _))| (*group, *node)).collect();
+        let has_aged = |id: &GroupId| leaders.get(id).is_some_and(|(_, leader)| leader.applied >= Some(AGED_LOG_INDEX));
+        self.newly_aged =
+            map.data_groups().map(|group| group.id).filter(|id| has_aged(id) && !map.is_aged(*id)).collect();
         self.responding = reports.keys().copied().collect();
         let is_absent = |voter: &Replica| {
             !reports.contains_key(&voter.node)

@@ -1,8 +1,8 @@
 //! One round of questions to all nodes, and what the responses say about the cluster's health.
 
 use anabranch_admin_api::ClusterHealth;
+use anabranch_catalog::{EXHAUSTED_LOG_INDEX, avoidable_zone_majorities, members_wanted};
 use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ReplicaState, ShardMap};
-use anabranch_catalog::{avoidable_zone_majorities, members_wanted};
 use anabranch_cluster::{
     GroupReport, MemberReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports, confirmed_leader,
 };
@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// How long a node may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// The streams that the report of an aged group names.
+const NAMED_STREAMS_MAX: usize = 10;
 
 #[derive(Clone)]
 pub(in crate::node) struct Surveyor {
@@ -110,6 +112,26 @@ impl Survey {
         };
         let remedy = "it continues once its groups have a majority and disk space";
         Some(format!("the reshard of stream {first}{others} is stalled: {remedy}"))
+    }
+
+    /// Adds a warning for each aged group that has open shards, or a problem if it already rejects puts.
+    pub fn add_aged_groups(&self, health: &mut ClusterHealth) {
+        for group in self.map.aged_groups_in_use() {
+            let mut streams = self.map.streams().filter(|map| map.open_shards().any(|shard| shard.group == group));
+            let names: Vec<_> = streams.by_ref().take(NAMED_STREAMS_MAX).map(|map| map.stream.name.as_str()).collect();
+            let others = if streams.next().is_some() { " and others" } else { "" };
+            let remedy = format!("run `anabranch stream rebalance` on {}{others}", names.join(", "));
+
+            let Some(applied) = self.reports.keys().filter_map(|node| self.report(*node, group)?.applied).max() else {
+                continue;
+            };
+            if applied >= EXHAUSTED_LOG_INDEX {
+                health.problems.push(format!("group {group} has run out of log indexes and rejects puts: {remedy}"));
+            } else {
+                let percent = applied * 100 / EXHAUSTED_LOG_INDEX;
+                health.aged_groups.push(format!("group {group} has used {percent}% of its log indexes: {remedy}"));
+            }
+        }
     }
 
     /// What is wrong with the cluster. A stopped gateway is not.

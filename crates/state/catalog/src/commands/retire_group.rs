@@ -62,6 +62,9 @@ impl Gated for RetireGroup {
         let map = edit.catalog().shard_map();
         let group = map.unused(id)?;
         let own = BTreeSet::from([id]);
+        if map.is_aged(id) {
+            edit.put_aged_groups(&map.aged_groups - &own);
+        }
         if map.busy_groups.contains(&id) {
             edit.put_busy_groups(&map.busy_groups - &own);
         }

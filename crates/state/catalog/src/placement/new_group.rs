@@ -1,7 +1,8 @@
 //! Adds empty groups as the cluster grows, so that new nodes have groups to lead, and retires them when it shrinks.
+//! Aged groups do not count, so they are replaced.
 
 use super::survey::Survey;
-use super::{PlacementOptions, Step, group_size, has_splits};
+use super::{PlacementOptions, Step, group_size, has_splits, odd_at_most};
 use crate::cluster::group::Group;
 use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
@@ -13,16 +14,27 @@ use std::collections::BTreeSet;
 /// The groups for an unresponsive node count too, because it may only be restarting.
 pub fn pending_groups(map: &ShardMap, options: &PlacementOptions, responsive: &BTreeSet<NodeId>) -> usize {
     let nodes = || map.active_nodes(NodeRole::Storage);
-    let size = group_size(options.replication_factor);
+    let size = new_group_size(map, options);
     if nodes().filter(|node| responsive.contains(&node.id)).count() < size {
         return 0;
     }
     let is_growing = |group: &&Group| {
         group.members().count() < size && group.members().all(|member| responsive.contains(&member.node))
     };
-    let missing = groups_for(nodes().count(), options.groups_per_node).saturating_sub(map.data_groups().count());
+    let missing = groups_for(nodes().count(), options.groups_per_node).saturating_sub(young_groups(map).count());
     let missing = if map.is_balancing_paused() { 0 } else { missing };
     missing + map.data_groups().filter(is_growing).count()
+}
+
+/// The nodes that a new group needs. A cluster that is too small to replicate creates groups only to replace aged ones.
+fn new_group_size(map: &ShardMap, options: &PlacementOptions) -> usize {
+    let size = group_size(options.replication_factor);
+    let nodes = map.nodes().filter(|node| node.roles.has(NodeRole::Storage)).count();
+    if map.aged_groups.is_empty() { size } else { odd_at_most(nodes).clamp(1, size) }
+}
+
+fn young_groups(map: &ShardMap) -> impl Iterator<Item = &Group> {
+    map.data_groups().filter(|group| !map.is_aged(group.id))
 }
 
 fn groups_for(nodes: usize, groups_per_node: u32) -> usize {
@@ -37,7 +49,7 @@ impl Survey<'_> {
 
     /// Creates the missing groups, as many at a time as the nodes can replicate with one replica each.
     pub fn new_groups(&self) -> Vec<Step> {
-        self.create_groups(self.groups_wanted().saturating_sub(self.map.data_groups().count()))
+        self.create_groups(self.groups_wanted().saturating_sub(young_groups(self.map).count()))
     }
 
     /// Creates a group if all have lost their majority, so that new streams work.
@@ -56,18 +68,22 @@ impl Survey<'_> {
         }
         let mut nodes: Vec<NodeId> = self.free_nodes(NodeRole::Storage).map(|node| node.id).collect();
         nodes.sort_by_cached_key(|node| (self.is_short(*node, 0), self.load(*node), *node));
-        nodes.truncate(count.min(nodes.len() / self.replicas_wanted));
+        nodes.truncate(count.min(nodes.len() / new_group_size(self.map, &self.options)));
         let known = u32::try_from(self.map.data_groups().count()).expect("group ids are 32 bits wide");
         nodes.into_iter().zip(known..).map(|(node, known)| Step::CreateGroup { node, known }).collect()
     }
 
-    /// The empty groups beyond those that the nodes need, newest first.
+    /// The empty groups beyond those that the nodes need, newest first, and the empty aged groups.
     pub fn surplus_groups(&self) -> Vec<GroupId> {
         let nodes = self.storage_nodes().count().max(self.replicas_wanted);
         let wanted = groups_for(nodes, self.options.groups_per_node).max(self.options.groups_min as usize);
-        let working = || self.map.data_groups().filter(|group| self.map.is_available(group.id));
+        let working = || young_groups(self.map).filter(|group| self.map.is_available(group.id));
         let surplus = if has_splits(self.map) { working().count().saturating_sub(wanted) } else { 0 };
         let groups: Vec<GroupId> = working().map(|group| group.id).collect();
-        groups.into_iter().rev().filter(|group| self.map.may_retire(*group)).take(surplus).collect()
+        let may_retire = |group: &GroupId| self.map.may_retire(*group);
+        let size = new_group_size(self.map, &self.options);
+        let has_successor = working().any(|group| group.members().count() >= size);
+        let aged = self.map.aged_groups.iter().copied().filter(|group| has_successor && may_retire(group));
+        groups.into_iter().rev().filter(may_retire).take(surplus).chain(aged).collect()
     }
 }

@@ -67,6 +67,9 @@ fn choose_groups(
     // Each candidate, with the open shards that other streams have in it.
     let mut candidates: BTreeMap<GroupId, u32> =
         map.data_groups().filter(is_candidate).map(|group| (group.id, 0)).collect();
+    if candidates.keys().any(|group| !map.is_aged(*group)) {
+        candidates.retain(|group, _| !map.is_aged(*group));
+    }
     let others = map.streams().filter(|other| other.stream.uid != stream.stream.uid);
     for shard in others.flat_map(|other| other.open_after_round()) {
         candidates.entry(shard.group).and_modify(|open| *open += 1);

@@ -88,17 +88,17 @@ fn candidates(catalog: &Catalog) -> BTreeMap<GroupId, u32> {
 }
 
 /// Ranks a group for new shards: first by whether it is available and has a majority on nodes that are not lost, then
-/// by its members, so that new records avoid under-replicated groups. A group that is dropping deleted streams comes
-/// last, because a restore can reuse their uids.
-fn strength(catalog: &Catalog, group: &Group) -> (bool, bool, usize, bool) {
+/// by its members, so that new records avoid under-replicated groups. Among equals, an aged group comes last. So does
+/// one that is dropping deleted streams, because a restore can reuse their uids.
+fn strength(catalog: &Catalog, group: &Group) -> (bool, bool, usize, bool, bool) {
     let map = &catalog.map;
     let is_lost = |member: &&Replica| map.node(member.node).is_none_or(|node| node.state == NodeState::Lost);
     let (members, lost) = (group.members().count(), group.members().filter(is_lost).count());
     if catalog.feature_level() < PLACEMENT_LEVEL {
-        return (true, true, members, true);
+        return (true, true, members, true, true);
     }
     let has_no_drops = map.due_drops(group.id).next().is_none();
-    (map.is_available(group.id), lost * 2 < members, members.min(MEMBERS_COUNTED), has_no_drops)
+    (map.is_available(group.id), lost * 2 < members, members.min(MEMBERS_COUNTED), has_no_drops, !map.is_aged(group.id))
 }
 
 /// Whether one group easily carries a stream of `count` shards at their limits. Its puts then share entries, and none

@@ -102,6 +102,7 @@ impl Loading {
             }
             RowKey::TokenKeys => self.catalog.token_keys.replace(read(&key, value)?).is_some(),
             RowKey::CoordinationGroup => self.map.coordination_group.replace(read(&key, value)?).is_some(),
+            RowKey::AgedGroups => take_set(&mut self.map.aged_groups, &key, value)?,
             RowKey::BusyGroups => take_set(&mut self.map.busy_groups, &key, value)?,
             RowKey::UnavailableGroups => take_set(&mut self.map.unavailable_groups, &key, value)?,
             RowKey::PendingDrop(uid) => take_set(self.pending_drop(*uid), &key, value)?,

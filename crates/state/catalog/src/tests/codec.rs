@@ -326,6 +326,7 @@ proptest! {
                     RowKey::Group(GroupId(number as u32)), RowKey::Stream(uid), RowKey::Shard(uid, shard),
                     RowKey::ReshardHistory(uid), RowKey::Round(uid), RowKey::Tagging(uid), RowKey::Monitoring(uid),
                     RowKey::Account(account), RowKey::Capacity(uid), RowKey::Encryption(uid), RowKey::BusyGroups,
+                    RowKey::AgedGroups,
                     RowKey::DataKey(uid, DataKeyId(number as u32)), RowKey::LimitedNodes] {
             let bytes = key.encode();
             prop_assert_eq!(RowKey::decode(&bytes), Ok(key));

@@ -6,6 +6,7 @@ use crate::*;
 use anabranch_types::*;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 fn add_groups(world: &mut World, count: u32) {
     for _ in 0..count {
@@ -237,4 +238,52 @@ fn a_group_becomes_busy_far_above_the_mean_and_stays_so_until_it_is_near() {
     assert_eq!(verdicts(&world), [[false, false, true]; 3]);
     world.apply(SetBusyGroups { groups: [GroupId(1)].into() }).expect("a data group");
     assert_eq!(verdicts(&world), [[false, true, true]; 3]);
+}
+
+#[test]
+fn an_aged_group_gets_no_new_shards_loses_its_open_ones_and_is_forgotten_when_it_retires() {
+    let mark = |group| MarkAgedGroup { group: GroupId(group) };
+    assert_eq!(mark(2).encode()[..], [1, 135, 0, 0, 0, 2]);
+    let mut released = World::default();
+    released.apply(Bootstrap { feature_level: 22, ..bootstrap(2) }).expect("the first bootstrap");
+    assert_eq!(released.apply(mark(1)), Err(MarkAgedGroupError::FeatureLevel { cluster: 22, needed: 23 }));
+
+    let mut world = World::default();
+    world.apply(Bootstrap { feature_level: 23, ..bootstrap(2) }).expect("the first bootstrap");
+    let earlier = world.active("earlier", 8, START);
+    assert_eq!(world.apply(mark(0)), Err(MarkAgedGroupError::NoGroup { group: GroupId(0) }));
+    let recorded = world.apply(mark(1));
+    assert_eq!(world.apply(mark(1)), recorded);
+    assert_eq!(world.stored[&crate::rows::RowKey::AgedGroups.encode()][..], [1, 0, 0, 0, 1, 0, 0, 0, 1]);
+    assert_eq!(Catalog::load(world.stored.clone().into_iter()).as_ref(), Ok(&world.catalog));
+
+    let later = world.active("later", 8, START);
+    assert_eq!(shards_by_group(&world.stream(later)), BTreeMap::from([(2, 8)]));
+    assert_eq!(moves(&world, earlier), [0, 2, 4, 6].map(|shard| shift(shard, 2)));
+
+    add_groups(&mut world, 1);
+    world.apply(mark(3)).expect("a data group");
+    world.apply(RetireGroup { group: GroupId(3) }).expect("it is empty");
+    assert!(!world.catalog.shard_map().is_aged(GroupId(3)));
+}
+
+#[test]
+fn a_single_node_replaces_an_aged_group_and_retires_it_once_it_is_empty() {
+    let settled_steps = |world: &World| {
+        let map = world.catalog.shard_map();
+        let mut balancer = Balancer::new(PlacementOptions::default());
+        let [_, later] = [0, 600].map(|second| {
+            let now = PlanTime { monotonic: Duration::from_secs(second), wall: START };
+            balancer.plan(&map, &BTreeMap::new(), &Usage::default(), &Diagnosis::default(), &BTreeMap::new(), now)
+        });
+        later
+    };
+    let mut world = World::bootstrapped();
+    world.active("s", 8, START);
+    world.apply(MarkAgedGroup { group: GroupId(1) }).expect("a data group");
+    assert_eq!(settled_steps(&world), [Step::CreateGroup { node: NodeId(1), known: 2 }]);
+    add_groups(&mut world, 1);
+    assert_eq!(settled_steps(&world), []);
+    world.delete("s");
+    assert_eq!(settled_steps(&world), [Step::RetireGroup { group: GroupId(1) }]);
 }

@@ -49,7 +49,8 @@ pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
             text += ", and a record was put and read";
         }
     }
-    text.extend(health.slow.iter().chain(&health.cancelled_splits).map(|warning| format!("\nwarning: {warning}")));
+    let warnings = health.slow.iter().chain(&health.cancelled_splits).chain(&health.aged_groups);
+    text.extend(warnings.map(|warning| format!("\nwarning: {warning}")));
     args.client.print(&Outcome { healthy: is_healthy, cluster: &health }, &text)?;
     ensure!(is_healthy, "the cluster is not healthy: see docs/operations/runbook.md");
     Ok(())
