@@ -61,6 +61,8 @@ pub const RECENT_TAG_CALLS_MAX: usize = 64;
 /// Deleted streams whose CreateStream call is still deduplicated. Source: a gateway retries for 30 seconds, and AWS
 /// accepts five deletions per second.
 pub const DELETED_STREAMS_MAX: usize = 1_024;
+/// Names of deleted streams that keep their own highest creation second. All other names share the lowest of these.
+pub const FLOORS_MAX: usize = 4_096;
 
 /// The length of a node's name. Source: the longest DNS name (RFC 1035).
 pub const NODE_NAME_BYTES_MAX: usize = 253;

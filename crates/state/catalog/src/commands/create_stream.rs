@@ -98,8 +98,8 @@ impl CreateStream {
         if current.saturating_add(requested) > limit {
             return Err(CreateStreamError::ShardLimit { current, limit, requested });
         }
-        let used = catalog.floors.get(&(self.account, self.name.clone()));
-        let created_s = used.map_or(0, |floor| floor.created_s.saturating_add(1)).max(self.now.as_secs());
+        let used = catalog.floor_s(self.account, &self.name);
+        let created_s = used.map_or(0, |floor_s| floor_s.saturating_add(1)).max(self.now.as_secs());
         if created_s > CREATED_SECONDS_MAX {
             return Err(CreateStreamError::Time { created_s });
         }

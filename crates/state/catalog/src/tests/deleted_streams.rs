@@ -1,8 +1,8 @@
 //! Late retries of CreateStream and DeleteStream (I12).
 
 use super::world::*;
-use crate::limits::DELETED_STREAMS_MAX;
-use crate::rows::RowKey;
+use crate::limits::{DELETED_STREAMS_MAX, FLOORS_MAX};
+use crate::rows::{CreatedFloor, RowKey, encode_value};
 use crate::*;
 use anabranch_types::*;
 
@@ -84,4 +84,24 @@ fn a_cluster_below_level_ten_keeps_the_rules_of_older_builds() {
     world.delete("s");
     assert!(!world.stored.contains_key(&RowKey::DeletedStream(uid).encode()));
     assert!(world.apply(call(1)).expect("the call is forgotten").uid > uid);
+}
+
+#[test]
+fn from_level_23_old_names_are_forgotten_and_still_get_higher_sequence_numbers() {
+    for (feature_level, kept) in [(22, FLOORS_MAX + 3), (23, FLOORS_MAX)] {
+        let mut world = World::default();
+        world.apply(Bootstrap { feature_level, ..bootstrap(2) }).expect("the first bootstrap");
+        world.active("s", 1, START);
+        for nth in 0..FLOORS_MAX as u64 + 2 {
+            let key = RowKey::CreatedFloor(ACCOUNT, stream_name(&format!("n{nth}")));
+            world.stored.insert(key.encode(), encode_value(&CreatedFloor { created_s: START.as_secs() + 10 + nth }));
+        }
+        world.catalog = Catalog::load(world.stored.clone().into_iter()).expect("valid rows");
+        world.delete("s");
+        assert_eq!(world.catalog.floors.len(), kept);
+
+        // The clock is now behind the deleted stream of this name.
+        let uid = world.active("n1", 1, START);
+        assert!(world.stream(uid).shards()[0].created_s > START.as_secs() + 11);
+    }
 }
