@@ -196,6 +196,14 @@ def a_directory_of_feature_level_22_keeps_its_tiered_records(start_node, tmp_pat
     assert run.json("stream", "describe", "orders")["storage"]["tier"]["local_retention_seconds"] == 3600
 
 
+def a_directory_of_feature_level_23_opens_without_its_expired_shards(start_node, tmp_path):
+    """The group forgot shard 0 before a flush, and shards 1 and 2 after it. A kill followed `logged`."""
+    node = start_node(data_dir=_unpack(23, tmp_path))
+    assert Commands(node.api).output("tail", "orders", "--exit-at-end").split() == [b"flushed", b"logged"]
+    put = clients.kinesis(node.api).put_record(StreamName="orders", PartitionKey="k", Data=b"new")
+    assert put["ShardId"] == "shardId-000000000003"
+
+
 @pytest.mark.parametrize("level", [8, 11])
 def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
     cluster = make_cluster(groups=1)
