@@ -5,6 +5,7 @@ use crate::config::NodeConfig;
 use crate::node::QUOTA_BYTES_MAX;
 use anabranch_catalog::REPLICAS_PER_NODE_MAX;
 use anabranch_cluster::PeerOptions;
+use anabranch_http::HttpLimits;
 use anabranch_store::StoreOptions;
 use rustix::process::{Resource, getrlimit};
 
@@ -13,7 +14,7 @@ use rustix::process::{Resource, getrlimit};
 const GROUPS_MIN: u32 = 6;
 /// The limit for clients is fixed at startup, so files are reserved for a cluster that grows to this size.
 const NODES_RESERVED: u64 = 200;
-/// A store's open files other than SSTs: its MANIFEST, its info log and files being written.
+/// A store's open files other than SSTs: its MANIFEST, the scrub's file and files being written.
 const STORE_NON_TABLE_FILES: u64 = 16;
 /// Outgoing peer connections, snapshot transfers, listeners and the rest.
 const OTHER_FILES: u64 = 256;
@@ -21,6 +22,22 @@ const OTHER_FILES: u64 = 256;
 const CLIENT_SHARE_DIVISOR: u64 = 8;
 /// A lower connection limit is logged as a warning.
 const CONNECTIONS_FEW: usize = 1_000;
+
+/// The SST files of a store's open buckets, one per retention class, and of one that a reader replays. RocksDB opens a
+/// file in order to skip it, so with fewer a read can reopen files that it does not need.
+const STORE_TABLE_FILES_AMPLE: u32 = 384;
+
+/// Returns how many SST files each store may keep open. Stores share the files that clients cannot use.
+pub(crate) fn table_files_max(config: &NodeConfig) -> u32 {
+    table_files_within(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX), config)
+}
+
+fn table_files_within(limit: u64, config: &NodeConfig) -> u32 {
+    let spare = left_for_clients(limit, config).saturating_sub(HttpLimits::default().connections_max);
+    let stores = config.groups.max(REPLICAS_PER_NODE_MAX) + 1;
+    let more = u32::try_from(spare).unwrap_or(u32::MAX) / stores;
+    (StoreOptions::default().open_files_max + more).min(STORE_TABLE_FILES_AMPLE)
+}
 
 /// Returns the client connection limit: `wanted`, or less if the open file limit requires it.
 pub(crate) fn connections_max(config: &NodeConfig, wanted: usize) -> usize {
@@ -63,6 +80,10 @@ mod tests {
         assert_eq!(left, [128, 1_000, 59_248]);
         let member = NodeConfig { peer_listen: Some(config.listen), ..config.clone() };
         assert_eq!([16_384, 32_768].map(|limit| left_for_clients(limit, &member)), [6_096, 22_480]);
+        assert_eq!(
+            [16_384, 24_000, 32_768, u64::MAX].map(|limit| table_files_within(limit, &member)),
+            [128, 240, 384, 384]
+        );
         let of_many_groups = left_for_clients(65_536, &NodeConfig { groups: 106, ..config });
         assert_eq!(of_many_groups, 62_992 - 100 * 144);
     }

@@ -5,6 +5,7 @@
 //!   amplification  --layout buckets|levelled|bucket-first  --gib 4 --bucket-mib 1024 --shards 200
 //!                  --chunk-kib 16 --flush-mib 64
 //!   families       --databases 32 --families 64
+//!   ageing         --flushes 60 --shards 64
 //! all take --dir (default: a directory of the system's temporary one, removed at the end)
 //! ```
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "a bench measures real time and prints")]
@@ -30,7 +31,8 @@ fn main() {
     match what.as_str() {
         "amplification" => amplification(&flags, &dir),
         "families" => families(&flags, &dir),
-        _ => println!("specify a benchmark: amplification or families"),
+        "ageing" => ageing(&flags, &dir),
+        _ => println!("specify a benchmark: amplification, ageing or families"),
     }
     std::fs::remove_dir_all(&dir).expect("the directory can be removed");
 }
@@ -103,10 +105,10 @@ impl Noise {
     }
 }
 
-fn shard_key(shard: u32, sequence: u64) -> [u8; 12] {
-    let mut key = [0; 12];
+fn shard_key(shard: u32, sequence: u64) -> [u8; 18] {
+    let mut key = [0; 18];
     key[..4].copy_from_slice(&shard.to_be_bytes());
-    key[4..].copy_from_slice(&sequence.to_be_bytes());
+    key[4..12].copy_from_slice(&sequence.to_be_bytes());
     key
 }
 
@@ -262,6 +264,53 @@ fn read_back(name: &str, noise: &mut Noise, shards: u64, mut scan: impl FnMut(&[
     }
     times.sort_unstable();
     println!("read 1 MiB of a shard from {name}: p50 {:?} p99 {:?}", times[100], times[198]);
+}
+
+/// Compares reads of one chunk from a bucket of one flush and from one of many, and counts the writes of the latter.
+fn ageing(flags: &Flags, dir: &Path) {
+    const CHUNK_BYTES: usize = 16 << 10;
+    let shards = u32::try_from(flags.number("shards", 64)).expect("fits");
+    let flushes = flags.number("flushes", 60);
+    let store = open(dir, &shared(), 64 * MIB);
+    let mut noise = Noise::new();
+    let mut append = |bucket: u32, round: u64| {
+        let mut batch = Batch::new();
+        batch.create_bucket(bucket);
+        (0..shards).for_each(|shard| {
+            batch.put(Family::Bucket(bucket), &shard_key(shard, 2 * round), noise.bytes(CHUNK_BYTES))
+        });
+        store.write(batch).expect("write");
+    };
+
+    let before = field_of("/proc/self/io", "wchar:");
+    for round in 1..=flushes {
+        append(1, round);
+        store.flush().expect("flush");
+        // A node has a minute for each compaction.
+        let mut written = 0;
+        while std::mem::replace(&mut written, field_of("/proc/self/io", "wchar:")) != written {
+            std::thread::sleep(Duration::from_millis(30));
+        }
+    }
+    let written = field_of("/proc/self/io", "wchar:") - before;
+    let copies = written as f64 / (flushes * u64::from(shards) * CHUNK_BYTES as u64) as f64;
+    println!("{flushes} flushes wrote each byte {copies:.2} times");
+
+    append(0, flushes);
+    store.flush().expect("flush");
+    (0..2).for_each(|bucket| append(bucket, flushes + 1));
+    for (name, round) in [("at the tip", flushes + 1), ("behind a flush", flushes), ("at the start", 1)] {
+        let mut times = [Vec::new(), Vec::new()];
+        for (shard, bucket) in (0..shards).cycle().take(5_000).flat_map(|shard| [(shard, 0), (shard, 1)]) {
+            let keys = shard_key(shard, 2 * round - 1)..shard_key(shard + 1, 0);
+            let started = Instant::now();
+            let first = &mut |_: &[u8], _: &[u8]| ControlFlow::Break(());
+            store.scan(Family::Bucket(bucket), &keys.start, &keys.end, Direction::Ascending, first).expect("scan");
+            times[bucket as usize].push(started.elapsed());
+        }
+        let [new, old] = times.map(|mut times| *times.select_nth_unstable(2_500).1);
+        println!("{name}: p50 {new:?} in a new bucket, {old:?} in the old one, ratio {:.2}", old.div_duration_f64(new));
+    }
 }
 
 fn families(flags: &Flags, dir: &Path) {

@@ -7,8 +7,8 @@ pub struct StoreOptions {
     ///
     /// As a backstop, a store that holds twice this size flushes before its next write.
     pub flush_after_bytes: usize,
-    /// A flush of at least this size writes its SST files directly and ingests them. Default 1 MiB. A smaller one goes
-    /// through the memtables, which costs two more copies but fewer syncs.
+    /// A flush of at least this size writes its SST files directly and ingests them. Default 0. A smaller one goes
+    /// through the memtables, where RocksDB holds a lock that reads need during one sync.
     pub ingest_from_bytes: u64,
     /// The maximum number of open SST files. Default 128. Each pins the top level of its index in the shared cache.
     pub open_files_max: u32,
@@ -25,7 +25,7 @@ impl Default for StoreOptions {
     fn default() -> Self {
         Self {
             flush_after_bytes: 32 << 20,
-            ingest_from_bytes: 1 << 20,
+            ingest_from_bytes: 0,
             open_files_max: 128,
             compaction_reserve_bytes: 256 << 20,
             compress: true,

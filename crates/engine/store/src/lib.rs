@@ -7,7 +7,7 @@
 //! Start with [`Store`]. Two implementations pass the same contract tests: [`RocksStore`] on disk, and [`MemoryStore`]
 //! for tests, simulation and ephemeral nodes.
 //!
-//! This crate does not interpret keys or values (see `shard`) or decide when to flush or trim. Every call blocks, so
+//! This crate does not interpret values (see `shard`) or decide when to flush or trim. Every call blocks, so
 //! callers must choose a suitable thread.
 
 mod batch;

@@ -10,6 +10,7 @@
 //! Lock order: `flushing`, `compaction_disabled`, `state`.
 
 mod budget;
+mod families;
 mod files;
 mod filtered;
 mod flush;
@@ -25,6 +26,7 @@ mod read;
 mod rebuild;
 mod rewrite;
 mod scrub;
+mod series;
 mod verify;
 mod write;
 
@@ -57,6 +59,8 @@ type Handle<'db> = std::sync::Arc<rocksdb::BoundColumnFamily<'db>>;
 ///
 /// Dropping it writes nothing, so unflushed data is lost as in a crash. Flush first to make the next start fast.
 pub struct RocksStore {
+    /// Declared first so that its handles are dropped before `db`.
+    state: Mutex<State>,
     db: Db,
     bucket_options: Options,
     compaction_reserve_bytes: u64,
@@ -65,12 +69,10 @@ pub struct RocksStore {
     compaction_disabled: Mutex<BTreeSet<FamilyNumber>>,
     /// Held by whatever writes to the database.
     flushing: Mutex<()>,
-    state: Mutex<State>,
     charge: Charge,
     unflushed_bytes: AtomicU64,
     /// The size of the SST files at the last flush, plus the bytes of a running one.
     flushed_bytes: AtomicU64,
-    flushes: AtomicU64,
     /// How many more flushes leave their records in the page cache.
     cached_flushes: AtomicU8,
     /// The first failure. Set once, cleared by reopening.
@@ -145,10 +147,9 @@ impl RocksStore {
 
 /// Whether an error of opening or scrubbing shows that stored data is lost: a wrong checksum, a missing file or an
 /// unreadable sector.
-fn is_corruption(error: &rocksdb::Error) -> bool {
-    let is_lost =
-        ["No such file or directory", "Input/output error"].iter().any(|cause| error.as_ref().contains(cause));
-    error.kind() == rocksdb::ErrorKind::Corruption || is_lost
+fn is_corruption(reason: &str) -> bool {
+    let is_lost = ["No such file or directory", "Input/output error"].iter().any(|cause| reason.contains(cause));
+    reason.starts_with("Corruption") || is_lost
 }
 
 /// Classifies an error by RocksDB's message.
@@ -199,7 +200,7 @@ impl Store for RocksStore {
         self.scan_runs(bucket, series, from, visit)
     }
 
-    fn scrub(&self, family: Family, from: &[u8], visit: &mut Visitor<'_>) -> Result<(), StoreError> {
+    fn scrub(&self, family: Family, from: &[u8], visit: &mut Visitor<'_>) -> Result<Option<Vec<u8>>, StoreError> {
         self.scrub_family(family, from, visit)
     }
 

@@ -78,6 +78,9 @@ pub trait Store: Send + Sync + 'static {
     /// The scan sees one point in time. A range with `from >= to` is empty. `visit` may read from the store but must
     /// not write to it.
     ///
+    /// A bucket's keys should be `series u32 | position u64 | 6 bytes`, big-endian. An ascending scan from the lowest key
+    /// of a position to that of the next series reads only the files that it needs. It can see writes made during the call.
+    ///
     /// # Errors
     /// Those of [`Store::get`]. Entries visited before a read error are valid.
     fn scan(
@@ -108,16 +111,18 @@ pub trait Store: Send + Sync + 'static {
         self.scan(Family::Bucket(bucket), from, &series.end, Direction::Ascending, visit)
     }
 
-    /// Visits the flushed entries with `from <= key` in ascending order until `visit` breaks, and verifies every block
-    /// that holds them. It reads the files and neither uses nor fills the block cache. `visit` may block, but files
-    /// that are deleted meanwhile keep their disk space until the call returns.
+    /// Visits the flushed entries in any order, and verifies every block that holds them. It reads the files and neither
+    /// uses nor fills the block cache. `visit` may block, but a file that is deleted meanwhile can keep its disk space
+    /// until the call returns.
+    ///
+    /// Start with an empty `from`. If `visit` breaks, returns the `from` that continues with the same entry.
     ///
     /// A store without files has nothing to verify, and never calls `visit`.
     ///
     /// # Errors
     /// Those of [`Store::get`]. A missing file or an unreadable sector counts as [`StoreError::Corrupt`].
-    fn scrub(&self, _family: Family, _from: &[u8], _visit: &mut Visitor<'_>) -> Result<(), StoreError> {
-        Ok(())
+    fn scrub(&self, _family: Family, _from: &[u8], _visit: &mut Visitor<'_>) -> Result<Option<Vec<u8>>, StoreError> {
+        Ok(None)
     }
 
     /// Clears [`StoreStats::corrupt`]. Call it after a scrub of every column family has passed.

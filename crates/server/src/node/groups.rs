@@ -52,7 +52,11 @@ impl Stores {
         let flush_after_bytes = bytes(memory.memtable_bytes / 8 * 5);
         Ok(Stores {
             data_dir: directory.path().to_owned(),
-            options: StoreOptions { flush_after_bytes, ..StoreOptions::default() },
+            options: StoreOptions {
+                flush_after_bytes,
+                open_files_max: crate::open_files::table_files_max(config),
+                ..StoreOptions::default()
+            },
             shared: Arc::new(SharedResources::new(&shared).map_err(StartError::SharedStore)?),
             group_options: GroupOptions {
                 in_flight: memory.in_flight.clone(),

@@ -99,8 +99,8 @@ impl Store for SimulatedStore {
     }
 
     /// Visits nothing, because the scrub's visitor blocks and the simulator has only one thread.
-    fn scrub(&self, _: Family, _: &[u8], _: &mut Visitor<'_>) -> Result<(), StoreError> {
-        self.check("scrub", Corruption::Reads)
+    fn scrub(&self, _: Family, _: &[u8], _: &mut Visitor<'_>) -> Result<Option<Vec<u8>>, StoreError> {
+        self.check("scrub", Corruption::Reads).map(|()| None)
     }
 
     fn buckets(&self) -> Vec<u32> {

@@ -1,22 +1,59 @@
-//! An iterator that leaves out SST files. The Rust binding lacks RocksDB's table filter, so this calls the C API.
+//! Iterators over chosen SST files. The Rust binding lacks RocksDB's table filter, so this calls the C API.
 
 #![allow(unsafe_code, reason = "the table filter exists only in the C API")]
 
 use std::ffi::{CStr, CString, c_char, c_uchar, c_void};
 use std::marker::PhantomData;
 use std::ops::{ControlFlow, Range};
+use std::path::Path;
 use std::{ptr, slice};
 
 use librocksdb_sys as ffi;
 use rocksdb::{AsColumnFamilyRef, AsRawPtr};
 
+use super::ingest::c_path;
 use super::{Db, Handle};
 use crate::Visitor;
+
+unsafe extern "C" {
+    fn anabranch_table_positions(table: *const ffi::rocksdb_table_properties_t, length: *mut usize) -> *const c_char;
+    fn anabranch_table_next(
+        db: *mut ffi::rocksdb_t,
+        family: *mut ffi::rocksdb_column_family_handle_t,
+        from: u64,
+    ) -> u64;
+    fn anabranch_table_iterator(path: *const c_char, error: *mut *mut c_char) -> *mut ffi::rocksdb_iterator_t;
+}
 
 /// Precedes the sequence number in the host id of a file that a flush has ingested.
 pub(super) const INGESTED_AT: &str = "ingested at ";
 
-/// What the table filter can tell about a file. It does not see the file's name.
+/// What the table filter sees of a file. That does not include its name.
+pub(super) struct Properties<'a>(&'a ffi::rocksdb_table_properties_t);
+
+impl Properties<'_> {
+    pub(super) fn origin(&self) -> Origin {
+        // SAFETY: the properties and their strings are valid while they are borrowed.
+        unsafe {
+            let mut length = 0;
+            let host_id = ffi::rocksdb_table_properties_db_host_id(self.0, &raw mut length);
+            let sequence =
+                str::from_utf8(bytes(host_id, length)).ok().and_then(|id| id.strip_prefix(INGESTED_AT)?.parse().ok());
+            sequence.map_or(Origin::Number(ffi::rocksdb_table_properties_orig_file_number(self.0)), Origin::Ingested)
+        }
+    }
+
+    /// `None` if the file does not record the positions of its series.
+    pub(super) fn positions(&self) -> Option<&[u8]> {
+        // SAFETY: the properties and their strings are valid while they are borrowed.
+        unsafe {
+            let mut length = 0;
+            let start = anabranch_table_positions(self.0, &raw mut length);
+            (!start.is_null()).then(|| bytes(start, length))
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Origin {
     /// RocksDB wrote the file under this number. Files from outside all have the number 1.
@@ -52,6 +89,12 @@ pub(super) fn files_of(db: &Db, name: &str) -> Vec<(i32, [Origin; 2])> {
     }
 }
 
+/// The lowest number at or above `from` of the files of `family`.
+pub(super) fn next_file(db: &Db, family: &Handle<'_>, from: u64) -> Option<u64> {
+    // SAFETY: both handles are valid during the call.
+    Some(unsafe { anabranch_table_next(db.as_raw_ptr(), family.inner(), from) }).filter(|number| *number != 0)
+}
+
 /// Runs a call of the C API that reports failure through its last argument. An error is RocksDB's message.
 pub(super) fn checked<T>(call: impl FnOnce(*mut *mut c_char) -> T) -> Result<T, String> {
     let mut error = ptr::null_mut();
@@ -80,7 +123,7 @@ pub(super) struct Filtered<'a> {
 }
 
 impl<'a> Filtered<'a> {
-    pub(super) fn new<F: Fn(Origin) -> bool>(
+    pub(super) fn new<F: Fn(Properties<'_>) -> bool>(
         db: &'a Db,
         family: &'a Handle<'_>,
         keys: Range<&'a [u8]>,
@@ -96,6 +139,14 @@ impl<'a> Filtered<'a> {
             let iterator = ffi::rocksdb_create_iterator_cf(db.as_raw_ptr(), options, family.inner());
             Filtered { iterator, options, from: keys.start, borrowed: PhantomData }
         }
+    }
+
+    /// The entries of one file alone, which is read without its database and without a cache.
+    pub(super) fn of_file(path: &Path, from: &'a [u8]) -> Result<Self, String> {
+        let path = c_path(path);
+        // SAFETY: the path is valid during the call.
+        let iterator = checked(|error| unsafe { anabranch_table_iterator(path.as_ptr(), error) })?;
+        Ok(Filtered { iterator, options: ptr::null_mut(), from, borrowed: PhantomData })
     }
 
     /// Visits the entries in ascending order. An error is RocksDB's message.
@@ -119,7 +170,7 @@ impl<'a> Filtered<'a> {
 
 impl Drop for Filtered<'_> {
     fn drop(&mut self) {
-        // SAFETY: `new` created both, and nothing else frees them.
+        // SAFETY: nothing else frees them, and RocksDB accepts null options.
         unsafe {
             ffi::rocksdb_iter_destroy(self.iterator);
             ffi::rocksdb_readoptions_destroy(self.options);
@@ -128,19 +179,12 @@ impl Drop for Filtered<'_> {
 }
 
 /// RocksDB calls it on the thread that creates or moves the iterator.
-unsafe extern "C" fn filter<F: Fn(Origin) -> bool>(
+unsafe extern "C" fn filter<F: Fn(Properties<'_>) -> bool>(
     state: *mut c_void,
     table: *const ffi::rocksdb_table_properties_t,
 ) -> c_uchar {
     // SAFETY: `state` is the `&F` of `Filtered::new`, and `table` is valid during the call.
-    unsafe {
-        let mut length = 0;
-        let host_id = ffi::rocksdb_table_properties_db_host_id(table, &raw mut length);
-        let sequence =
-            str::from_utf8(bytes(host_id, length)).ok().and_then(|id| id.strip_prefix(INGESTED_AT)?.parse().ok());
-        let number = Origin::Number(ffi::rocksdb_table_properties_orig_file_number(table));
-        (*state.cast::<F>())(sequence.map_or(number, Origin::Ingested)).into()
-    }
+    unsafe { (*state.cast::<F>())(Properties(&*table)).into() }
 }
 
 unsafe fn bytes<'a>(start: *const c_char, length: usize) -> &'a [u8] {

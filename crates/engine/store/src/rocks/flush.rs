@@ -13,7 +13,7 @@ use super::held::{Column, Held};
 use super::ingest::{Ingestion, PageCache};
 use super::ledger::FamilyNumber;
 use super::options::{BUCKET_FILES_MAX, write_options};
-use super::{Handle, RocksStore, open, translate};
+use super::{Handle, RocksStore, translate};
 use crate::StoreError;
 
 /// For how many flushes a scan of a bucket keeps new records in the page cache. A busy store flushes several times
@@ -141,11 +141,16 @@ impl RocksStore {
         let mut state = self.state.lock();
         let later = state.since_flush.take().expect("set when the flush began");
         let flushed = std::mem::replace(&mut state.held, later);
+        for (column, changes) in &selection.held {
+            if let Some(family) = state.families.get_mut(column) {
+                family.ends.raise(changes);
+            }
+        }
+        state.flushes_ended += 1;
         // Freeing many entries takes long, so writers must not wait for it.
         drop(state);
         drop((flushed, selection.held));
         self.charge.release(selection.covered_bytes);
-        self.flushes.fetch_add(1, Ordering::Relaxed);
         self.measure_tables();
         self.remove_dropped(&selection.drops)
     }
@@ -190,22 +195,25 @@ impl RocksStore {
     /// records, which the next open removes.
     fn remove_dropped(&self, drops: &[FamilyNumber]) -> Result<(), StoreError> {
         for family in drops {
-            let name = family.name();
-            // Keep the handle, so that the SST files are deleted here and not under RocksDB's lock on its column
-            // families. A bucket that was dropped before its first flush has none.
-            let Some(handle) = self.db.cf_handle(&name) else { continue };
-            self.db.drop_cf(&name).map_err(|error| self.fail("drop bucket", error))?;
-            drop(handle);
+            // Dropping the last handle deletes the SST files, which must not happen under a lock. A bucket that was dropped
+            // before its first flush has none.
+            let removed = self.state.lock().families.remove(&Column::Bucket(*family));
+            if removed.is_some() {
+                self.db.drop_cf(&family.name()).map_err(|error| self.fail("drop bucket", error))?;
+            }
+            drop(removed);
             self.compaction_disabled.lock().remove(family);
+            self.state.lock().forget(*family);
         }
-        self.state.lock().pending_drops.retain(|family| !drops.contains(family));
-        open::forget(&self.db, drops.iter().copied()).map_err(|error| self.fail("drop bucket", error))
+        Ok(())
     }
 
     /// Creates an empty column family with the options of a bucket.
     pub(super) fn create_family(&self, family: FamilyNumber, _flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
         // Compaction starts enabled. A flush checks the free space long before there are enough files to compact.
-        self.db.create_cf(family.name(), &self.bucket_options).map_err(|error| self.fail("create bucket", error))
+        self.db.create_cf(family.name(), &self.bucket_options).map_err(|error| self.fail("create bucket", error))?;
+        self.add_family(Column::Bucket(family));
+        Ok(())
     }
 }
 

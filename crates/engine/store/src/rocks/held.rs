@@ -3,13 +3,14 @@
 mod tree;
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tree::Tree;
 
 use super::ledger::{FamilyNumber, LEDGER_FAMILY, META_FAMILY};
+use crate::{Direction, StoreError, Visitor};
 
 /// A column family of the database. That of a new bucket exists only after a flush.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,13 +61,42 @@ impl Changes {
     }
 
     /// Whether a range deletion covers the database's entry for `key`.
-    pub(super) fn hides(&self, key: &[u8]) -> bool {
+    fn hides(&self, key: &[u8]) -> bool {
         self.deleted_ranges.iter().any(|range| range.start[..] <= *key && *key < range.end[..])
     }
 
     /// The entries with `from <= key < to`, ascending.
     pub(super) fn range<'a>(&'a self, from: &'a [u8], to: &'a [u8]) -> impl DoubleEndedIterator<Item = Entry<'a>> {
         self.entries.range(from, Some(to)).map(|(key, value)| (key, value.as_deref()))
+    }
+
+    /// Visits the entries of `keys` as these changes leave them. `stored` scans the database in the same direction. No
+    /// change is visited after it has failed, because that would hide a gap.
+    pub(super) fn merge(
+        &self,
+        keys: Range<&[u8]>,
+        direction: Direction,
+        visit: &mut Visitor<'_>,
+        stored: impl FnOnce(&mut Visitor<'_>) -> Result<ControlFlow<()>, StoreError>,
+    ) -> Result<(), StoreError> {
+        let ascends = direction == Direction::Ascending;
+        let mut range = self.range(keys.start, keys.end);
+        let mut changes = std::iter::from_fn(|| if ascends { range.next() } else { range.next_back() }).peekable();
+        let mut emit = |(key, value): Entry<'_>| value.map_or(ControlFlow::Continue(()), |value| visit(key, value));
+
+        let flow = stored(&mut |key, value| {
+            while let Some(change) =
+                changes.next_if(|(changed, _)| if ascends { *changed < key } else { *changed > key })
+            {
+                emit(change)?;
+            }
+            let change = changes.next_if(|(changed, _)| *changed == key);
+            emit(change.unwrap_or_else(|| (key, Some(value).filter(|_| !self.hides(key)))))
+        })?;
+        if flow.is_continue() {
+            let _ = changes.try_for_each(emit);
+        }
+        Ok(())
     }
 
     /// All entries, ascending.

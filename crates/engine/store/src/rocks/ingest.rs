@@ -11,7 +11,7 @@ use std::{fs, io};
 
 use anabranch_runtime::durable;
 use librocksdb_sys as ffi;
-use rocksdb::{AsColumnFamilyRef, AsRawPtr};
+use rocksdb::{AsColumnFamilyRef, AsRawPtr, Options};
 
 use super::filtered::{checked, ingested_host_id};
 use super::held::{Changes, Column, Held};
@@ -24,6 +24,7 @@ type RawFamily = *mut ffi::rocksdb_column_family_handle_t;
 unsafe extern "C" {
     /// Whether the linked RocksDB has the version for which `ingest.cc` was compiled.
     pub(super) safe fn anabranch_headers_match_library() -> bool;
+    fn anabranch_record_positions(options: *mut ffi::rocksdb_options_t);
     fn anabranch_writer_create(
         db: *mut ffi::rocksdb_t,
         family: RawFamily,
@@ -39,6 +40,12 @@ unsafe extern "C" {
     ) -> *mut c_void;
     fn anabranch_ingestion_commit(db: *mut ffi::rocksdb_t, prepared: *mut c_void, error: *mut *mut c_char);
     fn anabranch_ingestion_abort(prepared: *mut c_void);
+}
+
+/// Has each flush, compaction and rewrite record the positions of each [`series`](super::series) in its files.
+pub(super) fn record_positions(options: &mut Options) {
+    // SAFETY: the options are valid, and borrowed exclusively.
+    unsafe { anabranch_record_positions(options.as_raw_ptr()) }
 }
 
 /// What happens to the pages of a file once they are on disk.

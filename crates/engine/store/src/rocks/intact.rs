@@ -10,7 +10,7 @@ use std::ops::{ControlFlow, Range};
 
 use rocksdb::properties;
 
-use super::filtered::{Filtered, Origin, files_of};
+use super::filtered::{Filtered, Origin, Properties, files_of};
 use super::{Db, Handle, RocksStore};
 use crate::{Direction, Family, Found, FoundVisitor, KeyRange, StoreError, Visitor};
 
@@ -96,16 +96,15 @@ impl<'a> Runs<'a> {
         // A removed column family has no files in the list, so the bucket must still have it afterwards.
         loop {
             let before = column()?;
-            let runs = Runs::list(&store.db, &before.name(), series_start);
+            let runs =
+                store.find_handle(before).map(|family| Runs::list(&store.db, family, &before.name(), series_start));
             if column()? == before {
                 return runs.ok_or(StoreError::UnknownBucket { bucket });
             }
         }
     }
 
-    /// `None` if the column family does not exist.
-    fn list(db: &'a Db, name: &str, series_start: &'a [u8]) -> Option<Self> {
-        let family = db.cf_handle(name)?;
+    fn list(db: &'a Db, family: Handle<'a>, name: &str, series_start: &'a [u8]) -> Self {
         // The version is read first, so that it shows any change during the listing.
         let version = version(db, &family);
         let mut files = BTreeMap::from([(REWRITTEN_FILE, 0)]);
@@ -116,7 +115,7 @@ impl<'a> Runs<'a> {
             previous_level = level;
             files.extend(origins.map(|origin| (origin, count - 1)));
         }
-        Some(Runs { db, family, version, files, count, series_start })
+        Runs { db, family, version, files, count, series_start }
     }
 
     /// Reads `runs` together, and halves them until a corrupt block is in a run of its own.
@@ -209,8 +208,8 @@ impl<'a> Runs<'a> {
         }
         // The list of files changes shortly before the version does, so an unknown file also shows a change.
         let has_changed = Cell::new(false);
-        let accepts = |file: Origin| {
-            let run = self.files.get(&file);
+        let accepts = |file: Properties<'_>| {
+            let run = self.files.get(&file.origin());
             has_changed.set(has_changed.get() || run.is_none());
             run.is_some_and(|run| runs.contains(run))
         };

@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicU8, AtomicU64};
 
 use anabranch_runtime::durable;
 use parking_lot::Mutex;
-use rocksdb::{ColumnFamilyDescriptor, FlushOptions, WriteBatch};
+use rocksdb::{ColumnFamilyDescriptor, FlushOptions};
 
 use super::budget::Charge;
 use super::files::Files;
+use super::held::Column;
 use super::inspect::{Contents, Witness, inspect};
 use super::ledger::{FORMAT_KEY, FamilyNumber, LEDGER_FAMILY, LedgerError, META_FAMILY, Record};
-use super::options::{SharedResources, write_options};
+use super::options::{SharedResources, logger, write_options};
 use super::{Db, RocksStore, State, rewrite};
 use crate::{FORMAT_VERSION, OpenError, StoreOptions};
 
@@ -23,7 +24,8 @@ pub(super) fn open(
     shared: &SharedResources,
     witness: Option<&dyn Witness>,
 ) -> Result<RocksStore, OpenError> {
-    let database = shared.database(options);
+    let mut database = shared.database(options);
+    database.set_info_logger(logger(dir));
     let contents = inspect(dir, options, shared, witness)?;
     let families = contents.families.clone();
     if !contents.has_version {
@@ -40,7 +42,8 @@ pub(super) fn open(
         .chain(families.iter().map(|family| ColumnFamilyDescriptor::new(family.name(), found_options.clone())));
     let db = Db::open_cf_descriptors(&database, dir, descriptors).map_err(|error| engine(dir, error))?;
     let state = reconcile(dir, &db, contents)?;
-    rewrite::remove_unfinished(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
+    remove_leftovers(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
+    let columns: Vec<Column> = state.buckets.values().copied().map(Column::Bucket).collect();
     let store = RocksStore {
         db,
         bucket_options: shared.bucket(options),
@@ -52,11 +55,11 @@ pub(super) fn open(
         charge: Charge::new(&shared.budget, (options.flush_after_bytes as u64).saturating_mul(2)),
         unflushed_bytes: AtomicU64::new(0),
         flushed_bytes: AtomicU64::new(0),
-        flushes: AtomicU64::new(0),
         cached_flushes: AtomicU8::new(0),
         failure: OnceLock::new(),
         files,
     };
+    columns.into_iter().chain([Column::Ledger, Column::Meta]).for_each(|column| store.add_family(column));
     store.measure_tables();
     Ok(store)
 }
@@ -75,10 +78,11 @@ fn reconcile(dir: &Path, db: &Db, contents: Contents) -> Result<State, OpenError
     for family in unknown.chain(dropped.intersection(&families)) {
         db.drop_cf(&family.name()).map_err(|error| engine(dir, error))?;
     }
-    forget(db, dropped.iter().copied()).map_err(|error| engine(dir, error))?;
     let newest = families.last().copied().max(on_record.last().copied());
     let next_number = newest.map_or(FamilyNumber(1), FamilyNumber::next);
-    Ok(State::new(live, next_number))
+    let mut state = State::new(live, next_number);
+    dropped.into_iter().for_each(|family| state.forget(family));
+    Ok(state)
 }
 
 /// Writes the format version of a new store, durably.
@@ -87,15 +91,21 @@ fn start_ledger(db: &Db) -> Result<(), rocksdb::Error> {
     db.flush_opt(&FlushOptions::default())
 }
 
-/// Deletes the records of removed column families.
-pub(super) fn forget(db: &Db, families: impl Iterator<Item = FamilyNumber>) -> Result<(), rocksdb::Error> {
-    let mut batch = WriteBatch::default();
-    families.for_each(|family| batch.delete(family.key()));
-    if batch.is_empty() { Ok(()) } else { db.write_opt(batch, &write_options()) }
+/// Removes the files of rewrites and flushes that a crash interrupted, and the info logs of versions before 0.4.0.
+fn remove_leftovers(dir: &Path) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(dir)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let name = name.to_string_lossy();
+        if name.starts_with(rewrite::FILE_PREFIX) || name == "LOG" || name.starts_with("LOG.old.") {
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn engine(dir: &Path, error: rocksdb::Error) -> OpenError {
-    let (is_corrupt, dir, reason) = (super::is_corruption(&error), dir.to_path_buf(), error.into_string());
+    let (is_corrupt, dir, reason) = (super::is_corruption(error.as_ref()), dir.to_path_buf(), error.into_string());
     if is_corrupt { OpenError::Corrupt { dir, reason } } else { OpenError::Engine { dir, reason } }
 }
 

@@ -1,14 +1,15 @@
 //! RocksDB settings, and the resources that a node's stores share.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, BlockBasedTablePinningTier, Cache, ChecksumType, DBCompactionStyle,
-    DBCompressionType, Env, LogLevel, Options, ReadOptions, WriteOptions,
+    DBCompressionType, Env, InfoLogger, LogLevel, Options, ReadOptions, WriteOptions,
 };
 
 use super::budget::Budget;
-use super::ingest::anabranch_headers_match_library;
+use super::ingest::{anabranch_headers_match_library, record_positions};
 use crate::{Family, OpenError, SharedOptions, StoreOptions};
 
 /// Settings for which the Rust binding has no method.
@@ -91,13 +92,11 @@ impl SharedResources {
         database.set_enable_write_thread_adaptive_yield(false);
         // Write files back steadily instead of all at once at the sync.
         database.set_bytes_per_sync(1 << 20);
-        database.set_max_manifest_file_size(16 << 20);
+        // Each open reads all of it. RocksDB raises this limit in proportion to the live files.
+        database.set_max_manifest_file_size(1 << 20);
         database.set_manifest_preallocation_size(64 << 10);
         database.set_skip_stats_update_on_db_open(true);
-        // RocksDB's info log: warnings only, in two small files.
         database.set_log_level(LogLevel::Warn);
-        database.set_keep_log_file_num(2);
-        database.set_max_log_file_size(1 << 20);
         database.set_stats_dump_period_sec(0);
         database.set_stats_persist_period_sec(0);
         database
@@ -129,6 +128,7 @@ impl SharedResources {
         family.set_level_zero_file_num_compaction_trigger(BUCKET_FILES_MAX);
         family.set_level_zero_slowdown_writes_trigger(FILES_NEVER);
         family.set_level_zero_stop_writes_trigger(FILES_NEVER);
+        record_positions(&mut family);
         family.set_ttl(0);
         family.set_periodic_compaction_seconds(0);
         family
@@ -153,6 +153,17 @@ impl SharedResources {
         table.set_unpartitioned_pinning_tier(BlockBasedTablePinningTier::All);
         table
     }
+}
+
+/// Passes RocksDB's warnings to our log. Its own logger keeps the options of each new column family in memory.
+pub(super) fn logger(dir: &Path) -> InfoLogger {
+    let dir = dir.to_owned();
+    InfoLogger::new_callback_logger(LogLevel::Warn, move |level, text| {
+        // The owner logs an error if the store stops.
+        if matches!(level, LogLevel::Warn | LogLevel::Error | LogLevel::Fatal) {
+            tracing::warn!(dir = %dir.display(), text = text.trim_end(), "RocksDB reports a problem");
+        }
+    })
 }
 
 /// Writes bypass RocksDB's WAL, because the shared log provides durability.

@@ -1,6 +1,6 @@
 //! Reading entries and statistics.
 
-use std::cmp;
+use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -9,6 +9,7 @@ use rocksdb::{Range, properties};
 use super::flush::CACHED_FLUSHES;
 use super::held::{Changes, Column};
 use super::options::scan_options;
+use super::series::SeriesScan;
 use super::{Handle, RocksStore};
 use crate::{Direction, Family, KeyRange, StoreError, StoreStats, Visitor};
 
@@ -33,48 +34,56 @@ impl RocksStore {
         if from >= to {
             return self.state.lock().column(family).map(drop);
         }
-        let open = |handle: Handle<'a>| (self.db.raw_iterator_cf_opt(&handle, scan_options(family, from, to)), handle);
-        let (held, mut opened) = self.view(family, open)?;
         let ascends = direction == Direction::Ascending;
         // Only maintenance scans backwards.
         if ascends && family != Family::Meta {
             self.cached_flushes.store(CACHED_FLUSHES, Ordering::Relaxed);
-        }
-        let mut stored = opened.as_mut().map(|(stored, _)| stored);
-        if let Some(stored) = &mut stored {
-            if ascends { stored.seek_to_first() } else { stored.seek_to_last() }
-        }
-        let mut changes = held.range(from, to);
-        let mut next_change = || if ascends { changes.next() } else { changes.next_back() };
-        let mut change = next_change();
-        loop {
-            let entry = stored.as_ref().and_then(|stored| stored.item());
-            if let (None, Some(stored)) = (entry, &stored) {
-                // Held entries must not follow a gap.
-                stored.status().map_err(|error| self.read_failed("scan", error))?;
+            if let Some(scan) = SeriesScan::of(from, to) {
+                return self.scan_series(family, &scan, visit);
             }
-            let order = match (change, entry) {
-                (None, None) => return Ok(()),
-                (Some(_), None) => cmp::Ordering::Less,
-                (None, Some(_)) => cmp::Ordering::Greater,
-                (Some((changed, _)), Some((key, _))) if ascends => changed.cmp(key),
-                (Some((changed, _)), Some((key, _))) => key.cmp(changed),
-            };
-            let found = if order.is_le() {
-                change.and_then(|(key, value)| Some((key, value?)))
+        }
+
+        let open = |handle: Handle<'a>| (self.db.raw_iterator_cf_opt(&handle, scan_options(family, from, to)), handle);
+        let (held, mut opened) = self.view(family, open)?;
+        held.merge(from..to, direction, visit, |visit| {
+            let Some((stored, _)) = &mut opened else { return Ok(ControlFlow::Continue(())) };
+            if ascends {
+                stored.seek_to_first()
             } else {
-                entry.filter(|(key, _)| !held.hides(key))
-            };
-            if found.is_some_and(|(key, value)| visit(key, value).is_break()) {
-                return Ok(());
+                stored.seek_to_last()
             }
-            if order.is_le() {
-                change = next_change();
-            }
-            if let Some(stored) = stored.as_mut().filter(|_| order.is_ge()) {
+            while let Some((key, value)) = stored.item() {
+                if visit(key, value).is_break() {
+                    return Ok(ControlFlow::Break(()));
+                }
                 if ascends { stored.next() } else { stored.prev() }
             }
-        }
+            stored.status().map(ControlFlow::Continue).map_err(|error| self.read_failed("scan", error))
+        })
+    }
+
+    /// Calls no function of RocksDB if the held writes are known to have all entries of `scan`.
+    fn scan_series(&self, family: Family, scan: &SeriesScan<'_>, visit: &mut Visitor<'_>) -> Result<(), StoreError> {
+        let state = self.state.lock();
+        let column = state.column(family)?;
+        let held = state.held.get(&column).cloned().unwrap_or_default();
+        let handle =
+            state.families.get(&column).filter(|open| !open.ends.is_all_held(scan)).map(|open| open.handle(self));
+        let flushes_ended = state.flushes_ended;
+        drop(state);
+
+        held.merge(scan.from..scan.to, Direction::Ascending, visit, |visit| {
+            let Some(handle) = &handle else { return Ok(ControlFlow::Continue(())) };
+            let flow = scan.run(&self.db, handle, visit).map_err(|error| self.read_failed("scan", error))?;
+            Ok(flow.map_continue(|end| {
+                let mut state = self.state.lock();
+                if state.flushes_ended == flushes_ended
+                    && let Some(open) = state.families.get_mut(&column)
+                {
+                    open.ends.learn(scan, end);
+                }
+            }))
+        })
     }
 
     /// See [`Store::range_bytes`](crate::Store::range_bytes).
@@ -90,25 +99,25 @@ impl RocksStore {
     pub(super) fn measure_tables(&self) {
         let buckets: Vec<Column> = self.state.lock().buckets.values().copied().map(Column::Bucket).collect();
         let columns = buckets.into_iter().chain([Column::Ledger, Column::Meta]);
-        let handles = columns.filter_map(|column| self.db.cf_handle(&column.name()));
+        let handles = columns.filter_map(|column| self.find_handle(column));
         let sizes = handles.map(|handle| self.db.property_int_value_cf(&handle, properties::LIVE_SST_FILES_SIZE));
         self.flushed_bytes.store(sizes.filter_map(|size| size.ok().flatten()).sum(), Ordering::Relaxed);
     }
 
     /// See [`Store::stats`](crate::Store::stats).
     pub(super) fn read_stats(&self) -> StoreStats {
-        let (families, buckets, pending_drops) = {
+        let (families, buckets, pending_drops, flushes) = {
             let state = self.state.lock();
             let families: Vec<Column> =
                 state.buckets.values().chain(&state.pending_drops).copied().map(Column::Bucket).collect();
-            (families, state.buckets.len() as u64, state.pending_drops.len() as u64)
+            (families, state.buckets.len() as u64, state.pending_drops.len() as u64, state.flushes_ended)
         };
         let mut stats = StoreStats {
             buckets,
             memtable_bytes: self.charge.bytes(),
             pending_drops,
             unflushed_bytes: self.unflushed_bytes.load(Ordering::Relaxed),
-            flushes: self.flushes.load(Ordering::Relaxed),
+            flushes,
             background_errors: self.db.property_int_value(properties::BACKGROUND_ERRORS).ok().flatten().unwrap_or(0),
             failed: self.failure.get().is_some(),
             corrupt: self.files.is_corrupt() || self.files.has_found_corruption(),
@@ -116,7 +125,7 @@ impl RocksStore {
         };
         for column in [Column::Ledger, Column::Meta].into_iter().chain(families) {
             // The column family may not exist yet, or may have been removed since it was listed.
-            let Some(handle) = self.db.cf_handle(&column.name()) else { continue };
+            let Some(handle) = self.find_handle(column) else { continue };
             let number = |property| self.db.property_int_value_cf(&handle, property).ok().flatten().unwrap_or(0);
             stats.memtable_bytes += number(properties::SIZE_ALL_MEM_TABLES);
             stats.table_bytes += number(properties::LIVE_SST_FILES_SIZE);
@@ -134,13 +143,15 @@ impl RocksStore {
         open: impl Fn(Handle<'a>) -> T,
     ) -> Result<(Changes, Option<T>), StoreError> {
         loop {
-            let (column, held, flushes_begun) = {
-                let state = self.state.lock();
-                let column = state.column(family)?;
-                (column, state.held.get(&column).cloned().unwrap_or_default(), state.flushes_begun)
-            };
-            let opened = self.db.cf_handle(&column.name()).map(&open);
-            // A flush that began meanwhile may have stored later writes, or removed the column family.
+            let state = self.state.lock();
+            let column = state.column(family)?;
+            let held = state.held.get(&column).cloned().unwrap_or_default();
+            let handle = state.families.get(&column).map(|open| open.handle(self));
+            let flushes_begun = state.flushes_begun;
+            drop(state);
+
+            let opened = handle.map(&open);
+            // A flush that began meanwhile may have stored later writes.
             if self.state.lock().flushes_begun == flushes_begun {
                 return Ok((held, opened));
             }

@@ -4,7 +4,7 @@
 //! A manual compaction could not be paced or cancelled, and a full disk would stop the store.
 
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -142,19 +142,10 @@ fn check_whole(tail: &Tail) -> Result<(), StoreError> {
     Err(StoreError::Engine { operation: OPERATION, reason })
 }
 
-/// Removes the files of rewrites and flushes that a crash interrupted.
-pub(super) fn remove_unfinished(dir: &Path) -> std::io::Result<()> {
-    for entry in std::fs::read_dir(dir)? {
-        let entry = entry?;
-        if entry.file_name().to_string_lossy().starts_with(FILE_PREFIX) {
-            std::fs::remove_file(entry.path())?;
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
     use crate::{Batch, SharedOptions, SharedResources, Store, StoreOptions};
 

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+use super::families::Families;
 use super::held::{Changes, Column, Held};
 use super::ledger::{FamilyNumber, Record};
 use super::{Buckets, RocksStore};
@@ -19,6 +20,7 @@ const ENTRY_BYTES: usize = 96;
 /// The buckets and the held writes. Its lock is never held during a call to RocksDB.
 pub(super) struct State {
     pub(super) buckets: Buckets,
+    pub(super) families: Families,
     /// The column families of dropped buckets. The next flush makes the drops durable and then removes them.
     pub(super) pending_drops: Vec<FamilyNumber>,
     /// Higher than the number of any column family or record.
@@ -28,14 +30,24 @@ pub(super) struct State {
     /// During a flush, the writes since it began. They replace `held` at its end.
     pub(super) since_flush: Option<Held>,
     pub(super) flushes_begun: u64,
+    pub(super) flushes_ended: u64,
     /// The bucket of the latest replacement, and its tail while that is in progress.
     pub(super) replaced: Option<(Column, Weak<Mutex<Tail>>)>,
 }
 
 impl State {
     pub(super) fn new(buckets: Buckets, next_number: FamilyNumber) -> Self {
-        let (pending_drops, held) = (Vec::new(), Held::new());
-        State { buckets, pending_drops, next_number, held, since_flush: None, flushes_begun: 0, replaced: None }
+        State {
+            buckets,
+            families: Families::new(),
+            pending_drops: Vec::new(),
+            next_number,
+            held: Held::new(),
+            since_flush: None,
+            flushes_begun: 0,
+            flushes_ended: 0,
+            replaced: None,
+        }
     }
 
     pub(super) fn column(&self, family: Family) -> Result<Column, StoreError> {
@@ -53,6 +65,12 @@ impl State {
     /// Enters `family` in the ledger.
     pub(super) fn record(&mut self, family: FamilyNumber, record: Record) {
         self.set(Column::Ledger, &family.key().into(), Some(&Bytes::copy_from_slice(&record.encode())));
+    }
+
+    /// Deletes the record of a removed column family.
+    pub(super) fn forget(&mut self, family: FamilyNumber) {
+        self.pending_drops.retain(|pending| *pending != family);
+        self.set(Column::Ledger, &family.key().into(), None);
     }
 
     /// Makes `family` the column family of `bucket`, and drops the previous one. `None` drops the bucket.

@@ -427,7 +427,7 @@ fn a_scrub_finds_corruption_that_the_block_cache_hides_and_the_next_open_knows_o
             visited += 1;
             std::ops::ControlFlow::Continue(())
         });
-        scrubbed.map(|()| visited)
+        scrubbed.map(|_| visited)
     };
     assert_eq!((scrub(&[]), scrub(&keys[1_500])), (Ok(2_000), Ok(500)));
 

@@ -24,7 +24,7 @@ pub(crate) async fn run(metadata: &Metadata, current: CatalogStore, every: Durat
                     tracing::error!(%error, "this node's copy of the catalog is corrupt. Check the disk");
                 }
                 Ok(Err(error)) => tracing::warn!(%error, "cannot verify the files of the catalog; will retry"),
-                Ok(Ok(())) | Err(_) => {}
+                Ok(Ok(_)) | Err(_) => {}
             }
         }
         if current.get().is_some_and(|store| store.stats().corrupt) && metadata.env.disk_space.fits(FLUSH_SPACE_BYTES) {

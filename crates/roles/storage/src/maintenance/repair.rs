@@ -177,20 +177,19 @@ async fn is_intact(shared: &SharedState, family: Family) -> Result<bool, StoreEr
     Ok(true)
 }
 
-/// Returns the key at which to continue.
+/// Returns where to continue.
 fn verify_from(store: &dyn Store, family: Family, from: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
     let mut bytes = 0;
-    let mut next = Ok(None);
-    store.scrub(family, from, &mut |key, value| {
+    let mut verified = Ok(());
+    let rest = store.scrub(family, from, &mut |key, value| {
         if bytes >= VERIFY_BYTES {
-            next = Ok(Some(key.to_vec()));
-        } else if family != Family::Meta
-            && let Err(error) = ChunkReader::open(key, Bytes::copy_from_slice(value))
-        {
-            next = Err(StoreError::Corrupt { operation: "scrub", reason: error.to_string() });
+            return ControlFlow::Break(());
         }
         bytes += key.len() + value.len();
-        if next == Ok(None) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        if family != Family::Meta {
+            verified = ChunkReader::open(key, Bytes::copy_from_slice(value)).map(drop);
+        }
+        if verified.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
-    next
+    verified.map(|()| rest).map_err(|error| StoreError::Corrupt { operation: "scrub", reason: error.to_string() })
 }

@@ -17,7 +17,7 @@ const FILE_BYTES_MAX: u64 = 64 << 10;
 pub(super) struct Place {
     /// `None` for the metadata, which comes first.
     pub bucket: Option<u32>,
-    /// The first key to read.
+    /// Where [`Store::scrub`](anabranch_store::Store::scrub) continues.
     pub key: Vec<u8>,
 }
 

@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 
 /// The bytes that are read between two pauses.
 const PIECE_BYTES: u64 = 1 << 20;
-/// How long one read keeps its files open. Dropped files keep their disk space for that long.
-const OPEN_MAX: Duration = Duration::from_secs(10);
+/// How long one read keeps a file open. A dropped file keeps its disk space for that long.
+const OPEN_MAX: Duration = Duration::from_secs(4);
 
 /// How long `bytes` take at `bytes_per_second`.
 pub(super) fn time_for(bytes: u64, bytes_per_second: NonZeroU64) -> Duration {
@@ -66,23 +66,22 @@ fn read_pieces(store: &dyn Store, place: Place, pieces: &mpsc::Sender<u64>) -> R
         metrics::scrubbed(bytes);
         pieces.blocking_send(bytes).is_ok()
     };
-    let (mut bytes, mut interrupted) = (0, None);
+    let mut bytes = 0;
     let scrubbed = store.scrub(place.family(), &place.key, &mut |key, value| {
         bytes += (key.len() + value.len()) as u64;
         if bytes < PIECE_BYTES || is_accepted(std::mem::take(&mut bytes)) {
             return ControlFlow::Continue(());
         }
-        interrupted = Some(key.to_vec());
         ControlFlow::Break(())
     });
     if bytes > 0 {
         is_accepted(bytes);
     }
-    match (scrubbed, interrupted) {
-        (Ok(()), Some(key)) => Ok(Some(Place { key, ..place })),
-        (Ok(()) | Err(StoreError::UnknownBucket { .. }), _) => Ok(place.next_bucket(&store.buckets())),
-        (Err(error @ StoreError::Corrupt { .. }), _) => Err(NodeError::Corrupt { reason: error.to_string() }),
+    match scrubbed {
+        Ok(Some(key)) => Ok(Some(Place { key, ..place })),
+        Ok(None) | Err(StoreError::UnknownBucket { .. }) => Ok(place.next_bucket(&store.buckets())),
+        Err(error @ StoreError::Corrupt { .. }) => Err(NodeError::Corrupt { reason: error.to_string() }),
         // Unlike a failed read for a client, this is no reason to transfer leadership.
-        (Err(error), _) => Err(NodeError::Unavailable { reason: error.to_string() }),
+        Err(error) => Err(NodeError::Unavailable { reason: error.to_string() }),
     }
 }

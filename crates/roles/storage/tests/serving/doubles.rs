@@ -108,7 +108,7 @@ impl Store for TestStore {
         })
     }
 
-    fn scrub(&self, family: Family, from: &[u8], visit: &mut Visitor<'_>) -> Result<(), StoreError> {
+    fn scrub(&self, family: Family, from: &[u8], visit: &mut Visitor<'_>) -> Result<Option<Vec<u8>>, StoreError> {
         self.store.scrub(family, from, visit)
     }
 
