@@ -15,7 +15,6 @@ use crate::snapshot::wire::{Malformed, Summary};
 use anabranch_consensus::{Export, Import, MachineError, Pages};
 use anabranch_store::{ProviderError, StoreError, StoreProvider};
 use bytes::Bytes;
-use parking_lot::Mutex;
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
@@ -23,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Above every key of every column family.
 const KEYS_END: &[u8] = &[0xff; 64];
-/// The most that one page or one step of verification scans, which bounds its time.
+/// The most that one page scans, which bounds its time.
 const SCAN_BYTES_MAX: usize = 32 << 20;
 
 /// A snapshot cannot be exported or imported.
@@ -41,21 +40,17 @@ enum SnapshotError {
     Corrupt,
 }
 
-/// The applied row of the last complete import. All buckets of that state were just verified or pulled.
-type LastImport = Arc<Mutex<Option<Bytes>>>;
-
 /// Exports and imports the snapshots of one replica.
 pub(crate) struct ShardPages {
     current: Arc<CurrentState>,
     home: Arc<dyn StoreProvider>,
-    last_import: LastImport,
     /// Set if a copy of the current state could not be read. Imports then start from nothing until one is installed.
     is_unreadable: AtomicBool,
 }
 
 impl ShardPages {
     pub fn new(current: Arc<CurrentState>, home: Arc<dyn StoreProvider>) -> Self {
-        ShardPages { current, home, last_import: LastImport::default(), is_unreadable: AtomicBool::new(false) }
+        ShardPages { current, home, is_unreadable: AtomicBool::new(false) }
     }
 
     /// Call after a snapshot has replaced the current state.
@@ -70,7 +65,7 @@ impl ShardPages {
     }
 
     fn resume(&self, dir: &Path, summary: &Summary) -> Result<Importer, SnapshotError> {
-        Importer::open(self.home.open_copy(dir)?, summary, Arc::clone(&self.last_import))
+        Importer::open(self.home.open_copy(dir)?, summary)
     }
 }
 
@@ -89,8 +84,6 @@ impl Pages for ShardPages {
         let importer = self.resume(dir, &summary);
         if importer.is_err() {
             self.is_unreadable.fetch_or(reuses, Ordering::Relaxed);
-            // The fault may be in a file that the copy shares with the current state, so the next import verifies it.
-            *self.last_import.lock() = None;
         }
         Ok(Box::new(importer.map_err(failed)?))
     }

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! key     00 "pulled" | bucket u32, big-endian
-//! value   unverified u8 | chunk bytes u64 | counters below u64 | during a pass: until u64, bytes u64, next key
+//! value   unused u8 | chunk bytes u64 | counters below u64 | during a pass: until u64, bytes u64, next key
 //! ```
 //!
 //! A bucket is complete when it has as many chunk bytes as the summary lists. If the counts still differ after the last
@@ -13,7 +13,7 @@
 //! whole.
 
 use super::wire::{Malformed, Page, Request, Summary};
-use super::{KEYS_END, LastImport, SCAN_BYTES_MAX, SnapshotError, failed, summarise};
+use super::{KEYS_END, SnapshotError, failed, summarise};
 use crate::machine::load;
 use anabranch_consensus::{AppliedState, Import, ImportProgress, ImportStep, MachineError};
 use anabranch_shard::plain_chunk_bytes;
@@ -33,8 +33,6 @@ const BUCKET_FLUSH_BYTES: u64 = 1 << 20;
 /// What the store holds of one bucket.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Held {
-    /// It comes from this replica's own state and has not been read back yet.
-    is_unverified: bool,
     bytes: u64,
     /// It has every chunk whose counter is below this.
     below: u64,
@@ -54,7 +52,7 @@ struct Pass {
 
 impl Held {
     fn write(&self, bucket: u32, batch: &mut Batch) {
-        let mut row = vec![u8::from(self.is_unverified)];
+        let mut row = vec![0];
         row.put_u64_le(self.bytes);
         row.put_u64_le(self.below);
         if let Some(pass) = &self.pass {
@@ -67,14 +65,14 @@ impl Held {
 
     fn read(key: &[u8], mut row: &[u8]) -> Result<(u32, Held), Malformed> {
         let mut bucket = key.strip_prefix(ROWS_FROM).unwrap_or_default();
-        let is_unverified = row.try_get_u8()? != 0;
+        row.try_get_u8()?;
         let (bytes, below) = (row.try_get_u64_le()?, row.try_get_u64_le()?);
         let mut pass = None;
         if !row.is_empty() {
             let (until, bytes) = (row.try_get_u64_le()?, row.try_get_u64_le()?);
             pass = Some(Pass { until, bytes, from: Bytes::copy_from_slice(row) });
         }
-        Ok((bucket.try_get_u32()?, Held { is_unverified, bytes, below, pass }))
+        Ok((bucket.try_get_u32()?, Held { bytes, below, pass }))
     }
 
     /// Adapts it to a copy with the counter `latest`, in which the bucket has `bytes`. `None` if it may have chunks
@@ -107,23 +105,20 @@ pub(super) struct Importer {
     buckets: Vec<Wanted>,
     /// The index of the first incomplete bucket. The metadata follows the last one.
     at: usize,
-    /// The key at which the verification of that bucket continues.
-    verify_from: Vec<u8>,
     /// The key at which the metadata continues. `None` after its last page.
     metadata_from: Option<Bytes>,
     /// Written last, because it marks the store as complete.
     applied_row: Option<Bytes>,
-    last_import: LastImport,
 }
 
 impl Importer {
     /// Prepares `store`, which is empty, a complete state or an unfinished import, for the copy that `summary`
     /// describes.
-    pub fn open(store: Arc<dyn Store>, summary: &Summary, last_import: LastImport) -> Result<Self, SnapshotError> {
+    pub fn open(store: Arc<dyn Store>, summary: &Summary) -> Result<Self, SnapshotError> {
         if store.stats().corrupt {
             return Err(SnapshotError::Corrupt);
         }
-        let mut found = held_buckets(&store, &last_import)?;
+        let mut found = held_buckets(&store)?;
         let mut unwanted: BTreeSet<u32> = store.buckets().into_iter().collect();
         let (mut batch, mut buckets) = (Batch::new(), Vec::new());
         batch.delete_range(Family::Meta, &[], KEYS_END);
@@ -136,8 +131,14 @@ impl Importer {
         }
         unwanted.into_iter().for_each(|id| batch.drop_bucket(id));
         store.write(batch)?;
-        let (summary, verify_from, metadata_from) = (summary.clone(), Vec::new(), Some(Bytes::new()));
-        Ok(Importer { store, summary, buckets, at: 0, verify_from, metadata_from, applied_row: None, last_import })
+        Ok(Importer {
+            store,
+            summary: summary.clone(),
+            buckets,
+            at: 0,
+            metadata_from: Some(Bytes::new()),
+            applied_row: None,
+        })
     }
 
     fn advance(&mut self, page: Option<Bytes>) -> Result<ImportStep, SnapshotError> {
@@ -151,9 +152,7 @@ impl Importer {
                 None => self.finish().map(|()| ImportStep::Done),
             };
         };
-        if bucket.held.is_unverified {
-            self.verify()?;
-        } else if let Some(Pass { until, from, .. }) = bucket.held.pass.clone() {
+        if let Some(Pass { until, from, .. }) = bucket.held.pass.clone() {
             let until = if until == latest { u64::MAX } else { until };
             let request = Request::Chunks { bucket: bucket.id, since: bucket.held.below, until, from };
             return Ok(ImportStep::Fetch(request.encode()));
@@ -195,35 +194,13 @@ impl Importer {
         self.write(batch, FLUSH_BYTES)
     }
 
-    /// Reads the next part of the current bucket, which verifies its blocks. Discards a bucket that cannot be read.
-    fn verify(&mut self) -> Result<(), StoreError> {
-        let (from, bucket) = (std::mem::take(&mut self.verify_from), self.buckets[self.at].id);
-        let (mut scanned_bytes, mut next) = (0, None);
-        let scanned =
-            self.store.scan(Family::Bucket(bucket), &from, KEYS_END, Direction::Ascending, &mut |key, value| {
-                if scanned_bytes >= SCAN_BYTES_MAX {
-                    next = Some(key.to_vec());
-                    return ControlFlow::Break(());
-                }
-                scanned_bytes += key.len() + value.len();
-                ControlFlow::Continue(())
-            });
-        if let Err(error) = scanned {
-            tracing::warn!(bucket, %error, "cannot read a bucket of this replica; pulling it from the leader");
-            return self.discard();
-        }
-        self.buckets[self.at].held.is_unverified = next.is_some();
-        self.verify_from = next.unwrap_or_default();
-        Ok(())
-    }
-
     /// Removes the current bucket, so that it is pulled whole.
     fn discard(&mut self) -> Result<(), StoreError> {
         let (bucket, mut batch) = (&mut self.buckets[self.at], Batch::new());
         (bucket.held, bucket.reused_bytes) = (Held::default(), 0);
         batch.drop_bucket(bucket.id);
         bucket.held.write(bucket.id, &mut batch);
-        // The flush removes its files, before a compaction can find their corruption.
+        // The flush frees the space of its files.
         self.write(batch, 0)
     }
 
@@ -242,9 +219,7 @@ impl Importer {
         let mut batch = Batch::new();
         batch.delete_range(Family::Meta, ROWS_FROM, ROWS_TO);
         batch.put(Family::Meta, AppliedState::ROW_KEY, &row);
-        self.write(batch, 0)?;
-        *self.last_import.lock() = Some(row);
-        Ok(())
+        Ok(self.write(batch, 0)?)
     }
 
     /// Writes `batch`, and flushes if at least `flush_bytes` are unflushed.
@@ -267,7 +242,7 @@ impl Import for Importer {
         let (mut progress, mut missing_bytes) = (ImportProgress::default(), 0_u128);
         for bucket in &self.buckets {
             let held_bytes = bucket.held.bytes.min(bucket.bytes);
-            progress.done_bytes += if bucket.held.is_unverified { 0 } else { held_bytes };
+            progress.done_bytes += held_bytes;
             progress.reused_bytes += bucket.reused_bytes;
             missing_bytes += u128::from(bucket.bytes - held_bytes);
         }
@@ -279,11 +254,10 @@ impl Import for Importer {
 }
 
 /// What `store` holds, according to its state if that is complete, and otherwise to its progress rows.
-fn held_buckets(store: &Arc<dyn Store>, last_import: &LastImport) -> Result<BTreeMap<u32, Held>, SnapshotError> {
-    if let Some(applied_row) = store.get(Family::Meta, AppliedState::ROW_KEY)? {
-        let is_unverified = last_import.lock().as_ref() != Some(&applied_row);
+fn held_buckets(store: &Arc<dyn Store>) -> Result<BTreeMap<u32, Held>, SnapshotError> {
+    if store.get(Family::Meta, AppliedState::ROW_KEY)?.is_some() {
         let own = summarise(&load(Arc::clone(store))?.0);
-        let held = |bytes| Held { is_unverified, bytes, below: own.latest, pass: None };
+        let held = |bytes| Held { bytes, below: own.latest, pass: None };
         return Ok(own.buckets.iter().map(|(id, bytes)| (*id, held(*bytes))).collect());
     }
     let mut rows = Vec::new();

@@ -218,30 +218,17 @@ fn an_interrupted_pull_resumes_with_a_newer_copy_of_another_leader() {
 }
 
 #[test]
-fn a_corrupt_bucket_of_the_receiver_is_pulled_again() {
+fn a_receiver_does_not_read_the_buckets_that_it_keeps_and_a_scrub_finds_their_corruption() {
     let (mut leader, mut follower) = (Replica::on_disk(45), Replica::on_disk(40));
     follower.machine.begin_flush()().expect("flushed");
     flip_a_bit(&follower.dir.path().join("00001"));
-    assert_eq!(follower.pull(&leader.export(), u64::MAX), BUCKET_RECORDS + 5);
-    follower.assert_same_as(&leader);
-}
+    assert_eq!(follower.pull(&leader.export(), u64::MAX), 5);
 
-#[test]
-fn a_failed_import_makes_the_next_one_verify_the_last_snapshot() {
-    let (mut leader, mut follower) = (Replica::on_disk(45), Replica::on_disk(0));
-    follower.pull(&leader.export(), u64::MAX);
-    let entries = std::fs::read_dir(follower.dir.path()).expect("listed").map(|entry| entry.expect("listed").path());
-    let installed = entries.filter(|path| path.join("CURRENT").exists()).max().expect("it was installed");
-    flip_a_bit(&installed);
-
-    let (mut leader, staged) = (leader.with(50), follower.staged());
-    let export = leader.export();
-    std::fs::create_dir(&staged).expect("created");
-    std::fs::write(staged.join("000001.sst"), "no manifest").expect("written");
-    let pages = follower.machine.pages().expect("it has a provider");
-    assert!(pages.import(&staged, export.summary.clone()).is_err());
-    std::fs::remove_dir_all(staged).expect("removed");
-    assert_eq!(follower.pull(&export, u64::MAX), BUCKET_RECORDS + 5);
+    let store = Arc::clone(&follower.machine.current().load().store);
+    let oldest = Family::Bucket(store.buckets()[0]);
+    store.scrub(oldest, &[], &mut |_, _| ControlFlow::Continue(())).expect_err("it is corrupt");
+    let mut leader = leader.with(50);
+    assert_eq!(follower.pull(&leader.export(), u64::MAX), 50);
     follower.assert_same_as(&leader);
 }
 
