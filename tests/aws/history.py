@@ -263,12 +263,6 @@ class Reader:
         time.sleep(BACKOFF_SECONDS)
 
 
-class Throttled(Reader):
-    """Reads a shard that has limits, or whose leader may have a saturated disk."""
-
-    refusals = Reader.refusals | {THROTTLED}
-
-
 @dataclass(frozen=True)
 class Reshard:
     """A split or a merge to be asked for, the hash keys that it concerns, and how many shards are open then."""

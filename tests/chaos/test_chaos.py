@@ -196,7 +196,7 @@ def _run(start_at_places, tmp_path, seconds, splits_groups):
     splitter = splitters.Splitter(cluster, STREAM, harm.events, SEED) if splits_groups else None
 
     def reads(shard, number):
-        return histories.Throttled(history, cluster, STREAM, number, shard, SEED)
+        return histories.Reader(history, cluster, STREAM, number, shard, SEED)
 
     def listens(shard, number=FOLLOWERS):
         return subscriber.Subscriber(history, cluster, consumer, number, shard, SEED)

@@ -61,6 +61,12 @@ class Greedy(histories.Writer):
         return super()._told(op, record)
 
 
+class Throttled(histories.Reader):
+    """Reads a shard that has limits."""
+
+    refusals = histories.Reader.refusals | {histories.THROTTLED}
+
+
 def _limit(per_second, of_a_call):
     """A second's worth, and two calls of each writer: one that was admitted and has yet to get its time, and one that
     a gateway repeats. Source: docs/internals/guarantees.md."""
@@ -106,7 +112,7 @@ def shards_keep_their_limits_and_nodes_their_size_in_chaos(start_at_places, tmp_
             stop.set()
     cluster.wait_settled()
     history.tell(event="final")
-    readers = [histories.Throttled(history, cluster, STREAM, 0, shard, chaos.SEED) for shard in range(2)]
+    readers = [Throttled(history, cluster, STREAM, 0, shard, chaos.SEED) for shard in range(2)]
     for reader in readers:
         reader.to_tip()
         reader.connections.close()

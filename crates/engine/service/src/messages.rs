@@ -235,6 +235,16 @@ pub fn rate_exceeded(
     ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message).with_retry_after(retry_after)
 }
 
+/// Has the code of [`rate_exceeded`], after which every client backs off.
+pub fn disk_busy(shard: ShardId, stream: &StreamName, retry_after: Duration) -> ApiError {
+    let message = format!(
+        "The disk that holds shard {shard} of stream {stream} is busy with other reads. The shard is within its limits; \
+         retry after {} ms.",
+        retry_after.as_millis()
+    );
+    ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message).with_retry_after(retry_after)
+}
+
 /// The iterator is older than five minutes.
 pub fn iterator_expired(created: Timestamp, now: Timestamp, tolerated: Duration) -> ApiError {
     iterator_expired_since(&java_date(created), now, tolerated)

@@ -246,7 +246,7 @@ async fn scan_with_retry(
     loop {
         let Some(permit) = scan_permits::next(permits).await else {
             // Report a saturated disk as throttling, which every client knows how to handle.
-            let busy = NodeError::Throttled { bucket: Bucket::ReadBytes, retry_after: scan_permits::WAIT_MAX };
+            let busy = NodeError::Throttled { bucket: Bucket::DiskReads, retry_after: scan_permits::WAIT_MAX };
             return Err(budget.reject(host, no, busy));
         };
         match scan_with_permit(host, shared, no, request, now, permit).await {

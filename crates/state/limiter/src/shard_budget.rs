@@ -6,13 +6,15 @@ use std::fmt;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-/// One of a shard's limits.
+/// The limit that a throttled call has met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Bucket {
     WriteBytes,
     WriteRecords,
     ReadBytes,
     ReadCalls,
+    /// The node's concurrent scans, which all its shards share.
+    DiskReads,
 }
 
 impl fmt::Display for Bucket {
@@ -22,6 +24,7 @@ impl fmt::Display for Bucket {
             Bucket::WriteRecords => "write records per second",
             Bucket::ReadBytes => "read bytes per second",
             Bucket::ReadCalls => "read calls per second",
+            Bucket::DiskReads => "concurrent disk reads",
         })
     }
 }

@@ -14,6 +14,7 @@ use anabranch_api::{
 };
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
+use anabranch_limiter::Bucket;
 use anabranch_types::{ShardId, StreamArn, limits};
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,6 +78,9 @@ pub(crate) async fn read(
     record_read(gateway, &map, position.shard, &reply, request.wait_max.is_zero().then_some(started));
     let mut reply = reply.map_err(|error| match error {
         NodeError::NoSuchShard { .. } => absent(),
+        NodeError::Throttled { bucket: Bucket::DiskReads, retry_after } => {
+            messages::disk_busy(position.shard, &position.name, retry_after)
+        }
         NodeError::Throttled { bucket, retry_after } => {
             messages::rate_exceeded(position.shard, &position.name, context.account, bucket, retry_after)
         }

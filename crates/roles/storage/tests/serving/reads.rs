@@ -102,7 +102,7 @@ async fn a_read_without_a_scan_permit_is_throttled_unless_it_is_at_the_tip() {
     let taken = world.scans.forget_permits(world.scans.available_permits());
     let rejected = timeout(Duration::from_secs(1), world.storage.read(read_of(FIRST, old))).await;
     let rejected = rejected.expect("it is throttled before its caller times out");
-    assert!(matches!(rejected, Err(NodeError::Throttled { bucket: Bucket::ReadBytes, .. })), "{rejected:?}");
+    assert!(matches!(rejected, Err(NodeError::Throttled { bucket: Bucket::DiskReads, .. })), "{rejected:?}");
     let at_tip = timeout(Duration::from_secs(1), world.read(FIRST, tip)).await;
     assert_eq!(texts(&at_tip.expect("it gets a permit")), ["new"]);
     world.scans.add_permits(taken);

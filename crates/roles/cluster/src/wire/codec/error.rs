@@ -55,18 +55,23 @@ pub(in crate::wire) fn replied<T>(reply: Result<Result<T, NodeError>, CodecError
 }
 
 pub(super) fn throttled_out(bucket: Bucket, retry_after: std::time::Duration) -> proto::Throttled {
-    proto::Throttled { bucket: bucket_out(bucket).into(), retry_after: Some(span_out(retry_after)) }
+    proto::Throttled {
+        bucket: bucket_out(bucket).into(),
+        retry_after: Some(span_out(retry_after)),
+        is_disk_busy: bucket == Bucket::DiskReads,
+    }
 }
 
 pub(super) fn throttled_in(throttled: proto::Throttled) -> Result<(Bucket, std::time::Duration), CodecError> {
-    Ok((bucket_in(throttled.bucket)?, span_in(throttled.retry_after, "retry after")?))
+    let bucket = if throttled.is_disk_busy { Bucket::DiskReads } else { bucket_in(throttled.bucket)? };
+    Ok((bucket, span_in(throttled.retry_after, "retry after")?))
 }
 
 fn bucket_out(bucket: Bucket) -> proto::Bucket {
     match bucket {
         Bucket::WriteBytes => proto::Bucket::WriteBytes,
         Bucket::WriteRecords => proto::Bucket::WriteRecords,
-        Bucket::ReadBytes => proto::Bucket::ReadBytes,
+        Bucket::ReadBytes | Bucket::DiskReads => proto::Bucket::ReadBytes,
         Bucket::ReadCalls => proto::Bucket::ReadCalls,
     }
 }

@@ -38,7 +38,13 @@ fn bytes() -> impl Strategy<Value = Bytes> {
 }
 
 fn bucket() -> impl Strategy<Value = Bucket> {
-    prop_oneof![Just(Bucket::WriteBytes), Just(Bucket::WriteRecords), Just(Bucket::ReadBytes), Just(Bucket::ReadCalls)]
+    prop_oneof![
+        Just(Bucket::WriteBytes),
+        Just(Bucket::WriteRecords),
+        Just(Bucket::ReadBytes),
+        Just(Bucket::ReadCalls),
+        Just(Bucket::DiskReads)
+    ]
 }
 
 fn counter() -> impl Strategy<Value = Counter> {
