@@ -197,7 +197,7 @@ impl HostedGroup {
         self.check_space()
     }
 
-    fn check_space(&self) -> Result<(), NodeError> {
+    pub(crate) fn check_space(&self) -> Result<(), NodeError> {
         self.writable.check()?;
         self.group.check_space().map_err(|error| NodeError::Unavailable { reason: error.to_string() })
     }

@@ -15,8 +15,9 @@ use crate::queues::expiry::Undelivered;
 use anabranch_catalog::FUTURE_RECORDS_LEVEL;
 use anabranch_cluster::{NodeError, Router};
 use anabranch_runtime::{GAP_TOLERATED, JUMP_TOLERATED};
-use anabranch_shard::{Outcome, Tick};
+use anabranch_shard::{BucketId, Outcome, Tick};
 use anabranch_types::Timestamp;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -34,6 +35,7 @@ const FLUSH_CHECKS_MAX: u32 = 30;
 pub(crate) async fn flush(host: Arc<HostedGroup>) {
     let stopping = host.env.tasks.stopping();
     let mut flushed_at = host.env.clock.monotonic();
+    let mut freed = Freed::default();
     loop {
         tokio::select! {
             () = stopping.cancelled() => return,
@@ -54,11 +56,41 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
             host.group.request_flush().await;
             flushed_at = now;
         }
+        free_full_disk(&host, &mut freed).await;
         if !host.splits.needs_log() || host.group.log_is_under_pressure() {
             host.group.reclaim_log_space().await;
             prefer_snapshots_after_split(&host).await;
         }
         hand_over_after_failed_checkpoint(&host).await;
+    }
+}
+
+/// The last state whose garbage [`free_full_disk`] has begun to free.
+#[derive(Default)]
+struct Freed {
+    /// The buckets, and the live bytes of those that have garbage.
+    contents: Option<(Vec<BucketId>, BTreeMap<BucketId, u64>)>,
+    applied: u64,
+}
+
+/// While puts are rejected, frees the space of deleted and expired records at once. A flush removes dropped buckets, and
+/// the reclaim task rewrites the others.
+async fn free_full_disk(host: &HostedGroup, freed: &mut Freed) {
+    if host.check_space().is_ok() {
+        freed.contents = None;
+        return;
+    }
+    {
+        let shared = host.current.load();
+        let state = shared.state.read();
+        let contents = Some((state.buckets().map(|bucket| bucket.id).collect(), state.buckets_with_garbage()));
+        if freed.contents != contents {
+            *freed = Freed { contents, applied: state.applied() };
+            host.erasure.due.notify_one();
+        }
+    }
+    if host.group.status().flushed_index.unwrap_or(0) < freed.applied && flush_largest::flush_fits_on_disk(host) {
+        host.group.request_flush().await;
     }
 }
 
@@ -101,7 +133,7 @@ async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
     let _: Result<(), NodeError> = host.read_store(&shared, move || Err(store_failed(error))).await;
 }
 
-/// Logs trims and expires due records, until the node stops.
+/// Logs trims, and expires due records and shards, until the node stops.
 pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
     let stopping = host.env.tasks.stopping();
     // Take the baseline for clock jump detection now, not at the first tick.
@@ -117,6 +149,9 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
             tracing::warn!(group = %host.id(), %error, "failed to apply a trim; will retry");
         }
         expire(&host, &router, &mut agreed).await;
+        if let Some(Err(error)) = stopping.run_until_cancelled(crate::forget_shards::forget_shards(&host)).await {
+            tracing::warn!(group = %host.id(), %error, "failed to remove expired shards; will retry");
+        }
     }
 }
 

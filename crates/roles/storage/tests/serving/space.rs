@@ -63,6 +63,24 @@ async fn a_stream_deleted_before_the_upgrade_frees_its_space_once_every_node_is_
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_deletion_frees_a_full_disk_within_seconds() {
+    let (dir, view) = (tempfile::tempdir().unwrap(), ViewWatch::new(view_at(EXTENTS_LEVEL)));
+    let shared = SharedResources::new(&SharedOptions::default()).unwrap();
+    let options = StoreOptions { compress: false, ..StoreOptions::default() };
+    let store = Arc::new(RocksStore::open(&dir.path().join("state"), &options, &shared).unwrap());
+    let world = start(&dir.path().join("log"), Arc::clone(&store) as _, &view, RETENTION * 365).await;
+    fill(&world).await;
+    world.writable.reject("the disk is full".to_owned());
+    world.settle().await;
+    assert_eq!(store.stats().table_bytes / RECORD_BYTES, 4);
+
+    world.storage.drop_stream(GROUP, STREAM).await.unwrap();
+    world.settle().await;
+    assert_eq!(store.stats().table_bytes / RECORD_BYTES, 1);
+    world.crash().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn i11_a_stream_expires_from_the_disk_although_its_neighbour_is_kept_for_a_year() {
     // At the lower level both streams write to one bucket.
     for written_at in [EXTENTS_LEVEL - 1, EXTENTS_LEVEL] {
