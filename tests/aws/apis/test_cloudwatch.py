@@ -264,8 +264,10 @@ def a_stream_has_metrics_always_and_a_shard_with_enhanced_monitoring(node, cloud
 
 
 def a_deleted_consumer_queue_or_stream_leaves_prometheus_but_stays_in_cloudwatch(start_node):
-    node = start_node("--stream", "orders:1")
-    client, anabranch = clients.kinesis(node.api), Commands(node.api)
+    node = start_node()
+    client = clients.kinesis(node.api)
+    anabranch = Commands(node.api)
+    anabranch.output("stream", "create", "orders", "--on-demand")
     anabranch.output("queue", "create", "jobs", "--stream", "orders", "--from", "start")
     shard = client.put_record(StreamName="orders", PartitionKey="k", Data=b"x")["ShardId"]
     anabranch.output("queue", "receive", "jobs", "--count", 1, "--wait", 20)

@@ -1,3 +1,31 @@
+//! A data group runs out of log indexes, and an operator follows the runbook.
+
+use crate::harness::node::{self, Node};
+use crate::harness::{deadline, http, streams};
+use anabranch_catalog::{AGED_LOG_INDEX, EXHAUSTED_LOG_INDEX};
+use anabranch_consensus::AppliedState;
+use anabranch_store::{Batch, Family, RocksProvider, SharedOptions, SharedResources, StateDirs, StoreOptions};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::sync::Arc;
+
+const STREAM: &str = "orders";
+
+/// Advances group 1 of a stopped node to `index`, like a snapshot that follows years of entries without an effect.
+fn skip_entries(data_dir: &Path, index: u64) {
+    let dirs = StateDirs::new(&data_dir.join("groups"), "00001");
+    let shared = Arc::new(SharedResources::new(&SharedOptions::default()).expect("valid options"));
+    let store = RocksProvider::new(dirs, StoreOptions::default(), shared).open().expect("the node has stopped");
+    let row = store.get(Family::Meta, AppliedState::ROW_KEY).expect("readable").expect("the node has flushed");
+    let mut applied = AppliedState::from_row(row).expect("a valid row");
+    applied.last.as_mut().expect("the group has entries").index = index;
+
+    let mut batch = Batch::new();
+    batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
+    store.write(batch).expect("written");
+    store.flush().expect("flushed");
+}
+
 /// Returns whether the command succeeded, and its output.
 fn anabranch(node: &Node, arguments: &[&str]) -> (bool, String) {
     let endpoint = format!("http://{}", node.address());
