@@ -12,6 +12,7 @@ import node as nodes
 import programs
 import pytest
 import servers
+import tiered
 import traffic
 from balancer import Balancer
 from cluster import free_address, wait_until
@@ -32,7 +33,10 @@ def release():
 def _start(cluster, release, count):
     assert level_of(release) < level_of(nodes.binary()), "give this version its own feature level"
     programs.run(release, "key", "new", "--file", cluster.key_file)
-    members = configure(cluster, count, f'[encryption]\nkey_file = "{cluster.key_file}"')
+    tier = Path(cluster.key_file).with_name("tier")
+    tier.mkdir()
+    settings = f'[encryption]\nkey_file = "{cluster.key_file}"\n[tier]\nlocation = "{tier}"\ngrace_seconds = {DAY}\n'
+    members = configure(cluster, count, settings + f"[quotas]\nstream_stored_bytes = {2**40}\n")
     for member in members:
         member.start_command[0] = release
     servers.start(cluster, members)
@@ -49,6 +53,20 @@ def _restart(cluster, member, binary):
 
 def _tables(member):
     return boto3.Session(*KEYS, region_name=clients.REGION).client("dynamodb", endpoint_url=member.api)
+
+
+def _write_tiered(member, stream):
+    """A capped and protected stream. Its first record is trimmed, and only the tier has its second."""
+    anabranch = operator(member)
+    client = traffic.default_client(member.api, KEYS)
+    anabranch.output("stream", "create", stream, "--shards", 1)
+    for data in ("trimmed", "kept"):
+        last = client.put_record(StreamName=stream, PartitionKey="k", Data=data)["SequenceNumber"]
+    anabranch.output("stream", "trim", stream, "--before-sequence-number", last, "--yes")
+    anabranch.output("stream", "limits", stream, "--stored-bytes", "1GiB")
+    anabranch.output("stream", "retention", stream, "--local", "1s")
+    anabranch.output("stream", "protect", stream)
+    tiered.wait_for_release(member.api, stream)
 
 
 def _write(member, name):
@@ -70,6 +88,7 @@ def _write(member, name):
     anabranch.output("consume", name, "--group", "billing", "--count", 1)
     client.split_shard(StreamName=name, ShardToSplit=shard, NewStartingHashKey=str(2**127))
     wait_until_active()
+    _write_tiered(member, f"{name}-tiered")
     tables = _tables(member)
     tables.create_table(
         TableName=name,
@@ -94,6 +113,9 @@ def _check(member, name, tokens):
     assert COMPRESSIBLE in anabranch.output("tail", f"{name}-jobs", "--exit-at-end")
     assert b"second" in anabranch.output("consume", name, "--group", "billing", "--count", 1)
     assert _tables(member).scan(TableName=name)["Items"] == [{"k": {"S": name}}]
+    assert list(tiered.read(member.api, f"{name}-tiered")) == [b"kept"]
+    storage = tiered.storage(member.api, f"{name}-tiered")
+    assert (storage["cap_bytes"], storage["protected"]) == (2**30, True)
 
 
 def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(make_cluster, release, tmp_path):
@@ -168,7 +190,7 @@ def a_single_node_returns_to_the_release_after_a_crash_and_then_waits_again(make
     assert DAY - status["upgrade"]["remaining_seconds"] <= status["uptime_seconds"] + 1
 
 
-# On a busy machine, four nodes of 0.2.0 keep losing their leaders.
+# On a busy machine, four unoptimised nodes keep losing their leaders.
 @pytest.mark.alone
 def changes_of_membership_do_not_end_the_wait_but_uptime_does(make_cluster, release):
     cluster = make_cluster()

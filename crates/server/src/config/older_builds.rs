@@ -39,6 +39,10 @@ const CONFIGURATION_KEYS: &Keys = &[
     (16, "calls_per_second", "CreateChannel DeleteChannel DescribeChannel ListChannels UpdateChannel"),
     (16, "channels", "buckets endpoint region access_key secret_key instance_credentials"),
     (17, "cluster", "upgrade_wait_seconds"),
+    (22, "", "require_tls tier"),
+    (22, "quotas", "stream_stored_bytes"),
+    (22, "tier", "location endpoint region access_key secret_key instance_credentials grace_seconds"),
+    (22, "tier", "local_retention_seconds"),
 ];
 
 const USERS_KEYS: &Keys = &[
