@@ -106,9 +106,28 @@ fn fail_each_sync(work: impl Fn(&RocksStore) -> Result<(), StoreError>) -> usize
     failures
 }
 
+fn only_a_failed_flush_logs_warnings_of_rocksdb() {
+    let temporary = tempfile::tempdir().expect("temporary directory");
+    let log = tempfile::NamedTempFile::new().expect("temporary file");
+    tracing_subscriber::fmt().with_writer(log.reopen().expect("opens")).init();
+    let logged = || std::fs::read_to_string(&log).expect("readable");
+    let store = open(temporary.path());
+    apply(&store, 1);
+    store.flush().expect("flush");
+    assert_eq!(logged(), "");
+
+    apply(&store, 2);
+    SYNCS_LEFT.store(0, Ordering::SeqCst);
+    store.flush().expect_err("the MANIFEST's sync fails");
+    assert!(logged().contains("RocksDB reports a problem") && logged().contains("Input/output error"), "{}", logged());
+    assert!(!temporary.path().join("LOG").exists());
+}
+
 /// One test, because the failures apply to the whole process.
 #[test]
 fn a_store_reopens_whole_after_any_sync_of_a_flush_or_a_rewrite_has_failed() {
+    only_a_failed_flush_logs_warnings_of_rocksdb();
+
     let failures = fail_each_sync(RocksStore::flush);
     assert!(failures >= 8, "the three files and the MANIFEST are synced, but {failures} flushes failed");
 

@@ -20,6 +20,9 @@ use crate::{Family, OpenError, SharedOptions, StoreOptions};
 const UNWRAPPED_SETTINGS: &str =
     "avoid_flush_during_shutdown=true;max_bgerror_resume_count=0;strict_bytes_per_sync=true";
 
+/// A healthy store causes these: the first two by any ingestion, and the last by a file with many series.
+const ROUTINE_WARNINGS: [&str; 3] = ["Tail prefetch size", "opened without unique ID", "Estimated tail size"];
+
 const RATE_REFILL_PERIOD_US: i64 = 100_000;
 /// One in this many requests to the rate limiter ignores priority.
 const RATE_FAIRNESS: i32 = 10;
@@ -160,7 +163,9 @@ pub(super) fn logger(dir: &Path) -> InfoLogger {
     let dir = dir.to_owned();
     InfoLogger::new_callback_logger(LogLevel::Warn, move |level, text| {
         // The owner logs an error if the store stops.
-        if matches!(level, LogLevel::Warn | LogLevel::Error | LogLevel::Fatal) {
+        if matches!(level, LogLevel::Warn | LogLevel::Error | LogLevel::Fatal)
+            && !ROUTINE_WARNINGS.iter().any(|routine| text.contains(routine))
+        {
             tracing::warn!(dir = %dir.display(), text = text.trim_end(), "RocksDB reports a problem");
         }
     })
