@@ -8,6 +8,7 @@ mod succession;
 
 use crate::create::{CreateOptions, Created};
 use crate::error::BackupError;
+use crate::inventory::Inventory;
 use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{Records, Streams, uploader_of};
@@ -81,6 +82,7 @@ struct Series {
     prune_at: Duration,
     /// How many backups in a row have found one of another command before them.
     interleaved: u32,
+    inventory: Inventory,
 }
 
 impl Job<'_> {
@@ -181,7 +183,8 @@ impl Job<'_> {
         let mut garbage = previous.map(|previous| previous.garbage).unwrap_or_default();
         garbage.extend(succession.garbage);
         if now >= series.prune_at && !has_diverged && !has_pinned {
-            let (deleted, unused) = self.prune_own(lock, backup.manifest.cluster, options.keep).await?;
+            let (deleted, unused) =
+                self.prune_own(lock, &mut series.inventory, backup.manifest.cluster, options.keep).await?;
             garbage.extend(unused);
             created.deleted = deleted;
             series.prune_at = now + KEPT_INTERVAL;

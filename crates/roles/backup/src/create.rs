@@ -3,6 +3,7 @@
 
 use crate::call::{Call, ClusterInfo};
 use crate::error::BackupError;
+use crate::inventory::Inventory;
 use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{Manifest, State, Streams, Summary, id_at, time_of};
@@ -83,7 +84,8 @@ impl Job<'_> {
             if upload.has_diverged {
                 self.pin_lost_records(&start).await?;
             } else if !has_pinned && options.keep != Keep::default() {
-                let (deleted, mut garbage) = self.prune_own(lock, manifest.cluster, options.keep).await?;
+                let (deleted, mut garbage) =
+                    self.prune_own(lock, &mut Inventory::default(), manifest.cluster, options.keep).await?;
                 self.delete_objects(lock, &mut garbage, Duration::MAX).await?;
                 created.deleted = deleted;
             }

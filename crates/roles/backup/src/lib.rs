@@ -11,6 +11,7 @@ mod create;
 mod error;
 mod gap;
 mod import;
+mod inventory;
 mod job;
 mod last_backup;
 mod lock;

@@ -1,9 +1,10 @@
 //! Deletes old backups of one cluster, and the objects that no remaining backup uses.
 
-use crate::error::{BackupError, failed, survivable};
+use crate::error::{BackupError, failed};
+use crate::inventory::{Backup, Inventory, Owners};
 use crate::job::Job;
 use crate::lock::Lock;
-use crate::manifest::{Manifest, uploader_of};
+use crate::manifest::uploader_of;
 use crate::repository::{CORRUPT, MANIFESTS, OBJECTS, PIN, SKIPPED};
 use anabranch_runtime::PROVEN_AFTER;
 use anabranch_types::{ClusterId, Timestamp};
@@ -51,20 +52,6 @@ pub struct Pruned {
 /// The names and sizes of objects that no backup will ever use again.
 pub(crate) type Garbage = BTreeMap<String, u64>;
 
-/// Each backup by id. `None` if its manifest is unreadable.
-type Owners = BTreeMap<String, Option<Backup>>;
-
-#[derive(Clone, Copy)]
-struct Backup {
-    cluster: u128,
-    created: Timestamp,
-    /// As far as `backup verify` has found.
-    is_corrupt: bool,
-    /// Or it is a salvage with problems.
-    has_gaps: bool,
-    refers_to_tier: bool,
-}
-
 impl Job<'_> {
     /// Deletes backups. It writes no data, so it works on a full disk.
     ///
@@ -72,11 +59,12 @@ impl Job<'_> {
     /// [`BackupError`]. An interrupted run leaves every remaining backup whole.
     pub async fn prune(&self, options: &PruneOptions) -> Result<Pruned, BackupError> {
         self.locked(async |lock| {
-            let owners = self.owners().await?;
-            let ids: Vec<String> = owners.keys().cloned().collect();
+            let mut inventory = Inventory::default();
+            inventory.refresh(self).await?;
+            let ids: Vec<String> = inventory.owners.keys().cloned().collect();
             options.ids.iter().try_for_each(|id| self.repository.find(&ids, Some(id)).map(drop))?;
-            let cluster = self.choose_cluster(&owners, options)?;
-            let (deleted, mut garbage) = self.delete_backups(lock, &owners, cluster, options).await?;
+            let cluster = self.choose_cluster(&inventory.owners, options)?;
+            let (deleted, mut garbage) = self.delete_backups(lock, &mut inventory, cluster, options).await?;
             let (deleted_objects, deleted_bytes) = (garbage.len() as u64, garbage.values().sum());
             self.delete_objects(lock, &mut garbage, Duration::MAX).await?;
             Ok(Pruned { deleted, deleted_objects, deleted_bytes })
@@ -88,34 +76,19 @@ impl Job<'_> {
     pub(crate) async fn prune_own(
         &self,
         lock: &Lock<'_>,
+        inventory: &mut Inventory,
         cluster: u128,
         keep: Keep,
     ) -> Result<(Vec<String>, Garbage), BackupError> {
-        let owners = self.owners().await?;
-        let others = owners.values().flatten().filter(|backup| backup.cluster != cluster).count();
+        inventory.refresh(self).await?;
+        let others = inventory.owners.values().flatten().filter(|backup| backup.cluster != cluster).count();
         if others > 0 && keep != Keep::default() {
             (self.report)(&format!("kept {others} backups of other clusters: `anabranch backup prune` deletes them"));
         }
-        self.delete_backups(lock, &owners, Some(cluster), &PruneOptions { keep, ..Default::default() }).await
-    }
-
-    async fn owners(&self) -> Result<Owners, BackupError> {
-        let (mut owners, corrupt) = (Owners::new(), self.corrupt_objects().await?);
-        for id in self.repository.ids().await? {
-            let manifest = survivable(self.repository.manifest(&id).await)?;
-            let backup = |manifest: Manifest| {
-                let is_corrupt = manifest.objects().any(|object| corrupt.contains_key(&object.name));
-                Backup {
-                    cluster: manifest.cluster,
-                    created: manifest.created,
-                    is_corrupt,
-                    has_gaps: manifest.has_gaps() || !manifest.problems.is_empty(),
-                    refers_to_tier: manifest.references().next().is_some(),
-                }
-            };
-            owners.insert(id, manifest.ok().map(backup));
-        }
-        Ok(owners)
+        let options = PruneOptions { keep, ..Default::default() };
+        let deleted = self.delete_backups(lock, inventory, Some(cluster), &options).await;
+        // A manifest may have become unreadable.
+        deleted.inspect_err(|_| *inventory = Inventory::default())
     }
 
     fn choose_cluster(&self, owners: &Owners, options: &PruneOptions) -> Result<Option<u128>, BackupError> {
@@ -137,10 +110,11 @@ impl Job<'_> {
     async fn delete_backups(
         &self,
         lock: &Lock<'_>,
-        owners: &Owners,
+        inventory: &mut Inventory,
         cluster: Option<u128>,
         options: &PruneOptions,
     ) -> Result<(Vec<String>, Garbage), BackupError> {
+        let owners = inventory.owners.clone();
         let mut doomed: BTreeSet<&str> = options.ids.iter().map(String::as_str).collect();
         let own = owners.iter().filter(|(id, _)| !doomed.contains(id.as_str()));
         let own = own.filter_map(|(id, backup)| Some((id.as_str(), backup.filter(|of| Some(of.cluster) == cluster)?)));
@@ -167,7 +141,11 @@ impl Job<'_> {
                 doomed.insert(id);
             }
         }
-        let garbage = self.garbage(owners, &doomed).await?;
+        // The others are deleted in favour of these, which may have been read long ago.
+        for id in BTreeSet::from([intact, whole, copy]).into_iter().flatten() {
+            self.repository.manifest(id).await?;
+        }
+        let garbage = self.garbage(inventory, &doomed).await?;
         for id in &doomed {
             lock.confirm().await?;
             self.repository.delete(&format!("{MANIFESTS}/{id}")).await?;
@@ -205,32 +183,29 @@ impl Job<'_> {
         Ok(true)
     }
 
-    /// The objects that are certainly unused once the `doomed` backups are gone.
-    async fn garbage(&self, owners: &Owners, doomed: &BTreeSet<&str>) -> Result<Garbage, BackupError> {
-        let mut unused = self.repository.sizes(OBJECTS).await?;
-        let (mut of_doomed, mut newest_unreadable) = (BTreeSet::new(), None);
-        for (id, owner) in owners {
-            let manifest = if owner.is_some() { Some(self.repository.manifest(id).await?) } else { None };
-            let objects = manifest.iter().flat_map(Manifest::objects);
-            if doomed.contains(id.as_str()) {
-                of_doomed.extend(objects.map(|object| object.name.clone()));
-            } else if manifest.is_some() {
-                objects.for_each(|object| _ = unused.remove(&object.name));
-            } else {
-                let remedy = format!("delete it with `anabranch backup prune --id {id}` if no other build can read it");
-                self.warn(format!(
-                    "kept backup {id} and all older objects, because its manifest is unreadable: {remedy}"
-                ));
-                newest_unreadable = Some(id.as_str());
-            }
+    /// Removes the `doomed` backups from `inventory`. Returns the objects that are certainly unused once they are gone.
+    async fn garbage(&self, inventory: &mut Inventory, doomed: &BTreeSet<&str>) -> Result<Garbage, BackupError> {
+        let clusters: BTreeSet<u128> = inventory.owners.values().flatten().map(|backup| backup.cluster).collect();
+        let mut of_doomed = BTreeSet::new();
+        for id in doomed {
+            of_doomed.extend(inventory.remove(self, id).await?);
         }
+
+        let mut newest_unreadable = None;
+        for (id, _) in inventory.owners.iter().filter(|(_, owner)| owner.is_none()) {
+            let remedy = format!("delete it with `anabranch backup prune --id {id}` if no other build can read it");
+            self.warn(format!("kept backup {id} and all older objects, because its manifest is unreadable: {remedy}"));
+            newest_unreadable = Some(id.as_str());
+        }
+
+        let mut unused = self.repository.sizes(OBJECTS).await?;
+        unused.retain(|name, _| !inventory.is_used(name));
         let unfinished = self.repository.unfinished().await?.map(|(_, streams)| streams).unwrap_or_default();
         unfinished
             .values()
             .flat_map(|records| &records.segments)
             .for_each(|segment| _ = unused.remove(&segment.object.name));
         // An object that no manifest names is left over from an interrupted run. Only a single cluster proves whose.
-        let clusters: BTreeSet<u128> = owners.values().flatten().map(|backup| backup.cluster).collect();
         unused.retain(|name, _| {
             let Some(uploader) = uploader_of(name) else { return false };
             let is_ours = clusters.len() == 1 || of_doomed.contains(name) || doomed.contains(uploader);

@@ -3,6 +3,7 @@ use futures::StreamExt;
 use futures::channel::mpsc;
 use futures::future::{Either, select};
 use object_store::memory::InMemory;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -57,6 +58,44 @@ async fn backups_every_five_seconds_leave_fewer_than_a_thousand_objects() {
     assert_eq!((verified.intact.len() as u64, verified.corrupt), (hours + 2, Vec::new()));
     assert_eq!(verified.objects, place.objects().await.len() as u64, "no object is left over");
     assert_eq!(place.restored(None).await.len() as u64, hours * ROUNDS_PER_HOUR + 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_hourly_prune_takes_no_longer_with_a_long_history_and_deletes_exactly_the_unused_objects() {
+    let mut place = Place::new();
+    let slow = ThrottleConfig { wait_get_per_call: Duration::from_millis(50), ..ThrottleConfig::default() };
+    place.repository.store = anabranch_s3::Clients::of(std::sync::Arc::new(ThrottledStore::new(InMemory::new(), slow)));
+    let source = Cluster::with_chunks(1);
+    let job = place.job();
+    let options = CreateOptions { keep: Keep { count: NonZeroUsize::new(60), duration: None }, ..Default::default() };
+
+    let (sender, mut durations) = mpsc::unbounded();
+    let done = |created: &Created| {
+        let began = crate::manifest::time_of(&created.backup.id).expect("an id");
+        sender.unbounded_send(place.env.clock.wall().millis_since(began)).expect("the test is listening");
+    };
+    let watch = async {
+        let mut millis: Vec<u64> = Vec::new();
+        for round in 0..80 {
+            millis.push(durations.next().await.expect("the backups continue"));
+            place.env.sleep(INTERVAL).await;
+            source.write(3);
+            if round == 70 {
+                let other_command = PruneOptions { ids: vec![place.ids().await.remove(30)], ..Default::default() };
+                place.job().prune(&other_command).await.expect("prunable");
+            }
+        }
+        millis
+    };
+    let backups = pin!(job.create_every(&source, Duration::from_secs(3_601), options, &done));
+    let watch = pin!(watch);
+    let Either::Right((millis, _)) = select(backups, watch).await else { panic!("the series has ended") };
+
+    // The last one also reads the manifest that it deletes, and confirms the lock.
+    assert!(millis[79] < millis[2] + 3 * 50, "{millis:?}");
+    let verified = place.job().verify(None).await.expect("readable");
+    assert_eq!((verified.intact.len(), verified.corrupt), (60, Vec::new()));
+    assert_eq!(verified.objects, place.objects().await.len() as u64, "no object is left over");
 }
 
 #[tokio::test(start_paused = true)]
