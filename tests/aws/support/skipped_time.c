@@ -52,6 +52,13 @@ int gettimeofday(struct timeval *now, void *zone) {
     return result;
 }
 
+time_t time(time_t *copy) {
+    FIND_ORIGINAL(time);
+    time_t now = original(NULL) + skipped_seconds();
+    if (copy) *copy = now;
+    return now;
+}
+
 int clock_nanosleep(clockid_t clock, int flags, const struct timespec *time, struct timespec *left) {
     FIND_ORIGINAL(clock_nanosleep);
     struct timespec own = flags & TIMER_ABSTIME ? for_kernel(*time) : *time;

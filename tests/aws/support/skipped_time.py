@@ -37,6 +37,12 @@ class SkippedTime:
         libraries = f"{library}:{self.syncs.environment['LD_PRELOAD']}"
         self.environment = self.syncs.environment | {"LD_PRELOAD": libraries, "SKIPPED_TIME_FILE": str(file)}
         monkeypatch.setattr("botocore.auth.get_current_datetime", self.now)
+        self._monkeypatch = monkeypatch
+
+    def apply_to_all_processes(self) -> None:
+        """For the commands with which `make_cluster` ends. The test must request `monkeypatch` before that fixture."""
+        for name, value in self.environment.items():
+            self._monkeypatch.setenv(name, value)
 
     def now(self) -> datetime:
         return datetime.now(UTC) + timedelta(seconds=self._seconds[0])

@@ -15,7 +15,7 @@ use crate::manifest::{Manifest, State, Summary, stream_of};
 use crate::node::Node;
 use crate::prune::pin_name;
 use crate::repository::{PIN, SKIPPED};
-use anabranch_catalog::RESTORE_REMEDY;
+use anabranch_catalog::{Image, RESTORE_REMEDY};
 use anabranch_coordination::encode;
 use anabranch_types::{StreamMode, StreamUid};
 use serde::Serialize;
@@ -179,7 +179,7 @@ impl Job<'_> {
         if !options.allow_gaps {
             self.repository.check_objects(&manifest).await.map_err(with_remedy)?;
         }
-        let (master_keys, undecryptable_streams) = self.check_keys(node, &state).await?;
+        let (master_keys, undecryptable_streams) = self.check_keys(node, &manifest, &state).await?;
         if let Some((stream, reason)) = undecryptable_streams.first_key_value().filter(|_| !options.allow_gaps) {
             return failed(format!(
                 "the node cannot decrypt stream {stream}: {reason}. Give every gateway the key file of the old cluster \
@@ -283,21 +283,28 @@ impl Job<'_> {
         failed(format!("the cluster is not empty (streams: {streams}, tables: {tables}): {remedy}"))
     }
 
-    /// Returns the backup's master keys, and the streams that the node cannot decrypt.
+    /// Returns the master keys that the restored records and new puts need, and the streams that the node cannot decrypt.
     async fn check_keys(
         &self,
         node: &dyn Node,
+        manifest: &Manifest,
         state: &State,
     ) -> Result<(BTreeSet<String>, BTreeMap<String, String>), BackupError> {
         let (mut master_keys, mut undecryptable) = (BTreeSet::new(), BTreeMap::new());
         for (uid, image) in &state.streams {
             let stream = stream_of(*uid, image)?;
-            if stream.data_keys().next().is_none() {
+            let positions = manifest.streams.get(uid).into_iter().flat_map(|records| records.shards.values());
+            let oldest = positions.map(|position| position.visible_from).min().unwrap_or(manifest.created);
+            let keys = Vec::from_iter(stream.data_keys_used_since(oldest));
+            if keys.is_empty() {
                 continue;
             }
-            master_keys.extend(stream.data_keys().map(|key| key.wrapped.master.as_str().to_owned()));
+
+            master_keys.extend(keys.iter().map(|key| key.wrapped.master.as_str().to_owned()));
+            let mut image = Image::decode(image).map_err(unreadable)?;
+            image.retain_keys(|id| keys.iter().any(|key| key.id == id));
             let name = stream.stream.name.to_string();
-            match node.query::<Option<String>>(Call::CheckKeys, image).await {
+            match node.query::<Option<String>>(Call::CheckKeys, &image.encode()).await {
                 Ok((reason, _)) => undecryptable.extend(reason.map(|reason| (name, reason))),
                 Err(error) if error.to_string().contains(UNKNOWN_CALL) => {
                     self.warn(format!("the node is too old to check its key file: read a record of {name} afterwards"));

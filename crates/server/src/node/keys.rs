@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView, env: &Env) -> Arc<dyn Kms> {
     let (path, may_create) = match &config.key_file {
         KeyFileChoice::None => {
-            warn_of_missing_keys(&needed(view), "no key file is configured");
+            warn_of_missing_keys(&needed(view, env), "no key file is configured");
             return Arc::new(NoKeys);
         }
         KeyFileChoice::Given(path) => (path.clone(), false),
@@ -25,8 +25,9 @@ pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView,
         KeyFileChoice::CreateIfMissing(Some(path)) => (path.clone(), true),
     };
     let file = KeyFile::new(path, Arc::clone(&env.random));
-    let needed = needed(view);
-    if may_create && needed.is_empty() && !file.path().exists() {
+    let needed = needed(view, env);
+    let has_data_keys = view.map.streams().any(|stream| stream.data_keys().next().is_some());
+    if may_create && !has_data_keys && !file.path().exists() {
         match file.create_if_missing() {
             Ok(()) => tracing::info!(path = %file.path().display(), "created the key file; back it up"),
             Err(error) => tracing::warn!(%error, "cannot create the key file"),
@@ -43,9 +44,11 @@ pub(super) fn open(config: &NodeConfig, directory: &DataDir, view: &ClusterView,
     Arc::new(file)
 }
 
-/// Returns the master keys that wrap the data keys of any stream.
-fn needed(view: &ClusterView) -> BTreeSet<KmsKeyId> {
-    view.map.streams().flat_map(|stream| stream.data_keys()).map(|key| key.wrapped.master.clone()).collect()
+/// Returns the master keys that unexpired records and new puts need.
+fn needed(view: &ClusterView, env: &Env) -> BTreeSet<KmsKeyId> {
+    let now = env.clock.wall();
+    let keys = view.map.streams().flat_map(|map| map.data_keys_used_since(now.minus(map.stream.retention)));
+    keys.map(|key| key.wrapped.master.clone()).collect()
 }
 
 fn warn_of_missing_keys(missing: &BTreeSet<KmsKeyId>, reason: &str) {

@@ -9,6 +9,7 @@ use crate::shard_map::ShardMap;
 use crate::stream::attachment::{Attachment, AttachmentSettings};
 use crate::stream::reshard::ReshardHistory;
 use crate::stream::{StreamMap, StreamStatus};
+use anabranch_types::DataKeyId;
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -67,6 +68,11 @@ impl Image {
         self.rows.retain(|(key, _)| !is_key(key));
         self.rows.extend(later.rows.into_iter().filter(|(key, _)| is_key(key)));
         self
+    }
+
+    /// Leaves out data keys. The result serves to check the others, and cannot be restored.
+    pub fn retain_keys(&mut self, is_kept: impl Fn(DataKeyId) -> bool) {
+        self.rows.retain(|(key, _)| !matches!(RowKey::decode(key), Ok(RowKey::DataKey(_, id)) if !is_kept(id)));
     }
 
     /// A map with the image's stream or accounts, and nothing else. Its invariants are not checked.

@@ -4,7 +4,7 @@
 
 use super::data_keys::PlaintextKey;
 use crate::gateway::Gateway;
-use anabranch_catalog::{CommandKind, RotateDataKey, StreamKey};
+use anabranch_catalog::{CommandKind, RotateDataKey, RotateDataKeyError, StreamKey};
 use anabranch_cluster::propose;
 use anabranch_runtime::OnFailure;
 use std::sync::Arc;
@@ -34,6 +34,9 @@ pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<PlaintextKey>, store
         };
         match propose(&*metadata, &RotateDataKey { uid, replaced, wrapped, now }).await {
             Ok(Ok(_)) => tracing::info!(stream = %uid, %replaced, "rotated a data key"),
+            Ok(Err(error @ RotateDataKeyError::KeyLimit { .. })) => {
+                tracing::warn!(stream = %uid, %error, "cannot rotate a data key: move the producers to a new stream");
+            }
             // Usually another gateway rotated it first.
             Ok(Err(rejection)) => {
                 tracing::debug!(stream = %uid, %rejection, "the catalog rejected a data key rotation")

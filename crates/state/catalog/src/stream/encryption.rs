@@ -6,9 +6,13 @@
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
 use crate::limits::{ENCRYPTION_SWITCHES_PER_DAY, RECENT_ENCRYPTION_CALLS_MAX};
 use crate::recent::push_bounded;
-use crate::stream::daily_quota;
+use crate::stream::{StreamMap, daily_quota};
 use anabranch_types::{DataKeyId, KmsKeyId, RequestId, StreamUid, Timestamp, WrappedKey};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Allows for a gateway that learns late of a new key, and for a clock that was behind.
+const RETIREMENT_MARGIN: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamKey {
@@ -103,6 +107,18 @@ impl EncryptionSetting {
     /// Records a call for deduplication.
     pub fn record(&mut self, request: RequestId) {
         push_bounded(&mut self.recent, request, RECENT_ENCRYPTION_CALLS_MAX);
+    }
+}
+
+impl StreamMap {
+    /// The data keys of the records that arrive from `time` on. This relies on clocks, so it must delete nothing (D8).
+    pub fn data_keys_used_since(&self, time: Timestamp) -> impl Iterator<Item = &StreamKey> {
+        let setting = &self.encryption().setting;
+        let stopped = setting.switched.last().copied().filter(|_| setting.active_key.is_none());
+        self.data_keys().filter(move |key| {
+            let replaced = self.data_key(DataKeyId(key.id.0.saturating_add(1))).map(|next| next.created);
+            replaced.or(stopped).is_none_or(|retired| retired.plus(RETIREMENT_MARGIN) >= time)
+        })
     }
 }
 
