@@ -13,6 +13,7 @@ ROOT = Path(__file__).resolve().parents[3]
 CHART = ROOT / "helm/anabranch"
 HELM_VERSION = "4.2.0"
 SEAWEEDFS_VERSION = "4.18"
+ROCKSDB_VERSION = "11.8.1"
 OPENTOFU_VERSION = "1.11.5"
 AWS_PROVIDER_VERSION = "6.46.0"
 # Only ends a hung test.
@@ -40,6 +41,10 @@ def helm():
 
 def weed():
     return _find("weed", f"seaweedfs-{SEAWEEDFS_VERSION}", "bin", "micromamba", _install_from_conda)
+
+
+def rocksdb_library():
+    return _find("librocksdb.so", f"rocksdb-{ROCKSDB_VERSION}", "lib", "micromamba", _install_from_conda)
 
 
 def tofu():

@@ -1,7 +1,8 @@
 """Skips time for several processes at once.
 
 The wall clock and the monotonic clock move together, so a node counts a skip as uptime and needs no `confirm-clock`.
-Each periodic task runs once per skip, when its thread next wakes. Calls that are in flight during a skip time out.
+Each periodic task runs once per skip, when its thread next wakes. Calls that are in flight during a skip time out,
+peers reconnect, and leaders reject proposals until their next heartbeat.
 """
 
 import mmap
