@@ -72,7 +72,7 @@ impl<'a> SeriesScan<'a> {
         let mut from = self.from.to_vec();
         let mut window = self.position..=self.position;
         let mut files = 1;
-        let mut highest = self.position.saturating_sub(1);
+        let mut visited = Vec::new();
         loop {
             // The first position of each file after the window. The iterator lacks entries from the lowest one on.
             let later = RefCell::new(Vec::new());
@@ -93,18 +93,20 @@ impl<'a> SeriesScan<'a> {
                 if position_of(key) > limit && key >= &first_key(self.series, limit + 1)[..] {
                     return ControlFlow::Break(());
                 }
-                highest = highest.max(position_of(key));
+                key.clone_into(&mut visited);
                 flow = visit(key, value);
                 flow
             })?;
 
             let mut later = later.into_inner();
             if flow.is_break() || later.is_empty() {
-                return Ok(flow.map_continue(|()| highest));
+                let end = if visited.is_empty() { self.position.saturating_sub(1) } else { position_of(&visited) };
+                return Ok(flow.map_continue(|()| end));
             }
             later.sort_unstable();
             window = later[0]..=later[files.min(later.len()) - 1];
-            from = first_key(self.series, later[0]);
+            // A level's next file is seen late, and its first position can be that of another series in the slot.
+            from = first_key(self.series, later[0]).max([&visited[..], &[0]].concat());
             files = files.saturating_mul(WINDOW_GROWTH);
         }
     }
