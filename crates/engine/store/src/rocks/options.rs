@@ -16,9 +16,10 @@ use crate::{Family, OpenError, SharedOptions, StoreOptions};
 ///
 /// Closing a store does not flush, so a close and a power loss leave the same state and share one recovery path.
 /// RocksDB never resumes after a background error; the owner reopens the store and replays the log. A flush waits for
-/// each range to be written before it sends the next, because the log's syncs would queue behind it.
-const UNWRAPPED_SETTINGS: &str =
-    "avoid_flush_during_shutdown=true;max_bgerror_resume_count=0;strict_bytes_per_sync=true";
+/// each range to be written before it sends the next, because the log's syncs would queue behind it. A file that is
+/// ingested into the last level is not compacted at once only to reset its sequence numbers.
+const UNWRAPPED_SETTINGS: &str = "avoid_flush_during_shutdown=true;max_bgerror_resume_count=0;\
+    strict_bytes_per_sync=true;bottommost_file_compaction_delay=86400";
 
 /// A healthy store causes these: the first two by any ingestion, and the last by a file with many series.
 const ROUTINE_WARNINGS: [&str; 3] = ["Tail prefetch size", "opened without unique ID", "Estimated tail size"];
