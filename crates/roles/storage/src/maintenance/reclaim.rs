@@ -74,7 +74,7 @@ async fn reclaim_all(host: &HostedGroup) {
             Err(error @ StoreError::Corrupt { .. }) => {
                 // Handle it like a failed read. No caller needs the result.
                 let _: Result<(), NodeError> = host.read_store(&shared, move || Err(store_failed(error))).await;
-                RETRY_AFTER
+                STEP_MIN
             }
             Err(error) => {
                 tracing::warn!(group = %host.id(), %error, "failed to free the space of deleted records; will retry");
