@@ -52,7 +52,7 @@ class _Life:
 
         environment = time.environment | store.variables
         places = [Place(name, cluster.directory / name, environment=environment) for name in "abc"]
-        cluster.start_at(places, "ledger:1", "--no-limits", f"--tier={self.tier}", "--tier-grace=1d")
+        cluster.start_at(places, "ledger:7", "--no-limits", f"--tier={self.tier}", "--tier-grace=1d")
         self.api = cluster.apis()[0]
         self.commands = Commands(self.api, **time.environment)
         self.streams = {name: Stream(api, name) for name, api in zip(RETENTION_HOURS, cluster.apis(), strict=True)}
@@ -69,11 +69,11 @@ class _Life:
         self.cluster.groups += 1
         self.cluster.wait_settled()
 
-    def put(self, name: str, count: int) -> list[bytes]:
+    def put(self, name: str, count: int, **more: str) -> list[bytes]:
         written = self.written[name]
         numbers = range(len(written), len(written) + count)
         payloads = [json.dumps({"n": n, "text": self.random.randbytes(500).hex()}).encode() for n in numbers]
-        records = [{"PartitionKey": str(key), "Data": data} for key, data in enumerate(payloads)]
+        records = [{"PartitionKey": str(key), "Data": data, **more} for key, data in enumerate(payloads)]
         before = self.time.now()
         response = self.streams[name].call("put_records", Records=records)
         assert not response["FailedRecordCount"], response
@@ -127,9 +127,8 @@ class _Life:
     def check_records(self, api: str) -> None:
         wait_until(lambda: all(self.has_only_unexpired(api, name) for name in self.streams), "the expiry of records")
 
-    def flush(self) -> None:
-        """Skips a minute, and waits until every replica of `ledger` has written a file."""
-        [group] = self.cluster.shard_groups("ledger").values()
+    def flush(self, group: int) -> None:
+        """Skips a minute, and waits until every replica of the group has written a file."""
 
         def tables() -> list[set[Path]]:
             return [set(member.data.glob(f"groups/{group:05}*/*.sst")) for member in self.cluster.running()]
@@ -153,14 +152,21 @@ class _Life:
         return statistics.median_low(costs) >> 10
 
     def measure_reads(self) -> dict[str, int]:
+        # Only shards that share a group make its files overlap. `ledger` has more shards than there are data groups.
+        ledger = self.streams["ledger"]
+        groups = self.cluster.shard_groups("ledger")
+        group = statistics.mode(groups.values())
+        first, second, *_ = (shard for shard in ledger.shards() if groups[shard["ShardId"]] == group)
+        hash_keys = [shard["HashKeyRange"]["StartingHashKey"] for shard in (first, second)]
         for _ in range(BUSY_MINUTES):
-            self.put("ledger", 16)
-            self.flush()
+            for hash_key in hash_keys:
+                self.put("ledger", 20, ExplicitHashKey=hash_key)
+            self.flush(group)
 
-        iterator = reading.iterator(self.streams["ledger"].client, "ledger", "shardId-000000000000", "LATEST")
-        record = self.put("ledger", 1)
+        iterator = reading.iterator(ledger.client, "ledger", first["ShardId"], "LATEST")
+        record = self.put("ledger", 1, ExplicitHashKey=hash_keys[0])
         at_the_tip = self.read_kib(iterator, record)
-        self.flush()
+        self.flush(group)
         return {"KiB per read at the tip": at_the_tip, "KiB per read behind a flush": self.read_kib(iterator, record)}
 
     def measure(self) -> Counter[str]:
