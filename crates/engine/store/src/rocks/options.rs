@@ -21,8 +21,10 @@ use crate::{Family, OpenError, SharedOptions, StoreOptions};
 const UNWRAPPED_SETTINGS: &str = "avoid_flush_during_shutdown=true;max_bgerror_resume_count=0;\
     strict_bytes_per_sync=true;bottommost_file_compaction_delay=86400";
 
-/// A healthy store causes these: the first two by any ingestion, and the last by a file with many series.
-const ROUTINE_WARNINGS: [&str; 3] = ["Tail prefetch size", "opened without unique ID", "Estimated tail size"];
+/// A healthy store causes these: the first two by any ingestion, the third by a file with many series, and the last when
+/// two threads delete the same file.
+const ROUTINE_WARNINGS: [&str; 4] =
+    ["Tail prefetch size", "opened without unique ID", "Estimated tail size", "Unable to delete options file"];
 
 const RATE_REFILL_PERIOD_US: i64 = 100_000;
 /// One in this many requests to the rate limiter ignores priority.
