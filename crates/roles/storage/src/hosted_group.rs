@@ -221,7 +221,7 @@ impl HostedGroup {
             return Ok(());
         }
         // A new leader may not have applied its predecessor's puts and new shards yet.
-        self.read_barrier().await?;
+        self.leader_barrier().await?;
         let guard = self.budgets.rebuild_lock().await;
         let (term, now, begun) = (self.group.term(), self.env.now(), self.env.clock.monotonic());
         let (shared, budgets) = (self.current.load(), Arc::clone(&self.budgets));
@@ -272,10 +272,19 @@ impl HostedGroup {
     }
 
     pub(crate) async fn read_barrier(&self) -> Result<(), NodeError> {
-        self.group.read_barrier().await.map_err(|error| match error {
+        self.group.read_barrier().await.map_err(|error| self.barrier_failed(error))
+    }
+
+    /// See [`Group::leader_barrier`].
+    pub(crate) async fn leader_barrier(&self) -> Result<(), NodeError> {
+        self.group.leader_barrier().await.map_err(|error| self.barrier_failed(error))
+    }
+
+    fn barrier_failed(&self, error: BarrierError) -> NodeError {
+        match error {
             BarrierError::NotLeader { leader } => self.not_leader(leader),
             BarrierError::Unavailable { reason } => NodeError::Unknown { reason },
-        })
+        }
     }
 
     pub(crate) async fn transfer_leader(&self, to: ReplicaId) -> Result<(), NodeError> {

@@ -33,10 +33,26 @@ pub(crate) async fn put(
     } else {
         write(host, request, attempt).await?
     };
+    until_readable(host, &results).await?;
     let reply = PutReply { results };
     // Count retries too: their earlier attempts got no response.
     metrics::put_results(&reply, is_lookup);
     Ok(reply)
+}
+
+/// A retry can find its outcome in the state before the store has its records. Reads do not wait for those, so its
+/// acknowledgement must.
+async fn until_readable(host: &HostedGroup, results: &[Vec<RecordResult>]) -> Result<(), NodeError> {
+    let published = host.current.load().published();
+    let is_unpublished = |result: &RecordResult| match result {
+        RecordResult::Stored { counter, .. } | RecordResult::Repeated { counter, .. } => *counter >= published,
+        _ => false,
+    };
+    if results.iter().flatten().any(is_unpublished) {
+        // Any other error would mean that the records were not written.
+        Box::pin(host.read_barrier()).await.map_err(|error| NodeError::Unknown { reason: error.to_string() })?;
+    }
+    Ok(())
 }
 
 async fn write(

@@ -11,6 +11,13 @@ use openraft::raft::linearizable_read::LinearizerOption;
 use std::fmt::Display;
 use std::time::Duration;
 
+/// The entries that are applied when a barrier ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Awaited {
+    Committed,
+    EarlierTerms,
+}
+
 impl Group {
     /// Waits until a read of the machine sees everything acknowledged before this call.
     ///
@@ -19,6 +26,19 @@ impl Group {
     /// # Errors
     /// [`BarrierError`] if this replica cannot confirm that it is the leader.
     pub async fn read_barrier(&self) -> Result<(), BarrierError> {
+        self.barrier(Awaited::Committed).await
+    }
+
+    /// Like [`Group::read_barrier`], but does not wait for this leader's own entries, whose apply can wait for a flush.
+    /// That suffices if only the leader acknowledges a write, and only once reads see it.
+    ///
+    /// # Errors
+    /// Those of [`Group::read_barrier`].
+    pub async fn leader_barrier(&self) -> Result<(), BarrierError> {
+        self.barrier(Awaited::EarlierTerms).await
+    }
+
+    async fn barrier(&self, awaited: Awaited) -> Result<(), BarrierError> {
         let heartbeats = &self.read_heartbeats;
         let read = heartbeats.confirmations.begin_read();
         // Within its lease, openraft returns the index at once. The lease proves nothing: only the confirmations do.
@@ -45,6 +65,9 @@ impl Group {
                 confirmed.map_err(|_| unavailable(format!("no majority responded within {timeout:?}")))?;
             }
             error = self.deposed(term) => return Err(error),
+        }
+        if awaited == Awaited::EarlierTerms && is_committed {
+            return Ok(());
         }
         linearizer.await_ready(&self.raft).await.map(drop).map_err(unavailable)
     }

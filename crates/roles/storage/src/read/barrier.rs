@@ -35,7 +35,7 @@ pub(crate) async fn pass(host: &HostedGroup, request: &ReadRequest) -> Result<()
     if is_continued(host, term, request) && host.last_barrier.is_recent(term, now) {
         return host.check_leader();
     }
-    host.read_barrier().await?;
+    host.leader_barrier().await?;
     host.last_barrier.record(term, now);
     Ok(())
 }

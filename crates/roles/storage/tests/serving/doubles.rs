@@ -27,6 +27,8 @@ pub struct TestStore {
     pub is_corrupt: AtomicBool,
     /// If set, the next scan blocks until the sender is dropped and then reports corruption.
     pub bad_sector: Mutex<Option<mpsc::Receiver<()>>>,
+    /// If set, the next write reports its start and blocks until the sender is dropped, as if it waited for a flush.
+    pub stall: Mutex<Option<(tokio::sync::oneshot::Sender<()>, mpsc::Receiver<()>)>>,
 }
 
 impl TestStore {
@@ -40,6 +42,7 @@ impl TestStore {
             is_failing: AtomicBool::new(false),
             is_corrupt: AtomicBool::new(false),
             bad_sector: Mutex::default(),
+            stall: Mutex::default(),
         }
     }
 
@@ -73,7 +76,15 @@ impl Store for TestStore {
         if self.is_corrupt.load(Ordering::Relaxed) {
             return Err(StoreError::Corrupt { operation: "write", reason: "a compaction failed".to_owned() });
         }
+        let stall = self.stall.lock().take();
+        if let Some((started, resumed)) = stall {
+            let _ = (started.send(()), resumed.recv_timeout(Duration::from_secs(30)));
+        }
         self.store.write(batch)
+    }
+
+    fn may_stall(&self) -> bool {
+        self.stall.lock().is_some()
     }
 
     fn flush(&self) -> Result<(), StoreError> {

@@ -349,3 +349,29 @@ async fn a_timestamp_search_is_rejected_without_a_scan_permit() {
     world.storage.locate(GROUP, FIRST, ReadStart::AtTimestamp(START)).await.unwrap();
     world.crash().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_apply_that_waits_for_a_flush_delays_the_acknowledgement_of_a_retry_but_no_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = TestStore::in_memory(MemoryStore::new());
+    let world = World::start_on(dir.path(), Arc::clone(&store) as _, START, None, log_options()).await;
+    let mut world = world.with_shards().await;
+    world.in_place.take();
+    world.put(1, FIRST, &["acknowledged"]).await;
+
+    let (started, has_started) = tokio::sync::oneshot::channel();
+    let (resume, resumed) = std::sync::mpsc::channel();
+    *store.stall.lock() = Some((started, resumed));
+    let meanwhile = async {
+        has_started.await.unwrap();
+        let mut retry = std::pin::pin!(world.put(2, FIRST, &["stalled"]));
+        assert!(futures::poll!(&mut retry).is_pending(), "no read would return its record");
+        assert_eq!(world.texts(FIRST).await, ["acknowledged"]);
+        drop(resume);
+        retry.await
+    };
+    let (first, retried) = tokio::join!(world.put(2, FIRST, &["stalled"]), meanwhile);
+    assert_eq!(first, retried);
+    assert_eq!(world.texts(FIRST).await, ["acknowledged", "stalled"]);
+    world.crash().await;
+}

@@ -56,7 +56,8 @@ pub struct World {
     /// The scan permits of reads behind the tip.
     pub scans: Arc<Semaphore>,
     /// Runs blocking work inline, because the log task advances time without waiting for other threads.
-    _in_place: BlockingInPlace,
+    /// Take it to give blocking work its own threads.
+    pub in_place: Option<BlockingInPlace>,
 }
 
 /// A cluster in which node 1 has the only replica of each group.
@@ -196,7 +197,7 @@ impl World {
             writable,
             budget,
             scans,
-            _in_place: in_place,
+            in_place: Some(in_place),
         }
     }
 
