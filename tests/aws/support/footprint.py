@@ -33,7 +33,7 @@ def sizes(directory: Path) -> dict[Path, int]:
 
 def of_node(member: Member) -> Counter[str]:
     stores = sizes(member.data / "groups")
-    # RocksDB replaces a MANIFEST only at a size that takes months of real flushes.
+    # RocksDB replaces a MANIFEST only after thousands of flushes, which is more than a test causes.
     others = (path for path in stores if path.suffix != ".sst" and not path.name.startswith("MANIFEST"))
     figures = {
         "files": len(sizes(member.data)),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use rocksdb::perf::set_perf_stats;
-use rocksdb::{Options, PerfContext, PerfMetric, PerfStatsLevel};
+use rocksdb::{PerfContext, PerfMetric, PerfStatsLevel};
 
 use super::*;
 use crate::{Batch, Direction, Family, Rewrite, RocksStore, SharedOptions, SharedResources, Store, StoreOptions};
@@ -115,7 +115,7 @@ fn perform(mut store: RocksStore, step: Step, series: u32, old: u64, now: u64) -
             finish(&store, Rewrite::new(1, keep, 100));
         }
         Step::RewriteUnmarked => {
-            let marking = std::mem::replace(&mut store.bucket_options, Options::default());
+            let marking = std::mem::take(&mut store.bucket_options);
             let all = vec![0]..vec![0xff];
             finish(&store, Rewrite::new(1, vec![all], 300));
             store.bucket_options = marking;
