@@ -151,6 +151,10 @@ impl Endpoint for Calls {
     fn receive(&mut self, frame: Frame) -> io::Result<()> {
         // The call may have been cancelled while the frame was in flight.
         let Some(call) = self.open.get_mut(&frame.call) else { return Ok(()) };
+        // The caller may ask for the round trip as soon as it has the response.
+        if let Content::Request { begun, .. } = call.content {
+            self.delivery.round_trip.lock().observe(begun);
+        }
         match frame.kind {
             // A caller that leaves a whole window of responses unread loses its stream.
             Kind::Response => call.responses = call.responses.take().filter(|to| to.try_send(Ok(frame.body)).is_ok()),
@@ -162,8 +166,7 @@ impl Endpoint for Calls {
             Kind::Ping | Kind::Request | Kind::Open | Kind::Message | Kind::Cancel => return Err(frame.unexpected()),
         }
         match &mut call.content {
-            Content::Request { begun, .. } => {
-                self.delivery.round_trip.lock().observe(*begun);
+            Content::Request { .. } => {
                 self.open.remove(&frame.call);
             }
             Content::Append { window, .. } => window.add_response(),

@@ -13,8 +13,9 @@ pub(in crate::wire) struct RoundTrip {
     /// That of the last ping that followed no entries. The link without entries thus measures the queues that other
     /// traffic causes.
     pub last_ping: Duration,
-    /// Since a link last connected.
-    fastest: Option<Duration>,
+    fastest: Duration,
+    /// `fastest` belongs to the present connections.
+    is_current: bool,
     recent: [Duration; 3],
     sampled_at: Option<Instant>,
 }
@@ -27,19 +28,21 @@ impl RoundTrip {
         recent.sort_unstable();
         let [least, _, most] = recent;
         let is_steady = least >= STEADY_MIN && most - least <= least / 8;
-        if is_steady { least } else { self.fastest.unwrap_or_default() }
+        if is_steady { least } else { self.fastest }
     }
 
-    /// A new connection may take another path.
+    /// A new connection may take another path. The earlier measurement stands until the next one, because timeouts
+    /// that count on it would otherwise shrink whenever one of the two links connects.
     pub fn reconnect(&mut self) {
-        self.fastest = None;
+        self.is_current = false;
     }
 
     /// Records the response to a ping or request.
     pub fn observe(&mut self, sent_at: Instant) {
         let now = Instant::now();
         let took = now - sent_at;
-        self.fastest = Some(self.fastest.map_or(took, |fastest| fastest.min(took)));
+        self.fastest = if self.is_current { self.fastest.min(took) } else { took };
+        self.is_current = true;
         if self.sampled_at.is_none_or(|sampled_at| now - sampled_at >= SAMPLE_EVERY) {
             self.recent = [self.recent[1], self.recent[2], took];
             self.sampled_at = Some(now);
@@ -73,6 +76,7 @@ mod tests {
         assert_eq!(floor_after(round_trip, &[61_000, 60_000, 64_000]).await, 60_000, "the path has changed");
         assert_eq!(floor_after(round_trip, &[300]).await, 100);
         round_trip.reconnect();
+        assert_eq!(floor_after(round_trip, &[]).await, 100);
         assert_eq!(floor_after(round_trip, &[9_000, 2_000, 5_000]).await, 2_000);
     }
 }
