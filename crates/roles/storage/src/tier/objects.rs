@@ -18,6 +18,8 @@ pub(super) const READ_BACK_BYTES: usize = 4 << 20;
 const DELETES_AT_ONCE: usize = 16;
 const MARKER_TEXT: &str = "This folder is the tier of an Anabranch cluster. Do not change or delete its objects.\n";
 
+pub(super) type PageChunks = (Page, Vec<StoredChunk>);
+
 #[derive(Debug, Clone)]
 pub(crate) enum Fault {
     /// The store did not serve a request. That proves nothing about its objects.
@@ -183,6 +185,37 @@ impl TierObjects {
                 Err(Fault::Unreadable { counters, reason })
             }
         }
+    }
+
+    /// Reads the adjacent pages of `run` in one request, up to the first bad one. The result has at least one page.
+    /// Anything else is the result of [`TierObjects::page`] for the first page, so a bad page costs only its own range.
+    pub(super) async fn pages(
+        &self,
+        header: &ObjectHeader,
+        run: Vec<Page>,
+    ) -> Result<Result<Vec<PageChunks>, ObjectHeader>, Fault> {
+        let first = *run.first().expect("a run has a page");
+        let start = first.stored().start;
+        if let [_, .., last] = run[..]
+            && let Ok(Some(stored)) = self.get(&header.name.key(), start..last.stored().end).await
+        {
+            let decode = move |page: Page| {
+                let own = stored.get((page.stored().start - start) as usize..(page.stored().end - start) as usize)?;
+                // A slice would keep the whole response in memory for as long as one page is cached.
+                Some((page, page.decode(Bytes::copy_from_slice(own)).ok()?))
+            };
+            let intact = blocking(move || Vec::from_iter(run.into_iter().map_while(decode))).await.unwrap_or_default();
+            if !intact.is_empty() {
+                return Ok(Ok(intact));
+            }
+        }
+        Ok(self.page(header, first).await?.map(|chunks| vec![(first, chunks)]))
+    }
+
+    /// Like [`TierObjects::pages`], for about 2 MiB from `first` on, and a caller that starts over if the object was replaced.
+    pub(super) async fn run_from(&self, header: &ObjectHeader, first: Page) -> Result<Vec<PageChunks>, Fault> {
+        let replaced = |_| Fault::Unreachable(format!("{} was replaced while it was read", header.name.key()));
+        self.pages(header, header.run_from(first)).await?.map_err(replaced)
     }
 
     /// Like [`TierObjects::page`], for a caller that starts over if the object was replaced.

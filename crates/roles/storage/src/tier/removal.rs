@@ -159,7 +159,8 @@ async fn erase(leader: Leader<'_>, name: ObjectName, kept_from: Counter) -> Resu
     let _charge = charge.map_err(|spent| spent.to_string())?;
     let mut builder = ObjectBuilder::new(name, header.previous, header.earlier_bytes);
     let mut is_changed = false;
-    for page in pages {
+    let mut rest = pages.as_slice();
+    while let Some(&page) = rest.first() {
         if !is_changed && page.counters().start >= kept_from {
             return Ok(());
         }
@@ -167,7 +168,9 @@ async fn erase(leader: Leader<'_>, name: ObjectName, kept_from: Counter) -> Resu
             builder.add_gap(page.last().counter);
         }
         let mut kept = Vec::new();
-        for chunk in tier.objects.chunks(&header, page).await? {
+        let run = tier.objects.run_from(&header, page).await?;
+        rest = &rest[run.len()..];
+        for chunk in run.into_iter().flat_map(|(_, chunks)| chunks) {
             is_changed |= chunk.first() < kept_from;
             kept.extend(chunk.starting_at(kept_from).map_err(|error| unreadable(error.to_string()))?);
         }

@@ -99,10 +99,11 @@ async fn read_pages(tier: &Tier, lookup: &mut Lookup, until: Duration, reply: &m
         }
         let header = tier.objects.search(lookup.key, &lookup.row, &mut search, |_| {}).await?;
         while let Some(page) = header.page_of(lookup.target) {
-            let chunks = tier.objects.chunks(&header, page).await?;
-            tier.status.note_passed(lookup.key, page.last().counter);
-            reply.bytes += chunks.iter().map(|chunk| plain_chunk_bytes(chunk.value()) as u64).sum::<u64>();
-            lookup.target = Target { from: page.counters().end, ..lookup.target };
+            for (page, chunks) in tier.objects.run_from(&header, page).await? {
+                tier.status.note_passed(lookup.key, page.last().counter);
+                reply.bytes += chunks.iter().map(|chunk| plain_chunk_bytes(chunk.value()) as u64).sum::<u64>();
+                lookup.target = Target { from: page.counters().end, ..lookup.target };
+            }
             let gap =
                 || UnreadableRange { counters: page.counters(), reason: GAP_REASON.to_owned(), is_given_up: true };
             reply.unreadable = page.is_gap().then(gap);

@@ -21,6 +21,11 @@ use std::ops::Range;
 /// One read of so many bytes gets any header.
 pub const HEADER_BYTES_MAX: u64 = 4 << 10;
 const PAGES_MAX: usize = 128;
+/// A page ends once its chunks have this size before compression. A small read fetches a whole page, so pages are about
+/// as small as the header of the largest object permits.
+const PAGE_BYTES: usize = 160 << 10;
+/// The weight of the pages that one request reads: 2 MiB of chunks, of which the last page may have only a few.
+const RUN_WEIGHT_MAX: usize = (2 << 20) + PAGE_BYTES;
 /// Above a page with the largest record.
 const LIST_BYTES_MAX: u32 = 16 << 20;
 const MAGIC: u32 = u32::from_be_bytes(*b"ANBT");
@@ -121,6 +126,16 @@ impl ObjectHeader {
         self.pages().find(|page| target.is_reached_by(page.last()))
     }
 
+    /// The adjacent pages from `first` on that one request may read. A gap is alone in its run.
+    pub fn run_from(&self, first: Page) -> Vec<Page> {
+        let mut weight = first.weight();
+        let later = self.pages().skip_while(|page| *page != first).skip(1).take_while(|page| {
+            weight += page.weight();
+            weight <= RUN_WEIGHT_MAX && !first.is_gap() && !page.is_gap()
+        });
+        std::iter::once(first).chain(later).collect()
+    }
+
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.put_u32(MAGIC);
@@ -215,6 +230,11 @@ impl Page {
     /// The memory that its chunks take.
     pub fn list_bytes(&self) -> usize {
         self.entry.list_bytes as usize
+    }
+
+    /// Estimates the bytes of its chunks before compression, which the header lacks.
+    pub fn weight(&self) -> usize {
+        self.list_bytes().max(PAGE_BYTES)
     }
 
     /// Reads the chunks from the bytes of [`Page::stored`].
