@@ -204,12 +204,22 @@ impl TierObjects {
                 // A slice would keep the whole response in memory for as long as one page is cached.
                 Some((page, page.decode(Bytes::copy_from_slice(own)).ok()?))
             };
+            let run = run.clone();
             let intact = blocking(move || Vec::from_iter(run.into_iter().map_while(decode))).await.unwrap_or_default();
             if !intact.is_empty() {
                 return Ok(Ok(intact));
             }
         }
-        Ok(self.page(header, first).await?.map(|chunks| vec![(first, chunks)]))
+        let mut intact = match self.page(header, first).await? {
+            Ok(chunks) => vec![(first, chunks)],
+            Err(replaced) => return Ok(Err(replaced)),
+        };
+        // Some stores fail any request that includes a corrupt byte. The next run would fail in the same way.
+        for page in run.into_iter().skip(1) {
+            let Ok(Ok(chunks)) = self.page(header, page).await else { break };
+            intact.push((page, chunks));
+        }
+        Ok(Ok(intact))
     }
 
     /// Like [`TierObjects::pages`], for about 2 MiB from `first` on, and a caller that starts over if the object was replaced.
