@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of each path, and the parts of the line that it logs.
-const PATHS: [(&str, &[&str]); 30] = [
+const PATHS: [(&str, &[&str]); 36] = [
     ("catch-ups from a log that was kept", &["a lagging voter caught up from the log"]),
     ("snapshots that reused data", &["reusing data that this replica has"]),
     ("replicas that corruption stopped", &["a corrupt replica has stopped"]),
@@ -35,14 +35,26 @@ const PATHS: [(&str, &[&str]); 30] = [
     ("group splits that the cluster planned", &["placement step recorded", "SplitGroup"]),
     ("retirements that the cluster planned", &["placement step recorded", "RetireGroup"]),
     ("retirements on request", &["the client retired a group"]),
-    ("reads of released records", &["a page is read from the tier"]),
+    ("reads of released records", &["a released page is read from the tier"]),
     ("repeated uploads to the tier", &["an upload to the tier was repeated"]),
     ("sweeps of the tier", &["deleted the objects of a deleted stream"]),
+    ("repairs of missing objects", &["uploaded an object to the tier again", "is missing"]),
+    ("repairs of corrupt objects", &["uploaded an object to the tier again", " has a "]),
+    ("repairs of failing objects", &["uploaded an object to the tier again", "the store serves other objects"]),
+    ("consecutive bad objects", &["the store damages an object", "follows_another=true"]),
+    ("trims of a tiered stream", &["the client trimmed a tiered stream"]),
+    ("puts that a cap throttled", &["a put to the trimmed stream was throttled", "has reached its cap"]),
 ];
 
 /// How often each path ran.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub struct Coverage([u64; PATHS.len()]);
+
+impl Default for Coverage {
+    fn default() -> Self {
+        Coverage([0; PATHS.len()])
+    }
+}
 
 impl Coverage {
     pub fn count(&mut self, line: &str) {

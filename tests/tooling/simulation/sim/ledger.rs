@@ -74,7 +74,7 @@ impl Caller<'_> {
     }
 }
 
-fn new_context(serving: &Serving) -> RequestContext {
+pub fn new_context(serving: &Serving) -> RequestContext {
     context(serving, RequestId(serving.env.random.u128()))
 }
 

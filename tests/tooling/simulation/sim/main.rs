@@ -53,7 +53,9 @@ mod stale_leader;
 mod store;
 mod subscriber;
 mod tier;
+mod tier_store;
 mod trace;
+mod trimmer;
 mod workers;
 mod wrong_clocks;
 

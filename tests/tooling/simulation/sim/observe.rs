@@ -7,6 +7,7 @@ use crate::history::History;
 use crate::node::{Serving, SimulatedNode};
 use crate::operator::member_at;
 use crate::plan::Splits;
+use crate::tier_store::STORE;
 use anabranch_catalog::{PlacementOptions, ShardMap, Step, StreamMap, plan};
 use anabranch_checker::Event;
 use anabranch_cluster::{GroupReport, StateHash, StorageNode, leaders_of};
@@ -17,11 +18,16 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Loading every shard is slow, and an object stays bad once its records are released.
+const RELEASES_INTERVAL: Duration = Duration::from_secs(1);
+
 /// What has been observed of the replicas so far.
 #[derive(Debug, Default)]
 pub struct Observations {
     /// The time of the last observation.
     pub at: Duration,
+    /// The same for the released records.
+    releases_at: Duration,
     /// The leader of each group and term.
     leaders: BTreeMap<(GroupId, u64), ReplicaId>,
     catch_ups: CatchUps,
@@ -34,7 +40,8 @@ pub struct OpenShard {
     pub leader: usize,
 }
 
-/// Records each replica's applied state in `history` (I9), and reports any term with two leaders.
+/// Records each replica's applied state in `history` (I9), and reports any term with two leaders and any release of
+/// a last copy.
 pub fn watch(nodes: &[SimulatedNode], observations: &mut Observations, history: &History) -> Vec<String> {
     let (mut findings, mut all) = (Vec::new(), Vec::new());
     for node in nodes {
@@ -57,6 +64,15 @@ pub fn watch(nodes: &[SimulatedNode], observations: &mut Observations, history: 
         }
     }
     observations.catch_ups.observe(&all);
+    if observations.at >= observations.releases_at + RELEASES_INTERVAL {
+        observations.releases_at = observations.at;
+        for (node, report) in &all {
+            if node.plan.has_tier() && report.group != GroupId::METADATA && report.leader == Some(report.replica) {
+                let shards = node.directory.shards(report.group);
+                findings.extend(shards.iter().filter_map(|shard| STORE.lock().observe(shard)));
+            }
+        }
+    }
     findings
 }
 

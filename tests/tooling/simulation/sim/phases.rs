@@ -72,7 +72,10 @@ pub async fn play(
     if world.plan.has_queue {
         clients.spawn_local(world.clone().use_queue(Arc::clone(&stop)));
     }
-    let channel = world.spawn_channel(&stop, &phase);
+    let mut other_streams = world.spawn_channel(&stop, &phase);
+    if world.plan.has_trims() {
+        other_streams.spawn_local(world.clone().use_trims(phase.clone()));
+    }
     let mut followers = JoinSet::new();
     for reader in 0..READERS {
         followers.spawn_local(world.clone().follow(reader, ReadMode::Polls, Arc::clone(&stop)));
@@ -115,7 +118,7 @@ pub async fn play(
         world.finish_work(&map).await;
         world.read_final_count().await;
     }
-    channel.join_all().await;
+    other_streams.join_all().await;
     check_final_contents(&world, &map, followers, subscribes).await;
     progress.lock().is_done = true;
 }
@@ -150,7 +153,7 @@ async fn check_final_contents(world: &World, map: &StreamMap, followers: Vec<Fol
     world.wait_for_equal_replicas().await;
 }
 
-async fn reach(phase: &mut watch::Receiver<Phase>, wanted: Phase) {
+pub async fn reach(phase: &mut watch::Receiver<Phase>, wanted: Phase) {
     // A run that is dropped drops its clients too.
     drop(phase.wait_for(|phase| *phase >= wanted).await);
 }

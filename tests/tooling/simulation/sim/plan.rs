@@ -350,6 +350,11 @@ impl Plan {
         matches!(self.seed % 41, 2..=6 | 8..=11 | 21..=25) && self.seed >= FIRST_SEED_WITH_SPLITS && !self.fills_links
     }
 
+    /// Whether a further tiered stream has a cap, and is trimmed.
+    pub fn has_trims(&self) -> bool {
+        self.has_tier() && self.crashes.is_none()
+    }
+
     pub fn placement(&self) -> PlacementOptions {
         let default = PlacementOptions::default();
         let thresholds = Thresholds { traffic: 4 << 10, bytes: 32 << 10, lasting: Duration::from_secs(3) };

@@ -14,6 +14,7 @@ use crate::replicas::differences;
 use crate::restore::{restore_a_node, take_images};
 use crate::split_steps::disturb_splits;
 use crate::stale_leader::lead_with_a_stale_catalog;
+use crate::tier::is_repaired;
 use crate::trace::Trace;
 use crate::wrong_clocks::start_with_wrong_clocks;
 use anabranch_kms::KeyFile;
@@ -111,6 +112,10 @@ fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
         restore_a_node(cluster, plan, failed)?;
     }
     until(cluster, "the node that failed has caught up", plan.liveness, Cluster::is_healthy)?;
+    // A recovery may adopt objects later, and has no local copy to repair them from.
+    if plan.has_tier() {
+        until(cluster, "the bad objects of the tier are uploaded again", plan.liveness, is_repaired)?;
+    }
     cluster.enter(Phase::Converged);
     let all = "every shard is written to and read, and the replicas are identical";
     // The readers fetch the backlog of full links one after another, in short sessions.

@@ -2,23 +2,22 @@
 //! from objects to buckets.
 
 use crate::client::{RESPONSE_TIMEOUT, World, context, stream};
+use crate::cluster::Cluster;
+use crate::tier_store::{Contents, STORE};
 use anabranch_api::{Kinesis, UpdateLocalRetention};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_s3::{TierRequest, TierStore};
-use anabranch_shard::ObjectName;
 use anabranch_storage::{StorageOptions, Tier, TierObjects, TierOptions};
-use anabranch_types::{ClusterId, RequestId};
+use anabranch_types::{ClusterId, Counter, GroupId, RequestId};
 use bytes::Bytes;
-use parking_lot::Mutex;
 use rand::Rng;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::sleep;
 
-const LOCAL_RETENTION: Duration = Duration::from_secs(1);
+pub const LOCAL_RETENTION: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 const LATENCY_MS_MAX: u64 = 20;
@@ -29,8 +28,6 @@ const BUSY_FOR: Duration = Duration::from_millis(400);
 
 /// Whether calls can be slow, fail or lose their response, and whether scans are delayed.
 static HAS_FAULTS: AtomicBool = AtomicBool::new(false);
-/// A process runs one seed, so it has one store.
-static OBJECTS: Mutex<BTreeMap<String, Bytes>> = Mutex::new(BTreeMap::new());
 
 /// Gives a node the tier. All new streams are tiered.
 pub fn with_tier(options: StorageOptions, cluster: ClusterId, env: &Env) -> StorageOptions {
@@ -66,6 +63,7 @@ impl World {
         let mut rng = self.plan.random_for("tier");
         let mut is_tiered = false;
         HAS_FAULTS.store(true, Ordering::Relaxed);
+        STORE.lock().damages = Some(self.plan.random_for("damage"));
         while !stop.load(Ordering::Relaxed) {
             if !is_tiered {
                 let request = RequestId(rng.random());
@@ -78,7 +76,17 @@ impl World {
             sleep(PAUSE).await;
         }
         HAS_FAULTS.store(false, Ordering::Relaxed);
+        STORE.lock().damages = None;
     }
+}
+
+/// Whether no bad object has a visible record.
+pub fn is_repaired(cluster: &mut Cluster) -> bool {
+    cluster.staying().all(|node| {
+        let groups = node.directory.groups().into_iter().filter(|group| *group != GroupId::METADATA);
+        let mut shards = groups.flat_map(|group| node.directory.shards(group));
+        shards.all(|shard| STORE.lock().bad_object_below(&shard, Counter::END).is_none())
+    })
 }
 
 struct Client(Env);
@@ -95,9 +103,9 @@ impl Client {
         if self.has_fault(100) { Err("connection reset".to_owned()) } else { Ok(()) }
     }
 
-    async fn call<T>(&self, serve: impl FnOnce(&mut BTreeMap<String, Bytes>) -> T) -> Result<T, String> {
+    async fn call<T>(&self, serve: impl FnOnce(&mut Contents) -> T) -> Result<T, String> {
         self.travel().await?;
-        let result = serve(&mut OBJECTS.lock());
+        let result = serve(&mut STORE.lock());
         self.travel().await?;
         Ok(result)
     }
@@ -105,31 +113,18 @@ impl Client {
 
 impl TierStore for Client {
     fn put<'a>(&'a self, key: &'a str, body: Bytes) -> TierRequest<'a, ()> {
-        Box::pin(self.call(move |objects| {
-            if objects.insert(key.to_owned(), body).is_some() && ObjectName::is_key(key) {
-                tracing::info!(key, "an upload to the tier was repeated");
-            }
-        }))
+        Box::pin(self.call(move |store| store.put(key, &body)))
     }
 
     fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> TierRequest<'a, Option<Bytes>> {
-        Box::pin(self.call(move |objects| {
-            let body = objects.get(key)?;
-            // A header and the read-back of a small object start at 0.
-            if range.start > 0 {
-                tracing::info!(key, "a page is read from the tier");
-            }
-            let within = |offset: u64| body.len().min(offset as usize);
-            Some(body.slice(within(range.start)..within(range.end)))
-        }))
+        Box::pin(async move { self.call(move |store| store.get(key, range)).await? })
     }
 
     fn delete<'a>(&'a self, key: &'a str) -> TierRequest<'a, ()> {
-        Box::pin(self.call(move |objects| drop(objects.remove(key))))
+        Box::pin(self.call(move |store| store.delete(key)))
     }
 
     fn list<'a>(&'a self, folder: &'a str) -> TierRequest<'a, Vec<String>> {
-        let prefix = format!("{folder}/");
-        Box::pin(self.call(move |objects| objects.keys().filter(|key| key.starts_with(&prefix)).cloned().collect()))
+        Box::pin(self.call(move |store| store.list(folder)))
     }
 }
