@@ -15,7 +15,9 @@ type Settings = { needsLogin: boolean; region: string | null; tlsPort: number | 
 type Session = { accessKey: string; token: string; user: string; expires: number; keys: Record<string, CryptoKey> };
 
 // The responses of src/operations.
-type Stream = { name: string; status: string; mode: string; shards: number | null; retentionHours: number | null };
+type Stream = {
+  name: string; status: string; mode: string; shards: number | null; retentionHours: number | null; isTiered?: boolean;
+};
 type Shard = {
   id: number; parents: number[]; start: string; end: string; group: number; opened: number; closed: number | null;
 };

@@ -1,6 +1,7 @@
 """A stream's cap, protection, short retention and trims in the console."""
 
 import clients
+import tiered
 from data_commands import Commands
 
 CONFIRM = {"to confirm": "orders"}
@@ -35,3 +36,11 @@ def a_stream_is_capped_protected_and_trimmed_from_its_page(start_node, new_tab):
     tab.sees("Trimmed 1 shard")
     assert run.output("tail", "orders", "--exit-at-end") == b"kept\n"
     tab.sees("Erased on every node")
+
+
+def the_list_of_streams_shows_the_bytes_in_the_tier(start_node, new_tab, tmp_path):
+    node = start_node("--no-limits", f"--tier={tmp_path / 'tier'}", tiered.LOCAL, "--stream=orders:1")
+    tiered.put_object(node.api, "orders")
+    tab = new_tab(node.api)
+    tab.open("streams")
+    tab.sees("KiB in the tier")

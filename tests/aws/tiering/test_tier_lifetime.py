@@ -92,17 +92,22 @@ def a_drill_restores_into_the_same_location_and_deletes_nothing_of_its_source(st
     assert read(source, "orders") == records
 
 
-def a_copy_of_the_disks_that_starts_beside_the_original_deletes_nothing(start, tmp_path):
+@pytest.mark.parametrize("is_copy_first", [False, True])
+def a_copy_of_the_disks_that_runs_with_the_original_deletes_nothing(start, tmp_path, is_copy_first):
     original = start("--stream=orders:1")
     records = put_object(original.api, "orders")
     original.stop()
     disks = shutil.copytree(original.data_dir, tmp_path / "copy")
+    copy = start(data_dir=disks) if is_copy_first else None
     records |= put_object(original.restart().api, "orders")
-    run = Commands(start(data_dir=disks).api)
-    run.output("stream", "delete", "orders")
-    wait_until(lambda: b"a copy of the other's disks" in run.run("health").stdout, "the fault", seconds=120)
-    Commands(original.api).output("health")
+    copy = copy or start(data_dir=disks)
+    Commands(copy.api).output("stream", "delete", "orders")
+    for run in (Commands(copy.api), Commands(original.api)):
+        wait_until(lambda: b"a copy of the other's disks" in run.run("health").stdout, "the fault", seconds=120)
+    copy.stop()
+    records |= put_object(original.api, "orders")
     assert read(original.api, "orders") == records
+    assert b"Restart this node" in run.run("health").stdout
 
 
 def a_backup_restores_tiered_records_into_a_cluster_without_a_tier(start, start_node, tmp_path):

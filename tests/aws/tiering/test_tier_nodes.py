@@ -1,4 +1,4 @@
-"""One node of a cluster cannot use the tier, or finds that an older process uses it in its name."""
+"""One node of a cluster cannot use the tier, or finds that another process uses it in its name."""
 
 import re
 

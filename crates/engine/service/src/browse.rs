@@ -21,6 +21,8 @@ pub struct StreamOverview {
 
 #[derive(Debug, Clone)]
 pub struct StreamDetails {
+    /// Whether the tier may have some of its records.
+    pub is_tiered: bool,
     pub open_shards: u32,
     pub retention: Duration,
     pub limits: StreamLimits,

@@ -2,7 +2,7 @@
 //!
 //! Add variants at the end, and never add a field.
 
-use anabranch_cluster::ReadablePage;
+use anabranch_cluster::{ReadablePage, TierRead};
 use anabranch_queue::QueueKey;
 use anabranch_types::{Counter, ShardId, StreamUid};
 use bytes::Bytes;
@@ -68,6 +68,8 @@ pub(crate) enum Call {
     ImportTier(StreamUid, ShardId),
     /// As [`anabranch_cluster::BackupCall::AdoptTier`].
     AdoptTier,
+    /// As [`anabranch_cluster::BackupCall::ReadTier`].
+    ReadTier(ShardId, TierRead),
 }
 
 /// Chooses among the replicas' pages from one counter: the first with chunks, or else the shortest gap.

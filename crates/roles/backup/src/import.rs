@@ -28,12 +28,21 @@ pub(crate) struct Import<'a> {
     pub skipped: Option<&'a mut Skipped>,
 }
 
-/// The segments that the runs of one restore have skipped. The cluster accepts none of them afterwards, so a later run
-/// must report them too.
+/// The segments and the objects of the tier that the runs of one restore have skipped. The cluster accepts none of them
+/// afterwards, so a later run must report them too.
 pub(crate) struct Skipped {
     /// The object that holds `segments`.
     pub name: String,
     pub segments: BTreeSet<String>,
+}
+
+impl Skipped {
+    pub async fn add(&mut self, job: &Job<'_>, object: String) {
+        self.segments.insert(object);
+        if let Err(error) = job.repository.write(self.name.clone(), pack(&self.segments, &[])).await {
+            job.warn(format!("if this run is interrupted, the next may not report that gap: {error}"));
+        }
+    }
 }
 
 #[derive(Default)]
@@ -70,12 +79,7 @@ impl Import<'_> {
                 }
                 Err(fault) if let Some(skipped) = &mut self.skipped => {
                     self.job.warn(format!("skipping {} records: {object} {fault}", segment.records));
-                    skipped.segments.insert(segment.object.name.clone());
-                    if let Err(error) =
-                        self.job.repository.write(skipped.name.clone(), pack(&skipped.segments, &[])).await
-                    {
-                        self.job.warn(format!("if this run is interrupted, the next may not report that gap: {error}"));
-                    }
+                    skipped.add(self.job, segment.object.name.clone()).await;
                     Err(fault)
                 }
                 Err(fault) => return Err(crate::restore::with_remedy(BackupError::Object { object, fault })),

@@ -2,8 +2,12 @@
 
 mod adopt;
 mod check;
+mod copy;
+mod objects;
 
 pub use adopt::adopt_tier;
+pub(crate) use check::ReferenceImport;
+pub(crate) use objects::TierReader;
 
 use crate::call::Call;
 use crate::error::{BackupError, unreadable};

@@ -14,6 +14,7 @@ use crate::job::{Job, mebibytes};
 use crate::manifest::{Manifest, State, Summary, stream_of};
 use crate::node::Node;
 use crate::prune::pin_name;
+use crate::references::{ReferenceImport, TierReader};
 use crate::repository::{PIN, SKIPPED};
 use anabranch_catalog::{Image, RESTORE_REMEDY};
 use anabranch_coordination::encode;
@@ -57,6 +58,12 @@ pub struct Restored {
     /// The streams with a data key that the node cannot unwrap, and the reason.
     pub undecryptable_streams: BTreeMap<String, String>,
     pub gaps: Vec<Gap>,
+    /// Whether the cluster got its own copy of the records that the backup refers to.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub copied_from_tier: bool,
+    /// In RFC 3339. From then on, another cluster may delete objects that this one reads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub borrowed_until: Option<String>,
 }
 
 /// Adds the ways past an unreadable segment to its error.
@@ -100,9 +107,10 @@ impl Job<'_> {
             let remedy = "continue with --allow-gaps, or start over after `anabranch backup cancel-restore`";
             return failed(format!("an earlier run has skipped records: {remedy}"));
         }
-        let prepared = self.prepare(node, &target, &id, options).await;
+        let tier = TierReader::through(node);
+        let prepared = self.prepare(node, &tier, &target, &id, options).await;
         let has_begun = target.pending().is_some() || prepared.is_ok();
-        let result = async { self.run((node, &target), prepared?, options, &mut skipped).await }.await;
+        let result = async { self.run((node, &target), &tier, prepared?, options, &mut skipped).await }.await;
         if has_begun && result.as_ref().is_err_and(|error| !error.to_string().contains(RESTORE_ENDED)) {
             (self.report)(&format!("the restore is unfinished: {RESTORE_REMEDY}"));
             return result;
@@ -150,6 +158,7 @@ impl Job<'_> {
     async fn prepare(
         &self,
         node: &dyn Node,
+        tier: &TierReader<'_>,
         target: &Target,
         id: &str,
         options: &RestoreOptions,
@@ -186,17 +195,27 @@ impl Job<'_> {
                  and restore through a gateway, or pass --allow-gaps to restore without that key"
             ));
         }
-        self.check_references(node, (&manifest, &state), options).await?;
+        self.check_references(tier, (&manifest, &state), options).await?;
         let generation = self.generation(target, &manifest, options).await?;
         let (backup, (expired_streams, expired_records, gaps)) = (manifest.summary(), Default::default());
-        let restored =
-            Restored { backup, generation, master_keys, expired_streams, expired_records, undecryptable_streams, gaps };
+        let restored = Restored {
+            backup,
+            generation,
+            master_keys,
+            expired_streams,
+            expired_records,
+            undecryptable_streams,
+            gaps,
+            copied_from_tier: false,
+            borrowed_until: None,
+        };
         Ok((manifest, state, restored))
     }
 
     async fn run(
         &self,
         (node, target): (&dyn Node, &Target),
+        tier: &TierReader<'_>,
         (manifest, mut state, mut restored): (Manifest, State, Restored),
         options: &RestoreOptions,
         skipped: &mut Skipped,
@@ -218,7 +237,10 @@ impl Job<'_> {
         let during = During { node, generation: restored.generation };
         let node: &dyn Node = if target.restores_streams { &during } else { node };
         let uids = self.add_streams((node, target), &state, options.retention_min).await?;
-        restored.backup.missing.extend(self.import_references(node, (&manifest, &state), &uids, options).await?);
+        let cluster = target.cluster.id;
+        ReferenceImport { job: self, node, tier, cluster, manifest: &manifest, state: &state, uids: &uids, options }
+            .run(&mut restored, skipped)
+            .await?;
         state.coordination.move_groups(&uids, restored.generation).map_err(unreadable)?;
         restored.backup.consumer_groups = state.coordination.groups;
         self.import_coordination(node, &state.coordination.rows).await?;

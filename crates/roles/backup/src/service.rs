@@ -84,6 +84,7 @@ impl BackupService {
             | Call::ImportChunks(..)
             | Call::ImportCoordination
             | Call::CheckTier(_)
+            | Call::ReadTier(..)
             | Call::ExportTier(..)
             | Call::ImportTier(..)
             | Call::ImportQueue(..) => None,

@@ -152,6 +152,7 @@ impl State {
             Call::CheckKeys => return pack(&None::<String>, &[]),
             Call::ExportTier(_, shard) => return references::export(self, shard),
             Call::CheckTier(_) => return pack(&true, payload),
+            Call::ReadTier(..) => return references::headers(payload),
             Call::ImportTier(_, shard) => references::import(self, shard, payload),
             Call::SealShards(_) | Call::BorrowTier(..) => {}
             Call::FinishRestore { .. } => (self.info.is_restoring, self.info.streams) = (false, vec![UID]),

@@ -37,7 +37,7 @@ pub use lineage::lineage;
 pub use membership::reconcile_members;
 pub use node_identity::NodeIdentity;
 pub use rate_window::RateWindow;
-pub use roles::backup::{Adoption, BackupCall, ChunkPage, ReadablePage, pack, unpack};
+pub use roles::backup::{Adoption, BackupCall, ChunkPage, ReadablePage, TierPart, TierRead, TierSpan, pack, unpack};
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
 pub use roles::referral::{GrantedRead, LeaderRead, ReadOutline, Referral};

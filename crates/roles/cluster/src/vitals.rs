@@ -40,7 +40,7 @@ pub enum TierAccess {
     Full,
     /// Its settings are wrong or missing, or the store fails.
     Failing,
-    /// An older process uses the tier as this node, so the cluster may run on a copy of another's disks.
+    /// Another process has used the tier as this node, so the cluster may run on a copy of another's disks.
     Copy,
 }
 

@@ -6,10 +6,11 @@ pub(crate) use read::read;
 
 use crate::convert;
 use anabranch_api::{ShardSpan, StreamDetails, StreamOverview};
-use anabranch_catalog::{Shard, StreamMap};
+use anabranch_catalog::{Shard, StreamMap, Tiering};
 
 pub(crate) fn overview(map: &StreamMap, with_details: bool) -> StreamOverview {
     let details = with_details.then(|| StreamDetails {
+        is_tiered: map.stream.tiering != Tiering::Never,
         open_shards: map.open_count(),
         retention: map.stream.retention,
         limits: map.stream.limits,

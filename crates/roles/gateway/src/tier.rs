@@ -28,7 +28,7 @@ pub(crate) async fn update_local_retention(
     gateway.check_level(CommandKind::SetLocalRetention)?;
     let local_retention = request.local_retention;
     if local_retention.is_some() {
-        gateway.view.wait_within(TIER_WAIT, |view| view.map.tier().is_some()).await;
+        gateway.view.wait_within(TIER_WAIT, |view| view.map.active_tier().is_some()).await;
     }
     let name = &map.stream.name;
     let command = SetLocalRetention { uid: map.stream.uid, local_retention, request: context.request_id };

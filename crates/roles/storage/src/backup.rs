@@ -62,6 +62,7 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
         }
         BackupCall::CheckTier(shard) => references::check(host, shard, &payload).await,
         BackupCall::ImportTier(stream, shard) => references::import(host, ShardKey { stream, shard }, &payload).await,
+        BackupCall::ReadTier(shard, read) => references::read(host, shard, read, &payload).await,
         BackupCall::AdoptTier => references::adopt(host).await,
     }
 }

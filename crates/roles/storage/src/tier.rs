@@ -3,7 +3,9 @@
 //! A group's leader runs `upload`, `release` and `removal`. Each node runs `marker`, `presence` and `adoption`, and one
 //! runs `sweep`. Readers start with a [`Lookup`], and get its page from the `cache`.
 
+mod absent;
 mod adoption;
+mod borrowed;
 mod cache;
 mod lookup;
 mod marker;
@@ -118,10 +120,15 @@ impl Tier {
     }
 }
 
-/// Starts the tasks of a node, if it has a tier.
+/// Starts the tasks of a node.
 pub(crate) fn start(hosting: &Hosting) {
-    let Some(tier) = hosting.storage.own_tier() else { return };
     let hosting = hosting.clone();
+    let Some(tier) = hosting.storage.own_tier() else {
+        hosting.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
+            hosting.env.tasks.stopping().run_until_cancelled(absent::run(&hosting)).await;
+        });
+        return;
+    };
     tier.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
         let work = futures::future::join5(
             marker::run(&hosting, &tier),

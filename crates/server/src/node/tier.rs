@@ -2,10 +2,10 @@
 
 use super::error::StartError;
 use crate::config::NodeConfig;
-use anabranch_catalog::{NodeRole, ShardMap, TIERING_LEVEL};
+use anabranch_catalog::{CHECKED_TIER_LEVEL, NodeRole, ShardMap, TIERING_LEVEL};
 use anabranch_cluster::{TierAccess, ViewWatch};
 use anabranch_runtime::{Env, MemoryBudget};
-use anabranch_storage::{Tier, TierObjects};
+use anabranch_storage::{Storage, Tier, TierObjects};
 use anabranch_types::{ClusterId, NodeId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,9 +29,11 @@ pub(super) fn open(
 }
 
 /// Waits briefly until the catalog has a changed default, so that it applies to the node's first streams.
-pub(super) async fn wait_for_default(config: &NodeConfig, view: &ViewWatch) {
-    let Some(own) = &config.tier else { return };
+pub(super) async fn wait_for_default(config: &NodeConfig, node: NodeId, view: &ViewWatch) {
     let is_settled = |view: &anabranch_cluster::ClusterView| {
+        let Some(own) = &config.tier else {
+            return view.feature_level < CHECKED_TIER_LEVEL || view.map.tier_without(node).is_none();
+        };
         let default = view.map.tier().and_then(|tier| tier.local_retention);
         view.feature_level < TIERING_LEVEL || default == own.options.local_retention
     };
@@ -39,12 +41,18 @@ pub(super) async fn wait_for_default(config: &NodeConfig, view: &ViewWatch) {
 }
 
 /// What `node` may do with the tier and why it fails, if it has or needs one.
-pub(super) fn condition(tier: Option<&Tier>, node: NodeId, map: &ShardMap) -> (Option<TierAccess>, Option<String>) {
-    if let Some(tier) = tier {
+pub(super) fn condition(storage: &Storage, node: NodeId, map: &ShardMap) -> (Option<TierAccess>, Option<String>) {
+    if let Some(tier) = storage.own_tier() {
         return (Some(tier.access()), tier.fault());
     }
     let stores_records = map.node(node).is_some_and(|own| own.roles.has(NodeRole::Storage));
-    let needed = map.tier().filter(|_| stores_records && map.is_tier_used());
-    let fault = needed.map(|tier| format!("its configuration has none, but streams are tiered to {}", tier.location));
+    let needed = map.tier().filter(|_| stores_records && storage.needs_tier(map));
+    let fault = needed.map(|tier| {
+        format!(
+            "its configuration has none, but streams are tiered to {}. Restore the [tier] settings, or run `anabranch \
+             stream retention STREAM --local off` for each and trim its records in the tier",
+            tier.location
+        )
+    });
     (needed.map(|_| TierAccess::Failing), fault)
 }

@@ -70,7 +70,7 @@ impl VitalsWatch {
             let hosted = map.groups().filter_map(|group| Some(self.storage.hosted(group.id)?.group().status()));
             let positions = hosted.chain([self.metadata.group().status()]).map(Into::into);
             let tier = self.storage.own_tier();
-            let (tier_access, tier_fault) = super::tier::condition(tier.as_deref(), self.this, &map);
+            let (tier_access, tier_fault) = super::tier::condition(&self.storage, self.this, &map);
             let condition = NodeCondition {
                 sync_latency: disk.latency(),
                 is_disk_slow: disk.is_slow(),

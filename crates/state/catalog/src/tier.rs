@@ -4,6 +4,7 @@
 use crate::codec::{fields, variants};
 use crate::rows::{RowKey, encode_value};
 use crate::shard_map::ShardMap;
+use crate::{NodeRole, NodeState};
 use anabranch_types::limits::RETENTION_MAX;
 use anabranch_types::{ClusterId, NodeId, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
@@ -16,7 +17,7 @@ pub struct TierSettings {
     pub marker: u128,
     /// For people. Each node reaches the store by its own configuration.
     pub location: String,
-    /// The grace period that each node has asked for.
+    /// The grace period that each node has asked for. Empty while the tier is turned off.
     pub graces: BTreeMap<NodeId, Duration>,
     /// The local retention of new streams.
     pub local_retention: Option<Duration>,
@@ -77,6 +78,24 @@ impl ShardMap {
     /// `None` until a node has written to its configured tier.
     pub fn tier(&self) -> Option<&TierSettings> {
         self.tier.as_deref()
+    }
+
+    /// Also `None` once no storage node has a tier in its configuration. The store may still have objects then.
+    pub fn active_tier(&self) -> Option<&TierSettings> {
+        self.tier().filter(|tier| !tier.graces.is_empty())
+    }
+
+    /// The settings after `node` has left the tier, if that changes them. The marker stays for a node that returns.
+    pub fn tier_without(&self, node: NodeId) -> Option<TierSettings> {
+        let known = self.active_tier()?;
+        let mut settings = known.clone();
+        settings.graces.remove(&node);
+        let mut members = settings.graces.keys().filter_map(|id| self.node(*id));
+        if !members.any(|member| member.roles.has(NodeRole::Storage) && member.state != NodeState::Lost) {
+            settings.graces.clear();
+            settings.local_retention = None;
+        }
+        (settings != *known).then_some(settings)
     }
 
     /// The catalog keeps these, because their groups may be retired or lost before the grace period ends.

@@ -107,6 +107,12 @@ pub(crate) fn progress(template: &str, length: Option<u64>) -> ProgressBar {
     bar
 }
 
+/// Reads a line of standard input, and returns whether it confirms.
+pub(crate) async fn read_yes() -> anyhow::Result<bool> {
+    let line = tokio::task::spawn_blocking(|| io::stdin().lines().next()).await?.transpose()?;
+    Ok(line.is_some_and(|line| line.trim().eq_ignore_ascii_case("yes")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

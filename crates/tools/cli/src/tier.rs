@@ -2,11 +2,12 @@
 
 use crate::Connection;
 use crate::admin::text::size;
-use crate::output::{counted, escape, print, progress};
+use crate::output::{counted, escape, note, print, progress, read_yes};
 use anabranch_client::{Client, TierRange};
 use anabranch_types::SequenceNumber;
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use std::io::{IsTerminal, stdin};
 
 #[derive(Debug, Args)]
 pub struct TierArgs {
@@ -30,6 +31,9 @@ enum Command {
         /// Last sequence number of the range, from `anabranch tier verify` or from the error of a read.
         #[arg(long, value_name = "SEQUENCE_NUMBER", value_parser = SequenceNumber::parse)]
         through: SequenceNumber,
+        /// Do not ask for confirmation if the stream is protected.
+        #[arg(long)]
+        yes: bool,
     },
 }
 
@@ -37,11 +41,27 @@ pub(crate) async fn run(args: TierArgs) -> anyhow::Result<()> {
     let client = &args.connection.open().await?;
     match args.command {
         Command::Verify { stream } => verify(client, &stream).await,
-        Command::GiveUp { stream, through } => {
+        Command::GiveUp { stream, through, yes } => {
+            check_protection(client, &stream, yes).await?;
             let range = client.give_up_tier_range(&stream, &through.to_string()).await?;
             print(&describe(&through.epoch.shard.to_string(), &range))
         }
     }
+}
+
+/// Scripts only get the warning, because the command has never needed a confirmation from them.
+async fn check_protection(client: &Client, stream: &str, is_confirmed: bool) -> anyhow::Result<()> {
+    let state = match client.describe_stream_storage(stream).await {
+        Ok(storage) if !storage.is_protected => return Ok(()),
+        Ok(_) => "is protected",
+        Err(_) => "cannot be described and may be protected",
+    };
+    note(&format!("WARNING: {stream} {state}. Its queues and channels never deliver records that are given up"));
+    if !is_confirmed && stdin().is_terminal() {
+        note("Type yes to continue:");
+        ensure!(read_yes().await?, "nothing was given up");
+    }
+    Ok(())
 }
 
 fn describe(shard: &str, range: &TierRange) -> String {

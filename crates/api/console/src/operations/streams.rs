@@ -14,6 +14,8 @@ pub(crate) struct StreamOut {
     status: &'static str,
     mode: &'static str,
     shards: Option<u32>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_tiered: bool,
     retention_hours: Option<u64>,
 }
 
@@ -35,6 +37,7 @@ pub(crate) async fn list(backend: &dyn ConsoleBackend, context: &RequestContext)
         status: status.as_str(),
         mode: mode.as_str(),
         shards: details.as_ref().map(|details| details.open_shards),
+        is_tiered: details.as_ref().is_some_and(|details| details.is_tiered),
         retention_hours: details.map(|details| details.retention.as_secs() / 3600),
     };
     Ok(backend.streams(context, None).await?.into_iter().map(out).collect())

@@ -127,7 +127,7 @@ export function Cluster({ params }) {
     return html`<${Stats} items=${[
         healthStat(status),
         ['Nodes', count(nodes.length), zones.size ? `in ${plural(zones.size, 'zone')}` : 'without zones'],
-        ['Stored', bytes(stored), 'on the nodes that respond'],
+        ['On disk', bytes(stored), 'on the nodes that respond'],
         ['Repairs', data.repairs.length ? count(data.repairs.length) : 'None', 'in progress'],
         ['Version', data.version, `node ${data.node}, up for ${duration(data.uptime_seconds * 1000)}`],
       ]} />

@@ -13,6 +13,12 @@ import { Empty, Stale, when } from '../ui/states.js';
 import { pagedTable } from '../ui/table.js';
 import { html } from '../view.js';
 
+/** Shows no sum, because recent records are in both places. @param {{ stream: string, onDisk: string }} props */
+function TieredBytes({ stream, onDisk }) {
+  const { data } = usePoll(() => call('GetStorage', { stream }), [stream], 60_000);
+  return html`${onDisk} on disk, ${bytes(data?.tier?.tieredBytes)} in the tier`;
+}
+
 /** @param {Traffic | undefined} traffic @param {Status | undefined} status @returns {Column<Stream>[]} */
 function columns(traffic, status) {
   const stored = new Map(status?.streams.map(stream => [stream.name, stream.stored_bytes]));
@@ -26,6 +32,11 @@ function columns(traffic, status) {
     ${stream.status !== 'ACTIVE' && statusBadge(stream.status)}
     ${current(stream, 'throttledWrites') > 0 && badge('warn', 'Throttled')}
   </div>`;
+  /** @param {Stream} stream */
+  const size = stream => {
+    const onDisk = bytes(stored.get(stream.name));
+    return stream.isTiered ? html`<${TieredBytes} stream=${stream.name} onDisk=${onDisk} />` : onDisk;
+  };
   return [
     { title: 'Name', cell: name },
     { title: 'Mode', style: 'wide muted', cell: stream => label(stream.mode) },
@@ -37,7 +48,7 @@ function columns(traffic, status) {
     },
     { title: 'In', style: 'number', cell: flow('bytesIn') },
     { title: 'Out', style: 'number wide', cell: flow('bytesOut') },
-    { title: 'Stored', style: 'number wide', cell: stream => bytes(stored.get(stream.name)) },
+    { title: 'Stored', style: 'number wide', cell: size },
     { title: 'Retention', style: 'number wide', cell: ({ retentionHours: hours }) => duration(hours && hours * 3.6e6) },
     { title: 'Actions', style: 'actions', cell: stream => html`<${DeleteStream} stream=${stream.name} isIcon />` },
   ];

@@ -40,6 +40,9 @@ impl BackupService {
             Call::ImportChunks(uid, shard) => return self.import(uid, shard, BackupCall::ImportChunks, payload).await,
             Call::ImportTier(uid, shard) => return self.import(uid, shard, BackupCall::ImportTier, payload).await,
             Call::CheckTier(shard) => return self.check_tier(shard, payload).await,
+            Call::ReadTier(shard, read) => {
+                return self.call_any_leader(BackupCall::ReadTier(shard, read), payload).await;
+            }
             Call::AdoptStream { retention_min } => return self.adopt_stream(image()?, retention_min).await,
             Call::CancelRestore(generation) => return self.cancel_restore(generation).await,
             Call::BeginRestore { backup, .. }

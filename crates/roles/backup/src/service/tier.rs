@@ -30,7 +30,7 @@ impl BackupService {
     }
 
     pub(super) async fn check_tier(&self, shard: ShardId, row: &[u8]) -> Result<Bytes, CallFailed> {
-        if self.view.wait_within(TIER_WAIT, |view| view.map.tier().is_some()).await.is_none() {
+        if self.view.wait_within(TIER_WAIT, |view| view.map.active_tier().is_some()).await.is_none() {
             return Ok(pack(&false, &[]));
         }
         Ok(pack(&true, &self.call_any_leader(BackupCall::CheckTier(shard), row).await?))
@@ -43,14 +43,14 @@ impl BackupService {
                 "this cluster has the last recovery generation, as a drill does, so it adopts nothing",
             ));
         }
-        if map.tier().is_none() {
+        if map.active_tier().is_none() {
             return Ok(pack(&Vec::<(u128, Adoption)>::new(), &[]));
         }
         self.call_any_leader(BackupCall::AdoptTier, &[]).await
     }
 
     /// This node may have no access to the tier.
-    async fn call_any_leader(&self, call: BackupCall, payload: &[u8]) -> Result<Bytes, CallFailed> {
+    pub(super) async fn call_any_leader(&self, call: BackupCall, payload: &[u8]) -> Result<Bytes, CallFailed> {
         let map = self.view.load().map.clone();
         let group = map.data_groups().map(|group| group.id).find(|group| map.is_available(*group));
         let group = group.ok_or_else(|| CallFailed::Unavailable("no data group is available".to_owned()))?;

@@ -25,6 +25,12 @@ pub(super) fn export(state: &State, shard: ShardId) -> Bytes {
     pack(&Some((state.visible_from, GRACE)), &row.encode())
 }
 
+/// The reply for a row whose object exists.
+pub(super) fn headers(row: &Bytes) -> Bytes {
+    let last = TierRow::decode(row).expect("a row").uploaded.expect("an object").counter;
+    pack(&vec![anabranch_cluster::TierSpan { number: 0, previous: None, last }], &[])
+}
+
 pub(super) fn import(state: &mut State, shard: ShardId, payload: &Bytes) {
     let (_, row) = unpack::<(Timestamp, Option<(Counter, Timestamp)>)>(payload).expect("an import");
     state.uploaded.insert(shard, TierRow::decode(&row).expect("a row").uploaded.expect("an object"));

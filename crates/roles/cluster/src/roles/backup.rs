@@ -41,6 +41,42 @@ pub enum BackupCall {
     ImportTier(StreamUid, ShardId),
     /// The reply is a list of `(u128, Adoption)`, for the clusters whose objects this one has borrowed.
     AdoptTier,
+    /// The payload is a row from a backup. Version 0.3.0 does not know this call.
+    ReadTier(ShardId, TierRead),
+}
+
+/// A read of the objects that a backup refers to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TierRead {
+    /// Reads the headers of `count` objects. The reply is an ascending list of [`TierSpan`].
+    Headers { first: u64, count: u8 },
+    /// Reads an object, from the page that holds a counter. The reply is an `Option<TierPart>` with the chunks as its
+    /// payload. `None` if the header is missing or corrupt.
+    Pages { number: u64, from: Counter },
+}
+
+/// Consecutive records that the tier has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TierSpan {
+    /// The object in which they start.
+    pub number: u64,
+    /// The counter and the arrival of the record before them.
+    pub previous: Option<(Counter, Timestamp)>,
+    pub last: Counter,
+}
+
+/// Adjacent pages of one object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TierPart {
+    pub span: TierSpan,
+    /// Otherwise it has no chunks.
+    pub is_intact: bool,
+    /// The bytes of its chunks before compression.
+    pub plain_bytes: u64,
+    /// The object's size in the store, which changes when trimmed records are erased from it.
+    pub object_bytes: u64,
+    /// Set in the object's last part: the `plain_bytes` of all parts at its upload, or 0 if that is unknown.
+    pub uploaded_bytes: Option<u64>,
 }
 
 /// How far a cluster is in taking over the objects of another one.

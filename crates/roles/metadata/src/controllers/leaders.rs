@@ -118,7 +118,7 @@ fn faults(
     let led = leaders.iter().filter_map(|(group, leader)| Some((map.group(*group)?, *leader)));
     let mut faults: BTreeMap<ReplicaId, ReplicaFault> =
         led.flat_map(|(group, leader)| disks.faults(group, leader)).collect();
-    if map.is_tier_used() {
+    if map.active_tier().is_some() && map.is_tier_used() {
         faults.extend(map.data_groups().flat_map(|group| tiers.faults(group)));
     }
     let corrupt = reports.values().flatten().filter(|report| report.failure.is_some());

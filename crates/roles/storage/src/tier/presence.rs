@@ -1,7 +1,7 @@
 //! Finds out whether another process uses the tier as this node, as a copy of its disks would.
 //!
-//! Each process keeps its start time in an object of its node. The older of two processes keeps restoring its own note, and
-//! the younger one then stops changing the tier. A note that stays for a while proves that there is no older process.
+//! Each process keeps restoring its own note in an object of its node. A note that stays for a while proves that there is no
+//! other process. Nothing shows which of two is the original, so both stop changing the tier.
 
 use super::status::Activity;
 use super::{Tier, TierObjects};
@@ -9,74 +9,102 @@ use crate::hosting::Hosting;
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// An older process checks within this.
+/// Another process checks within this.
 const PROOF_TIME: Duration = Duration::from_secs(15);
 /// This node's previous process explains two: with its note, and with a late put.
-const OLDER_NOTES_MAX: u32 = 2;
+const CHANGES_MAX: u32 = 2;
 
-/// What a process knows of older ones.
+/// What a process knows of others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Presence {
     /// It deletes nothing.
     #[default]
     Unproven,
     Alone,
-    /// It changes nothing until it is restarted.
-    Copy,
+    /// Another one is running. It changes nothing.
+    Contested,
+    /// The other one has stopped, and may be the original. It deletes nothing until it is restarted.
+    Remaining,
+}
+
+impl Presence {
+    fn fault(self) -> Option<&'static str> {
+        match self {
+            Presence::Unproven | Presence::Alone => None,
+            Presence::Contested => Some(
+                "another process uses it as this node, so one of the two has a copy of the other's disks. Both upload \
+                 and release nothing, and their clusters delete no objects. Stop the copy, and then restart the original",
+            ),
+            Presence::Remaining => Some(
+                "another process has used it as this node, so one of the two has a copy of the other's disks. This \
+                 cluster deletes no objects. Restart this node if it is the original, and stop it otherwise",
+            ),
+        }
+    }
 }
 
 pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
     let Tier { objects, status, env, .. } = tier;
     let key = format!("{}/node-{}", objects.cluster, hosting.node);
+    // Version 0.3.0 compares the start times.
     let own = format!("{:015} {:032x}", env.now().as_millis(), env.random.u128());
-    let mut notes = Notes { key, own, older_count: 0, replaced_at: None, presence: Presence::Unproven };
-    while notes.presence != Presence::Copy {
+    let mut notes = Notes { key, own, ..Notes::default() };
+    loop {
         if !status.is_confirmed() {
-            status.set_presence(Presence::Unproven);
+            notes.doubt();
+            status.set_presence(notes.presence);
             env.sleep(super::ROUND).await;
             continue;
         }
-        let failure = notes.check(objects, || env.clock.monotonic()).await.err();
-        status.set_presence(if failure.is_some() { Presence::Unproven } else { notes.presence });
-        status.set(Activity::Presence, failure.map(|cause| format!("cannot use {}: {cause}", notes.key)));
+        let checked = notes.check(objects, || env.clock.monotonic()).await;
+        let failure = checked.err().map(|cause| format!("cannot use {}: {cause}", notes.key));
+        status.set_presence(notes.presence);
+        status.set(Activity::Presence, notes.presence.fault().map(str::to_owned).or(failure));
         env.sleep(CHECK_INTERVAL).await;
     }
-    let fault = "an older process uses it as this node, so one of the two has a copy of the other's disks. This node \
-        uploads and releases nothing, and its cluster deletes no objects. Stop the copy, and restart this node if it is the \
-        original";
-    status.set(Activity::Presence, Some(fault.to_owned()));
 }
 
+#[derive(Default)]
 struct Notes {
     key: String,
-    /// An older process has a smaller text.
     own: String,
-    /// The older notes that were found since this one last stayed.
-    older_count: u32,
-    /// The monotonic time at which this process last replaced a note that it cannot ignore.
-    replaced_at: Option<Duration>,
+    /// Whether the last check has left this process's note in the store.
+    is_written: bool,
+    /// The changes by others that this process has undone since its note last stayed.
+    changes: u32,
+    /// The monotonic time of the last attempt to undo one.
+    undone_at: Option<Duration>,
     presence: Presence,
 }
 
 impl Notes {
+    fn doubt(&mut self) {
+        if self.presence == Presence::Alone {
+            self.presence = Presence::Unproven;
+        }
+    }
+
     async fn check(&mut self, objects: &TierObjects, now: impl Fn() -> Duration) -> Result<(), String> {
-        let has_waited = self.replaced_at.is_none_or(|at| now() >= at + PROOF_TIME);
+        self.doubt();
+        let has_waited = self.undone_at.is_none_or(|at| now() >= at + PROOF_TIME);
         let found = objects.get(&self.key, 0..self.own.len() as u64).await?;
-        let is_older = found.as_ref().is_some_and(|text| text[..] < *self.own.as_bytes());
-        if is_older && self.older_count == OLDER_NOTES_MAX {
-            self.presence = Presence::Copy;
-            return Ok(());
-        }
         let is_own = found.as_ref().is_some_and(|text| *text == self.own);
-        if !is_own {
-            objects.put(&self.key, self.own.clone().into()).await?;
-        }
-        if is_older || (found.is_some() && !is_own && self.presence != Presence::Alone) {
-            self.older_count += u32::from(is_older);
-            (self.replaced_at, self.presence) = (Some(now()), Presence::Unproven);
+        let is_changed = !is_own && (found.is_some() || self.is_written);
+
+        let written = if is_own { Ok(()) } else { objects.put(&self.key, self.own.clone().into()).await };
+        self.is_written = written.is_ok();
+        if is_changed {
+            // A full store rejects puts until it is emptied. A deleted note provokes its writer just as well.
+            let is_undone = self.is_written || objects.delete(&self.key).await.is_ok();
+            self.changes = self.changes.saturating_add(is_undone.into());
+            self.undone_at = Some(now());
+            if self.changes > CHANGES_MAX || self.presence == Presence::Remaining {
+                self.presence = Presence::Contested;
+            }
         } else if has_waited {
-            (self.older_count, self.presence) = (0, Presence::Alone);
+            self.changes = 0;
+            self.presence = if self.presence == Presence::Unproven { Presence::Alone } else { Presence::Remaining };
         }
-        Ok(())
+        written
     }
 }

@@ -3,8 +3,9 @@
 use super::lookup::unreachable_error;
 use super::propose;
 use super::verify::confirmed_tier;
+use crate::backup::PAGE_BYTES;
 use crate::hosted_group::HostedGroup;
-use anabranch_cluster::{NodeError, ShardKey, pack, unpack};
+use anabranch_cluster::{NodeError, ShardKey, TierRead, pack, unpack};
 use anabranch_shard::{GroupState, ImportRow, TierRow, TierStep};
 use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
 use bytes::Bytes;
@@ -22,6 +23,13 @@ pub(crate) fn export(state: &GroupState, key: ShardKey) -> Option<Bytes> {
 pub(crate) async fn check(host: &HostedGroup, shard: ShardId, row: &[u8]) -> Result<Bytes, NodeError> {
     let surviving = confirmed_tier(host).await?.objects.surviving(shard, decode(row)?).await;
     Ok(surviving.map_err(|cause| unreachable_error(&cause))?.encode().into())
+}
+
+pub(crate) async fn read(host: &HostedGroup, shard: ShardId, read: TierRead, row: &[u8]) -> Result<Bytes, NodeError> {
+    let tier = confirmed_tier(host).await?;
+    let _charge =
+        tier.memory.charge(PAGE_BYTES).map_err(|spent| NodeError::Unavailable { reason: spent.to_string() })?;
+    tier.objects.read_referenced(shard, &decode(row)?, read).await.map_err(|cause| unreachable_error(&cause))
 }
 
 pub(crate) async fn import(host: &HostedGroup, key: ShardKey, payload: &Bytes) -> Result<Bytes, NodeError> {

@@ -39,7 +39,7 @@ fn steps(leader: Leader<'_>) -> Vec<TierStep> {
 }
 
 /// A new leader, the child of a split, a recovered group and a restored stream all catch up in this way.
-fn changed_settings(state: &GroupState, map: &ShardMap) -> Vec<TierStep> {
+pub(super) fn changed_settings(state: &GroupState, map: &ShardMap) -> Vec<TierStep> {
     let changes = state.streams().filter_map(|own| {
         let stream = &live_stream(map, own.uid)?.stream;
         let local_retention = stream.tiering.local_retention();

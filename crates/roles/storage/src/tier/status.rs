@@ -85,7 +85,7 @@ impl Status {
 
     /// An upload replaces no other records, so it need not wait for a proof.
     pub fn may_write(&self) -> bool {
-        self.is_confirmed() && *self.presence.lock() != Presence::Copy
+        self.is_confirmed() && *self.presence.lock() != Presence::Contested
     }
 
     /// This node may be alone only because its original is down, so every node's result counts.
@@ -97,7 +97,7 @@ impl Status {
         let presence = *self.presence.lock();
         let is_failing = self.failures.lock().keys().any(|of| matches!(of, Activity::Probe | Activity::Presence));
         match presence {
-            Presence::Copy => TierAccess::Copy,
+            Presence::Contested | Presence::Remaining => TierAccess::Copy,
             _ if is_failing => TierAccess::Failing,
             Presence::Unproven => TierAccess::Unproven,
             Presence::Alone => TierAccess::Full,

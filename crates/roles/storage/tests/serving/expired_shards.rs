@@ -152,7 +152,8 @@ async fn a_tiered_shard_outlives_its_objects() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = Resharding::start(dir.path()).await;
     let local_retention = Some(Duration::from_secs(3600));
-    let settings = TierSettings { marker: 1, location: "tier".to_owned(), graces: [].into(), local_retention };
+    let graces = [(anabranch_types::NodeId(1), RETENTION)].into();
+    let settings = TierSettings { marker: 1, location: "tier".to_owned(), graces, local_retention };
     apply(&mut node.catalog, &SetTier { replaces: None, settings });
     apply(&mut node.catalog, &SetLocalRetention { uid: STREAM, local_retention, request: RequestId(101) });
     let upload = ObjectStep::Begin { generation: 0, number: 0, last: node.record };

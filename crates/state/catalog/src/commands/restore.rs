@@ -284,7 +284,7 @@ fn adopted(catalog: &Catalog, stream: &StreamMap, retention_min: Duration) -> St
     let shards = open.chain(closed).map(|(shard, group)| Shard { group: *group, ..*shard }).collect();
     let (mut header, mut policies) = (stream.stream.clone(), stream.policy_rows().clone());
     header.retention = retention;
-    if catalog.map.tier().is_none() || header.tiering == Tiering::Stopped {
+    if catalog.map.active_tier().is_none() || header.tiering == Tiering::Stopped {
         header.tiering = Tiering::Never;
     }
     header.version = header.version.max(catalog.map.version());

@@ -9,7 +9,7 @@ use crate::recorded::Recorded;
 use crate::stream::Stream;
 use crate::tier::{TierFolder, TierSettings, Tiering};
 use anabranch_types::limits::{LOCAL_RETENTION_MIN, RETENTION_MAX};
-use anabranch_types::{ClusterId, RequestId, StreamUid, Timestamp};
+use anabranch_types::{ClusterId, NodeId, RequestId, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -48,6 +48,13 @@ command! {
     pub struct BorrowTier -> Result<Recorded, RestoreError> {
         pub uid: StreamUid,
         pub sources: BTreeSet<(ClusterId, StreamUid)>,
+    }
+}
+
+command! {
+    /// Proposed by a node whose configuration has no tier. The last storage node to leave turns the tier off. Idempotent.
+    pub struct LeaveTier -> Result<Recorded, TierError> {
+        pub node: NodeId,
     }
 }
 
@@ -101,6 +108,15 @@ impl Gated for SetTier {
     }
 }
 
+impl Gated for LeaveTier {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TierError> {
+        if let Some(settings) = edit.catalog().map.tier_without(self.node) {
+            edit.put_tier(settings);
+        }
+        Ok(edit.recorded())
+    }
+}
+
 impl Gated for SetLocalRetention {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TierError> {
         let map = find_stream(edit.catalog(), self.uid)?;
@@ -111,7 +127,7 @@ impl Gated for SetLocalRetention {
         check_bounds(self.local_retention)?;
         let mut stream = map.stream.clone();
         stream.tiering = match self.local_retention {
-            Some(_) if edit.catalog().map.tier().is_none() => return Err(TierError::NoTier { uid: self.uid }),
+            Some(_) if edit.catalog().map.active_tier().is_none() => return Err(TierError::NoTier { uid: self.uid }),
             Some(local_retention) => Tiering::After { local_retention },
             None if stream.tiering == Tiering::Never => Tiering::Never,
             None => Tiering::Stopped,

@@ -146,3 +146,21 @@ fn a_restore_that_borrows_a_deleted_streams_folder_cancels_its_deletion_until_it
     assert_eq!(*world.catalog.shard_map().tier_garbage(), TierGarbage::from(folders.map(|one| (one, None))));
     assert_eq!(world.catalog.shard_map().borrowed_folders().count(), 0);
 }
+
+#[test]
+fn the_tier_is_off_from_when_its_last_node_leaves_until_one_returns() {
+    let mut world = World::bootstrapped();
+    world.apply(set_tier(None, 1, Some(HOUR))).expect("the first tier");
+    world.apply(LeaveTier { node: NodeId(2) }).expect("a node that never had it");
+    let early = world.active("early", 1, START);
+    assert_eq!(world.stream(early).stream.tiering, Tiering::After { local_retention: HOUR });
+
+    world.apply(LeaveTier { node: NodeId(1) }).expect("its only node");
+    let uid = world.active("late", 1, START);
+    assert_eq!(world.stream(uid).stream.tiering, Tiering::Never);
+    assert_eq!(world.apply(local(uid, Some(HOUR), 1)), Err(TierError::NoTier { uid }));
+    assert!(matches!(world.apply(set_tier(Some(1), 2, None)), Err(TierError::OtherTier { .. })));
+
+    world.apply(set_tier(Some(1), 1, None)).expect("the same store");
+    world.apply(local(uid, Some(HOUR), 2)).expect("the tier is on again");
+}

@@ -1,6 +1,6 @@
 //! `anabranch stream trim`: removes a stream's oldest records, and waits until the nodes have erased them.
 
-use crate::output::{counted, escape, note, print, progress, timestamp};
+use crate::output::{counted, escape, note, print, progress, read_yes, timestamp};
 use crate::times::{self, UntilArg};
 use anabranch_client::{Client, ErasingNode, TrimPoint};
 use anabranch_types::SequenceNumber;
@@ -103,8 +103,7 @@ async fn target_of(client: &Client, args: &TrimArgs) -> anyhow::Result<Target> {
 async fn confirm(records: &str) -> anyhow::Result<()> {
     ensure!(stdin().is_terminal(), "this would permanently delete {records}; add --yes to confirm");
     note(&format!("This permanently deletes {records}. Type yes to continue:"));
-    let line = tokio::task::spawn_blocking(|| stdin().lines().next()).await?.transpose()?;
-    ensure!(line.is_some_and(|line| line.trim().eq_ignore_ascii_case("yes")), "nothing was trimmed");
+    ensure!(read_yes().await?, "nothing was trimmed");
     Ok(())
 }
 

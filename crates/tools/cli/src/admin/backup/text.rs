@@ -16,10 +16,14 @@ pub(super) const GAPS_REMEDY: &str = "the backup has gaps, because the cluster c
     tier in `anabranch health`: each backup tries again";
 
 fn missing(ranges: &[MissingRange]) -> String {
-    let lines = ranges.iter().take(SHARDS_MAX).map(|MissingRange { stream, shard_id, from, until }| {
+    first_missing(ranges, SHARDS_MAX)
+}
+
+fn first_missing(ranges: &[MissingRange], lines_max: usize) -> String {
+    let lines = ranges.iter().take(lines_max).map(|MissingRange { stream, shard_id, from, until }| {
         format!("gap in {stream}: the records of {shard_id} between {from} and {until} were unreadable\n")
     });
-    let more = ranges.len().checked_sub(SHARDS_MAX + 1).map(|more| format!("and {} more gaps\n", more + 1));
+    let more = ranges.len().checked_sub(lines_max + 1).map(|more| format!("and {} more gaps\n", more + 1));
     lines.chain(more).collect()
 }
 
@@ -75,7 +79,9 @@ pub(super) fn verified(
         let holds = stream.as_ref().map(|stream| format!(" holds {records} records of {stream} and"));
         text += &format!("{object} {fault}\n  it{} breaks {}\n", holds.unwrap_or_default(), backups.join(", "));
     }
-    text.extend(gaps.iter().map(|(id, ranges)| format!("backup {id} has gaps:\n{}", missing(ranges))));
+    text.extend(
+        gaps.iter().map(|(id, ranges)| format!("backup {id} has gaps:\n{}", first_missing(ranges, ranges.len()))),
+    );
     text.extend(salvages.iter().map(|(id, lines)| format!("backup {id} is incomplete:\n{}", problems(lines))));
     text + &format!("read {objects} objects, {bytes} bytes: {} backups are intact", intact.len())
 }
@@ -83,12 +89,19 @@ pub(super) fn verified(
 pub(super) fn restored(restored: &Restored) -> String {
     let mut text = format!("restored backup {}: {}\n", restored.backup.id, contents(&restored.backup));
     if let Some(TierReferences { bytes, .. }) = restored.backup.tier {
-        text += &format!("{bytes} more bytes are in the tier and were not read; `anabranch tier verify` reads them\n");
+        text += &if restored.copied_from_tier {
+            format!("its records in the tier, about {bytes} more bytes, were copied into this cluster\n")
+        } else {
+            format!("{bytes} more bytes are in the tier and were not read; `anabranch tier verify` reads them\n")
+        };
+    }
+    if let Some(time) = &restored.borrowed_until {
+        text += &format!("they are borrowed until {time}; their owner may then delete those that it no longer needs\n");
         if restored.generation < Counter::GENERATION_MAX {
             text += "if this cluster replaces a lost one, run `anabranch backup adopt-tier`\n";
         }
     }
-    text += &missing(&restored.backup.missing);
+    text += &first_missing(&restored.backup.missing, restored.backup.missing.len());
     text += &problems(&restored.backup.problems);
     for Gap { stream, object, fault, records, shards } in &restored.gaps {
         text += &format!("gap in {stream}: {records} records were not restored, because {object} {fault}\n");

@@ -1,0 +1,227 @@
+//! Finds out which records of a referenced row the tier still has.
+
+use super::Reference;
+use crate::call::{Call, UNKNOWN_CALL};
+use crate::error::{BackupError, failed, unreadable};
+use crate::node::Node;
+use anabranch_cluster::{TierPart, TierRead, TierSpan, unpack};
+use anabranch_shard::{ObjectName, StoredChunk, Target, TierRow, counter_after};
+use anabranch_storage::TierObjects;
+use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid, Timestamp};
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Calls start at multiples of this, so that the backups of a series share most of them.
+const HEADERS_PER_CALL: u64 = 128;
+
+pub(super) enum Access<'a> {
+    Cluster(&'a dyn Node),
+    Store(TierObjects),
+}
+
+/// Reads the tier for one command, and remembers the results.
+pub(crate) struct TierReader<'a> {
+    access: Access<'a>,
+    /// By the first and the last object of a call.
+    headers: RefCell<BTreeMap<[ObjectName; 2], Vec<TierSpan>>>,
+    /// By the object, and the first counter that the backup keeps.
+    bodies: RefCell<BTreeMap<(ObjectName, Counter), Vec<TierSpan>>>,
+    /// Whether a node has rejected [`Call::ReadTier`].
+    pub(super) is_outdated: Cell<bool>,
+}
+
+/// What is left of one reference.
+pub(super) struct Remains {
+    /// Without the objects before the oldest one that exists.
+    pub row: TierRow,
+    pub spans: Vec<TierSpan>,
+    pub missing: Vec<Range<Counter>>,
+    /// The first record to restore.
+    pub target: Target,
+}
+
+/// The readable parts of an object.
+#[derive(Default)]
+pub(super) struct Object {
+    pub spans: Vec<TierSpan>,
+    pub parts: Vec<Vec<StoredChunk>>,
+    pub is_whole: bool,
+}
+
+pub(super) fn unusable(cause: String) -> BackupError {
+    BackupError::Failed(format!("cannot read the tier: {cause}"))
+}
+
+/// Every referenced row names its own clusters and streams.
+pub(super) fn name_of(shard: ShardId, row: &TierRow, number: u64) -> ObjectName {
+    row.name((ClusterId(0), StreamUid(0)), shard, number)
+}
+
+pub(super) fn previous(span: &TierSpan) -> Option<RecordMark> {
+    span.previous.map(|(counter, arrival)| RecordMark { counter, arrival })
+}
+
+/// The ranges from `target` through `last` that the ascending `spans` leave out.
+pub(super) fn missing(spans: &[TierSpan], mut target: Target, last: Option<RecordMark>) -> Vec<Range<Counter>> {
+    let mut ranges = Vec::new();
+    for (before, next) in spans.iter().map(|span| (previous(span), span.last.next())).chain([(last, Counter::END)]) {
+        ranges.extend(before.filter(|end| target.is_reached_by(*end)).map(|end| target.from..end.counter.next()));
+        target.from = target.from.max(next);
+    }
+    ranges
+}
+
+/// Sorts `ranges`, and joins those that touch.
+pub(super) fn merge(ranges: &mut Vec<Range<Counter>>) {
+    ranges.sort_by_key(|range| range.start);
+    ranges.dedup_by(|later, earlier| {
+        let touches = later.start <= earlier.end;
+        if touches {
+            earlier.end = earlier.end.max(later.end);
+        }
+        touches
+    });
+}
+
+impl<'a> TierReader<'a> {
+    pub fn through(node: &'a dyn Node) -> Self {
+        TierReader::new(Access::Cluster(node))
+    }
+
+    pub(super) fn new(access: Access<'a>) -> Self {
+        TierReader { access, headers: RefCell::default(), bodies: RefCell::default(), is_outdated: Cell::new(false) }
+    }
+
+    async fn read<T: DeserializeOwned>(
+        &self,
+        shard: ShardId,
+        row: &TierRow,
+        read: TierRead,
+    ) -> Result<(T, Bytes), BackupError> {
+        match &self.access {
+            Access::Cluster(node) => node.query(Call::ReadTier(shard, read), &row.encode()).await,
+            Access::Store(objects) => {
+                unpack(&objects.read_referenced(shard, row, read).await.map_err(unusable)?).map_err(unreadable)
+            }
+        }
+    }
+
+    /// As [`TierObjects::surviving`], and never from memory. `None` if the cluster has no tier.
+    pub(super) async fn surviving(&self, shard: ShardId, row: &TierRow) -> Result<Option<TierRow>, BackupError> {
+        let node = match &self.access {
+            Access::Cluster(node) => node,
+            Access::Store(objects) => return objects.surviving(shard, row.clone()).await.map(Some).map_err(unusable),
+        };
+        match node.query::<bool>(Call::CheckTier(shard), &row.encode()).await {
+            Ok((has_tier, row)) => has_tier.then(|| TierRow::decode(&row)).transpose().map_err(unreadable),
+            Err(error) if error.to_string().contains(UNKNOWN_CALL) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// `None` if the cluster has no tier.
+    pub(super) async fn remains(
+        &self,
+        shard: ShardId,
+        Reference { row: before, kept_until }: &Reference,
+        target: Target,
+        now: Timestamp,
+    ) -> Result<Option<Remains>, BackupError> {
+        let Some(mut row) = self.surviving(shard, before).await? else { return Ok(None) };
+        let spans = match self.spans(shard, before).await {
+            Err(error) if error.to_string().contains(UNKNOWN_CALL) => {
+                self.is_outdated.set(true);
+                return Ok(Some(Remains { missing: missing(&[], target, row.hidden), row, spans: Vec::new(), target }));
+            }
+            spans => spans?,
+        };
+        // The binary search takes several lost objects for the end of the deleted ones.
+        if let Some(oldest) = spans.first().filter(|oldest| oldest.number < row.first) {
+            let mut longer = before.clone();
+            longer.first = oldest.number;
+            row = self.surviving(shard, &longer).await?.unwrap_or(row);
+        }
+
+        let mut ranges = missing(&[], target, row.hidden);
+        ranges.extend(missing(&spans, target, row.uploaded));
+        // After a trim and its grace period, the owner writes its oldest object again. The header keeps its range.
+        if now >= *kept_until && row.first < row.next {
+            let key = (name_of(shard, &row, row.first), target.from);
+            if !self.bodies.borrow().contains_key(&key) {
+                let object = self.object(shard, &row, row.first, target.from).await?;
+                self.bodies.borrow_mut().insert(key, object.spans);
+            }
+            ranges.extend(missing(&self.bodies.borrow()[&key], target, row.oldest));
+        }
+        merge(&mut ranges);
+        Ok(Some(Remains { row, spans, missing: ranges, target }))
+    }
+
+    /// Reads every header.
+    async fn spans(&self, shard: ShardId, row: &TierRow) -> Result<Vec<TierSpan>, BackupError> {
+        let mut spans = Vec::new();
+        let mut first = row.first;
+        while first < row.next {
+            let end = (first + 1).next_multiple_of(HEADERS_PER_CALL).min(row.next);
+            let key = [first, end - 1].map(|number| name_of(shard, row, number));
+            if !self.headers.borrow().contains_key(&key) {
+                let (found, _) = self.read(shard, row, TierRead::Headers { first, count: (end - first) as u8 }).await?;
+                self.headers.borrow_mut().insert(key, found);
+            }
+            spans.extend_from_slice(&self.headers.borrow()[&key]);
+            first = end;
+        }
+        Ok(spans)
+    }
+
+    /// Reads a whole object. The backup needs no record below `kept_from`.
+    pub(super) async fn object(
+        &self,
+        shard: ShardId,
+        row: &TierRow,
+        number: u64,
+        kept_from: Counter,
+    ) -> Result<Object, BackupError> {
+        let mut object = Object { is_whole: true, ..Object::default() };
+        let mut size = None;
+        let mut from = Counter::ZERO;
+        let mut plain_bytes = 0;
+        while let (Some(part), list) =
+            self.read::<Option<TierPart>>(shard, row, TierRead::Pages { number, from }).await?
+        {
+            if *size.get_or_insert(part.object_bytes) != part.object_bytes {
+                let key = name_of(shard, row, number).key();
+                return failed(format!("{key} was replaced while it was read: run the command again"));
+            }
+            object.is_whole &= part.is_intact;
+            object.spans.extend(part.is_intact.then_some(part.span));
+            object.parts.push(StoredChunk::read_list(&list).map_err(unreadable)?);
+            plain_bytes += part.plain_bytes;
+            from = part.span.last.next();
+            if let Some(uploaded_bytes) = part.uploaded_bytes {
+                if object.is_whole && plain_bytes < uploaded_bytes {
+                    object.note_erasure(kept_from);
+                }
+                return Ok(object);
+            }
+        }
+        Ok(Object { is_whole: false, ..object })
+    }
+}
+
+impl Object {
+    /// Counts everything before the first chunk as missing, unless a trim that the backup knows can explain that.
+    fn note_erasure(&mut self, kept_from: Counter) {
+        let Some(span) = self.spans.first_mut().filter(|span| counter_after(previous(span)) >= kept_from) else {
+            return;
+        };
+        self.is_whole = false;
+        match self.parts.iter().flatten().next() {
+            Some(chunk) => span.previous = Some((chunk.first().previous(), chunk.arrival())),
+            None => self.spans.clear(),
+        }
+    }
+}
