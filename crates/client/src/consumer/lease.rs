@@ -10,6 +10,7 @@ use crate::record::{numeric, unpack};
 use crate::{Batch, Error, ErrorKind, Position, Record, Start, TrimGap, aggregation};
 use anabranch_types::HashKeyRange;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::{Mutex, oneshot, watch};
 
@@ -169,6 +170,7 @@ impl Lease {
                     records.drain(..records.partition_point(is_processed));
                 }
                 if !records.is_empty() {
+                    self.shared.group.has_delivered.store(true, Ordering::Relaxed);
                     let shard_id = Arc::clone(&self.shard_id);
                     return Ok(Event::Records(Batch { shard_id, records, lag: Duration::from_millis(lag) }));
                 }

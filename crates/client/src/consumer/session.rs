@@ -16,6 +16,7 @@ use anabranch_types::HashKeyRange;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -25,6 +26,10 @@ use tonic::{Status, Streaming};
 
 /// How long a full queue may delay the other shards before its records are dropped and read again later.
 const FULL_QUEUE_WAIT: Duration = Duration::from_millis(250);
+/// The wait is repeated while the application takes other batches, for at most the lease time divided by this. Requests
+/// for handovers wait too.
+const BUSY_WAIT_DIVISOR: u32 = 5;
+const BUSY_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How long leaving may take. If it fails, the leases expire.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The listings after which a shard that is missing from them counts as expired.
@@ -38,6 +43,8 @@ const LAPSED: &str = "the leases could not be renewed in time; if the link is sl
 #[derive(Debug)]
 pub(super) struct Group {
     pub config: ConsumerConfig,
+    /// Set whenever a lease returns records.
+    pub has_delivered: AtomicBool,
     pub followers: Followers,
     /// Set when a dropped lease could not be handed over.
     pub abandoned: watch::Sender<Option<Error>>,
@@ -125,6 +132,7 @@ struct Session {
     leases: HashMap<u64, Arc<Shared>>,
     /// One task per lease. It ends when the lease does.
     tasks: TaskTracker,
+    busy_wait_max: Duration,
 }
 
 /// Joins the group and starts the worker's task. `stop` carries the grace period of a shutdown.
@@ -138,6 +146,7 @@ pub(super) async fn start(
     let was_unattended = config.report_expiry && is_unattended(client, &config).await;
     let group = Arc::new(Group {
         config,
+        has_delivered: AtomicBool::new(false),
         followers,
         was_unattended,
         abandoned: watch::Sender::default(),
@@ -145,7 +154,9 @@ pub(super) async fn start(
         control: Mutex::new(client.detached()),
     });
     let call = group.join().await?;
-    Ok(tokio::spawn(Session { group, granted, leases: HashMap::new(), tasks: TaskTracker::new() }.run(call, stop)))
+    let session =
+        Session { group, granted, leases: HashMap::new(), tasks: TaskTracker::new(), busy_wait_max: Duration::ZERO };
+    Ok(tokio::spawn(session.run(call, stop)))
 }
 
 async fn is_unattended(client: &Client, config: &ConsumerConfig) -> bool {
@@ -235,6 +246,7 @@ impl Session {
     async fn distribute(&mut self, call: &mut Call) -> Error {
         loop {
             let message = call.events.message().await;
+            self.busy_wait_max = call.membership.borrow().1 / BUSY_WAIT_DIVISOR;
             let event =
                 match message.and_then(|message| message.ok_or(Status::unavailable("the server ended the call"))) {
                     Ok(message) => match self.queue_records(message).await {
@@ -305,7 +317,14 @@ impl Session {
     async fn push(&self, id: &proto::Lease, item: Item) {
         let Some(lease) = self.leases.get(&id.epoch) else { return };
         let (mut queue, bytes_max) = (lease.queue.subscribe(), self.group.config.shard_buffer_bytes);
-        drop(timeout(FULL_QUEUE_WAIT, queue.wait_for(|queue| !queue.is_full(bytes_max))).await);
+        let until = Instant::now() + self.busy_wait_max.min(BUSY_WAIT_MAX);
+        self.group.has_delivered.store(false, Ordering::Relaxed);
+        // In a replay, each shard waits for its turn. Dropping its records would read the whole stream twice.
+        while timeout(FULL_QUEUE_WAIT, queue.wait_for(|queue| !queue.is_full(bytes_max))).await.is_err() {
+            if !self.group.has_delivered.swap(false, Ordering::Relaxed) || Instant::now() >= until {
+                break;
+            }
+        }
         lease.queue.send_modify(|queue| queue.push(item, bytes_max));
     }
 }
