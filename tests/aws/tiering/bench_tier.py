@@ -16,6 +16,7 @@ from types import SimpleNamespace
 import clients
 import pytest
 import reading
+import replays
 import tiered
 from cluster import wait_until
 from data_commands import Commands
@@ -126,6 +127,15 @@ def one_shard_replays_quickly_within_the_request_memory(nodes, store):
             rates.append(json.load(reader.stdout)["records_per_second"] / RECORDS_PER_MIB)
     print(f"\nhighest use of a node's request memory: {max(shares):.0%}")
     assert _report("replay of one shard", rates, " MiB/s") >= 50 and max(shares) < 1
+
+
+@pytest.mark.parametrize(("shards", "records"), [(50, 2000), (500, 500)])
+def a_replay_of_many_shards_fetches_few_bytes_again(tmp_path, shards, records):
+    with replays.history(tmp_path, shards, records) as history:
+        ratios = {reader: history.replay(reader).bytes_ratio for reader in replays.RATIOS_MAX}
+    for reader, ratio in ratios.items():
+        print(f"\nfetched ÷ delivered bytes, {shards} shards, {reader.__name__}: {ratio:.2f}")
+    assert shards > 50 or all(ratio <= replays.RATIOS_MAX[reader] for reader, ratio in ratios.items())
 
 
 def a_read_starts_quickly_at_any_time_among_many_objects(start_node, store, tmp_path):

@@ -184,6 +184,14 @@ pub struct ReadRequest {
     pub attempt: Attempt,
 }
 
+impl ReadRequest {
+    /// Whether the caller needs only the age of the first record. A reply from the tier may then have no record, and
+    /// estimate that age in `millis_behind_latest`.
+    pub fn is_for_lag(&self) -> bool {
+        self.records_max == 1 && self.bytes_max == 0 && self.subscription.is_some()
+    }
+}
+
 /// Identifies the subscription that a read belongs to. A consumer has one subscription per shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SubscriptionRead {

@@ -75,7 +75,8 @@ async fn lag(
         shard: ShardKey { stream: map.stream.uid, shard: shard.id },
         from: next_counter(gateway, context, map, shard, position).await.ok()?,
         records_max: 1,
-        bytes_max: 1,
+        // See `ReadRequest::is_for_lag`.
+        bytes_max: 0,
         wait_max: Duration::ZERO,
         // No group has id 0, and a repeated read is never throttled. So measuring takes nothing from consumers.
         subscription: Some(read_budget(0, 0)),
@@ -83,6 +84,9 @@ async fn lag(
     };
     let deadline = gateway.deadline(context, gateway.options.read_timeout);
     let reply = gateway.read_on_leader(read, deadline).await.ok()?;
-    let age = reply.records.first().map_or(0, |record| gateway.now().millis_since(record.arrival).max(1));
+    let age = reply
+        .records
+        .first()
+        .map_or(reply.millis_behind_latest, |record| gateway.now().millis_since(record.arrival).max(1));
     Some(Duration::from_millis(age))
 }

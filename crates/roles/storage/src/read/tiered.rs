@@ -5,16 +5,21 @@ use super::{MEMORY_PAUSE, ReadBudget, SCAN_MAX, ScanLimit, ScanProgress, Stopped
 use super::{collect_chunk, empty_reply, read_own_copy, replicas, shard_no};
 use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
-use crate::tier::{FetchedPage, Lookup};
+use crate::tier::{FetchedPage, Lookup, Need};
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
 use anabranch_runtime::blocking;
-use anabranch_shard::{ChunkKey, ShardNo};
+use anabranch_shard::{ChunkKey, Page, ShardNo};
 use anabranch_types::{Counter, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a read adds further pages to its first. KCL pauses between its calls, so it needs full responses.
+/// How long a read waits for pages after its first. KCL pauses between its calls, so it needs full responses.
 const FILL_TIME: Duration = Duration::from_millis(250);
+/// The assumed size of a record until a read has one. It is low, because a read can fetch more but cannot undo a fetch.
+const RECORD_BYTES: u64 = 256;
+/// An estimated age may be too low by this much, or by the age divided by [`AGE_ERROR_DIVISOR`].
+const AGE_ERROR_MS: u64 = 5_000;
+const AGE_ERROR_DIVISOR: u64 = 100;
 
 /// Like [`super::read_replica`], on the leader and from wherever the records are. It waits for the tier for at most
 /// `fetch_wait`.
@@ -23,6 +28,9 @@ pub(crate) async fn read_any_copy(
     request: ReadRequest,
     fetch_wait: Duration,
 ) -> Result<ReadReply, NodeError> {
+    if crate::tier::extension::must_wait(host, request.shard, request.from) {
+        return Err(NodeError::fetching());
+    }
     let shared = host.current.load();
     let no = shard_no(host, &shared, &request)?;
     let reply = read_somewhere(host, &shared, no, request, &ReadBudget::LongPoll, fetch_wait).await;
@@ -80,16 +88,30 @@ async fn read(
     let now = || host.env.clock.monotonic();
     let Some(first) = lookup(request.from) else { return Ok(None) };
     let ends_at = now() + wait;
-    let mut fetched = first.page(host, request.records_max > 1, wait).await?;
+    if request.is_for_lag()
+        && let Some(age) = estimate_age(&first.page(host, Need::Bounds, wait).await?.page, host.env.now())
+    {
+        let records = Default::default();
+        return Ok(Some(ReadReply {
+            records,
+            next: request.from,
+            millis_behind_latest: age,
+            ended: false,
+            trimmed: None,
+        }));
+    }
+    let mut fetched = first.page(host, need(&request, (0, 0), wait), ends_at.saturating_sub(now())).await?;
     let ends_at = ends_at.min(now() + FILL_TIME);
     let records = Collected::new(&host.options.memory);
     let mut copied = Copied { records, taken: (0, 0), passed: request.from, stopped: None, is_whole: true };
     loop {
         copied = copied.add(host, shared, no, request, fetched).await?;
-        let has_room = copied.is_whole && copied.taken.0 < request.records_max && copied.taken.1 < request.bytes_max;
-        let Some(more) = lookup(copied.passed).filter(|_| has_room && now() < ends_at) else { break };
+        let has_room =
+            copied.is_whole && copied.taken.0 < request.records_max && copied.taken.1 < request.bytes_max.max(1);
+        let Some(more) = lookup(copied.passed).filter(|_| has_room) else { break };
+        let wait = ends_at.saturating_sub(now());
         // The next read reports a failure.
-        let Ok(page) = more.page(host, true, ends_at.saturating_sub(now())).await else { break };
+        let Ok(page) = more.page(host, need(&request, copied.taken, wait), wait).await else { break };
         fetched = page;
     }
     let Copied { records, passed, stopped, is_whole, .. } = copied;
@@ -110,6 +132,28 @@ async fn read(
             ReadReply { records, next, millis_behind_latest: behind.max(1), ended: false, trimmed: None }
         }
     }))
+}
+
+/// The age of the page's records in milliseconds, if they are about equally old. Lag is measured every few seconds, at
+/// checkpoints whose pages a replay has left.
+fn estimate_age(page: &Page, now: Timestamp) -> Option<u64> {
+    let age = now.millis_since(page.last().arrival).max(1);
+    let error = page.last().arrival.millis_since(page.previous?.arrival);
+    (error <= AGE_ERROR_MS.max(age / AGE_ERROR_DIVISOR)).then_some(age)
+}
+
+/// What a read needs of its next page, by the records and bytes that it has taken.
+fn need(request: &ReadRequest, (records, bytes): (usize, u64), wait: Duration) -> Need {
+    if request.records_max <= 1 {
+        return Need::Record;
+    }
+    if wait.is_zero() {
+        // A fetch could only serve a later call, and the cache may not keep much until then.
+        return if records == 0 { Need::Replay(0) } else { Need::Cached };
+    }
+    let record_bytes = bytes.checked_div(records as u64).unwrap_or(RECORD_BYTES);
+    let by_count = record_bytes.saturating_mul((request.records_max - records) as u64);
+    Need::Replay(by_count.min(request.bytes_max - bytes) as usize)
 }
 
 /// A [`ScanProgress`] between two pages.
@@ -146,7 +190,10 @@ impl Copied {
             });
             let ScanProgress { records, taken, passed, stopped, .. } = found;
             let is_whole = flow.is_continue();
-            let passed = if is_whole { fetched.page.counters().end.max(plan.from) } else { passed };
+            if is_whole {
+                fetched.pass();
+            }
+            let passed = if is_whole { fetched.end.max(plan.from) } else { passed };
             Copied { records, taken, passed, stopped, is_whole }
         };
         blocking(copy).await.map_err(|error| NodeError::Unknown { reason: error.to_string() })

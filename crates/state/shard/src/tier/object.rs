@@ -24,6 +24,8 @@ const PAGES_MAX: usize = 128;
 /// A page ends once its chunks have this size before compression. A small read fetches a whole page, so pages are about
 /// as small as the header of the largest object permits.
 const PAGE_BYTES: usize = 160 << 10;
+/// The same for an object with so many gaps that its header cannot hold small pages.
+const LARGE_PAGE_BYTES: usize = 1 << 20;
 /// The weight of the pages that one request reads: 2 MiB of chunks, of which the last page may have only a few.
 const RUN_WEIGHT_MAX: usize = (2 << 20) + PAGE_BYTES;
 /// Above a page with the largest record.
@@ -259,6 +261,8 @@ pub struct ObjectBuilder {
     header: ObjectHeader,
     body: Vec<u8>,
     plain_bytes: u64,
+    /// The gaps and the lists of chunks that were added. Each needs at least one page.
+    parts: usize,
     /// The last counter of a gap whose arrival time is not known yet.
     gap: Option<Counter>,
 }
@@ -275,25 +279,45 @@ pub struct BuiltObject {
 impl ObjectBuilder {
     pub fn new(name: ObjectName, previous: Option<RecordMark>, earlier_bytes: u64) -> Self {
         let header = ObjectHeader { name, previous, earlier_bytes, pages: Vec::new() };
-        ObjectBuilder { header, body: Vec::new(), plain_bytes: 0, gap: None }
+        ObjectBuilder { header, body: Vec::new(), plain_bytes: 0, parts: 0, gap: None }
     }
 
-    /// The last record, if the object can end here, and has `bytes` or half the pages that a header holds. The other half
-    /// is for a replica that completes the same range and meets more corruption.
+    /// The last record, if the object can end here, and has `bytes` or needs half the pages that a header holds. The other
+    /// half is for a replica that completes the same range and meets more corruption.
     pub fn full_at(&self, bytes: u64) -> Option<RecordMark> {
-        let is_full = self.plain_bytes >= bytes || self.header.pages.len() >= PAGES_MAX / 2;
+        let is_full = self.plain_bytes >= bytes || self.parts >= PAGES_MAX / 2;
         self.header.pages.last().filter(|_| is_full && self.gap.is_none()).map(|page| page.last)
     }
 
-    /// Adds a page, unless `chunks` is empty.
+    /// Adds `chunks` as new pages. No chunk is divided.
     pub fn add(&mut self, chunks: &[StoredChunk]) {
-        let (Some(first), Some(last)) = (chunks.first(), chunks.last()) else { return };
+        let Some(first) = chunks.first() else { return };
         self.end_gap(RecordMark { counter: first.first.previous(), arrival: first.arrival });
+        self.plain_bytes += chunks.iter().map(|chunk| plain_chunk_bytes(&chunk.value) as u64).sum::<u64>();
+        self.parts += 1;
+        self.add_pages(chunks, PAGE_BYTES);
+    }
+
+    fn add_pages(&mut self, chunks: &[StoredChunk], page_bytes: usize) {
+        let mut start = 0;
+        let mut bytes = 0;
+        for (nth, chunk) in chunks.iter().enumerate() {
+            bytes += plain_chunk_bytes(&chunk.value);
+            if bytes >= page_bytes {
+                self.add_page(&chunks[start..=nth]);
+                start = nth + 1;
+                bytes = 0;
+            }
+        }
+        self.add_page(&chunks[start..]);
+    }
+
+    fn add_page(&mut self, chunks: &[StoredChunk]) {
+        let Some(last) = chunks.last() else { return };
         let mut list = Vec::new();
         let mut compressible_bytes = 0;
         for chunk in chunks {
             chunk.write(&mut list);
-            self.plain_bytes += plain_chunk_bytes(&chunk.value) as u64;
             if !is_compressed(&chunk.value) && !is_encrypted(&chunk.value) {
                 compressible_bytes += chunk.value.len();
             }
@@ -315,6 +339,7 @@ impl ObjectBuilder {
     /// A gap gets the arrival time of the next record, so that a search by time never passes over it.
     fn end_gap(&mut self, limit: RecordMark) {
         if let Some(counter) = self.gap.take() {
+            self.parts += 1;
             self.push(RecordMark { counter: counter.min(limit.counter), ..limit }, PageKind::Gap, &[], 0);
         }
     }
@@ -330,9 +355,27 @@ impl ObjectBuilder {
         });
     }
 
+    fn enlarge_pages(&mut self) {
+        let pages = Vec::from_iter(self.header.pages());
+        let mut body = Bytes::from(std::mem::take(&mut self.body));
+        self.header.pages.clear();
+        let mut chunks = Vec::new();
+        for page in pages {
+            chunks.extend(page.decode(body.split_to(page.entry.stored_bytes as usize)).expect("it was just encoded"));
+            if page.is_gap() {
+                self.add_pages(&std::mem::take(&mut chunks), LARGE_PAGE_BYTES);
+                self.header.pages.push(page.entry);
+            }
+        }
+        self.add_pages(&chunks, LARGE_PAGE_BYTES);
+    }
+
     /// Ends the object at `last`, which may have expired. `None` if the header cannot hold its pages.
     pub fn finish(mut self, last: RecordMark) -> Option<BuiltObject> {
         self.end_gap(last);
+        if self.header.pages.len() >= PAGES_MAX {
+            self.enlarge_pages();
+        }
         if self.header.pages.last().is_none_or(|page| page.last.counter < last.counter) {
             self.push(last, PageKind::List, &[], 0);
         }
