@@ -7,7 +7,7 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, Self
-from urllib.parse import unquote
+from urllib.parse import parse_qsl, unquote
 
 import clients
 import reading
@@ -121,6 +121,9 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         if not self.begin():
             return
+        if "list-type=" in self.path:
+            self.list_objects()
+            return
         body = self.server.objects.get(unquote(self.path))
         if body is None:
             self.respond(404)
@@ -128,6 +131,20 @@ class _Handler(BaseHTTPRequestHandler):
         first, last = map(int, re.findall(r"\d+", self.headers["Range"]))
         part = body[first : last + 1]
         self.respond(206, part, {"Content-Range": f"bytes {first}-{first + len(part) - 1}/{len(body)}"})
+
+    def list_objects(self) -> None:
+        bucket, _, text = self.path.partition("?")
+        query = dict(parse_qsl(text))
+        prefix = query["prefix"]
+        keys = sorted(path.removeprefix(bucket).lstrip("/") for path in list(self.server.objects))
+        keys = [key for key in keys if key.startswith(prefix) and key > query.get("start-after", "")]
+        if "delimiter" in query:
+            names = {key.removeprefix(prefix).split("/")[0] for key in keys}
+            items = [f"<CommonPrefixes><Prefix>{prefix}{name}/</Prefix></CommonPrefixes>" for name in names]
+        else:
+            details = "<Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>"
+            items = [f"<Contents><Key>{key}</Key>{details}</Contents>" for key in keys]
+        self.respond(200, f"<ListBucketResult>{''.join(items)}</ListBucketResult>".encode())
 
     def do_DELETE(self) -> None:
         self.close_connection = True

@@ -204,6 +204,13 @@ def a_directory_of_feature_level_23_opens_without_its_expired_shards(start_node,
     assert put["ShardId"] == "shardId-000000000003"
 
 
+def a_directory_of_feature_level_24_keeps_its_extended_rows_and_checked_releases(start_node, tmp_path):
+    """The directory was restored twice, and took `flushed` and `logged` from the tier. A kill followed the release of `new`."""
+    run = Commands(start_node(f"--tier={tmp_path / 'tier'}", data_dir=_unpack(24, tmp_path)).api)
+    assert run.json("stream", "describe", "orders")["storage"]["stored_bytes"] == 0
+    assert run.output("tail", "orders", "--exit-at-end").split() == [b"flushed", b"logged", b"new"]
+
+
 @pytest.mark.parametrize("level", [8, 11])
 def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
     cluster = make_cluster(groups=1)

@@ -56,6 +56,9 @@ pub struct AffectedStream {
     pub stream: String,
     pub group: u32,
     pub shards: Vec<String>,
+    /// Whether these shards take over their objects in the tier.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_tier: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -57,6 +57,7 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
         BackupCall::ExportTier(stream, shard) => {
             host.read_barrier().await?;
             let key = ShardKey { stream, shard };
+            crate::tier::extension::before_read(host, key, Counter::ZERO).await?;
             let reply = references::export(&host.current.load().state.read(), key);
             host.unless_moved(key, reply.ok_or(NodeError::NoSuchShard { group: host.id() }))
         }
@@ -73,6 +74,7 @@ async fn export_released(
     key: ShardKey,
     from: Counter,
 ) -> Result<Option<(ReadablePage, Vec<u8>)>, NodeError> {
+    crate::tier::extension::before_read(host, key, from).await?;
     let shared = host.current.load();
     let Some(lookup) = Lookup::released(&shared, key, from, Timestamp::EPOCH) else { return Ok(None) };
     lookup.export(host, shared.published()).await.map(Some)

@@ -17,6 +17,7 @@ use crate::read::barrier::LastBarrier;
 use crate::read::tip::Tip;
 use crate::shared_state::{CurrentState, SharedState};
 use crate::split::Splits;
+use crate::tier::extension::{Unlisted, suspect_restore};
 use crate::usage::Traffic;
 
 use anabranch_catalog::ReplicaCondition;
@@ -54,6 +55,7 @@ pub struct HostedGroup {
     pub(crate) coordination: OnceLock<Coordination>,
     pub(crate) queues: LedQueues,
     pub(crate) splits: Splits,
+    pub(crate) unlisted: Unlisted,
     /// Wakes the tick task when the catalog has a new trim.
     pub(crate) trim_due: Notify,
     pub(crate) erasure: ErasureRequest,
@@ -114,6 +116,7 @@ impl HostedGroup {
         }
         let host = HostedGroup { tip, ..HostedGroup::new(group, current, writable, router, env, options) };
         host.init().await?;
+        suspect_restore(&host);
         Ok(host)
     }
 
@@ -142,6 +145,7 @@ impl HostedGroup {
             coordination: OnceLock::new(),
             queues: LedQueues::default(),
             splits: Splits::default(),
+            unlisted: Unlisted::default(),
             trim_due: Notify::new(),
             erasure: ErasureRequest::default(),
             writable,

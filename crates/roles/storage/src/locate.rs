@@ -44,6 +44,8 @@ async fn find(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<C
     let no_such_shard = || NodeError::NoSuchShard { group: host.id() };
     // LATEST must lie after everything acknowledged before this call.
     host.read_barrier().await?;
+    let from = if matches!(start, ReadStart::Latest) { Counter::END } else { Counter::ZERO };
+    crate::tier::extension::before_read(host, shard, from).await?;
     let shared = host.current.load();
     let published = shared.published();
     let (no, search) = {

@@ -117,6 +117,7 @@ async fn begin(
     if !skips_barrier {
         barrier::pass(host, request).await?;
     }
+    crate::tier::extension::before_read(host, request.shard, request.from).await?;
     let shared = host.current.load();
     let (no, budget) = (shard_no(host, &shared, request)?, ReadBudget::of(request));
     budget.begin(host, no, request).await?;
@@ -130,6 +131,7 @@ fn shard_no(host: &HostedGroup, shared: &SharedState, request: &ReadRequest) -> 
 
 /// Reads what this replica has applied, without a barrier or a budget.
 pub(crate) async fn read_replica(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
+    crate::tier::extension::before_read(host, request.shard, request.from).await?;
     let shared = host.current.load();
     let no = shard_no(host, &shared, &request)?;
     host.unless_moved(request.shard, read_own_copy(host, &shared, no, request, &ReadBudget::LongPoll).await)

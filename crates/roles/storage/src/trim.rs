@@ -48,6 +48,7 @@ async fn find_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result
 
 async fn find_local_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result<Option<RecordMark>, NodeError> {
     host.read_barrier().await?;
+    crate::tier::extension::before_read(host, key, Counter::ZERO).await?;
     let shared = host.current.load();
     if shared.state.read().unindexed_buckets().next().is_some() {
         return Err(NodeError::Unavailable { reason: format!("group {} is still indexing its records", host.id()) });

@@ -304,6 +304,7 @@ commands! {
     BorrowTier = 133, TIERING_LEVEL, Normal;
     MarkAgedGroup = 135, AGED_GROUPS_LEVEL, Normal;
     LeaveTier = 136, CHECKED_TIER_LEVEL, Normal;
+    TakeGeneration = 137, CHECKED_TIER_LEVEL, Normal;
 }
 
 impl CommandKind {

@@ -109,7 +109,7 @@ impl ShardMap {
     }
 
     /// Every folder that can have objects of a stream, or of one of its shards.
-    pub(crate) fn tier_folders(&self, stream: StreamUid, shard: Option<ShardId>) -> Vec<TierFolder> {
+    pub fn tier_folders(&self, stream: StreamUid, shard: Option<ShardId>) -> Vec<TierFolder> {
         let sources =
             self.tier_sources.get(&stream).into_iter().flatten().map(|source| TierFolder { shard, ..*source });
         sources.chain([TierFolder { cluster: None, stream, shard }]).collect()

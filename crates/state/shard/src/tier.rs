@@ -2,6 +2,7 @@
 //!
 //! The [`row::TierRow`] states which objects exist. A reader finds one with a [`search::ObjectSearch`].
 
+pub(crate) mod extension;
 pub(crate) mod object;
 pub(crate) mod release;
 pub(crate) mod row;

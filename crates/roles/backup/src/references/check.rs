@@ -11,7 +11,7 @@ use crate::node::{Node, SHARDS_AT_ONCE};
 use crate::restore::{RestoreOptions, Restored};
 use crate::verify::Verified;
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::pack;
+use anabranch_cluster::{TierRead, pack};
 use anabranch_s3::{S3Options, open_tier};
 use anabranch_shard::{Target, counter_after};
 use anabranch_storage::TierObjects;
@@ -90,6 +90,9 @@ impl ReferenceImport<'_> {
             return Ok(());
         }
 
+        if !is_outdated {
+            self.warn_of_newer_objects(&surviving.shards).await;
+        }
         restored.copied_from_tier = copies;
         let mut sources = referring(manifest).flat_map(|(_, records)| sources_of(records));
         if !copies && sources.any(|(cluster, _)| cluster != self.cluster) {
@@ -99,6 +102,24 @@ impl ReferenceImport<'_> {
             job.warn_of_expiry(&*stream_of(*source, &self.state.streams[source])?, records, options.retention_min);
         }
         Ok(())
+    }
+
+    async fn warn_of_newer_objects(&self, shards: &BTreeMap<(StreamUid, ShardId), Remains>) {
+        let mut ranges = Vec::new();
+        for some in Vec::from_iter(shards).chunks(SHARDS_AT_ONCE) {
+            let reads = some.iter().map(|((_, id), of)| self.tier.read::<Vec<String>>(*id, &of.row, TierRead::Newer));
+            match try_join_all(reads).await {
+                Ok(replies) => ranges.extend(replies.into_iter().flat_map(|(ranges, _)| ranges)),
+                Err(error) => return self.job.warn(format!("cannot list the objects after the backup: {error}")),
+            }
+        }
+        if !ranges.is_empty() {
+            self.job.warn(format!(
+                "these objects in the tier are newer than the backup, and are not restored. A cluster that owns or \
+                 adopts their folder deletes them with the restored ones, so copy them to keep them:\n  {}",
+                ranges.join("\n  ")
+            ));
+        }
     }
 
     async fn copy(&self, skipped: &mut Skipped) -> Result<Surviving, BackupError> {

@@ -95,7 +95,7 @@ impl<'a> TierReader<'a> {
         TierReader { access, headers: RefCell::default(), bodies: RefCell::default(), is_outdated: Cell::new(false) }
     }
 
-    async fn read<T: DeserializeOwned>(
+    pub(super) async fn read<T: DeserializeOwned>(
         &self,
         shard: ShardId,
         row: &TierRow,

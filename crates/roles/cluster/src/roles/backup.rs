@@ -53,6 +53,8 @@ pub enum TierRead {
     /// Reads an object, from the page that holds a counter. The reply is an `Option<TierPart>` with the chunks as its
     /// payload. `None` if the header is missing or corrupt.
     Pages { number: u64, from: Counter },
+    /// Lists the objects that were uploaded after the row. The reply is a `Vec<String>` with their ranges, for people.
+    Newer,
 }
 
 /// Consecutive records that the tier has.

@@ -194,9 +194,11 @@ impl<'h> Reader<'h> {
     fn unread(&mut self) -> Vec<ShardId> {
         let (shared, mut unread) = (self.host.current.load(), Vec::new());
         for (shard, no) in self.numbers() {
-            match empty_reply(&shared, no, self.positions[&shard]) {
+            let from = self.positions[&shard];
+            let waits = crate::tier::extension::must_wait(self.host, ShardKey { stream: self.key.stream, shard }, from);
+            match empty_reply(&shared, no, from).filter(|_| !waits) {
                 Some(reply) => _ = self.positions.insert(shard, reply.next),
-                None => unread.extend(self.is_readable((shard, self.positions[&shard])).then_some(shard)),
+                None => unread.extend(self.is_readable((shard, from)).then_some(shard)),
             }
         }
         unread

@@ -90,7 +90,8 @@ async fn scan(host: &HostedGroup, request: ReadRequest, grant: &ReadGrant) -> Re
 fn has_prefix(shared: &SharedState, no: ShardNo, from: Counter, grant: &ReadGrant) -> bool {
     let published = shared.published();
     let state = shared.state.read();
-    let Some(newest) = state.shard_by_no(no).and_then(|shard| shard.newest) else { return false };
+    let shard = state.shard_by_no(no).filter(|shard| !state.awaits_extension(shard, from));
+    let Some(newest) = shard.and_then(|shard| shard.newest) else { return false };
     let restored_below = Counter::new(state.generation(), 0, 0);
     // A replica that has missed a recovery may have records that the group has lost.
     if grant.published > Counter::new(state.generation(), Counter::LOG_INDEX_MAX, 0) {

@@ -25,6 +25,11 @@ impl TierObjects {
         let referenced = Referenced { objects: self, shard, row };
         match read {
             TierRead::Headers { first, count } => Ok(pack(&referenced.spans(first, count).await?, &[])),
+            TierRead::Newer => {
+                let source = row.run_of(row.next).source.ok_or("the row names no folder")?;
+                let newer = self.newer(source, shard, row).await?;
+                Ok(pack(&Vec::from_iter(newer.iter().map(ToString::to_string)), &[]))
+            }
             TierRead::Pages { number, from } => referenced.part(number, from).await,
         }
     }

@@ -3,7 +3,9 @@
 use super::NodeOperations;
 use crate::operations::OperationError;
 use anabranch_admin_api::{AffectedStream, DeadGroup, RecoverGroups, RecoveredGroup, RecoveryPlan, RecoveryStatus};
-use anabranch_catalog::{BeginRecovery, CommandKind, Group, LogEnd, NodeRole, ReplicaState, ShardMap};
+use anabranch_catalog::{
+    BeginRecovery, CHECKED_TIER_LEVEL, CommandKind, Group, LogEnd, NodeRole, ReplicaState, ShardMap, Tiering,
+};
 use anabranch_metadata::{RecoveryPlanner, RecoveryRejected};
 use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +49,7 @@ impl NodeOperations {
         Ok(RecoveryStatus {
             plan,
             silent_nodes,
-            streams: affected_streams(map, &command),
+            streams: affected_streams(map, &command, self.view.load().feature_level),
             waiting,
             recovered: recovered(map),
         })
@@ -100,18 +102,28 @@ fn dead_group(map: &ShardMap, group: &Group, command: &BeginRecovery) -> Option<
     Some(dead)
 }
 
-fn affected_streams(map: &ShardMap, command: &BeginRecovery) -> Vec<AffectedStream> {
+fn affected_streams(map: &ShardMap, command: &BeginRecovery, level: u16) -> Vec<AffectedStream> {
     let is_affected =
         |group| command.groups.contains_key(&group) || (command.groups.is_empty() && map.recovery(group).is_some());
-    let mut shards: BTreeMap<(&str, GroupId), Vec<String>> = BTreeMap::new();
+    let mut shards: BTreeMap<(&str, GroupId, bool), Vec<String>> = BTreeMap::new();
     for stream in map.streams() {
+        let keeps_tier =
+            level >= CHECKED_TIER_LEVEL && map.active_tier().is_some() && stream.stream.tiering != Tiering::Never;
         for shard in stream.shards().iter().filter(|shard| is_affected(shard.group)) {
-            shards.entry((stream.stream.name.as_str(), shard.group)).or_default().push(shard.id.to_string());
+            shards
+                .entry((stream.stream.name.as_str(), shard.group, keeps_tier))
+                .or_default()
+                .push(shard.id.to_string());
         }
     }
     let streams = shards.into_iter();
     streams
-        .map(|((stream, group), shards)| AffectedStream { stream: stream.to_owned(), group: group.0, shards })
+        .map(|((stream, group, keeps_tier), shards)| AffectedStream {
+            stream: stream.to_owned(),
+            group: group.0,
+            shards,
+            keeps_tier,
+        })
         .collect()
 }
 

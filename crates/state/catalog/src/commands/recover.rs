@@ -46,6 +46,15 @@ command! {
     }
 }
 
+command! {
+    /// Proposed before a group raises its generation above that of objects in the tier. Later recoveries and restores
+    /// then take a higher one.
+    #[derive(Copy)]
+    pub struct TakeGeneration -> Result<Recorded, RecoveryError> {
+        pub generation: u8,
+    }
+}
+
 command_errors! {
     RecoveryError {
         1 => NotBootstrapped,
@@ -65,6 +74,16 @@ const OUTDATED: &str = "the cluster has changed meanwhile: run the command again
 
 fn require(holds: bool, reason: &str) -> Result<(), RecoveryError> {
     if holds { Ok(()) } else { Err(RecoveryError::Invalid { reason: reason.to_owned() }) }
+}
+
+impl Gated for TakeGeneration {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RecoveryError> {
+        require(self.generation < Counter::GENERATION_MAX, "no recovery generation is left")?;
+        if self.generation > edit.catalog().map.generation() {
+            edit.change_recovery(|recovery| recovery.generation = self.generation);
+        }
+        Ok(edit.recorded())
+    }
 }
 
 impl BeginRecovery {

@@ -36,6 +36,17 @@ fn resume(generation: u8) -> ResumeGroup {
     ResumeGroup { group: GROUP, generation, newest_arrival: Some(START) }
 }
 
+#[test]
+fn a_recovery_stays_above_a_generation_that_a_group_has_taken() {
+    let mut world = world(6);
+    for generation in [3, 2] {
+        world.apply(TakeGeneration { generation }).unwrap();
+    }
+    assert!(world.apply(TakeGeneration { generation: 127 }).is_err());
+    assert!(world.apply(begin(3, &[2, 3], &[4])).is_err());
+    world.apply(begin(4, &[2, 3], &[4])).unwrap();
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 

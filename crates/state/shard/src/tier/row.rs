@@ -4,6 +4,7 @@ use super::object::{ObjectHeader, ObjectName};
 use super::{read_mark, write_mark};
 use crate::chunk_key::counter;
 use crate::codec::{Malformed, Reader, Writer};
+use crate::group_state::shard::read_cut;
 use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid, Timestamp};
 use bytes::BufMut;
 use std::ops::Range;
@@ -14,6 +15,8 @@ pub(crate) const REMOVALS_MAX: usize = 16;
 pub const LOST_RANGES_MAX: usize = 255;
 /// A sanity limit, far from overflowing.
 const OBJECTS_MAX: u64 = 1 << 60;
+/// Replaces the pending record of a stale row.
+const STALE: u8 = 2;
 
 /// Objects are numbered from 0 without gaps, and `deleted <= first <= next`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -28,6 +31,8 @@ pub struct TierRow {
     pub next: u64,
     /// The last record of object `next`, once its upload has begun.
     pub(crate) pending: Option<RecordMark>,
+    /// Whether the store may have later objects. No upload is pending or begins meanwhile.
+    pub is_stale: bool,
     /// The last record of the object before `next`.
     pub uploaded: Option<RecordMark>,
     /// No local copy is left up to this record. At most `uploaded`.
@@ -111,7 +116,7 @@ impl TierRow {
         let next = self.next;
         self.runs.retain(|run| run.first < next);
         self.runs.iter_mut().for_each(|run| run.source = run.source.or(Some(own)));
-        (!self.runs.is_empty()).then_some(TierRow { pending: None, ..self })
+        (!self.runs.is_empty()).then_some(TierRow { pending: None, is_stale: false, ..self })
     }
 
     /// Forgets the objects before that of `header`, or all.
@@ -168,7 +173,12 @@ impl TierRow {
         for number in [self.deleted, self.first, self.next, self.uploaded_bytes, self.hidden_bytes] {
             out.put_u64(number);
         }
-        for mark in [self.pending, self.uploaded, self.released, self.hidden, self.oldest] {
+        if self.is_stale {
+            out.put_u8(STALE);
+        } else {
+            write_mark(out, self.pending);
+        }
+        for mark in [self.uploaded, self.released, self.hidden, self.oldest] {
             write_mark(out, mark);
         }
         out.timestamp(self.since);
@@ -183,13 +193,23 @@ impl TierRow {
 
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let invalid = reader.malformed("tier row");
+        let mut is_stale = false;
         let row = TierRow {
             deleted: reader.u64("deleted objects")?,
             first: reader.u64("first object")?,
             next: reader.u64("next object")?,
             uploaded_bytes: reader.u64("uploaded bytes")?,
             hidden_bytes: reader.u64("hidden bytes")?,
-            pending: read_mark(reader, "pending record")?,
+            pending: match reader.u8("pending record")? {
+                0 => None,
+                1 => Some(read_cut(reader)?),
+                STALE => {
+                    is_stale = true;
+                    None
+                }
+                _ => return Err(invalid),
+            },
+            is_stale,
             uploaded: read_mark(reader, "uploaded record")?,
             released: read_mark(reader, "released record")?,
             hidden: read_mark(reader, "hidden record")?,
@@ -213,7 +233,7 @@ pub(crate) fn read_list<T>(
     (0..count).map(|_| read(reader)).collect()
 }
 
-fn write_run(out: &mut Vec<u8>, run: &Run) {
+pub(super) fn write_run(out: &mut Vec<u8>, run: &Run) {
     out.put_u64(run.first);
     out.extend([run.generation, run.source.is_some().into()]);
     if let Some((cluster, stream)) = run.source {
@@ -222,7 +242,7 @@ fn write_run(out: &mut Vec<u8>, run: &Run) {
     }
 }
 
-fn read_run(reader: &mut Reader<'_>) -> Result<Run, Malformed> {
+pub(super) fn read_run(reader: &mut Reader<'_>) -> Result<Run, Malformed> {
     let first = reader.u64("object number")?;
     let generation = reader.u8("generation")?;
     let invalid = reader.malformed("source");

@@ -10,5 +10,7 @@ mod receipts;
 mod records;
 mod splits;
 mod tier;
+mod tier_extension;
+mod tier_pages;
 mod trims;
 mod world;

@@ -60,7 +60,7 @@ pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
     let recovered = follow(&client, &query).await?;
     let mut lines = Vec::new();
     for group in &recovered {
-        lines.push(result_line(group));
+        lines.push(result_line(group, keeps_tier(&planned, group.group)));
         lines.extend(stream_lines(&planned, group.group));
     }
     lines.extend(single_copy_line(&planned.plan));
@@ -114,7 +114,7 @@ fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
         lines.push("The waiting upgrade is finished first. That ends the option to roll back.".to_owned());
     }
     for dead in groups {
-        lines.push(group_line(dead));
+        lines.push(group_line(dead, keeps_tier(status, dead.group)));
         if !dead.discarded.is_empty() {
             lines.push(format!("  Its corrupt data on {} is deleted.", nodes(&dead.discarded)));
         }
@@ -139,14 +139,21 @@ fn single_copy_line(plan: &RecoveryPlan) -> Option<String> {
     (plan.storage_nodes < 3).then(|| line.to_owned())
 }
 
-fn group_line(dead: &DeadGroup) -> String {
+fn keeps_tier(status: &RecoveryStatus, group: u32) -> bool {
+    status.streams.iter().any(|stream| stream.group == group && stream.keeps_tier)
+}
+
+fn group_line(dead: &DeadGroup, keeps_tier: bool) -> String {
     let group = dead.group;
     let contents = if dead.is_coordination {
         "tables, consumer groups and progress of channels"
+    } else if keeps_tier {
+        "records outside the tier and acknowledgements of queues"
     } else {
         "records and acknowledgements of queues"
     };
     let source = match [&dead.survivors[..], &dead.learners].concat().as_slice() {
+        [] if keeps_tier => return format!("Group {group} has no survivor. ALL its {contents} are lost."),
         [] => return format!("Group {group} has no survivor and continues empty. ALL its {contents} are lost."),
         [node] => format!("node {node}"),
         several => format!("the latest log of {}", nodes(several)),
@@ -158,15 +165,21 @@ fn group_line(dead: &DeadGroup) -> String {
     format!("Group {group} continues from {source}. {lost} {contents} that have not reached it are lost.")
 }
 
-fn result_line(recovered: &RecoveredGroup) -> String {
+fn result_line(recovered: &RecoveredGroup, keeps_tier: bool) -> String {
     let detail = match &recovered.newest_arrival {
         _ if !recovered.had_survivor && recovered.is_coordination => {
             "ALL tables, consumer groups and progress of channels are lost.".to_owned()
         }
+        _ if !recovered.had_survivor && keeps_tier => "ALL its records outside the tier are lost.".to_owned(),
         _ if !recovered.had_survivor => "ALL its records are lost: send them again.".to_owned(),
         _ if recovered.is_coordination => "Consumers continue from the checkpoints that survived.".to_owned(),
         Some(time) => format!("Its newest surviving record arrived at {time}: send later ones again."),
         None => "Its survivor had no records: if the group had accepted any, send them again.".to_owned(),
     };
-    format!("Group {} is recovered. {detail}", recovered.group)
+    let tier = if keeps_tier {
+        " Its shards take over their objects in the tier: read their last records before you send any again."
+    } else {
+        ""
+    };
+    format!("Group {} is recovered. {detail}{tier}", recovered.group)
 }

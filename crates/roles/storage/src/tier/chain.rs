@@ -1,0 +1,144 @@
+//! Lists the objects after those of a row, and follows their headers back to it.
+
+use super::objects::{Fault, TierObjects};
+use crate::metrics;
+use anabranch_shard::{Extension, ObjectHeader, ObjectName, Run, Source, TierRow, plain_chunk_bytes, tier_folder};
+use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
+use std::fmt;
+
+/// So many unreadable headers are passed at each end of a folder.
+const UNREADABLE_MAX: usize = 1_000;
+
+/// Objects of one generation. Some of them may be missing.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Listed {
+    pub first: ObjectName,
+    pub end: u64,
+}
+
+impl Listed {
+    pub fn name(&self, number: u64) -> ObjectName {
+        ObjectName { number, ..self.first }
+    }
+}
+
+impl fmt::Display for Listed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} to {:012}", self.first.key(), self.end - 1)
+    }
+}
+
+/// Whether `later` can be of the same history as the objects below `next`, which end with `last`.
+fn follows(later: &ObjectHeader, next: u64, last: Option<RecordMark>) -> bool {
+    if later.name.number == next {
+        return later.previous == last;
+    }
+    last.zip(later.previous).is_none_or(|(last, own)| last.counter <= own.counter && last.arrival <= own.arrival)
+}
+
+impl TierObjects {
+    /// The objects of `source` that could continue `row`, by ascending generation.
+    pub(super) async fn newer(&self, source: Source, shard: ShardId, row: &TierRow) -> Result<Vec<Listed>, String> {
+        let (cluster, stream) = source;
+        let folder = tier_folder(cluster, stream, Some(shard));
+        let names = self.store.folders(&folder).await;
+        metrics::tier_request("list", names.is_ok().then_some(0));
+        let names = names.map_err(|cause| format!("LIST {folder} failed: {cause}"))?;
+
+        let lowest = row.next.checked_sub(1).map_or(0, |last| row.run_of(last).generation);
+        let mut found = Vec::new();
+        for generation in lowest..=Counter::GENERATION_MAX {
+            if names.contains(&generation.to_string()) {
+                found
+                    .extend(self.list_from(ObjectName { cluster, stream, shard, number: row.next, generation }).await?);
+            }
+        }
+        Ok(found)
+    }
+
+    pub(super) async fn list_from(&self, from: ObjectName) -> Result<Option<Listed>, String> {
+        let folder = from.folder();
+        let numbers = self.store.numbers(&folder, from.number).await;
+        metrics::tier_request("list", numbers.is_ok().then_some(0));
+        let numbers = numbers.map_err(|cause| format!("LIST {folder} failed: {cause}"))?;
+        Ok(numbers.map(|numbers| Listed { first: ObjectName { number: numbers.start, ..from }, end: numbers.end }))
+    }
+
+    /// The chain from `row` to the newest object below `end`. Of two objects with one number, the later generation has
+    /// replaced the other. `own` is the folder of a stream that was `created` at this time.
+    pub(super) async fn chain(
+        &self,
+        (own, created): (Source, Timestamp),
+        row: &TierRow,
+        listed: &[Listed],
+        end: u64,
+    ) -> Result<Option<Extension>, String> {
+        let mut runs: Vec<Run> = Vec::new();
+        let mut oldest: Option<ObjectHeader> = None;
+        let mut newest = None;
+        for folder in listed.iter().rev() {
+            let numbers = folder.first.number..folder.end.min(runs.first().map_or(end, |run| run.first));
+            let Some(last) = self.first_readable(folder, numbers.clone().rev()).await? else { continue };
+            let generation = folder.first.generation;
+            let source = Some((folder.first.cluster, folder.first.stream)).filter(|source| *source != own);
+            let fits = match &oldest {
+                Some(later) => {
+                    generation < later.name.generation && follows(later, last.name.number + 1, Some(last.last()))
+                }
+                // Only an own object shows where the borrowed ones end. An older one is of another stream with this uid.
+                None => source.is_none() && last.last().arrival >= created,
+            };
+            if fits {
+                runs.insert(0, Run { first: numbers.start, generation, source });
+                oldest = Some(self.first_readable(folder, numbers).await?.unwrap_or(last.clone()));
+                newest.get_or_insert(last);
+            }
+        }
+
+        let Some((oldest, newest)) = oldest.filter(|oldest| follows(oldest, row.next, row.uploaded)).zip(newest) else {
+            return Ok(None);
+        };
+        let starts_later = row.next == 0 && runs[0].first > 0;
+        runs[0].first = if starts_later { oldest.name.number } else { row.next };
+        Ok(Some(Extension {
+            runs,
+            previous: if starts_later { oldest.previous } else { row.uploaded },
+            earlier_bytes: if starts_later { oldest.earlier_bytes } else { row.uploaded_bytes },
+            oldest: oldest.last(),
+            next: newest.name.number + 1,
+            uploaded: newest.last(),
+            uploaded_bytes: newest.earlier_bytes.saturating_add(self.plain_bytes(&newest).await?),
+        }))
+    }
+
+    async fn first_readable(
+        &self,
+        folder: &Listed,
+        numbers: impl Iterator<Item = u64> + Send,
+    ) -> Result<Option<ObjectHeader>, String> {
+        for number in numbers.take(UNREADABLE_MAX) {
+            if let Ok(header) = self.header(folder.name(number)).await? {
+                return Ok(Some(header));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The bytes of an object before compression, up to its first unreadable page.
+    pub(super) async fn plain_bytes(&self, header: &ObjectHeader) -> Result<u64, String> {
+        let pages = Vec::from_iter(header.pages());
+        let mut read = 0;
+        let mut bytes = 0;
+        while let Some(&page) = pages.get(read) {
+            let run = match self.run_from(header, page).await {
+                Ok(run) => run,
+                Err(Fault::Unreadable { .. }) => break,
+                Err(Fault::Unreachable(cause)) => return Err(cause),
+            };
+            read += run.len();
+            let chunks = run.iter().flat_map(|(_, chunks)| chunks);
+            bytes += chunks.map(|chunk| plain_chunk_bytes(chunk.value()) as u64).sum::<u64>();
+        }
+        Ok(bytes)
+    }
+}

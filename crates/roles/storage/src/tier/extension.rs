@@ -1,0 +1,386 @@
+//! Extends the rows that are older than the store.
+//!
+//! A recovery marks its rows as stale. A restored directory looks like any other, so a single node lists each folder at
+//! its start, and marks the rows that lack objects. So does a leader whose upload meets other records.
+
+use super::chain::Listed;
+use super::lookup::Lookup;
+use super::objects::{Fault, READ_BACK_BYTES};
+use super::status::Activity;
+use super::verify::{Check, check, confirmed_tier};
+use super::{FETCH_WAIT, Leader, RETRY_AFTER, ROUND, propose};
+use crate::hosted_group::HostedGroup;
+use crate::queues::expiry::Undelivered;
+use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap, StreamMap, TakeGeneration, Tiering};
+use anabranch_cluster::{NodeError, PutRequest, ShardKey};
+use anabranch_shard::{Extension, ObjectName, ObjectSearch, Shard, ShardSet, Tick, TierRow, TierStep, counter_after};
+use anabranch_types::{Counter, DataKeyId, RecordMark, Timestamp};
+use futures::future::{join_all, try_join_all};
+use parking_lot::Mutex;
+use std::sync::Weak;
+use std::time::Duration;
+
+const REQUESTS_AT_ONCE: usize = 32;
+/// After a start, calls wait at most this long for the listings.
+const HOLD_MAX: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// The shards whose folders this replica has yet to list. They upload nothing.
+#[derive(Default)]
+pub(crate) struct Unlisted {
+    shards: Mutex<ShardSet>,
+    /// Their puts and reads wait until this monotonic time, or until the store fails.
+    held_until: Mutex<Duration>,
+}
+
+impl Unlisted {
+    pub(super) fn contains(&self, key: ShardKey) -> bool {
+        self.shards.lock().contains(&(key.stream, key.shard))
+    }
+}
+
+fn key_of(shard: &Shard) -> ShardKey {
+    ShardKey { stream: shard.stream, shard: shard.epoch.shard }
+}
+
+fn can_extend(host: &HostedGroup) -> bool {
+    host.options.view.as_ref().is_some_and(|view| view.load().feature_level >= CHECKED_TIER_LEVEL)
+}
+
+fn tiered_shards(host: &HostedGroup, map: &ShardMap) -> ShardSet {
+    if !can_extend(host) || map.active_tier().is_none() {
+        return ShardSet::new();
+    }
+    let is_tiered = |shard: &&Shard| map.stream(shard.stream).is_some_and(|own| own.stream.tiering != Tiering::Never);
+    host.current.load().state.read().shards().filter(is_tiered).map(|shard| (shard.stream, shard.epoch.shard)).collect()
+}
+
+/// Has the leaders of a group extend all its rows. Call it before the group serves in a new `generation`, which the
+/// catalog must have. It does not use the store.
+pub(crate) async fn mark_stale(host: &HostedGroup, map: &ShardMap, generation: u8) -> Result<(), NodeError> {
+    let shards = tiered_shards(host, map);
+    if shards.is_empty() { Ok(()) } else { propose(host, vec![TierStep::MarkStale { generation, shards }]).await }
+}
+
+/// Call it before a replica serves. In a larger cluster, the peers shut out a restored node.
+pub(crate) fn suspect_restore(host: &HostedGroup) {
+    let Some(view) = host.options.view.as_ref().map(|view| view.load()) else { return };
+    if host.options.tier.is_some() && view.map.nodes().count() == 1 {
+        let shards = tiered_shards(host, &view.map);
+        *host.unlisted.shards.lock() = shards;
+        *host.unlisted.held_until.lock() = host.env.clock.monotonic() + HOLD_MAX;
+    }
+}
+
+pub(super) fn note_conflict(host: &HostedGroup, key: ShardKey) {
+    if can_extend(host) {
+        host.unlisted.shards.lock().insert((key.stream, key.shard));
+    }
+}
+
+fn is_holding(host: &HostedGroup) -> bool {
+    let until = *host.unlisted.held_until.lock();
+    !until.is_zero() && host.env.clock.monotonic() < until
+}
+
+/// Whether a read from `from` could pass over records that are about to return.
+pub(crate) fn must_wait(host: &HostedGroup, key: ShardKey, from: Counter) -> bool {
+    // A shard is marked before it leaves the list, so this order misses neither.
+    if is_holding(host) && host.unlisted.contains(key) {
+        return true;
+    }
+    let shared = host.current.load();
+    let state = shared.state.read();
+    state.shard(key.stream, key.shard).is_some_and(|shard| state.awaits_extension(shard, from))
+}
+
+pub(crate) async fn before_read(host: &HostedGroup, key: ShardKey, from: Counter) -> Result<(), NodeError> {
+    wait_while(host, || must_wait(host, key, from)).await
+}
+
+pub(crate) async fn before_put(host: &HostedGroup, request: &PutRequest) -> Result<(), NodeError> {
+    wait_while(host, || is_holding(host) && request.items.iter().any(|item| host.unlisted.contains(item.shard))).await
+}
+
+async fn wait_while(host: &HostedGroup, is_waiting: impl Fn() -> bool) -> Result<(), NodeError> {
+    for _ in 0..FETCH_WAIT.as_millis() / PAUSE.as_millis() {
+        if !is_waiting() {
+            return Ok(());
+        }
+        Box::pin(host.env.sleep(PAUSE)).await;
+    }
+    let reason = "the shard is still looking for its objects in the tier; see `anabranch health`";
+    Err(NodeError::Unavailable { reason: reason.to_owned() })
+}
+
+pub(super) async fn run(leader: Leader<'_>) {
+    let Leader { host, tier, .. } = leader;
+    loop {
+        let may_work = leader.may_use_store();
+        let listed = if may_work { list_folders(leader).await } else { Ok(()) };
+        if may_work || tier.status.probe_failure().is_some() {
+            *host.unlisted.held_until.lock() = Duration::ZERO;
+        }
+        let extended = if may_work { extend_stale_rows(leader).await } else { Ok(()) };
+
+        let failure = listed.and(extended).err().filter(|_| host.group.is_leader());
+        let pause = if failure.is_some() { RETRY_AFTER } else { ROUND };
+        let failure = failure.map(|cause| format!("cannot look for a shard's newer objects: {cause}"));
+        tier.status.set(Activity::Extension(host.id()), failure);
+        if is_holding(host) {
+            host.env.sleep(PAUSE).await;
+        } else {
+            host.env.tick(pause).await;
+        }
+    }
+}
+
+fn text(error: impl ToString) -> String {
+    error.to_string()
+}
+
+/// The shard's row, and the group's generation.
+fn row_of(host: &HostedGroup, key: ShardKey) -> (TierRow, u8) {
+    let shared = host.current.load();
+    let state = shared.state.read();
+    let row = state.shard(key.stream, key.shard).and_then(|shard| shard.tier.as_deref().cloned());
+    (row.unwrap_or_default(), state.generation())
+}
+
+async fn list_folders(leader: Leader<'_>) -> Result<(), String> {
+    let host = leader.host;
+    let keys = Vec::from_iter(host.unlisted.shards.lock().iter().map(|&(stream, shard)| ShardKey { stream, shard }));
+    for some in keys.chunks(REQUESTS_AT_ONCE) {
+        host.read_barrier().await.map_err(text)?;
+        let found = try_join_all(Vec::from_iter(some.iter().map(|key| unknown_generation(leader, *key)))).await?;
+        if let Some(highest) = found.iter().copied().max().flatten() {
+            let stale = some.iter().zip(&found).filter_map(|(key, own)| own.and(Some((key.stream, key.shard))));
+            let shards = stale.collect();
+            raise_above(leader, highest, shards).await?;
+        }
+        for key in some {
+            host.unlisted.shards.lock().remove(&(key.stream, key.shard));
+        }
+    }
+    Ok(())
+}
+
+/// The highest generation of the objects that the shard's row lacks.
+async fn unknown_generation(leader: Leader<'_>, key: ShardKey) -> Result<Option<u8>, String> {
+    let objects = &leader.tier.objects;
+    let (row, generation) = row_of(leader.host, key);
+    let Some(newest) = objects.newer((objects.cluster, key.stream), key.shard, &row).await?.pop() else {
+        return Ok(None);
+    };
+    // A stop can interrupt an upload after its put.
+    if let Some(pending) = row.pending_in(generation)
+        && (newest.first.generation, newest.end) == (generation, row.next + 1)
+        && objects.header(newest.first).await?.ok().is_none_or(|header| header.last() == pending)
+    {
+        return Ok(None);
+    }
+    Ok(Some(newest.first.generation))
+}
+
+/// Marks `shards`, and gives the group a generation above `used`.
+async fn raise_above(leader: Leader<'_>, used: u8, shards: ShardSet) -> Result<(), String> {
+    let mut generation = leader.host.current.load().state.read().generation();
+    if generation <= used {
+        // The groups of a restored node share one generation.
+        generation = leader.view.load().map.generation().max(used + 1);
+        let metadata = leader.tier.metadata.get().and_then(Weak::upgrade).ok_or("the node is stopping")?;
+        anabranch_cluster::propose(&*metadata, &TakeGeneration { generation }).await.map_err(text)?.map_err(text)?;
+        tracing::warn!(group = %leader.host.id(), generation, "the tier is newer than the disks, so a new generation begins");
+    }
+    propose(leader.host, vec![TierStep::MarkStale { generation, shards }]).await.map_err(text)
+}
+
+async fn extend_stale_rows(leader: Leader<'_>) -> Result<(), String> {
+    let host = leader.host;
+    let stale = Vec::from_iter(host.current.load().state.read().shards().filter(|shard| shard.is_stale()).map(key_of));
+    if stale.is_empty() {
+        return Ok(());
+    }
+    // The group's clock is as old as its rows, and expired records must not return (I11).
+    let router = host.router.upgrade().ok_or("the replica is stopping")?;
+    let now = router.agreed_time(host.id()).await.ok_or("too few nodes report their time")?.min(host.env.now());
+    let undelivered = Undelivered::count(host, |stream| stream.visible_from(now), FETCH_WAIT).await;
+    host.propose(Tick { now }.encode()).await.map_err(text)?;
+    undelivered.report(host);
+
+    let mut result = Ok(());
+    for some in stale.chunks(REQUESTS_AT_ONCE) {
+        let results = join_all(Vec::from_iter(some.iter().map(|key| extend_row(leader, *key)))).await;
+        result = results.into_iter().fold(result, Result::and);
+        if !leader.may_use_store() {
+            break;
+        }
+    }
+    result
+}
+
+/// Extends a stale row by the objects that continue it, and names the others in the log.
+async fn extend_row(leader: Leader<'_>, key: ShardKey) -> Result<(), String> {
+    let Leader { host, tier, view } = leader;
+    let map = view.load().map.clone();
+    let Some(stream) = map.stream(key.stream) else { return Ok(()) };
+    let (row, generation) = row_of(host, key);
+    let own = tier.objects.newer((tier.objects.cluster, key.stream), key.shard, &row).await?;
+    if let Some(newest) = own.last().filter(|newest| newest.first.generation >= generation) {
+        // Another leader may have extended the row and uploaded since.
+        host.read_barrier().await.map_err(text)?;
+        if !row_of(host, key).0.is_stale {
+            return Ok(());
+        }
+        return raise_above(leader, newest.first.generation, [(key.stream, key.shard)].into()).await;
+    }
+
+    let mut listed = own.clone();
+    for folder in map.tier_folders(key.stream, None) {
+        if row.next == 0 && (folder.cluster, folder.stream) != (None, key.stream) {
+            let source = (folder.cluster.unwrap_or(tier.objects.cluster), folder.stream);
+            listed.extend(tier.objects.newer(source, key.shard, &row).await?);
+        }
+    }
+    listed.sort_by_key(|folder| folder.first.generation);
+    let has_all_keys = map.recovery(host.id()).is_some_and(|recovery| recovery.generation == generation);
+    let found = Candidate { leader, key, stream }.choose(&row, &listed, has_all_keys).await?;
+
+    // An emptied or wrong store lists nothing.
+    confirmed_tier(host).await.map_err(text)?;
+    propose(host, vec![TierStep::Extend(key.stream, key.shard, found.clone().map(Box::new))]).await.map_err(text)?;
+    let (stream, shard) = (stream.stream.name.as_str(), key.shard);
+    if let Some(Extension { runs, next, uploaded, .. }) = &found {
+        let newest_arrival = uploaded.arrival.to_rfc3339();
+        tracing::info!(stream, %shard, first = runs[0].first, next, newest_arrival, "took over objects from the tier");
+    }
+    let (extended, _) = row_of(host, key);
+    for folder in own {
+        let run = extended.runs().find(|(run, _)| (run.generation, run.source) == (folder.first.generation, None));
+        let unused = run.map_or(0, |(_, numbers)| numbers.end).max(folder.first.number);
+        if unused < folder.end {
+            let objects = Listed { first: folder.name(unused), ..folder };
+            tracing::warn!(stream, %shard, %objects, "the shard continues without these objects; copy them to keep them");
+        }
+    }
+    Ok(())
+}
+
+/// A stale shard.
+struct Candidate<'a> {
+    leader: Leader<'a>,
+    key: ShardKey,
+    stream: &'a StreamMap,
+}
+
+impl Candidate<'_> {
+    async fn choose(&self, row: &TierRow, listed: &[Listed], has_all_keys: bool) -> Result<Option<Extension>, String> {
+        let tier = self.leader.tier;
+        let own = ((tier.objects.cluster, self.key.stream), self.stream.stream.created);
+        let slot = tier.checks.acquire_many(READ_BACK_BYTES as u32).await.expect("the semaphore is never closed");
+        let mut found = tier.objects.chain(own, row, listed, u64::MAX).await?;
+        if let Some((lookup, _)) = found.as_ref().filter(|_| !has_all_keys).and_then(|found| self.extended(found))
+            && let Some(end) = self.first_without_key(&lookup, row.next).await?
+        {
+            found = tier.objects.chain(own, row, listed, end).await?;
+        }
+        drop(slot);
+
+        let Some((lookup, local)) = found.as_ref().and_then(|found| self.extended(found)) else { return Ok(None) };
+        let Some(local) = local else { return Ok(found) };
+        // Objects that add no record are not worth the release.
+        if Some(local) == lookup.row.uploaded {
+            return Ok(None);
+        }
+        match self.has_local_records(row, lookup, local).await {
+            Ok(has_them) => Ok(found.filter(|_| has_them)),
+            Err(Fault::Unreadable { .. }) => Ok(None),
+            Err(Fault::Unreachable(cause)) => Err(cause),
+        }
+    }
+
+    /// The extended row from the first unreleased record on, and the last visible record that the extension releases.
+    fn extended(&self, by: &Extension) -> Option<(Lookup, Option<RecordMark>)> {
+        let shared = self.leader.host.current.load();
+        let state = shared.state.read();
+        let shard = state.shard(self.key.stream, self.key.shard)?;
+        let target = state.target(shard, counter_after(shard.released()), Timestamp::EPOCH);
+        let mut lookup = Lookup::of(&state, shard, target)?;
+        lookup.row = by.row_of(shard, state.generation())?;
+        let extent = shard.extents.iter().rfind(|extent| extent.last <= by.uploaded.counter);
+        let local = extent.map(|extent| RecordMark { counter: extent.last, arrival: extent.arrival });
+        Some((lookup, local.filter(|last| target.is_reached_by(*last))))
+    }
+
+    /// Whether the objects are intact through `last`, and have that record. A node that has accepted puts since its
+    /// restore has given their counters to other records, which arrived at other times.
+    async fn has_local_records(&self, stale: &TierRow, mut lookup: Lookup, last: RecordMark) -> Result<bool, Fault> {
+        let Leader { host, tier, .. } = self.leader;
+        // This repairs the objects that the row already has.
+        let mut known = lookup.clone();
+        known.row = stale.clone();
+        let end = counter_after(stale.uploaded);
+        while known.target.from < end {
+            let reply = check(host, tier, &mut known, Check::Release { end }).await.map_err(text)?;
+            if reply.unreadable.is_some() {
+                return Ok(false);
+            }
+            known.target.from = reply.next.unwrap_or(end);
+        }
+        if last.counter < end {
+            return Ok(true);
+        }
+
+        lookup.target.from = lookup.target.from.max(end);
+        let mut before = None;
+        while let Some(mut search) = ObjectSearch::new(&lookup.row, lookup.target) {
+            let _slot = tier.checks.acquire_many(READ_BACK_BYTES as u32).await.expect("the semaphore is never closed");
+            let header = match before.take().filter(|header| search.recall(header)) {
+                Some(header) => header,
+                None => tier.objects.search(self.key, &lookup.row, &mut search, |_| {}).await?,
+            };
+            let Some(first) = header.page_of(lookup.target).filter(|page| !page.is_gap()) else { break };
+            for (page, chunks) in tier.objects.run_from(&header, first).await? {
+                if page.last().counter >= last.counter {
+                    return Ok(chunks.iter().any(|own| (own.last(), own.arrival()) == (last.counter, last.arrival)));
+                }
+                lookup.target.from = page.counters().end;
+            }
+            before = Some(header);
+        }
+        Ok(false)
+    }
+
+    /// The first object from `from` on that needs a data key which was lost with the newer catalog.
+    async fn first_without_key(&self, lookup: &Lookup, from: u64) -> Result<Option<u64>, String> {
+        let row = &lookup.row;
+        for start in (from.max(row.first)..row.next).step_by(REQUESTS_AT_ONCE) {
+            let numbers = (start..row.next).take(REQUESTS_AT_ONCE);
+            let names = numbers.map(|number| self.leader.tier.objects.name(self.key, row, number));
+            let checks = Vec::from_iter(names.map(|name| self.lacks_key(lookup, name)));
+            if let Some(nth) = try_join_all(checks).await?.into_iter().position(|lacks_key| lacks_key) {
+                return Ok(Some(start + nth as u64));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads only the last page, which has the newest key.
+    async fn lacks_key(&self, lookup: &Lookup, name: ObjectName) -> Result<bool, String> {
+        let objects = &self.leader.tier.objects;
+        let Ok(header) = objects.header(name).await? else { return Ok(false) };
+        let Some(page) = header.pages().last().filter(|page| lookup.target.is_reached_by(page.last())) else {
+            return Ok(false);
+        };
+        let chunks = match objects.chunks(&header, page).await {
+            Ok(chunks) => chunks,
+            Err(Fault::Unreadable { .. }) => return Ok(false),
+            Err(Fault::Unreachable(cause)) => return Err(cause),
+        };
+        let records = chunks.iter().filter_map(|chunk| chunk.records().ok()?.next()?.ok());
+        let encrypted = records.filter(|record| record.partition_key.is_none());
+        // An encrypted record starts with its version and its key (docs/internals/formats/shard.md).
+        let mut keys = encrypted.filter_map(|record| record.data.get(1..5)?.try_into().ok().map(u32::from_be_bytes));
+        Ok(keys.any(|id| self.stream.data_key(DataKeyId(id)).is_none()))
+    }
+}

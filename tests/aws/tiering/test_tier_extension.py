@@ -1,0 +1,221 @@
+"""The tier has objects that a shard's row lacks: after a recovery, in a restored directory, or after a backup."""
+
+import shutil
+
+import clients
+import pytest
+import reading
+import tiered
+from botocore.exceptions import ClientError
+from channels.archive import wait_active
+from clocks import confirm_clock, shifted_clock
+from cluster import wait_until
+from data_commands import Commands
+from majorities import recover_command, voters
+from seaweed import BUCKET, Seaweed
+from tiered import LOCAL, in_tier, payloads, put, put_object, read, wait_for_release
+
+SHARD = "shardId-000000000000"
+
+
+@pytest.fixture
+def tier(tmp_path):
+    return tmp_path / "tier"
+
+
+@pytest.fixture
+def node(start_node, tier):
+    return start_node("--no-limits", f"--tier={tier}", LOCAL, "--stream=orders:1")
+
+
+def _save(node):
+    """Returns a function that gives the stopped node its present directory again, and starts it."""
+    node.stop()
+    image = shutil.copytree(node.data_dir, f"{node.data_dir}-image")
+    node.restart()
+
+    def restore():
+        shutil.rmtree(node.data_dir)
+        shutil.copytree(image, node.data_dir)
+        return node.restart().api
+
+    return restore
+
+
+def _hide_marker(tier):
+    """The nodes cannot use the tier until the result is called."""
+    [marker] = tier.glob("*/marker-*")
+    marker.unlink()
+    return lambda: marker.write_text("marker")
+
+
+def _contents(tier):
+    return {path: path.read_bytes() for path in tiered.objects(tier)}
+
+
+def a_restored_directory_takes_over_newer_objects_and_numbers_its_first_put_after_them(node, tier):
+    records = put_object(node.api, "orders")
+    Commands(node.api).output("stream", "retention", "orders", "--local=1h")
+    records |= put(node.api, "orders")
+    restore = _save(node)
+    # The second restore finds objects of two generations.
+    for generation in ("1", "2"):
+        Commands(node.api).output("stream", "retention", "orders", "--local=1s")
+        records |= put_object(node.api, "orders") | put_object(node.api, "orders")
+        node.stop()
+        new = put(restore(), "orders")
+        assert min(new.values()) > max(records.values())
+        records |= new
+        assert read(node.api, "orders") == records
+        Commands(node.api).output("stream", "retention", "orders", "--local=1s")
+        wait_for_release(node.api, "orders")
+        assert tiered.objects(tier)[-1].parent.name == generation
+    node.kill()
+    assert read(node.restart().api, "orders") == in_tier(tier, records) == records
+    Commands(node.api).output("tier", "verify", "orders")
+    put_object(node.api, "orders")
+    assert tiered.objects(tier)[-1].parent.name == "2", "an ordinary start takes no generation"
+
+
+def a_restored_directory_that_has_accepted_puts_keeps_them_and_names_the_other_objects(capfd, node, tier):
+    records = put_object(node.api, "orders")
+    restore = _save(node)
+    # These counters are above those of the put after the restore.
+    for _ in range(30):
+        put(node.api, "orders", count=1)
+    wait_for_release(node.api, "orders")
+    node.stop()
+    before = _contents(tier)
+    end_outage = _hide_marker(tier)
+    records |= put(restore(), "orders")
+    end_outage()
+    wait_for_release(node.api, "orders")
+    assert read(node.api, "orders") == records
+    assert before.items() < _contents(tier).items()
+    assert f"{list(before)[1].relative_to(tier)} to {list(before)[-1].name}" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize("is_real", [True, False])
+def a_restored_directory_finds_newer_objects_in_the_listings_of_a_bucket(start_node, tmp_path, is_real):
+    with Seaweed(tmp_path / "seaweed") if is_real else tiered.Store() as store:
+        variables = store.variables() if is_real else store.variables
+        node = start_node(
+            f"--tier=s3://{BUCKET}/tier", LOCAL, "--stream=orders:1", "--stream=empty:1", environment=variables
+        )
+        known = put_object(node.api, "orders")
+        restore = _save(node)
+        newer = {stream: put_object(node.api, stream) for stream in ("orders", "empty")}
+        node.stop()
+        assert read(restore(), "orders") == known | newer["orders"]
+        assert read(node.api, "empty") == newer["empty"]
+        node.stop()
+
+
+def expired_records_do_not_return_with_their_objects(capfd, node, tier, tmp_path):
+    restore = _save(node)
+    put_object(node.api, "orders")
+    node.stop()
+    node.environment = shifted_clock(tmp_path, 25)
+    end_outage = _hide_marker(tier)
+    confirm_clock(restore(), node.environment)
+    end_outage()
+    log = []
+    wait_until(lambda: log.append(capfd.readouterr().err) or "took over objects" in "".join(log), "the extension")
+    assert Commands(node.api, **node.environment).output("tail", "orders", "--exit-at-end") == b""
+
+
+def a_local_record_is_not_exchanged_for_a_corrupt_object(node, tier):
+    Commands(node.api).output("stream", "retention", "orders", "--local=1h")
+    records = put(node.api, "orders")
+    restore = _save(node)
+    Commands(node.api).output("stream", "retention", "orders", "--local=1s")
+    wait_for_release(node.api, "orders")
+    put_object(node.api, "orders")
+    node.stop()
+    first = tiered.objects(tier)[0]
+    first.write_bytes(first.read_bytes()[:-1])
+    assert read(restore(), "orders") == records
+
+
+def objects_whose_data_key_was_lost_do_not_block_readers(node):
+    restore = _save(node)
+    records = put_object(node.api, "orders")
+    client = clients.kinesis(node.api)
+    client.start_stream_encryption(StreamName="orders", EncryptionType="KMS", KeyId="alias/aws/kinesis")
+    wait_active(client, "orders")
+    put_object(node.api, "orders")
+    node.stop()
+    records |= put_object(restore(), "orders")
+    assert read(node.api, "orders") == records
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def a_stream_that_reuses_a_uid_gets_no_records_of_the_lost_stream(node, tier, restarts):
+    restore = _save(node)
+    Commands(node.api).output("stream", "create", "lost", "--shards=1")
+    lost = put_object(node.api, "lost")
+    node.stop()
+    Commands(restore()).output("stream", "create", "new", "--shards=1")
+    if restarts:
+        node.stop()
+        node.restart()
+    records = put_object(node.api, "new")
+    assert read(node.api, "new") == records
+    assert in_tier(tier, lost) == lost
+    assert len({path.parents[1] for path in tiered.objects(tier)}) == 1
+
+
+def a_restore_gives_the_state_of_its_backup_and_names_newer_objects(node, start_node, tier, tmp_path):
+    records = put_object(node.api, "orders")
+    Commands(node.api).output("backup", "create", tmp_path / "backups", "--refer-to-tier")
+    put_object(node.api, "orders")
+    target = start_node("--no-limits", f"--tier={tier}")
+    done = Commands(target.api).run("backup", "restore", tmp_path / "backups")
+    assert done.returncode == 0 and bytes(tiered.objects(tier)[1].relative_to(tier)) in done.stderr, done
+    target.stop()
+    assert read(target.restart().api, "orders") == records
+
+
+@pytest.mark.parametrize("has_survivor", [False, True])
+def a_recovery_during_an_outage_accepts_puts_and_later_serves_the_untrimmed_objects(start_cluster, tier, has_survivor):
+    cluster = start_cluster("--no-limits", f"--tier={tier}", LOCAL, "--stream=orders:1", nodes=6, groups=12)
+    kept = sorted(voters(cluster)[0])
+    api = cluster.nodes[kept[0]].api
+    run = Commands(api)
+    lost = cluster.nodes.keys() - kept
+    group = wait_until(lambda: cluster.shard_groups("orders"), "the shard")[SHARD]
+
+    def is_moved():
+        own = voters(cluster)[group]
+        if own - lost and lost - own:
+            run.run("group", "move", group, "--from", min(own - lost), "--to", min(lost - own), "--wait")
+        return voters(cluster)[group] == lost
+
+    records = put_object(api, "orders")
+    wait_until(is_moved, "the moves")
+    if has_survivor:
+        survivor = cluster.nodes[lost.pop()]
+        records |= put(api, "orders")
+        survivor.stop()
+    records |= put_object(api, "orders") | put_object(api, "orders")
+    records = dict(list(records.items())[25:])
+    run.output("stream", "trim", "orders", "--before-sequence-number", min(records.values()), "--yes", "--no-wait")
+    for number in lost:
+        cluster.nodes.pop(number).kill()
+    end_outage = _hide_marker(tier)
+    if has_survivor:
+        survivor.start()
+
+    wait_until(lambda: b"outside the tier" in run.run(*recover_command(lost)).stdout, "a plan")
+    assert b"take over their objects" in run.output(*recover_command(lost), "--yes")
+    new = put(api, "orders")
+    client = clients.kinesis(api)
+    at_new = reading.iterator(client, "orders", SHARD, "AT_SEQUENCE_NUMBER", StartingSequenceNumber=min(new.values()))
+    assert payloads(client.get_records(ShardIterator=at_new)["Records"]) == new
+    with pytest.raises(ClientError, match="ServiceUnavailable"):
+        client.get_records(ShardIterator=reading.iterator(client, "orders", SHARD, "TRIM_HORIZON"))
+
+    end_outage()
+    wait_for_release(api, "orders")
+    assert read(api, "orders") == records | new
+    run.output("tier", "verify", "orders")
