@@ -27,6 +27,8 @@ pub struct StreamTier {
 pub struct TierVerified {
     /// The intact bytes that the step has read, before compression.
     pub verified_bytes: u64,
+    /// The bytes of bad objects that the step has uploaded again from disk, before compression.
+    pub repaired_bytes: u64,
     /// The position of the next step. `None` once the shard is complete.
     pub next_position: Option<u64>,
     /// The range at which the step has ended, if it has found one.
@@ -81,6 +83,7 @@ impl Client {
         let response = self.call(request, send).await?;
         Ok(TierVerified {
             verified_bytes: response.verified_bytes,
+            repaired_bytes: response.repaired_bytes,
             next_position: response.next_position,
             unreadable: response.unreadable.map(range_in),
         })

@@ -74,10 +74,12 @@ pub enum Bug {
     ScansReleasedBucket,
     /// A follower serves a read of released records from its first local one.
     FollowerSkipsTier,
+    /// A leader releases records without a look at their objects.
+    ReleasesUnchecked,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 33] = [
+    pub const ALL: [Bug; 34] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -111,6 +113,7 @@ impl Bug {
         Bug::ForgetsReleasedRecords,
         Bug::ScansReleasedBucket,
         Bug::FollowerSkipsTier,
+        Bug::ReleasesUnchecked,
     ];
 }
 

@@ -12,4 +12,4 @@ pub use clients::Clients;
 pub use location::{Location, LocationError};
 pub use object_store::aws::AwsCredentialProvider;
 pub use options::{S3Credentials, S3Options, instance_credentials};
-pub use tier::{TierRequest, TierStore, open_tier};
+pub use tier::{TierRequest, TierStore, is_overload, open_tier};

@@ -33,6 +33,19 @@ pub trait TierStore: Send + Sync + 'static {
 
     /// The keys of some objects in `folder` and below it. It is empty only if there are none.
     fn list<'a>(&'a self, folder: &'a str) -> TierRequest<'a, Vec<String>>;
+
+    /// The names of all folders directly in `folder`. Some may be empty.
+    fn folders<'a>(&'a self, folder: &'a str) -> TierRequest<'a, Vec<String>>;
+
+    /// The smallest range that covers the objects in `folder` whose names are numbers of 12 digits, from `from` on.
+    fn numbers<'a>(&'a self, folder: &'a str, from: u64) -> TierRequest<'a, Option<Range<u64>>>;
+}
+
+/// Whether the error of a request shows throttling or a slow path. MinIO reports a damaged object as `SlowDownRead`.
+pub fn is_overload(cause: &str) -> bool {
+    let cause = cause.to_ascii_lowercase().replace(' ', "");
+    let signs = ["throttl", "toomany", "limitexceeded", "busy", "timeout", "timedout"];
+    cause.ends_with("slowdown") || signs.iter().any(|sign| cause.contains(sign))
 }
 
 /// Opens a directory, or `s3://BUCKET/PREFIX`. This reads the system's certificates.
@@ -77,6 +90,33 @@ impl TierStore for Clients {
                 Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
                 Err(error) => Err(cause(&error)),
             }
+        })
+    }
+
+    fn folders<'a>(&'a self, folder: &'a str) -> TierRequest<'a, Vec<String>> {
+        Box::pin(async move {
+            let listed = self.others.list_with_delimiter(Some(&path(folder)?)).await.map_err(|error| cause(&error))?;
+            Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
+        })
+    }
+
+    fn numbers<'a>(&'a self, folder: &'a str, from: u64) -> TierRequest<'a, Option<Range<u64>>> {
+        Box::pin(async move {
+            let prefix = path(folder)?;
+            // SeaweedFS lists nothing after the folder's own name.
+            let mut objects = match from.checked_sub(1) {
+                Some(last) => self.others.list_with_offset(Some(&prefix), &path(&format!("{folder}/{last:012}"))?),
+                None => self.others.list(Some(&prefix)),
+            };
+            let mut found: Option<Range<u64>> = None;
+            while let Some(object) = objects.try_next().await.map_err(|error| cause(&error))? {
+                let name = object.location.filename().filter(|name| name.len() == 12);
+                if let Some(number) = name.and_then(|name| name.parse::<u64>().ok()).filter(|number| *number >= from) {
+                    let known = found.unwrap_or(number..number);
+                    found = Some(known.start.min(number)..known.end.max(number + 1));
+                }
+            }
+            Ok(found)
         })
     }
 

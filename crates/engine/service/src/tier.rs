@@ -35,6 +35,8 @@ pub struct VerifyTier {
 pub struct TierVerified {
     /// The intact bytes that this call has read, before compression.
     pub bytes: u64,
+    /// The bytes that this call has uploaded again.
+    pub repaired_bytes: u64,
     /// Where the next call starts, unless the shard is complete.
     pub next: Option<Counter>,
     pub unreadable: Option<TierRange>,

@@ -75,7 +75,7 @@ pub(crate) async fn verify_tier(
     let reply =
         call_leader(gateway, context, &map, &shard, TierCall::Verify(map.stream.uid, shard.id, request.from)).await?;
     let unreadable = reply.unreadable.map(|range| range_of(&shard, range));
-    Ok(TierVerified { bytes: reply.bytes, next: reply.next, unreadable })
+    Ok(TierVerified { bytes: reply.bytes, repaired_bytes: reply.backlog_bytes, next: reply.next, unreadable })
 }
 
 pub(crate) async fn give_up_tier_range(
@@ -94,7 +94,10 @@ pub(crate) async fn give_up_tier_range(
     let shard = shard.ok_or_else(|| invalid("belongs to no shard of the stream"))?;
     let reply =
         call_leader(gateway, context, &map, shard, TierCall::GiveUp(map.stream.uid, shard.id, through.counter)).await?;
-    reply.unreadable.map(|range| range_of(shard, range)).ok_or_else(|| invalid("is in no missing or corrupt object"))
+    reply
+        .unreadable
+        .map(|range| range_of(shard, range))
+        .ok_or_else(|| invalid("is in no missing or corrupt object, or is still on disk"))
 }
 
 async fn call_leader(

@@ -31,6 +31,7 @@ const TIER_STORED: &str = "anabranch_tier_stored_bytes";
 const TIER_BACKLOG: &str = "anabranch_tier_backlog_bytes";
 const TIER_OVERDUE: &str = "anabranch_tier_overdue_bytes";
 const TIER_FAILING: &str = "anabranch_tier_failing";
+const TIER_REPAIRS: &str = "anabranch_tier_repaired_objects_total";
 const TIER_REQUESTS: &str = "anabranch_tier_requests_total";
 const TIER_FAILURES: &str = "anabranch_tier_request_failures_total";
 const TIER_BYTES: &str = "anabranch_tier_request_bytes_total";
@@ -63,6 +64,7 @@ pub fn describe() {
     describe_gauge!(TIER_BACKLOG, Unit::Bytes, "records of tiered streams that are not uploaded yet, by group");
     describe_gauge!(TIER_OVERDUE, Unit::Bytes, "the backlog that is past its local retention, by group");
     describe_gauge!(TIER_FAILING, "1 while this node cannot use the tier, or has met an unreadable object");
+    describe_counter!(TIER_REPAIRS, Unit::Count, "lost or damaged objects that were uploaded again");
     describe_counter!(TIER_REQUESTS, Unit::Count, "requests to the tier's store, by operation");
     describe_counter!(TIER_FAILURES, Unit::Count, "requests that the tier's store did not serve, by operation");
     describe_counter!(TIER_BYTES, Unit::Bytes, "bytes written to and read from the tier's store, by operation");
@@ -159,6 +161,10 @@ pub(crate) fn tier_usage(group: GroupId, stored_bytes: u64, backlog_bytes: u64, 
     for (name, bytes) in [(TIER_STORED, stored_bytes), (TIER_BACKLOG, backlog_bytes), (TIER_OVERDUE, overdue_bytes)] {
         gauge!(name, "group" => group.to_string()).set(bytes as f64);
     }
+}
+
+pub(crate) fn tier_repaired() {
+    counter!(TIER_REPAIRS).increment(1);
 }
 
 pub(crate) fn tier_failing(is_failing: bool) {

@@ -1,12 +1,15 @@
 //! Keeps the older records of tiered streams in object storage (docs/internals/adr/0032-tiering.md).
 //!
-//! A group's leader runs `upload`, `release` and `removal`. Each node runs `marker`, `presence` and `adoption`, and one
-//! runs `sweep`. Readers start with a [`Lookup`], and get its page from the `cache`.
+//! A group's leader runs `upload`, `release`, `removal` and `extension`. Each node runs `marker`, `presence` and
+//! `adoption`, and one runs `sweep`. Readers start with a [`Lookup`], and get its page from the `cache`.
 
 mod absent;
 mod adoption;
 mod borrowed;
 mod cache;
+mod chain;
+mod damage;
+pub(crate) mod extension;
 mod lookup;
 mod marker;
 mod objects;
@@ -14,12 +17,13 @@ mod presence;
 pub(crate) mod references;
 mod release;
 mod removal;
+mod repair;
 mod status;
 mod sweep;
 mod upload;
 mod verify;
 
-pub(crate) use cache::FetchedPage;
+pub(crate) use cache::{FetchedPage, Need};
 pub(crate) use lookup::Lookup;
 pub use objects::TierObjects;
 pub(crate) use verify::serve;
@@ -28,7 +32,7 @@ use crate::hosted_group::HostedGroup;
 use crate::hosting::Hosting;
 use adoption::Adoptions;
 use anabranch_catalog::{ShardMap, StreamMap, StreamStatus};
-use anabranch_cluster::{NodeError, NodeVitals, TierAccess, ViewWatch};
+use anabranch_cluster::{MetadataNode, NodeError, NodeVitals, TierAccess, ViewWatch};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure};
 use anabranch_shard::{Outcome, TierStep};
 use anabranch_types::{NodeId, StreamUid};
@@ -36,7 +40,7 @@ use cache::Cache;
 use status::Status;
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
@@ -70,10 +74,14 @@ pub struct Tier {
     cache: Arc<Cache>,
     status: Status,
     adoptions: Adoptions,
+    /// Set before the marker is confirmed.
+    metadata: OnceLock<Weak<dyn MetadataNode>>,
     /// The size at which an object ends, before compression.
     object_bytes: u64,
     uploads: Semaphore,
     uploads_max: usize,
+    /// One permit for each byte that checks of objects may hold.
+    checks: Semaphore,
     memory: MemoryBudget,
     env: Env,
 }
@@ -97,9 +105,11 @@ impl Tier {
             objects,
             status: Status::new(env.clone()),
             adoptions: Adoptions::default(),
+            metadata: OnceLock::new(),
             object_bytes,
             uploads: Semaphore::new(uploads_max),
             uploads_max,
+            checks: Semaphore::new(uploads_max * objects::READ_BACK_BYTES),
             memory,
             env,
         }
@@ -129,6 +139,7 @@ pub(crate) fn start(hosting: &Hosting) {
         });
         return;
     };
+    tier.metadata.get_or_init(|| Arc::downgrade(&hosting.metadata));
     tier.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
         let work = futures::future::join5(
             marker::run(&hosting, &tier),
@@ -145,7 +156,8 @@ pub(crate) fn start(hosting: &Hosting) {
 pub(crate) async fn run(host: Arc<HostedGroup>) {
     let Some((tier, view)) = host.options.tier.as_deref().zip(host.options.view.as_ref()) else { return };
     let leader = Leader { host: &host, tier, view };
-    let work = futures::future::join3(upload::run(leader), release::run(leader), removal::run(leader));
+    let work =
+        futures::future::join4(upload::run(leader), release::run(leader), removal::run(leader), extension::run(leader));
     host.env.tasks.stopping().run_until_cancelled(work).await;
     tier.status.forget_group(host.id());
     crate::metrics::tier_usage(host.id(), 0, 0, 0);

@@ -19,7 +19,7 @@ pub struct TierArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Read every object of a stream, and exit with 1 if one is missing or corrupt.
+    /// Read every object of a stream, and upload bad ones again from disk. Exit with 1 if one stays unreadable.
     Verify {
         /// Name or ARN of the stream.
         stream: String,
@@ -80,6 +80,10 @@ async fn verify(client: &Client, stream: &str) -> anyhow::Result<()> {
             spinner.set_message(format!("{}, {} verified", shard.shard_id, size(bytes)));
             let step = client.verify_tier(stream, &shard.shard_id, position).await?;
             bytes += step.verified_bytes;
+            if step.repaired_bytes > 0 {
+                let line = format!("repaired: {}: uploaded {} again", shard.shard_id, size(step.repaired_bytes));
+                spinner.suspend(|| print(&line))?;
+            }
             next = step.next_position;
             if let Some(range) = step.unreadable {
                 unreadable += u64::from(!range.is_given_up);

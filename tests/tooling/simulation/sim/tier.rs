@@ -124,6 +124,22 @@ impl TierStore for Client {
         Box::pin(self.call(move |store| store.delete(key)))
     }
 
+    fn folders<'a>(&'a self, folder: &'a str) -> TierRequest<'a, Vec<String>> {
+        Box::pin(async move {
+            let keys = self.list(folder).await?;
+            Ok(keys.iter().filter_map(|key| Some(key[folder.len() + 1..].split_once('/')?.0.to_owned())).collect())
+        })
+    }
+
+    fn numbers<'a>(&'a self, folder: &'a str, from: u64) -> TierRequest<'a, Option<Range<u64>>> {
+        Box::pin(async move {
+            let keys = self.list(folder).await?;
+            let numbers = keys.iter().filter_map(|key| key[folder.len() + 1..].parse::<u64>().ok());
+            let numbers = numbers.filter(|number| *number >= from);
+            Ok(numbers.clone().min().zip(numbers.max()).map(|(first, last)| first..last + 1))
+        })
+    }
+
     fn list<'a>(&'a self, folder: &'a str) -> TierRequest<'a, Vec<String>> {
         Box::pin(self.call(move |store| store.list(folder)))
     }

@@ -43,6 +43,7 @@ pub(super) async fn verify_tier(call: &Call, request: VerifyTierRequest) -> Resu
     let verified = call.service.verify_tier(&call.context(), input).await?;
     Ok(VerifyTierResponse {
         verified_bytes: verified.bytes,
+        repaired_bytes: verified.repaired_bytes,
         next_position: verified.next.map(Counter::bits),
         unreadable: verified.unreadable.map(range_out),
     })

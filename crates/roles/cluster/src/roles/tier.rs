@@ -21,7 +21,7 @@ pub enum TierCall {
 pub struct TierReply {
     /// The bytes in the tier, or those that were verified. Both are before compression.
     pub bytes: u64,
-    /// An estimate of the local bytes that the tier lacks.
+    /// An estimate of the local bytes that the tier lacks, or those that a verification has uploaded again.
     pub backlog_bytes: u64,
     /// Where the verification continues, unless it is complete.
     pub next: Option<Counter>,

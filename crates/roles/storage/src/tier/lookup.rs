@@ -3,24 +3,28 @@
 use super::Tier;
 use super::cache::{FetchedPage, Need};
 use super::objects::{Fault, TierObjects};
+use crate::backup::PAGE_BYTES;
 use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
 use anabranch_cluster::{ChunkPage, NodeError, ReadablePage, ShardKey};
-use anabranch_shard::{GroupState, ObjectSearch, Page, Shard, StoredChunk, Target, TierRow};
+use anabranch_shard::{
+    CHUNK_KEY_BYTES, GroupState, ObjectSearch, Page, Shard, StoredChunk, Target, TierRow, plain_chunk_bytes,
+};
 use anabranch_types::{Counter, RecordMark, SequenceNumber, ShardEpoch, StreamName, Timestamp};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) const GAP_REASON: &str = "they were corrupt on every replica before they moved to the tier";
+pub(super) const GAP_REASON: &str = "they were given up, or corrupt on every replica, before their object was written";
 
 /// A shard as one state has it.
+#[derive(Clone)]
 pub(crate) struct Lookup {
     pub(super) key: ShardKey,
     pub(super) row: TierRow,
     pub(super) target: Target,
     epoch: ShardEpoch,
-    stream: StreamName,
+    pub(super) stream: StreamName,
     kept_from: Counter,
     visible_from: Timestamp,
 }
@@ -87,21 +91,16 @@ impl Lookup {
     }
 
     pub(super) fn note_unreadable(&self, tier: &Tier, counters: &Range<Counter>, reason: &str) {
-        tier.status.note_unreadable(self.key, counters.clone(), &self.describe(counters, reason).to_string());
+        let released = counters.start..counters.end.min(self.last_released().counter.next());
+        tier.status.note_unreadable(self.key, released, &self.describe(counters, reason).to_string());
     }
 
-    /// The page with the record. `is_replay` also fetches the following ones.
+    /// The page with the record.
     ///
     /// # Errors
     /// [`NodeError::CorruptRecords`] only for records that are permanently lost, because queues and channels skip those.
     /// [`NodeError::fetching`] if the page has not arrived within `wait`.
-    pub async fn page(
-        &self,
-        host: &HostedGroup,
-        is_replay: bool,
-        wait: Duration,
-    ) -> Result<Arc<FetchedPage>, NodeError> {
-        let need = if is_replay { Need::Replay } else { Need::Chunks };
+    pub async fn page(&self, host: &HostedGroup, need: Need, wait: Duration) -> Result<Arc<FetchedPage>, NodeError> {
         let fetched = self.fetch(host, need, wait).await.map_err(|miss| self.error(miss))?;
         if fetched.page.is_gap() {
             return Err(NodeError::CorruptRecords { next: fetched.page.counters().end, reason: GAP_REASON.to_owned() });
@@ -141,7 +140,15 @@ impl Lookup {
         below: Counter,
         wait: Duration,
     ) -> Result<Option<RecordMark>, NodeError> {
-        let fetched = self.fetch(host, Need::Chunks, wait).await.map_err(|miss| self.error(miss))?;
+        let fetched = match self.fetch(host, Need::Chunks, wait).await {
+            Ok(fetched) => fetched,
+            // A trim needs only a position, and a time at or before its last record.
+            Err(Miss::Fault(Fault::Unreadable { .. })) => {
+                let last = (below > Counter::ZERO).then(|| below.previous());
+                return Ok(last.map(|counter| RecordMark { counter, arrival: self.row.earliest_arrival(counter) }));
+            }
+            Err(miss) => return Err(self.error(miss)),
+        };
         let last = fetched.chunks.iter().rfind(|chunk| chunk.first() < below);
         let last =
             last.map(|chunk| RecordMark { counter: chunk.last().min(below.previous()), arrival: chunk.arrival() });
@@ -151,12 +158,35 @@ impl Lookup {
     /// A page for a backup, from the chunk with the record. A missing or corrupt object is a gap, and so is a lasting outage.
     /// Neither must stop the backup of other records.
     pub async fn export(&self, host: &HostedGroup, tip: Counter) -> Result<(ReadablePage, Vec<u8>), NodeError> {
-        match self.fetch(host, Need::Replay, super::FETCH_WAIT).await {
-            Ok(fetched) => self.exported(fetched.page, &fetched.chunks, tip),
+        match self.fetch(host, Need::Replay(PAGE_BYTES), super::FETCH_WAIT).await {
+            Ok(fetched) => self.export_cached(host, fetched, tip).await,
             Err(Miss::Fault(Fault::Unreadable { counters, .. })) => Ok(self.gap(counters.end, tip)),
             Err(miss) if self.is_outage(host, &miss) => Ok(self.gap(Counter::END, tip)),
             Err(miss) => Err(self.error(miss)),
         }
+    }
+
+    /// Exports `fetched`, and the next pages that are in memory.
+    async fn export_cached(
+        &self,
+        host: &HostedGroup,
+        mut fetched: Arc<FetchedPage>,
+        tip: Counter,
+    ) -> Result<(ReadablePage, Vec<u8>), NodeError> {
+        let mut joined = Joined::new(fetched.page, &fetched.chunks);
+        let mut next = self.clone();
+        loop {
+            fetched.pass();
+            next.target.from = fetched.page.counters().end;
+            if !next.target.is_reached_by(self.last_released()) {
+                break;
+            }
+            match next.fetch(host, Need::Cached, Duration::ZERO).await {
+                Ok(more) if joined.add(more.page, &more.chunks) => fetched = more,
+                _ => break,
+            }
+        }
+        self.exported(joined.last, &joined.chunks, tip)
     }
 
     /// A store that is only slow delivers in the end.
@@ -172,7 +202,14 @@ impl Lookup {
             let mut search = ObjectSearch::new(&self.row, self.target).expect("the released records are uploaded");
             let header = objects.search(self.key, &self.row, &mut search, |_| {}).await?;
             let page = header.page_of(self.target).expect("its last page reaches the target");
-            Ok((page, objects.chunks(&header, page).await?))
+            let run = objects.run_from(&header, page).await?;
+            let mut joined = Joined::new(page, &run[0].1);
+            for (page, chunks) in &run[1..] {
+                if !joined.add(*page, chunks) {
+                    break;
+                }
+            }
+            Ok((joined.last, joined.chunks))
         };
         match read.await {
             Ok((page, chunks)) => self.exported(page, &chunks, tip),
@@ -219,15 +256,42 @@ impl Lookup {
         }
     }
 
-    fn describe(&self, counters: &Range<Counter>, reason: &str) -> NodeError {
+    pub(super) fn describe(&self, counters: &Range<Counter>, reason: &str) -> NodeError {
+        // The later records of the object are still on disk.
+        let end = self.row.released.map_or(counters.end, |last| counters.end.min(last.counter.next()));
         let number = |counter| SequenceNumber::of_record(self.epoch, counter, Timestamp::EPOCH);
         let first = number(counters.start);
-        let last = number(counters.end.previous()).just_after();
+        let last = number(end.previous()).just_after();
         let Lookup { stream, key: ShardKey { shard, .. }, .. } = self;
         NodeError::unreadable_object(&format!(
             "{reason}. It has the records of {shard} in stream {stream} from sequence number {first} to {last}. Restore \
              it, or give them up with `anabranch tier give-up {stream} --through {last}`"
         ))
+    }
+}
+
+/// Adjacent pages of the tier that form one page of a backup.
+struct Joined {
+    last: Page,
+    chunks: Vec<StoredChunk>,
+}
+
+impl Joined {
+    fn new(page: Page, chunks: &[StoredChunk]) -> Self {
+        Joined { last: page, chunks: chunks.to_vec() }
+    }
+
+    /// Returns whether the next page fits. A backup expands its chunks.
+    fn add(&mut self, page: Page, chunks: &[StoredChunk]) -> bool {
+        // After a replacement of the object, the next page can overlap the last one.
+        let is_next = page.counters().start == self.last.counters().end && !page.is_gap() && !self.last.is_gap();
+        let sizes = self.chunks.iter().chain(chunks).map(|chunk| CHUNK_KEY_BYTES + plain_chunk_bytes(chunk.value()));
+        let fits = is_next && sizes.sum::<usize>() <= CHUNK_KEY_BYTES + PAGE_BYTES;
+        if fits {
+            self.last = page;
+            self.chunks.extend_from_slice(chunks);
+        }
+        fits
     }
 }
 

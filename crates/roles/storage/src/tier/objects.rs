@@ -5,17 +5,24 @@ use anabranch_cluster::ShardKey;
 use anabranch_runtime::blocking;
 use anabranch_s3::TierStore;
 use anabranch_shard::{
-    BuiltObject, HEADER_BYTES_MAX, ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, TierRow, counter_after,
+    BuiltObject, HEADER_BYTES_MAX, ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, Target, TierRow,
+    counter_after,
 };
-use anabranch_types::{ClusterId, Counter, ShardId, StreamUid};
+use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid};
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::join_all;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 /// An upload is read back in parts of this size.
 pub(super) const READ_BACK_BYTES: usize = 4 << 20;
+/// Part of the error of an upload whose name is taken.
+pub(super) const CONFLICT: &str = "exists with other records";
 const DELETES_AT_ONCE: usize = 16;
+/// A search takes more failing objects than this for an outage.
+const FAILING_MAX: usize = 64;
 const MARKER_TEXT: &str = "This folder is the tier of an Anabranch cluster. Do not change or delete its objects.\n";
 
 pub(super) type PageChunks = (Page, Vec<StoredChunk>);
@@ -24,7 +31,7 @@ pub(super) type PageChunks = (Page, Vec<StoredChunk>);
 pub(crate) enum Fault {
     /// The store did not serve a request. That proves nothing about its objects.
     Unreachable(String),
-    /// The object with these records is missing or corrupt. It may come back.
+    /// The object with these records is missing, corrupt or keeps failing. It may come back.
     Unreadable { counters: Range<Counter>, reason: String },
 }
 
@@ -36,13 +43,14 @@ impl From<String> for Fault {
 
 #[derive(Clone)]
 pub struct TierObjects {
-    store: Arc<dyn TierStore>,
+    pub(super) store: Arc<dyn TierStore>,
     pub(super) cluster: ClusterId,
+    pub(super) found_marker: Arc<Mutex<Option<u128>>>,
 }
 
 impl TierObjects {
     pub fn new(store: Arc<dyn TierStore>, cluster: ClusterId) -> Self {
-        TierObjects { store, cluster }
+        TierObjects { store, cluster, found_marker: Arc::default() }
     }
 
     pub(super) fn name(&self, key: ShardKey, row: &TierRow, number: u64) -> ObjectName {
@@ -55,29 +63,27 @@ impl TierObjects {
         }
         let result = self.store.get(key, range).await;
         metrics::tier_request("get", result.as_ref().ok().map(|found| found.as_ref().map_or(0, Bytes::len)));
-        result
+        result.map_err(|cause| format!("GET {key} failed: {cause}"))
     }
 
     pub(super) async fn put(&self, key: &str, body: Bytes) -> Result<(), String> {
         let bytes = body.len();
         let result = self.store.put(key, body).await;
         metrics::tier_request("put", result.is_ok().then_some(bytes));
-        result
+        result.map_err(|cause| format!("PUT {key} failed: {cause}"))
     }
 
     pub(super) async fn delete(&self, key: &str) -> Result<(), String> {
         let result = self.store.delete(key).await;
         metrics::tier_request("delete", result.is_ok().then_some(0));
-        result
+        result.map_err(|cause| format!("DELETE {key} failed: {cause}"))
     }
 
     /// The inner error states that the object is missing or corrupt.
     pub(super) async fn header(&self, name: ObjectName) -> Result<Result<ObjectHeader, String>, String> {
-        let key = name.key();
-        Ok(match self.get(&key, 0..HEADER_BYTES_MAX).await? {
-            Some(bytes) => ObjectHeader::decode(name, &bytes).map_err(|error| format!("{key} has a {error}")),
-            None => Err(format!("{key} is missing")),
-        })
+        let decode =
+            |bytes: Bytes| ObjectHeader::decode(name, &bytes).map_err(|error| format!("{} has a {error}", name.key()));
+        Ok(self.read(name, 0..HEADER_BYTES_MAX).await?.and_then(decode))
     }
 
     /// Runs `search` to its end, and passes each header to `seen`.
@@ -88,8 +94,20 @@ impl TierObjects {
         search: &mut ObjectSearch,
         seen: impl Fn(&ObjectHeader),
     ) -> Result<ObjectHeader, Fault> {
+        let mut failing = BTreeMap::new();
         while let Some(number) = search.probe() {
-            let Ok(header) = self.header(self.name(key, row, number)).await? else {
+            let name = self.name(key, row, number);
+            let mut bytes = None;
+            if !failing.contains_key(&number) {
+                match self.get(&name.key(), 0..HEADER_BYTES_MAX).await {
+                    Ok(found) => bytes = found,
+                    Err(cause) if failing.len() == FAILING_MAX || !self.serves_others(name, 2).await => {
+                        return Err(Fault::Unreachable(cause));
+                    }
+                    Err(cause) => drop(failing.insert(number, cause)),
+                }
+            }
+            let Some(header) = bytes.and_then(|bytes| ObjectHeader::decode(name, &bytes).ok()) else {
                 search.unreadable();
                 continue;
             };
@@ -98,12 +116,37 @@ impl TierObjects {
                 return Ok(header);
             }
         }
+        self.confirm_loss(key, row, search, failing).await.inspect(seen)
+    }
+
+    /// Asks again for the objects that a search has passed over, because one failure proves nothing.
+    async fn confirm_loss(
+        &self,
+        key: ShardKey,
+        row: &TierRow,
+        search: &ObjectSearch,
+        mut failing: BTreeMap<u64, String>,
+    ) -> Result<ObjectHeader, Fault> {
+        // The part of the store that has the marker may be the only one that works.
+        if failing.len() as u64 == (row.next - row.first).max(2)
+            && let Some((_, cause)) = failing.pop_first()
+        {
+            return Err(Fault::Unreachable(format!("{cause}, and so did all other objects of the shard")));
+        }
+        let came_back = |header: ObjectHeader| {
+            let fault = Fault::Unreachable(format!("{} has just come back", header.name.key()));
+            if search.is_result(&header) { Ok(header) } else { Err(fault) }
+        };
+        failing.retain(|number, _| search.candidates().contains(number) && *number > search.lowest());
+        for number in failing.into_keys() {
+            if let Ok(header) = self.header(self.name(key, row, number)).await? {
+                return came_back(header);
+            }
+        }
         let name = self.name(key, row, search.lowest());
         match self.header(name).await? {
             Err(reason) => Err(Fault::Unreadable { counters: search.remaining(), reason }),
-            Ok(header) if header.pages().any(|page| page.counters().contains(&search.remaining().start)) => {
-                Err(Fault::Unreachable(format!("{} has just come back", name.key())))
-            }
+            Ok(header) if counter_after(header.previous) <= search.remaining().start => came_back(header),
             Ok(_) => {
                 let reason = format!("{} does not continue the object before it", name.key());
                 Err(Fault::Unreadable { counters: search.remaining(), reason })
@@ -154,13 +197,29 @@ impl TierObjects {
             probe = numbers.start.midpoint(numbers.end);
         }
         let (number, last) = newest;
-        Ok(row.uploaded.is_some_and(|known| {
+        let differing = row.uploaded.filter(|known| {
             if number + 1 == row.next {
-                last != known
+                last != *known
             } else {
                 last.counter >= known.counter || last.arrival > known.arrival
             }
-        }))
+        });
+        let Some(known) = differing else { return Ok(false) };
+        // A repair may only have moved the boundaries.
+        match self.has_chunk(key, row, known).await {
+            Ok(has_chunk) => Ok(!has_chunk),
+            Err(Fault::Unreadable { .. }) => Ok(true),
+            Err(Fault::Unreachable(cause)) => Err(cause),
+        }
+    }
+
+    /// Whether an object has a chunk that ends with the uploaded record `last`.
+    async fn has_chunk(&self, key: ShardKey, row: &TierRow, last: RecordMark) -> Result<bool, Fault> {
+        let target = Target { from: last.counter, at: last.arrival };
+        let mut search = ObjectSearch::new(row, target).expect("the record is uploaded");
+        let header = self.search(key, row, &mut search, |_| {}).await?;
+        let chunks = self.chunks(&header, header.page_of(target).expect("its last page reaches the target")).await?;
+        Ok(chunks.iter().any(|chunk| (chunk.last(), chunk.arrival()) == (last.counter, last.arrival)))
     }
 
     /// Reads a page. `Ok(Err(_))` has the new header of an object that was replaced, as after a trim.
@@ -170,9 +229,9 @@ impl TierObjects {
         page: Page,
     ) -> Result<Result<Vec<StoredChunk>, ObjectHeader>, Fault> {
         let key = header.name.key();
-        let reason = match self.get(&key, page.stored()).await? {
-            None => format!("{key} is missing"),
-            Some(stored) => match blocking(move || page.decode(stored)).await.map_err(|error| error.to_string())? {
+        let reason = match self.read(header.name, page.stored()).await? {
+            Err(reason) => reason,
+            Ok(stored) => match blocking(move || page.decode(stored)).await.map_err(|error| error.to_string())? {
                 Ok(chunks) => return Ok(Ok(chunks)),
                 Err(error) => format!("{key} has a {error}"),
             },
@@ -242,9 +301,8 @@ impl TierObjects {
             && (found.previous, found.last()) != (header.previous, header.last())
         {
             return Err(format!(
-                "{key} exists with other records, so the disks were rolled back, or a copy of them has written to \
-                 the tier. Stop any copy. Then move this object and the later ones of its folder elsewhere, and keep \
-                 them: they may have the only copy of their records"
+                "{key} {CONFLICT}, so the disks were rolled back, or a copy of them has written to \
+                 the tier. Stop any copy. If this lasts, run `anabranch upgrade finish`"
             ));
         }
         self.put(&key, bytes.clone()).await?;
@@ -258,18 +316,21 @@ impl TierObjects {
     }
 
     pub(super) async fn delete_numbers(&self, key: ShardKey, row: &TierRow, numbers: Range<u64>) -> Result<(), String> {
-        for first in numbers.clone().step_by(DELETES_AT_ONCE) {
-            let some = (first..numbers.end).take(DELETES_AT_ONCE);
-            self.delete_keys(&Vec::from_iter(some.map(|number| self.name(key, row, number).key()))).await?;
-        }
-        Ok(())
+        self.delete_keys(numbers.map(|number| self.name(key, row, number).key())).await
     }
 
-    async fn delete_keys(&self, keys: &[String]) -> Result<(), String> {
-        for some in keys.chunks(DELETES_AT_ONCE) {
-            try_join_all(Vec::from_iter(some.iter().map(|key| self.delete(key)))).await?;
+    /// One object that cannot be deleted does not keep the others.
+    async fn delete_keys(&self, mut keys: impl Iterator<Item = String> + Send) -> Result<(), String> {
+        let mut result = Ok(());
+        loop {
+            let some = Vec::from_iter(keys.by_ref().take(DELETES_AT_ONCE));
+            let results = join_all(Vec::from_iter(some.iter().map(|key| self.delete(key)))).await;
+            let has_progress = results.iter().any(Result::is_ok);
+            result = results.into_iter().fold(result, Result::and);
+            if !has_progress {
+                return result;
+            }
         }
-        Ok(())
     }
 
     /// Deletes the objects of records in a folder that this cluster owns. Anything else was put there by someone else.
@@ -278,7 +339,7 @@ impl TierObjects {
         loop {
             let listed = self.store.list(folder).await;
             metrics::tier_request("list", listed.is_ok().then_some(0));
-            let mut keys = listed?;
+            let mut keys = listed.map_err(|cause| format!("LIST {folder} failed: {cause}"))?;
             keys.retain(|key| ObjectName::is_key(key));
             if keys.is_empty() {
                 return Ok(());
@@ -286,7 +347,7 @@ impl TierObjects {
             if keys == deleted {
                 return Err(format!("the store still lists the deleted objects of {folder}"));
             }
-            self.delete_keys(&keys).await?;
+            self.delete_keys(keys.clone().into_iter()).await?;
             deleted = keys;
         }
     }
@@ -300,7 +361,11 @@ impl TierObjects {
     /// # Errors
     /// The cause, if the store does not respond.
     pub async fn has_marker(&self, marker: u128) -> Result<bool, String> {
-        Ok(self.get(&self.marker_key(marker), 0..1).await?.is_some())
+        let is_found = self.get(&self.marker_key(marker), 0..1).await?.is_some();
+        if is_found {
+            *self.found_marker.lock() = Some(marker);
+        }
+        Ok(is_found)
     }
 
     pub(super) async fn put_marker(&self, marker: u128) -> Result<(), String> {

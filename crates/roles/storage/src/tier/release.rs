@@ -1,22 +1,56 @@
 //! Copies each stream's local retention from the catalog, and releases the records that the tier has.
+//!
+//! A store can lose an object after its upload, so records are read from it once more before they leave the disks.
 
+use super::lookup::Lookup;
+use super::status::Activity;
 use super::upload::backlog_bytes;
-use super::{Leader, ROUND, live_stream, propose};
+use super::verify::{Check, check};
+use super::{Leader, RETRY_AFTER, ROUND, live_stream, propose};
 use crate::metrics;
-use anabranch_catalog::ShardMap;
-use anabranch_shard::{GroupState, TierStep};
+use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap};
+use anabranch_cluster::{NodeError, ShardKey};
+use anabranch_shard::{Checked, GroupState, TierStep, counter_after};
+use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
+use futures::{StreamExt, stream};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const SHARDS_AT_ONCE: usize = 16;
+/// Between two parts of a check.
+const PAUSE: Duration = Duration::from_millis(20);
+/// A stream's check starts over if it has made no progress for this long, because the store may have changed meanwhile.
+const STALE_AFTER: Duration = Duration::from_secs(15);
+
+/// The check of the records that a stream releases next. The times are monotonic.
+#[derive(Default)]
+struct StreamCheck {
+    /// The tier had each shard's records below this counter.
+    intact_below: BTreeMap<ShardId, Counter>,
+    advanced_at: Duration,
+    /// The other shards wait for this one, because they release together.
+    failure: Option<(ShardId, String)>,
+    retry_at: Duration,
+}
+
+type Checks = BTreeMap<StreamUid, StreamCheck>;
 
 pub(super) async fn run(leader: Leader<'_>) {
+    futures::future::join(copy_settings(leader), release(leader)).await;
+}
+
+async fn copy_settings(leader: Leader<'_>) {
     let host = leader.host;
     loop {
         host.env.tick(ROUND).await;
-        if let Err(error) = propose(host, steps(leader)).await {
-            tracing::debug!(group = %host.id(), %error, "failed to release records; will retry");
+        if let Err(error) = propose(host, observe(leader)).await {
+            tracing::debug!(group = %host.id(), %error, "failed to copy a local retention; will retry");
         }
     }
 }
 
-fn steps(leader: Leader<'_>) -> Vec<TierStep> {
+/// Exports the group's usage, and returns the settings that it lacks.
+fn observe(leader: Leader<'_>) -> Vec<TierStep> {
     let host = leader.host;
     let view = leader.view.load();
     let shared = host.current.load();
@@ -25,17 +59,10 @@ fn steps(leader: Leader<'_>) -> Vec<TierStep> {
         metrics::tier_usage(host.id(), 0, 0, 0);
         return Vec::new();
     }
-    let now = host.env.now();
-    let plan = state.release_plan(now);
     let stored = state.shards().filter_map(|shard| Some(shard.tier.as_ref()?.bytes())).sum();
     let backlog = state.shards().map(|shard| backlog_bytes(&state, shard)).sum();
-    metrics::tier_usage(host.id(), stored, backlog, plan.overdue_bytes);
-    let mut steps = changed_settings(&state, &view.map);
-    // A store that has lost its contents must not get the only copy.
-    if !plan.is_empty() && leader.may_use_store() {
-        steps.push(TierStep::Release { now });
-    }
-    steps
+    metrics::tier_usage(host.id(), stored, backlog, state.release_plan(host.env.now(), None).overdue_bytes);
+    changed_settings(&state, &view.map)
 }
 
 /// A new leader, the child of a split, a recovered group and a restored stream all catch up in this way.
@@ -47,4 +74,128 @@ pub(super) fn changed_settings(state: &GroupState, map: &ShardMap) -> Vec<TierSt
         is_changed.then_some(TierStep::Configure { stream: own.uid, version: stream.version.0, local_retention })
     });
     changes.collect()
+}
+
+async fn release(leader: Leader<'_>) {
+    let Leader { host, tier, .. } = leader;
+    let mut checks = Checks::new();
+    loop {
+        let mut has_progress = false;
+        // A store that has lost its contents must not get the only copy.
+        if leader.may_use_store() {
+            let now = host.env.now();
+            has_progress = advance(leader, now, &mut checks).await;
+            if let Err(error) = propose(host, Vec::from_iter(step(leader, now, &checks))).await {
+                tracing::debug!(group = %host.id(), %error, "failed to release records; will retry");
+            }
+        } else if !host.group.is_leader() {
+            checks.clear();
+        }
+
+        let failure = checks.values().find_map(|of| Some(of.failure.as_ref()?.1.clone()));
+        tier.status.set(Activity::Release(host.id()), failure);
+        if has_progress {
+            host.env.sleep(PAUSE).await;
+        } else {
+            host.env.tick(ROUND).await;
+        }
+    }
+}
+
+/// Continues the check of each shard for a few seconds. Returns whether one has advanced.
+async fn advance(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> bool {
+    let host = leader.host;
+    let work = Vec::from_iter(unchecked(leader, now, checks).into_iter().map(|(of, end)| check_shard(leader, of, end)));
+    let results: Vec<_> = stream::iter(work).buffer_unordered(SHARDS_AT_ONCE).collect().await;
+
+    let ended_at = host.env.clock.monotonic();
+    let mut has_progress = false;
+    for (lookup, result) in results {
+        let ShardKey { stream, shard } = lookup.key;
+        let of = checks.entry(stream).or_default();
+        match result {
+            Ok(below) => {
+                of.intact_below.insert(shard, below);
+                of.failure.take_if(|(failed, _)| *failed == shard);
+                of.advanced_at = ended_at;
+                has_progress = true;
+            }
+            Err(error) => {
+                of.failure = Some((shard, format!("the records of {} stay on disk: {error}", lookup.stream)));
+                of.retry_at = ended_at + RETRY_AFTER;
+            }
+        }
+    }
+    has_progress
+}
+
+/// The shards to check now, each from its first unchecked record to the end of its release.
+fn unchecked(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> Vec<(Lookup, Counter)> {
+    let view = leader.view.load();
+    let shared = leader.host.current.load();
+    let state = shared.state.read();
+    let clock = leader.host.env.clock.monotonic();
+    let mut ends = state.release_plan(now, None).ends(&state);
+    // A repair must add nothing to a folder that the catalog is about to delete.
+    ends.retain(|(stream, _), _| live_stream(&view.map, *stream).is_some());
+
+    checks.retain(|stream, of| {
+        let is_fresh = clock < of.advanced_at + STALE_AFTER;
+        of.intact_below.retain(|shard, _| is_fresh && ends.contains_key(&(*stream, *shard)));
+        of.failure.take_if(|(shard, _)| {
+            ends.get(&(*stream, *shard)).is_none_or(|end| of.intact_below.get(shard) >= Some(end))
+        });
+        !of.intact_below.is_empty() || of.failure.is_some()
+    });
+
+    let of_shard = |((stream, id), end): ((StreamUid, ShardId), Counter)| {
+        let shard = state.shard(stream, id)?;
+        let of = checks.entry(stream).or_default();
+        let local_from = counter_after(shard.released());
+        // A verification may have found a bad object since.
+        if let Some(bad) = leader.tier.status.unreadable_range(ShardKey { stream, shard: id })
+            && bad.end > local_from.max(shard.kept_from())
+        {
+            of.intact_below.entry(id).and_modify(|below| *below = bad.start.min(*below));
+        }
+        let from = of.intact_below.get(&id).map_or(local_from, |below| local_from.max(*below));
+        let has_turn = of.failure.as_ref().is_none_or(|(failed, _)| *failed == id && of.retry_at <= clock);
+        if from >= end || !has_turn {
+            return None;
+        }
+        Some((Lookup::of(&state, shard, state.target(shard, from, Timestamp::EPOCH))?, end))
+    };
+    ends.into_iter().filter_map(of_shard).collect()
+}
+
+/// Returns the counter below which the tier has the records. It is at most `end`.
+async fn check_shard(leader: Leader<'_>, mut lookup: Lookup, end: Counter) -> (Lookup, Result<Counter, NodeError>) {
+    #[cfg(feature = "planted-bugs")]
+    if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::ReleasesUnchecked) {
+        return (lookup, Ok(end));
+    }
+    let result = check(leader.host, leader.tier, &mut lookup, Check::Release { end }).await;
+    let result = result.and_then(|reply| match reply.unreadable {
+        Some(range) => Err(lookup.describe(&range.counters, &range.reason)),
+        None => Ok(reply.next.map_or(end, |next| next.min(end))),
+    });
+    (lookup, result)
+}
+
+fn step(leader: Leader<'_>, now: Timestamp, checks: &Checks) -> Option<TierStep> {
+    let mut checked = Checked::new();
+    for (stream, of) in checks {
+        checked.extend(of.intact_below.iter().map(|(shard, below)| ((*stream, *shard), *below)));
+    }
+    let shared = leader.host.current.load();
+    let state = shared.state.read();
+    let plan = state.release_plan(now, Some(&checked));
+    if plan.is_empty() || !leader.may_use_store() {
+        return None;
+    }
+    if leader.view.load().feature_level >= CHECKED_TIER_LEVEL {
+        return Some(TierStep::ReleaseChecked { now, checked });
+    }
+    // The older step releases everything that is due, so it waits for the checks of all streams.
+    (plan.ends(&state) == state.release_plan(now, None).ends(&state)).then_some(TierStep::Release { now })
 }

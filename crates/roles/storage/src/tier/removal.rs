@@ -2,12 +2,13 @@
 //!
 //! Only a committed [`Removal`] deletes an object (D8), so a deposed leader can do no harm.
 
+use super::chain::Listed;
 use super::lookup::Lookup;
-use super::objects::Fault;
+use super::objects::{Fault, TierObjects};
 use super::status::Activity;
 use super::{Leader, RETRY_AFTER, ROUND, Tier, live_stream, propose};
 use anabranch_catalog::TierSettings;
-use anabranch_shard::{ObjectBuilder, ObjectName, ObjectSearch, ObjectStep, Removal, TierStep, is_older, tier_folder};
+use anabranch_shard::{ObjectBuilder, ObjectName, ObjectSearch, ObjectStep, Removal, TierRow, TierStep, is_older};
 use anabranch_types::{Counter, Timestamp};
 use futures::future::join_all;
 use std::time::Duration;
@@ -76,7 +77,10 @@ async fn round(leader: Leader<'_>) -> Result<(), String> {
         for (lookup, step) in some.iter().zip(join_all(work).await) {
             match step {
                 Ok(step) => steps.extend(step.map(|step| TierStep::Shard(lookup.key.stream, lookup.key.shard, step))),
-                Err(cause) => result = Err(cause),
+                Err(cause) => {
+                    result = Err(cause);
+                    steps.extend(expiry_despite_failure(leader, lookup, grace, agreed).await);
+                }
             }
         }
         if propose(host, steps).await.is_err() || !leader.may_use_store() {
@@ -98,6 +102,20 @@ async fn next_step(
         return Ok(Some(ObjectStep::Removed(removal)));
     }
     if is_expiry_due(lookup, grace, now) { expire(leader, lookup, agreed.max(now)).await.map(Some) } else { Ok(None) }
+}
+
+/// A removal that keeps failing, as in a store that rejects puts, must not keep later objects. Each is logged only once
+/// the one before is due, because a full list would otherwise postpone its last one for ever.
+async fn expiry_despite_failure(
+    leader: Leader<'_>,
+    lookup: &Lookup,
+    grace: Duration,
+    agreed: Timestamp,
+) -> Option<TierStep> {
+    let now = leader.host.env.now();
+    let is_due = lookup.row.removals.last()?.at.plus(grace) <= agreed.min(now) && is_expiry_due(lookup, grace, now);
+    let step = if is_due { expire(leader, lookup, agreed.max(now)).await.ok() } else { None };
+    Some(TierStep::Shard(lookup.key.stream, lookup.key.shard, step?))
 }
 
 /// Finds the first object that may have a visible record. An unreadable one counts as such.
@@ -124,14 +142,15 @@ async fn remove(leader: Leader<'_>, lookup: &Lookup, removal: Removal, now: Time
             continue;
         }
         objects.delete_numbers(*key, row, due.clone()).await?;
-        // Earlier generations can have objects whose entries a recovery has lost. No row names them.
+        // Earlier generations can have objects that no extension could use. No row names them.
         for generation in (0..name.generation).filter(|_| due.start == numbers.start) {
-            objects.empty_folder(&ObjectName { generation, ..name }.folder()).await?;
+            delete_unused(objects, objects.list_from(ObjectName { generation, number: 0, ..name }).await?).await?;
         }
         // The same holds for the objects that a source uploaded after the backup.
         let is_continued = row.runs().any(|(later, _)| later.first > run.first && later.source == run.source);
         if run.source.is_some() && due.end == numbers.end && !is_continued {
-            objects.empty_folder(&tier_folder(name.cluster, name.stream, Some(name.shard))).await?;
+            delete_unused(objects, objects.newer((name.cluster, name.stream), name.shard, &TierRow::default()).await?)
+                .await?;
         }
     }
     if removal.kept_from == Counter::ZERO || removal.below == row.next {
@@ -145,6 +164,14 @@ async fn remove(leader: Leader<'_>, lookup: &Lookup, removal: Removal, now: Time
             Ok(())
         }
     }
+}
+
+async fn delete_unused(objects: &TierObjects, folders: impl IntoIterator<Item = Listed>) -> Result<(), String> {
+    for folder in Vec::from_iter(folders) {
+        tracing::warn!(objects = %folder, "deleting objects that a restore or a recovery has left unused");
+        objects.empty_folder(&folder.first.folder()).await?;
+    }
+    Ok(())
 }
 
 /// Replaces an object by one without the records below `kept_from`.

@@ -24,7 +24,9 @@ const STALLED_FOR: Duration = Duration::from_secs(30);
 pub(super) enum Activity {
     Probe,
     Presence,
+    Extension(GroupId),
     Upload(GroupId),
+    Release(GroupId),
     Removal(GroupId),
     Sweep,
     Adoption,
@@ -137,7 +139,8 @@ impl Status {
     }
 
     pub fn forget_group(&self, group: GroupId) {
-        let own = [Activity::Upload(group), Activity::Removal(group)];
+        let own =
+            [Activity::Extension(group), Activity::Upload(group), Activity::Release(group), Activity::Removal(group)];
         self.failures.lock().retain(|activity, _| !own.contains(activity));
     }
 

@@ -2,7 +2,8 @@
 //!
 //! A logged range never changes, so any leader can complete it, and a late put only repeats an object.
 
-use super::objects::READ_BACK_BYTES;
+use super::extension::note_conflict;
+use super::objects::{CONFLICT, READ_BACK_BYTES};
 use super::status::Activity;
 use super::{Leader, RETRY_AFTER, ROUND, live_stream, propose};
 use crate::backup::{PAGE_BYTES, export_local};
@@ -65,6 +66,9 @@ pub(super) async fn run(leader: Leader<'_>) {
         let mut has_progress = false;
         for (key, result) in results.into_iter().flatten() {
             has_progress |= result.is_ok();
+            if result.as_ref().is_err_and(|cause| cause.contains(CONFLICT)) {
+                note_conflict(host, key);
+            }
             match result {
                 Ok(()) => failures.remove(&key),
                 Err(cause) => failures.insert(key, (host.env.clock.monotonic() + RETRY_AFTER, cause)),
@@ -112,7 +116,8 @@ fn due(leader: Leader<'_>) -> Vec<Upload> {
             bytes,
         })
     };
-    let mut due: Vec<Upload> = state.shards().filter_map(of_shard).collect();
+    let mut due: Vec<Upload> = state.shards().filter(|shard| !shard.is_stale()).filter_map(of_shard).collect();
+    due.retain(|upload| !leader.host.unlisted.contains(upload.key()));
     due.sort_by_key(|upload| upload.since);
     due
 }
@@ -215,34 +220,44 @@ impl Upload {
 
     /// Reads the logged range, or else about `bytes_max`.
     async fn build(&self, host: &HostedGroup, bytes_max: u64) -> Result<BuiltObject, NodeError> {
-        let mut builder = ObjectBuilder::new(self.name, self.previous, self.earlier_bytes);
-        let mut from = counter_after(self.previous);
-        let mut last = self.until;
-        while from <= self.until.counter {
-            if let Some(end) = builder.full_at(bytes_max.saturating_sub(PAGE_BYTES as u64)).filter(|_| !self.is_logged)
-            {
-                last = end;
-                break;
-            }
-            let (read, mut chunks) = read_page(host, self.key(), from).await?;
-            if read.page.next <= from {
-                return Err(postponed("the records are not stored yet"));
-            }
-            if read.is_gap {
-                let (shard, from, until) = (self.name.shard, from.bits(), read.page.next.bits());
-                tracing::error!(stream_uid = %self.name.stream, %shard, from, until, "the tier omits records that no replica can read");
-                builder.add_gap(read.page.next.previous());
-            }
-            from = read.page.next;
-            chunks.retain(|chunk| chunk.last() <= self.until.counter);
-            let add = move || {
-                builder.add(&chunks);
-                builder
-            };
-            builder = blocking(add).await.map_err(corrupt)?;
-        }
-        builder.finish(last).ok_or_else(|| corrupt("a range has too many corrupt parts for one object"))
+        let builder = ObjectBuilder::new(self.name, self.previous, self.earlier_bytes);
+        let range = (counter_after(self.previous), self.until);
+        add_local_records(host, self.key(), builder, range, (!self.is_logged).then_some(bytes_max)).await
     }
+}
+
+/// Completes an object with the records from `from` through `until`. With `bytes_max`, it ends early at about that size.
+pub(super) async fn add_local_records(
+    host: &HostedGroup,
+    key: ShardKey,
+    mut builder: ObjectBuilder,
+    (mut from, until): (Counter, RecordMark),
+    bytes_max: Option<u64>,
+) -> Result<BuiltObject, NodeError> {
+    let mut last = until;
+    while from <= until.counter {
+        if let Some(end) = bytes_max.and_then(|bytes| builder.full_at(bytes.saturating_sub(PAGE_BYTES as u64))) {
+            last = end;
+            break;
+        }
+        let (read, mut chunks) = read_page(host, key, from).await?;
+        if read.page.next <= from {
+            return Err(postponed("the records are not stored yet"));
+        }
+        if read.is_gap {
+            let (shard, from, until) = (key.shard, from.bits(), read.page.next.bits());
+            tracing::error!(stream_uid = %key.stream, %shard, from, until, "the tier omits records that no replica can read");
+            builder.add_gap(read.page.next.previous());
+        }
+        from = read.page.next;
+        chunks.retain(|chunk| chunk.last() <= until.counter);
+        let add = move || {
+            builder.add(&chunks);
+            builder
+        };
+        builder = blocking(add).await.map_err(corrupt)?;
+    }
+    builder.finish(last).ok_or_else(|| corrupt("a range has too many corrupt parts for one object"))
 }
 
 async fn read_page(

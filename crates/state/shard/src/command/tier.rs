@@ -16,7 +16,9 @@ use crate::group_state::bucket::Newest;
 use crate::group_state::policy::{read_span, write_span};
 use crate::group_state::row_key::RowKey;
 use crate::group_state::shard::{ShardState, read_cut, write_cut};
-use crate::group_state::split::read_key;
+use crate::group_state::split::{ShardSet, read_key, read_shards, write_shards};
+use crate::tier::extension::Extension;
+use crate::tier::release::Checked;
 use crate::tier::row::{
     LOST_RANGES_MAX, REMOVALS_MAX, Removal, Run, TierRow, read_counters, read_removal, write_counters, write_removal,
 };
@@ -44,8 +46,20 @@ pub enum TierStep {
     Release {
         now: Timestamp,
     },
+    /// The same for these records only. It needs feature level 24.
+    ReleaseChecked {
+        now: Timestamp,
+        checked: Checked,
+    },
     Shard(StreamUid, ShardId, ObjectStep),
     Import(Box<ImportRow>),
+    /// Raises the group's generation to this one, and has the shards wait for an `Extend`. It needs feature level 24.
+    MarkStale {
+        generation: u8,
+        shards: ShardSet,
+    },
+    /// Ends that wait. The local records up to the end of the objects are released, so they must have been checked.
+    Extend(StreamUid, ShardId, Option<Box<Extension>>),
 }
 
 /// Gives an empty shard the objects that a backup refers to. Its other records are imported afterwards.
@@ -92,11 +106,31 @@ impl Tier {
                     out.put_u8(2);
                     out.timestamp(*now);
                 }
+                TierStep::ReleaseChecked { now, checked } => {
+                    out.put_u8(5);
+                    out.timestamp(*now);
+                    out.put_u32(u32::try_from(checked.len()).expect("an entry is far below 4 GiB"));
+                    for ((stream, shard), below) in checked {
+                        out.put_u64(stream.0);
+                        out.put_u32(shard.0);
+                        out.put_u64(below.bits());
+                    }
+                }
                 TierStep::Shard(stream, shard, step) => {
                     out.put_u8(3);
                     out.put_u64(stream.0);
                     out.put_u32(shard.0);
                     step.write(&mut out);
+                }
+                TierStep::MarkStale { generation, shards } => {
+                    out.extend([6, *generation]);
+                    write_shards(&mut out, shards);
+                }
+                TierStep::Extend(stream, shard, by) => {
+                    out.put_u8(if by.is_some() { 8 } else { 7 });
+                    out.put_u64(stream.0);
+                    out.put_u32(shard.0);
+                    by.iter().for_each(|extension| extension.write(&mut out));
                 }
                 TierStep::Import(import) => {
                     out.put_u8(4);
@@ -123,6 +157,13 @@ impl Tier {
                     TierStep::Shard(stream, shard, ObjectStep::read(reader)?)
                 }
                 4 => TierStep::Import(Box::new(ImportRow::read(reader)?)),
+                5 => TierStep::ReleaseChecked { now: reader.timestamp("now")?, checked: read_checked(reader)? },
+                6 => TierStep::MarkStale { generation: reader.u8("generation")?, shards: read_shards(reader)? },
+                tag @ (7 | 8) => {
+                    let (stream, shard) = read_key(reader)?;
+                    let by = (tag == 8).then(|| Extension::read(reader)).transpose()?;
+                    TierStep::Extend(stream, shard, by.map(Box::new))
+                }
                 _ => return Err(invalid),
             });
         }
@@ -142,13 +183,28 @@ impl Tier {
                         effects.put_row(RowKey::Stream(stream).encode(), own.encode());
                     }
                 }
-                TierStep::Release { now } => state.release_extents(now, effects),
+                TierStep::Release { now } => state.release_extents(now, None, effects),
+                TierStep::ReleaseChecked { now, checked } => state.release_extents(now, Some(&checked), effects),
                 TierStep::Shard(stream, shard, step) => step.apply(state, (stream, shard), effects),
                 TierStep::Import(import) => import.apply(state, effects),
+                TierStep::MarkStale { generation, shards } => state.mark_stale(generation, &shards, effects),
+                TierStep::Extend(stream, shard, by) => state.extend_row((stream, shard), by.as_deref(), effects),
             }
         }
         Outcome::Tiered
     }
+}
+
+fn read_checked(reader: &mut Reader<'_>) -> Result<Checked, Malformed> {
+    let mut checked = Checked::new();
+    for _ in 0..reader.u32("shard count")? {
+        let key = read_key(reader)?;
+        if checked.keys().next_back() >= Some(&key) {
+            return Err(reader.malformed("order of shards"));
+        }
+        checked.insert(key, counter(reader, "checked counter")?);
+    }
+    Ok(checked)
 }
 
 impl ImportRow {
@@ -257,6 +313,7 @@ impl ObjectStep {
                 let is_stored = shard.extents.last().is_some_and(|extent| extent.last >= last.counter);
                 let is_next = (generation, number) == (state.generation, row.next)
                     && last.counter >= counter_after(row.uploaded)
+                    && !row.is_stale
                     && row.pending_in(generation).is_none();
                 let Some(since) = state.backlog_since(shard).filter(|_| is_stored && is_next) else { return };
                 if shard.tier.is_none() {

@@ -11,9 +11,12 @@ use crate::group_state::extent::Extent;
 use crate::group_state::row_key::RowKey;
 use crate::group_state::shard::Shard;
 use crate::group_state::trim::BUCKETS_MAX;
-use anabranch_types::{Counter, RecordMark, StreamUid, Timestamp};
-use std::collections::BTreeSet;
+use anabranch_types::{Counter, RecordMark, ShardId, StreamUid, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+/// For each shard, the counter below which a leader has found the records intact in the tier.
+pub type Checked = BTreeMap<(StreamUid, ShardId), Counter>;
 
 /// What a release at one time does.
 #[derive(Debug, Default)]
@@ -29,6 +32,15 @@ pub struct ReleasePlan {
 impl ReleasePlan {
     pub fn is_empty(&self) -> bool {
         self.extents.is_empty() && self.closing.is_empty()
+    }
+
+    /// What must be checked for this plan of `state`.
+    pub fn ends(&self, state: &GroupState) -> Checked {
+        let ends = self.extents.iter().map(|(no, count)| {
+            let shard = &state.shards[no];
+            ((shard.stream, shard.epoch.shard), shard.extents[count - 1].last.next())
+        });
+        ends.collect()
     }
 }
 
@@ -56,8 +68,9 @@ impl GroupState {
         })
     }
 
-    /// A stream's extents leave a bucket together. Otherwise each shard would cause another rewrite.
-    pub fn release_plan(&self, now: Timestamp) -> ReleasePlan {
+    /// A stream's extents leave a bucket together. Otherwise each shard would cause another rewrite. With `checked`, any
+    /// other record counts as not uploaded.
+    pub fn release_plan(&self, now: Timestamp, checked: Option<&Checked>) -> ReleasePlan {
         let mut plan = ReleasePlan::default();
         // An unindexed bucket is older than every extent, and may hold records of any shard.
         if !self.is_indexed() {
@@ -65,7 +78,9 @@ impl GroupState {
         }
         let mut waiting: BTreeSet<(StreamUid, BucketId)> = BTreeSet::new();
         for (shard, local) in self.tiered_shards() {
-            let uploaded_to = counter_after(shard.uploaded());
+            let own =
+                |checked: &Checked| checked.get(&(shard.stream, shard.epoch.shard)).copied().unwrap_or(Counter::ZERO);
+            let uploaded_to = counter_after(shard.uploaded()).min(checked.map_or(Counter::END, own));
             for extent in self.aged_extents(shard, local, now).filter(|extent| extent.last >= uploaded_to) {
                 waiting.insert((shard.stream, extent.bucket));
                 plan.overdue_bytes = plan.overdue_bytes.saturating_add(extent.bytes);
@@ -91,8 +106,8 @@ impl GroupState {
         plan
     }
 
-    pub(crate) fn release_extents(&mut self, now: Timestamp, effects: &mut Effects) {
-        let plan = self.release_plan(now);
+    pub(crate) fn release_extents(&mut self, now: Timestamp, checked: Option<&Checked>, effects: &mut Effects) {
+        let plan = self.release_plan(now, checked);
         for (no, count) in plan.extents {
             let shard = self.shards.get_mut(&no).expect("the plan has only this group's shards");
             let row = shard.tier.as_mut().expect("the extents are uploaded");

@@ -23,8 +23,18 @@ pub struct ObjectSearch {
     through: RecordMark,
     /// The unreadable objects from the current probe on.
     skipped: u64,
-    /// The first probe is the lowest number, which settles a sequential read.
-    is_probed: bool,
+    /// No object from this number on has the record.
+    end: u64,
+    order: Order,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Order {
+    /// Settles a sequential read with one probe.
+    Lowest,
+    /// This far from the end. The distance doubles up to the middle.
+    Newest(u64),
+    Middle,
 }
 
 impl ObjectSearch {
@@ -37,12 +47,31 @@ impl ObjectSearch {
             after: row.hidden,
             through,
             skipped: 0,
-            is_probed: false,
+            end: row.next,
+            order: Order::Lowest,
         })
     }
 
+    /// For a recent record. The probes then do not depend on the shard's age.
+    pub fn start_at_newest(&mut self) {
+        self.order = Order::Newest(1);
+    }
+
     fn middle(&self) -> u64 {
-        if self.is_probed { self.numbers.start.midpoint(self.numbers.end) } else { self.numbers.start }
+        let Range { start, end } = self.numbers;
+        match self.order {
+            Order::Lowest => start,
+            Order::Newest(distance) => end.saturating_sub(distance).max(start.midpoint(end)),
+            Order::Middle => start.midpoint(end),
+        }
+    }
+
+    fn start_next_probe(&mut self) {
+        self.skipped = 0;
+        self.order = match self.order {
+            Order::Newest(distance) => Order::Newest(distance.saturating_mul(2)),
+            Order::Lowest | Order::Middle => Order::Middle,
+        };
     }
 
     /// The number of the next header to read.
@@ -58,18 +87,20 @@ impl ObjectSearch {
     /// Returns whether the probed header is the result.
     pub fn observe(&mut self, header: &ObjectHeader) -> bool {
         let is_result = self.narrow(header, self.middle());
-        self.skipped = 0;
-        self.is_probed = true;
+        self.start_next_probe();
         is_result
     }
 
-    /// The probed object is missing or corrupt.
+    /// The probed object is missing or corrupt, or its request has failed.
     pub fn unreadable(&mut self) {
+        // Every search starts here, so it must not pass a long series of bad objects one by one.
+        if self.order == Order::Lowest {
+            return self.start_next_probe();
+        }
         self.skipped += 1;
         if self.middle() + self.skipped >= self.numbers.end {
             self.numbers.end = self.middle();
-            self.skipped = 0;
-            self.is_probed = true;
+            self.start_next_probe();
         }
     }
 
@@ -82,8 +113,19 @@ impl ObjectSearch {
         }
         let Some(previous) = header.previous.filter(|last| self.target.is_reached_by(*last)) else { return true };
         self.numbers.end = unread_from;
+        self.end = header.name.number;
         self.through = previous;
         false
+    }
+
+    /// Whether the object has the record.
+    pub fn is_result(&self, header: &ObjectHeader) -> bool {
+        self.target.is_reached_by(header.last()) && !header.previous.is_some_and(|last| self.target.is_reached_by(last))
+    }
+
+    /// The objects that can still hold the record.
+    pub fn candidates(&self) -> Range<u64> {
+        self.numbers.start..self.end
     }
 
     /// No lower object has the record.

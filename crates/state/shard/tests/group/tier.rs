@@ -17,6 +17,7 @@ const RETENTION: Duration = Duration::from_secs(60);
 struct Tiered {
     world: World,
     objects: BTreeMap<ObjectName, Bytes>,
+    starts_at_newest: bool,
 }
 
 fn mark(chunk: &StoredChunk) -> RecordMark {
@@ -31,7 +32,7 @@ impl Tiered {
     fn new() -> Self {
         let mut world = World::new();
         world.run(&EnableExtents.encode());
-        Tiered { world, objects: BTreeMap::new() }
+        Tiered { world, objects: BTreeMap::new(), starts_at_newest: false }
     }
 
     /// One tiered shard with an object for each of `count` records. All are still on disk.
@@ -108,6 +109,9 @@ impl Tiered {
     /// The header with the record of `target`, or the counters that cannot be read.
     fn search(&self, shard: &Shard, target: Target) -> Result<ObjectHeader, std::ops::Range<Counter>> {
         let mut search = ObjectSearch::new(shard.tier.as_ref().expect("it is tiered"), target).expect("uploaded");
+        if self.starts_at_newest {
+            search.start_at_newest();
+        }
         while let Some(name) = search.probe().map(|number| name(shard, number)) {
             match self.objects.get(&name).map(|bytes| ObjectHeader::decode(name, bytes).expect("intact")) {
                 Some(header) if search.observe(&header) => return Ok(header),
@@ -115,6 +119,7 @@ impl Tiered {
                 None => search.unreadable(),
             }
         }
+        assert!(search.candidates().all(|number| !self.objects.contains_key(&name(shard, number))));
         Err(search.remaining())
     }
 
@@ -149,12 +154,28 @@ fn a_record_stays_on_disk_until_its_upload_has_finished_and_its_local_retention_
     tiered.step(ObjectStep::Begin { generation: 3, number: 1, last });
     tiered.release_all();
     assert_eq!(tiered.row().released, None, "the bucket has a record whose upload has only begun");
-    assert!(tiered.world.state.release_plan(tiered.now()).overdue_bytes > 0);
+    assert!(tiered.world.state.release_plan(tiered.now(), None).overdue_bytes > 0);
     tiered.upload(ShardNo(0));
     tiered.release_all();
     assert_eq!(tiered.row().released, Some(last));
     assert!(tiered.world.disk.buckets.is_empty());
     assert_eq!(tiered.counters(ShardNo(0)).len(), 2);
+}
+
+#[test]
+fn a_checked_release_keeps_a_bucket_with_one_unchecked_record() {
+    let mut tiered = Tiered::with_objects(2);
+    tiered.world.now_ms += 2_000;
+    let last = tiered.row().uploaded.expect("it has objects");
+    let below = |counter| Checked::from([((STREAM, ShardId(0)), counter)]);
+    for checked in [Checked::new(), Checked::new(), below(last.counter)] {
+        tiered.run(TierStep::ReleaseChecked { now: tiered.now(), checked });
+        assert_eq!(tiered.row().released, None);
+    }
+    let checked = tiered.world.state.release_plan(tiered.now(), None).ends(&tiered.world.state);
+    assert_eq!(checked, below(last.counter.next()));
+    tiered.run(TierStep::ReleaseChecked { now: tiered.now(), checked });
+    assert_eq!(tiered.row().released, Some(last));
 }
 
 #[test]
@@ -351,6 +372,8 @@ fn any_step() -> impl Strategy<Value = TierStep> {
         1 => (any::<u64>(), local)
             .prop_map(|(version, local_retention)| TierStep::Configure { stream: STREAM, version, local_retention }),
         1 => any_time().prop_map(|now| TierStep::Release { now }),
+        1 => (any_time(), prop::collection::btree_map((Just(STREAM), (0u32..3).prop_map(ShardId)), any_counter(), 0..3))
+            .prop_map(|(now, checked)| TierStep::ReleaseChecked { now, checked }),
         5 => of_shard.prop_map(|step| TierStep::Shard(STREAM, ShardId(0), step)),
     ]
 }
@@ -397,8 +420,8 @@ proptest! {
     }
 
     #[test]
-    fn a_search_fails_only_for_the_records_of_lost_objects(count in 1u8..40, lost: BTreeSet<u8>, by_time: bool) {
-        let mut tiered = Tiered::with_objects(count);
+    fn a_search_fails_only_for_the_records_of_lost_objects(count in 1u8..40, lost: BTreeSet<u8>, by_time: bool, starts_at_newest: bool) {
+        let mut tiered = Tiered { starts_at_newest, ..Tiered::with_objects(count) };
         let shard = tiered.shard();
         let records = tiered.world.disk.read(&tiered.world.state.read_plan(shard.no, Counter::ZERO).expect("it exists"));
         tiered.objects.retain(|name, _| !lost.contains(&(name.number as u8)));
