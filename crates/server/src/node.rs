@@ -210,7 +210,7 @@ impl Node {
         roles.host(storage, net, files, &work).await?;
         metadata.start_controllers(&roles.service).await;
         streams::wait_for_own_account(config.account, &view, health).await;
-        tier::wait_for_default(config, identity.node, &view).await;
+        tier::wait_for_default(config, identity.node, storage, &view).await;
         streams::create_configured(config, &roles.metadata, &env).await?;
         let (down, repairs) = roles.monitor(config, net, health, &work).await;
         let (storage, router, health, env) = (Arc::clone(storage), roles.router.clone(), health.clone(), work.clone());

@@ -1,5 +1,6 @@
 """The tier has objects that a shard's row lacks: after a recovery, in a restored directory, or after a backup."""
 
+import re
 import shutil
 
 import clients
@@ -124,16 +125,80 @@ def expired_records_do_not_return_with_their_objects(capfd, node, tier, tmp_path
     assert Commands(node.api, **node.environment).output("tail", "orders", "--exit-at-end") == b""
 
 
-def a_local_record_is_not_exchanged_for_a_corrupt_object(node, tier):
+def _after_giving_up(api):
+    """The records after the shard's only unreadable range."""
+    run = Commands(api)
+
+    def unreadable():
+        return re.findall(r"unreadable: .* through (\d+)", run.run("tier", "verify", "orders").stdout.decode())
+
+    [through] = wait_until(unreadable, "the extension")
+    run.output("tier", "give-up", "orders", "--through", through)
+    client = clients.kinesis(api, attempts=10)
+    after = reading.iterator(client, "orders", SHARD, "AFTER_SEQUENCE_NUMBER", StartingSequenceNumber=through)
+    return payloads(reading.to_tip(client, after))
+
+
+def _first_response(api):
+    client = clients.kinesis(api, attempts=10)
+    return payloads(client.get_records(ShardIterator=reading.iterator(client, "orders", SHARD))["Records"])
+
+
+@pytest.mark.parametrize("harm", ["missing", "corrupt"])
+@pytest.mark.parametrize("has_more", [False, True])
+def a_bad_object_costs_neither_its_local_records_nor_the_later_objects(node, tier, harm, has_more):
     Commands(node.api).output("stream", "retention", "orders", "--local=1h")
-    records = put(node.api, "orders")
+    local = put(node.api, "orders")
     restore = _save(node)
+    if has_more:
+        put(node.api, "orders")
     Commands(node.api).output("stream", "retention", "orders", "--local=1s")
     wait_for_release(node.api, "orders")
-    put_object(node.api, "orders")
+    later = put_object(node.api, "orders")
     node.stop()
     first = tiered.objects(tier)[0]
-    first.write_bytes(first.read_bytes()[:-1])
+    first.unlink() if harm == "missing" else first.write_bytes(first.read_bytes()[:-1])
+    api = restore()
+    if not has_more:
+        assert read(api, "orders") == local | later
+        return
+
+    if harm == "corrupt":
+        wait_until(lambda: f"{first.name}, or move it".encode() in Commands(api).run("health").stdout, "the fault")
+        first.unlink()
+    assert _after_giving_up(api) == later
+    assert _first_response(api) == local
+
+
+@pytest.mark.parametrize("bad", ["first", "last"])
+def an_extension_skips_no_bad_object_at_either_end(node, tier, bad):
+    restore = _save(node)
+    _, last = (put_object(node.api, "orders") for _ in range(2))
+    node.stop()
+    paths = tiered.objects(tier)
+    paths[0].unlink() if bad == "first" else paths[1].write_bytes(b"damaged")
+    new = put_object(restore(), "orders")
+    assert _after_giving_up(node.api) == (last | new if bad == "first" else new)
+
+
+def a_restore_prefers_the_objects_of_the_original_to_those_of_an_earlier_drill(node, start_node, tier, tmp_path):
+    restore = _save(node)
+    records = put_object(node.api, "orders")
+    drill = start_node(f"--tier={tier}", LOCAL, data_dir=shutil.copytree(f"{node.data_dir}-image", tmp_path / "drill"))
+    put_object(drill.api, "orders")
+    drill.stop()
+    records |= put_object(node.api, "orders")
+    node.stop()
+    assert read(restore(), "orders") == records
+
+
+def a_stream_that_was_tiered_after_the_copy_gets_its_objects(start_node, tier):
+    node = start_node(f"--tier={tier}", "--stream=orders:1", "--stream=other:1")
+    Commands(node.api).output("stream", "retention", "other", "--local=1s")
+    restore = _save(node)
+    Commands(node.api).output("stream", "retention", "orders", "--local=1s")
+    records = put_object(node.api, "orders")
+    node.stop()
     assert read(restore(), "orders") == records
 
 
@@ -149,20 +214,38 @@ def objects_whose_data_key_was_lost_do_not_block_readers(node):
     assert read(node.api, "orders") == records
 
 
-@pytest.mark.parametrize("restarts", [False, True])
-def a_stream_that_reuses_a_uid_gets_no_records_of_the_lost_stream(node, tier, restarts):
+def a_stream_that_is_newer_than_the_copy_keeps_its_folder_and_can_be_restored(node, tier, tmp_path):
     restore = _save(node)
     Commands(node.api).output("stream", "create", "lost", "--shards=1")
     lost = put_object(node.api, "lost")
+    Commands(node.api).output("backup", "create", tmp_path / "backups", "--refer-to-tier")
     node.stop()
     Commands(restore()).output("stream", "create", "new", "--shards=1")
+    records = put_object(node.api, "new")
+    assert len({path.parents[2] for path in tiered.objects(tier)}) == 2
+    Commands(node.api).output("backup", "restore", tmp_path / "backups", "--stream=lost")
+    assert (read(node.api, "new"), read(node.api, "lost")) == (records, lost)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def a_shard_that_reuses_an_id_gets_no_records_of_the_lost_shard(node, tier, restarts):
+    def split(key):
+        client = clients.kinesis(node.api)
+        client.split_shard(StreamName="orders", ShardToSplit=SHARD, NewStartingHashKey=str(key))
+        wait_active(client, "orders")
+
+    restore = _save(node)
+    split(1 << 127)
+    lost = put_object(node.api, "orders")
+    node.stop()
+    restore()
+    split(1 << 126)
     if restarts:
         node.stop()
         node.restart()
-    records = put_object(node.api, "new")
-    assert read(node.api, "new") == records
+    records = put_object(node.api, "orders")
+    assert read(node.api, "orders") == records
     assert in_tier(tier, lost) == lost
-    assert len({path.parents[1] for path in tiered.objects(tier)}) == 1
 
 
 def a_restore_gives_the_state_of_its_backup_and_names_newer_objects(node, start_node, tier, tmp_path):

@@ -103,7 +103,7 @@ def a_copy_of_the_disks_that_runs_with_the_original_deletes_nothing(start, tmp_p
     copy = copy or start(data_dir=disks)
     Commands(copy.api).output("stream", "delete", "orders")
     for run in (Commands(copy.api), Commands(original.api)):
-        wait_until(lambda: b"a copy of the other's disks" in run.run("health").stdout, "the fault", seconds=120)
+        wait_until(lambda run=run: b"a copy of the other's disks" in run.run("health").stdout, "the fault", seconds=120)
     copy.stop()
     records |= put_object(original.api, "orders")
     assert read(original.api, "orders") == records

@@ -7,6 +7,7 @@ mod absent;
 mod adoption;
 mod borrowed;
 mod cache;
+mod candidate;
 mod chain;
 mod damage;
 pub(crate) mod extension;
@@ -19,6 +20,7 @@ mod release;
 mod removal;
 mod repair;
 mod status;
+mod survey;
 mod sweep;
 mod upload;
 mod verify;
@@ -42,7 +44,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SetOnce};
 
 /// How long a read waits for the store. The rest of the router's two seconds is for the response.
 pub(crate) const FETCH_WAIT: Duration = Duration::from_secs(1);
@@ -73,6 +75,7 @@ pub struct Tier {
     objects: TierObjects,
     cache: Arc<Cache>,
     status: Status,
+    surveyed: SetOnce<()>,
     adoptions: Adoptions,
     /// Set before the marker is confirmed.
     metadata: OnceLock<Weak<dyn MetadataNode>>,
@@ -104,6 +107,7 @@ impl Tier {
             cache: Arc::new(Cache::new(objects.clone(), memory.clone(), env.clone())),
             objects,
             status: Status::new(env.clone()),
+            surveyed: SetOnce::new(),
             adoptions: Adoptions::default(),
             metadata: OnceLock::new(),
             object_bytes,
@@ -118,6 +122,11 @@ impl Tier {
     /// The most important of this node's present failures, with its remedy.
     pub fn fault(&self) -> Option<String> {
         self.status.fault()
+    }
+
+    /// Waits until a single node has looked for streams that its catalog lacks. That needs the store.
+    pub async fn surveyed(&self) {
+        self.surveyed.wait().await;
     }
 
     pub fn access(&self) -> TierAccess {
@@ -142,7 +151,7 @@ pub(crate) fn start(hosting: &Hosting) {
     tier.metadata.get_or_init(|| Arc::downgrade(&hosting.metadata));
     tier.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
         let work = futures::future::join5(
-            marker::run(&hosting, &tier),
+            futures::future::join(marker::run(&hosting, &tier), survey::run(&hosting, &tier)),
             presence::run(&hosting, &tier),
             adoption::run(&hosting, &tier),
             sweep::run(&hosting, &tier),

@@ -28,8 +28,9 @@ pub(super) fn open(
     Ok(Some(Arc::new(Tier::new(tier.options.clone(), objects, memory.clone(), env.clone()))))
 }
 
-/// Waits briefly until the catalog has a changed default, so that it applies to the node's first streams.
-pub(super) async fn wait_for_default(config: &NodeConfig, node: NodeId, view: &ViewWatch) {
+/// Waits briefly until the catalog has a changed default, so that it applies to the node's first streams. Those must
+/// also get no uid that the tier has.
+pub(super) async fn wait_for_default(config: &NodeConfig, node: NodeId, storage: &Storage, view: &ViewWatch) {
     let is_settled = |view: &anabranch_cluster::ClusterView| {
         let Some(own) = &config.tier else {
             return view.feature_level < CHECKED_TIER_LEVEL || view.map.tier_without(node).is_none();
@@ -38,6 +39,9 @@ pub(super) async fn wait_for_default(config: &NodeConfig, node: NodeId, view: &V
         view.feature_level < TIERING_LEVEL || default == own.options.local_retention
     };
     view.wait_within(ANNOUNCE_WAIT, is_settled).await;
+    if let Some(tier) = storage.own_tier() {
+        let _ = tokio::time::timeout(ANNOUNCE_WAIT, tier.surveyed()).await;
+    }
 }
 
 /// What `node` may do with the tier and why it fails, if it has or needs one.

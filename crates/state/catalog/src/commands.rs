@@ -305,6 +305,7 @@ commands! {
     MarkAgedGroup = 135, AGED_GROUPS_LEVEL, Normal;
     LeaveTier = 136, CHECKED_TIER_LEVEL, Normal;
     TakeGeneration = 137, CHECKED_TIER_LEVEL, Normal;
+    NoteTierFolders = 138, CHECKED_TIER_LEVEL, Normal;
 }
 
 impl CommandKind {

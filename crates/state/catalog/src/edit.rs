@@ -78,6 +78,12 @@ impl<'a> Edit<'a> {
         *next = (*next).max(NodeId(node.0 + 1));
     }
 
+    /// The counters are stored only if the command also changes a row.
+    pub fn reserve_stream_uid(&mut self, uid: StreamUid) {
+        let next = &mut self.catalog.counters.next_stream;
+        *next = (*next).max(StreamUid(uid.0 + 1));
+    }
+
     pub fn take_stream_uid(&mut self) -> StreamUid {
         let uid = self.catalog.counters.next_stream;
         self.catalog.counters.next_stream = StreamUid(uid.0 + 1);

@@ -44,16 +44,16 @@ impl Surviving {
             return Ok(());
         }
         let cause = if self.shards.is_empty() {
-            "this cluster has none, or has not reached it"
+            "this cluster has none, or has not reached it: configure the same location on every storage node"
         } else {
-            "this cluster's tier lacks the records below"
+            "this cluster's tier lacks the records below, or their objects are damaged: check its location, restore the objects"
         };
         let lines = self.missing.iter().map(|MissingRange { stream, shard_id, from, until }| {
             format!("\n  {shard_id} of {stream} between {from} and {until}")
         });
         failed(format!(
-            "backup {} refers to the tier of cluster {}, but {cause}: configure the same location on every storage \
-             node, choose another backup with --id, or pass --allow-gaps to restore all other records{}",
+            "backup {} refers to the tier of cluster {}, but {cause}, choose another backup with --id, or \
+             pass --allow-gaps to restore all other records{}",
             manifest.id,
             ClusterId(manifest.cluster),
             lines.collect::<String>()
@@ -116,8 +116,8 @@ impl ReferenceImport<'_> {
         if !ranges.is_empty() {
             self.job.warn(format!(
                 "these objects in the tier are newer than the backup, and are not restored. A cluster that owns or \
-                 adopts their folder deletes them with the restored ones, so copy them to keep them:\n  {}",
-                ranges.join("\n  ")
+                 adopts their folder deletes them with the restored ones, so copy them to keep them: {}",
+                ranges.join(", ")
             ));
         }
     }

@@ -1,7 +1,6 @@
 //! Lists the objects after those of a row, and follows their headers back to it.
 
 use super::objects::{Fault, TierObjects};
-use crate::metrics;
 use anabranch_shard::{Extension, ObjectHeader, ObjectName, Run, Source, TierRow, plain_chunk_bytes, tier_folder};
 use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
 use std::fmt;
@@ -28,8 +27,17 @@ impl fmt::Display for Listed {
     }
 }
 
+/// Stands for the unknown last record of an object whose header is unreadable.
+fn generation_end(generation: u8) -> Counter {
+    if generation < Counter::GENERATION_MAX { Counter::new(generation + 1, 0, 0) } else { Counter::END }.previous()
+}
+
 /// Whether `later` can be of the same history as the objects below `next`, which end with `last`.
 fn follows(later: &ObjectHeader, next: u64, last: Option<RecordMark>) -> bool {
+    let is_unknown = |own: &RecordMark| (0..later.name.generation).map(generation_end).any(|end| end == own.counter);
+    if let Some(own) = later.previous.filter(is_unknown) {
+        return last.is_none_or(|last| last.counter <= own.counter);
+    }
     if later.name.number == next {
         return later.previous == last;
     }
@@ -40,10 +48,7 @@ impl TierObjects {
     /// The objects of `source` that could continue `row`, by ascending generation.
     pub(super) async fn newer(&self, source: Source, shard: ShardId, row: &TierRow) -> Result<Vec<Listed>, String> {
         let (cluster, stream) = source;
-        let folder = tier_folder(cluster, stream, Some(shard));
-        let names = self.store.folders(&folder).await;
-        metrics::tier_request("list", names.is_ok().then_some(0));
-        let names = names.map_err(|cause| format!("LIST {folder} failed: {cause}"))?;
+        let names = self.folders(&tier_folder(cluster, stream, Some(shard))).await?;
 
         let lowest = row.next.checked_sub(1).map_or(0, |last| row.run_of(last).generation);
         let mut found = Vec::new();
@@ -57,15 +62,12 @@ impl TierObjects {
     }
 
     pub(super) async fn list_from(&self, from: ObjectName) -> Result<Option<Listed>, String> {
-        let folder = from.folder();
-        let numbers = self.store.numbers(&folder, from.number).await;
-        metrics::tier_request("list", numbers.is_ok().then_some(0));
-        let numbers = numbers.map_err(|cause| format!("LIST {folder} failed: {cause}"))?;
+        let numbers = self.numbers(&from.folder(), from.number).await?;
         Ok(numbers.map(|numbers| Listed { first: ObjectName { number: numbers.start, ..from }, end: numbers.end }))
     }
 
     /// The chain from `row` to the newest object below `end`. Of two objects with one number, the later generation has
-    /// replaced the other. `own` is the folder of a stream that was `created` at this time.
+    /// replaced the other. `own` is the folder of a shard that was `created` at this time.
     pub(super) async fn chain(
         &self,
         (own, created): (Source, Timestamp),
@@ -85,30 +87,51 @@ impl TierObjects {
                 Some(later) => {
                     generation < later.name.generation && follows(later, last.name.number + 1, Some(last.last()))
                 }
-                // Only an own object shows where the borrowed ones end. An older one is of another stream with this uid.
+                // Only an own object shows where the borrowed ones end. An older one is of another shard with this name.
                 None => source.is_none() && last.last().arrival >= created,
             };
             if fits {
                 runs.insert(0, Run { first: numbers.start, generation, source });
-                oldest = Some(self.first_readable(folder, numbers).await?.unwrap_or(last.clone()));
-                newest.get_or_insert(last);
+                oldest = Some(self.first_readable(folder, numbers.clone()).await?.unwrap_or(last.clone()));
+                newest.get_or_insert((last, numbers.end));
             }
         }
 
-        let Some((oldest, newest)) = oldest.filter(|oldest| follows(oldest, row.next, row.uploaded)).zip(newest) else {
+        let Some((oldest, (newest, next))) =
+            oldest.filter(|oldest| follows(oldest, row.next, row.uploaded)).zip(newest)
+        else {
             return Ok(None);
         };
         let starts_later = row.next == 0 && runs[0].first > 0;
         runs[0].first = if starts_later { oldest.name.number } else { row.next };
+        // Readers must meet the unreadable objects at the end too.
+        let mut uploaded = newest.last();
+        if next > newest.name.number + 1 {
+            uploaded.counter = generation_end(newest.name.generation);
+        }
         Ok(Some(Extension {
             runs,
             previous: if starts_later { oldest.previous } else { row.uploaded },
             earlier_bytes: if starts_later { oldest.earlier_bytes } else { row.uploaded_bytes },
             oldest: oldest.last(),
-            next: newest.name.number + 1,
-            uploaded: newest.last(),
+            next,
+            uploaded,
             uploaded_bytes: newest.earlier_bytes.saturating_add(self.plain_bytes(&newest).await?),
         }))
+    }
+
+    /// Removes the generations that ended before an earlier one did. A copy of the disks wrote them beside its original.
+    pub(super) async fn without_copies(&self, listed: &[Listed]) -> Result<Vec<Listed>, String> {
+        let mut kept = Vec::new();
+        let mut latest = Timestamp::EPOCH;
+        for folder in listed {
+            let newest = self.first_readable(folder, (folder.first.number..folder.end).rev()).await?;
+            if let Some(arrival) = newest.map(|header| header.last().arrival).filter(|arrival| *arrival >= latest) {
+                latest = arrival;
+                kept.push(*folder);
+            }
+        }
+        Ok(kept)
     }
 
     async fn first_readable(

@@ -3,24 +3,23 @@
 //! A recovery marks its rows as stale. A restored directory looks like any other, so a single node lists each folder at
 //! its start, and marks the rows that lack objects. So does a leader whose upload meets other records.
 
+use super::candidate::Candidate;
 use super::chain::Listed;
-use super::lookup::Lookup;
-use super::objects::{Fault, READ_BACK_BYTES};
 use super::status::Activity;
-use super::verify::{Check, check, confirmed_tier};
+use super::verify::confirmed_tier;
 use super::{FETCH_WAIT, Leader, RETRY_AFTER, ROUND, propose};
 use crate::hosted_group::HostedGroup;
 use crate::queues::expiry::Undelivered;
-use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap, StreamMap, TakeGeneration, Tiering};
+use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap, TakeGeneration, Tiering};
 use anabranch_cluster::{NodeError, PutRequest, ShardKey};
-use anabranch_shard::{Extension, ObjectName, ObjectSearch, Shard, ShardSet, Tick, TierRow, TierStep, counter_after};
-use anabranch_types::{Counter, DataKeyId, RecordMark, Timestamp};
+use anabranch_shard::{Extension, Shard, ShardSet, Tick, TierRow, TierStep};
+use anabranch_types::{Counter, StreamUid};
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use std::sync::Weak;
 use std::time::Duration;
 
-const REQUESTS_AT_ONCE: usize = 32;
+pub(super) const REQUESTS_AT_ONCE: usize = 32;
 /// After a start, calls wait at most this long for the listings.
 const HOLD_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(10);
@@ -47,18 +46,22 @@ fn can_extend(host: &HostedGroup) -> bool {
     host.options.view.as_ref().is_some_and(|view| view.load().feature_level >= CHECKED_TIER_LEVEL)
 }
 
-fn tiered_shards(host: &HostedGroup, map: &ShardMap) -> ShardSet {
+fn is_tiered(map: &ShardMap, stream: StreamUid) -> bool {
+    map.stream(stream).is_some_and(|own| own.stream.tiering != Tiering::Never)
+}
+
+fn extensible_shards(host: &HostedGroup, map: &ShardMap) -> ShardSet {
     if !can_extend(host) || map.active_tier().is_none() {
         return ShardSet::new();
     }
-    let is_tiered = |shard: &&Shard| map.stream(shard.stream).is_some_and(|own| own.stream.tiering != Tiering::Never);
-    host.current.load().state.read().shards().filter(is_tiered).map(|shard| (shard.stream, shard.epoch.shard)).collect()
+    host.current.load().state.read().shards().map(|shard| (shard.stream, shard.epoch.shard)).collect()
 }
 
 /// Has the leaders of a group extend all its rows. Call it before the group serves in a new `generation`, which the
 /// catalog must have. It does not use the store.
 pub(crate) async fn mark_stale(host: &HostedGroup, map: &ShardMap, generation: u8) -> Result<(), NodeError> {
-    let shards = tiered_shards(host, map);
+    let mut shards = extensible_shards(host, map);
+    shards.retain(|(stream, _)| is_tiered(map, *stream));
     if shards.is_empty() { Ok(()) } else { propose(host, vec![TierStep::MarkStale { generation, shards }]).await }
 }
 
@@ -66,7 +69,8 @@ pub(crate) async fn mark_stale(host: &HostedGroup, map: &ShardMap, generation: u
 pub(crate) fn suspect_restore(host: &HostedGroup) {
     let Some(view) = host.options.view.as_ref().map(|view| view.load()) else { return };
     if host.options.tier.is_some() && view.map.nodes().count() == 1 {
-        let shards = tiered_shards(host, &view.map);
+        // A stream may have been tiered after the copy.
+        let shards = extensible_shards(host, &view.map);
         *host.unlisted.shards.lock() = shards;
         *host.unlisted.held_until.lock() = host.env.clock.monotonic() + HOLD_MAX;
     }
@@ -116,7 +120,7 @@ async fn wait_while(host: &HostedGroup, is_waiting: impl Fn() -> bool) -> Result
 pub(super) async fn run(leader: Leader<'_>) {
     let Leader { host, tier, .. } = leader;
     loop {
-        let may_work = leader.may_use_store();
+        let may_work = leader.may_use_store() && tier.surveyed.initialized();
         let listed = if may_work { list_folders(leader).await } else { Ok(()) };
         if may_work || tier.status.probe_failure().is_some() {
             *host.unlisted.held_until.lock() = Duration::ZERO;
@@ -149,6 +153,7 @@ fn row_of(host: &HostedGroup, key: ShardKey) -> (TierRow, u8) {
 
 async fn list_folders(leader: Leader<'_>) -> Result<(), String> {
     let host = leader.host;
+    host.unlisted.shards.lock().retain(|(stream, _)| is_tiered(&leader.view.load().map, *stream));
     let keys = Vec::from_iter(host.unlisted.shards.lock().iter().map(|&(stream, shard)| ShardKey { stream, shard }));
     for some in keys.chunks(REQUESTS_AT_ONCE) {
         host.read_barrier().await.map_err(text)?;
@@ -243,8 +248,8 @@ async fn extend_row(leader: Leader<'_>, key: ShardKey) -> Result<(), String> {
         }
     }
     listed.sort_by_key(|folder| folder.first.generation);
-    let has_all_keys = map.recovery(host.id()).is_some_and(|recovery| recovery.generation == generation);
-    let found = Candidate { leader, key, stream }.choose(&row, &listed, has_all_keys).await?;
+    let is_recovery = map.recovery(host.id()).is_some_and(|recovery| recovery.generation == generation);
+    let found = Candidate { leader, key, stream }.choose(&row, &listed, is_recovery).await?;
 
     // An emptied or wrong store lists nothing.
     confirmed_tier(host).await.map_err(text)?;
@@ -264,123 +269,4 @@ async fn extend_row(leader: Leader<'_>, key: ShardKey) -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-/// A stale shard.
-struct Candidate<'a> {
-    leader: Leader<'a>,
-    key: ShardKey,
-    stream: &'a StreamMap,
-}
-
-impl Candidate<'_> {
-    async fn choose(&self, row: &TierRow, listed: &[Listed], has_all_keys: bool) -> Result<Option<Extension>, String> {
-        let tier = self.leader.tier;
-        let own = ((tier.objects.cluster, self.key.stream), self.stream.stream.created);
-        let slot = tier.checks.acquire_many(READ_BACK_BYTES as u32).await.expect("the semaphore is never closed");
-        let mut found = tier.objects.chain(own, row, listed, u64::MAX).await?;
-        if let Some((lookup, _)) = found.as_ref().filter(|_| !has_all_keys).and_then(|found| self.extended(found))
-            && let Some(end) = self.first_without_key(&lookup, row.next).await?
-        {
-            found = tier.objects.chain(own, row, listed, end).await?;
-        }
-        drop(slot);
-
-        let Some((lookup, local)) = found.as_ref().and_then(|found| self.extended(found)) else { return Ok(None) };
-        let Some(local) = local else { return Ok(found) };
-        // Objects that add no record are not worth the release.
-        if Some(local) == lookup.row.uploaded {
-            return Ok(None);
-        }
-        match self.has_local_records(row, lookup, local).await {
-            Ok(has_them) => Ok(found.filter(|_| has_them)),
-            Err(Fault::Unreadable { .. }) => Ok(None),
-            Err(Fault::Unreachable(cause)) => Err(cause),
-        }
-    }
-
-    /// The extended row from the first unreleased record on, and the last visible record that the extension releases.
-    fn extended(&self, by: &Extension) -> Option<(Lookup, Option<RecordMark>)> {
-        let shared = self.leader.host.current.load();
-        let state = shared.state.read();
-        let shard = state.shard(self.key.stream, self.key.shard)?;
-        let target = state.target(shard, counter_after(shard.released()), Timestamp::EPOCH);
-        let mut lookup = Lookup::of(&state, shard, target)?;
-        lookup.row = by.row_of(shard, state.generation())?;
-        let extent = shard.extents.iter().rfind(|extent| extent.last <= by.uploaded.counter);
-        let local = extent.map(|extent| RecordMark { counter: extent.last, arrival: extent.arrival });
-        Some((lookup, local.filter(|last| target.is_reached_by(*last))))
-    }
-
-    /// Whether the objects are intact through `last`, and have that record. A node that has accepted puts since its
-    /// restore has given their counters to other records, which arrived at other times.
-    async fn has_local_records(&self, stale: &TierRow, mut lookup: Lookup, last: RecordMark) -> Result<bool, Fault> {
-        let Leader { host, tier, .. } = self.leader;
-        // This repairs the objects that the row already has.
-        let mut known = lookup.clone();
-        known.row = stale.clone();
-        let end = counter_after(stale.uploaded);
-        while known.target.from < end {
-            let reply = check(host, tier, &mut known, Check::Release { end }).await.map_err(text)?;
-            if reply.unreadable.is_some() {
-                return Ok(false);
-            }
-            known.target.from = reply.next.unwrap_or(end);
-        }
-        if last.counter < end {
-            return Ok(true);
-        }
-
-        lookup.target.from = lookup.target.from.max(end);
-        let mut before = None;
-        while let Some(mut search) = ObjectSearch::new(&lookup.row, lookup.target) {
-            let _slot = tier.checks.acquire_many(READ_BACK_BYTES as u32).await.expect("the semaphore is never closed");
-            let header = match before.take().filter(|header| search.recall(header)) {
-                Some(header) => header,
-                None => tier.objects.search(self.key, &lookup.row, &mut search, |_| {}).await?,
-            };
-            let Some(first) = header.page_of(lookup.target).filter(|page| !page.is_gap()) else { break };
-            for (page, chunks) in tier.objects.run_from(&header, first).await? {
-                if page.last().counter >= last.counter {
-                    return Ok(chunks.iter().any(|own| (own.last(), own.arrival()) == (last.counter, last.arrival)));
-                }
-                lookup.target.from = page.counters().end;
-            }
-            before = Some(header);
-        }
-        Ok(false)
-    }
-
-    /// The first object from `from` on that needs a data key which was lost with the newer catalog.
-    async fn first_without_key(&self, lookup: &Lookup, from: u64) -> Result<Option<u64>, String> {
-        let row = &lookup.row;
-        for start in (from.max(row.first)..row.next).step_by(REQUESTS_AT_ONCE) {
-            let numbers = (start..row.next).take(REQUESTS_AT_ONCE);
-            let names = numbers.map(|number| self.leader.tier.objects.name(self.key, row, number));
-            let checks = Vec::from_iter(names.map(|name| self.lacks_key(lookup, name)));
-            if let Some(nth) = try_join_all(checks).await?.into_iter().position(|lacks_key| lacks_key) {
-                return Ok(Some(start + nth as u64));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Reads only the last page, which has the newest key.
-    async fn lacks_key(&self, lookup: &Lookup, name: ObjectName) -> Result<bool, String> {
-        let objects = &self.leader.tier.objects;
-        let Ok(header) = objects.header(name).await? else { return Ok(false) };
-        let Some(page) = header.pages().last().filter(|page| lookup.target.is_reached_by(page.last())) else {
-            return Ok(false);
-        };
-        let chunks = match objects.chunks(&header, page).await {
-            Ok(chunks) => chunks,
-            Err(Fault::Unreadable { .. }) => return Ok(false),
-            Err(Fault::Unreachable(cause)) => return Err(cause),
-        };
-        let records = chunks.iter().filter_map(|chunk| chunk.records().ok()?.next()?.ok());
-        let encrypted = records.filter(|record| record.partition_key.is_none());
-        // An encrypted record starts with its version and its key (docs/internals/formats/shard.md).
-        let mut keys = encrypted.filter_map(|record| record.data.get(1..5)?.try_into().ok().map(u32::from_be_bytes));
-        Ok(keys.any(|id| self.stream.data_key(DataKeyId(id)).is_none()))
-    }
 }

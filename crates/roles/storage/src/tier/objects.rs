@@ -43,9 +43,14 @@ impl From<String> for Fault {
 
 #[derive(Clone)]
 pub struct TierObjects {
-    pub(super) store: Arc<dyn TierStore>,
+    store: Arc<dyn TierStore>,
     pub(super) cluster: ClusterId,
     pub(super) found_marker: Arc<Mutex<Option<u128>>>,
+}
+
+fn listing<T>(folder: &str, result: Result<T, String>) -> Result<T, String> {
+    metrics::tier_request("list", result.is_ok().then_some(0));
+    result.map_err(|cause| format!("LIST {folder} failed: {cause}"))
 }
 
 impl TierObjects {
@@ -333,14 +338,26 @@ impl TierObjects {
         }
     }
 
+    /// Some keys of records in `folder` and below it.
+    pub(super) async fn list(&self, folder: &str) -> Result<Vec<String>, String> {
+        let mut keys = listing(folder, self.store.list(folder).await)?;
+        keys.retain(|key| ObjectName::is_key(key));
+        Ok(keys)
+    }
+
+    pub(super) async fn folders(&self, folder: &str) -> Result<Vec<String>, String> {
+        listing(folder, self.store.folders(folder).await)
+    }
+
+    pub(super) async fn numbers(&self, folder: &str, from: u64) -> Result<Option<Range<u64>>, String> {
+        listing(folder, self.store.numbers(folder, from).await)
+    }
+
     /// Deletes the objects of records in a folder that this cluster owns. Anything else was put there by someone else.
     pub(super) async fn empty_folder(&self, folder: &str) -> Result<(), String> {
         let mut deleted = Vec::new();
         loop {
-            let listed = self.store.list(folder).await;
-            metrics::tier_request("list", listed.is_ok().then_some(0));
-            let mut keys = listed.map_err(|cause| format!("LIST {folder} failed: {cause}"))?;
-            keys.retain(|key| ObjectName::is_key(key));
+            let keys = self.list(folder).await?;
             if keys.is_empty() {
                 return Ok(());
             }

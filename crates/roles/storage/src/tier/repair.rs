@@ -26,7 +26,7 @@ struct BadObjects {
 }
 
 /// Replaces the object with the record of `lookup`, and the lost ones next to it. Returns their bytes before compression,
-/// and the counter after their records.
+/// and the counter after their records. Restored disks have no record after `on_disk`, so the rest stays unreadable.
 ///
 /// # Errors
 /// [`Fault::Unreadable`] has the released records that must be restored or given up first.
@@ -35,11 +35,14 @@ pub(super) async fn repair(
     tier: &Tier,
     lookup: &Lookup,
     reason: &str,
+    on_disk: Option<RecordMark>,
 ) -> Result<(u64, Counter), Fault> {
     if !tier.status.may_write() {
         return Err(Fault::Unreachable("the leader may not write to the tier; see `anabranch health`".to_owned()));
     }
-    let bad = find(tier, lookup).await?;
+    let mut bad = find(tier, lookup).await?;
+    let shortened = on_disk.filter(|last| last.counter < bad.last.counter);
+    bad.last = shortened.unwrap_or(bad.last);
     let _slot = tier.uploads.acquire().await.expect("the semaphore is never closed");
     let charge = tier.memory.charge(tier.object_bytes as usize + READ_BACK_BYTES);
     let _charge = charge.map_err(|spent| spent.to_string())?;
@@ -51,10 +54,17 @@ pub(super) async fn repair(
     let mut previous = bad.previous;
     let mut bytes = 0;
     for number in bad.numbers.clone() {
-        if bytes >= CALL_BYTES && previous != Some(bad.last) {
+        let is_done = if previous == Some(bad.last) { shortened.is_some() } else { bytes >= CALL_BYTES };
+        if is_done {
             break;
         }
         let name = tier.objects.name(lookup.key, &lookup.row, number);
+        if shortened.is_some() && !matches!(tier.objects.get(&name.key(), 0..1).await, Ok(None)) {
+            return Err(Fault::Unreachable(format!(
+                "{reason}, and the disks have only some of the records. Restore {}, or move it out of the tier",
+                name.key()
+            )));
+        }
         let mut builder = ObjectBuilder::new(name, previous, earlier_bytes + bytes);
         if number == bad.numbers.start {
             add_released_records(tier, &visible, &bad, reason, &mut builder).await?;

@@ -28,6 +28,7 @@ pub(super) enum Activity {
     Upload(GroupId),
     Release(GroupId),
     Removal(GroupId),
+    Survey,
     Sweep,
     Adoption,
 }

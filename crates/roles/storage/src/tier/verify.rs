@@ -123,7 +123,7 @@ pub(super) async fn check(
         return Ok(reply);
     }
 
-    match repair(host, tier, lookup, &reason).await {
+    match repair(host, tier, lookup, &reason, None).await {
         Ok((bytes, end)) => {
             tier.status.note_passed(lookup.key, counters.start);
             // The upload has read all of these records back.

@@ -58,6 +58,13 @@ command! {
     }
 }
 
+command! {
+    /// Proposed by a restored node that has found objects of these streams. No new stream gets one of the uids. Idempotent.
+    pub struct NoteTierFolders -> Result<Recorded, TierError> {
+        pub streams: BTreeSet<StreamUid>,
+    }
+}
+
 command_errors! {
     TierError {
         1 => NotBootstrapped,
@@ -112,6 +119,24 @@ impl Gated for LeaveTier {
     fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TierError> {
         if let Some(settings) = edit.catalog().map.tier_without(self.node) {
             edit.put_tier(settings);
+        }
+        Ok(edit.recorded())
+    }
+}
+
+impl Gated for NoteTierFolders {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, TierError> {
+        let Some(settings) = edit.catalog().map.tier().cloned() else { return Ok(edit.recorded()) };
+        // A stray folder must not exhaust the uids.
+        for uid in self.streams.into_iter().filter(|uid| u32::try_from(uid.0).is_ok()) {
+            if uid >= edit.catalog().counters.next_stream {
+                edit.reserve_stream_uid(uid);
+                edit.put_tier(settings.clone());
+            } else if let Some(map) = edit.catalog().map.stream(uid).cloned()
+                && map.stream.tiering == Tiering::Never
+            {
+                edit.replace_stream(&map, map.with_stream(Stream { tiering: Tiering::Stopped, ..map.stream.clone() }));
+            }
         }
         Ok(edit.recorded())
     }

@@ -1,0 +1,68 @@
+//! Compares a single node's catalog with the folders in the tier, once after its start.
+//!
+//! A restored directory lacks the newer streams. A stream that reused one of their uids would delete their objects.
+
+use super::status::Activity;
+use super::{RETRY_AFTER, Tier};
+use crate::hosting::Hosting;
+use anabranch_catalog::{CHECKED_TIER_LEVEL, NoteTierFolders, TierFolder, Tiering};
+use anabranch_cluster::propose;
+use anabranch_shard::tier_folder;
+use anabranch_types::StreamUid;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const PAUSE: Duration = Duration::from_millis(20);
+
+pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
+    let view = hosting.view.load();
+    let mut is_due =
+        view.feature_level >= CHECKED_TIER_LEVEL && view.map.tier().is_some() && view.map.nodes().count() == 1;
+    drop(view);
+    while is_due {
+        while !tier.status.is_confirmed() {
+            tier.env.sleep(PAUSE).await;
+        }
+        let failure = survey(hosting, tier).await.err();
+        is_due = failure.is_some();
+        tier.status.set(Activity::Survey, failure.map(|cause| format!("cannot look for newer streams: {cause}")));
+        if is_due {
+            let _ = tier.surveyed.set(());
+            tier.env.sleep(RETRY_AFTER).await;
+        }
+    }
+    let _ = tier.surveyed.set(());
+}
+
+async fn survey(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
+    let cluster = tier.objects.cluster;
+    let names = tier.objects.folders(&cluster.to_string()).await?;
+    let map = hosting.view.load().map.clone();
+    let mut streams = BTreeSet::new();
+    for stream in names.iter().filter_map(|name| name.parse::<u32>().ok()).map(|uid| StreamUid(uid.into())) {
+        let own = TierFolder { cluster: None, stream, shard: None };
+        let known = map.stream(stream).or(map.hidden_stream(stream));
+        let is_expected = known.is_some_and(|known| known.stream.tiering != Tiering::Never)
+            || map.tier_garbage().contains_key(&own)
+            || map.borrowed_folders().any(|folder| *folder == own);
+        let folder = tier_folder(cluster, stream, None);
+        // Some stores keep empty folders.
+        if is_expected || tier.objects.list(&folder).await?.is_empty() {
+            continue;
+        }
+        if known.is_none() {
+            tracing::warn!(
+                folder,
+                "the tier has a stream that the disks lack; restore it from a backup, or delete the folder"
+            );
+        }
+        streams.insert(stream);
+    }
+
+    if !streams.is_empty() {
+        let proposed = propose(&*hosting.metadata, &NoteTierFolders { streams }).await;
+        let recorded = proposed.map_err(|error| error.to_string())?.map_err(|rejection| rejection.to_string())?;
+        hosting.view.wait(|view| view.map.version() >= recorded.version).await;
+    }
+    Ok(())
+}
