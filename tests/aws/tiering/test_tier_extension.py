@@ -170,6 +170,22 @@ def a_bad_object_costs_neither_its_local_records_nor_the_later_objects(node, tie
     assert _first_response(api) == local
 
 
+def a_trim_after_the_copy_can_be_repeated_and_costs_no_other_record(node, tier):
+    put_object(node.api, "orders")
+    Commands(node.api).output("stream", "retention", "orders", "--local=1h")
+    put(node.api, "orders")
+    restore = _save(node)
+    Commands(node.api).output("stream", "retention", "orders", "--local=1s")
+    wait_for_release(node.api, "orders")
+    kept = put_object(node.api, "orders")
+    node.stop()
+    # A trim does this after its grace period.
+    for path in tiered.objects(tier)[:-1]:
+        path.unlink()
+    Commands(restore()).output("stream", "trim", "orders", "--before-sequence-number", min(kept.values()), "--yes")
+    assert read(node.api, "orders") == kept
+
+
 @pytest.mark.parametrize("bad", ["first", "last"])
 def an_extension_skips_no_bad_object_at_either_end(node, tier, bad):
     restore = _save(node)

@@ -121,6 +121,12 @@ impl Candidate<'_> {
         }
 
         lookup.target.from = lookup.target.from.max(end);
+        // A repair then starts at the first newer object, also if the ones before it are lost too.
+        if stale.next > 0 {
+            lookup.row.first = stale.next;
+            lookup.row.hidden = stale.uploaded;
+            lookup.row.hidden_bytes = stale.uploaded_bytes;
+        }
         let mut header = None;
         while lookup.target.is_reached_by(last) {
             let next = match self.read_run(&lookup, &mut header).await {
