@@ -138,7 +138,8 @@ def a_group_cannot_skip_intact_records_of_a_shard_that_is_unavailable(start_clus
     victims, _ = _choose_victims(cluster, coordination_fails=False)
     api = next(member.api for node, member in cluster.nodes.items() if node not in victims)
     kinesis, anabranch = clients.kinesis(api, attempts=3), Commands(api)
-    kinesis.create_stream(StreamName="s", ShardCount=DATA_GROUPS)
+    # A stream uses one more group for every four shards.
+    kinesis.create_stream(StreamName="s", ShardCount=4 * DATA_GROUPS)
     kinesis.put_record(StreamName="s", PartitionKey="k", Data=b"x")
     anabranch.output("consume", "s", "--group", "g", "--count", 1)
     newest = {record["ShardId"]: record["SequenceNumber"] for record in _put_to_every_shard(kinesis, "s")}

@@ -198,7 +198,8 @@ def the_cap_holds_while_the_catalog_has_no_leader(tmp_path):
 def on_small_disks_one_team_writes_without_end_and_another_sees_no_error(tmp_path):
     if lacking := disks.lacking(tmp_path):
         pytest.skip(lacking)
-    disk_mib, cap = 512, 25 * MIB
+    # The empty log and the reserve for flushes take 460 MiB. The records must also fit once they are flushed.
+    disk_mib, cap = 576, 25 * MIB
     cluster = Cluster(tmp_path / "cluster", groups=2)
     users = tmp_path / "users.toml"
     users.write_text(toml(users_with(**{team: [allow("*", Resource=STREAM + team)] for team in ("alice", "bob")})))

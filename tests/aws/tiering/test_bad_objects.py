@@ -76,7 +76,7 @@ def a_release_uploads_bad_objects_again(api, store, harm):
         if harm == "missing":
             del store.objects[path]
         elif harm != "failing":
-            _flip(store, path, 20 if harm == "header" else 9_000_000)
+            _flip(store, path, 20 if harm == "header" else len(originals[path]) // 2)
 
     def until_replaced(method, path):
         is_bad = method == "GET" and path in originals and store.objects[path] is originals[path]
