@@ -72,11 +72,11 @@ def _flip(store, path, at):
 def a_release_uploads_bad_objects_again(api, store, harm):
     records = _unreleased_objects(api, store, 2)
     originals = {path: store.objects[path] for path in store.paths()[:2]}
-    for path in originals:
+    for path, original in originals.items():
         if harm == "missing":
             del store.objects[path]
         elif harm != "failing":
-            _flip(store, path, 20 if harm == "header" else len(originals[path]) // 2)
+            _flip(store, path, 20 if harm == "header" else len(original) // 2)
 
     def until_replaced(method, path):
         is_bad = method == "GET" and path in originals and store.objects[path] is originals[path]
