@@ -85,6 +85,18 @@ impl Env {
     pub async fn tick(&self, period: Duration) {
         self.sleep(self.until_multiple_of(period)).await;
     }
+
+    /// Like [`Env::tick`], but returns `false` as soon as the tasks stop. A stop never interrupts the body of
+    /// `while env.every(period).await`.
+    pub async fn every(&self, period: Duration) -> bool {
+        self.after(self.until_multiple_of(period)).await
+    }
+
+    /// Like [`Env::sleep`], but returns `false` as soon as the tasks stop.
+    pub async fn after(&self, span: Duration) -> bool {
+        self.tasks.until_stopped(self.sleep(span)).await;
+        !self.tasks.is_stopping()
+    }
 }
 
 impl fmt::Debug for Env {
@@ -113,6 +125,23 @@ mod tests {
         let stopping = frontends.tasks.stopping();
         frontends.tasks.spawn("listener", OnFailure::ShutDown, async move { stopping.cancelled().await });
         assert_eq!(env.tasks.shutdown(Duration::from_secs(1)).await, Ok(()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stop_ends_the_wait_of_a_periodic_task_but_not_its_work() {
+        // The work lasts from 10 to 13 s, and from 20 to 23 s.
+        for (stop_at, ended_at) in [(15, 15), (21, 23)] {
+            let env = Env::simulated(Timestamp::EPOCH, 1);
+            let own = env.clone();
+            env.tasks.spawn("flush", OnFailure::ShutDown, async move {
+                while own.every(Duration::from_secs(10)).await {
+                    own.sleep(Duration::from_secs(3)).await;
+                }
+            });
+            env.sleep(Duration::from_secs(stop_at)).await;
+            assert_eq!(env.tasks.shutdown(Duration::from_secs(60)).await, Ok(()));
+            assert_eq!(env.clock.monotonic(), Duration::from_secs(ended_at));
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,8 +1,9 @@
 //! Named, supervised tasks with ordered shutdown. This is the only way to start a task.
 //!
 //! The tasks of a group stop together. Groups form a tree: each component gets a child group, so the node can stop its
-//! API frontends before its storage. A task watches [`TaskGroup::stopping`] and is aborted only after the deadline of
-//! [`TaskGroup::shutdown`].
+//! API frontends before its storage. A background task starts with [`TaskGroup::spawn_until_stopped`]. A task that must
+//! finish a step or clean up starts with [`TaskGroup::spawn`], and waits through [`TaskGroup::until_stopped`]. It is
+//! aborted only after the deadline of [`TaskGroup::shutdown`].
 
 mod failure;
 mod outcome;
@@ -27,6 +28,8 @@ use tracing::Instrument;
 
 /// The target of the span that carries a task's name. Trace exporters skip it because it lives as long as the task.
 pub const TASK_SPAN_TARGET: &str = "anabranch::task";
+
+type BoxedTask = BoxFuture<'static, Result<(), String>>;
 
 /// A handle to a set of tasks that stop together. Cheap to clone.
 #[derive(Clone)]
@@ -81,8 +84,28 @@ impl TaskGroup {
         self.spawn_boxed(name, on_failure, Box::pin(future.map(TaskOutcome::into_result)));
     }
 
+    /// Like [`TaskGroup::spawn`], but drops `future` at its current await when the group stops.
+    pub fn spawn_until_stopped<F>(&self, name: &'static str, on_failure: OnFailure, future: F)
+    where
+        F: Future<Output: TaskOutcome> + Send + 'static,
+    {
+        self.spawn_boxed(name, on_failure, self.stoppable(Box::pin(future.map(TaskOutcome::into_result))));
+    }
+
+    fn stoppable(&self, task: BoxedTask) -> BoxedTask {
+        let stopping = self.stopping();
+        Box::pin(async move {
+            tokio::select! {
+                // The stop can make the task fail, which must not be reported.
+                biased;
+                () = stopping.cancelled() => Ok(()),
+                result = task => result,
+            }
+        })
+    }
+
     /// Not generic, so that Tokio's task machinery is compiled once instead of for each future.
-    fn spawn_boxed(&self, name: &'static str, on_failure: OnFailure, future: BoxFuture<'static, Result<(), String>>) {
+    fn spawn_boxed(&self, name: &'static str, on_failure: OnFailure, future: BoxedTask) {
         let Some(entry) = self.inner.enter(name) else { return };
         let id = entry.id();
         let span = tracing::info_span!(target: TASK_SPAN_TARGET, parent: None, "task", name);
@@ -113,6 +136,15 @@ impl TaskGroup {
         if let Err(error) = std::thread::Builder::new().name(name.to_owned()).spawn(thread) {
             self.inner.failed(name, on_failure, FailureCause::Error(format!("cannot start a thread: {error}")));
         }
+    }
+
+    /// Runs `future` to its end, or drops it and returns `None` when the group stops.
+    pub fn until_stopped<F: Future>(&self, future: F) -> impl Future<Output = Option<F::Output>> {
+        self.inner.stopping.run_until_cancelled(future)
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        self.inner.stopping.is_cancelled()
     }
 
     /// A token that is cancelled when the group should stop.

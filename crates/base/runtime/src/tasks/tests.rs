@@ -66,6 +66,28 @@ async fn shutdown_waits_for_tasks_to_finish_their_work() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_background_task_is_not_polled_after_the_stop() {
+    let root = TaskGroup::root("node");
+    let (started, has_started) = oneshot::channel();
+    let stopping = root.stopping();
+    root.spawn_until_stopped("watch", OnFailure::ShutDown, async move {
+        started.send(()).unwrap();
+        stopping.cancelled().await;
+        fail("polled");
+    });
+    has_started.await.unwrap();
+    assert_eq!(root.shutdown(DEADLINE).await, Ok(()));
+    assert_eq!(root.failure().now_or_never(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_of_a_background_task_is_reported() {
+    let root = TaskGroup::root("node");
+    root.spawn_until_stopped("watch", OnFailure::ShutDown, async { Err::<(), _>(std::io::Error::other("gone")) });
+    assert_eq!(root.failure().await.cause, FailureCause::Error("gone".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
 async fn tasks_that_outlast_the_deadline_are_named_and_aborted() {
     let root = TaskGroup::root("node");
     let (sender, receiver) = oneshot::channel::<()>();
