@@ -13,6 +13,7 @@ mod hash_key;
 mod ids;
 mod kms_key_id;
 pub mod limits;
+mod majority;
 mod names;
 mod partition_key;
 mod queue_settings;
@@ -41,6 +42,7 @@ pub use ids::{
     ClusterId, DATA_LOSS_REMEDY, DataKeyId, GroupId, Incarnation, MapVersion, NodeId, ReplicaId, RequestId, StreamUid,
 };
 pub use kms_key_id::{InvalidKmsKeyId, KmsKeyId};
+pub use majority::{is_majority, majority};
 pub use names::{ConsumerName, InvalidConsumerName, InvalidStreamName, StreamName};
 pub use partition_key::{InvalidPartitionKey, PartitionKey};
 pub use queue_settings::{QueuePosition, QueueSettings};
