@@ -12,12 +12,9 @@ pub(crate) fn describe() {
     anabranch_consensus::metrics::describe();
     anabranch_storage::describe();
     anabranch_metadata::describe();
-    describe_gauge!("anabranch_aws_connections_open", "open client connections, including gRPC");
-    describe_counter!("anabranch_aws_connections_refused_total", "connections closed at the connection limit");
-    describe_histogram!("anabranch_aws_request_seconds", "time from the request headers to the response");
-    describe_gauge!("anabranch_aws_requests_in_flight", "requests in flight");
-    describe_counter!("anabranch_aws_requests_total", "completed requests, by operation and code");
-    describe_counter!("anabranch_aws_tls_handshakes_failed_total", "TLS handshakes that failed or timed out");
+    anabranch_http::describe_metrics();
+    anabranch_grpc_api::describe_metrics();
+    anabranch_telemetry::describe_metrics();
     describe_gauge!("anabranch_backup_last_success_timestamp_seconds", "when the last backup without gaps began");
     describe_gauge!("anabranch_cluster_feature_level", "feature level that the cluster uses");
     describe_gauge!(
@@ -35,9 +32,6 @@ pub(crate) fn describe() {
     describe_gauge!("anabranch_disk_available_bytes", "available space on the data directory's file system");
     describe_gauge!("anabranch_disk_puts_refused", "1 while puts are rejected because the disk is full");
     describe_gauge!("anabranch_disk_slow", "1 while the node should not lead because its disk is slow");
-    describe_histogram!("anabranch_grpc_call_seconds", "duration of gRPC calls");
-    describe_gauge!("anabranch_grpc_calls_open", "gRPC calls in flight");
-    describe_counter!("anabranch_grpc_calls_total", "completed gRPC calls, by method and code");
     describe_gauge!("anabranch_issuers_failing", "token issuers whose keys could not be loaded at the last attempt");
     describe_counter!("anabranch_log_disk_reads_total", "log entries read from disk instead of memory");
     describe_histogram!("anabranch_log_sync_seconds", "latency of the shared log's syncs");
@@ -48,8 +42,6 @@ pub(crate) fn describe() {
     describe_gauge!("anabranch_memory_requests_bytes", "memory held by requests and responses");
     describe_gauge!("anabranch_memory_requests_bytes_max", "limit of the memory for requests and responses");
     describe_gauge!("anabranch_node_feature_level", "highest feature level that this node supports");
-    describe_counter!("anabranch_telemetry_log_lines_dropped_total", "log lines dropped because stderr was too slow");
-    describe_counter!("anabranch_telemetry_log_lines_suppressed_total", "log lines above the rate limit");
     describe_gauge!("anabranch_users_file_refused", "1 while the users file is invalid");
 }
 

@@ -28,5 +28,6 @@ mod streaming;
 mod subscribe;
 mod wire;
 
+pub use metrics::describe as describe_metrics;
 pub use options::{GrpcLimits, GrpcOptions, GrpcTimeouts};
 pub use router::GrpcApi;

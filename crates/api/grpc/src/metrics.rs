@@ -1,13 +1,18 @@
 //! The metrics of the gRPC API.
 
-use metrics::{counter, gauge, histogram};
 use std::time::Duration;
 use tonic::Code;
 
+anabranch_telemetry::declare_metrics! {
+    counter calls(method, code) = "anabranch_grpc_calls_total", "completed gRPC calls, by method and code";
+    histogram call_seconds(method) = "anabranch_grpc_call_seconds", "duration of gRPC calls";
+    gauge calls_open = "anabranch_grpc_calls_open", "gRPC calls in flight";
+}
+
 /// Records a finished call. For a stream, `elapsed` is its whole lifetime.
 pub(crate) fn call_ended(method: &'static str, code: Code, elapsed: Duration) {
-    counter!("anabranch_grpc_calls_total", "method" => method, "code" => code_name(code)).increment(1);
-    histogram!("anabranch_grpc_call_seconds", "method" => method).record(elapsed.as_secs_f64());
+    calls(method, code_name(code)).increment(1);
+    call_seconds(method).record(elapsed);
 }
 
 /// The code's name in the gRPC specification.
@@ -30,22 +35,5 @@ fn code_name(code: Code) -> &'static str {
         Code::Unavailable => "UNAVAILABLE",
         Code::DataLoss => "DATA_LOSS",
         Code::Unauthenticated => "UNAUTHENTICATED",
-    }
-}
-
-/// Adds one to the gauge of open calls until it is dropped.
-#[derive(Debug)]
-pub(crate) struct OpenCallGuard(());
-
-impl OpenCallGuard {
-    pub fn call() -> Self {
-        gauge!("anabranch_grpc_calls_open").increment(1.0);
-        OpenCallGuard(())
-    }
-}
-
-impl Drop for OpenCallGuard {
-    fn drop(&mut self) {
-        gauge!("anabranch_grpc_calls_open").decrement(1.0);
     }
 }

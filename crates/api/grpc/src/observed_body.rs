@@ -1,8 +1,9 @@
 //! A response body that charges its chunks to the budget and records the call's final status.
 
 use crate::charged_body::{CallMemory, no_memory};
-use crate::metrics::{self, OpenCallGuard};
+use crate::metrics;
 use anabranch_runtime::{BudgetExhausted, Charge, Clock};
+use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::record_failure;
 use bytes::Bytes;
 use http::HeaderMap;
@@ -26,7 +27,7 @@ pub(crate) struct Observation {
     pub permit: Option<OwnedSemaphorePermit>,
     /// The call's span, which gets its status.
     pub span: Span,
-    _open: OpenCallGuard,
+    _open: GaugeGuard,
 }
 
 impl Observation {
@@ -39,7 +40,7 @@ impl Observation {
             code: None,
             permit: None,
             span: Span::none(),
-            _open: OpenCallGuard::call(),
+            _open: GaugeGuard::enter(metrics::calls_open()),
         }
     }
 

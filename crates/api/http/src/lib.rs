@@ -46,6 +46,7 @@ pub use backend::Backend;
 pub use connection::Listener;
 pub use endpoints::{EndpointFuture, EndpointResponse, EndpointRoutes};
 pub use gzip::{GzipError, gunzip, is_gzip};
+pub use metrics::describe as describe_metrics;
 pub use options::{HttpLimits, HttpOptions, HttpTimeouts};
 pub use pages::Pages;
 pub use protocol::{ConnectionContext, Http2Protocol, ProtocolBody, ProtocolFuture};

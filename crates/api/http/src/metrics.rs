@@ -1,45 +1,12 @@
 //! The server's metrics.
 
-use metrics::{counter, gauge, histogram};
-use std::time::Duration;
-
-/// Records a request. `code` is `ok` or the error code.
-pub(crate) fn request_completed(operation: &'static str, code: &'static str, elapsed: Duration) {
-    counter!("anabranch_aws_requests_total", "operation" => operation, "code" => code).increment(1);
-    histogram!("anabranch_aws_request_seconds", "operation" => operation).record(elapsed.as_secs_f64());
-}
-
-/// Counts a TLS handshake that failed or timed out.
-pub(crate) fn handshake_failed() {
-    counter!("anabranch_aws_tls_handshakes_failed_total").increment(1);
-}
-
-/// Counts a connection that was evicted or rejected at the connection limit.
-pub(crate) fn connection_limit_reached() {
-    counter!("anabranch_aws_connections_refused_total").increment(1);
-}
-
-/// Adds one to a gauge until it is dropped.
-#[derive(Debug)]
-pub(crate) struct GaugeGuard(&'static str);
-
-impl GaugeGuard {
-    pub(crate) fn request() -> Self {
-        Self::enter("anabranch_aws_requests_in_flight")
-    }
-
-    pub(crate) fn connection() -> Self {
-        Self::enter("anabranch_aws_connections_open")
-    }
-
-    fn enter(name: &'static str) -> Self {
-        gauge!(name).increment(1.0);
-        GaugeGuard(name)
-    }
-}
-
-impl Drop for GaugeGuard {
-    fn drop(&mut self) {
-        gauge!(self.0).decrement(1.0);
-    }
+anabranch_telemetry::declare_metrics! {
+    counter requests(operation, code) = "anabranch_aws_requests_total", "completed requests, by operation and code";
+    histogram request_seconds(operation) = "anabranch_aws_request_seconds",
+        "time from the request headers to the response";
+    gauge requests_in_flight = "anabranch_aws_requests_in_flight", "requests in flight";
+    gauge connections_open = "anabranch_aws_connections_open", "open client connections, including gRPC";
+    counter connections_rejected = "anabranch_aws_connections_refused_total",
+        "connections closed at the connection limit";
+    counter handshakes_failed = "anabranch_aws_tls_handshakes_failed_total", "TLS handshakes that failed or timed out";
 }

@@ -5,7 +5,7 @@
 use crate::body::{self, BodyError, Collected};
 use crate::connection::ConnectionState;
 use crate::gzip::{GzipError, gunzip, is_gzip};
-use crate::metrics::{self, GaugeGuard};
+use crate::metrics;
 use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, full_body};
 use crate::server::HttpServer;
 use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service, transfer_grace};
@@ -14,6 +14,7 @@ use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates};
 use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
 use anabranch_runtime::{Charge, Env};
+use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_failure};
 use anabranch_types::{Region, RequestId};
@@ -108,11 +109,13 @@ impl HttpServer {
         {
             return response;
         }
-        let _in_flight = GaugeGuard::request();
+        let _in_flight = GaugeGuard::enter(metrics::requests_in_flight());
         let started = self.env.clock.monotonic();
         let (reply, progress) = self.read_and_call(exchange, body).await;
         let elapsed = self.env.clock.monotonic().saturating_sub(started);
-        metrics::request_completed(reply.operation.unwrap_or(exchange.operation).name, reply.code, elapsed);
+        let operation = reply.operation.unwrap_or(exchange.operation).name;
+        metrics::requests(operation, reply.code).increment(1);
+        metrics::request_seconds(operation).record(elapsed);
         if !reply.status.is_success() {
             record_failure(&keep_if_traced(Span::current), reply.code);
         }

@@ -1,11 +1,12 @@
 //! Logs on stderr, traces over OTLP and metrics for Prometheus.
 //!
-//! Other crates use only `tracing`, `metrics`, the names in [`fields`] and the functions that carry a trace across
-//! processes, such as [`continue_trace`]. No other crate names OpenTelemetry.
+//! Other crates use only `tracing`, [`declare_metrics`], the names in [`fields`] and the functions that carry a trace
+//! across processes, such as [`continue_trace`]. No other crate names OpenTelemetry.
 //!
 //! A request never waits for a collector or for the reader of stderr. This crate renders metrics but does not serve
 //! them. Start with [`init`].
 
+mod declare;
 mod escaping;
 mod false_alarms;
 pub mod fields;
@@ -21,9 +22,10 @@ mod trace_context;
 mod trace_settings;
 mod traces;
 
+pub use declare::GaugeGuard;
 pub use log_filter::{InvalidLogFilter, LogFilter};
 pub use logs::{end_logs, stderr_is_writable};
-pub use metrics::{BYTES_BUCKETS, COUNT_BUCKETS, Metrics, SECONDS_BUCKETS};
+pub use metrics::{BYTES_BUCKETS, COUNT_BUCKETS, Metrics, SECONDS_BUCKETS, describe as describe_metrics};
 pub use options::{LogFormat, TelemetryOptions, UnknownLogFormat};
 pub use otlp_endpoint::{InvalidOtlpEndpoint, OtlpEndpoint};
 pub use trace_context::{carries_trace, continue_trace, is_in_trace, keep_if_traced, propagate_trace, record_failure};

@@ -1,7 +1,6 @@
 //! Keeps metrics in memory and renders them as Prometheus text.
 //!
-//! Each crate records through the `metrics` facade in its own `metrics.rs`. This file defines only the histogram
-//! buckets.
+//! Each crate declares its metrics in its own `metrics.rs`. This file defines the buckets of all histograms.
 
 use crate::rate_limit::RATE_LIMIT;
 use crate::{logs, process};
@@ -20,6 +19,12 @@ pub const BYTES_BUCKETS: [f64; 9] =
 pub const COUNT_BUCKETS: [f64; 13] =
     [1.0, 2.0, 5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 2000.0, 5000.0, 10_000.0];
 
+crate::declare_metrics! {
+    counter lines_dropped = "anabranch_telemetry_log_lines_dropped_total",
+        "log lines dropped because stderr was too slow";
+    counter lines_suppressed = "anabranch_telemetry_log_lines_suppressed_total", "log lines above the rate limit";
+}
+
 /// The metrics of the process. Cheap to clone.
 #[derive(Clone)]
 pub struct Metrics {
@@ -36,8 +41,8 @@ impl Metrics {
 
     /// Renders all metrics, including the kernel's process metrics, in Prometheus text format 0.0.4.
     pub fn render(&self) -> String {
-        metrics::counter!("anabranch_telemetry_log_lines_dropped_total").absolute(logs::lines_dropped());
-        metrics::counter!("anabranch_telemetry_log_lines_suppressed_total").absolute(RATE_LIMIT.suppressed_total());
+        lines_dropped().absolute(logs::lines_dropped());
+        lines_suppressed().absolute(RATE_LIMIT.suppressed_total());
         let mut text = self.handle.render();
         text.push_str(&process::render());
         text
@@ -79,6 +84,40 @@ mod tests {
         let metrics = Metrics { handle: recorder.handle() };
         metrics::with_local_recorder(&recorder, observe);
         metrics.render()
+    }
+
+    crate::declare_metrics! {
+        counter calls(method, code) = "calls_total", "completed calls";
+        gauge open = "calls_open", "calls in flight";
+        histogram latency(..labels) = "call_seconds", "duration of calls";
+    }
+
+    #[test]
+    fn a_declared_metric_is_rendered_with_its_kind_labels_and_help() {
+        let text = rendered(|| {
+            self::describe();
+            calls("Put", 200.to_string()).increment(3);
+            latency(&[metrics::Label::new("zone", "a")]).record(1.0);
+        });
+        for lines in [
+            "# HELP calls_total completed calls\n# TYPE calls_total counter\n",
+            "calls_total{method=\"Put\",code=\"200\"} 3\n",
+            "# HELP call_seconds duration of calls\n# TYPE call_seconds histogram\n",
+            "call_seconds_count{zone=\"a\"} 1\n",
+        ] {
+            assert!(text.contains(lines), "{text}");
+        }
+        assert!(!text.contains("calls_open"), "{text}");
+    }
+
+    #[test]
+    fn a_gauge_counts_its_live_guards() {
+        let mut guards = Vec::new();
+        let text = rendered(|| {
+            guards.extend((0..3).map(|_| crate::GaugeGuard::enter(open())));
+            guards.pop();
+        });
+        assert!(text.contains("# TYPE calls_open gauge\ncalls_open 2\n"), "{text}");
     }
 
     #[test]

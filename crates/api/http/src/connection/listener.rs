@@ -2,11 +2,12 @@
 
 use super::slots::Slot;
 use super::state::ConnectionState;
-use crate::metrics::{self, GaugeGuard};
+use crate::metrics;
 use crate::server::HttpServer;
 use crate::tls::{self, TlsIdentity};
 use anabranch_api::Origin;
 use anabranch_runtime::OnFailure;
+use anabranch_telemetry::GaugeGuard;
 use futures::future::BoxFuture;
 use std::future::Future;
 use std::io;
@@ -97,7 +98,7 @@ impl HttpServer {
     where
         T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let _open = GaugeGuard::connection();
+        let _open = GaugeGuard::enter(metrics::connections_open());
         let Some(identity) = tls else { return self.serve_http(io, state, None).await };
         let handshake = TlsAcceptor::from(identity.config()).accept(io);
         let handshake = timeout(self.options.timeouts.handshake, handshake);
@@ -109,11 +110,11 @@ impl HttpServer {
                 self.serve_http(encrypted, state, client_name).await;
             }
             Ok(Err(error)) => {
-                metrics::handshake_failed();
+                metrics::handshakes_failed().increment(1);
                 debug!(%error, "tls handshake failed");
             }
             Err(_) => {
-                metrics::handshake_failed();
+                metrics::handshakes_failed().increment(1);
                 debug!("tls handshake timed out");
             }
         }

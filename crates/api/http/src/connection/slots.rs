@@ -41,7 +41,7 @@ impl ConnectionSlots {
     pub(super) fn acquire(&self, connection: &ConnectionState) -> Option<Slot> {
         let mut used = self.used.lock();
         if used.count >= self.max {
-            metrics::connection_limit_reached();
+            metrics::connections_rejected().increment(1);
             if !used.evict_oldest_unauthenticated() {
                 return None;
             }
