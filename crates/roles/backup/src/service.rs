@@ -35,7 +35,7 @@ impl From<NodeError> for CallFailed {
     fn from(error: NodeError) -> Self {
         match error {
             NodeError::Corrupt { .. } | NodeError::NoSuchShard { .. } => CallFailed::Rejected(error.to_string()),
-            NodeError::Unavailable { reason } => CallFailed::Unavailable(reason),
+            NodeError::Unavailable(cause) => CallFailed::Unavailable(cause.to_string()),
             _ => CallFailed::Unavailable(error.to_string()),
         }
     }

@@ -1,6 +1,8 @@
 //! The error of calls between roles.
 
+use anabranch_catalog::CreateStreamError;
 use anabranch_limiter::Bucket;
+use anabranch_runtime::BudgetExhausted;
 use anabranch_types::{Counter, GroupId, NodeId};
 use std::time::Duration;
 
@@ -15,8 +17,8 @@ pub enum NodeError {
     Unknown { reason: String },
     /// Not executed, and an immediate retry would not help: the disk is full, the node is draining, or it is out of
     /// memory.
-    #[error("not available: {reason}")]
-    Unavailable { reason: String },
+    #[error("not available: {0}")]
+    Unavailable(Cause),
     /// The stream or shard does not exist.
     #[error("no such shard in group {group}")]
     NoSuchShard { group: GroupId },
@@ -56,16 +58,41 @@ pub enum NodeError {
     },
 }
 
-/// The reason of [`NodeError::plaintext_rejected`]. Peers compare it, so it is part of the peer protocol.
-const PLAINTEXT_REJECTED: &str = "the nodes do not agree yet on whether the stream is encrypted";
-/// The same for [`NodeError::stale_routing`].
-const STALE_ROUTING: &str = "this node has not yet seen the stream's latest settings";
-/// The same for [`NodeError::overloaded`].
-const OVERLOADED: &str = "the shard's replication group is getting more writes than it can replicate";
-/// The same for [`NodeError::fetching`].
-const FETCHING: &str = "the records are still being fetched from the tier";
-/// The start of the reason of [`NodeError::unreadable_object`].
-const UNREADABLE_OBJECT: &str = "an object of the tier is missing or corrupt";
+/// The cause of [`NodeError::Unavailable`]. Peers send it as its message, so these messages must never change.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Cause {
+    /// The earlier puts of a group wait too long for the network or the disks.
+    #[error("the shard's replication group is getting more writes than it can replicate")]
+    Overloaded,
+    /// The fetch continues, so the router repeats the call.
+    #[error("the records are still being fetched from the tier")]
+    Fetching,
+    /// The object can come back, so unlike after [`NodeError::CorruptRecords`], no reader may skip its records.
+    #[error("an object of the tier is missing or corrupt: {0}")]
+    UnreadableObject(String),
+    /// A leader rejects plaintext because the stream is encrypted, or may be.
+    #[error("the nodes do not agree yet on whether the stream is encrypted")]
+    PlaintextRejected,
+    /// The stream's record distribution has changed since a put was routed, or may have.
+    #[error("this node has not yet seen the stream's latest settings")]
+    StaleRouting,
+    #[error("too many expensive table requests are waiting")]
+    TablesBusy,
+    /// No data group can accept the shards of a new stream.
+    #[error("{}", CreateStreamError::NoGroup)]
+    NoGroup,
+    #[error("{}", BudgetExhausted)]
+    NoMemory,
+    /// A cause that callers only report.
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<BudgetExhausted> for NodeError {
+    fn from(_: BudgetExhausted) -> Self {
+        NodeError::Unavailable(Cause::NoMemory)
+    }
+}
 
 impl From<anabranch_types::InvalidChunk> for NodeError {
     fn from(error: anabranch_types::InvalidChunk) -> Self {
@@ -74,50 +101,47 @@ impl From<anabranch_types::InvalidChunk> for NodeError {
 }
 
 impl NodeError {
-    /// A put is rejected because the earlier puts of its group wait too long for the network or the disks.
+    pub fn unavailable(reason: impl std::fmt::Display) -> Self {
+        NodeError::Unavailable(Cause::Other(reason.to_string()))
+    }
+
     pub fn overloaded() -> Self {
-        NodeError::Unavailable { reason: OVERLOADED.to_owned() }
+        NodeError::Unavailable(Cause::Overloaded)
     }
 
     pub fn is_overloaded(&self) -> bool {
-        matches!(self, NodeError::Unavailable { reason } if reason == OVERLOADED)
+        matches!(self, NodeError::Unavailable(Cause::Overloaded))
     }
 
-    /// The records of a read are in the tier, and have not arrived yet. Their fetch continues, so the router repeats the
-    /// call.
     pub fn fetching() -> Self {
-        NodeError::Unavailable { reason: FETCHING.to_owned() }
+        NodeError::Unavailable(Cause::Fetching)
     }
 
     pub fn is_fetching(&self) -> bool {
-        matches!(self, NodeError::Unavailable { reason } if reason == FETCHING)
+        matches!(self, NodeError::Unavailable(Cause::Fetching))
     }
 
-    /// The object can come back, so unlike after [`NodeError::CorruptRecords`], no reader may skip its records.
     pub fn unreadable_object(details: &str) -> Self {
-        NodeError::Unavailable { reason: format!("{UNREADABLE_OBJECT}: {details}") }
+        NodeError::Unavailable(Cause::UnreadableObject(details.to_owned()))
     }
 
     pub fn is_unreadable_object(&self) -> bool {
-        matches!(self, NodeError::Unavailable { reason } if reason.starts_with(UNREADABLE_OBJECT))
+        matches!(self, NodeError::Unavailable(Cause::UnreadableObject(_)))
     }
 
-    /// A leader rejects plaintext because the stream is encrypted, or may be. The error is a kind of
-    /// [`NodeError::Unavailable`], so that a gateway of any version reports it as retryable.
     pub fn plaintext_rejected() -> Self {
-        NodeError::Unavailable { reason: PLAINTEXT_REJECTED.to_owned() }
+        NodeError::Unavailable(Cause::PlaintextRejected)
     }
 
     pub fn is_plaintext_rejected(&self) -> bool {
-        matches!(self, NodeError::Unavailable { reason } if reason == PLAINTEXT_REJECTED)
+        matches!(self, NodeError::Unavailable(Cause::PlaintextRejected))
     }
 
-    /// A leader rejects a put because the stream's record distribution has changed since it was routed, or may have.
     pub fn stale_routing() -> Self {
-        NodeError::Unavailable { reason: STALE_ROUTING.to_owned() }
+        NodeError::Unavailable(Cause::StaleRouting)
     }
 
     pub fn is_stale_routing(&self) -> bool {
-        matches!(self, NodeError::Unavailable { reason } if reason == STALE_ROUTING)
+        matches!(self, NodeError::Unavailable(Cause::StaleRouting))
     }
 }

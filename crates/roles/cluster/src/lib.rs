@@ -32,7 +32,7 @@ pub use collect::reports::{collect_reports, confirmed_leader, leaders_of};
 pub use collect::stored_bytes::{StreamSize, measure_stream};
 pub use collect::usage::{collect_usage, combine_usage};
 pub use epochs::{EPOCHS_FILE, EpochError, Epochs};
-pub use error::NodeError;
+pub use error::{Cause, NodeError};
 pub use lineage::lineage;
 pub use membership::reconcile_members;
 pub use node_identity::NodeIdentity;

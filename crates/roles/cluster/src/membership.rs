@@ -184,7 +184,7 @@ async fn step_now(
 
 /// Confirms that this replica led at the time of the call.
 async fn confirm_leadership(group: &Group) -> Result<(), NodeError> {
-    group.read_barrier().await.map_err(|error| NodeError::Unavailable { reason: error.to_string() })
+    group.read_barrier().await.map_err(NodeError::unavailable)
 }
 
 /// Whether the catalog has recorded the report about `replica`.

@@ -208,7 +208,7 @@ impl MetadataRouter {
             (Err(BeginDeleteStreamByUidError::NoStream { .. }), attempt) if is_newest => attempt == Attempt::Retry,
             // The name may belong to a newer stream that this node does not know.
             (Err(BeginDeleteStreamByUidError::NoStream { .. }), _) => return Err(view_lags()),
-            (Err(rejection), _) => return Err(NodeError::Unavailable { reason: rejection.to_string() }),
+            (Err(rejection), _) => return Err(NodeError::unavailable(rejection)),
         };
         self.wait_for_view(|view| view.map.stream(uid).is_none()).await;
         Ok(existed)
@@ -221,7 +221,7 @@ fn view_lags() -> NodeError {
 
 /// Not retried: only the client knows whether it means the new stream.
 fn name_reused() -> NodeError {
-    NodeError::Unavailable { reason: "the stream name now belongs to a different stream".to_owned() }
+    NodeError::unavailable("the stream name now belongs to a different stream")
 }
 
 impl MetadataNode for MetadataRouter {

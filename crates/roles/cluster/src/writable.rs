@@ -29,7 +29,7 @@ impl Writable {
     pub fn check(&self) -> Result<(), NodeError> {
         match &*self.0.load() {
             None => Ok(()),
-            Some(reason) => Err(NodeError::Unavailable { reason: reason.to_string() }),
+            Some(reason) => Err(NodeError::unavailable(reason)),
         }
     }
 }

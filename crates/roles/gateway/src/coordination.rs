@@ -5,8 +5,8 @@ use crate::records::pacing::Slot;
 use crate::resolve::{node_failed, read_failed};
 use anabranch_api::{ApiError, ErrorCode, RequestContext, messages};
 use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeRole};
-use anabranch_cluster::{Attempt, ClusterView, NodeError};
-use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, THROTTLED, decode, encode};
+use anabranch_cluster::{Attempt, Cause, ClusterView, NodeError};
+use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, decode, encode};
 use anabranch_types::{GroupId, NodeId};
 use bytes::Bytes;
 use futures::future::select_ok;
@@ -94,7 +94,7 @@ pub(crate) async fn query(gateway: &Gateway, context: &RequestContext, query: Qu
 }
 
 fn is_throttled(error: &NodeError) -> bool {
-    matches!(error, NodeError::Unavailable { reason } if reason == THROTTLED)
+    matches!(error, NodeError::Unavailable(Cause::TablesBusy))
 }
 
 fn throttled_or(error: &NodeError, other: fn(&NodeError) -> ApiError) -> ApiError {

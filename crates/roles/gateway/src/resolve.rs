@@ -117,7 +117,7 @@ pub(crate) async fn with_shard(
 /// Maps an internal failure to an API error, and logs it if it is unexpected.
 pub(crate) fn node_failed(error: &NodeError) -> ApiError {
     match error {
-        NodeError::Unavailable { reason } => messages::not_yet(reason),
+        NodeError::Unavailable(reason) => messages::not_yet(reason),
         NodeError::Moved { .. } => messages::not_yet(error),
         // The call had no effect, except that a stream may be recorded whose shards are yet to be created.
         NodeError::NotLeader { group, .. } => {

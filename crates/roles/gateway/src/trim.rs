@@ -126,7 +126,7 @@ impl Leaders<'_> {
                 return Ok(());
             }
         }
-        Err(NodeError::Unavailable { reason: format!("the leader of {} is behind the catalog", shard.id) })
+        Err(NodeError::unavailable(format!("the leader of {} is behind the catalog", shard.id)))
     }
 }
 

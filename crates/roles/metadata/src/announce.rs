@@ -134,7 +134,9 @@ async fn update_catalog(
     match propose(metadata, &DescribeNode { node, incarnation, zone: zone.clone() }).await {
         Ok(Ok(_)) => {}
         Ok(Err(rejection)) => tracing::info!(%rejection, "the catalog rejected this node's zone"),
-        Err(NodeError::Unavailable { reason }) => tracing::info!(reason, "the catalog rejected this node's zone"),
+        Err(NodeError::Unavailable(cause)) => {
+            tracing::info!(reason = cause.to_string(), "the catalog rejected this node's zone");
+        }
         Err(error) => return Err(error),
     }
     Ok(Ok(()))

@@ -9,7 +9,7 @@ use anabranch_catalog::{
     ActivatePlacedStream, ActivateStream, Command, CommandKind, CreateStream, CreateStreamError, Shard, Stream,
     StreamCreated, StreamMap, StreamStatus,
 };
-use anabranch_cluster::{ClusterView, CreateStreamReply, MetadataNode, NewShards, NodeError};
+use anabranch_cluster::{Cause, ClusterView, CreateStreamReply, MetadataNode, NewShards, NodeError};
 use anabranch_types::{AccountId, GroupId, RequestId, StreamName, StreamUid};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ pub(crate) async fn create_stream(
     let was_own = is_own();
     // Check before recording the stream. Otherwise its shards would be rejected and leave it CREATING.
     metadata.writable.check()?;
-    metadata.group.check_space().map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
+    metadata.group.check_space().map_err(NodeError::unavailable)?;
     let shard_limit = metadata.shards_max;
     let now = metadata.env.now();
     let command = CreateStream { account, name: name.clone(), shard_count, now, shard_limit, request };
@@ -58,13 +58,13 @@ pub(crate) async fn create_stream(
         Err(CreateStreamError::StreamShardLimit { limit, .. }) => {
             return Ok(CreateStreamReply::ShardLimit { current: 0, limit: limit.into() });
         }
+        Err(CreateStreamError::NoGroup) => return Err(NodeError::Unavailable(Cause::NoGroup)),
         Err(
             rejection @ (CreateStreamError::NotBootstrapped
             | CreateStreamError::Time { .. }
-            | CreateStreamError::Restoring
-            | CreateStreamError::NoGroup),
+            | CreateStreamError::Restoring),
         ) => {
-            return Err(NodeError::Unavailable { reason: rejection.to_string() });
+            return Err(NodeError::unavailable(rejection));
         }
     };
     finish_create(service, uid).await?;

@@ -26,9 +26,7 @@ pub(crate) async fn delete_stream(
             Ok(true)
         }
         Err(BeginDeleteStreamError::NotFound) => Ok(false),
-        Err(rejection @ BeginDeleteStreamError::Protected) => {
-            Err(NodeError::Unavailable { reason: rejection.to_string() })
-        }
+        Err(rejection @ BeginDeleteStreamError::Protected) => Err(NodeError::unavailable(rejection)),
     }
 }
 

@@ -32,7 +32,7 @@ pub(crate) async fn propose_encoded(group: &Group, kind: CommandKind, command: B
 fn not_applied(group: &Group, error: ProposeError) -> NodeError {
     match error {
         ProposeError::NotLeader { leader } => not_leader(group, leader),
-        ProposeError::LogFull(full) => NodeError::Unavailable { reason: full.to_string() },
+        ProposeError::LogFull(full) => NodeError::unavailable(full),
         ProposeError::Unknown { reason } => NodeError::Unknown { reason },
     }
 }
@@ -55,7 +55,7 @@ pub(crate) fn check_gate(command: &Bytes, cluster_level: u16, writable: &Writabl
     }
     let reason =
         format!("the cluster is at feature level {cluster_level}, the command needs level {needed}: {UPGRADE_ADVICE}");
-    Err(NodeError::Unavailable { reason })
+    Err(NodeError::unavailable(reason))
 }
 
 /// Fails fast on a follower.

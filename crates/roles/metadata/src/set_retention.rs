@@ -30,7 +30,7 @@ pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap)
     // Only the verdict of a split shows which group has the shards. No further split takes those of an updating stream.
     let views = &service.metadata.view;
     let Some(view) = views.wait_within(GROUP_TIMEOUT, |view| !view.map.is_splitting(uid)).await else {
-        return Err(NodeError::Unavailable { reason: "a group of the stream is being split".to_owned() });
+        return Err(NodeError::unavailable("a group of the stream is being split"));
     };
     let Some(map) = view.map.stream(uid) else { return Ok(()) };
     let stream = &map.stream;

@@ -118,7 +118,7 @@ async fn propose(host: &HostedGroup, command: Bytes) -> Result<(), NodeError> {
     let proposed = host.propose_unreserved(command).await?;
     match Outcome::decode(&proposed.outcome).map_err(corrupt)? {
         Outcome::Rejected(Rejection::NotInitialized) => {
-            Err(NodeError::Unavailable { reason: format!("group {} is still starting", host.id()) })
+            Err(NodeError::unavailable(format!("group {} is still starting", host.id())))
         }
         Outcome::Rejected(rejection) => Err(corrupt(format!("group {} rejected an import: {rejection}", host.id()))),
         _ => Ok(()),

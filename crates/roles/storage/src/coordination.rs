@@ -208,7 +208,7 @@ async fn with_coordinator<T>(
 }
 
 fn malformed(error: anabranch_coordination::DecodeError) -> NodeError {
-    NodeError::Unavailable { reason: error.to_string() }
+    NodeError::unavailable(error)
 }
 
 impl HostedGroup {

@@ -12,6 +12,6 @@ pub(crate) async fn create_shards(host: &HostedGroup, new: &NewShards) -> Result
     host.check_writable()?;
     match host.propose(codec::create_shards(new).encode()).await? {
         Outcome::Created { .. } => Ok(()),
-        other => Err(NodeError::Unavailable { reason: format!("failed to create shards: {other:?}") }),
+        other => Err(NodeError::unavailable(format!("failed to create shards: {other:?}"))),
     }
 }

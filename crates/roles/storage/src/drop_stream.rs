@@ -11,6 +11,6 @@ pub(crate) async fn drop_stream(host: &HostedGroup, stream: StreamUid) -> Result
             host.forget_absent_shards();
             Ok(())
         }
-        other => Err(NodeError::Unavailable { reason: format!("failed to drop stream: {other:?}") }),
+        other => Err(NodeError::unavailable(format!("failed to drop stream: {other:?}"))),
     }
 }

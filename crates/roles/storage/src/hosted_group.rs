@@ -196,14 +196,14 @@ impl HostedGroup {
         if self.options.view.as_ref().is_some_and(|view| view.load().map.is_recovering(self.id())) {
             let reason =
                 format!("group {} is being recovered, and accepts writes once it has a second replica", self.id());
-            return Err(NodeError::Unavailable { reason });
+            return Err(NodeError::unavailable(reason));
         }
         self.check_space()
     }
 
     pub(crate) fn check_space(&self) -> Result<(), NodeError> {
         self.writable.check()?;
-        self.group.check_space().map_err(|error| NodeError::Unavailable { reason: error.to_string() })
+        self.group.check_space().map_err(NodeError::unavailable)
     }
 
     /// The limits of each shard of `stream`, by this node's view of the catalog. `None` if it has none.
@@ -265,7 +265,7 @@ impl HostedGroup {
     pub(crate) fn propose_failed(&self, error: ProposeError) -> NodeError {
         match error {
             ProposeError::NotLeader { leader } => self.not_leader(leader),
-            ProposeError::LogFull(full) => NodeError::Unavailable { reason: full.to_string() },
+            ProposeError::LogFull(full) => NodeError::unavailable(full),
             ProposeError::Unknown { reason } => NodeError::Unknown { reason },
         }
     }
@@ -295,7 +295,7 @@ impl HostedGroup {
         self.group.transfer_leader(to, HANDOVER_TIMEOUT).await.map_err(|error| match error {
             TransferError::NotLeader { leader } => self.not_leader(leader),
             rejected @ (TransferError::Behind { .. } | TransferError::NotVoter { .. }) => {
-                NodeError::Unavailable { reason: rejected.to_string() }
+                NodeError::unavailable(rejected)
             }
             failed @ TransferError::Failed { .. } => NodeError::Unknown { reason: failed.to_string() },
         })

@@ -56,7 +56,7 @@ async fn find(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<C
             ReadStart::AtTimestamp(at) => (shard.no, state.time_search(shard.no, at).ok_or_else(no_such_shard)?),
         }
     };
-    let busy = || NodeError::Unavailable { reason: "the disk is busy with other reads".to_owned() };
+    let busy = || NodeError::unavailable("the disk is busy with other reads");
     let permit = scan_permits::next(&host.options.scans).await.ok_or_else(busy)?;
     let store = Arc::clone(&shared.store);
     // Dropped with this future, which signals the detached search to stop.

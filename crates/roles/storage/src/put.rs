@@ -111,7 +111,7 @@ async fn prepare(host: &HostedGroup, request: &PutRequest, attempt: Attempt) -> 
     if host.current.load().published().log_index() >= EXHAUSTED_LOG_INDEX {
         let reason =
             format!("group {} has run out of log indexes: run `anabranch stream rebalance` on this stream", host.id());
-        return Err(NodeError::Unavailable { reason });
+        return Err(NodeError::unavailable(reason));
     }
     host.count_put(request);
     batches::check_backlog(host, attempt)?;

@@ -189,5 +189,5 @@ fn retry(host: &HostedGroup) -> NodeError {
 }
 
 fn malformed(error: Malformed) -> NodeError {
-    NodeError::Unavailable { reason: error.to_string() }
+    NodeError::unavailable(error)
 }

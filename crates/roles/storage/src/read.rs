@@ -422,9 +422,7 @@ fn scan(
     let records = found.records.finish();
     let next = records.last().map_or(found.passed, |record| record.counter.next()).max(request.from);
     match found.stopped {
-        Some(Stopped::NoMemory(spent)) if records.is_empty() => {
-            Err(NodeError::Unavailable { reason: spent.to_string() })
-        }
+        Some(Stopped::NoMemory(spent)) if records.is_empty() => Err(spent.into()),
         Some(Stopped::Full | Stopped::Late | Stopped::NoMemory(_) | Stopped::Corrupt(_)) => {
             let behind = records.last().map_or(0, |record| now.millis_since(record.arrival));
             // A truncated reply is behind, however recent its last record is.
@@ -587,7 +585,7 @@ fn first_key(store: &dyn Store, step: &ReadStep) -> Result<Option<Vec<u8>>, Node
 pub(crate) fn run_search(store: &dyn Store, search: &mut TimeSearch, caller: &Weak<()>) -> Result<(), NodeError> {
     while let Some(step) = search.probe() {
         if caller.strong_count() == 0 {
-            return Err(NodeError::Unavailable { reason: "the search was cancelled".to_owned() });
+            return Err(NodeError::unavailable("the search was cancelled"));
         }
         let first = first_key(store, &step)?;
         search.found(first.as_deref()).map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;

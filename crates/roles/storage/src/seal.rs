@@ -21,7 +21,7 @@ pub(crate) async fn seal(host: &HostedGroup, stream: StreamUid, shards: &[ShardI
             }
             other => {
                 let reason = format!("failed to seal {shard}: {other:?}");
-                host.unless_moved(ShardKey { stream, shard: *shard }, Err(NodeError::Unavailable { reason }))
+                host.unless_moved(ShardKey { stream, shard: *shard }, Err(NodeError::unavailable(reason)))
             }
         }
     });

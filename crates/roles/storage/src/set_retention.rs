@@ -24,6 +24,6 @@ pub(crate) async fn set_retention(host: &HostedGroup, new: NewRetention) -> Resu
             undelivered.report(host);
             Ok(())
         }
-        other => Err(NodeError::Unavailable { reason: format!("failed to set retention: {other:?}") }),
+        other => Err(NodeError::unavailable(format!("failed to set retention: {other:?}"))),
     }
 }

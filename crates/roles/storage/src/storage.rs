@@ -353,7 +353,7 @@ impl StorageNode for Storage {
     fn query_metrics(&self, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
         let (store, now) = (Arc::clone(&self.options.metrics), Minute::of(self.env.now()));
         Box::pin(async move {
-            let query = decode(&query).map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
+            let query = decode(&query).map_err(NodeError::unavailable)?;
             // A listing scans every series.
             let reply = anabranch_runtime::blocking(move || encode(&store.query(&query, now)).into());
             reply.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
@@ -374,7 +374,7 @@ impl StorageNode for Storage {
 
     fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>> {
         let is_stopping = self.is_stopping.load(Ordering::Relaxed);
-        let stopping = || NodeError::Unavailable { reason: "the node is stopping".to_owned() };
+        let stopping = || NodeError::unavailable("the node is stopping");
         Box::pin(std::future::ready(if is_stopping { Err(stopping()) } else { Ok(self.reports()) }))
     }
 

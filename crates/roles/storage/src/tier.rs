@@ -193,7 +193,7 @@ async fn propose(host: &HostedGroup, steps: Vec<TierStep>) -> Result<(), NodeErr
     }
     match host.propose(anabranch_shard::Tier { steps }.encode()).await? {
         Outcome::Tiered => Ok(()),
-        other => Err(NodeError::Unavailable { reason: format!("group {} cannot tier yet: {other:?}", host.id()) }),
+        other => Err(NodeError::unavailable(format!("group {} cannot tier yet: {other:?}", host.id()))),
     }
 }
 

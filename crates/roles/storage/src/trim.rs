@@ -51,7 +51,7 @@ async fn find_local_below(host: &HostedGroup, key: ShardKey, below: Counter) -> 
     crate::tier::extension::before_read(host, key, Counter::ZERO).await?;
     let shared = host.current.load();
     if shared.state.read().unindexed_buckets().next().is_some() {
-        return Err(NodeError::Unavailable { reason: format!("group {} is still indexing its records", host.id()) });
+        return Err(NodeError::unavailable(format!("group {} is still indexing its records", host.id())));
     }
     let below = below.min(shared.published());
     let shard = shard_of(host, key)?;

@@ -3,8 +3,8 @@
 use super::error::StartError;
 use crate::config::NodeConfig;
 use crate::health::Health;
-use anabranch_catalog::{CreateStreamError, ShardMap};
-use anabranch_cluster::{CreateStreamReply, MetadataNode, NodeError, ViewWatch};
+use anabranch_catalog::ShardMap;
+use anabranch_cluster::{Cause, CreateStreamReply, MetadataNode, NodeError, ViewWatch};
 use anabranch_runtime::Env;
 use anabranch_types::{AccountId, RequestId};
 use std::time::Duration;
@@ -34,8 +34,7 @@ fn other_account(own: AccountId, map: &ShardMap) -> Option<AccountId> {
 
 /// Whether the call failed because the catalog or the data groups need more running nodes.
 fn lacks_majority(error: &NodeError) -> bool {
-    matches!(error, NodeError::NotLeader { .. } | NodeError::Unknown { .. })
-        || matches!(error, NodeError::Unavailable { reason } if *reason == CreateStreamError::NoGroup.to_string())
+    matches!(error, NodeError::NotLeader { .. } | NodeError::Unknown { .. } | NodeError::Unavailable(Cause::NoGroup))
 }
 
 pub(super) async fn create_configured(

@@ -198,7 +198,7 @@ impl UpgradeNode for Upgrade {
         Box::pin(async move {
             if call == UpgradeCall::Finish && self.is_pending() {
                 let outcome = propose(&self.metadata, &self.update).await?;
-                outcome.map_err(|rejection| NodeError::Unavailable { reason: rejection.to_string() })?;
+                outcome.map_err(NodeError::unavailable)?;
                 self.metadata.version().await?;
             }
             Ok(self.wait.report(self.update.feature_level))

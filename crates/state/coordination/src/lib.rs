@@ -15,8 +15,7 @@ mod state;
 mod unapplied;
 
 pub use message::{
-    Command, DecodeError, Entry, EntryVersion, Executed, Query, Reply, Request, Snapshot, THROTTLED, decode, encode,
-    is_entry,
+    Command, DecodeError, Entry, EntryVersion, Executed, Query, Reply, Request, Snapshot, decode, encode, is_entry,
 };
 pub use snapshot_row::SnapshotRow;
 pub use state::{CHANNEL_ROWS, ROWS_FROM, ROWS_TO, State};

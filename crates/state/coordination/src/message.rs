@@ -12,9 +12,6 @@ use std::time::Duration;
 /// The first byte of a log entry: a kind that no shard command has.
 const ENTRY_KIND: u8 = b'C';
 
-/// The reason with which a leader rejects an expensive table request that got no turn. Gateways compare it.
-pub const THROTTLED: &str = "too many expensive table requests are waiting";
-
 /// The second byte of a log entry. It selects the rules by which the entry is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryVersion {

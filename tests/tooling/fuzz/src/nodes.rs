@@ -108,7 +108,7 @@ fn error(input: &mut Input<'_>) -> NodeError {
     match input.byte() % 7 {
         0 => NodeError::NotLeader { group, leader: (input.byte() & 1 != 0).then(|| NodeId(input.u64())) },
         1 => NodeError::Unknown { reason: text(input) },
-        2 => NodeError::Unavailable { reason: text(input) },
+        2 => NodeError::unavailable(text(input)),
         3 => NodeError::NoSuchShard { group },
         4 => NodeError::SubscriptionTakenOver,
         6 => NodeError::Moved { group },

@@ -266,7 +266,7 @@ async fn no_replica_is_added_if_the_term_changed_meanwhile() {
 
 #[tokio::test]
 async fn adding_a_replica_needs_the_catalog_and_removing_one_does_not() {
-    let silent = || ready(Err(NodeError::Unavailable { reason: "no leader".to_owned() }));
+    let silent = || ready(Err(NodeError::unavailable("no leader")));
     let mut fixture = Fixture::new();
     let result = step_now(|| fixture.status(&[]), &fixture.view, silent, || ready(Ok(()))).await;
     result.expect_err("it is not known whether the view is the newest");
@@ -283,7 +283,7 @@ async fn i1_only_a_confirmed_leader_reports_a_removal() {
     fixture.remove_joining();
     fixture.publish();
     let version = || ready(Ok(fixture.version()));
-    let cut_off = || ready(Err(NodeError::Unavailable { reason: "no majority responded".to_owned() }));
+    let cut_off = || ready(Err(NodeError::unavailable("no majority responded")));
     let step = step_now(|| fixture.status(&[]), &fixture.view, version, cut_off).await;
     step.expect_err("another leader may have given it a vote");
     let step = step_now(|| fixture.status(&[]), &fixture.view, version, || ready(Ok(()))).await;

@@ -400,7 +400,7 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Starts to read every block of this node's replica of `group`, unless it is verified or being verified.
     /// [`StorageNode::report`] shows the result.
     fn verify(&self, _group: GroupId) -> BoxFuture<'_, Result<(), NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::Unavailable { reason: "this node verifies nothing".to_owned() })))
+        Box::pin(std::future::ready(Err(NodeError::unavailable("this node verifies nothing"))))
     }
 
     /// The state hash of this node's replica of `group` (I9).
@@ -411,24 +411,24 @@ pub trait StorageNode: Send + Sync + 'static {
 
     /// This node's stored bytes, free space and traffic.
     fn usage(&self, _detail: UsageDetail) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
-        let unsupported = NodeError::Unavailable { reason: "this node does not report its usage".to_owned() };
+        let unsupported = NodeError::unavailable("this node does not report its usage");
         Box::pin(std::future::ready(Err(unsupported)))
     }
 
     /// The bytes of `stream` in this node's replica, which need not lead. Needs feature level 20.
     fn stored_bytes(&self, _group: GroupId, _stream: StreamUid) -> BoxFuture<'_, Result<StoredShards, NodeError>> {
-        let unsupported = NodeError::Unavailable { reason: "this node does not measure streams".to_owned() };
+        let unsupported = NodeError::unavailable("this node does not measure streams");
         Box::pin(std::future::ready(Err(unsupported)))
     }
 
     /// This node's time. A node that fails this call has no influence on when data expires.
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
-        let unsupported = NodeError::Unavailable { reason: "this node does not report its time".to_owned() };
+        let unsupported = NodeError::unavailable("this node does not report its time");
         Box::pin(std::future::ready(Err(unsupported)))
     }
 
     /// Evaluates an encoded query of `anabranch-metric-store` on this node's metrics. It involves no group.
     fn query_metrics(&self, _query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::Unavailable { reason: "this node keeps no metrics".to_owned() })))
+        Box::pin(std::future::ready(Err(NodeError::unavailable("this node keeps no metrics"))))
     }
 }

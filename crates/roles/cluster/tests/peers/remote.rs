@@ -42,7 +42,7 @@ fn errors() -> Vec<NodeError> {
         NodeError::NotLeader { group: GROUP, leader: Some(NodeId(3)) },
         NodeError::NotLeader { group: GROUP, leader: None },
         NodeError::Unknown { reason: reason() },
-        NodeError::Unavailable { reason: reason() },
+        NodeError::unavailable(reason()),
         NodeError::NoSuchShard { group: GROUP },
         NodeError::SubscriptionInUse { retry_after },
         NodeError::SubscriptionTakenOver,

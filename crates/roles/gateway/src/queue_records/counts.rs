@@ -31,7 +31,7 @@ async fn count(gateway: &Gateway, queue: &Queue, deadline: Duration) -> Result<Q
         let sum = sum_of_groups(gateway, &counted, deadline).await?;
         // A leader that has seen the end of a split before this node omits the shards that have left.
         if gateway.view.load().map.is_splitting(queue.map.stream.uid) {
-            gateway.refresh().await.map_err(|_| NodeError::Unavailable { reason: SPLIT_UNKNOWN.to_owned() })?;
+            gateway.refresh().await.map_err(|_| NodeError::unavailable(SPLIT_UNKNOWN))?;
         }
         let current = gateway.current_map(&queue.map);
         let moved =

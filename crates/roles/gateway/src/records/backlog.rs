@@ -49,7 +49,7 @@ impl Backlogs {
         let is_stalled = backlog.begun.values().next().is_some_and(|oldest| now >= *oldest + STALLED_AFTER);
         if is_stalled && backlog.bytes + bytes > self.bytes_max {
             let reason = format!("group {group} is not responding and already has {} bytes in flight", backlog.bytes);
-            return Err(NodeError::Unavailable { reason });
+            return Err(NodeError::unavailable(reason));
         }
         let id = backlog.next;
         backlog.next += 1;

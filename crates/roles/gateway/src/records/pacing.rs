@@ -142,7 +142,7 @@ impl GroupPacing {
 
     fn reject(&self, group: GroupId) -> NodeError {
         if self.state.lock().is_failing {
-            return NodeError::Unavailable { reason: format!("group {group} is not responding") };
+            return NodeError::unavailable(format!("group {group} is not responding"));
         }
         NodeError::overloaded()
     }

@@ -342,7 +342,7 @@ fn not_acknowledged(error: &NodeError) -> ApiError {
         return ApiError::new(ErrorCode::ServiceUnavailable, "planted");
     }
     match error {
-        NodeError::Unavailable { reason } if error.is_overloaded() => {
+        NodeError::Unavailable(reason) if error.is_overloaded() => {
             let message = format!("Rate exceeded: {reason}. Retry with backoff.");
             ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message).with_retry_after(OVERLOAD_RETRY_AFTER)
         }
@@ -450,7 +450,7 @@ mod tests {
         let group = GroupId(7);
         for (error, code) in [
             (NodeError::NotLeader { group, leader: None }, ErrorCode::ServiceUnavailable),
-            (NodeError::Unavailable { reason: reason() }, ErrorCode::ServiceUnavailable),
+            (NodeError::unavailable(reason()), ErrorCode::ServiceUnavailable),
             (NodeError::Unknown { reason: reason() }, ErrorCode::InternalFailure),
             (NodeError::Corrupt { reason: reason() }, ErrorCode::InternalFailure),
             (NodeError::NoSuchShard { group }, ErrorCode::InternalFailure),
@@ -462,7 +462,7 @@ mod tests {
     #[test]
     fn a_call_that_wrote_nothing_fails_as_a_whole() {
         let part = |error| PartResult { reply: Err(error), parked: None };
-        let full = || part(NodeError::Unavailable { reason: "the disk is full".to_owned() });
+        let full = || part(NodeError::unavailable("the disk is full"));
         let away = || part(NodeError::NotLeader { group: GroupId(7), leader: None });
         let unknown = part(NodeError::Unknown { reason: "no response".to_owned() });
         assert!(whole_call_error(&[away(), full()]).is_some());

@@ -22,7 +22,7 @@ async fn told(error: NodeError) -> Option<ErrorCode> {
 async fn a_failed_read_is_retryable_but_corruption_is_an_internal_failure() {
     let reason = || "it is busy".to_owned();
     for (error, code) in [
-        (NodeError::Unavailable { reason: reason() }, ErrorCode::ServiceUnavailable),
+        (NodeError::unavailable(reason()), ErrorCode::ServiceUnavailable),
         (NodeError::Unknown { reason: reason() }, ErrorCode::ServiceUnavailable),
         (NodeError::NotLeader { group: GroupId(1), leader: None }, ErrorCode::ServiceUnavailable),
         (NodeError::Corrupt { reason: reason() }, ErrorCode::InternalFailure),

@@ -210,7 +210,7 @@ impl MetadataNode for Leader {
     fn version(&self) -> BoxFuture<'_, Result<MapVersion, NodeError>> {
         let state = self.state.lock();
         if state.last_proposal.is_some_and(|last| state.proposals >= last) {
-            return Box::pin(ready(Err(NodeError::Unavailable { reason: "no leader".to_owned() })));
+            return Box::pin(ready(Err(NodeError::unavailable("no leader"))));
         }
         self.show(&state.catalog);
         Box::pin(ready(Ok(state.catalog.shard_map().version())))

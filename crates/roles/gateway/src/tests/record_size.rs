@@ -70,7 +70,7 @@ async fn invalid_record_size_changes_are_rejected() {
 async fn below_level_18_a_second_command_sets_the_record_size_of_a_new_stream() {
     let harness = Harness::at_level(17);
     let request = CreateStream { max_record_kib: 10_240, ..create_stream("orders") };
-    harness.leader.fail(NodeError::Unavailable { reason: "no leader".to_owned() });
+    harness.leader.fail(NodeError::unavailable("no leader"));
     let error =
         harness.gateway.create_stream(&call(1), request.clone()).await.expect_err("created, but without its size");
     assert_eq!(error.code, ErrorCode::ServiceUnavailable);

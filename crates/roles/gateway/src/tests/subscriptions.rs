@@ -171,7 +171,7 @@ async fn a_throttled_subscription_waits_and_loses_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unresponsive_group_is_retried_until_the_subscription_ends() {
-    let away = || NodeError::Unavailable { reason: "it drains".to_owned() };
+    let away = || NodeError::unavailable("it drains");
     let reads = ScriptedReads::scripted(move |nth, _| match nth {
         0 => (Duration::ZERO, Ok(reply(1, 2))),
         1..=4 => (Duration::ZERO, Err(away())),

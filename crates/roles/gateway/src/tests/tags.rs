@@ -288,7 +288,7 @@ async fn a_creation_with_settings_is_one_command_in_both_modes() {
         let harness = Harness::new();
         let request =
             CreateStream { mode, max_record_kib: 2_048, tags: tags(&[("team", "a")]), ..create_stream("orders") };
-        harness.leader.fail(NodeError::Unavailable { reason: "no leader".to_owned() });
+        harness.leader.fail(NodeError::unavailable("no leader"));
         harness.gateway.create_stream(&call(1), request.clone()).await.expect_err("not proposed");
         assert!(harness.pages("orders", None).await.is_err(), "there is no stream");
 
@@ -304,7 +304,7 @@ async fn a_creation_with_settings_is_one_command_in_both_modes() {
 async fn below_level_18_a_creation_that_failed_half_way_is_completed_by_the_same_call() {
     let harness = Harness::at_level(17);
     let request = CreateStream { tags: tags(&[("team", "a")]), ..create_stream("orders") };
-    harness.leader.fail(NodeError::Unavailable { reason: "no leader".to_owned() });
+    harness.leader.fail(NodeError::unavailable("no leader"));
     let error = harness.gateway.create_stream(&call(1), request.clone()).await.expect_err("not tagged");
     assert_eq!(error.code, ErrorCode::ServiceUnavailable);
     assert_eq!(harness.tags("orders").await, Tags::new());

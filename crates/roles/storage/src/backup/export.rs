@@ -72,7 +72,7 @@ impl Export {
         if export.plan.steps.is_empty() {
             return unless_released(read(&export));
         }
-        let busy = || NodeError::Unavailable { reason: "the disk is busy with other reads".to_owned() };
+        let busy = || NodeError::unavailable("the disk is busy with other reads");
         let permit = scan_permits::next(&host.options.scans).await.ok_or_else(busy)?;
         let read = move || {
             let _permit = permit;

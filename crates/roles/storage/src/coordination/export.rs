@@ -22,11 +22,11 @@ pub(crate) async fn export(host: &HostedGroup, id: u128, offset: u64) -> Result<
     let snapshot = if offset == 0 {
         host.read_barrier().await?;
         let (shared, memory) = (host.current.load(), host.options.memory.clone());
-        let no_memory = |bytes: usize| NodeError::Unavailable {
-            reason: format!(
+        let no_memory = |bytes: usize| {
+            NodeError::unavailable(format!(
                 "the tables' leader has no {} MiB of memory free to export them. Retry, or raise memory.budget_bytes",
                 bytes.div_ceil(1 << 20)
-            ),
+            ))
         };
         let encoded = anabranch_runtime::blocking(move || {
             shared.coordination.read().encode_snapshot(|bytes| memory.charge(bytes).map_err(|_| no_memory(bytes)))

@@ -1,7 +1,6 @@
 //! Admits expensive table requests one at a time, and lets the tables take turns.
 
-use anabranch_cluster::NodeError;
-use anabranch_coordination::THROTTLED;
+use anabranch_cluster::{Cause, NodeError};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -25,11 +24,11 @@ pub(super) struct Turn {
 
 impl Turns {
     /// # Errors
-    /// [`THROTTLED`] after [`WAIT_MAX`].
+    /// [`Cause::TablesBusy`] after [`WAIT_MAX`].
     pub async fn take(&self, table: &str) -> Result<Turn, NodeError> {
         let own = self.queue_of(table);
         let wait = async { Turn { _guards: [own.lock_owned().await, Arc::clone(&self.next).lock_owned().await] } };
-        tokio::time::timeout(WAIT_MAX, wait).await.map_err(|_| NodeError::Unavailable { reason: THROTTLED.to_owned() })
+        tokio::time::timeout(WAIT_MAX, wait).await.map_err(|_| NodeError::Unavailable(Cause::TablesBusy))
     }
 
     fn queue_of(&self, table: &str) -> Arc<Queue<()>> {
@@ -58,8 +57,7 @@ mod tests {
         });
         let results = futures::future::join_all(requests).await;
         assert_eq!(*served.lock(), ["burst", "leases", "burst", "burst"]);
-        let is_throttled =
-            |result: &&_| matches!(result, Err(NodeError::Unavailable { reason }) if reason == THROTTLED);
+        let is_throttled = |result: &&_| matches!(result, Err(NodeError::Unavailable(Cause::TablesBusy)));
         assert_eq!(results.iter().filter(is_throttled).count(), 6);
     }
 }

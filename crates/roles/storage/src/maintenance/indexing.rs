@@ -109,5 +109,5 @@ fn survey(store: &dyn Store, bucket: Bucket, caller: &Weak<()>) -> Result<IndexB
 }
 
 fn postponed(reason: String) -> NodeError {
-    NodeError::Unavailable { reason }
+    NodeError::unavailable(reason)
 }

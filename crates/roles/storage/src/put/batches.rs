@@ -281,7 +281,7 @@ async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
     }
     let outcomes = match reservation {
         Ok(reservation) => propose_entry(host, puts, reservation, term).await,
-        Err(full) => Err(NodeError::Unavailable { reason: full.to_string() }),
+        Err(full) => Err(NodeError::unavailable(full)),
     };
     match outcomes {
         Ok((index, outcomes)) => {

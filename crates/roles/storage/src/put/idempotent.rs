@@ -58,7 +58,7 @@ pub(super) async fn write(
             return Ok(all_too_old(&admitted));
         }
     }
-    Err(NodeError::Unavailable { reason: "other attempts are writing the same records".to_owned() })
+    Err(NodeError::unavailable("other attempts are writing the same records"))
 }
 
 /// Finds the records of earlier attempts. A record that its shard lacks gets `Closed`.

@@ -47,7 +47,7 @@ pub(super) async fn fence(host: &HostedGroup, lookup: &PutRequest) -> Result<(),
     }
     let view = view.wait_within(VIEW_TIMEOUT, |view: &ClusterView| view.map.version() >= routed.version).await;
     let Some(map) = view.and_then(|view| view.map.stream(uid).cloned()) else {
-        return Err(NodeError::Unavailable { reason: "the leader lacks the stream's latest settings".to_owned() });
+        return Err(NodeError::unavailable("the leader lacks the stream's latest settings"));
     };
     let mut fences = host.routing.write().await;
     if fences.get(&uid) < Some(&routed.version) {

@@ -100,7 +100,7 @@ impl Backlog {
             Ok(reply) => (reply.records.to_vec(), reply.next),
             Err(NodeError::CorruptRecords { next, .. }) => (Vec::new(), next),
             Err(NodeError::Throttled { .. }) => {
-                return Err(NodeError::Unavailable { reason: "the disk is busy with other reads".to_owned() });
+                return Err(NodeError::unavailable("the disk is busy with other reads"));
             }
             Err(error) => return Err(error),
         };

@@ -27,7 +27,7 @@ fn is_faulty(host: &HostedGroup) -> bool {
 }
 
 fn unavailable(reason: &str) -> NodeError {
-    NodeError::Unavailable { reason: reason.to_owned() }
+    NodeError::unavailable(reason)
 }
 
 pub(crate) async fn read(host: &HostedGroup, read: GrantedRead) -> Result<ReadReply, NodeError> {

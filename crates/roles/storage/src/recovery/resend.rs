@@ -59,7 +59,7 @@ async fn settle_splits(host: &HostedGroup, map: &ShardMap) -> Result<(), NodeErr
 async fn propose_each(host: &HostedGroup, commands: &[Bytes]) -> Result<(), NodeError> {
     for command in commands {
         if let Outcome::Rejected(rejection) = host.propose(command.clone()).await? {
-            return Err(NodeError::Unavailable { reason: rejection.to_string() });
+            return Err(NodeError::unavailable(rejection));
         }
     }
     Ok(())

@@ -51,12 +51,12 @@ pub(super) async fn read_on(
     };
     let stopping = host.env.tasks.stopping();
     match stopping.run_until_cancelled(futures::future::join(read, pace)).await {
-        Some((Err(NodeError::Unavailable { reason }), ())) => {
-            tracing::warn!(group = %host.id(), reason, "cannot verify the files of a replica; will retry");
-            Err(NodeError::Unavailable { reason })
+        Some((Err(NodeError::Unavailable(reason)), ())) => {
+            tracing::warn!(group = %host.id(), reason = reason.to_string(), "cannot verify the files of a replica; will retry");
+            Err(NodeError::Unavailable(reason))
         }
         Some((next, ())) => next,
-        None => Err(NodeError::Unavailable { reason: "the replica is stopping".to_owned() }),
+        None => Err(NodeError::unavailable("the replica is stopping")),
     }
 }
 
@@ -82,6 +82,6 @@ fn read_pieces(store: &dyn Store, place: Place, pieces: &mpsc::Sender<u64>) -> R
         Ok(None) | Err(StoreError::UnknownBucket { .. }) => Ok(place.next_bucket(&store.buckets())),
         Err(error @ StoreError::Corrupt { .. }) => Err(NodeError::Corrupt { reason: error.to_string() }),
         // Unlike a failed read for a client, this is no reason to transfer leadership.
-        Err(error) => Err(NodeError::Unavailable { reason: error.to_string() }),
+        Err(error) => Err(NodeError::unavailable(error)),
     }
 }

@@ -114,7 +114,7 @@ async fn wait_while(host: &HostedGroup, is_waiting: impl Fn() -> bool) -> Result
         Box::pin(host.env.sleep(PAUSE)).await;
     }
     let reason = "the shard is still looking for its objects in the tier; see `anabranch health`";
-    Err(NodeError::Unavailable { reason: reason.to_owned() })
+    Err(NodeError::unavailable(reason))
 }
 
 pub(super) async fn run(leader: Leader<'_>) {

@@ -301,5 +301,5 @@ enum Miss {
 }
 
 pub(super) fn unreachable_error(cause: &str) -> NodeError {
-    NodeError::Unavailable { reason: format!("the records are in the tier, which cannot be read: {cause}") }
+    NodeError::unavailable(format!("the records are in the tier, which cannot be read: {cause}"))
 }

@@ -27,8 +27,7 @@ pub(crate) async fn check(host: &HostedGroup, shard: ShardId, row: &[u8]) -> Res
 
 pub(crate) async fn read(host: &HostedGroup, shard: ShardId, read: TierRead, row: &[u8]) -> Result<Bytes, NodeError> {
     let tier = confirmed_tier(host).await?;
-    let _charge =
-        tier.memory.charge(PAGE_BYTES).map_err(|spent| NodeError::Unavailable { reason: spent.to_string() })?;
+    let _charge = tier.memory.charge(PAGE_BYTES)?;
     tier.objects.read_referenced(shard, &decode(row)?, read).await.map_err(|cause| unreachable_error(&cause))
 }
 

@@ -186,7 +186,7 @@ async fn try_batch(
 }
 
 fn postponed(reason: &str) -> NodeError {
-    NodeError::Unavailable { reason: reason.to_owned() }
+    NodeError::unavailable(reason)
 }
 
 fn corrupt(reason: impl ToString) -> NodeError {

@@ -138,7 +138,7 @@ pub(super) async fn check(
         Err(Fault::Unreachable(cause)) => {
             let reason = format!("{reason}. Its records are still on disk, but cannot be uploaded again: {cause}");
             tier.status.note_unreadable(lookup.key, counters, &reason);
-            Err(NodeError::Unavailable { reason })
+            Err(NodeError::unavailable(reason))
         }
     }
 }
@@ -216,7 +216,7 @@ async fn give_up(host: &HostedGroup, key: ShardKey, through: Counter) -> Result<
     if lost.is_none() {
         let reason =
             format!("{LOST_RANGES_MAX} separate ranges of the shard are given up already; trim the oldest ones");
-        return Err(NodeError::Unavailable { reason });
+        return Err(NodeError::unavailable(reason));
     }
     host.options.tier.iter().for_each(|tier| tier.status.note_passed(key, through));
     let (from, until) = (range.counters.start.bits(), range.counters.end.bits());

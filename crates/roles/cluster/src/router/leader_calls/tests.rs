@@ -263,7 +263,7 @@ async fn an_unknown_outcome_is_retried_and_stays_unknown_after_later_errors() {
         log.respond(&node, attempt, |nth, _| match nth {
             1 | 3 => not_leader(Some(1)),
             2 => unknown(),
-            _ => Err(NodeError::Unavailable { reason: "test".to_owned() }),
+            _ => Err(NodeError::unavailable("test")),
         })
     });
     assert!(matches!(call.await, Err(NodeError::Unknown { .. })));
@@ -275,7 +275,7 @@ async fn unavailable_on_the_first_attempt_is_final() {
     let (calls, _env) = calls(&[1, 2]);
     let log = CallLog::new();
     let call = calls.call_with_attempt(GROUP, Duration::from_secs(5), |node, attempt| {
-        log.respond(&node, attempt, |_, _| Err(NodeError::Unavailable { reason: "the disk is full".to_owned() }))
+        log.respond(&node, attempt, |_, _| Err(NodeError::unavailable("the disk is full")))
     });
     assert!(matches!(call.await, Err(NodeError::Unavailable { .. })));
     assert_eq!(log.nodes(), [1]);

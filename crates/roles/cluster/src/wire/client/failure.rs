@@ -70,9 +70,7 @@ impl CallFailure {
                 | RejectedField::Removed
                 | RejectedField::Incarnation
                 | RejectedField::Connection => not_leader(group, &rejection.to_string()),
-                RejectedField::Message | RejectedField::Memory => {
-                    NodeError::Unavailable { reason: rejection.to_string() }
-                }
+                RejectedField::Message | RejectedField::Memory => NodeError::unavailable(rejection),
             },
             failure @ (CallFailure::Late(_) | CallFailure::Broke(_)) => {
                 NodeError::Unknown { reason: failure.to_string() }

@@ -102,7 +102,7 @@ impl RemoteStorage {
             None
         } else {
             let wanted = usize::try_from(request.bytes_max).unwrap_or(usize::MAX).min(link.read_size.bytes_max());
-            let spent = |spent: BudgetExhausted| NodeError::Unavailable { reason: spent.to_string() };
+            let spent = NodeError::from;
             Some(memory.expect_response(wanted, READ_BYTES_LEAST).map_err(spent)?)
         };
         let bytes_max = expected.as_ref().map_or(request.bytes_max, |answer| answer.bytes() as u64);
@@ -139,9 +139,7 @@ impl RemoteStorage {
         let within = call_deadline::left(self.links.common.env.clock.monotonic()).unwrap_or(options.call_max);
         let (bytes, bytes_max) = (message.encoded_len(), options.call_bytes_max);
         if bytes > bytes_max {
-            return Err(NodeError::Unavailable {
-                reason: format!("request of {bytes} bytes exceeds the limit of {bytes_max}"),
-            });
+            return Err(NodeError::unavailable(format!("request of {bytes} bytes exceeds the limit of {bytes_max}")));
         }
         let send = |connection: Connection, request| {
             let origin = connection.origin();
@@ -158,7 +156,7 @@ const READ_BYTES_LEAST: usize = 64 << 10;
 fn charged(reply: ReadReplyMessage, charge: &MessageCharge) -> Result<Result<ReadReply, NodeError>, CodecError> {
     Ok(codec::read_reply_in(reply)?.and_then(|mut reply| {
         let held = charge.hold_records(&mut reply.records);
-        held.map(|()| reply).map_err(|spent| NodeError::Unavailable { reason: spent.to_string() })
+        held.map(|()| reply).map_err(NodeError::from)
     }))
 }
 

@@ -1,7 +1,7 @@
 //! [`NodeError`] and budgets.
 
 use super::{CodecError, counter_in, needed, span_in, span_out};
-use crate::error::NodeError;
+use crate::error::{Cause, NodeError};
 use anabranch_limiter::Bucket;
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{GroupId, NodeId};
@@ -14,7 +14,7 @@ pub(in crate::wire) fn error_out(error: NodeError) -> proto::NodeError {
             Kind::NotLeader(proto::NotLeader { group: group.0, leader: leader.map(|node| node.0) })
         }
         NodeError::Unknown { reason } => Kind::Unknown(reason),
-        NodeError::Unavailable { reason } => Kind::Unavailable(reason),
+        NodeError::Unavailable(cause) => Kind::Unavailable(cause.to_string()),
         NodeError::NoSuchShard { group } => Kind::NoSuchShard(group.0),
         NodeError::Moved { group } => Kind::Moved(group.0),
         NodeError::Throttled { bucket, retry_after } => Kind::Throttled(throttled_out(bucket, retry_after)),
@@ -31,7 +31,7 @@ pub(in crate::wire) fn error_in(error: proto::NodeError) -> Result<NodeError, Co
             NodeError::NotLeader { group: GroupId(group), leader: leader.map(NodeId) }
         }
         Kind::Unknown(reason) => NodeError::Unknown { reason },
-        Kind::Unavailable(reason) => NodeError::Unavailable { reason },
+        Kind::Unavailable(reason) => NodeError::Unavailable(cause_in(reason)),
         Kind::NoSuchShard(group) => NodeError::NoSuchShard { group: GroupId(group) },
         Kind::Moved(group) => NodeError::Moved { group: GroupId(group) },
         Kind::Throttled(throttled) => {
@@ -47,6 +47,15 @@ pub(in crate::wire) fn error_in(error: proto::NodeError) -> Result<NodeError, Co
             None => NodeError::Corrupt { reason },
         },
     })
+}
+
+fn cause_in(message: String) -> Cause {
+    use Cause::{Fetching, NoGroup, NoMemory, Overloaded, PlaintextRejected, StaleRouting, TablesBusy};
+    if let Some(details) = message.strip_prefix(&Cause::UnreadableObject(String::new()).to_string()) {
+        return Cause::UnreadableObject(details.to_owned());
+    }
+    let known = [Overloaded, Fetching, PlaintextRejected, StaleRouting, TablesBusy, NoGroup, NoMemory];
+    known.into_iter().find(|cause| cause.to_string() == message).unwrap_or(Cause::Other(message))
 }
 
 /// Flattens a decoded reply. An invalid reply leaves the outcome unknown.
@@ -84,6 +93,31 @@ fn bucket_in(bucket: i32) -> Result<Bucket, CodecError> {
         Ok(proto::Bucket::ReadCalls) => Ok(Bucket::ReadCalls),
         Ok(proto::Bucket::Unspecified) | Err(_) => {
             Err(CodecError::invalid("bucket", format!("unknown bucket {bucket}")))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_cause_travels_as_the_message_that_version_0_3_0_sends_and_compares() {
+        let fixture = [
+            (Cause::Overloaded, "the shard's replication group is getting more writes than it can replicate"),
+            (Cause::Fetching, "the records are still being fetched from the tier"),
+            (Cause::UnreadableObject("a/b: gone".into()), "an object of the tier is missing or corrupt: a/b: gone"),
+            (Cause::PlaintextRejected, "the nodes do not agree yet on whether the stream is encrypted"),
+            (Cause::StaleRouting, "this node has not yet seen the stream's latest settings"),
+            (Cause::TablesBusy, "too many expensive table requests are waiting"),
+            (Cause::NoGroup, "every data group has lost its majority: see `anabranch health`"),
+            (Cause::NoMemory, "the node's memory budget for requests is exhausted"),
+            (Cause::Other("the disk is full".into()), "the disk is full"),
+        ];
+        for (cause, message) in fixture {
+            let sent = proto::NodeError { kind: Some(Kind::Unavailable(message.to_owned())), readable_from: None };
+            assert_eq!(error_out(NodeError::Unavailable(cause.clone())), sent);
+            assert!(matches!(error_in(sent), Ok(NodeError::Unavailable(received)) if received == cause), "{cause:?}");
         }
     }
 }

@@ -65,7 +65,7 @@ fn error() -> impl Strategy<Value = NodeError> {
         (any::<u32>(), option::of(any::<u64>()))
             .prop_map(|(group, leader)| NodeError::NotLeader { group: GroupId(group), leader: leader.map(NodeId) }),
         ".*".prop_map(|reason| NodeError::Unknown { reason }),
-        ".*".prop_map(|reason| NodeError::Unavailable { reason }),
+        ".*".prop_map(NodeError::unavailable),
         any::<u32>().prop_map(|group| NodeError::NoSuchShard { group: GroupId(group) }),
         (bucket(), any::<Duration>()).prop_map(|(bucket, retry_after)| NodeError::Throttled { bucket, retry_after }),
         any::<Duration>().prop_map(|retry_after| NodeError::SubscriptionInUse { retry_after }),

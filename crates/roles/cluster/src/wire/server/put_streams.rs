@@ -102,14 +102,14 @@ impl OpenStream {
         let within = Duration::from_millis(put.timeout_ms.into()).min(options.transfer_max);
         // The records, and the command that copies them into the log (D16).
         let charge = options.memory.charge(2 * put.encoded_len() + PUT_OVERHEAD_BYTES);
-        let _charge = charge.map_err(|spent| NodeError::Unavailable { reason: spent.to_string() })?;
+        let _charge = charge?;
         let mut message = put.put.unwrap_or_default();
         // A slice would keep the stream's whole read buffer in memory while its group is stalled.
         for item in &mut message.packed_items {
             item.chunks = Bytes::copy_from_slice(&item.chunks);
         }
         let decoded = codec::put_in(message);
-        let (request, attempt) = decoded.map_err(|error| NodeError::Unavailable { reason: error.to_string() })?;
+        let (request, attempt) = decoded.map_err(NodeError::unavailable)?;
         if !is_accepted {
             return Err(NodeError::NotLeader { group: request.group, leader: None });
         }
