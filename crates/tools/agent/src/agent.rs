@@ -117,7 +117,7 @@ impl Agent {
     async fn save_periodically(self: &Arc<Self>) -> Result<Infallible, JoinError> {
         let (mut failing, mut pause) = (false, Duration::ZERO);
         loop {
-            metrics::checkpoints_failing(failing);
+            metrics::checkpoints_failing().set(u8::from(failing));
             sleep(pause).await;
             let _ = timeout(CHECKPOINT_INTERVAL - pause, self.save_wanted.notified()).await;
             let (agent, started) = (Arc::clone(self), Instant::now());

@@ -6,7 +6,7 @@ mod verify;
 
 pub use verify::verify_exports;
 
-use crate::mirror::count_gaps;
+use crate::metrics::count_gaps;
 use crate::reader::{Lane, PAGE_BYTES, Page, Position};
 use crate::record::{Record, order};
 use crate::state::{State, replace, unwritable};

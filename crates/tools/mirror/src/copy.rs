@@ -1,7 +1,8 @@
 //! The task that copies one shard.
 
 use crate::archive;
-use crate::mirror::{Mirror, Sink, count_gaps};
+use crate::metrics::count_gaps;
+use crate::mirror::{Mirror, Sink};
 use crate::reader::{Position, Reader};
 use crate::record::{Record, millis, rfc3339};
 use crate::retry::has_code;

@@ -12,6 +12,7 @@ mod copy;
 mod endpoint;
 mod layout;
 mod login;
+mod metrics;
 mod mirror;
 mod reader;
 mod record;

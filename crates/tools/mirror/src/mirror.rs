@@ -9,11 +9,10 @@ use crate::source::{Source, consumer_arn};
 use crate::state::{self, Entry, Header, Journal, Progress, State};
 use crate::stream::{Range, Shards, Stream};
 use crate::take_over::TakeOver;
-use crate::{archive, target::Target};
+use crate::{archive, metrics, target::Target};
 use anabranch_runtime::{OsRandom, Random};
 use anyhow::{Context, ensure};
 use futures::StreamExt;
-use metrics::{counter, describe_counter, describe_gauge, gauge};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -140,7 +139,7 @@ impl Mirror {
             Some((stream, name)) => Some(consumer_arn(stream, name).await?),
             None => None,
         };
-        describe_metrics();
+        metrics::register();
         Ok(Rc::new(Mirror {
             started_ms: source.stream().map_or(u64::MAX, |stream| stream.endpoint.now_ms()),
             lane: Lane::for_copies(),
@@ -311,8 +310,8 @@ impl Mirror {
     pub(crate) fn count(&self, records: &[Record]) -> u64 {
         let bytes = records.iter().map(Record::data_bytes).sum::<usize>() as u64;
         self.copied.set(self.copied.get() + records.len() as u64);
-        counter!("anabranch_mirror_records_total").increment(records.len() as u64);
-        counter!("anabranch_mirror_bytes_total").increment(bytes);
+        metrics::records().increment(records.len() as u64);
+        metrics::bytes().increment(bytes);
         bytes
     }
 
@@ -324,8 +323,8 @@ impl Mirror {
         let covered_ms = unfinished.clone().min().or_else(|| all.clone().map(|progress| progress.covered_ms).max());
         let lag_ms = millis(self.source.now()).saturating_sub(covered_ms.unwrap_or(journal.state.header.promised_ms));
         let (shards, lag) = (unfinished.count(), Duration::from_millis(lag_ms));
-        gauge!("anabranch_mirror_lag_seconds").set(lag.as_secs_f64());
-        gauge!("anabranch_mirror_shards").set(shards as f64);
+        metrics::lag_seconds().set(lag.as_secs_f64());
+        metrics::shards().set(shards as f64);
         let total_records = all.map(|progress| progress.records).sum();
         Status { records: self.copied.get(), total_records, shards, lag: self.source.stream().map(|_| lag) }
     }
@@ -364,21 +363,4 @@ async fn warn_of_expiry(source: &Source, header: &Header) -> anyhow::Result<()> 
         }
     }
     Ok(())
-}
-
-pub(crate) fn count_gaps(reason: &'static str, count: usize) {
-    counter!("anabranch_mirror_gaps_total", "reason" => reason).increment(count as u64);
-}
-
-fn describe_metrics() {
-    describe_counter!("anabranch_mirror_records_total", "records that the target acknowledged");
-    describe_counter!("anabranch_mirror_bytes_total", "data bytes of acknowledged records");
-    describe_counter!("anabranch_mirror_retries_total", "calls that were throttled or failed, and were retried");
-    describe_counter!("anabranch_mirror_gaps_total", "gaps in a shard that were skipped with consent");
-    for reason in ["expired", "corrupt", "missing"] {
-        count_gaps(reason, 0);
-    }
-    describe_gauge!("anabranch_mirror_target_shortfall", "1 if the target offers less than the source in a setting");
-    describe_gauge!("anabranch_mirror_lag_seconds", "every record that is older than this has been copied");
-    describe_gauge!("anabranch_mirror_shards", "shards that are being copied or wait for their twin");
 }

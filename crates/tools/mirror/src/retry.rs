@@ -138,7 +138,7 @@ impl<'a> Retry<'a> {
             Kind::Blocked => "blocked",
             _ => "failed",
         };
-        metrics::counter!("anabranch_mirror_retries_total", "side" => side, "reason" => reason).increment(1);
+        crate::metrics::retries(side, reason).increment(1);
         let is_notable = error.kind != Kind::Throttled || self.failures > 10;
         if is_notable && endpoint.warned.get().is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
             endpoint.warned.set(Some(Instant::now()));

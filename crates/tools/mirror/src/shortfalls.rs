@@ -24,7 +24,7 @@ pub(crate) struct Shortfalls {
 
 impl Shortfalls {
     fn set(&self, setting: &'static str, is_short: bool, warning: &str) {
-        metrics::gauge!("anabranch_mirror_target_shortfall", "setting" => setting).set(u8::from(is_short));
+        crate::metrics::target_shortfall(setting).set(u8::from(is_short));
         let previous = self.logged.borrow_mut().insert(setting, is_short.then(|| warning.to_owned())).flatten();
         if is_short && previous.as_deref() != Some(warning) {
             tracing::warn!("{warning}");

@@ -84,7 +84,7 @@ impl Delivery {
             Err(InvokeError::Stopped) => return Outcome::Postponed,
         };
         metrics::invoked(result, started.elapsed());
-        metrics::records("processed", failure.as_ref().map_or(items.len(), |(index, _)| *index));
+        metrics::records("processed").increment(failure.as_ref().map_or(items.len(), |(index, _)| *index) as u64);
         let Some((index, error)) = failure else { return Outcome::Finished(items.len()) };
         let first = &*items[index].position.sequence_number;
         tracing::warn!(shard, first, records = items.len() - index, %error, "an invocation failed");

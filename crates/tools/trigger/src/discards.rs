@@ -59,7 +59,7 @@ impl Discards {
             Condition::RetryAttemptsExhausted => "exhausted",
             Condition::RecordAgeExceeded => "expired",
         };
-        metrics::records(result, records);
+        metrics::records(result).increment(records as u64);
         tracing::warn!(shard, first, records, ?condition, "discarded a batch");
         Outcome::Finished(records)
     }

@@ -121,7 +121,7 @@ impl<'a> Shard<'a> {
             || passes(&record.partition_key, &record.data)
             || parts.iter().flatten().any(|part| passes(&part.partition_key, &part.data));
         if !is_wanted {
-            metrics::records("filtered", 1);
+            metrics::records("filtered").increment(1);
             return self.backlog.skip(record.position());
         }
         if parts.is_some() && self.backlog.serialize() {
@@ -134,7 +134,7 @@ impl<'a> Shard<'a> {
     fn count(&mut self, bytes: usize) -> usize {
         let change = bytes.wrapping_sub(std::mem::replace(&mut self.counted_bytes, bytes));
         let total = self.delivery.backlog_bytes.fetch_add(change, Relaxed).wrapping_add(change);
-        metrics::buffered(total);
+        metrics::buffered_bytes().set(total as f64);
         total
     }
 }

@@ -96,7 +96,7 @@ impl Trigger {
         let stop = async {
             let mut stop = std::pin::pin!(stop);
             while tokio::time::timeout(METRICS_INTERVAL, &mut stop).await.is_err() {
-                metrics::waiting_for_key(self.client.read_metrics().shards_waiting_for_key);
+                metrics::waiting_for_key().set(self.client.read_metrics().shards_waiting_for_key as f64);
             }
         };
         process_leases(consumer, grace, stop, |lease| shard::process(lease, Arc::clone(&self.delivery))).await

@@ -30,7 +30,7 @@ pub(super) fn run<T>(text: &str, search: impl FnOnce(&Metered<'_>) -> Option<T>)
     let metered = Metered { text, unchecked_bytes: Cell::new(0), deadline: Cell::new(None) };
     // The engines reset their state before each search. This also keeps a panic in them from stopping the agent.
     let outcome = catch_unwind(AssertUnwindSafe(|| search(&metered))).ok().flatten();
-    outcome.ok_or(Abandoned).inspect_err(|_| crate::metrics::match_abandoned())
+    outcome.ok_or(Abandoned).inspect_err(|_| crate::metrics::matches_abandoned().increment(1))
 }
 
 impl Metered<'_> {

@@ -1,7 +1,7 @@
 //! Checks that an export follows earlier ones without a gap. Sequence numbers cannot show one, so times are compared.
 
 use super::{Archive, Manifest, file_of};
-use crate::mirror::count_gaps;
+use crate::metrics::count_gaps;
 use crate::reader::Position;
 use crate::record::{Record, order, rfc3339};
 use crate::state::{Progress, State};

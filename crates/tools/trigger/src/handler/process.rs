@@ -54,7 +54,7 @@ impl Process {
             .env_remove("AWS_LAMBDA_MAX_CONCURRENCY")
             .stdin(Stdio::null())
             .spawn()?;
-        metrics::handler_started();
+        metrics::handler_starts().increment(1);
         tracing::info!(pid = child.id(), "started a handler");
         let (sender, calls) = mpsc::channel(1);
         let server = AbortOnDropHandle::new(tokio::spawn(runtime_api::serve(listener, sender)));
