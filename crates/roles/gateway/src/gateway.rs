@@ -6,7 +6,6 @@ use crate::encryption::DataKeys;
 use crate::groups::LagMetrics;
 use crate::monitoring::{ShardMeters, sources_in};
 use crate::queue_records::QueueWatches;
-use crate::records::backlog::Backlogs;
 use crate::records::cap::Caps;
 use crate::records::failure_log::FailureLog;
 use crate::records::pacing::Pacing;
@@ -130,7 +129,6 @@ pub struct GatewayState {
     pub(crate) router: Router,
     pub(crate) metadata: Arc<dyn MetadataNode>,
     refresh: Refresh,
-    pub(crate) backlogs: Backlogs,
     pub(crate) pacing: Pacing,
     pub(crate) caps: Caps,
     pub(crate) failures: FailureLog,
@@ -156,7 +154,6 @@ impl Gateway {
         let catalog = view.clone();
         options.metrics.follow_catalog(move || sources_in(Arc::clone(&catalog.load().map)));
 
-        let backlogs = Backlogs::new(options.group_bytes_max);
         let (refresh, meters, failures) = (Refresh::default(), ShardMeters::default(), FailureLog::default());
         let rates = CallRates::new(options.limits_call_rates, &options.calls_per_second, env.clock.monotonic());
         let data_keys = DataKeys::default();
@@ -166,7 +163,6 @@ impl Gateway {
             router,
             metadata,
             refresh,
-            backlogs,
             pacing: Pacing::new(options.group_bytes_max),
             caps: Caps::default(),
             failures,

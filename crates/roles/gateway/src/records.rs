@@ -1,7 +1,6 @@
 //! Operations on records.
 
 mod arrival;
-pub(crate) mod backlog;
 pub(crate) mod cap;
 mod compression;
 mod distribution;

@@ -1,7 +1,9 @@
-//! Sends each replication group only as many bytes as it commits in about a second and a half.
+//! Tracks the puts in flight to each replication group, and limits them by two rules.
 //!
-//! Whether the network, a disk or a CPU is the limit, more would only queue until it times out. The excess is rejected
-//! here, before it has used any of them.
+//! - A [`BacklogPermit`] counts a put's plain bytes, also while it waits for a slot or for a new shard map. A stalled
+//!   group gets a bounded share, so that it cannot use up the memory that puts to other groups need (D16).
+//! - A [`Slot`] counts the bytes sent, during the call to the leader. A group gets only as many as it commits in about
+//!   a second and a half. Whether the network, a disk or a CPU is the limit, more would only queue until it times out.
 
 use anabranch_cluster::{NodeError, RateWindow};
 use anabranch_types::GroupId;
@@ -13,6 +15,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
+/// A group is stalled once a put has waited this long, which is longer than a leader election takes.
+const STALLED_AFTER: Duration = Duration::from_secs(1);
 /// The latency of puts under overload. It is longer than an election, and than a few syncs of a slow disk.
 const TARGET: Duration = Duration::from_millis(1_500);
 const WINDOW_BYTES_MIN: usize = 256 << 10;
@@ -33,7 +37,7 @@ pub(crate) struct Pacing {
     groups: Mutex<HashMap<GroupId, Arc<GroupPacing>>>,
     /// The record bytes of all open calls. A call holds all of its memory until its slowest part ends.
     call_bytes: AtomicUsize,
-    call_bytes_max: usize,
+    bytes_max: usize,
 }
 
 /// Counts a call's records until it is dropped.
@@ -51,10 +55,10 @@ struct GroupPacing {
 
 struct State {
     window: RateWindow,
-    in_flight_bytes: usize,
-    /// The start of each put in flight, by its number.
-    begun: BTreeMap<u64, Instant>,
-    next_number: u64,
+    /// The puts with a [`BacklogPermit`].
+    backlog: InFlight,
+    /// The puts with a [`Slot`].
+    sent: InFlight,
     /// A running total.
     stored_bytes: usize,
     finished_at: Instant,
@@ -63,6 +67,21 @@ struct State {
     slow_until: Instant,
     /// Whether the last put failed for another reason than overload.
     is_failing: bool,
+}
+
+#[derive(Default)]
+struct InFlight {
+    bytes: usize,
+    /// The start of each put, by its number.
+    begun: BTreeMap<u64, Instant>,
+    next_number: u64,
+}
+
+/// A put's share of the backlog, until it is dropped.
+pub(crate) struct BacklogPermit {
+    group: Arc<GroupPacing>,
+    number: u64,
+    plain_bytes: usize,
 }
 
 /// A put's share of the window, until it is dropped.
@@ -77,9 +96,10 @@ pub(crate) struct Slot {
 }
 
 impl Pacing {
-    /// Above `call_bytes_max`, slow groups are throttled at once, so that memory remains for other requests.
-    pub fn new(call_bytes_max: usize) -> Self {
-        Pacing { groups: Mutex::default(), call_bytes: AtomicUsize::new(0), call_bytes_max }
+    /// `bytes_max` bounds the backlog of each stalled group. Once all open calls together exceed it, slow groups are
+    /// throttled at once, so that memory remains for other requests.
+    pub fn new(bytes_max: usize) -> Self {
+        Pacing { groups: Mutex::default(), call_bytes: AtomicUsize::new(0), bytes_max }
     }
 
     pub fn open_call(&self, bytes: usize) -> OpenCall<'_> {
@@ -87,13 +107,32 @@ impl Pacing {
         OpenCall { pacing: self, bytes }
     }
 
+    fn of(&self, group: GroupId) -> Arc<GroupPacing> {
+        Arc::clone(self.groups.lock().entry(group).or_insert_with(GroupPacing::new))
+    }
+
+    /// Adds a put to the backlog of `group`.
+    ///
+    /// # Errors
+    /// `Unavailable` if the group is stalled and the put would exceed its limit.
+    pub fn enter(&self, group: GroupId, plain_bytes: usize) -> Result<BacklogPermit, NodeError> {
+        let now = Instant::now();
+        let pacing = self.of(group);
+        let backlog = &mut pacing.state.lock().backlog;
+        if backlog.oldest_age(now) >= STALLED_AFTER && backlog.bytes + plain_bytes > self.bytes_max {
+            let reason = format!("group {group} is not responding and already has {} bytes in flight", backlog.bytes);
+            return Err(NodeError::unavailable(reason));
+        }
+        Ok(BacklogPermit { group: Arc::clone(&pacing), number: backlog.add(plain_bytes, now), plain_bytes })
+    }
+
     /// Waits up to `within` until `group` can accept a put of `bytes`. An idle group accepts any size. Cancel-safe.
     ///
     /// # Errors
     /// [`NodeError::overloaded`], or another `Unavailable` if the group's puts are failing.
     pub async fn admit(&self, group: GroupId, bytes: usize, within: Duration) -> Result<Slot, NodeError> {
-        let pacing = Arc::clone(self.groups.lock().entry(group).or_insert_with(GroupPacing::new));
-        if self.call_bytes.load(Ordering::Relaxed) > self.call_bytes_max && pacing.is_slow_for(bytes) {
+        let pacing = self.of(group);
+        if self.call_bytes.load(Ordering::Relaxed) > self.bytes_max && pacing.is_slow_for(bytes) {
             return Err(pacing.reject(group));
         }
         let is_overloaded = Instant::now() < pacing.state.lock().overloaded_until;
@@ -119,9 +158,8 @@ impl GroupPacing {
         let now = Instant::now();
         let state = State {
             window: FIRST_WINDOW,
-            in_flight_bytes: 0,
-            begun: BTreeMap::new(),
-            next_number: 0,
+            backlog: InFlight::default(),
+            sent: InFlight::default(),
             stored_bytes: 0,
             finished_at: now,
             overloaded_until: now,
@@ -136,8 +174,8 @@ impl GroupPacing {
     fn is_slow_for(&self, bytes: usize) -> bool {
         let now = Instant::now();
         let state = self.state.lock();
-        let is_quiet = state.in_flight_bytes + bytes <= QUIET_BYTES_MAX;
-        !is_quiet && (state.oldest_age(now) >= SLOW_AFTER || now < state.slow_until)
+        let is_quiet = state.sent.bytes + bytes <= QUIET_BYTES_MAX;
+        !is_quiet && (state.sent.oldest_age(now) >= SLOW_AFTER || now < state.slow_until)
     }
 
     fn reject(&self, group: GroupId) -> NodeError {
@@ -153,27 +191,40 @@ impl GroupPacing {
         if now - state.finished_at >= IDLE_MAX {
             state.window = FIRST_WINDOW;
         }
-        let is_late = state.oldest_age(now) >= LATE_AFTER;
+        let is_late = state.sent.oldest_age(now) >= LATE_AFTER;
         let window_bytes = if is_late { WINDOW_BYTES_MIN } else { state.window.bytes() };
-        if state.in_flight_bytes >= window_bytes {
+        if state.sent.bytes >= window_bytes {
             return None;
         }
-        let number = state.next_number;
-        state.next_number += 1;
-        state.begun.insert(number, now);
-        state.in_flight_bytes += bytes;
+
+        let number = state.sent.add(bytes, now);
         Some(Slot {
             group: Arc::clone(self),
             number,
             bytes,
             stored_before: state.stored_bytes,
             is_stored: false,
-            queued_bytes: state.in_flight_bytes,
+            queued_bytes: state.sent.bytes,
         })
     }
 }
 
-impl State {
+impl InFlight {
+    /// Returns the put's number.
+    fn add(&mut self, bytes: usize, now: Instant) -> u64 {
+        let number = self.next_number;
+        self.next_number += 1;
+        self.bytes += bytes;
+        self.begun.insert(number, now);
+        number
+    }
+
+    /// Returns the put's start.
+    fn remove(&mut self, number: u64, bytes: usize) -> Option<Instant> {
+        self.bytes -= bytes;
+        self.begun.remove(&number)
+    }
+
     fn oldest_age(&self, now: Instant) -> Duration {
         self.begun.values().next().map_or(Duration::ZERO, |oldest| now - *oldest)
     }
@@ -182,6 +233,12 @@ impl State {
 impl Drop for OpenCall<'_> {
     fn drop(&mut self) {
         self.pacing.call_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+impl Drop for BacklogPermit {
+    fn drop(&mut self) {
+        self.group.state.lock().backlog.remove(self.number, self.plain_bytes);
     }
 }
 
@@ -197,8 +254,7 @@ impl Drop for Slot {
     fn drop(&mut self) {
         let now = Instant::now();
         let mut state = self.group.state.lock();
-        let took = state.begun.remove(&self.number).map_or(Duration::ZERO, |begun| now - begun);
-        state.in_flight_bytes -= self.bytes;
+        let took = state.sent.remove(self.number, self.bytes).map_or(Duration::ZERO, |begun| now - begun);
         state.finished_at = now;
         if took >= SLOW_AFTER {
             state.slow_until = now + TARGET;
@@ -250,6 +306,34 @@ mod tests {
             assert!((1_200..1_300).contains(&latencies.len()), "{} at {per_second}", latencies.len());
             assert!(latencies.iter().all(|took| *took < Duration::from_secs(4)));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_stalled_group_is_limited_in_plain_bytes() {
+        let pacing = Pacing::new(100);
+        let first = pacing.enter(GROUP, 90).expect("the first");
+        sleep(Duration::from_millis(999)).await;
+        let second = pacing.enter(GROUP, 90).expect("it is not stalled yet");
+
+        sleep(Duration::from_millis(1)).await;
+        let rejection = pacing.enter(GROUP, 90).err();
+        assert!(matches!(rejection, Some(NodeError::Unavailable { .. })), "{rejection:?}");
+        assert!(pacing.enter(GroupId(2), 90).is_ok(), "another group is unaffected");
+        drop(first);
+        assert!(pacing.enter(GROUP, 90).is_ok(), "it has responded");
+
+        sleep(STALLED_AFTER).await;
+        assert!(pacing.enter(GROUP, 10).is_ok(), "its share is not used up");
+        assert!(pacing.enter(GROUP, 11).is_err());
+        drop(second);
+        assert!(pacing.enter(GROUP, 1_000).is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_parked_put_takes_none_of_the_window() {
+        let pacing = Pacing::new(0);
+        let _parked = pacing.enter(GROUP, 10 << 20).unwrap();
+        assert_eq!(pacing.admit(GROUP, 1, Duration::ZERO).await.unwrap().queued_bytes, 1);
     }
 
     #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 //!
 //! Each part continues in [`StorageNode::put`] on its group's leader, which `anabranch-storage` implements.
 
-use super::backlog::BacklogPermit;
+use super::pacing::BacklogPermit;
 use super::route::Part;
 use super::{cap, compression, distribution, identities, parking, plaintext};
 use crate::encryption;
@@ -142,7 +142,7 @@ pub(crate) async fn put(
     Ok(results.into_iter().map(|result| result.expect("every record was routed to one part")).collect())
 }
 
-fn count(gateway: &Gateway, map: &StreamMap, parts: &[Part], sent: &[PartResult<'_>], meter: &mut PutMeter) {
+fn count(gateway: &Gateway, map: &StreamMap, parts: &[Part], sent: &[PartResult], meter: &mut PutMeter) {
     for (part, sent) in parts.iter().zip(sent) {
         match &sent.reply {
             Ok(reply) => meter.count(gateway, map, &part.request, reply),
@@ -154,7 +154,7 @@ fn count(gateway: &Gateway, map: &StreamMap, parts: &[Part], sent: &[PartResult<
 
 /// Fails an SDK's retry as a whole if a part of it was not sent. An earlier attempt may have stored those records.
 /// The application would resend throttled ones as a new call, whereas the SDK's next attempt is deduplicated (I13).
-fn check_overloaded_retry(context: &RequestContext, ids: &[RecordId], sent: &[PartResult<'_>]) -> Result<(), ApiError> {
+fn check_overloaded_retry(context: &RequestContext, ids: &[RecordId], sent: &[PartResult]) -> Result<(), ApiError> {
     let is_retry = matches!(context.numbering, Numbering::ByPositionAgain(_)) && !ids.is_empty();
     if is_retry && sent.iter().any(|part| part.reply.as_ref().is_err_and(NodeError::is_overloaded)) {
         let message = "The cluster is overloaded, and may have stored records of this call. Retry the same call.";
@@ -167,12 +167,12 @@ fn check_overloaded_retry(context: &RequestContext, ids: &[RecordId], sent: &[Pa
 ///
 /// Holds its backlog permit only while records wait for a new map. Otherwise a slow sibling group would make this one
 /// look stalled.
-struct PartResult<'a> {
+struct PartResult {
     reply: Result<PutReply, NodeError>,
-    parked: Option<BacklogPermit<'a>>,
+    parked: Option<BacklogPermit>,
 }
 
-async fn send<'a>(gateway: &'a Gateway, part: &mut Part, deadline: Duration) -> PartResult<'a> {
+async fn send(gateway: &Gateway, part: &mut Part, deadline: Duration) -> PartResult {
     let mut sent = try_send(gateway, part, deadline).await;
     while sent.reply.as_ref().is_err_and(NodeError::is_plaintext_rejected)
         && let Some(request) = Box::pin(plaintext::next_attempt(gateway, &part.request, deadline)).await
@@ -191,9 +191,8 @@ async fn send<'a>(gateway: &'a Gateway, part: &mut Part, deadline: Duration) -> 
     sent
 }
 
-async fn try_send<'a>(gateway: &'a Gateway, part: &Part, deadline: Duration) -> PartResult<'a> {
-    let now = gateway.env.clock.monotonic();
-    let permit = match gateway.backlogs.enter(part.request.group, part.plain_bytes(), now) {
+async fn try_send(gateway: &Gateway, part: &Part, deadline: Duration) -> PartResult {
+    let permit = match gateway.pacing.enter(part.request.group, part.plain_bytes()) {
         Ok(permit) => permit,
         Err(error) => return PartResult { reply: Err(error), parked: None },
     };
@@ -267,7 +266,7 @@ fn check_counts(request: &PutRequest, reply: &PutReply) -> Result<(), NodeError>
 
 /// Returns an error for the whole call if every part failed and was certainly not written. Throttling is
 /// reported per record, as on AWS.
-fn whole_call_error<'a>(parts: &'a [PartResult<'_>]) -> Option<&'a NodeError> {
+fn whole_call_error(parts: &[PartResult]) -> Option<&NodeError> {
     let mut failures = parts.iter().map(|part| part.reply.as_ref().err());
     let first = failures.next()??;
     let not_written = |error: &NodeError| {
