@@ -36,11 +36,13 @@ pub(crate) struct CoordinationCache {
 pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command: Command) -> Result<Reply, ApiError> {
     let command = into_encoded(command);
     let group = writable_group(gateway, context).await?;
-    let (sequence, deadline) = (&gateway.coordination.sequence, gateway.deadline(context, gateway.options.put_timeout));
+    let sequence = &gateway.coordination.sequence;
+    let deadline = gateway.deadline(context, gateway.options.put_timeout);
     let id = gateway.env.random.u128();
     loop {
         let after = sequence.load(Ordering::Relaxed);
-        let (encoded, was_repeated) = (Request::encode(id, after, &command), AtomicBool::new(false));
+        let encoded = Request::encode(id, after, &command);
+        let was_repeated = AtomicBool::new(false);
         let slot = admit(gateway, group, encoded.len(), deadline).await?;
         let queued_bytes = slot.as_ref().map_or(encoded.len(), |slot| slot.queued_bytes);
         let call = gateway.router.call_write(group, deadline, queued_bytes, |node, attempt| {
@@ -73,7 +75,7 @@ async fn admit(gateway: &Gateway, group: GroupId, bytes: usize, deadline: Durati
     if bytes < PACED_BYTES_MIN {
         return Ok(None);
     }
-    let left = deadline.saturating_sub(gateway.env.clock.monotonic());
+    let left = gateway.time_left(deadline);
     let slot = gateway.pacing.admit(group, bytes, left / 2).await;
     slot.map(Some).map_err(|error| throttled_or(&error, node_failed))
 }
@@ -85,7 +87,8 @@ async fn admit(gateway: &Gateway, group: GroupId, bytes: usize, deadline: Durati
 pub(crate) async fn query(gateway: &Gateway, context: &RequestContext, query: Query) -> Result<Reply, ApiError> {
     let Some(group) = find_group(gateway).await? else { return Ok(State::default().query(&query)) };
     let held = if let Query::Watch { wait, .. } = query { wait } else { Duration::ZERO };
-    let (encoded, deadline) = (into_encoded(query), gateway.deadline(context, gateway.options.read_timeout + held));
+    let encoded = into_encoded(query);
+    let deadline = gateway.deadline(context, gateway.options.read_timeout + held);
     let call = gateway.router.call_long_poll(group, deadline, held, |node, _| {
         let encoded = encoded.clone();
         async move { node.query(group, encoded).await }
@@ -155,7 +158,7 @@ async fn writable_group(gateway: &Gateway, context: &RequestContext) -> Result<G
     {
         return Ok(group);
     }
-    let timeout = gateway.deadline(context, REPLICAS_TIMEOUT).saturating_sub(gateway.env.clock.monotonic());
+    let timeout = gateway.time_left(gateway.deadline(context, REPLICAS_TIMEOUT));
     let replicated = gateway.view.wait_within(timeout, is_replicated).await;
     replicated.map(|_| group).ok_or_else(|| {
         messages::not_yet(format!(

@@ -121,7 +121,8 @@ impl ChannelHandle {
     /// Returns the next records, and where the read after this one starts. It skips records that are corrupt
     /// on every replica, or, with `may_skip`, that cannot be decrypted and are about to expire.
     pub async fn read(&self, shard: &Shard, from: Counter, may_skip: bool) -> Result<(ChannelRead, Counter), ApiError> {
-        let (router, read) = (&self.gateway.router, self.request(shard, from));
+        let router = &self.gateway.router;
+        let read = self.request(shard, from);
         let reply = self.gateway.call_shard(read, self.deadline(), |node, read| router.read(node, read)).await;
         let mut reply = match reply {
             Ok(reply) => reply,

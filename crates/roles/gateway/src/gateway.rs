@@ -154,23 +154,20 @@ impl Gateway {
         let catalog = view.clone();
         options.metrics.follow_catalog(move || sources_in(Arc::clone(&catalog.load().map)));
 
-        let (refresh, meters, failures) = (Refresh::default(), ShardMeters::default(), FailureLog::default());
         let rates = CallRates::new(options.limits_call_rates, &options.calls_per_second, env.clock.monotonic());
-        let data_keys = DataKeys::default();
-        let (coordination, lag_metrics) = Default::default();
         Gateway(Arc::new(GatewayState {
             view,
             router,
             metadata,
-            refresh,
+            refresh: Refresh::default(),
             pacing: Pacing::new(options.group_bytes_max),
             caps: Caps::default(),
-            failures,
-            meters,
+            failures: FailureLog::default(),
+            meters: ShardMeters::default(),
             rates,
-            data_keys,
-            coordination,
-            lag_metrics,
+            data_keys: DataKeys::default(),
+            coordination: Default::default(),
+            lag_metrics: Arc::default(),
             queue_watches: QueueWatches::default(),
             env,
             options,
@@ -180,7 +177,9 @@ impl Gateway {
     /// Returns a function that renders this gateway's shard-level metrics as Prometheus text. It may outlive the
     /// gateway.
     pub fn shard_metrics(&self) -> impl Fn() -> String + Send + Sync + use<> {
-        let (meters, view, clock) = (self.meters.clone(), self.view.clone(), Arc::clone(&self.env.clock));
+        let meters = self.meters.clone();
+        let view = self.view.clone();
+        let clock = Arc::clone(&self.env.clock);
         move || meters.render(&view.load().map, clock.monotonic())
     }
 
@@ -192,7 +191,8 @@ impl Gateway {
 
     /// Returns a function that renders this node's client and stream metrics as Prometheus text.
     pub fn cloudwatch_metrics(&self) -> impl Fn() -> String + Send + Sync + use<> {
-        let (store, env) = (Arc::clone(&self.options.metrics), self.env.clone());
+        let store = Arc::clone(&self.options.metrics);
+        let env = self.env.clone();
         move || store.render(Minute::of(env.now()))
     }
 
@@ -284,6 +284,10 @@ impl Gateway {
     /// The earlier of the request's deadline and `timeout` from now, in monotonic time.
     pub(crate) fn deadline(&self, context: &RequestContext, timeout: Duration) -> Duration {
         context.deadline.min(self.env.clock.monotonic() + timeout)
+    }
+
+    pub(crate) fn time_left(&self, deadline: Duration) -> Duration {
+        deadline.saturating_sub(self.env.clock.monotonic())
     }
 }
 

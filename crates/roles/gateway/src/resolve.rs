@@ -150,7 +150,8 @@ pub(crate) fn read_failed(error: &NodeError) -> ApiError {
 /// Like [`read_failed`], for a read of `shard` at `from`. An error about corruption names the records.
 pub(crate) fn shard_read_failed(error: &NodeError, stream: &StreamName, shard: &Shard, from: Counter) -> ApiError {
     let number = |counter| SequenceNumber::of_record(shard.epoch(), counter, Timestamp::EPOCH);
-    let (id, first) = (shard.id, number(from));
+    let id = shard.id;
+    let first = number(from);
     match error {
         NodeError::CorruptRecords { next, reason } => {
             // A read at this number starts after it too. KCL continues at its checkpoint, not after it.

@@ -109,7 +109,8 @@ impl AuthorizedGateway {
     /// Applies an explicit `Deny` of GetRecords on a stream to its queues. A queue's ARN does not name its stream, so
     /// the policy could not cover them otherwise. Call it after authorizing `target`, which brings it into the view.
     pub(super) fn check_read_not_denied(&self, context: &RequestContext, target: Target<'_>) -> Result<(), ApiError> {
-        let (identity, view) = (self.identify(context)?, self.gateway.view.load());
+        let identity = self.identify(context)?;
+        let view = self.gateway.view.load();
         let (Found::Stream { map: Some(map), .. } | Found::Attachment { found: Some((map, _)), .. }) =
             target.find(context, &view.map)?
         else {
@@ -175,7 +176,9 @@ impl AuthorizedGateway {
         details: Details<'_>,
     ) -> Result<Option<(Denial, ApiError)>, ApiError> {
         debug_assert!(super::served_actions().iter().any(|served| served == action), "{action} is not listed");
-        let (account, region, path) = (context.account, &context.region, found.path());
+        let account = context.account;
+        let region = &context.region;
+        let path = found.path();
         let policy = found.policy().map(|policy| self.policies.get(policy)).transpose().map_err(|error| {
             tracing::error!(%error, "cannot parse a resource policy: upgrade this node");
             ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
@@ -196,7 +199,8 @@ impl AuthorizedGateway {
         };
         Ok(decide(identity.policies.as_deref(), policy.as_deref(), &request).err().map(|rejection| {
             let partition = region.partition();
-            let (user, service) = (request.caller_arn(), request.service());
+            let user = request.caller_arn();
+            let service = request.service();
             let region = if service == "iam" { "" } else { region.as_str() };
             let resource = path
                 .as_ref()

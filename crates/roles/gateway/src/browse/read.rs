@@ -82,7 +82,9 @@ impl ShardReader<'_> {
     async fn newest(&self, count: usize) -> Result<Counter, ApiError> {
         let tip = first_counter(self.gateway, self.context, self.map, &self.shard, IteratorStart::Latest).await?;
         // Too many records follow `low`, and too few follow `high`.
-        let (mut low, mut high, mut bytes) = (Counter::ZERO, tip, 0);
+        let mut low = Counter::ZERO;
+        let mut high = tip;
+        let mut bytes = 0;
         let recent = self.first_recent().await?;
         let mut from = recent;
         while bytes < SEARCH_BYTES_MAX {

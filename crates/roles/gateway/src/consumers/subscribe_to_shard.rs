@@ -20,9 +20,9 @@ pub(crate) async fn subscribe_to_shard(
 ) -> Result<Box<dyn Subscription>, ApiError> {
     let (map, target, next) = locate(gateway, context, &request).await?;
     let shard = target.shard;
-    let mut subscription = ShardSubscription::new(gateway, context, target, (request.start, next));
+    let mut subscription = ShardSubscription::new(gateway, context, target, request.start, next);
     let deadline = gateway.deadline(context, gateway.options.read_timeout);
-    let outcome = subscription.begin(gateway, deadline).await;
+    let outcome = subscription.begin(deadline).await;
     record_subscribe(gateway, &request.consumer, &outcome);
     match outcome {
         // A throttled subscription is established. It only has to wait off the consumer's earlier reads.

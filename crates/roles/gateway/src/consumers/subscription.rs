@@ -69,8 +69,7 @@ pub(crate) struct ShardSubscription {
 
 impl Subscription for ShardSubscription {
     fn next_event(&mut self) -> Call<'_, Option<SubscribeToShardEvent>> {
-        let gateway = self.gateway.clone();
-        Box::pin(async move { self.next(&gateway).await })
+        Box::pin(self.next())
     }
 }
 
@@ -80,9 +79,11 @@ impl ShardSubscription {
         gateway: &Gateway,
         context: &RequestContext,
         target: SubscriptionTarget,
-        (start, next): (IteratorStart, Counter),
+        start: IteratorStart,
+        next: Counter,
     ) -> Self {
-        let (now, started) = (gateway.env.clock.monotonic(), gateway.now());
+        let now = gateway.env.clock.monotonic();
+        let started = gateway.now();
         let continuation = match start {
             IteratorStart::AfterSequenceNumber(number) => number,
             _ => number_before(&target.shard, next, started),
@@ -110,8 +111,8 @@ impl ShardSubscription {
     /// # Errors
     /// Those of [`anabranch_cluster::StorageNode::read`]. The claim has succeeded if the error is `Throttled`. After
     /// [`NodeError::fetching`], the next read makes it.
-    pub(crate) async fn begin(&mut self, gateway: &Gateway, deadline: Duration) -> Result<(), NodeError> {
-        self.first = Some(self.read(gateway, deadline, WAIT_MIN, true).await?);
+    pub(crate) async fn begin(&mut self, deadline: Duration) -> Result<(), NodeError> {
+        self.first = Some(self.read(deadline, WAIT_MIN, true).await?);
         Ok(())
     }
 
@@ -120,17 +121,17 @@ impl ShardSubscription {
     /// # Errors
     /// `ResourceNotFound` if the consumer is gone, `ResourceInUse` if another subscription took over, `CorruptRecords`
     /// or `InternalFailure` if the shard cannot be read. Each ends the subscription.
-    async fn next(&mut self, gateway: &Gateway) -> Result<Option<SubscribeToShardEvent>, ApiError> {
-        while !self.is_over && gateway.env.clock.monotonic() < self.ends_at {
-            match self.step(gateway).await {
+    async fn next(&mut self) -> Result<Option<SubscribeToShardEvent>, ApiError> {
+        while !self.is_over && self.gateway.env.clock.monotonic() < self.ends_at {
+            match self.step().await {
                 Ok(None) => {}
                 Ok(Some(event)) => {
-                    record_event(gateway, &self.target.arn, Some(&event));
-                    self.last_event_at = gateway.env.clock.monotonic();
+                    record_event(&self.gateway, &self.target.arn, Some(&event));
+                    self.last_event_at = self.gateway.env.clock.monotonic();
                     return Ok(Some(event));
                 }
                 Err(error) => {
-                    record_event(gateway, &self.target.arn, None);
+                    record_event(&self.gateway, &self.target.arn, None);
                     self.is_over = true;
                     return Err(error);
                 }
@@ -140,23 +141,24 @@ impl ShardSubscription {
     }
 
     /// Performs one read or one pause.
-    async fn step(&mut self, gateway: &Gateway) -> Result<Option<SubscribeToShardEvent>, ApiError> {
+    async fn step(&mut self) -> Result<Option<SubscribeToShardEvent>, ApiError> {
         let read = match self.first.take() {
             Some(first) => Ok(first),
             None => {
                 // Do not long-poll a failing group: the client must still get its heartbeat in time.
                 let until_heartbeat =
-                    if self.failing_since.is_none() { self.until_heartbeat(gateway) } else { Duration::ZERO };
+                    if self.failing_since.is_none() { self.until_heartbeat() } else { Duration::ZERO };
                 let wait = until_heartbeat.max(WAIT_MIN);
-                let deadline = gateway.env.clock.monotonic() + wait + RESPONSE_TIMEOUT;
-                self.while_registered(gateway, self.read(gateway, deadline, wait, false)).await?
+                let deadline = self.gateway.env.clock.monotonic() + wait + RESPONSE_TIMEOUT;
+                self.while_registered(self.read(deadline, wait, false)).await?
             }
         };
+
         match read {
-            Ok(reply) => self.build_event(gateway, reply).await,
-            Err(NodeError::Throttled { retry_after, .. }) => self.pause(gateway, gateway.env.sleep(retry_after)).await,
+            Ok(reply) => self.build_event(reply).await,
+            Err(NodeError::Throttled { retry_after, .. }) => self.pause(self.gateway.env.sleep(retry_after)).await,
             // The fetch from the tier continues, so this is no failure however long it takes.
-            Err(error) if error.is_fetching() => self.pause(gateway, std::future::ready(())).await,
+            Err(error) if error.is_fetching() => self.pause(std::future::ready(())).await,
             Err(error) if error.is_unreadable_object() => Err(crate::resolve::read_failed(&error)),
             Err(NodeError::SubscriptionTakenOver | NodeError::SubscriptionInUse { .. }) => {
                 Err(messages::subscription_taken_over(&self.target.arn, self.target.shard.id))
@@ -173,71 +175,66 @@ impl ShardSubscription {
                 | NodeError::Moved { .. }
                 | NodeError::Unknown { .. }
                 | NodeError::Unavailable { .. }),
-            ) => self.retry_later(gateway, &error).await,
+            ) => self.retry_later(&error).await,
         }
     }
 
-    async fn read(
-        &self,
-        gateway: &Gateway,
-        deadline: Duration,
-        wait: Duration,
-        begins: bool,
-    ) -> Result<ReadReply, NodeError> {
+    async fn read(&self, deadline: Duration, wait: Duration, begins: bool) -> Result<ReadReply, NodeError> {
         let SubscriptionTarget { consumer, stream, shard, .. } = &self.target;
-        let waits_until = gateway.env.clock.monotonic() + wait;
+        let waits_until = self.gateway.env.clock.monotonic() + wait;
         let subscription = SubscriptionRead { consumer: *consumer, subscription: self.id, begun: self.started, begins };
         let read = ReadRequest {
             group: shard.group,
             shard: ShardKey { stream: *stream, shard: shard.id },
             from: self.next,
             records_max: limits::GET_RECORDS_COUNT_MAX,
-            bytes_max: batch_bytes(&gateway.options.memory, gateway.options.event_bytes_max),
+            bytes_max: batch_bytes(&self.gateway.options.memory, self.gateway.options.event_bytes_max),
             wait_max: wait,
             subscription: Some(subscription),
             attempt: Attempt::First,
         };
-        let call = gateway.call_shard(read, deadline, |node, read| {
+
+        let call = self.gateway.call_shard(read, deadline, |node, read| {
             // A retry waits only for the remaining time.
-            let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
-            gateway.router.read(node, ReadRequest { wait_max: left.max(WAIT_MIN), ..read })
+            let left = self.gateway.time_left(waits_until);
+            self.gateway.router.read(node, ReadRequest { wait_max: left.max(WAIT_MIN), ..read })
         });
         call.await
     }
 
     /// Turns a read into an event, and advances the position.
-    async fn build_event(
-        &mut self,
-        gateway: &Gateway,
-        mut reply: ReadReply,
-    ) -> Result<Option<SubscribeToShardEvent>, ApiError> {
+    async fn build_event(&mut self, mut reply: ReadReply) -> Result<Option<SubscribeToShardEvent>, ApiError> {
         assert!(reply.next >= self.next, "I5: a subscription went back from {:?} to {:?}", self.next, reply.next);
         let shard = self.target.shard;
         if let Some(first) = reply.records.first() {
             // Report the lag until the records are delivered, since decryption may fail for a while.
-            self.millis_behind_latest = gateway.now().millis_since(first.arrival).max(1);
+            self.millis_behind_latest = self.gateway.now().millis_since(first.arrival).max(1);
         }
+
         // Decrypt before advancing, so that the records are read again if this future is dropped.
-        let records = match encryption::decrypt_records(gateway, self.target.stream, &shard, &mut reply).await {
+        let records = match encryption::decrypt_records(&self.gateway, self.target.stream, &shard, &mut reply).await {
             Ok(records) => records.unpack()?,
             // Memory or the key service is temporarily unavailable.
             Err(error) if error.code == ErrorCode::ServiceUnavailable => {
-                return self.retry_later(gateway, &error).await;
+                return self.retry_later(&error).await;
             }
             Err(error) => return Err(error),
         };
+
         self.failing_since = None;
         match records.last() {
             Some(last) => self.continuation = last.sequence_number,
             None if reply.next > self.next => {
-                self.continuation = number_before(&shard, reply.next, gateway.now());
+                self.continuation = number_before(&shard, reply.next, self.gateway.now());
             }
             None => {}
         }
-        (self.next, self.millis_behind_latest) = (reply.next, reply.millis_behind_latest);
+        self.next = reply.next;
+        self.millis_behind_latest = reply.millis_behind_latest;
+
         let trimmed = reply.trimmed.map(|last| TrimGap::new(shard.epoch(), last));
         if reply.ended {
-            let view = gateway.view.load();
+            let view = self.gateway.view.load();
             let child_shards = view.map.stream(self.target.stream).map(|map| children(map, shard.id));
             let child_shards = child_shards.unwrap_or_default();
             if !child_shards.is_empty() {
@@ -251,11 +248,12 @@ impl ShardSubscription {
             }
             if records.is_empty() && trimmed.is_none() {
                 // Its children are about to open.
-                let (stream, shard) = (self.target.stream, shard.id);
+                let stream = self.target.stream;
+                let shard = shard.id;
                 let open = move |view: &ClusterView| {
                     view.map.stream(stream).is_none_or(|map| map.children(shard).next().is_some())
                 };
-                return self.pause(gateway, async { drop(gateway.view.wait(open).await) }).await;
+                return self.pause(async { drop(self.gateway.view.wait(open).await) }).await;
             }
         }
         Ok(Some(SubscribeToShardEvent { trimmed, ..self.event(records) }))
@@ -273,47 +271,40 @@ impl ShardSubscription {
     }
 
     /// Pauses after a temporary failure, or ends the subscription once [`FAILING_MAX`] has passed.
-    async fn retry_later(
-        &mut self,
-        gateway: &Gateway,
-        error: &(dyn Error + Sync),
-    ) -> Result<Option<SubscribeToShardEvent>, ApiError> {
-        let now = gateway.env.clock.monotonic();
+    async fn retry_later(&mut self, error: &(dyn Error + Sync)) -> Result<Option<SubscribeToShardEvent>, ApiError> {
+        let now = self.gateway.env.clock.monotonic();
         let since = *self.failing_since.get_or_insert(now);
         if now.saturating_sub(since) >= FAILING_MAX {
             tracing::debug!(%error, shard = %self.target.shard.id, "ending a subscription: shard unavailable");
             self.is_over = true;
             return Ok(None);
         }
-        self.pause(gateway, gateway.env.sleep(RETRY_DELAY)).await
+        self.pause(self.gateway.env.sleep(RETRY_DELAY)).await
     }
 
     /// Awaits `wait`, but returns an empty event when a heartbeat is due.
-    async fn pause(
-        &self,
-        gateway: &Gateway,
-        wait: impl Future<Output = ()>,
-    ) -> Result<Option<SubscribeToShardEvent>, ApiError> {
-        let (wait, quiet) = (pin!(wait), pin!(gateway.env.sleep(self.until_heartbeat(gateway))));
+    async fn pause(&self, wait: impl Future<Output = ()>) -> Result<Option<SubscribeToShardEvent>, ApiError> {
+        let wait = pin!(wait);
+        let quiet = pin!(self.gateway.env.sleep(self.until_heartbeat()));
         let either = select(wait, quiet);
-        self.while_registered(gateway, either).await?;
-        Ok(self.until_heartbeat(gateway).is_zero().then(|| self.event(Vec::new())))
+        self.while_registered(either).await?;
+        Ok(self.until_heartbeat().is_zero().then(|| self.event(Vec::new())))
     }
 
     /// The time until the next heartbeat or the end of the subscription.
-    fn until_heartbeat(&self, gateway: &Gateway) -> Duration {
-        let due = self.last_event_at.saturating_add(gateway.options.subscription_idle).min(self.ends_at);
-        due.saturating_sub(gateway.env.clock.monotonic())
+    fn until_heartbeat(&self) -> Duration {
+        let due = self.last_event_at.saturating_add(self.gateway.options.subscription_idle).min(self.ends_at);
+        self.gateway.time_left(due)
     }
 
     /// Runs `work`, and fails as soon as the consumer is deregistered.
-    async fn while_registered<T>(&self, gateway: &Gateway, work: impl Future<Output = T>) -> Result<T, ApiError> {
+    async fn while_registered<T>(&self, work: impl Future<Output = T>) -> Result<T, ApiError> {
         let SubscriptionTarget { arn, consumer, stream, .. } = &self.target;
         let is_gone = |view: &ClusterView| {
             let map = view.map.stream(*stream);
             map.and_then(|map| map.consumer(&arn.name)).is_none_or(|found| found.id != *consumer)
         };
-        match select(pin!(gateway.view.wait(is_gone)), pin!(work)).await {
+        match select(pin!(self.gateway.view.wait(is_gone)), pin!(work)).await {
             Either::Left(_) => Err(messages::consumer_arn_not_found(arn)),
             Either::Right((done, _)) => Ok(done),
         }

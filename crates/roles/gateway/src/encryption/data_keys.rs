@@ -140,7 +140,8 @@ impl Cache {
 
 impl PlaintextKey {
     fn new(stream: StreamUid, key: &StreamKey, data_key: DataKey, random: &dyn Random) -> Self {
-        let (id, bound_to) = (key.id, key.bound_to(stream));
+        let id = key.id;
+        let bound_to = key.bound_to(stream);
         let encryptor = Arc::new(Encryptor::new(&data_key, id, bound_to, random));
         let numbering = Mutex::new(Numbering { encryptor, next: 0 });
         PlaintextKey { stream, bound_to, id, data_key, is_being_replaced: AtomicBool::new(false), numbering }

@@ -40,7 +40,8 @@ pub(crate) async fn decrypt_records(
     let Some(error) = failure else { return Ok(ReadRecords::Unpacked(decrypted)) };
     let Some(last) = decrypted.last() else { return Err(error) };
     reply.next = last.sequence_number.counter.next();
-    (reply.ended, reply.millis_behind_latest) = (false, reply.millis_behind_latest.max(1));
+    reply.ended = false;
+    reply.millis_behind_latest = reply.millis_behind_latest.max(1);
     Ok(ReadRecords::Unpacked(decrypted))
 }
 
@@ -51,7 +52,8 @@ pub(crate) async fn decrypt_prefix(
     shard: &Shard,
     mut records: Vec<RecordOut>,
 ) -> Result<(Vec<Record>, Option<ApiError>), ApiError> {
-    let (mut keys, mut key_error) = (BTreeMap::new(), None);
+    let mut keys = BTreeMap::new();
+    let mut key_error = None;
     for (index, record) in records.iter().enumerate() {
         if let Err(error) = find_key(gateway, stream, shard, record, &mut keys).await {
             key_error = Some((index, error));
@@ -164,7 +166,10 @@ impl Decryptor {
         readable: &mut Vec<Record>,
     ) -> Result<(), DecryptFailure> {
         let charge = self.memory.charge(response_cost(bytes)).map_err(DecryptFailure::NoMemory)?;
-        let (mut decrypted, mut ranges, mut start, mut corruption) = (vec![0; bytes], Vec::new(), 0, None);
+        let mut decrypted = vec![0; bytes];
+        let mut ranges = Vec::new();
+        let mut start = 0;
+        let mut corruption = None;
         for (index, record) in chunk.iter().enumerate().filter(|(_, record)| record.partition_key.is_none()) {
             let end = start + plaintext_len(record);
             match self.decrypt(&record.data, &mut decrypted[start..end]) {
@@ -180,7 +185,8 @@ impl Decryptor {
             chunk.truncate(index);
             failure
         });
-        let (decrypted, mut ranges) = (charge.hold(Bytes::from(decrypted)), ranges.into_iter());
+        let decrypted = charge.hold(Bytes::from(decrypted));
+        let mut ranges = ranges.into_iter();
         readable.extend(chunk.into_iter().map(|record| {
             let index = if record.partition_key.is_none() { ranges.next() } else { None };
             let decrypted = index.map(|(data, key)| (decrypted.slice(data), decrypted.slice(key)));

@@ -33,7 +33,8 @@ pub(crate) async fn encrypt_records(
 ) -> Result<Vec<IndexedRecord>, ApiError> {
     let Some(active_key) = map.active_key() else { return Ok(records) };
     let stored = map.data_key(active_key.key).expect("check(): the active data key exists");
-    let (kms, random) = (&*gateway.options.kms, &*gateway.env.random);
+    let kms = &*gateway.options.kms;
+    let random = &*gateway.env.random;
     let key = gateway.data_keys.open(kms, map.stream.uid, stored, &gateway.env).await;
     let key: Arc<PlaintextKey> = key.map_err(|error| kms_failed(gateway, map.stream.uid, &error))?;
     rotation::replace_when_old(gateway, &key, stored);
@@ -54,7 +55,7 @@ pub(crate) async fn encrypt_records(
 
 /// Waits for memory. This cannot deadlock: holders need no more, and release theirs when their groups respond.
 async fn charge(gateway: &Gateway, bytes: usize, deadline: Duration) -> Result<Charge, BudgetExhausted> {
-    let left = deadline.saturating_sub(gateway.env.clock.monotonic());
+    let left = gateway.time_left(deadline);
     let charged = pin!(gateway.options.encryption_memory.charge_when_free(bytes));
     let timeout = pin!(gateway.env.sleep(left));
     match select(charged, timeout).await {

@@ -141,7 +141,8 @@ impl Encryptor {
         let length = u16::try_from(partition_key.len()).expect("a partition key has at most 1,024 bytes");
         let trailer = [partition_key, &length.to_be_bytes()].concat();
         let (encrypted, trailer_and_tag) = rest.split_at_mut(data.len());
-        let (nonce, aad) = (nonce(number.to_be_bytes()), Aad::from(&*head));
+        let nonce = nonce(number.to_be_bytes());
+        let aad = Aad::from(&*head);
         let result = self.key.0.seal_out_of_place_scatter(nonce, aad, data, encrypted, &trailer, trailer_and_tag);
         result.expect("a record is far below the cipher's limit, and its buffer has the exact size");
     }

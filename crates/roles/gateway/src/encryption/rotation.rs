@@ -22,8 +22,11 @@ pub(super) fn replace_when_old(gateway: &Gateway, key: &Arc<PlaintextKey>, store
     if !is_due || key.is_being_replaced.swap(true, Ordering::Relaxed) {
         return;
     }
-    let (metadata, kms) = (Arc::clone(&gateway.metadata), Arc::clone(&gateway.options.kms));
-    let (uid, replaced, master) = (key.stream, key.id, stored.wrapped.master.clone());
+    let metadata = Arc::clone(&gateway.metadata);
+    let kms = Arc::clone(&gateway.options.kms);
+    let uid = key.stream;
+    let replaced = key.id;
+    let master = stored.wrapped.master.clone();
     gateway.env.tasks.spawn("rotate-data-key", OnFailure::Log, async move {
         let wrapped = match kms.generate_data_key(&master, uid).await {
             Ok(wrapped) => wrapped,

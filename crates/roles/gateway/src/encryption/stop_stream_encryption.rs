@@ -24,7 +24,8 @@ pub(crate) async fn stop_stream_encryption(
     }
     let command = Command { uid: map.stream.uid, now: gateway.now(), request: context.request_id };
     let outcome = gateway.propose(&command).await?;
-    let (stream, account) = (&map.stream.name, context.account);
+    let stream = &map.stream.name;
+    let account = context.account;
     let recorded = outcome.map_err(|rejection| match rejection {
         CommandError::NoStream { .. } => messages::stream_not_found(stream, account),
         CommandError::Status { status } => {

@@ -52,7 +52,8 @@ pub(super) struct Reader {
 /// Gives each group the read budget of a registered consumer, which the shard's leader tracks by consumer id. Catalog
 /// versions never have the highest bit. The leader prefers the higher subscription id, which is the later epoch.
 pub(crate) fn read_budget(group_id: u64, epoch: u64) -> SubscriptionRead {
-    let (consumer, subscription) = (MapVersion(1 << 63 | group_id), RequestId(epoch.into()));
+    let consumer = MapVersion(1 << 63 | group_id);
+    let subscription = RequestId(epoch.into());
     SubscriptionRead { consumer, subscription, begun: Timestamp::EPOCH, begins: false }
 }
 
@@ -211,7 +212,8 @@ impl Reader {
         assert!(reply.next >= from, "I5: a group's reader went back from {from:?} to {:?}", reply.next);
         self.position = Position::Counter(reply.next);
         if records.last().is_some() {
-            let (lease, millis_behind_latest) = (self.lease, reply.millis_behind_latest);
+            let lease = self.lease;
+            let millis_behind_latest = reply.millis_behind_latest;
             return Ok(Some(GroupEvent::Records { lease, records, millis_behind_latest }));
         }
         // A shard is sealed before the catalog closes it, and only a closed shard can be finished.

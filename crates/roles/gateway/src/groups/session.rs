@@ -76,9 +76,17 @@ pub(super) fn start(gateway: &Gateway, context: &RequestContext, group: Resolved
     });
     let (sender, receiver) = mpsc::channel(0);
     spawn(gateway, watch(Arc::clone(&shared), worker, sender.clone()));
-    let (leases, pending) = Default::default();
-    let session =
-        Session { shared, worker, sender, receiver, leases, pending, lease_time: None, heartbeat_at: Duration::ZERO };
+
+    let session = Session {
+        shared,
+        worker,
+        sender,
+        receiver,
+        leases: BTreeMap::new(),
+        pending: VecDeque::new(),
+        lease_time: None,
+        heartbeat_at: Duration::ZERO,
+    };
     let events =
         futures::stream::try_unfold(session, |mut session| async { Ok(Some((session.next().await?, session))) });
     events.boxed()
@@ -104,7 +112,8 @@ fn spawn(gateway: &Gateway, task: impl Future<Output = ()> + Send + 'static) {
 /// may own the shards by then.
 async fn watch(shared: Arc<Shared>, worker: WorkerId, mut sender: mpsc::Sender<Message>) {
     let Shared { gateway, context, group, .. } = &*shared;
-    let (mut known, mut lease_time) = (Vec::new(), LEASE_TIME_DEFAULT);
+    let mut known = Vec::new();
+    let mut lease_time = LEASE_TIME_DEFAULT;
     let mut confirmed_at = gateway.env.clock.monotonic();
     let error = loop {
         if sender.is_closed() {
@@ -114,7 +123,8 @@ async fn watch(shared: Arc<Shared>, worker: WorkerId, mut sender: mpsc::Sender<M
         match group.query(gateway, context, query).await {
             Ok(Reply::Assignment(assignment)) => {
                 if assignment.fingerprint() != known {
-                    (known, lease_time) = (assignment.fingerprint(), assignment.lease_time);
+                    known = assignment.fingerprint();
+                    lease_time = assignment.lease_time;
                     drop(sender.send(Message::Assignment(assignment)).await);
                 }
                 confirmed_at = gateway.env.clock.monotonic();
@@ -183,7 +193,8 @@ impl Session {
                     start: start_of(lease.position),
                 });
                 let token = Arc::new(());
-                let (shared, is_wanted) = (Arc::clone(&self.shared), Arc::downgrade(&token));
+                let shared = Arc::clone(&self.shared);
+                let is_wanted = Arc::downgrade(&token);
                 let reader =
                     Reader { shared, group_id: assignment.group_id, lease: id, position: lease.position, is_wanted };
                 spawn(&self.shared.gateway, reader.run(self.sender.clone()));

@@ -50,7 +50,9 @@ impl PutMeter {
     /// Counts one group's share of the call.
     pub fn count(&mut self, gateway: &Gateway, map: &StreamMap, request: &PutRequest, reply: &PutReply) {
         for (item, results) in request.items.iter().zip(&reply.results) {
-            let (mut bytes, mut stored, mut throttled) = (0, 0, 0);
+            let mut bytes = 0;
+            let mut stored = 0;
+            let mut throttled = 0;
             for (record, result) in item.records.infos().iter().zip(results) {
                 match result {
                     RecordResult::Stored { .. } => {
@@ -68,8 +70,10 @@ impl PutMeter {
                 (ShardMetric::WriteProvisionedThroughputExceeded, throttled),
             ];
             record_shard(gateway, map, item.shard.shard, &samples);
-            (self.bytes, self.stored, self.throttled) =
-                (self.bytes + bytes, self.stored + stored, self.throttled + throttled);
+
+            self.bytes += bytes;
+            self.stored += stored;
+            self.throttled += throttled;
         }
     }
 
@@ -78,7 +82,8 @@ impl PutMeter {
         let [total, bytes, stored, throttled] =
             [self.total, self.bytes, self.stored, self.throttled].map(|count| count as f64);
         let successful = (stored + self.repeated as f64).min(total - throttled);
-        let (latency, success) = (millis_since(gateway, self.started), successful.min(1.0));
+        let latency = millis_since(gateway, self.started);
+        let success = successful.min(1.0);
         let own: &[_] = if operation == Operation::PutRecord {
             &[(Metric::PutRecordBytes, bytes), (Metric::PutRecordLatency, latency), (Metric::PutRecordSuccess, success)]
         } else {
@@ -112,7 +117,8 @@ pub(crate) fn record_read(
     record_shard(gateway, map, shard, &[(ShardMetric::ReadProvisionedThroughputExceeded, throttled.into())]);
     let delivered = reply.as_ref().ok().map(|reply| {
         let bytes = reply.records.counted_bytes();
-        let (records, age) = (reply.records.len() as u64, reply.millis_behind_latest);
+        let records = reply.records.len() as u64;
+        let age = reply.millis_behind_latest;
         let samples = [
             (ShardMetric::OutgoingBytes, bytes),
             (ShardMetric::OutgoingRecords, records),

@@ -45,14 +45,16 @@ pub(crate) async fn receive_dead_letter_queue_records(
 }
 
 async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQueueRecords, kind: Kind) -> Received {
-    let (clock, records_max) = (&gateway.env.clock, request.limit.unwrap_or(LIMIT_DEFAULT));
+    let clock = &gateway.env.clock;
+    let records_max = request.limit.unwrap_or(LIMIT_DEFAULT);
     let until = clock.monotonic() + request.wait.unwrap_or(WAIT_DEFAULT);
     let until = until.min(context.deadline.saturating_sub(DEADLINE_MARGIN));
     // Reported only if the wait ends without a readable record.
     let mut unreadable = None;
     loop {
         let queue = Queue::find(gateway, context, &request.queue).await?;
-        let (key, left) = (queue.key(), until.saturating_sub(clock.monotonic()));
+        let key = queue.key();
+        let left = until.saturating_sub(clock.monotonic());
         let watch = Watch::of(gateway, key, kind);
         if left.is_zero() {
             queue.record(gateway, &[(Metric::EmptyReceives, u64::from(kind == Kind::Ordinary))]);

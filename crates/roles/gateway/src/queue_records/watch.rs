@@ -90,7 +90,8 @@ impl Watch {
     }
 
     fn set_groups(&self, queue: &Queue) {
-        let (mut groups, mut slots) = (queue.groups(), self.slots.lock());
+        let mut groups = queue.groups();
+        let mut slots = self.slots.lock();
         slots.retain(|slot| groups.remove(&slot.group));
         slots.extend(groups.into_iter().map(|group| Slot {
             group,
@@ -127,7 +128,8 @@ impl Watch {
 
     async fn wait(self: Arc<Self>, gateway: Gateway, group: GroupId, hold: Duration) {
         let message = Call::Wait(self.kind, hold).encode(self.key);
-        let (clock, env) = (&gateway.env.clock, &gateway.env);
+        let clock = &gateway.env.clock;
+        let env = &gateway.env;
         // Leaves a full hold to an attempt that starts after an election.
         let deadline = clock.monotonic() + 2 * hold + gateway.options.read_timeout;
         let reply = gateway.router.call_long_poll(group, deadline, hold, move |node, _| {

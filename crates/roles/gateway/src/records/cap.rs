@@ -37,6 +37,7 @@ pub(crate) struct CappedStream {
 pub(super) async fn admit(gateway: &Gateway, map: &StreamMap) -> Result<Option<Arc<CappedStream>>, ApiError> {
     let Some(cap) = gateway.cap_of(map) else { return Ok(None) };
     let stream = gateway.capped_stream(map.stream.uid);
+
     let (need, seen) = {
         let ledger = stream.ledger.lock();
         (ledger.need(cap.get(), gateway.env.clock.monotonic()), ledger.measurements)
@@ -50,6 +51,7 @@ pub(super) async fn admit(gateway: &Gateway, map: &StreamMap) -> Result<Option<A
     if let Some(mut size) = size.filter(|_| stream.ledger.lock().measurements == seen) {
         Box::pin(stream.measure(gateway, map, &mut size)).await;
     }
+
     if stream.ledger.lock().stored_bytes() >= cap.get() {
         let is_tiered = map.stream.tiering.local_retention().is_some();
         let at_cap = if is_tiered { messages::tiered_stream_at_cap } else { messages::stream_at_cap };

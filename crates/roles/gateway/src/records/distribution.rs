@@ -96,6 +96,7 @@ pub(super) fn apply(
     for record in records.iter_mut() {
         record.1.hash_key = hash_key(record, is_auto);
     }
+
     if ids.is_empty() || distribution.changed.is_none_or(|changed| changed.plus(IDEMPOTENCE_WINDOW_MAX) < gateway.now())
     {
         return Vec::new();

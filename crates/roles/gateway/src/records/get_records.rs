@@ -15,7 +15,7 @@ use anabranch_api::{
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
 use anabranch_limiter::Bucket;
-use anabranch_types::{ShardId, StreamArn, limits};
+use anabranch_types::{GroupId, ShardId, StreamArn, limits};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,30 +51,9 @@ pub(crate) async fn read(
     let map = resolve::with_shard(gateway, map, position.shard).await?;
     let absent = || messages::shard_absent(position.shard, &position.name, context.account);
     let shard = map.shard(position.shard).ok_or_else(absent)?;
-    let bytes_max = request.bytes_max.unwrap_or(limits::GET_RECORDS_BYTES_MAX).min(limits::GET_RECORDS_BYTES_MAX);
-    let read = ReadRequest {
-        group: shard.group,
-        shard: ShardKey { stream: position.stream, shard: position.shard },
-        from: position.next,
-        records_max: request.limit.unwrap_or(limits::GET_RECORDS_COUNT_MAX).min(limits::GET_RECORDS_COUNT_MAX),
-        bytes_max: if request.wait_max.is_zero() { bytes_max } else { batch_bytes(&gateway.options.memory, bytes_max) },
-        wait_max: request.wait_max,
-        subscription: None,
-        attempt: Attempt::First,
-    };
-    let timeout = gateway.options.read_timeout;
+
     let started = gateway.env.clock.monotonic();
-    let waits_until = started.saturating_add(request.wait_max);
-    let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
-    let reply = gateway.call_shard(read, deadline, |node, read| {
-        // A retry waits only for the remaining time, and leaves `timeout` for the response.
-        let left = deadline.saturating_sub(gateway.env.clock.monotonic()).saturating_sub(timeout);
-        let wait_max = read.wait_max.min(left.max(WAIT_MIN));
-        let bytes_max =
-            if read.attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(RETRY_BYTES_MAX) };
-        gateway.router.read(node, ReadRequest { bytes_max, wait_max, ..read })
-    });
-    let reply = reply.await;
+    let reply = read_shard(gateway, context, request, &position, shard.group).await;
     record_read(gateway, &map, position.shard, &reply, request.wait_max.is_zero().then_some(started));
     let mut reply = reply.map_err(|error| match error {
         NodeError::NoSuchShard { .. } => absent(),
@@ -86,15 +65,50 @@ pub(crate) async fn read(
         }
         error => resolve::shard_read_failed(&error, &position.name, shard, position.next),
     })?;
+
     let records = encryption::decrypt_records(gateway, position.stream, shard, &mut reply).await?;
+    let waits_until = started.saturating_add(request.wait_max);
     let is_over = reply.ended && is_over(gateway, &position, &records, waits_until).await;
-    output(gateway, &map, shard, position, (reply, records), is_over)
+    output(gateway, &map, shard, position, reply, records, is_over)
+}
+
+/// Requests the records from `group`, within the limits of a call.
+async fn read_shard(
+    gateway: &Gateway,
+    context: &RequestContext,
+    request: &GetRecords,
+    position: &Position,
+    group: GroupId,
+) -> Result<ReadReply, NodeError> {
+    let bytes_max = request.bytes_max.unwrap_or(limits::GET_RECORDS_BYTES_MAX).min(limits::GET_RECORDS_BYTES_MAX);
+    let read = ReadRequest {
+        group,
+        shard: ShardKey { stream: position.stream, shard: position.shard },
+        from: position.next,
+        records_max: request.limit.unwrap_or(limits::GET_RECORDS_COUNT_MAX).min(limits::GET_RECORDS_COUNT_MAX),
+        bytes_max: if request.wait_max.is_zero() { bytes_max } else { batch_bytes(&gateway.options.memory, bytes_max) },
+        wait_max: request.wait_max,
+        subscription: None,
+        attempt: Attempt::First,
+    };
+
+    let timeout = gateway.options.read_timeout;
+    let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
+    let reply = gateway.call_shard(read, deadline, |node, read| {
+        // A retry waits only for the remaining time, and leaves `timeout` for the response.
+        let left = gateway.time_left(deadline).saturating_sub(timeout);
+        let wait_max = read.wait_max.min(left.max(WAIT_MIN));
+        let bytes_max =
+            if read.attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(RETRY_BYTES_MAX) };
+        gateway.router.read(node, ReadRequest { bytes_max, wait_max, ..read })
+    });
+    reply.await
 }
 
 /// Whether readers should see the shard as ended. A shard is sealed before its children open, and until then it reads
 /// like an idle open shard. A long poll spends its remaining time waiting for the children.
 async fn is_over(gateway: &Gateway, position: &Position, records: &ReadRecords, waits_until: Duration) -> bool {
-    let left = waits_until.saturating_sub(gateway.env.clock.monotonic());
+    let left = gateway.time_left(waits_until);
     let timeout = if records.last().is_none() { left } else { Duration::ZERO };
     let is_closed = |map: &StreamMap| !map.shard(position.shard).is_some_and(|shard| shard.is_open());
     let closed = parking::wait(&gateway.view, position.stream, timeout, is_closed).await;
@@ -103,7 +117,8 @@ async fn is_over(gateway: &Gateway, position: &Position, records: &ReadRecords, 
 
 /// Decrypts the iterator and checks that it has not expired.
 pub(crate) fn decrypt_iterator(gateway: &Gateway, request: &GetRecords) -> Result<Position, ApiError> {
-    let (view, now) = (gateway.view.load(), gateway.now());
+    let view = gateway.view.load();
+    let now = gateway.now();
     let position = Position::decrypt(&request.iterator.0, token_keys(&view)?, now).map_err(|error| match error {
         TokenError::InvalidToken(_) => messages::invalid_iterator(),
         TokenError::KeyExpired(KeyExpired { issued_until }) => {
@@ -128,6 +143,7 @@ async fn stream_of(
     if request.stream_arn.as_ref().is_some_and(is_other) {
         return Err(messages::invalid_iterator());
     }
+
     let look = || gateway.view.load().map.stream(position.stream).cloned();
     let map = match look() {
         Some(map) => map,
@@ -147,12 +163,14 @@ fn output(
     map: &StreamMap,
     shard: &Shard,
     position: Position,
-    (reply, records): (ReadReply, ReadRecords),
+    reply: ReadReply,
+    records: ReadRecords,
     is_over: bool,
 ) -> Result<GetRecordsOutput<ReadRecords>, ApiError> {
     assert!(reply.next >= position.next, "I5: an iterator went back from {:?} to {:?}", position.next, reply.next);
     // Reload the view: keys may have rotated and children may have opened while the read waited.
-    let (view, now) = (gateway.view.load(), gateway.now());
+    let view = gateway.view.load();
+    let now = gateway.now();
     let (next, child_shards) = if is_over {
         let map = view.map.stream(position.stream).map_or(map, |map| &**map);
         (None, children(map, shard.id))
@@ -160,6 +178,7 @@ fn output(
         let following = Position { next: reply.next, issued: now, ..position };
         (Some(ShardIterator(following.encrypt(token_keys(&view)?.issuing_key(now), &*gateway.env.random))), Vec::new())
     };
+
     let trimmed = reply.trimmed.map(|last| TrimGap::new(shard.epoch(), last));
     Ok(GetRecordsOutput { records, next, millis_behind_latest: reply.millis_behind_latest, child_shards, trimmed })
 }

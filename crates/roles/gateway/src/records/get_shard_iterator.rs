@@ -24,8 +24,10 @@ pub(crate) async fn get_shard_iterator(
         _ => error,
     })?;
     let (map, shard) = known_shard(gateway, context, map, id).await?;
+
     let now = gateway.now();
     let next = first_shown(gateway, context, &map, &shard, request.start).await?;
+
     let position =
         Position { stream: map.stream.uid, name: map.stream.name.clone(), shard: shard.id, next, issued: now };
     let view = gateway.view.load();
@@ -105,7 +107,8 @@ async fn checked(
     shard: &Shard,
     number: SequenceNumber,
 ) -> Result<SequenceNumber, ApiError> {
-    let (text, name) = (number.to_string(), &map.stream.name);
+    let text = number.to_string();
+    let name = &map.stream.name;
     if number.epoch.shard != shard.id {
         return Err(messages::starting_number_of_other_shard(number.epoch.shard, shard.id));
     }

@@ -69,6 +69,7 @@ pub(super) async fn find_stored(
     if ids.is_empty() || (former.is_empty() && !with_open && !is_resharded()) {
         return Ok(Vec::new());
     }
+
     let look_up = async |(group, shards): (GroupId, Vec<Candidates>)| {
         let item = |(shard, positions): &Candidates| PutItem {
             shard: ShardKey { stream: map.stream.uid, shard: *shard },
@@ -79,11 +80,13 @@ pub(super) async fn find_stored(
         // A put that will not be sent needs no fence.
         let routed_by = (!with_open).then(|| RoutedBy::of(map));
         let request = Arc::new(PutRequest { group, request_id: RequestId(0), issued: now, items, routed_by });
+
         let call = |node: Arc<dyn StorageNode>| {
             let request = Arc::clone(&request);
             async move { node.put(request, Attempt::First).await }
         };
         let reply = gateway.router.call(group, deadline, call).await?;
+
         let mut found = Vec::new();
         for ((shard, positions), results) in shards.into_iter().zip(reply.results) {
             let known = positions.into_iter().zip(results).filter(|(_, result)| *result != RecordResult::Closed);
@@ -91,6 +94,7 @@ pub(super) async fn find_stored(
         }
         Ok::<_, NodeError>(found)
     };
+
     let look_up_all = || {
         let mut lookups = Vec::new();
         for lookup in plan(&gateway.view, map, records, former, with_open, now) {
@@ -99,6 +103,7 @@ pub(super) async fn find_stored(
         futures::future::try_join_all(lookups)
     };
     let found = Box::pin(gateway.view.follow_moves(&gateway.env, deadline, look_up_all)).await?;
+
     let mut found: Vec<Found> = found.into_iter().flatten().collect();
     // One ancestor may report a record as settled while another has its location. The last result counts.
     found.sort_by_key(|(_, _, result)| *result != RecordResult::Settled);
@@ -139,7 +144,9 @@ fn plan(
             to_visit.entry(map.route(key).id).or_default().push(Trail { key, is_former: true, ..trail });
         }
     }
-    let (mut full, mut filling) = (Vec::new(), BTreeMap::<GroupId, (usize, Vec<Candidates>)>::new());
+
+    let mut full = Vec::new();
+    let mut filling = BTreeMap::<GroupId, (usize, Vec<Candidates>)>::new();
     // Children have higher ids than their parents, so each shard is visited once.
     while let Some((id, records)) = to_visit.pop_last() {
         let shard = map.shard(id).expect("only shards of the map are visited");
@@ -150,6 +157,7 @@ fn plan(
                 to_visit.entry(parent.id).or_default().push(*record);
             }
         }
+
         let mut positions: Vec<_> = records
             .iter()
             .filter(|trail| with_open || trail.is_former || !shard.is_open())

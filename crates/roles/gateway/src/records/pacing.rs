@@ -135,6 +135,7 @@ impl Pacing {
         if self.call_bytes.load(Ordering::Relaxed) > self.bytes_max && pacing.is_slow_for(bytes) {
             return Err(pacing.reject(group));
         }
+
         let is_overloaded = Instant::now() < pacing.state.lock().overloaded_until;
         let admitted = async {
             let _turn = pacing.turn.lock().await;

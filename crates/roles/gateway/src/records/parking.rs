@@ -4,6 +4,7 @@
 //! A parked put keeps its records and its backlog permit, which bounds the parked bytes. Parked calls resume
 //! concurrently and in no order. docs/internals/adr/0010-resharding.md explains why.
 
+use super::pacing::BacklogPermit;
 use super::route::Part;
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{NodeError, PutReply, RecordResult, ViewWatch};
@@ -16,6 +17,7 @@ use std::time::Duration;
 #[derive(Default)]
 pub(super) struct Unrouted {
     pub positions: BTreeSet<usize>,
+    pub permits: Vec<BacklogPermit>,
     /// Each with the group that reported it.
     closed: BTreeSet<(ShardId, GroupId)>,
 }
@@ -39,7 +41,8 @@ impl Unrouted {
         if self.positions.is_empty() || timeout.is_zero() {
             return None;
         }
-        let (stream, records) = (&map.stream, self.positions.len());
+        let stream = &map.stream;
+        let records = self.positions.len();
         tracing::debug!(stream = %stream.name, records, shards = ?self.closed, "records wait for a newer shard map");
         let is_rerouted = |next: &StreamMap| {
             let is_open_in = |id, group| next.shard(id).is_some_and(|shard| shard.is_open() && shard.group == group);

@@ -3,8 +3,9 @@
 //! Each part continues in [`StorageNode::put`] on its group's leader, which `anabranch-storage` implements.
 
 use super::pacing::BacklogPermit;
-use super::route::Part;
-use super::{cap, compression, distribution, identities, parking, plaintext};
+use super::parking::Unrouted;
+use super::route::{IndexedRecord, Part};
+use super::{cap, compression, distribution, identities, plaintext};
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::PutMeter;
@@ -15,7 +16,7 @@ use anabranch_api::{
 };
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
-use anabranch_types::{AccountId, GroupId, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits};
+use anabranch_types::{AccountId, GroupId, HashKey, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +30,7 @@ pub(crate) async fn put_records(
 ) -> Result<PutRecordsOutput, ApiError> {
     let map = resolve::served_stream(gateway, context, &request.stream).await?;
     check_sizes(&map, &request.entries)?;
+
     let mut meter = PutMeter::start(gateway, request.entries.len());
     let results = put(gateway, context, &map, Operation::PutRecords, request.entries, &mut meter).await;
     meter.finish(gateway, &map, Operation::PutRecords);
@@ -43,12 +45,7 @@ pub(crate) async fn check_keys(
     operation: Operation,
     entries: Vec<PutEntry>,
 ) -> Result<(), ApiError> {
-    let deadline = gateway.deadline(context, gateway.options.put_timeout);
-    let map = distribution::map_for(gateway, map, &entries).await?;
-    let (keys, records) = distribution::records(&map, entries);
-    let mut records = encryption::encrypt_records(gateway, &map, records, deadline).await?;
-    let rejected = distribution::reject_keyless(&map, operation, &keys, &mut records);
-    rejected.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+    Put::prepare(gateway, context, map, entries).await?.reject_keyless(operation)
 }
 
 /// Writes `entries` independently and returns their results in order. Records are routed again if their shard or the
@@ -67,79 +64,141 @@ pub(crate) async fn put(
     entries: Vec<PutEntry>,
     meter: &mut PutMeter,
 ) -> Result<Vec<PutResult>, ApiError> {
-    let mut results: Vec<Option<PutResult>> = vec![None; entries.len()];
     let _open = gateway.pacing.open_call(entries.iter().map(|entry| entry.data.len()).sum());
-    let deadline = gateway.deadline(context, gateway.options.put_timeout);
-    let mut map = distribution::map_for(gateway, map, &entries).await?;
-    let (ids, mut request_id) = (identities::of_call(gateway, context, &map, entries.len()), context.request_id);
+    let mut put = Put::prepare(gateway, context, map, entries).await?;
     #[cfg(feature = "planted-bugs")]
-    let ids = planted::as_request_id(context, ids, &mut request_id);
-    let (keys, records) = distribution::records(&map, entries);
-    // Encrypt once, so that a retry sends identical bytes to whichever shard it reaches.
-    let mut records = encryption::encrypt_records(gateway, &map, records, deadline).await?;
-    let capped = cap::admit(gateway, &map).await;
-    // The whole call can fail only until a record may be stored.
-    let mut can_fail = true;
+    planted::use_writer_as_request_id(&mut put);
+    let capped = cap::admit(gateway, &put.map).await;
+
     loop {
-        let former = distribution::apply(gateway, &map, &keys, &ids, &mut records);
-        let lookup = identities::find_stored(gateway, &map, &ids, &records, &former, capped.is_err(), deadline);
-        let found = match lookup.await {
-            Ok(found) => found,
-            Err(error) if can_fail => return Err(ancestor_failed(&error)),
+        let former = distribution::apply(gateway, &put.map, &put.keys, &put.ids, &mut put.records);
+        match put.skip_stored(&former, capped.is_err(), meter).await {
+            Ok(()) => {}
+            Err(error) if put.can_fail => return Err(ancestor_failed(&error)),
             // The records keep the error of the previous iteration.
             Err(_) => break,
-        };
-        if !found.is_empty() {
-            can_fail = false;
-            records.iter().for_each(|(position, _)| results[*position] = None);
-            for (position, shard, result) in found {
-                results[position] = Some(to_result(context.account, &map, (epoch_of(&map, shard), false), result));
-                meter.count_repeated(result);
-            }
-            records.retain(|(position, _)| results[*position].is_none());
         }
+
         // Not before the lookup: an earlier attempt may have stored the record while the stream was `AUTO`.
-        for (position, error) in distribution::reject_keyless(&map, operation, &keys, &mut records) {
-            if can_fail {
-                return Err(error);
-            }
-            results[position] = Some(Err(error));
-        }
+        put.reject_keyless(operation)?;
         if let Err(error) = &capped {
-            records.iter().for_each(|(position, _)| results[*position] = Some(Err(error.clone())));
-            meter.count_capped(records.len() as u64);
+            put.records.iter().for_each(|(position, _)| put.results[*position] = Some(Err(error.clone())));
+            meter.count_capped(put.records.len() as u64);
             break;
         }
-        let mut parts = compression::split(gateway, &map, &mut records, &ids, request_id).await;
-        capped.iter().flatten().for_each(|stream| stream.charge(parts.iter().map(Part::plain_bytes).sum()));
-        let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, deadline))).await;
-        count(gateway, &map, &parts, &sent, meter);
-        check_overloaded_retry(context, &ids, &sent)?;
-        let failure = whole_call_error(&sent).filter(|_| can_fail);
-        let failure = failure.map(|error| failed(gateway, parts[0].request.group, error));
-        can_fail = failure.is_some();
-        let (mut left, mut parked) = (parking::Unrouted::default(), Vec::new());
-        for (part, sent) in parts.iter().zip(sent) {
-            let reply = sent.reply.as_ref();
-            left.add(part, reply);
-            let outcome = reply.map_err(|error| failed(gateway, part.request.group, error));
-            collect(context.account, &map, part, outcome, &mut results);
-            parked.extend(sent.parked);
+
+        let mut parts = compression::split(gateway, &put.map, &mut put.records, &put.ids, put.request_id).await;
+        if let Ok(Some(stream)) = &capped {
+            stream.charge(parts.iter().map(Part::plain_bytes).sum());
         }
-        drop(parts);
-        records.retain(|(position, _)| left.positions.contains(position));
-        let timeout = deadline.saturating_sub(gateway.env.clock.monotonic());
-        map = match (left.next_map(&gateway.view, &map, timeout).await, failure) {
-            (Some(next), _) => next,
+        let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, put.deadline))).await;
+        count(gateway, &put.map, &parts, &sent, meter);
+
+        check_overloaded_retry(context, &put.ids, &sent)?;
+        let failure = whole_call_error(&sent).filter(|_| put.can_fail);
+        let failure = failure.map(|error| failed(gateway, parts[0].request.group, error));
+        put.can_fail = failure.is_some();
+
+        let unrouted = put.settle(parts, sent);
+        match (unrouted.next_map(&gateway.view, &put.map, gateway.time_left(put.deadline)).await, failure) {
+            (Some(next), _) => put.reroute(next),
             (None, Some(error)) => return Err(error),
             (None, None) => break,
-        };
-        drop(parked);
+        }
+    }
+
+    Ok(put.results.into_iter().map(|result| result.expect("every record was routed to one part")).collect())
+}
+
+/// The state of a call to [`put`]. `keys`, `ids` and `results` are by position in the request.
+struct Put<'a> {
+    gateway: &'a Gateway,
+    context: &'a RequestContext,
+    deadline: Duration,
+    map: Arc<StreamMap>,
+    request_id: RequestId,
+    keys: Vec<distribution::Keys>,
+    ids: Vec<RecordId>,
+    /// The records that remain to be sent.
+    records: Vec<IndexedRecord>,
+    results: Vec<Option<PutResult>>,
+    /// The whole call can fail only until a record may be stored.
+    can_fail: bool,
+}
+
+impl<'a> Put<'a> {
+    async fn prepare(
+        gateway: &'a Gateway,
+        context: &'a RequestContext,
+        map: &Arc<StreamMap>,
+        entries: Vec<PutEntry>,
+    ) -> Result<Self, ApiError> {
+        let results = vec![None; entries.len()];
+        let deadline = gateway.deadline(context, gateway.options.put_timeout);
+        let map = distribution::map_for(gateway, map, &entries).await?;
+        let ids = identities::of_call(gateway, context, &map, entries.len());
+        let request_id = context.request_id;
+
+        let (keys, records) = distribution::records(&map, entries);
+        // Encrypt once, so that a retry sends identical bytes to whichever shard it reaches.
+        let records = encryption::encrypt_records(gateway, &map, records, deadline).await?;
+        Ok(Put { gateway, context, deadline, map, request_id, keys, ids, records, results, can_fail: true })
+    }
+
+    /// Gives the records that [`identities::find_stored`] finds their earlier results.
+    async fn skip_stored(
+        &mut self,
+        former: &[HashKey],
+        is_capped: bool,
+        meter: &mut PutMeter,
+    ) -> Result<(), NodeError> {
+        let Put { gateway, context, map, ids, records, results, .. } = self;
+        let found = identities::find_stored(gateway, map, ids, records, former, is_capped, self.deadline).await?;
+        if found.is_empty() {
+            return Ok(());
+        }
+
+        self.can_fail = false;
+        records.iter().for_each(|(position, _)| results[*position] = None);
+        for (position, shard, result) in found {
+            results[position] = Some(to_result(context.account, map, epoch_of(map, shard), false, result));
+            meter.count_repeated(result);
+        }
+        records.retain(|(position, _)| results[*position].is_none());
+        Ok(())
+    }
+
+    fn reject_keyless(&mut self, operation: Operation) -> Result<(), ApiError> {
+        for (position, error) in distribution::reject_keyless(&self.map, operation, &self.keys, &mut self.records) {
+            if self.can_fail {
+                return Err(error);
+            }
+            self.results[position] = Some(Err(error));
+        }
+        Ok(())
+    }
+
+    /// Stores the results of `parts`, and keeps only the records that need a newer map.
+    fn settle(&mut self, parts: Vec<Part>, sent: Vec<PartResult>) -> Unrouted {
+        let mut unrouted = Unrouted::default();
+        for (part, sent) in parts.iter().zip(sent) {
+            let reply = sent.reply.as_ref();
+            unrouted.add(part, reply);
+            unrouted.permits.extend(sent.parked);
+
+            let outcome = reply.map_err(|error| failed(self.gateway, part.request.group, error));
+            collect(self.context.account, &self.map, part, outcome, &mut self.results);
+        }
+        self.records.retain(|(position, _)| unrouted.positions.contains(position));
+        unrouted
+    }
+
+    fn reroute(&mut self, map: Arc<StreamMap>) {
+        self.map = map;
         // Use a new request id. The next group may be the same one or a copy of it, which would deduplicate the old id
         // and report the shard closed again.
-        request_id = RequestId(gateway.env.random.u128());
+        self.request_id = RequestId(self.gateway.env.random.u128());
     }
-    Ok(results.into_iter().map(|result| result.expect("every record was routed to one part")).collect())
 }
 
 fn count(gateway: &Gateway, map: &StreamMap, parts: &[Part], sent: &[PartResult], meter: &mut PutMeter) {
@@ -180,11 +239,13 @@ async fn send(gateway: &Gateway, part: &mut Part, deadline: Duration) -> PartRes
         part.request = request;
         sent = try_send(gateway, part, deadline).await;
     }
+
     if let Err(error) = &sent.reply
         && !error.is_stale_routing()
         && !error.is_overloaded()
     {
-        let (group, view) = (part.request.group, gateway.view.load());
+        let group = part.request.group;
+        let view = gateway.view.load();
         let cause = if view.map.is_available(group) { error.to_string() } else { lost_majority(group) };
         gateway.failures.record(group, part.count(), &cause, gateway.env.clock.monotonic());
     }
@@ -196,6 +257,7 @@ async fn try_send(gateway: &Gateway, part: &Part, deadline: Duration) -> PartRes
         Ok(permit) => permit,
         Err(error) => return PartResult { reply: Err(error), parked: None },
     };
+
     let reply = paced_write(gateway, part, deadline).await;
     let is_parked = match &reply {
         Ok(reply) => reply.results.iter().flatten().any(|result| *result == RecordResult::Closed),
@@ -205,7 +267,7 @@ async fn try_send(gateway: &Gateway, part: &Part, deadline: Duration) -> PartRes
 }
 
 async fn paced_write(gateway: &Gateway, part: &Part, deadline: Duration) -> Result<PutReply, NodeError> {
-    let left = deadline.saturating_sub(gateway.env.clock.monotonic());
+    let left = gateway.time_left(deadline);
     let slot = gateway.pacing.admit(part.request.group, part.bytes(), left / 2).await?;
     let reply = write(gateway, &part.request, deadline, slot.queued_bytes).await;
     let is_stored = |result: &RecordResult| matches!(result, RecordResult::Stored { .. });
@@ -226,6 +288,7 @@ async fn write(
     if attempt == Attempt::Retry || !is_too_old {
         return Ok(reply);
     }
+
     // The router tries the node that just responded first.
     let request_times = |node: Arc<dyn StorageNode>| async move { node.wall_times().await };
     let Ok(times) = gateway.router.call(request.group, deadline, request_times).await else { return Ok(reply) };
@@ -235,6 +298,7 @@ async fn write(
         leader = %times.stamped,
         "put rejected for clock skew: resending with the leader's time"
     );
+
     let request_id = RequestId(gateway.env.random.u128());
     let reissued = PutRequest { request_id, issued: times.stamped, ..PutRequest::clone(request) };
     put_by_leader(gateway, &Arc::new(reissued), deadline, queued_bytes).await.map(|(reply, _)| reply)
@@ -287,7 +351,7 @@ fn collect(
         let epoch = epoch_of(map, item.shard.shard);
         for (nth, (position, record)) in positions.iter().zip(item.records.infos()).enumerate() {
             results[*position] = Some(match &reply {
-                Ok(reply) => to_result(account, map, (epoch, record.is_encrypted), reply.results[index][nth]),
+                Ok(reply) => to_result(account, map, epoch, record.is_encrypted, reply.results[index][nth]),
                 Err(error) => Err(error.clone()),
             });
         }
@@ -301,7 +365,8 @@ fn epoch_of(map: &StreamMap, shard: ShardId) -> ShardEpoch {
 fn to_result(
     account: AccountId,
     map: &StreamMap,
-    (epoch, is_encrypted): (ShardEpoch, bool),
+    epoch: ShardEpoch,
+    is_encrypted: bool,
     result: RecordResult,
 ) -> PutResult {
     let shard = epoch.shard;
@@ -400,17 +465,16 @@ pub(crate) fn record_bytes_max(gateway: &Gateway, context: &RequestContext, stre
 
 #[cfg(feature = "planted-bugs")]
 mod planted {
-    use anabranch_api::{Numbering, RequestContext};
+    use anabranch_api::Numbering;
     use anabranch_runtime::planted::{Bug, is_planted};
-    use anabranch_types::{RecordId, RequestId};
+    use anabranch_types::RequestId;
 
-    pub fn as_request_id(context: &RequestContext, ids: Vec<RecordId>, request_id: &mut RequestId) -> Vec<RecordId> {
-        match context.numbering {
-            Numbering::ByPosition(writer) if is_planted(Bug::InvocationAsRequestId) => {
-                *request_id = RequestId(writer.0);
-                Vec::new()
-            }
-            _ => ids,
+    pub(super) fn use_writer_as_request_id(put: &mut super::Put<'_>) {
+        if let Numbering::ByPosition(writer) = put.context.numbering
+            && is_planted(Bug::InvocationAsRequestId)
+        {
+            put.request_id = RequestId(writer.0);
+            put.ids.clear();
         }
     }
 }
@@ -419,7 +483,7 @@ mod planted {
 mod tests {
     use super::*;
     use anabranch_cluster::{PutItem, PutRecordIn, ShardKey};
-    use anabranch_types::{HashKey, StreamUid, Timestamp};
+    use anabranch_types::{StreamUid, Timestamp};
 
     #[test]
     fn a_reply_without_one_result_per_record_has_an_unknown_outcome() {

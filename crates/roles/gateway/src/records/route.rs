@@ -60,6 +60,7 @@ pub(crate) fn split(
     let mut routed: Vec<Routed> = records.iter().enumerate().map(route).collect();
     // The stable sort is fast on the runs that a Produce call consists of.
     routed.sort();
+
     let item = |routed: &[Routed]| {
         let own = routed.iter().map(|(_, _, index)| &records[*index]);
         let positions: Vec<usize> = own.clone().map(|(position, _)| *position).collect();
@@ -71,6 +72,7 @@ pub(crate) fn split(
         };
         (item, positions)
     };
+
     let routed_by = (!ids.is_empty()).then(|| RoutedBy::of(map));
     let part = |routed: &[Routed]| {
         let (items, positions) = routed.chunk_by(|one, next| one.1 == next.1).map(item).unzip();

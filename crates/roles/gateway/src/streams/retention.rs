@@ -146,7 +146,7 @@ pub(crate) async fn wait_until_applied(
     uid: StreamUid,
     recorded: MapVersion,
 ) {
-    let wait = gateway.deadline(context, PROPAGATION_TIMEOUT).saturating_sub(gateway.env.clock.monotonic());
+    let wait = gateway.time_left(gateway.deadline(context, PROPAGATION_TIMEOUT));
     let is_applied = |view: &ClusterView| {
         let stream = view.map.stream(uid);
         view.map.version() >= recorded && stream.is_none_or(|map| map.stream.retention_changes.pending.is_none())

@@ -75,7 +75,7 @@ impl Caller<'_> {
     /// Watches the leases of all streams, because a worker can take a lease of any of them.
     async fn check_stopped(&self, table: &str, old: &LeasesByKey, until: Duration) -> Result<(), ApiError> {
         loop {
-            let left = until.saturating_sub(self.gateway.env.clock.monotonic());
+            let left = self.gateway.time_left(until);
             let leases = read_leases(self.gateway, self.context, table).await?;
             if leases.iter().any(|lease| lease.counter != old.get(&lease.key).and_then(|old| old.counter)) {
                 let cause = "has workers that still renew their leases. Stop them, then reset again";
