@@ -149,7 +149,8 @@ impl Backpressure {
     /// Joins the queue for `bytes` of the share, unless too many streams wait.
     fn await_turn(&mut self, bytes: u32) -> bool {
         let Ok(permission) = Arc::clone(&self.share.waits).try_acquire_owned() else { return false };
-        let (quota, share) = (Arc::clone(self.held.quota.semaphore()), Arc::clone(&self.share.bytes));
+        let quota = Arc::clone(self.held.quota.semaphore());
+        let share = Arc::clone(&self.share.bytes);
         self.turn = Turn::Awaited(Box::pin(async move {
             let _permission = permission;
             let quota = quota.acquire_many_owned(bytes).await.expect("the semaphore is never closed");

@@ -189,7 +189,8 @@ impl CallMemory {
     /// Takes the charge of a fully processed request, so that a long-lived response does not keep it.
     pub fn take_charge(&self) -> Charge {
         let mut state = self.state.lock();
-        (state.held, state.untaken) = (0, 0);
+        state.held = 0;
+        state.untaken = 0;
         state.elements.shrink_to(0);
         state.wait = None;
         std::mem::replace(&mut state.charge, self.open_charge())

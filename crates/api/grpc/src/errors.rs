@@ -53,7 +53,8 @@ impl CallError {
 
     /// Converts to a status with [`proto::Error`] in its details.
     pub fn to_status(&self) -> Status {
-        let (code, message) = (status_code(self.error.code), bounded(&self.error.message).into_owned());
+        let code = status_code(self.error.code);
+        let message = bounded(&self.error.message).into_owned();
         let details = Details {
             code: code as i32,
             message: message.clone(),

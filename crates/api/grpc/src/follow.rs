@@ -70,6 +70,7 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
     let mut is_behind = false;
     let mut growth = 1;
     let limits = &call.shared.options.limits;
+
     loop {
         let catch_up = if is_behind { call.shared.catch_ups.try_acquire().ok() } else { None };
         let bytes_max = if catch_up.is_some() { limits.catch_up_bytes * growth } else { limits.follow_bytes };
@@ -95,6 +96,7 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
             }
             Err(error) => return Err(CallError::from(error).to_status()),
         };
+
         cursor.last = page.records.last().or(cursor.last);
         let next = page.next.clone();
         is_behind = page.millis_behind_latest > 0;
@@ -105,11 +107,13 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
                 return Ok(());
             }
         }
+
         let Some(next) = next else { return Ok(()) };
         cursor.iterator = next;
         let is_quick = catch_up.is_some() && call.env.clock.monotonic() - begun < QUICK_READ;
         growth = if is_quick { GROWTH_MAX.min(growth * 2) } else { 1 };
-        (wait_max, is_first) = (call.shared.options.timeouts.follow_wait, false);
+        wait_max = call.shared.options.timeouts.follow_wait;
+        is_first = false;
     }
 }
 

@@ -131,7 +131,8 @@ impl RequestMessages {
                 return Poll::Ready(Ok(None));
             };
             // Trailers are ignored.
-            (self.chunk, self.is_chunk_charged) = (frame.into_data().unwrap_or_default(), false);
+            self.chunk = frame.into_data().unwrap_or_default();
+            self.is_chunk_charged = false;
             if let Some((progress, _)) = &self.timeout {
                 progress.received(self.chunk.len());
             }

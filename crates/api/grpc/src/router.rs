@@ -94,10 +94,11 @@ impl GrpcApi {
     /// Creates the API. Its tasks run in the server's API task group, not in that of `env`.
     pub fn new(backend: Backend<dyn Kinesis>, options: GrpcOptions, env: Env) -> Self {
         let semaphore = |max: usize| Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
-        let (long_streams, public_streams) =
-            (semaphore(options.limits.long_streams_max), semaphore(options.limits.public_streams_max));
+        let long_streams = semaphore(options.limits.long_streams_max);
+        let public_streams = semaphore(options.limits.public_streams_max);
         let catch_ups = semaphore(options.limits.catch_ups_max);
-        let (authenticator, reflection) = (Authenticator::new(&options), Reflection::new());
+        let authenticator = Authenticator::new(&options);
+        let reflection = Reflection::new();
         GrpcApi {
             backend,
             authenticator,
@@ -129,6 +130,18 @@ impl GrpcApi {
         Backpressure::new(self.produce_share.get_or_init(new).clone(), memory, self.env.clone(), timeouts.request)
     }
 
+    /// Not charged, so that probes succeed even when memory is exhausted.
+    async fn serve_health(
+        &self,
+        request: Request<Incoming>,
+        connection: &ConnectionContext,
+    ) -> Result<Response<Body>, Status> {
+        let calls =
+            HealthService { serving: connection.resolve(&self.backend).is_ok(), stopping: connection.tasks.stopping() };
+        let mut server = HealthServer::new(calls).accept_compressed(Gzip).max_decoding_message_size(HEALTH_BYTES_MAX);
+        Ok(infallible(server.call(stripped_head(request)).await))
+    }
+
     /// Health and reflection are always available, without credentials. All other services need an authenticated
     /// caller and a started node.
     async fn route(
@@ -139,18 +152,12 @@ impl GrpcApi {
         bytes: CallMemory,
     ) -> Result<Response<Body>, Status> {
         let (parts, body) = request.into_parts();
-        let (service, longest) = (service_of(&parts), self.shared.options.timeouts.request);
+        let service = service_of(&parts);
+        let longest = self.shared.options.timeouts.request;
         if service == HEALTH {
-            // Not charged, so that probes succeed even when memory is exhausted.
-            let calls = HealthService {
-                serving: connection.resolve(&self.backend).is_ok(),
-                stopping: connection.tasks.stopping(),
-            };
-            let mut server =
-                HealthServer::new(calls).accept_compressed(Gzip).max_decoding_message_size(HEALTH_BYTES_MAX);
-            let result = server.call(stripped_head(Request::from_parts(parts, body)));
-            return within(longest, async { Ok(infallible(result.await)) }).await;
+            return within(longest, self.serve_health(Request::from_parts(parts, body), &connection)).await;
         }
+
         let shared_body = RequestBody::new(body);
         let messages = |bytes_max| RequestMessages::new(&parts, shared_body.clone(), bytes.clone(), bytes_max);
         let mut body = match service {
@@ -169,15 +176,18 @@ impl GrpcApi {
             }
             _ => return Err(no_such_service()),
         };
+
         let to_status = |error: ApiError| CallError::from(error).to_status();
         let backend = connection.resolve(&self.backend).map_err(to_status)?;
-        let (client, now) = (connection.client_name.as_ref(), self.env.clock.wall());
+        let client = connection.client_name.as_ref();
+        let now = self.env.clock.wall();
         let caller = self.authenticator.identify(&parts, client, connection.origin, now).map_err(|error| {
             let action = format!("grpc:{}", method_of(parts.uri.path()));
             self.authenticator.verifier.audit_rejection(&parts, id, connection.origin, &action, error.code.name());
             to_status(error)
         })?;
         connection.set_authenticated();
+
         let granted = parts.headers.get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
         let call = Call {
             service: backend,
@@ -190,6 +200,7 @@ impl GrpcApi {
             shared: Arc::clone(&self.shared),
             env: Env { tasks: connection.tasks, ..self.env.clone() },
         };
+
         let inbox = body.open_inbox();
         let operation = parts.uri.path().rsplit('/').next().unwrap_or_default();
         let progress = body.start_timeout(longest, transfer_grace(operation));

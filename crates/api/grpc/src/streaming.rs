@@ -51,7 +51,8 @@ where
 {
     let (messages, waiting) = mpsc::channel(BUFFERED_MESSAGES_MAX);
     let (end, ended) = oneshot::channel();
-    let (running, bytes) = (run(messages).instrument(keep_if_traced(Span::current)), call.bytes.clone());
+    let running = run(messages).instrument(keep_if_traced(Span::current));
+    let bytes = call.bytes.clone();
     call.env.tasks.spawn(name, OnFailure::Log, async move {
         let _permit = permit;
         let result = running.await;

@@ -76,8 +76,10 @@ impl BodyReader {
         if declared.is_some_and(|bytes| bytes > self.bytes_max as u64) {
             return Err(BodyError::TooLarge);
         }
+
         let mut charge = self.memory.open();
-        let (mut client_wait, reclaimed) = (None, CancellationToken::new());
+        let mut client_wait = None;
+        let reclaimed = CancellationToken::new();
         let mut hash = self.hashing.then(|| Context::new(&SHA256));
         let mut chunks = Chunks::new(declared.map(|bytes| bytes as usize));
         let started = Instant::now();
@@ -88,6 +90,7 @@ impl BodyReader {
                 () = reclaimed.cancelled() => return Err(BodyError::NoMemory),
             };
             let Some(data) = next else { break };
+
             let length = chunks.len().saturating_add(data.len());
             if length > self.bytes_max {
                 return Err(BodyError::TooLarge);
@@ -102,6 +105,7 @@ impl BodyReader {
                 client_wait.get_or_insert_with(wait).set_bytes(charge.bytes());
             }
         }
+
         let hash = hash.map(|context| context.finish());
         let hash = hash.and_then(|digest| digest.as_ref().try_into().ok()).unwrap_or_default();
         Ok(Collected { bytes: chunks.join(), hash, charge })
@@ -110,7 +114,8 @@ impl BodyReader {
     /// Reads and drops up to a few times the body limit, so that a client that writes before it reads sees its
     /// response. Returns whether the body has ended.
     pub(crate) async fn discard<B: Body<Data = Bytes> + Unpin>(&self, body: &mut B) -> bool {
-        let (started, mut discarded) = (Instant::now(), 0_usize);
+        let started = Instant::now();
+        let mut discarded = 0_usize;
         while discarded <= self.bytes_max.saturating_mul(DISCARD_FACTOR) {
             match self.next(body, started, discarded).await {
                 Ok(Some(data)) => discarded = discarded.saturating_add(data.len()),

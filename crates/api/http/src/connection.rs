@@ -71,11 +71,14 @@ impl HttpServer {
         let io = TokioIo::new(TrackedIo { io, activity: activity.clone(), malformed });
         let service = service_fn(|request: Request<Incoming>| {
             let open = activity.begin_request(request.version() == Version::HTTP_2);
-            let (server, state, client_name) = (Arc::clone(&self), state.clone(), client_name.clone());
+            let server = Arc::clone(&self);
+            let state = state.clone();
+            let client_name = client_name.clone();
             async move { Ok::<_, Infallible>(server.dispatch(request, state, client_name, open).await) }
         });
         let builder = builder(&self.options.limits, &self.options.timeouts);
         let mut connection = pin!(builder.serve_connection(io, service));
+
         let stopping = self.tasks_of(&state).stopping();
         let timeouts = &self.options.timeouts;
         let mut check_at = Instant::now() + timeouts.header_read;

@@ -37,7 +37,8 @@ pub fn gunzip(
     // The data ends with the decompressed size of its last member. It is only a hint, but usually exact.
     let declared = packed.last_chunk().map_or(0, |size| u32::from_le_bytes(*size) as usize);
     let mut capacity = declared.min(packed.len().saturating_mul(RATIO_MAX)).min(bytes_max);
-    let (mut decoder, mut plain) = (MultiGzDecoder::new(packed), Vec::new());
+    let mut decoder = MultiGzDecoder::new(packed);
+    let mut plain = Vec::new();
     loop {
         charge(capacity)?;
         // One more byte shows whether the data ends here.

@@ -76,8 +76,10 @@ impl HttpServer {
         let operation = service.operation(head);
         let span = info_span!("aws_request", %request_id, operation = operation.name, { SPAN_KIND } = Empty);
         continue_trace(&span, &head.headers);
+
         let exchange = Exchange { service, head, connection, request_id: RequestId(request_id.as_u128()), operation };
         let mut response = self.respond(&exchange, body).instrument(span).await;
+
         if response.status() == StatusCode::SERVICE_UNAVAILABLE {
             let millis = UNAVAILABLE_RETRY_MILLIS + self.env.random.u64() % UNAVAILABLE_RETRY_MILLIS;
             response.headers_mut().entry(RETRY_AFTER).or_insert(millis.into());
@@ -85,6 +87,7 @@ impl HttpServer {
         if head.headers.contains_key(ORIGIN) && head.method != Method::OPTIONS {
             cors::expose(&mut response);
         }
+
         let headers = response.headers_mut();
         headers.insert("x-amzn-requestid", HeaderValue::try_from(request_id.to_string()).expect("a UUID is ASCII"));
         headers.insert("x-amz-id-2", id_2);
@@ -109,10 +112,12 @@ impl HttpServer {
         {
             return response;
         }
+
         let _in_flight = GaugeGuard::enter(metrics::requests_in_flight());
         let started = self.env.clock.monotonic();
         let (reply, progress) = self.read_and_call(exchange, body).await;
         let elapsed = self.env.clock.monotonic().saturating_sub(started);
+
         let operation = reply.operation.unwrap_or(exchange.operation).name;
         metrics::requests(operation, reply.code).increment(1);
         metrics::request_seconds(operation).record(elapsed);
@@ -127,7 +132,8 @@ impl HttpServer {
             Either::Left(bytes) => full_body(self.hold_if_unauthenticated(bytes, head, connection).await),
             Either::Right(stream) => Either::Right(stream),
         });
-        (*response.status_mut(), *response.headers_mut()) = (reply.status, reply.headers);
+        *response.status_mut() = reply.status;
+        *response.headers_mut() = reply.headers;
         if head.version < Version::HTTP_2 && !is_body_consumed {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
@@ -143,6 +149,7 @@ impl HttpServer {
         if let Err(rejection) = self.check_head(exchange) {
             return (exchange.reject(rejection), BodyProgress::NotStarted);
         }
+
         let claim = self.verifier.check_head(head, service.signing_name(), self.env.clock.wall());
         let has_length = body.size_hint().exact().is_some();
         let collected = if claim.is_ok() {
@@ -166,6 +173,7 @@ impl HttpServer {
                 return (exchange.reject(rejection), progress);
             }
         };
+
         let progress = BodyProgress::Complete { bytes: bytes.len() };
         let reply = match claim.and_then(|claim| self.verifier.verify_claim(head, claim, &hash)) {
             Ok(signer) => match self.decompress(exchange, bytes, &mut charge) {
@@ -275,7 +283,9 @@ impl HttpServer {
             numbering: Numbering::None,
             stream_uid: None,
         };
-        let (env, memory) = (&self.api_env, &self.options.memory);
+
+        let env = &self.api_env;
+        let memory = &self.options.memory;
         let body_hash = self.verifier.needs_body_hash().then_some(hash);
         let call = service.call(Call { head, body, body_hash, context, env, memory, connection: &connection.close });
         match tokio::time::timeout(timeout + transfer_grace(operation.name) + DEADLINE_GRACE, call).await {

@@ -78,7 +78,9 @@ impl Events {
     }
 
     async fn next(&mut self) -> Option<(Bytes, Stage)> {
-        let (stopping, env, started) = (&self.stopping, &self.env, self.started);
+        let stopping = &self.stopping;
+        let env = &self.env;
+        let started = self.started;
         let drained = async {
             stopping.cancelled().await;
             wait_for_duration_min(env, started).await;

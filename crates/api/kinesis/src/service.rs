@@ -25,6 +25,7 @@ impl KinesisService {
             call.context.numbering = invocation::numbering(&call);
         }
         let Checked { operation, body } = checks::check(call.head, call.body)?;
+
         let encoding = body.encoding;
         let encoded = |error| WireError::Api(error, encoding);
         let backend = self.backend.get().map_err(encoded)?;

@@ -41,7 +41,8 @@ impl Credits {
         let fits = |account: &Account, cost: u64| i128::from(cost) <= account.free;
         let alone = self.bytes.free == i128::from(self.bytes.limit);
         if !fits(&self.records, records) || !(alone || fits(&self.bytes, bytes)) {
-            let (free_records, free_bytes) = (self.records.free, self.bytes.free);
+            let free_records = self.records.free;
+            let free_bytes = self.bytes.free;
             return Err(InsufficientCredits { records, bytes, free_records, free_bytes });
         }
         self.records.free -= i128::from(records);

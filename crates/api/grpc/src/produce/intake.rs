@@ -38,7 +38,8 @@ pub(super) fn packed(records: &Bytes, first_number: u64) -> impl Iterator<Item =
             record.ok_or_else(malformed)?;
         let too_high = || CallError::field("batch.first_number", "must leave a number for each record");
         let number = first_number.checked_add(at).ok_or_else(too_high)?;
-        let (key, bytes) = (PartitionKey::hash_key_of(&partition_key), (partition_key.len() + data.len()) as u64);
+        let key = PartitionKey::hash_key_of(&partition_key);
+        let bytes = (partition_key.len() + data.len()) as u64;
         let entry = match PartitionKey::from_utf8(partition_key) {
             Some(partition_key) => {
                 Ok(PutEntry { data, partition_key, explicit_hash_key: explicit_hash_key.map(HashKey) })

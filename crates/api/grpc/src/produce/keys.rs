@@ -63,10 +63,12 @@ impl Keys {
     pub fn release(&mut self) -> Option<QueuedRecord> {
         while let Some(name) = self.due.last() {
             if let Some(key) = self.tracked.get_mut(name) {
-                let (is_idle, route) = (key.started == 0, key.route);
+                let is_idle = key.started == 0;
+                let route = key.route;
                 let may_start = |next: &mut QueuedRecord| is_idle || (next.route == route && next.entry.is_ok());
                 if let Some(record) = key.held.pop_front_if(may_start) {
-                    (key.started, key.route) = (key.started + 1, record.route);
+                    key.started += 1;
+                    key.route = record.route;
                     return Some(record);
                 }
                 if is_idle {

@@ -27,12 +27,14 @@ impl Results {
     pub fn push(&mut self, number: u64, outcome: Outcome) {
         match outcome {
             Outcome::Stored(stored) if self.message.packed => {
-                let (ranges, own) = (&mut self.message.stored_ranges, stored.sequence_number);
+                let ranges = &mut self.message.stored_ranges;
+                let own = stored.sequence_number;
                 match ranges.last_mut().filter(|_| self.next == Some(own)) {
                     Some(range) => range.numbers.push(number),
                     None => {
                         let text = wire::stored_out(stored);
-                        let (shard_id, first_sequence_number) = (text.shard_id, text.sequence_number);
+                        let shard_id = text.shard_id;
+                        let first_sequence_number = text.sequence_number;
                         ranges.push(ProduceStoredRange { shard_id, first_sequence_number, numbers: vec![number] });
                     }
                 }
@@ -40,7 +42,8 @@ impl Results {
             }
             Outcome::Stored(stored) => {
                 let text = wire::stored_out(stored);
-                let (shard_id, sequence_number) = (text.shard_id, text.sequence_number);
+                let shard_id = text.shard_id;
+                let sequence_number = text.sequence_number;
                 self.message.stored.push(ProduceStored { number, shard_id, sequence_number });
             }
             Outcome::Failed(error) => {

@@ -151,7 +151,8 @@ impl Sequencer {
         self.outdated.retain(|(other, _)| *other != group);
         let results = outcome.unwrap_or_else(|error| vec![Err(error); records.len()]);
         assert_eq!(results.len(), records.len(), "the backend returns one result per record");
-        let (failures, mut again) = (self.keys.failures(), Vec::new());
+        let failures = self.keys.failures();
+        let mut again = Vec::new();
         let mut retried_keys = HashSet::new();
         for (record, result) in records.into_iter().zip(results) {
             match result {
@@ -176,7 +177,8 @@ impl Sequencer {
         for (record, error, pause) in again.into_iter().rev() {
             let queue = self.queue(record.route);
             queue.paused_until = queue.paused_until.max(now + pause);
-            (queue.records_max, queue.last_error) = (RETRY_RECORDS_MAX, Some(error));
+            queue.records_max = RETRY_RECORDS_MAX;
+            queue.last_error = Some(error);
             queue.records.push_front(record);
         }
         self.follow_results(failures);
@@ -261,7 +263,8 @@ impl Lane {
 impl Queue {
     /// Moves its first records into `call`, and fails those that cannot be sent. Returns whether the call is full.
     fn send(&mut self, call: &mut Vec<QueuedRecord>, bytes: &mut u64, keys: &mut Keys, now: Duration) -> bool {
-        let (before, records_max) = (call.len(), self.records_max);
+        let before = call.len();
+        let records_max = self.records_max;
         self.records_max = CALL_RECORDS_MAX.min(2 * records_max);
         while let Some(next) = self.records.front().filter(|_| call.len() - before < records_max) {
             if keys.finish_if_blocked(next) {

@@ -185,7 +185,8 @@ impl Session {
         inbound: &mut Streaming<ProduceRequest>,
         responses: &mpsc::Sender<ProduceResponse>,
     ) -> Result<(), End> {
-        let (clock, stopping) = (Arc::clone(&self.call.env.clock), self.call.env.tasks.stopping());
+        let clock = Arc::clone(&self.call.env.clock);
+        let stopping = self.call.env.tasks.stopping();
         let drain = self.call.shared.options.timeouts.produce_drain;
         // Set when the server stops reading: the deadline for pending results, and the final status.
         let mut closing: Option<(Duration, Status)> = None;
@@ -199,10 +200,12 @@ impl Session {
             if self.sequencer.is_idle() && !self.sequencer.has_results() && !self.is_reading {
                 return closing.map_or(Ok(()), |(_, status)| Err(End::Status(status)));
             }
+
             let now = clock.monotonic();
             let closes_at = closing.as_ref().map_or(Duration::MAX, |(at, _)| *at);
             let ends_at = self.call.ends_at.unwrap_or(Duration::MAX).min(closes_at);
             let wakes_at = self.sequencer.wakes_at().unwrap_or(Duration::MAX).min(ends_at);
+
             if self.sequencer.has_results() && responses.capacity() == 0 {
                 let charged = self.call.bytes.charged();
                 client_wait.get_or_insert_with(|| self.call.bytes.wait_for_client(charged)).set_bytes(charged);
@@ -275,13 +278,14 @@ impl Session {
         let ProduceBatch { batch: number, records, packed_records, first_number, .. } = batch;
         let (pending, bytes) = if packed_records.is_empty() {
             let records = records.into_iter().map(|record| Ok(record.into()));
-            self.enqueue(number, records, &writers, ("batch.records", ".entry"))?
+            self.enqueue(number, records, &writers, "batch.records", ".entry")?
         } else if records.is_empty() {
             let records = intake::packed(&packed_records, first_number);
-            self.enqueue(number, records, &writers, ("batch.packed_records", ""))?
+            self.enqueue(number, records, &writers, "batch.packed_records", "")?
         } else {
             return Err(CallError::field("batch.records", "must be empty in a packed batch").into());
         };
+
         if !self.batches.begin(number, Batch { pending, bytes, message_bytes }) {
             return Err(CallError::field("batch.batch", "must be above the number of every earlier batch").into());
         }
@@ -296,14 +300,18 @@ impl Session {
         batch: u64,
         records: impl Iterator<Item = Result<SentRecord, CallError>>,
         writers: &Writers,
-        (list, entry): (&str, &str),
+        list: &str,
+        entry: &str,
     ) -> Result<(usize, u64), CallError> {
         let deadline = self.call.env.clock.monotonic() + self.record_timeout;
         let distribution = self.follow_routes();
         // This node may not know yet that an on-demand stream has become `AUTO`, so the backend decides.
         let rules =
             if distribution.is_some() { RecordDistribution::Auto } else { RecordDistribution::UserPartitionKey };
-        let (bytes_max, mut count, mut bytes) = (self.record_bytes_max(), 0, 0);
+
+        let bytes_max = self.record_bytes_max();
+        let mut count = 0;
+        let mut bytes = 0;
         for record in records.take(BATCH_RECORDS_MAX + 1) {
             let record = record?;
             if self.last_record.replace(record.number).is_some_and(|last| record.number <= last) {
@@ -313,14 +321,17 @@ impl Session {
             let id = writers.id_of(&record).map_err(|error| error.within(&format!("{list}[{count}]")))?;
             let checked = record.entry.and_then(|entry| check(&entry, bytes_max, rules).map(|()| entry));
             let checked = checked.map_err(|error| error.within(&format!("{list}[{count}]{entry}")));
+
             let mut queued =
                 QueuedRecord { id, ..QueuedRecord::new(record.number, batch, record.key, checked, deadline) };
             if distribution == Some(RecordDistribution::Auto) {
                 queued.spread();
             }
             self.sequencer.push(queued);
-            (count, bytes) = (count + 1, bytes + record.bytes);
+            count += 1;
+            bytes += record.bytes;
         }
+
         if !(1..=BATCH_RECORDS_MAX).contains(&count) {
             return Err(CallError::field(list, "must have 1 to 5,000 records"));
         }
@@ -348,6 +359,7 @@ impl Session {
             let entries =
                 records.iter().map(|record| record.entry.clone().expect("a call has valid records")).collect();
             let request = PutRecords { stream: self.stream.clone(), entries };
+
             let timeout = self.call.request_timeout();
             let mut context = self.call.context_until(self.call.new_request_id(), now + timeout);
             context.stream_uid = Some(self.uid);
@@ -355,6 +367,7 @@ impl Session {
                 let ids = records.iter().map(|record| record.id.expect("a writer's records have identities"));
                 context.numbering = Numbering::Given(ids.collect());
             }
+
             let service = Arc::clone(&self.call.service);
             self.in_flight.push(
                 async move {
@@ -388,7 +401,8 @@ impl Session {
     /// They failed the whole call, and the other records can be retried. Returns whether it found any.
     fn reject_invalid(&mut self, lane: GroupId) -> bool {
         let distribution = self.follow_routes().unwrap_or_default();
-        let (bytes_max, mut found) = (self.record_bytes_max(), false);
+        let bytes_max = self.record_bytes_max();
+        let mut found = false;
         for record in self.sequencer.call(lane) {
             let checked = record.entry.as_ref().map_or(Ok(()), |entry| check(entry, bytes_max, distribution));
             if let Err(error) = checked {

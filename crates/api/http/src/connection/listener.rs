@@ -65,7 +65,8 @@ impl HttpServer {
     /// Each connection is a task of [`HttpServer::api_tasks`], so shutting that group down waits for
     /// open requests. Connections that open after the shutdown has begun serve no API calls.
     pub async fn serve<L: Listener>(self: Arc<Self>, mut listener: L, tls: Option<TlsIdentity>) {
-        let (stopping, draining) = (self.env.tasks.stopping(), self.api_env.tasks.stopping());
+        let stopping = self.env.tasks.stopping();
+        let draining = self.api_env.tasks.stopping();
         loop {
             let accepted = tokio::select! {
                 () = stopping.cancelled() => return,

@@ -250,7 +250,8 @@ fn faults_of(shape: &Shape, good: &Value, path: &str) -> Vec<Fault> {
     }));
     match &shape.kind {
         Kind::List { element, .. } => {
-            let (member, list) = (format!("{path}.1.member"), |entry: Value| json!([entry]));
+            let member = format!("{path}.1.member");
+            let list = |entry: Value| json!([entry]);
             faults.push(Fault::new(ErrorCode::Validation, list(Value::Null), messages::absent(&member)));
             if matches!(element.kind, Kind::Structure(_)) {
                 let entry = good.get(0).cloned().unwrap_or_else(|| sample(element));
@@ -261,7 +262,8 @@ fn faults_of(shape: &Shape, good: &Value, path: &str) -> Vec<Fault> {
             }
         }
         Kind::Map { key, value, .. } => {
-            let (member, map) = (format!("{path}.k.member"), |entry: Value| json!({ "k": entry }));
+            let member = format!("{path}.k.member");
+            let map = |entry: Value| json!({ "k": entry });
             faults.push(Fault::new(ErrorCode::Validation, map(Value::Null), messages::absent(&member)));
             faults.extend(wrong_types(&value.kind).into_iter().map(|fault| fault.within(map)));
             faults.extend(collection_faults(shape, value, path, "Map value", map));
@@ -319,7 +321,11 @@ fn out_of_bounds(shape: &Shape, good: &Value) -> Vec<Value> {
 
 /// A value of every type of JSON that does not fit.
 fn wrong_types(kind: &Kind) -> Vec<Fault> {
-    let (text, number, boolean, list, map) = (json!("x"), json!(1.5), json!(true), json!([]), json!({}));
+    let text = json!("x");
+    let number = json!(1.5);
+    let boolean = json!(true);
+    let list = json!([]);
+    let map = json!({});
     let values = match kind {
         Kind::Text { .. } | Kind::Blob(_) => [number, boolean, list, map],
         Kind::Integer(_) | Kind::Timestamp => [text, boolean, list, map],

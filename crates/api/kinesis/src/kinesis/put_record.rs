@@ -25,6 +25,7 @@ pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body:
     let encoding = body.encoding;
     // The data is decoded, so a JSON body can be freed before the write.
     drop(body);
+
     let stored = service.put_record(context, request).await?;
     Ok(encode(stored, encoding))
 }

@@ -29,6 +29,7 @@ pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body:
     let encoding = body.encoding;
     // The data is decoded, so a JSON body can be freed before the write.
     drop(body);
+
     let written = service.put_records(context, request).await?;
     Ok(encode(written, encoding))
 }
@@ -133,7 +134,7 @@ impl From<PutResult> for WireResult {
 fn encode(written: PutRecordsOutput, encoding: Encoding) -> Bytes {
     let failed_record_count = written.results.iter().filter(|result| result.is_err()).count();
     let is_encrypted = written.results.iter().flatten().any(|stored| stored.is_encrypted);
-    let (encryption_type, records) =
-        (output::encryption_of(is_encrypted), written.results.into_iter().map(WireResult::from).collect());
+    let encryption_type = output::encryption_of(is_encrypted);
+    let records = written.results.into_iter().map(WireResult::from).collect();
     output::encode(encoding, &Output { failed_record_count, records, encryption_type })
 }

@@ -34,7 +34,8 @@ operations! {
 }
 
 fn receive(queue: AttachmentArn, mut fields: Fields) -> ReceiveQueueRecords {
-    let (limit, wait) = (count(&mut fields, "Limit"), seconds(&mut fields, "WaitTimeSeconds"));
+    let limit = count(&mut fields, "Limit");
+    let wait = seconds(&mut fields, "WaitTimeSeconds");
     ReceiveQueueRecords { queue, limit, wait, visibility_timeout: seconds(&mut fields, "VisibilityTimeoutSeconds") }
 }
 

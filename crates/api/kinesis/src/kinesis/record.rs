@@ -103,6 +103,7 @@ pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<V
     });
     let key_bytes: usize = entries.iter().map(|entry| entry.key().len()).sum();
     let mut arena = Vec::with_capacity(capacity.sum::<usize>() + key_bytes);
+
     let mut ends = Vec::with_capacity(entries.len());
     for entry in &entries {
         if let Data::Base64(text) = &entry.data {
@@ -113,6 +114,7 @@ pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<V
     let mut key_start = arena.len();
     entries.iter().for_each(|entry| arena.extend_from_slice(entry.key()));
     let arena = Bytes::from(arena);
+
     let mut start = 0;
     let mut decoded = Vec::with_capacity(entries.len());
     for (entry, end) in entries.into_iter().zip(ends) {
@@ -121,7 +123,8 @@ pub(super) fn decode_fast(entries: Vec<FastEntry<'_>>, body: &Bytes) -> Option<V
             Data::Plain(bytes) => body.slice_ref(bytes),
         };
         let key = arena.slice(key_start..key_start + entry.key().len());
-        (start, key_start) = (end, key_start + key.len());
+        start = end;
+        key_start += key.len();
         if data.len() as u64 > limits::RECORD_BYTES_MAX || (key.is_empty() && entry.partition_key.is_some()) {
             return None;
         }

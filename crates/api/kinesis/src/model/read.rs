@@ -178,7 +178,8 @@ impl<'de> Visitor<'de> for Reader<'_> {
         let Kind::List { element, length } = &self.shape.kind else {
             return self.found(Found::List);
         };
-        let (mut kept, mut count) = (Vec::new(), 0);
+        let mut kept = Vec::new();
+        let mut count = 0;
         while let Some(entry) = entries.next_element_seed(Reader { shape: element, ..self })? {
             count += 1;
             if kept.len() < entries_kept(length) {
@@ -206,7 +207,8 @@ impl<'de> Visitor<'de> for Reader<'_> {
                 Ok(Document::Structure(fields))
             }
             Kind::Map { value, length, .. } => {
-                let (mut kept, mut count) = (Vec::new(), 0);
+                let mut kept = Vec::new();
+                let mut count = 0;
                 while let Some(key) = members.next_key::<String>()? {
                     let entry = members.next_value_seed(Reader { shape: value, ..self })?;
                     count += 1;
