@@ -30,7 +30,7 @@ type Ended = oneshot::Receiver<Result<(), Status>>;
 /// # Errors
 /// UNAVAILABLE if the node is draining, RESOURCE_EXHAUSTED at the stream limit.
 pub(crate) fn admit(call: &Call) -> Result<OwnedSemaphorePermit, Status> {
-    if call.env.tasks.stopping().is_cancelled() {
+    if call.env.tasks.is_stopping() {
         return Err(draining());
     }
     let permit = Arc::clone(&call.shared.long_streams).try_acquire_owned();

@@ -65,10 +65,7 @@ impl Delivery {
     }
 
     fn spawn(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        let stopping = self.env.tasks.stopping();
-        self.env.tasks.spawn(name, OnFailure::ShutDown, async move {
-            stopping.run_until_cancelled(task).await;
-        });
+        self.env.tasks.spawn_until_stopped(name, OnFailure::ShutDown, task);
     }
 }
 

@@ -65,13 +65,7 @@ impl HttpServer {
     /// Each connection is a task of [`HttpServer::api_tasks`], so shutting that group down waits for
     /// open requests. Connections that open after the shutdown has begun serve no API calls.
     pub async fn serve<L: Listener>(self: Arc<Self>, mut listener: L, tls: Option<TlsIdentity>) {
-        let stopping = self.env.tasks.stopping();
-        let draining = self.api_env.tasks.stopping();
-        loop {
-            let accepted = tokio::select! {
-                () = stopping.cancelled() => return,
-                accepted = listener.accept() => accepted,
-            };
+        while let Some(accepted) = self.env.tasks.until_stopped(listener.accept()).await {
             let io = match accepted {
                 Ok(io) => io,
                 Err(error) => {
@@ -81,7 +75,8 @@ impl HttpServer {
                 }
             };
             let origin = Origin { address: L::client_address(&io), is_tls: tls.is_some() };
-            let state = ConnectionState { opened_during_drain: draining.is_cancelled(), origin, ..Default::default() };
+            let state =
+                ConnectionState { opened_during_drain: self.api_env.tasks.is_stopping(), origin, ..Default::default() };
             let Some(slot) = self.slots.acquire(&state) else {
                 debug!("connection closed: the connection limit is reached");
                 continue;

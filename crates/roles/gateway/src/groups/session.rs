@@ -102,10 +102,7 @@ fn start_of(position: Position) -> Option<GroupStart> {
 }
 
 fn spawn(gateway: &Gateway, task: impl Future<Output = ()> + Send + 'static) {
-    let stopping = gateway.env.tasks.stopping();
-    gateway.env.tasks.spawn("consumer_group", OnFailure::ShutDown, async move {
-        stopping.run_until_cancelled(task).await;
-    });
+    gateway.env.tasks.spawn_until_stopped("consumer_group", OnFailure::ShutDown, task);
 }
 
 /// Forwards each new assignment. Fails once the leader has been unreachable for a whole lease time, since other workers

@@ -109,10 +109,7 @@ impl Watch {
             let is_empty = slot.empty_at.is_some_and(|at| gateway.env.clock.monotonic() < at + ESTIMATE_VALID);
             let hold = if is_empty { HOLD } else { FIRST_HOLD };
             let wait = Arc::clone(self).wait(gateway.clone(), slot.group, hold);
-            let stopping = gateway.env.tasks.stopping();
-            gateway.env.tasks.spawn("queue_wait", OnFailure::ShutDown, async move {
-                stopping.run_until_cancelled(wait).await;
-            });
+            gateway.env.tasks.spawn_until_stopped("queue_wait", OnFailure::ShutDown, wait);
         }
         let place = slots.iter().position(|slot| slot.estimate.is_some())?;
         slots.rotate_left(place + 1);
