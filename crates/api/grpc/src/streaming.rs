@@ -96,7 +96,7 @@ pub(crate) async fn while_open<M, T>(
         () = stopping.cancelled() => Err(draining()),
         () = call.session_expiry() => Err(expired()),
         () = call.env.sleep(time_left.unwrap_or_default()), if time_left.is_some() => {
-            Err(Status::deadline_exceeded("The stream has reached the client's deadline."))
+            Err(deadline_reached())
         }
     }
 }
@@ -104,6 +104,10 @@ pub(crate) async fn while_open<M, T>(
 /// The status that ends streams when the node drains.
 pub(crate) fn draining() -> Status {
     Status::unavailable("The node is draining; open the stream again.")
+}
+
+pub(crate) fn deadline_reached() -> Status {
+    Status::deadline_exceeded("The stream has reached the client's deadline.")
 }
 
 /// The status that ends streams when their session expires.

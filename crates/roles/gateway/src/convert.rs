@@ -1,8 +1,10 @@
 //! Converts catalog types to API types.
 
-use anabranch_api::{Consumer, ConsumerStatus, RequestContext, Shard, StreamStatus, WarmThroughput};
+use anabranch_api::{
+    ApiError, Consumer, ConsumerStatus, RequestContext, Shard, StreamStatus, WarmThroughput, messages,
+};
 use anabranch_catalog::{StreamMap, StreamStatus as CatalogStatus};
-use anabranch_types::{ConsumerArn, StreamArn};
+use anabranch_types::{AccountId, ConsumerArn, StreamArn, StreamName};
 
 pub(crate) fn status(status: CatalogStatus) -> StreamStatus {
     match status {
@@ -11,6 +13,11 @@ pub(crate) fn status(status: CatalogStatus) -> StreamStatus {
         CatalogStatus::Updating => StreamStatus::Updating,
         CatalogStatus::Deleting => StreamStatus::Deleting,
     }
+}
+
+/// The error for a change that the catalog rejected because of the stream's status.
+pub(crate) fn not_active(stream: &StreamName, account: AccountId, current: CatalogStatus) -> ApiError {
+    messages::stream_not_active(stream, account, status(current).as_str())
 }
 
 pub(crate) fn shard(shard: &anabranch_catalog::Shard) -> Shard {

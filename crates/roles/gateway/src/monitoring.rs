@@ -72,9 +72,7 @@ async fn change(
             messages::cluster_below_level()
         }
         SetShardMetricsError::NoStream { .. } => messages::stream_not_found(stream, account),
-        SetShardMetricsError::Status { status } => {
-            messages::stream_not_active(stream, account, convert::status(status).as_str())
-        }
+        SetShardMetricsError::Status { status } => convert::not_active(stream, account, status),
     })?;
     gateway.wait_for_version(set.version).await;
     Ok(EnhancedMonitoringOutput { arn: convert::arn(context, &map), before: set.before, after: set.after })

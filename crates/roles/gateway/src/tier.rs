@@ -34,9 +34,7 @@ pub(crate) async fn update_local_retention(
     let command = SetLocalRetention { uid: map.stream.uid, local_retention, request: context.request_id };
     let recorded = gateway.propose(&command).await?.map_err(|rejection| match rejection {
         TierError::NoStream { .. } => messages::stream_not_found(name, context.account),
-        TierError::Status { status } => {
-            messages::stream_not_active(name, context.account, convert::status(status).as_str())
-        }
+        TierError::Status { status } => convert::not_active(name, context.account, status),
         TierError::NoTier { .. } | TierError::Bounds { .. } | TierError::OtherTier { .. } => {
             ApiError::new(ErrorCode::InvalidArgument, format!("Cannot tier {name}: {rejection}."))
         }

@@ -39,9 +39,7 @@ pub(crate) async fn trim_stream(
         anabranch_catalog::TrimStream { uid, cuts: cuts.iter().map(|(shard, cut)| (shard.id, *cut)).collect() };
     let recorded = gateway.propose(&command).await?.map_err(|rejection| match rejection {
         TrimStreamError::NoStream { .. } => messages::stream_not_found(name, context.account),
-        TrimStreamError::Status { status } => {
-            messages::stream_not_active(name, context.account, convert::status(status).as_str())
-        }
+        TrimStreamError::Status { status } => convert::not_active(name, context.account, status),
         TrimStreamError::Protected { .. } => messages::stream_protected(name, context.account),
         TrimStreamError::NotBootstrapped | TrimStreamError::FeatureLevel { .. } => messages::not_yet(&rejection),
     })?;

@@ -10,7 +10,7 @@ use super::writers::{CallWriter, Writers, writer_in};
 use crate::call::Call;
 use crate::charged_body::no_memory;
 use crate::errors::CallError;
-use crate::streaming::{draining, expired, while_open};
+use crate::streaming::{deadline_reached, draining, expired, while_open};
 use crate::wire;
 use anabranch_api::{ApiError, ErrorCode, Numbering, PutRecords, PutResult, StreamSelector, messages};
 use anabranch_http::transfer_grace;
@@ -234,10 +234,7 @@ impl Session {
                 () = responses.closed(), if !has_output => return Ok(()),
                 () = self.call.env.sleep(wakes_at - now.min(wakes_at)), if wakes_at < Duration::MAX => {
                     if clock.monotonic() >= ends_at {
-                        return Err(End::Status(closing.map_or_else(
-                            || Status::deadline_exceeded("The stream has reached the client's deadline."),
-                            |(_, status)| status,
-                        )));
+                        return Err(End::Status(closing.map_or_else(deadline_reached, |(_, status)| status)));
                     }
                 }
                 () = stopping.cancelled(), if closing.is_none() => closing = Some(self.close(drain, draining())),

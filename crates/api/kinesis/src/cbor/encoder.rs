@@ -68,6 +68,15 @@ impl Encoder<'_> {
     }
 }
 
+/// Defines the methods for the types that CBOR encodes directly.
+macro_rules! primitives {
+    ($($method:ident($type:ty);)*) => {
+        $(fn $method(self, value: $type) -> Result<(), EncodeError> {
+            self.put(value)
+        })*
+    };
+}
+
 impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
     type Ok = ();
     type Error = EncodeError;
@@ -79,56 +88,26 @@ impl<'e, 'o> Serializer for &'e mut Encoder<'o> {
     type SerializeStruct = Entries<'e, 'o>;
     type SerializeStructVariant = Impossible<(), EncodeError>;
 
-    fn serialize_bool(self, value: bool) -> Result<(), EncodeError> {
-        self.put(value)
-    }
-
-    fn serialize_i8(self, number: i8) -> Result<(), EncodeError> {
-        self.put(number)
-    }
-
-    fn serialize_i16(self, number: i16) -> Result<(), EncodeError> {
-        self.put(number)
-    }
-
-    fn serialize_i32(self, number: i32) -> Result<(), EncodeError> {
-        self.put(number)
-    }
-
-    fn serialize_i64(self, number: i64) -> Result<(), EncodeError> {
-        self.put(number)
-    }
-
-    fn serialize_u8(self, number: u8) -> Result<(), EncodeError> {
-        self.put(number)
-    }
-
-    fn serialize_u16(self, number: u16) -> Result<(), EncodeError> {
-        self.put(number)
-    }
-
-    fn serialize_u32(self, number: u32) -> Result<(), EncodeError> {
-        self.put(number)
-    }
-
-    fn serialize_u64(self, number: u64) -> Result<(), EncodeError> {
-        self.put(number)
+    primitives! {
+        serialize_bool(bool);
+        serialize_i8(i8);
+        serialize_i16(i16);
+        serialize_i32(i32);
+        serialize_i64(i64);
+        serialize_u8(u8);
+        serialize_u16(u16);
+        serialize_u32(u32);
+        serialize_u64(u64);
+        serialize_f64(f64);
+        serialize_str(&str);
     }
 
     fn serialize_f32(self, _: f32) -> Result<(), EncodeError> {
         unsupported("f32 values")
     }
 
-    fn serialize_f64(self, number: f64) -> Result<(), EncodeError> {
-        self.put(number)
-    }
-
     fn serialize_char(self, _: char) -> Result<(), EncodeError> {
         unsupported("characters")
-    }
-
-    fn serialize_str(self, text: &str) -> Result<(), EncodeError> {
-        self.put(text)
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Result<(), EncodeError> {

@@ -69,9 +69,7 @@ async fn commit<C: Command<Output = Recorded, Error = AttachmentError>>(
     let recorded = gateway.propose(command).await?.map_err(|rejection| match rejection {
         AttachmentError::NotBootstrapped | AttachmentError::FeatureLevel { .. } => messages::cluster_below_level(),
         AttachmentError::NoStream { .. } => messages::stream_not_found(stream, account),
-        AttachmentError::Status { status } => {
-            messages::stream_not_active(stream, account, convert::status(status).as_str())
-        }
+        AttachmentError::Status { status } => convert::not_active(stream, account, status),
         AttachmentError::NoAttachment { id } => messages::attachment_not_found(kind, id),
         AttachmentError::Provisioned { .. } => messages::attachment_of_provisioned(kind, stream),
         AttachmentError::Exists { name, .. } => messages::attachment_exists(kind, &name, account),

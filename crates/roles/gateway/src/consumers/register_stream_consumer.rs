@@ -38,9 +38,7 @@ pub(crate) async fn register_stream_consumer(
             messages::cluster_below_level()
         }
         RegisterConsumerError::NoStream { .. } => messages::stream_not_found(stream, account),
-        RegisterConsumerError::Status { status } => {
-            messages::stream_not_active(stream, account, convert::status(status).as_str())
-        }
+        RegisterConsumerError::Status { status } => convert::not_active(stream, account, status),
         RegisterConsumerError::Exists { .. } => messages::consumer_exists(&request.name, stream, account),
         RegisterConsumerError::Limit { current, limit } => messages::consumer_limit(stream, account, current, limit),
         RegisterConsumerError::TagLimit { .. } => messages::too_many_tags(stream, account, TAGS_PER_STREAM_MAX),

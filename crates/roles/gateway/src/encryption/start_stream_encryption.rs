@@ -42,9 +42,7 @@ pub(crate) async fn start_stream_encryption(
     let account = context.account;
     let recorded = outcome.map_err(|rejection| match rejection {
         CommandError::NoStream { .. } => messages::stream_not_found(stream, account),
-        CommandError::Status { status } => {
-            messages::stream_not_active(stream, account, convert::status(status).as_str())
-        }
+        CommandError::Status { status } => convert::not_active(stream, account, status),
         CommandError::TooOften { .. } | CommandError::KeyLimit { .. } => {
             messages::stream_limit(stream, account, &rejection.to_string())
         }

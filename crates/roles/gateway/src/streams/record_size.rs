@@ -35,9 +35,7 @@ fn to_api_error(
     let account = context.account;
     match rejection {
         UpdateMaxRecordSizeError::NoStream { .. } => messages::stream_not_found(stream, account),
-        UpdateMaxRecordSizeError::Status { status } => {
-            messages::stream_not_active(stream, account, convert::status(*status).as_str())
-        }
+        UpdateMaxRecordSizeError::Status { status } => convert::not_active(stream, account, *status),
         UpdateMaxRecordSizeError::Bounds { min, max } => {
             messages::record_size_out_of_bounds(max_record_kib, min >> 10, max >> 10)
         }

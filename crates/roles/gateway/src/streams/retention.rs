@@ -124,9 +124,7 @@ fn in_hours(retention: Duration) -> u64 {
 fn to_api_error(context: &RequestContext, stream: &StreamName, hours: i64, rejection: &SetRetentionError) -> ApiError {
     match rejection {
         SetRetentionError::NoStream { .. } => messages::stream_not_found(stream, context.account),
-        SetRetentionError::Status { status } => {
-            messages::stream_not_active(stream, context.account, convert::status(*status).as_str())
-        }
+        SetRetentionError::Status { status } => convert::not_active(stream, context.account, *status),
         SetRetentionError::BelowCurrent { current } => {
             messages::retention_below_existing(hours, stream, in_hours(*current))
         }
