@@ -9,7 +9,7 @@ use cbor4ii::core::Value as Item;
 use cbor4ii::core::dec::Decode;
 use cbor4ii::core::utils::SliceReader;
 use serde::{Serialize, Serializer};
-use serde_json::{Map, Value};
+use serde_json::{Map, Number, Value};
 
 /// Encodes the JSON `request`. In CBOR, blobs become byte strings and timestamps milliseconds. Invalid base64 stays a
 /// text string.
@@ -68,7 +68,12 @@ impl Serialize for Typed<'_> {
                 Err(_) => serializer.serialize_str(text),
             },
             (Some(Kind::Timestamp), Value::Number(seconds)) => {
-                let millis = seconds.as_f64().map_or(0.0, |seconds| (seconds * 1000.0).round()) as i64;
+                let millis = match seconds.as_i128() {
+                    Some(whole) => whole * 1000,
+                    None => seconds.as_f64().map_or(0, |seconds| (seconds * 1000.0).round() as i128),
+                };
+                // A time beyond 64 bits becomes a float. Clamping it would create another request.
+                let millis = Number::from_i128(millis).or(Number::from_f64(millis as f64));
                 serializer.serialize_newtype_struct(cbor::TIMESTAMP, &millis)
             }
             (_, Value::Array(entries)) => serializer.collect_seq(entries.iter().map(|entry| self.entry(entry))),

@@ -8,8 +8,7 @@ use anabranch_api::testing::FakeKinesis;
 use anabranch_api::{ApiError, ErrorCode};
 use bytes::Bytes;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The errors of the frontend. All others come from the backend.
 const FRONTEND_ERRORS: [ErrorCode; 4] =
@@ -129,9 +128,27 @@ fn check_result(outcome: Result<(), ApiError>, service: &FakeKinesis) -> Result<
     Ok(())
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+/// `serve` also sends each request in CBOR, and compares the errors and the calls to the backend.
+#[test]
+fn both_encodings_accept_a_timestamp_until_its_milliseconds_exceed_64_bits() {
+    let last = u64::MAX / 1000;
+    let error_at = |seconds: &Value| {
+        let mut request = good_input(Operation::GetShardIterator);
+        request["ShardIteratorType"] = json!("AT_TIMESTAMP");
+        request["Timestamp"] = seconds.clone();
+        run(serve(&recorder(), Operation::GetShardIterator, request.to_string().as_bytes()))
+            .err()
+            .map(|error| error.code)
+    };
+    for seconds in [json!(-1e308), json!(i64::MIN), json!(1.5), json!(1e16), json!(last - 1), json!(last)] {
+        assert_eq!(error_at(&seconds), None, "{seconds}");
+    }
+    for seconds in [json!(last + 1), json!(2e16), json!(i64::MAX), json!(u64::MAX), json!(1e308)] {
+        assert_eq!(error_at(&seconds), Some(ErrorCode::Serialization), "{seconds}");
+    }
+}
 
+proptest! {
     #[test]
     fn a_request_with_arbitrary_members_is_served_or_rejected(
         operation in prop::sample::select(Operation::ALL),
