@@ -102,11 +102,11 @@ struct Group {
     workers: Vec<String>,
     /// The largest lag of a shard. `None` if any is unknown.
     lag_millis: Option<u64>,
-    shards: Vec<Progress>,
+    shards: Vec<GroupShard>,
 }
 
 #[derive(Serialize)]
-struct Progress {
+struct GroupShard {
     shard_id: String,
     owner: Option<String>,
     sequence_number: Option<String>,
@@ -190,7 +190,7 @@ async fn describe(client: &Client, stream: &str, name: &str, kcl: bool) -> Resul
     let request = DescribeConsumerGroupRequest { group: group_ref(stream, name), kcl };
     let group =
         client.call(request, |c, request| async move { c.groups().describe_consumer_group(request).await }).await?;
-    let shards = group.shards.into_iter().map(|shard| Progress {
+    let shards = group.shards.into_iter().map(|shard| GroupShard {
         shard_id: shard.shard_id,
         owner: shard.owner,
         sub_sequence_number: shard.checkpoint.as_ref().and_then(|at| at.sub_sequence_number),
@@ -214,7 +214,7 @@ fn to_text(group: &Group) -> String {
     let kind =
         group.generation.map_or("KCL application".to_owned(), |number| format!("consumer group, generation {number}"));
     let workers = cell((!group.workers.is_empty()).then(|| escape(group.workers.join(", ").as_bytes())));
-    let row = |shard: &Progress| {
+    let row = |shard: &GroupShard| {
         let part = shard.sub_sequence_number.map(|part| format!("/{part}")).unwrap_or_default();
         let checkpoint = shard.sequence_number.as_ref().map(|number| format!("{number}{part}"));
         [shard.shard_id.clone(), cell(shard.owner.as_ref()), lag(shard.lag_millis), cell(checkpoint)]

@@ -7,7 +7,7 @@ use crate::reader::{Position, Reader};
 use crate::record::{Record, millis, rfc3339};
 use crate::retry::has_code;
 use crate::source::Pages;
-use crate::state::{Entry, Progress};
+use crate::state::{CopyProgress, Entry};
 use crate::stream::{HOUR_MS, Stream};
 use crate::twin::Twin;
 use anabranch_types::SequenceNumber;
@@ -114,12 +114,12 @@ impl Mirror {
     }
 
     /// The source and the number of its last copied record, if the source is a node.
-    fn last_of_node(&self, progress: &Progress) -> Option<(&Stream, SequenceNumber)> {
+    fn last_of_node(&self, progress: &CopyProgress) -> Option<(&Stream, SequenceNumber)> {
         let stream = self.source.stream().filter(|stream| stream.endpoint.is_anabranch.get())?;
         Some((stream, SequenceNumber::parse(progress.source.as_ref()?).ok()?))
     }
 
-    async fn export(&self, shard: &str, progress: &mut Progress, records: &[Record]) -> anyhow::Result<()> {
+    async fn export(&self, shard: &str, progress: &mut CopyProgress, records: &[Record]) -> anyhow::Result<()> {
         let Sink::Directory(directory) = &self.sink else { return Ok(()) };
         if let Some(last) = records.last() {
             progress.source = Some(last.number.clone());
@@ -132,12 +132,12 @@ impl Mirror {
     }
 
     /// Reads the records that follow `progress`.
-    pub(crate) fn read<'a>(&'a self, shard: &'a str, progress: &Progress) -> Pages<'a> {
+    pub(crate) fn read<'a>(&'a self, shard: &'a str, progress: &CopyProgress) -> Pages<'a> {
         let from_ms = self.journal.borrow().state.header.from_ms;
         self.source.read(shard, Position::resume(progress.source.as_ref(), from_ms))
     }
 
-    pub(crate) fn save(&self, shard: &str, progress: &Progress) -> anyhow::Result<()> {
+    pub(crate) fn save(&self, shard: &str, progress: &CopyProgress) -> anyhow::Result<()> {
         self.journal.borrow_mut().append(Entry::Progress(shard.to_owned(), progress.clone()))
     }
 
@@ -145,7 +145,7 @@ impl Mirror {
     pub(crate) fn check_trim(
         &self,
         shard: &str,
-        progress: &mut Progress,
+        progress: &mut CopyProgress,
         trimmed_ms: Option<u64>,
     ) -> anyhow::Result<()> {
         let Some(last_ms) = trimmed_ms.filter(|last_ms| *last_ms >= progress.covered_ms) else { return Ok(()) };
@@ -166,7 +166,7 @@ impl Mirror {
     }
 
     /// Call it after a read, because Kinesis passes over expired records without an error.
-    pub(crate) async fn check_expiry(&self, shard: &str, progress: &mut Progress) -> anyhow::Result<()> {
+    pub(crate) async fn check_expiry(&self, shard: &str, progress: &mut CopyProgress) -> anyhow::Result<()> {
         let Some(stream) = self.source.stream() else { return Ok(()) };
         let hours = stream.summary.borrow().retention_hours;
         // The retention may have been raised after records expired.
@@ -191,7 +191,7 @@ impl Mirror {
         Ok(())
     }
 
-    fn accept_gap(&self, progress: &mut Progress, until_ms: u64) {
+    fn accept_gap(&self, progress: &mut CopyProgress, until_ms: u64) {
         count_gaps("expired", 1);
         if self.target().is_none() {
             let from_ms = progress.expired_ms.map_or(progress.covered_ms, |(from_ms, _)| from_ms);

@@ -6,7 +6,7 @@ use crate::record::{Record, millis, rfc3339};
 use crate::retry::found;
 use crate::shortfalls::Shortfalls;
 use crate::source::{Source, consumer_arn};
-use crate::state::{self, Entry, Header, Journal, Progress, State};
+use crate::state::{self, CopyProgress, Entry, Header, Journal, State};
 use crate::stream::{Range, Shards, Stream};
 use crate::take_over::TakeOver;
 use crate::{archive, metrics, target::Target};
@@ -256,7 +256,7 @@ impl Mirror {
         let start_ms = self.source.archive().and_then(archive::Archive::start_ms);
         journal.state.ready().into_iter().try_for_each(|(id, first)| {
             let imported_ms = first.imported_ms.max(start_ms);
-            journal.append(Entry::Progress(id, Progress { retention_hours, imported_ms, ..first }))
+            journal.append(Entry::Progress(id, CopyProgress { retention_hours, imported_ms, ..first }))
         })
     }
 
@@ -283,7 +283,7 @@ impl Mirror {
             }
             if let Some(twin) = layout::find(&shards, &twins, range) {
                 twins.insert(twin.clone(), false);
-                assigned.push((id, Progress { twin: Some(twin.clone()), ..progress }));
+                assigned.push((id, CopyProgress { twin: Some(twin.clone()), ..progress }));
             } else {
                 wanted.push(range);
             }

@@ -34,7 +34,7 @@ pub(crate) struct Header {
 
 /// The twin's records up to `target` are the copies of the shard's records up to `source`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Progress {
+pub(crate) struct CopyProgress {
     pub twin: Option<String>,
     pub source: Option<String>,
     pub target: Option<String>,
@@ -82,7 +82,7 @@ pub(crate) struct Pending {
 pub(crate) enum Entry {
     Header(Header),
     Shard(String, Shard),
-    Progress(String, Progress),
+    Progress(String, CopyProgress),
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -90,7 +90,7 @@ pub(crate) struct State {
     pub header: Header,
     pub shards: Shards,
     /// Only of shards whose parents are done.
-    pub progress: BTreeMap<String, Progress>,
+    pub progress: BTreeMap<String, CopyProgress>,
 }
 
 impl State {
@@ -121,10 +121,10 @@ impl State {
     }
 
     /// The first progress of each shard that has none, and whose known parents are done.
-    pub fn ready(&self) -> Vec<(String, Progress)> {
+    pub fn ready(&self) -> Vec<(String, CopyProgress)> {
         let waiting = self.shards.iter().filter(|(id, _)| !self.progress.contains_key(*id));
         let ready = waiting.filter_map(|(id, shard)| {
-            let mut first = Progress { covered_ms: self.header.promised_ms, ..Progress::default() };
+            let mut first = CopyProgress { covered_ms: self.header.promised_ms, ..CopyProgress::default() };
             for parent in shard.parents.iter().filter(|parent| self.shards.contains_key(*parent)) {
                 let parent = self.progress.get(parent).filter(|parent| parent.done)?;
                 first.covered_ms = first.covered_ms.max(parent.covered_ms);
@@ -136,7 +136,7 @@ impl State {
     }
 
     /// The progress by the id of its twin.
-    pub fn twins(&self) -> BTreeMap<&String, &Progress> {
+    pub fn twins(&self) -> BTreeMap<&String, &CopyProgress> {
         self.progress.values().filter_map(|progress| Some((progress.twin.as_ref()?, progress))).collect()
     }
 
@@ -275,8 +275,8 @@ mod tests {
     use anabranch_runtime::{Random, SeededRandom};
     use std::fs;
 
-    fn progress(step: u64) -> Progress {
-        Progress { records: step, bytes: step << 20, retention_hours: 24, ..Progress::default() }
+    fn progress(step: u64) -> CopyProgress {
+        CopyProgress { records: step, bytes: step << 20, retention_hours: 24, ..CopyProgress::default() }
     }
 
     fn write(path: &Path, steps: u64) -> State {

@@ -8,7 +8,7 @@ use crate::reader::Position;
 use crate::record::{BATCH_RECORDS_MAX, Record, order};
 use crate::retry::{CallError, Kind, Retry};
 use crate::source::Pages;
-use crate::state::{Pending, Progress};
+use crate::state::{CopyProgress, Pending};
 use crate::target::Target;
 use anabranch_sigv4::sha256_hex;
 use anyhow::{Context, ensure};
@@ -57,12 +57,12 @@ impl<'a> Twin<'a> {
     }
 
     /// The twin's records that `progress` does not account for.
-    fn tail(&self, progress: &Progress) -> Window<'a> {
+    fn tail(&self, progress: &CopyProgress) -> Window<'a> {
         Window::new(Pages::of_stream(&self.target.stream, self.id, tail_start(progress)))
     }
 
     /// Advances `progress` over the records that an earlier run has copied, and completes that run's last batch.
-    pub async fn recover(&mut self, progress: &mut Progress) -> anyhow::Result<()> {
+    pub async fn recover(&mut self, progress: &mut CopyProgress) -> anyhow::Result<()> {
         let (mirror, stream) = (self.mirror, &self.target.stream);
         let _comparing = mirror.comparisons.acquire().await?;
         if let Some(number) =
@@ -96,7 +96,7 @@ impl<'a> Twin<'a> {
         Ok(())
     }
 
-    async fn skip_copied(&mut self, progress: &mut Progress) -> anyhow::Result<()> {
+    async fn skip_copied(&mut self, progress: &mut CopyProgress) -> anyhow::Result<()> {
         let (mut originals, mut copies) = (Window::new(self.mirror.read(self.shard, progress)), self.tail(progress));
         let mut count = 1;
         loop {
@@ -147,7 +147,7 @@ impl<'a> Twin<'a> {
     }
 
     /// Passes over a record that is no new copy. Fails unless it is a duplicate, or foreign records are allowed.
-    fn drop_extra(&mut self, progress: &mut Progress, copies: &mut Window<'_>, at: usize) -> anyhow::Result<()> {
+    fn drop_extra(&mut self, progress: &mut CopyProgress, copies: &mut Window<'_>, at: usize) -> anyhow::Result<()> {
         let extra = copies.records.remove(at);
         let copied = &copies.records[..at];
         let is_duplicate = self.resent.contains(&extra.digest) || copied.iter().any(|copy| copy.digest == extra.digest);
@@ -168,7 +168,7 @@ impl<'a> Twin<'a> {
         Ok(())
     }
 
-    pub async fn write(&mut self, progress: &mut Progress, mut records: &[Record]) -> anyhow::Result<()> {
+    pub async fn write(&mut self, progress: &mut CopyProgress, mut records: &[Record]) -> anyhow::Result<()> {
         // The check before the first record also stops two mirrors that feed each other.
         let is_first = progress.target.is_none() && !records.is_empty();
         if (is_first || self.checked.elapsed() > FOREIGN_CHECK_INTERVAL) && !self.mirror.options.allow_foreign_records {
@@ -188,7 +188,7 @@ impl<'a> Twin<'a> {
     }
 
     /// Reads the twin's tail to learn which records of `batch` it has.
-    async fn search(&mut self, progress: &mut Progress, batch: &[Record]) -> anyhow::Result<Stored> {
+    async fn search(&mut self, progress: &mut CopyProgress, batch: &[Record]) -> anyhow::Result<Stored> {
         let (originals, mut copies) = (batch.iter().map(Fingerprint::of).collect::<Vec<_>>(), self.tail(progress));
         loop {
             copies.fill(batch.len() + 1, |_| true).await?;
@@ -202,7 +202,7 @@ impl<'a> Twin<'a> {
     }
 
     /// Stores a prefix of `batch`, and returns its length. If `progress` has a pending batch, this must be it.
-    async fn write_batch(&mut self, progress: &mut Progress, batch: &[Record]) -> anyhow::Result<usize> {
+    async fn write_batch(&mut self, progress: &mut CopyProgress, batch: &[Record]) -> anyhow::Result<usize> {
         let target = self.target;
         // A node keeps the order of a call's records, and recognises a resent call.
         let is_node = target.stream.endpoint.is_anabranch.get();
@@ -299,7 +299,7 @@ struct Stored {
     last: String,
 }
 
-fn tail_start(progress: &Progress) -> Position {
+fn tail_start(progress: &CopyProgress) -> Position {
     Position::resume(progress.ignored.as_ref().or(progress.target.as_ref()), None)
 }
 
@@ -312,7 +312,7 @@ fn foreign(shard: &str, number: &str) -> String {
 }
 
 /// Moves `progress` to a pair of sequence numbers, each with its time.
-fn advance(progress: &mut Progress, original: (&str, u64), copy: (&str, u64)) {
+fn advance(progress: &mut CopyProgress, original: (&str, u64), copy: (&str, u64)) {
     progress.source = Some(original.0.to_owned());
     progress.covered_ms = progress.covered_ms.max(original.1);
     (progress.target, progress.written_ms) = (Some(copy.0.to_owned()), copy.1);

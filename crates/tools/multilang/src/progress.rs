@@ -13,7 +13,7 @@ pub(crate) enum Target {
 
 /// The range in which a checkpoint must lie. Both ends always have a sub-sequence number.
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct CheckpointRange {
     stored: Option<Position>,
     delivered: Option<Position>,
     /// The checkpoint that covers `delivered`. It names a whole record where it can.
@@ -26,10 +26,10 @@ fn with_part(position: &Position) -> Position {
     Position::new(position.sequence_number.clone(), position.sub_sequence_number.or(Some(0)))
 }
 
-impl Progress {
+impl CheckpointRange {
     pub fn new(checkpoint: Option<&Position>) -> Self {
         let (stored, delivered_checkpoint) = (checkpoint.map(with_part), checkpoint.cloned());
-        Progress { delivered: stored.clone(), stored, delivered_checkpoint, has_ended: false }
+        CheckpointRange { delivered: stored.clone(), stored, delivered_checkpoint, has_ended: false }
     }
 
     /// Notes the last record of a batch.
@@ -71,13 +71,13 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn resolve(progress: &Progress, number: Option<&str>, part: Option<u64>) -> Result<Target, CheckpointError> {
+    fn resolve(progress: &CheckpointRange, number: Option<&str>, part: Option<u64>) -> Result<Target, CheckpointError> {
         progress.resolve(&Checkpoint { sequence_number: number.map(str::to_owned), sub_sequence_number: part })
     }
 
     #[test]
     fn a_checkpoint_without_a_number_covers_what_was_delivered() {
-        let mut progress = Progress::new(None);
+        let mut progress = CheckpointRange::new(None);
         assert_eq!(resolve(&progress, None, None), Ok(Target::Nothing));
         progress.deliver(Position::new("20", None), 3);
         assert_eq!(resolve(&progress, None, None), Ok(Target::Record(Position::new("20", None))));
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn only_a_checkpoint_at_the_last_record_ends_a_shard() {
-        let mut progress = Progress::new(None);
+        let mut progress = CheckpointRange::new(None);
         progress.has_ended = true;
         assert_eq!(resolve(&progress, None, None), Ok(Target::ShardEnd));
         progress.deliver(Position::new("20", None), 0);
@@ -104,7 +104,7 @@ mod tests {
 
         #[test]
         fn a_checkpoint_lies_between_the_stored_one_and_the_last_record(number in 7..13u64, part in 0..5u64) {
-            let mut progress = Progress::new(Some(&Position::new("8", Some(2))));
+            let mut progress = CheckpointRange::new(Some(&Position::new("8", Some(2))));
             progress.deliver(Position::new("11", Some(3)), 3);
             let number_text = number.to_string();
             let is_valid = ((8, 2)..=(11, 3)).contains(&(number, part));

@@ -2,7 +2,7 @@
 
 use crate::config::ProcessorConfig;
 use crate::process::{Process, ProcessorError};
-use crate::progress::{Progress, Target};
+use crate::progress::{CheckpointRange, Target};
 use crate::protocol::{Action, Checkpoint, CheckpointError, Message};
 use anabranch_client::{Batch, ErrorKind, Event, Lease, Start};
 use std::time::Duration;
@@ -16,7 +16,7 @@ const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Runs a processor until the lease ends. The process is gone before the lease is dropped, which hands it over.
 pub(crate) async fn process(lease: Lease, config: &ProcessorConfig) -> Result<(), ProcessorError> {
     let process = Process::start(config, lease.shard_id())?;
-    let progress = Progress::new(lease.initial_checkpoint());
+    let progress = CheckpointRange::new(lease.initial_checkpoint());
     let mut shard = Shard { config, lease, process, progress, final_checkpoint: None };
     let result = shard.run().await;
     shard.process.stop(if result.is_ok() { EXIT_TIME } else { Duration::ZERO }).await;
@@ -46,7 +46,7 @@ struct Shard<'a> {
     config: &'a ProcessorConfig,
     lease: Lease,
     process: Process,
-    progress: Progress,
+    progress: CheckpointRange,
     /// The outcome of the last attempt to checkpoint at the end of the shard.
     final_checkpoint: Option<Result<(), CheckpointError>>,
 }

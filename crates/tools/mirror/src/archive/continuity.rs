@@ -4,7 +4,7 @@ use super::{Archive, Manifest, file_of};
 use crate::metrics::count_gaps;
 use crate::reader::Position;
 use crate::record::{Record, order, rfc3339};
-use crate::state::{Progress, State};
+use crate::state::{CopyProgress, State};
 use anyhow::ensure;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -67,7 +67,7 @@ impl Archive {
         let retention_hours = self.manifest.retention_hours.into();
         // The earlier import may have been interrupted before it started these shards.
         for (id, first) in state.ready() {
-            state.progress.insert(id, Progress { retention_hours, ..first });
+            state.progress.insert(id, CopyProgress { retention_hours, ..first });
         }
         let start_ms = self.start_ms();
         let mut gaps = Vec::new();
@@ -108,7 +108,7 @@ impl Archive {
     }
 
     /// Whether the shard's file has imported records. Fails if it also has older ones that were not imported.
-    async fn overlaps(&self, id: &str, progress: &Progress, from_ms: Option<u64>) -> anyhow::Result<bool> {
+    async fn overlaps(&self, id: &str, progress: &CopyProgress, from_ms: Option<u64>) -> anyhow::Result<bool> {
         let is_passed = |record: &&Record| {
             progress.done || progress.source.as_ref().is_some_and(|last| order(&record.number, last).is_le())
         };

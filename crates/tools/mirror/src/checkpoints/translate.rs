@@ -6,7 +6,7 @@ use crate::layout::ancestors;
 use crate::reader::{Position, Reader};
 use crate::record::{BATCH_RECORDS_MAX, Record, order, rfc3339};
 use crate::source::Pages;
-use crate::state::{Entry, Progress, State, scan};
+use crate::state::{CopyProgress, Entry, State, scan};
 use crate::stream::{Shards, Stream};
 use anabranch_types::HashKeyRange;
 use anyhow::{Context, ensure};
@@ -60,7 +60,7 @@ pub(super) async fn all(
     })?;
     let (listed, twins) = (&target.shards.borrow().clone(), state.twins());
     let audited = &ancestors(listed, |id| twins.contains_key(id));
-    let (checkpoints, anchors, none) = (&checkpoints, &anchors, &Progress::default());
+    let (checkpoints, anchors, none) = (&checkpoints, &anchors, &CopyProgress::default());
     let results = futures::stream::iter(lineage.keys()).map(|shard| async move {
         let checkpoint = checkpoints.get(shard).unwrap_or(&Checkpoint::Start);
         let (newest, anchor) = (state.progress.get(shard).unwrap_or(none), anchors.get(shard).unwrap_or(none));
@@ -89,9 +89,9 @@ struct Translation<'a> {
     target: &'a Stream,
     shard: &'a str,
     checkpoint: &'a Checkpoint,
-    newest: &'a Progress,
+    newest: &'a CopyProgress,
     /// The last saved progress that the checkpoint covers, and that follows no unnoticed foreign record.
-    anchor: &'a Progress,
+    anchor: &'a CopyProgress,
     /// The twin has expired, or the mirror has read it to its end since it closed.
     may_end: bool,
     from_ms: Option<u64>,

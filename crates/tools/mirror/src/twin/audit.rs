@@ -8,7 +8,7 @@ use crate::mirror::Mirror;
 use crate::reader::{Position, Reader};
 use crate::record::{BATCH_RECORDS_MAX, order};
 use crate::source::Pages;
-use crate::state::{Progress, Unaudited};
+use crate::state::{CopyProgress, Unaudited};
 use crate::target::Target;
 use anabranch_types::SequenceNumber;
 use anyhow::bail;
@@ -42,14 +42,14 @@ impl Mirror {
 
 impl Twin<'_> {
     /// Call it before `progress` advances over a batch.
-    pub(super) fn mark_unaudited(&self, progress: &mut Progress) {
+    pub(super) fn mark_unaudited(&self, progress: &mut CopyProgress) {
         if progress.unaudited.is_none() && !self.mirror.options.allow_foreign_records {
             let (source, target) = (progress.source.clone(), progress.ignored.clone().or(progress.target.clone()));
             progress.unaudited = Some(Unaudited { source, target, records: progress.records, bytes: progress.bytes });
         }
     }
 
-    fn is_due(&self, progress: &Progress) -> bool {
+    fn is_due(&self, progress: &CopyProgress) -> bool {
         progress.unaudited.as_ref().is_some_and(|start| {
             progress.records >= start.records + BATCH_RECORDS_MAX as u64
                 || progress.bytes >= start.bytes + UNAUDITED_BYTES_MAX
@@ -60,7 +60,7 @@ impl Twin<'_> {
     /// Nothing fits between consecutive numbers of a node, so such a batch is read only up to its first record.
     pub(super) async fn audit_batch(
         &mut self,
-        progress: &mut Progress,
+        progress: &mut CopyProgress,
         stored: &Stored,
         count: u64,
     ) -> anyhow::Result<()> {
@@ -77,7 +77,7 @@ impl Twin<'_> {
     }
 
     /// The caller must hold no page, because this may read the source.
-    pub async fn audit(&mut self, progress: &mut Progress, is_final: bool) -> anyhow::Result<()> {
+    pub async fn audit(&mut self, progress: &mut CopyProgress, is_final: bool) -> anyhow::Result<()> {
         if is_final || self.is_due(progress) {
             self.audit_copies(progress).await?;
         }
@@ -87,8 +87,8 @@ impl Twin<'_> {
         Ok(())
     }
 
-    pub(super) async fn audit_copies(&mut self, progress: &mut Progress) -> anyhow::Result<()> {
-        let Progress { unaudited: Some(start), source: Some(original), target: Some(copy), .. } = &*progress else {
+    pub(super) async fn audit_copies(&mut self, progress: &mut CopyProgress) -> anyhow::Result<()> {
+        let CopyProgress { unaudited: Some(start), source: Some(original), target: Some(copy), .. } = &*progress else {
             return Ok(());
         };
         if !self.is_copy_at(start, progress.records, copy).await? {
@@ -97,7 +97,7 @@ impl Twin<'_> {
         self.mark_audited(progress)
     }
 
-    fn mark_audited(&mut self, progress: &mut Progress) -> anyhow::Result<()> {
+    fn mark_audited(&mut self, progress: &mut CopyProgress) -> anyhow::Result<()> {
         (progress.unaudited, self.audited) = (None, Instant::now());
         self.mirror.save(self.shard, progress)
     }
@@ -115,7 +115,7 @@ impl Twin<'_> {
     /// Compares by content up to a pair of numbers, because duplicates and expiry also change the count.
     async fn find_foreign(&mut self, start: &Unaudited, original: &str, copy: &str) -> anyhow::Result<()> {
         let (mirror, target) = (self.mirror, self.target);
-        let earlier = Progress { source: start.source.clone(), ..Progress::default() };
+        let earlier = CopyProgress { source: start.source.clone(), ..CopyProgress::default() };
         let mut originals = Window::new(mirror.read(self.shard, &earlier));
         originals.fill(usize::MAX, |record| order(&record.number, original).is_le()).await?;
         let known: HashSet<u64> = originals.records.iter().map(|record| record.digest).collect();
