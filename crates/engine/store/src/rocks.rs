@@ -148,8 +148,16 @@ impl RocksStore {
 /// Whether an error of opening or scrubbing shows that stored data is lost: a wrong checksum, a missing file or an
 /// unreadable sector.
 fn is_corruption(reason: &str) -> bool {
-    let is_lost = ["No such file or directory", "Input/output error"].iter().any(|cause| reason.contains(cause));
-    reason.starts_with("Corruption") || is_lost
+    is_unreadable(reason) || reason.contains("No such file or directory")
+}
+
+fn is_unreadable(reason: &str) -> bool {
+    has_corruption_code(reason) || reason.contains("Input/output error")
+}
+
+/// RocksDB's C API returns a status only as text, which starts with its code.
+fn has_corruption_code(reason: &str) -> bool {
+    reason.starts_with("Corruption")
 }
 
 /// Classifies an error by RocksDB's message.

@@ -16,7 +16,7 @@ use rocksdb::{AsColumnFamilyRef, AsRawPtr, Options};
 use super::filtered::{checked, ingested_host_id};
 use super::held::{Changes, Column, Held};
 use super::rewrite::FILE_PREFIX;
-use super::{Db, Handle};
+use super::{Db, Handle, has_corruption_code};
 
 type RawFamily = *mut ffi::rocksdb_column_family_handle_t;
 
@@ -104,7 +104,7 @@ impl<'db> Ingestion<'db> {
         on_linked();
         // SAFETY: `prepared` is valid, and is not used again.
         let committed = checked(|error| unsafe { anabranch_ingestion_commit(self.db.as_raw_ptr(), prepared, error) });
-        if committed.as_ref().err().is_none_or(|reason| reason.starts_with("Corruption")) {
+        if committed.as_ref().err().is_none_or(|reason| has_corruption_code(reason)) {
             spares.iter().for_each(|spare| drop(fs::remove_file(spare)));
         }
         committed

@@ -11,7 +11,7 @@ use std::ops::{ControlFlow, Range};
 use rocksdb::properties;
 
 use super::filtered::{Filtered, Origin, Properties, files_of};
-use super::{Db, Handle, RocksStore};
+use super::{Db, Handle, RocksStore, is_unreadable};
 use crate::{Direction, Family, Found, FoundVisitor, KeyRange, StoreError, Visitor};
 
 const OPERATION: &str = "scan";
@@ -223,9 +223,7 @@ impl<'a> Runs<'a> {
             _ if has_changed.get() => Err(Stop::Changed),
             Ok(ControlFlow::Continue(())) => Ok(None),
             Ok(ControlFlow::Break(())) => Err(Stop::Visitor),
-            Err(reason) if reason.starts_with("Corruption") || reason.contains("Input/output error") => {
-                Ok(Some(reason))
-            }
+            Err(reason) if is_unreadable(&reason) => Ok(Some(reason)),
             Err(reason) => Err(Stop::Failed(reason)),
         }
     }
