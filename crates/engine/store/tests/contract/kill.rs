@@ -59,7 +59,7 @@ fn applied(store: &RocksStore) -> u32 {
 /// reported as flushed.
 fn kill_after_flushes(dir: &Path, flushes: usize) -> u32 {
     let mut victim = Command::new(std::env::current_exe().expect("this test"))
-        .args(["--exact", "a_killed_process_keeps_every_flush", "--nocapture"])
+        .args(["--exact", "contract::kill::a_killed_process_keeps_every_flush", "--nocapture"])
         .env(VICTIM_DIR, dir)
         .stdout(Stdio::piped())
         .spawn()
