@@ -5,8 +5,12 @@ use std::path::PathBuf;
 const SOURCE: &str = "src/rocks/ingest.cc";
 
 fn main() {
-    let bundled = std::env::var_os("DEP_ROCKSDB_CARGO_MANIFEST_DIR").expect("librocksdb-sys exports its directory");
     println!("cargo::rerun-if-changed={SOURCE}");
+    if !cfg!(feature = "rocksdb") {
+        return;
+    }
+
+    let bundled = std::env::var_os("DEP_ROCKSDB_CARGO_MANIFEST_DIR").expect("librocksdb-sys exports its directory");
     cc::Build::new()
         .cpp(true)
         .std("c++20")

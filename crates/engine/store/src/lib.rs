@@ -10,12 +10,15 @@
 //! This crate does not interpret values (see `shard`) or decide when to flush or trim. Every call blocks, so
 //! callers must choose a suitable thread.
 
+#![cfg_attr(not(feature = "rocksdb"), allow(dead_code, reason = "shared types have parts that only `rocks` uses"))]
+
 mod batch;
 mod config;
 mod error;
 mod memory;
 mod provider;
 mod rewrite;
+#[cfg(feature = "rocksdb")]
 mod rocks;
 mod state_dirs;
 mod stats;
@@ -25,9 +28,10 @@ pub use batch::{Batch, Family, Operation};
 pub use config::{SharedOptions, StoreOptions};
 pub use error::{OpenError, StoreError};
 pub use memory::MemoryStore;
-pub use provider::{MemoryProvider, ProviderError, RocksProvider, StoreProvider};
+pub use provider::{MemoryProvider, ProviderError, StoreProvider};
 pub use rewrite::{KeyRange, Rewrite};
-pub use rocks::{RocksStore, SharedResources, Witness};
+#[cfg(feature = "rocksdb")]
+pub use rocks::{RocksProvider, RocksStore, SharedResources, Witness};
 pub use state_dirs::{StateDirs, StateDirsError};
 pub use stats::StoreStats;
 pub use store::{Direction, Found, FoundVisitor, Store, Visitor};

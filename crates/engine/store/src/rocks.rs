@@ -22,6 +22,7 @@ mod ledger;
 mod linked;
 mod open;
 mod options;
+mod provider;
 mod read;
 mod rebuild;
 mod rewrite;
@@ -44,6 +45,7 @@ use self::files::Files;
 pub use self::inspect::Witness;
 use self::ledger::FamilyNumber;
 pub use self::options::SharedResources;
+pub use self::provider::RocksProvider;
 use self::write::State;
 use crate::{
     Batch, Direction, Family, FoundVisitor, KeyRange, OpenError, Rewrite, Store, StoreError, StoreOptions, StoreStats,
