@@ -52,12 +52,7 @@ where
     F: Send + 'static,
     C: Send + 'static,
 {
-    let stopping = env.tasks.stopping();
-    loop {
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = env.sleep(POLL_INTERVAL) => {}
-        }
+    while env.after(POLL_INTERVAL).await {
         let polling = blocking(move || {
             let found = poll(&mut file);
             (file, found)

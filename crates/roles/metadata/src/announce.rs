@@ -1,7 +1,7 @@
 //! Reports a node's addresses, feature level, zone, roles, name and limits to the catalog.
 
 use anabranch_catalog::{CommandKind, DescribeNode, LabelNode, SetNodeLimits, UpdateNode, UpdateNodeError, Zone};
-use anabranch_cluster::{ClusterView, MetadataNode, NodeError, ViewWatch, propose};
+use anabranch_cluster::{ClusterView, MetadataNode, MetadataRouter, NodeError, ViewWatch, propose};
 use anabranch_runtime::{Env, OnFailure};
 use futures::future::BoxFuture;
 use std::time::Duration;
@@ -32,7 +32,7 @@ fn advice(rejection: &UpdateNodeError) -> &'static str {
     }
 }
 
-/// Records the node's current details, retrying until the catalog responds or the node stops.
+/// Records the node's current details, retrying until the catalog responds.
 ///
 /// # Errors
 /// [`NotAMember`] if the catalog rejects the node.
@@ -43,36 +43,23 @@ pub fn announce<'a>(
     env: &'a Env,
 ) -> BoxFuture<'a, Result<(), NotAMember>> {
     Box::pin(async move {
-        let stopping = env.tasks.stopping();
         loop {
-            let result = tokio::select! {
-                () = stopping.cancelled() => return Ok(()),
-                result = update_catalog(metadata, &update, &zone) => result,
-            };
-            match result {
+            match update_catalog(metadata, &update, &zone).await {
                 Ok(Ok(())) => return Ok(()),
                 Ok(Err(rejection)) => return Err(NotAMember(rejection)),
                 Err(error) => tracing::info!(%error, "cannot report this node to the catalog yet; will retry"),
             }
-            tokio::select! {
-                () = stopping.cancelled() => return Ok(()),
-                () = env.sleep(RETRY_EVERY) => {}
-            }
+            env.sleep(RETRY_EVERY).await;
         }
     })
 }
 
 /// Records the node's roles and name, as soon as every node supports them. Retries until the catalog responds.
-pub fn announce_label<'a>(
-    metadata: &'a dyn MetadataNode,
-    label: &'a LabelNode,
-    view: &'a ViewWatch,
-    env: &'a Env,
-) -> BoxFuture<'a, ()> {
+pub fn announce_label(metadata: MetadataRouter, label: LabelNode, view: ViewWatch, env: Env) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         view.wait(|view| view.feature_level >= CommandKind::LabelNode.level()).await;
         loop {
-            match propose(metadata, label).await {
+            match propose(&metadata, &label).await {
                 Ok(Ok(_)) => return,
                 // `announce` stops a node that is not a member.
                 Ok(Err(rejection)) => return tracing::info!(%rejection, "the catalog rejected this node's roles"),
@@ -94,26 +81,28 @@ pub async fn announce_limits(
     is_alone: bool,
     env: &Env,
 ) {
-    let SetNodeLimits { node, limits, .. } = command;
-    let differs = move |view: &ClusterView| {
-        view.feature_level >= CommandKind::SetNodeLimits.level()
-            && view.map.node(node).is_some()
-            && view.map.node_limits(node) != limits
-    };
-    if is_alone && differs(&view.load()) {
+    if is_alone && differs(&command, &view.load()) {
         propose_limits(&metadata, &command).await;
     }
-    let task_env = env.clone();
-    env.tasks.spawn("announce-limits", OnFailure::ShutDown, async move {
-        let work = async {
-            loop {
-                view.wait(differs).await;
-                propose_limits(&metadata, &command).await;
-                task_env.sleep(RETRY_EVERY).await;
-            }
-        };
-        task_env.tasks.stopping().run_until_cancelled(work).await;
-    });
+    env.tasks.spawn_until_stopped(
+        "announce-limits",
+        OnFailure::ShutDown,
+        keep_limits(metadata, command, view, env.clone()),
+    );
+}
+
+async fn keep_limits(metadata: impl MetadataNode, command: SetNodeLimits, view: ViewWatch, env: Env) {
+    loop {
+        view.wait(|view| differs(&command, view)).await;
+        propose_limits(&metadata, &command).await;
+        env.sleep(RETRY_EVERY).await;
+    }
+}
+
+fn differs(command: &SetNodeLimits, view: &ClusterView) -> bool {
+    view.feature_level >= CommandKind::SetNodeLimits.level()
+        && view.map.node(command.node).is_some()
+        && view.map.node_limits(command.node) != command.limits
 }
 
 async fn propose_limits(metadata: &dyn MetadataNode, command: &SetNodeLimits) {

@@ -83,10 +83,7 @@ impl Metadata {
 
     /// Starts to verify the files of `store`, which must be that of this replica's machine, at intervals of `every`.
     pub fn start_scrub(&self, store: CatalogStore, every: Duration) {
-        let (metadata, stopping) = (self.clone(), self.env.tasks.stopping());
-        self.env.tasks.spawn("catalog-scrub", OnFailure::Log, async move {
-            stopping.run_until_cancelled(scrub::run(&metadata, store, every)).await;
-        });
+        self.env.tasks.spawn_until_stopped("catalog-scrub", OnFailure::Log, scrub::run(self.clone(), store, every));
     }
 
     /// The condition of all nodes, as this one knows it.
@@ -111,39 +108,25 @@ impl Metadata {
     /// because its groups may lack a majority until more nodes have started.
     pub fn start_controllers<'a>(&'a self, service: &'a MetadataService) -> BoxFuture<'a, ()> {
         Box::pin(async move {
+            let tasks = &self.env.tasks;
             // An unfinished retention change can wait for a split.
-            let splitting = service.clone();
-            self.env.tasks.spawn("splits", OnFailure::ShutDown, async move { splits::run(&splitting).await });
+            tasks.spawn_until_stopped("splits", OnFailure::ShutDown, splits::run(service.clone()));
             if self.group.is_alone().await && self.view.load().map.nodes().count() == 1 {
                 reconcile::finish_all(service).await;
             }
-            let finishing = service.clone();
-            let (placing, balancing) = (service.clone(), service.clone());
-            let (resharding, forgetting) = (service.clone(), service.clone());
-            self.env.tasks.spawn("placement", OnFailure::ShutDown, async move { placement::run(&placing).await });
-            self.env.tasks.spawn("leaders", OnFailure::ShutDown, async move { leaders::run(&balancing).await });
-            self.env.tasks.spawn("reconcile", OnFailure::ShutDown, async move { reconcile::run(&finishing).await });
-            self.env.tasks.spawn("reshard", OnFailure::ShutDown, async move { reshard::run(&resharding).await });
-            let forgets = async move { expired_shards::run(&forgetting).await };
-            self.env.tasks.spawn("expired-shards", OnFailure::ShutDown, forgets);
-            let growing = service.clone();
-            self.env.tasks.spawn("on-demand", OnFailure::ShutDown, async move { on_demand::run(&growing).await });
-            let recording = service.clone();
-            self.env.tasks.spawn("outages", OnFailure::ShutDown, async move { outages::run(&recording).await });
-            let measuring = service.clone();
-            self.env.tasks.spawn("usage", OnFailure::ShutDown, async move { usage::run(&measuring).await });
-            let retaining = service.clone();
-            self.env.tasks.spawn("retention", OnFailure::ShutDown, async move { set_retention::run(&retaining).await });
-            let flushing = self.clone();
-            self.env.tasks.spawn("catalog-flush", OnFailure::Log, async move { flush::flush(&flushing).await });
-            let rotating = self.clone();
-            self.env.tasks.spawn(
-                "token-keys",
-                OnFailure::Log,
-                async move { token_keys::rotate_daily(&rotating).await },
-            );
-            let watched = self.clone();
-            self.env.tasks.spawn("metadata-group", OnFailure::ShutDown, async move { watched.watch().await });
+
+            tasks.spawn_until_stopped("placement", OnFailure::ShutDown, placement::run(service.clone()));
+            tasks.spawn_until_stopped("leaders", OnFailure::ShutDown, leaders::run(service.clone()));
+            tasks.spawn_until_stopped("reconcile", OnFailure::ShutDown, reconcile::run(service.clone()));
+            tasks.spawn_until_stopped("reshard", OnFailure::ShutDown, reshard::run(service.clone()));
+            tasks.spawn_until_stopped("expired-shards", OnFailure::ShutDown, expired_shards::run(service.clone()));
+            tasks.spawn_until_stopped("on-demand", OnFailure::ShutDown, on_demand::run(service.clone()));
+            tasks.spawn_until_stopped("outages", OnFailure::ShutDown, outages::run(service.clone()));
+            tasks.spawn_until_stopped("usage", OnFailure::ShutDown, usage::run(service.clone()));
+            tasks.spawn_until_stopped("retention", OnFailure::ShutDown, set_retention::run(service.clone()));
+            tasks.spawn("catalog-flush", OnFailure::Log, flush::flush(self.clone()));
+            tasks.spawn_until_stopped("token-keys", OnFailure::Log, token_keys::rotate_daily(self.clone()));
+            tasks.spawn_until_stopped("metadata-group", OnFailure::ShutDown, self.clone().watch());
         })
     }
 
@@ -153,12 +136,8 @@ impl Metadata {
     }
 
     /// Shuts the node down if the group stops by itself, which means that its log or state failed.
-    async fn watch(&self) -> Result<(), GroupStopped> {
-        let stopping = self.env.tasks.stopping();
-        tokio::select! {
-            () = stopping.cancelled() => Ok(()),
-            reason = self.group.stopped() => Err(GroupStopped { reason }),
-        }
+    async fn watch(self) -> Result<(), GroupStopped> {
+        Err(GroupStopped { reason: self.group.stopped().await })
     }
 
     pub fn report(&self) -> GroupReport {

@@ -64,18 +64,16 @@ pub(crate) async fn finish_retention(service: &MetadataService, map: &StreamMap)
 
 /// Finishes each change as soon as the leader sees it, because a client is waiting. Failures are left to
 /// [`crate::controllers::reconcile`]. Runs until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
-    let stopping = service.metadata.env.tasks.stopping();
+pub(crate) async fn run(service: MetadataService) {
     let mut changes = service.metadata.view.changes();
     let mut begun = BTreeSet::new();
     // One future per change, so that a silent group delays only its own streams. Each ends within `GROUP_TIMEOUT`.
     let mut work = FuturesUnordered::new();
     loop {
         tokio::select! {
-            () = stopping.cancelled() => return,
             Some(()) = work.next(), if !work.is_empty() => {}
             changed = changes.changed() => match changed {
-                Ok(()) => work.extend(not_begun(service, &mut begun).into_iter().map(|map| finish(service, map))),
+                Ok(()) => work.extend(not_begun(&service, &mut begun).into_iter().map(|map| finish(&service, map))),
                 Err(_) => return,
             },
         }

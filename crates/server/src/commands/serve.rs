@@ -88,7 +88,7 @@ async fn run_in(
     let listeners = Listeners::bind(config).await?;
     crate::metrics::describe();
     crate::metrics::node_feature_level(config.feature_level);
-    fold_histograms(&env, &metrics);
+    env.tasks.spawn("metrics", OnFailure::Log, fold_histograms(env.clone(), metrics.clone()));
     let render = Arc::new(move || metrics.render());
     let mut node = Node::new(env.clone(), config, &listeners, &health, render)?;
     let identified = ensure_identity(config, opened, &listeners, node.transport(), &env);
@@ -150,15 +150,8 @@ async fn ensure_identity(
     Ok(joined?)
 }
 
-fn fold_histograms(env: &Env, metrics: &Metrics) {
-    let (task_env, metrics) = (env.clone(), metrics.clone());
-    let stopping = env.tasks.stopping();
-    env.tasks.spawn("metrics", OnFailure::Log, async move {
-        loop {
-            tokio::select! {
-                () = stopping.cancelled() => return,
-                () = task_env.sleep(FOLD_INTERVAL) => metrics.fold(),
-            }
-        }
-    });
+async fn fold_histograms(env: Env, metrics: Metrics) {
+    while env.after(FOLD_INTERVAL).await {
+        metrics.fold();
+    }
 }

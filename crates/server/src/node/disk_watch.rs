@@ -28,7 +28,7 @@ pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable
     env.disk_space.watch(&env.fs, data_dir);
     let (data_dir, log, writable) = (data_dir.to_owned(), log.clone(), writable.clone());
     let watch = DiskWatch { env: env.clone(), data_dir, log, writable, tier };
-    env.tasks.spawn("disk-watch", OnFailure::ShutDown, async move { watch.run().await });
+    env.tasks.spawn_until_stopped("disk-watch", OnFailure::ShutDown, watch.run());
 }
 
 /// Returns the space that snapshot transfers must leave free: enough for puts to resume and for one more log segment.
@@ -73,14 +73,10 @@ struct DiskWatch {
 }
 
 impl DiskWatch {
-    async fn run(&self) {
-        let stopping = self.env.tasks.stopping();
+    async fn run(self) {
         loop {
             self.poll();
-            tokio::select! {
-                () = stopping.cancelled() => return,
-                () = self.env.tick(POLL_INTERVAL) => {}
-            }
+            self.env.tick(POLL_INTERVAL).await;
         }
     }
 

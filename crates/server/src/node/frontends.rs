@@ -129,7 +129,8 @@ impl Frontends {
         env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&server).serve_tcp(listener, None));
         let callers = watched_users.as_ref().map(|(callers, _)| Arc::clone(callers));
         if let Some((callers, file)) = watched_users {
-            env.tasks.spawn("issuer_keys", OnFailure::ShutDown, Arc::clone(&callers).refresh_issuers(env.clone()));
+            let refresh = Arc::clone(&callers).refresh_issuers(env.clone());
+            env.tasks.spawn_until_stopped("issuer_keys", OnFailure::ShutDown, refresh);
             env.tasks.spawn("users_file", OnFailure::ShutDown, callers.watch(file, env.clone()));
         }
         tracing::info!(%address, "serving health endpoints; API requests are rejected until the node has started");
@@ -215,10 +216,9 @@ impl Frontends {
         } else {
             self.backends.disable("This node does not have the gateway role; send the request to a gateway.");
         }
-        let stopping = env.tasks.stopping();
-        env.tasks.spawn("consumer_lag", OnFailure::ShutDown, async move {
+        env.tasks.spawn_until_stopped("consumer_lag", OnFailure::ShutDown, async move {
             let leads = |group| storage.hosted(group).is_some_and(|host| host.group().is_leader());
-            stopping.run_until_cancelled(gateway.measure_lag(&leads)).await;
+            gateway.measure_lag(&leads).await;
         });
     }
 

@@ -124,24 +124,18 @@ pub(super) fn advertise_addresses(
     let (caller, addresses) = (NodeIdentity { cluster, node, incarnation }, addresses(config, bound)?);
     let request = JoinRequest { caller, addresses, feature_level: config.feature_level, roles: config.roles };
     for member in configured_members(&config.cluster) {
-        let (request, options) = (request.clone(), options.clone());
-        let (view, task_env, stopping) = (view.clone(), env.clone(), env.tasks.stopping());
-        env.tasks.spawn("advertise-addresses", OnFailure::Log, async move {
-            tokio::select! {
-                () = stopping.cancelled() => {}
-                () = advertise_to(&member, &request, options, &view, &task_env) => {}
-            }
-        });
+        let task = advertise_to(member, request.clone(), options.clone(), view.clone(), env.clone());
+        env.tasks.spawn_until_stopped("advertise-addresses", OnFailure::Log, task);
     }
     Ok(())
 }
 
 /// Sends the addresses to one member, which forwards them to the catalog.
-async fn advertise_to(member: &HostPort, request: &JoinRequest, options: PeerOptions, view: &ViewWatch, env: &Env) {
+async fn advertise_to(member: HostPort, request: JoinRequest, options: PeerOptions, view: ViewWatch, env: Env) {
     let node = request.caller.node;
     let is_known = |view: &ClusterView| view.map.node(node).is_some_and(|own| own.addresses == request.addresses);
     loop {
-        match join(member.as_str(), request, options.clone(), env, JOIN_TIMEOUT).await {
+        match join(member.as_str(), &request, options.clone(), &env, JOIN_TIMEOUT).await {
             Ok(JoinReply::Welcome(_) | JoinReply::NoCluster) => {}
             Ok(JoinReply::Rejected { reason }) => {
                 tracing::warn!(%member, reason, "a cluster member rejected this node")

@@ -29,12 +29,11 @@ pub(super) fn watch(
 ) {
     let (let_go, links) = (Arc::clone(&net.options.removed), net.links.clone());
     let (metadata, health) = (metadata.clone(), health.clone());
-    let (task_env, stopping) = (env.clone(), env.tasks.stopping());
+    let task_env = env.clone();
     let (is_gateway, may_rejoin) = (config.roles.is_gateway_only(), config.rejoin_when_removed);
-    env.tasks.spawn("membership-watch", OnFailure::ShutDown, async move {
+    env.tasks.spawn_until_stopped("membership-watch", OnFailure::ShutDown, async move {
         let mut was_member = false;
         tokio::select! {
-            () = stopping.cancelled() => {}
             () = poll_peers(&links, &metadata, &health, &mut was_member, &task_env) => {}
             () = announce_departure(node, &view, &health) => {}
             rejection = let_go.wait() => {

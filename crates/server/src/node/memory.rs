@@ -84,21 +84,22 @@ impl MemoryShares {
             Unit::Count,
             "reservations reclaimed from slow clients"
         );
-        let (requests, sleeping) = (self.requests.clone(), env.clone());
-        env.tasks.spawn("memory_metrics", OnFailure::Log, async move {
-            let stopping = sleeping.tasks.stopping();
-            while !stopping.is_cancelled() {
-                let usage = requests.usage();
-                gauge!("anabranch_memory_requests_bytes").set(usage.taken_bytes as f64);
-                gauge!("anabranch_memory_requests_bytes_max").set(usage.bytes_max as f64);
-                counter!("anabranch_memory_refused_total").absolute(usage.rejected);
-                counter!("anabranch_memory_claimed_back_total").absolute(usage.reclaimed);
-                tokio::select! {
-                    () = stopping.cancelled() => {}
-                    () = sleeping.sleep(METRICS_INTERVAL) => {}
-                }
-            }
-        });
+        env.tasks.spawn_until_stopped(
+            "memory_metrics",
+            OnFailure::Log,
+            export_usage(self.requests.clone(), env.clone()),
+        );
+    }
+}
+
+async fn export_usage(requests: MemoryBudget, env: Env) {
+    loop {
+        let usage = requests.usage();
+        gauge!("anabranch_memory_requests_bytes").set(usage.taken_bytes as f64);
+        gauge!("anabranch_memory_requests_bytes_max").set(usage.bytes_max as f64);
+        counter!("anabranch_memory_refused_total").absolute(usage.rejected);
+        counter!("anabranch_memory_claimed_back_total").absolute(usage.reclaimed);
+        env.sleep(METRICS_INTERVAL).await;
     }
 }
 

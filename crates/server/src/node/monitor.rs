@@ -57,13 +57,10 @@ impl Monitor {
         self.health.unready(PART, "the node has not heard from the others yet");
         let is_alone = self.surveyor.view.load().map.nodes().count() == 1;
         let is_ready = is_alone && self.assess(&self.surveyor.survey().await, env.clock.monotonic());
-        let (task_env, stopping) = (env.clone(), env.tasks.stopping());
-        env.tasks.spawn("monitor", OnFailure::ShutDown, async move {
-            stopping.run_until_cancelled(self.run(is_ready, &task_env)).await;
-        });
+        env.tasks.spawn_until_stopped("monitor", OnFailure::ShutDown, self.run(is_ready, env.clone()));
     }
 
-    async fn run(&mut self, mut is_ready: bool, env: &Env) {
+    async fn run(mut self, mut is_ready: bool, env: Env) {
         let mut silent = Lasting::<NodeId>::new();
         let mut leaderless = Lasting::<GroupId>::new();
         let mut level = None;

@@ -77,16 +77,15 @@ impl Roles {
         let Identity { node, incarnation, .. } = self.identity;
         let zone = Zone::new(&config.zone)?;
         let label = LabelNode { node, incarnation, roles: config.roles, name: config.name.clone() };
-        let (leader, view, task_env) = (self.metadata.clone(), self.view.clone(), env.clone());
-        env.tasks.spawn("announce-label", OnFailure::ShutDown, async move {
-            task_env.tasks.stopping().run_until_cancelled(announce_label(&leader, &label, &view, &task_env)).await;
-        });
+        let labelling = announce_label(self.metadata.clone(), label, self.view.clone(), env.clone());
+        env.tasks.spawn_until_stopped("announce-label", OnFailure::ShutDown, labelling);
+
         let announcing = Arc::clone(upgrade).announce(zone, net.served.upgrade.clone());
         let is_alone = metadata.group().is_alone().await;
         if is_alone {
             announcing.await?;
         } else {
-            env.tasks.spawn("announce", OnFailure::ShutDown, announcing);
+            env.tasks.spawn_until_stopped("announce", OnFailure::ShutDown, announcing);
         }
         let limits = match config.limits {
             ShardLimits::Aws => NodeLimits::Enforced,
@@ -182,10 +181,7 @@ impl Roles {
         };
         hosting.start_all().await?;
         let eraser = Eraser { hosting: hosting.clone(), log, data_dir };
-        let stopping = env.tasks.stopping();
-        env.tasks.spawn("erasure", OnFailure::ShutDown, async move {
-            stopping.run_until_cancelled(eraser.run()).await;
-        });
+        env.tasks.spawn_until_stopped("erasure", OnFailure::ShutDown, async move { eraser.run().await });
         env.tasks.spawn("hosting", OnFailure::ShutDown, hosting.follow());
         Ok(())
     }

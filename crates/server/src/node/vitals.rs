@@ -51,13 +51,10 @@ impl VitalsWatch {
             health: node.health.clone(),
             users_file,
         };
-        let env = node.env.clone();
-        node.env.tasks.spawn("vitals", OnFailure::ShutDown, async move {
-            env.tasks.stopping().run_until_cancelled(watch.run(&env)).await;
-        });
+        node.env.tasks.spawn_until_stopped("vitals", OnFailure::ShutDown, watch.run(node.env.clone()));
     }
 
-    async fn run(&self, env: &Env) {
+    async fn run(self, env: Env) {
         let mut disk = DiskSpeed::default();
         let mut memory = Exhaustion::default();
         let mut stalls = Stalls::default();

@@ -487,7 +487,7 @@ impl SimulatedNode {
             }
             announce(&leader, update, zone, &task_env).await
         };
-        env.tasks.spawn("announce", OnFailure::ShutDown, announcing);
+        env.tasks.spawn_until_stopped("announce", OnFailure::ShutDown, announcing);
         Ok(())
     }
 }

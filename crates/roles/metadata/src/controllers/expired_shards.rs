@@ -14,18 +14,11 @@ const POLL_INTERVAL: Duration = Duration::from_secs(60);
 const SHARDS_MAX: usize = 1_000;
 
 /// Removes expired shards while this replica leads, until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
+pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
-    let stopping = metadata.env.tasks.stopping();
     loop {
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = metadata.env.sleep(POLL_INTERVAL) => {}
-        }
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = forget_expired(service) => {}
-        }
+        metadata.env.sleep(POLL_INTERVAL).await;
+        forget_expired(&service).await;
     }
 }
 

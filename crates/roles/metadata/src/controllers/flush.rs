@@ -12,15 +12,11 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 pub(crate) const FLUSH_SPACE_BYTES: u64 = 32 << 20;
 
 /// Flushes when anything was applied since the last flush, until the node stops.
-pub(crate) async fn flush(metadata: &Metadata) {
-    let stopping = metadata.env.tasks.stopping();
+pub(crate) async fn flush(metadata: Metadata) {
     let mut due_at = metadata.env.clock.monotonic() + FLUSH_EVERY;
-    loop {
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = metadata.env.tick(CHECK_EVERY) => {}
-        }
-        let (status, now) = (metadata.group.status(), metadata.env.clock.monotonic());
+    while metadata.env.every(CHECK_EVERY).await {
+        let status = metadata.group.status();
+        let now = metadata.env.clock.monotonic();
         let is_due = now >= due_at || metadata.group.log_is_under_pressure();
         if is_due {
             due_at = now + FLUSH_EVERY;

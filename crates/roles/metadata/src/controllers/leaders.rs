@@ -28,22 +28,15 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
+pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
-    let stopping = metadata.env.tasks.stopping();
     let mut clocks = SkewedClocks::default();
     let mut disks = StuckDisks::default();
     let mut tiers = FailingTiers::default();
     let mut balancer = LeaderBalancer::new(&metadata.placement.thresholds);
     loop {
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = metadata.env.sleep(POLL_INTERVAL) => {}
-        }
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = poll(service, &mut clocks, &mut disks, &mut tiers, &mut balancer) => {}
-        }
+        metadata.env.sleep(POLL_INTERVAL).await;
+        poll(&service, &mut clocks, &mut disks, &mut tiers, &mut balancer).await;
     }
 }
 

@@ -36,25 +36,18 @@ struct History {
 }
 
 /// Scales on-demand streams while this replica leads, until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
+pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
-    let stopping = metadata.env.tasks.stopping();
     let mut history = History::default();
     loop {
-        let work = async {
-            // Stay idle while no stream is on demand.
-            metadata.view.wait(|view| view.map.has_on_demand_streams()).await;
-            metadata.env.sleep(POLL_INTERVAL).await;
-            if metadata.group.is_leader() {
-                poll(service, &mut history).await;
-            } else {
-                history = History::default();
-                metrics::hot_keys(0);
-            }
-        };
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = work => {}
+        // Stay idle while no stream is on demand.
+        metadata.view.wait(|view| view.map.has_on_demand_streams()).await;
+        metadata.env.sleep(POLL_INTERVAL).await;
+        if metadata.group.is_leader() {
+            poll(&service, &mut history).await;
+        } else {
+            history = History::default();
+            metrics::hot_keys(0);
         }
     }
 }

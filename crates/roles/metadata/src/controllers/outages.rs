@@ -15,20 +15,17 @@ use std::time::Duration;
 const DROPS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Acts on each poll of the nodes while this replica leads, until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
+pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
     let mut polls = metadata.observations.subscribe();
-    let work = async {
-        while polls.changed().await.is_ok() {
-            let is_supported = metadata.view.load().feature_level >= CommandKind::SetUnavailableGroups.level();
-            if is_supported && metadata.group.is_leader() {
-                record_unavailable(service).await;
-                drop_deleted(service).await;
-                record_aged(service).await;
-            }
+    while polls.changed().await.is_ok() {
+        let is_supported = metadata.view.load().feature_level >= CommandKind::SetUnavailableGroups.level();
+        if is_supported && metadata.group.is_leader() {
+            record_unavailable(&service).await;
+            drop_deleted(&service).await;
+            record_aged(&service).await;
         }
-    };
-    metadata.env.tasks.stopping().run_until_cancelled(work).await;
+    }
 }
 
 async fn record_unavailable(service: &MetadataService) {

@@ -31,10 +31,9 @@ const LEAVE_NOTICE: Duration = Duration::from_secs(8);
 pub(crate) type Downtimes = BTreeMap<NodeId, (Duration, Duration)>;
 
 /// Places replicas while this replica leads, until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
+pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
-    let stopping = metadata.env.tasks.stopping();
-    let mut seen = map_of(service);
+    let mut seen = map_of(&service);
     let mut led_since: Option<Duration> = None;
     let (mut seen_down, mut seen_leaving) = (BTreeMap::new(), BTreeMap::new());
     let mut outages = Outages::default();
@@ -44,13 +43,12 @@ pub(crate) async fn run(service: &MetadataService) {
     metrics::repairs(false, 0);
     loop {
         tokio::select! {
-            () = stopping.cancelled() => return,
             () = metadata.env.sleep(POLL_INTERVAL) => {}
             // A plan can weigh every shard, so a change of a stream waits for the interval.
             _ = metadata.view.wait(|view| !view.map.shares_layout_of(&seen)) => {}
             Ok(()) = measurements.changed() => {}
         }
-        seen = map_of(service);
+        seen = map_of(&service);
         let now = metadata.env.clock.monotonic();
         if !metadata.group.is_leader() {
             led_since = None;
@@ -83,11 +81,7 @@ pub(crate) async fn run(service: &MetadataService) {
             {
                 continue;
             }
-            let recorded = tokio::select! {
-                () = stopping.cancelled() => return,
-                recorded = record(service, &step, &usage) => recorded,
-            };
-            match recorded {
+            match record(&service, &step, &usage).await {
                 Ok(None) if matches!(step, Step::VerifyReplicas { .. }) => {}
                 Ok(None) => {
                     tracing::info!(?step, "placement step recorded");

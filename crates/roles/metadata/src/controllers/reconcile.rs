@@ -17,9 +17,8 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Resumes unfinished streams until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
+pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
-    let stopping = metadata.env.tasks.stopping();
     let mut next_poll = metadata.env.clock.monotonic() + POLL_INTERVAL;
     let (mut seen, mut busy) = (BTreeSet::new(), BTreeSet::new());
     // One future per stream, so that a silent group delays only its own streams.
@@ -27,14 +26,13 @@ pub(crate) async fn run(service: &MetadataService) {
     loop {
         let now = metadata.env.clock.monotonic();
         tokio::select! {
-            () = stopping.cancelled() => return,
             Some(uid) = work.next() => drop(busy.remove(&uid)),
             () = metadata.env.sleep(next_poll.saturating_sub(now)) => {
                 next_poll = metadata.env.clock.monotonic() + POLL_INTERVAL;
-                let found = if metadata.group.is_leader() { unfinished(service) } else { Vec::new() };
+                let found = if metadata.group.is_leader() { unfinished(&service) } else { Vec::new() };
                 let uids = found.iter().map(|map| map.stream.uid).collect();
                 let again = found.into_iter().filter(|map| seen.contains(&map.stream.uid));
-                work.extend(again.filter(|map| busy.insert(map.stream.uid)).map(|map| finish(service, map)));
+                work.extend(again.filter(|map| busy.insert(map.stream.uid)).map(|map| finish(&service, map)));
                 seen = uids;
             }
         }

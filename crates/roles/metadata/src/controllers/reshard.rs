@@ -45,9 +45,9 @@ const STALLED_RETRY_DELAY: Duration = Duration::from_secs(3);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Executes reshards while this replica leads, until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
+pub(crate) async fn run(service: MetadataService) {
+    let service = &service;
     let metadata = &service.metadata;
-    let stopping = metadata.env.tasks.stopping();
     let mut changes = metadata.view.changes();
     let permits = Semaphore::new(STREAMS_AT_ONCE);
     let mut running = FuturesUnordered::new();
@@ -66,7 +66,6 @@ pub(crate) async fn run(service: &MetadataService) {
             }
         }
         tokio::select! {
-            () = stopping.cancelled() => return,
             Some(uid) = running.next() => drop(busy.remove(&uid)),
             () = metadata.env.tick(POLL_INTERVAL) => {}
             Ok(()) = changes.changed() => {}

@@ -12,7 +12,7 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reads the store at intervals of `every`, until the future is dropped. A catalog is small, so it is read at once.
-pub(crate) async fn run(metadata: &Metadata, current: CatalogStore, every: Duration) {
+pub(crate) async fn run(metadata: Metadata, current: CatalogStore, every: Duration) {
     let mut due = Duration::ZERO;
     loop {
         metadata.env.sleep(POLL_INTERVAL).await;

@@ -24,9 +24,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 const REASON_CHARS_MAX: usize = 300;
 
 /// Runs splits while this replica leads, until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
+pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
-    let stopping = metadata.env.tasks.stopping();
     let mut changes = metadata.view.changes();
     let mut running = FuturesUnordered::new();
     let mut busy = BTreeSet::new();
@@ -36,11 +35,10 @@ pub(crate) async fn run(service: &MetadataService) {
             for split in view.map.splits().filter(|split| busy.insert(split.child.id)) {
                 let child = split.child.id;
                 tracing::info!(group = %split.parent, %child, shards = split.shards.len(), "group split begun");
-                running.push(settle(service, split.parent, child));
+                running.push(settle(&service, split.parent, child));
             }
         }
         tokio::select! {
-            () = stopping.cancelled() => return,
             Some(child) = running.next() => drop(busy.remove(&child)),
             () = metadata.env.tick(POLL_INTERVAL) => {}
             Ok(()) = changes.changed() => {}

@@ -19,17 +19,10 @@ pub(crate) fn new_secret(metadata: &Metadata) -> TokenSecret {
 }
 
 /// Rotates once a day, until the node stops.
-pub(crate) async fn rotate_daily(metadata: &Metadata) {
-    let stopping = metadata.env.tasks.stopping();
+pub(crate) async fn rotate_daily(metadata: Metadata) {
     loop {
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = metadata.env.sleep(POLL_INTERVAL) => {}
-        }
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = rotate_aged(metadata) => {}
-        }
+        metadata.env.sleep(POLL_INTERVAL).await;
+        rotate_aged(&metadata).await;
     }
 }
 

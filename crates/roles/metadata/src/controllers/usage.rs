@@ -45,19 +45,12 @@ impl History {
 }
 
 /// Runs until the node stops.
-pub(crate) async fn run(service: &MetadataService) {
+pub(crate) async fn run(service: MetadataService) {
     let env = &service.metadata.env;
-    let stopping = env.tasks.stopping();
     let mut history = History::default();
     loop {
-        let work = async {
-            env.sleep(NEW_GROUP_INTERVAL).await;
-            poll(service, &mut history).await;
-        };
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = work => {}
-        }
+        env.sleep(NEW_GROUP_INTERVAL).await;
+        poll(&service, &mut history).await;
     }
 }
 

@@ -40,9 +40,8 @@ impl Reporter {
         let down = self.down.lock().clone();
         let nodes =
             self.metadata.view().load().map.nodes().map(|node| node.id).filter(|id| !down.contains(id)).collect();
-        let (query, stopping) =
-            (collect_usage(&self.router, nodes, UsageDetail::Streams, REPORT_TIMEOUT), self.env.tasks.stopping());
-        tokio::runtime::Handle::current().block_on(stopping.run_until_cancelled(query)).unwrap_or_default()
+        let query = collect_usage(&self.router, nodes, UsageDetail::Streams, REPORT_TIMEOUT);
+        tokio::runtime::Handle::current().block_on(self.env.tasks.until_stopped(query)).unwrap_or_default()
     }
 
     /// Renders this node's stored bytes, traffic and round trips as Prometheus text. Call it on a blocking thread.

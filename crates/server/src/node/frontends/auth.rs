@@ -125,14 +125,10 @@ impl Callers {
 
     /// Keeps the issuers' keys current until the node stops.
     pub async fn refresh_issuers(self: Arc<Self>, env: Env) {
-        let stopping = env.tasks.stopping();
-        while !stopping.is_cancelled() {
-            let round = async {
-                let users = self.users.load_full();
-                metrics::issuers_failing(users.directory.refresh_keys(env.clock.monotonic()).await);
-                env.sleep(ISSUER_POLL_INTERVAL).await;
-            };
-            stopping.run_until_cancelled(round).await;
+        loop {
+            let users = self.users.load_full();
+            metrics::issuers_failing(users.directory.refresh_keys(env.clock.monotonic()).await);
+            env.sleep(ISSUER_POLL_INTERVAL).await;
         }
     }
 

@@ -58,7 +58,7 @@ impl Upgrade {
     pub(super) fn start_waiting(self: Arc<Self>) {
         let tasks = self.env.tasks.clone();
         tasks.spawn("upgrade", OnFailure::ShutDown, async move {
-            self.env.tasks.stopping().run_until_cancelled(self.count_until_finished()).await;
+            self.env.tasks.until_stopped(self.count_until_finished()).await;
             if self.is_pending() {
                 self.wait.save().await;
             } else {
