@@ -4,7 +4,7 @@ use anabranch_catalog::{
     BeginRecovery, Group, NodeRole, NodeState, RecoveryError, Replica, ReplicaCondition, ShardMap,
 };
 use anabranch_cluster::{GroupReport, confirmed_leader};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, is_majority};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why no recovery can begin.
@@ -80,8 +80,7 @@ impl RecoveryPlanner<'_> {
         }
         // A corrupt replica cannot be copied, so the group would never accept writes.
         let is_stuck = self.map.is_recovering(group.id) && group.members().all(|own| self.condition(own).is_corrupt());
-        let lacks_majority =
-            |voters: Vec<&Replica>| voters.iter().filter(|voter| self.is_gone(voter)).count() * 2 >= voters.len();
+        let lacks_majority = |voters: Vec<&Replica>| !is_majority(voters, |voter| !self.is_gone(voter));
         // A replica that is joining or leaving may or may not have a vote.
         let may_lack_majority = lacks_majority(group.members().collect()) || lacks_majority(group.voters().collect());
         (is_stuck && self.discards_corrupt) || (may_lack_majority && confirmed_leader(self.reports, group).is_none())

@@ -10,7 +10,7 @@ use anabranch_catalog::{
     AGED_LOG_INDEX, Diagnosis, Group, NodeState, REPAIR_LEVEL, Replica, ReplicaCondition, ShardMap, Step,
 };
 use anabranch_cluster::{ClusterView, GroupReport, confirmed_leader, leaders_of};
-use anabranch_types::{GroupId, NodeId, ReplicaId};
+use anabranch_types::{GroupId, NodeId, ReplicaId, is_majority};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -113,7 +113,7 @@ impl Outages {
     /// that return one by one afterwards keep their replicas.
     fn update(&mut self, voting: &BTreeSet<NodeId>, silent: &BTreeSet<NodeId>, after: Duration, now: Duration) {
         let silent: BTreeSet<NodeId> = silent.intersection(voting).copied().collect();
-        if 2 * silent.len() >= voting.len() {
+        if !is_majority(voting, |node| !silent.contains(node)) {
             *self = Outages::default();
             return;
         }

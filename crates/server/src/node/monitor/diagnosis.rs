@@ -4,7 +4,7 @@ use super::survey::{Survey, describe_group};
 use anabranch_admin_api::ClusterHealth;
 use anabranch_catalog::{Group, ShardMap};
 use anabranch_cluster::{NodeVitals, PeerPath, Vitals};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, is_majority};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ impl<'a> Diagnosis<'a> {
     /// Whether this node can serve no group at all.
     pub fn is_cut_off(&self) -> bool {
         let is_reached = |node| !self.path_to(node).is_some_and(|path| path.is_silent_for(CUT_OFF_AFTER));
-        !self.map.groups().any(|group| is_majority(group, is_reached))
+        !self.map.groups().any(|group| is_on_majority(group, is_reached))
     }
 
     /// The paths that need a relay, or are silent between two nodes that this one reaches.
@@ -64,7 +64,7 @@ impl<'a> Diagnosis<'a> {
 
     /// The groups that commit nothing although a majority responds, each with its leader.
     pub fn stalled_groups(&self) -> impl Iterator<Item = (GroupId, NodeId)> {
-        let running = self.map.groups().filter(|group| is_majority(group, |node| self.nodes.contains_key(&node)));
+        let running = self.map.groups().filter(|group| is_on_majority(group, |node| self.nodes.contains_key(&node)));
         running.filter_map(|group| {
             let leader = self.nodes.iter().find(|(_, vitals)| vitals.condition.stalled_groups.contains(&group.id));
             leader.map(|(node, _)| (group.id, *node))
@@ -116,7 +116,7 @@ impl<'a> Diagnosis<'a> {
     pub fn health(&self, survey: &Survey) -> ClusterHealth {
         let mut health = ClusterHealth { slow: self.slow(), ..survey.health() };
         let responds = |node| node == self.this || survey.reports.contains_key(&node);
-        if self.map.group(GroupId::METADATA).is_some_and(|catalog| !is_majority(catalog, responds)) {
+        if self.map.group(GroupId::METADATA).is_some_and(|catalog| !is_on_majority(catalog, responds)) {
             let caveat = "the rest is only its own view, so query the other nodes too";
             health.problems.insert(
                 0,
@@ -127,7 +127,7 @@ impl<'a> Diagnosis<'a> {
             );
         }
         for group in self.map.groups() {
-            if is_majority(group, |node| survey.report(node, group.id).is_some_and(|report| report.refuses_writes)) {
+            if is_on_majority(group, |node| survey.report(node, group.id).is_some_and(|report| report.refuses_writes)) {
                 let cause = "most of its disks are full or stalled: see docs/operations/disks.md";
                 health.problems.push(format!("{} accepts no writes, because {cause}", describe_group(group.id)));
             }
@@ -138,8 +138,8 @@ impl<'a> Diagnosis<'a> {
 }
 
 /// Whether `holds` is true for the nodes of most members of `group`.
-fn is_majority(group: &Group, holds: impl Fn(NodeId) -> bool) -> bool {
-    group.members().filter(|member| holds(member.node)).count() * 2 > group.members().count()
+fn is_on_majority(group: &Group, holds: impl Fn(NodeId) -> bool) -> bool {
+    is_majority(group.members(), |member| holds(member.node))
 }
 
 /// The first of `paths`, and the number of the others, which are in `state` too.

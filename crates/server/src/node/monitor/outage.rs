@@ -2,7 +2,7 @@
 
 use super::survey::Survey;
 use anabranch_catalog::{Group, Replica, ReplicaCondition, StreamStatus};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, is_majority};
 use std::collections::BTreeSet;
 
 /// The streams that get a line of their own in the health report.
@@ -20,16 +20,14 @@ pub(super) struct Outage {
 impl Survey {
     /// Whether `group` cannot elect a leader, because too few of its members run.
     pub fn lacks_majority(&self, group: &Group) -> bool {
-        !self.has_leader(group) && self.absent_members(group).count() * 2 >= group.members().count()
+        !self.has_leader(group) && !is_majority(group.members(), |member| !self.is_absent(group, member))
     }
 
-    fn absent_members<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = &'a Replica> {
-        group.members().filter(|member| {
-            let report = self.report(member.node, group.id);
-            self.down.contains(&member.node)
-                || self.is_lost(member.node)
-                || report.is_some_and(|report| report.condition == ReplicaCondition::Stopped)
-        })
+    fn is_absent(&self, group: &Group, member: &Replica) -> bool {
+        let report = self.report(member.node, group.id);
+        self.down.contains(&member.node)
+            || self.is_lost(member.node)
+            || report.is_some_and(|report| report.condition == ReplicaCondition::Stopped)
     }
 
     pub(super) fn outage(&self) -> Outage {
@@ -60,7 +58,7 @@ impl Survey {
         if ids.contains(&GroupId::METADATA) {
             problems.push("streams and nodes cannot be changed: the catalog has no majority".to_owned());
         }
-        let absent = groups.iter().flat_map(|group| self.absent_members(group));
+        let absent = groups.iter().flat_map(|group| group.members().filter(|member| self.is_absent(group, member)));
         problems.push(self.remedy(&absent.map(|member| member.node).collect(), ids.contains(&GroupId::METADATA)));
         Outage { streams: streams.into_iter().map(|(name, ..)| name).collect(), problems }
     }

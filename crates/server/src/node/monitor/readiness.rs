@@ -2,7 +2,7 @@
 
 use super::survey::{Survey, describe_group, describe_node};
 use anabranch_catalog::{Group, Node, NodeRole, PlacementOptions, members_wanted, plan};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, is_majority};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -27,9 +27,7 @@ impl Readiness {
     pub(super) fn waiting_for(&mut self, survey: &Survey, callers: &BTreeSet<NodeId>, now: Duration) -> Option<String> {
         let map = &*survey.map;
         // Nobody can repair a group whose majority is lost, so waiting for it would only keep clients away.
-        let can_recover = |group: &&Group| {
-            group.members().filter(|member| !survey.is_lost(member.node)).count() * 2 > group.members().count()
-        };
+        let can_recover = |group: &&Group| is_majority(group.members(), |member| !survey.is_lost(member.node));
         let groups: Vec<_> = map.groups().filter(can_recover).filter(|group| !is_stopped(survey, group)).collect();
         // Check every group, so that each gets its target.
         let behind: Vec<_> = groups.iter().filter_map(|group| self.replica_fault(survey, group, now)).collect();

@@ -9,7 +9,7 @@ use crate::recorded::Recorded;
 use crate::recovery::{GroupRecovery, LogEnd, RecoveryStage};
 use crate::restore::RestoreStage;
 use crate::shard_map::ShardMap;
-use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, Timestamp};
+use anabranch_types::{Counter, GroupId, NodeId, ReplicaId, Timestamp, is_majority};
 use std::collections::{BTreeMap, BTreeSet};
 
 command! {
@@ -104,9 +104,8 @@ impl BeginRecovery {
             find_node(map, *node)?;
         }
         let catalog = find_group(map, GroupId::METADATA)?;
-        let kept = catalog.members().filter(|member| !self.lost_nodes.contains(&member.node)).count();
         require(
-            kept * 2 > catalog.members().count(),
+            is_majority(catalog.members(), |member| !self.lost_nodes.contains(&member.node)),
             "the catalog has no majority without these nodes: use `anabranch backup salvage`",
         )?;
         for (&group, nodes) in &self.groups {

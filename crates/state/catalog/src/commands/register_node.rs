@@ -8,7 +8,7 @@ use crate::commands::declare::{command, command_errors, encoded};
 use crate::edit::Edit;
 use crate::feature_level::MEMBERSHIP_LEVEL;
 use crate::shard_map::ShardMap;
-use anabranch_types::{GroupId, Incarnation, NodeId, Timestamp};
+use anabranch_types::{GroupId, Incarnation, NodeId, Timestamp, is_majority};
 
 command! {
     /// Sent by a node whose data directory has no node id yet. A directory that is already a member keeps its id, so
@@ -122,8 +122,6 @@ impl RegisterNode {
 /// command.
 fn indispensable(metadata: &Group, nodes: &[Node]) -> Option<NodeId> {
     let is_among = |node: NodeId| nodes.iter().any(|among| among.id == node);
-    let among: Vec<NodeId> = metadata.members().map(|member| member.node).filter(|node| is_among(*node)).collect();
-    let members = metadata.members().count();
-    let elsewhere = members - among.len();
-    if elsewhere > members / 2 { None } else { among.first().copied() }
+    let has_majority_elsewhere = is_majority(metadata.members(), |member| !is_among(member.node));
+    metadata.members().map(|member| member.node).find(|node| is_among(*node)).filter(|_| !has_majority_elsewhere)
 }

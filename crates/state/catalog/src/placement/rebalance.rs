@@ -10,7 +10,7 @@ use crate::shard_map::ShardMap;
 use crate::stream::StreamMap;
 use crate::stream::rebalance::{ShardMove, is_splittable};
 use crate::stream::shard::Shard;
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, is_majority};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
@@ -58,7 +58,7 @@ fn choose_groups(
 ) -> Vec<GroupId> {
     let strength = |group: &Group| {
         let members = group.members().count();
-        let has_majority = group.members().filter(|member| responsive.contains(&member.node)).count() * 2 > members;
+        let has_majority = is_majority(group.members(), |member| responsive.contains(&member.node));
         (has_majority && map.is_available(group.id)).then_some(members.min(MEMBERS_COUNTED))
     };
     let strongest = map.data_groups().filter_map(strength).max();

@@ -7,7 +7,7 @@ use crate::feature_level::{FEW_GROUPS_LEVEL, GROUPS_LEVEL, PLACEMENT_LEVEL};
 use crate::shard_map::ShardMap;
 use crate::stream::StreamMap;
 use crate::stream::shard::Shard;
-use anabranch_types::{GroupId, NodeId, ShardId, ShardLimits, StreamLimits};
+use anabranch_types::{GroupId, NodeId, ShardId, ShardLimits, StreamLimits, is_majority};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
@@ -93,12 +93,13 @@ fn candidates(catalog: &Catalog) -> BTreeMap<GroupId, u32> {
 fn strength(catalog: &Catalog, group: &Group) -> (bool, bool, usize, bool, bool) {
     let map = &catalog.map;
     let is_lost = |member: &&Replica| map.node(member.node).is_none_or(|node| node.state == NodeState::Lost);
-    let (members, lost) = (group.members().count(), group.members().filter(is_lost).count());
+    let members = group.members().count();
     if catalog.feature_level() < PLACEMENT_LEVEL {
         return (true, true, members, true, true);
     }
+    let has_majority = is_majority(group.members(), |member| !is_lost(member));
     let has_no_drops = map.due_drops(group.id).next().is_none();
-    (map.is_available(group.id), lost * 2 < members, members.min(MEMBERS_COUNTED), has_no_drops, !map.is_aged(group.id))
+    (map.is_available(group.id), has_majority, members.min(MEMBERS_COUNTED), has_no_drops, !map.is_aged(group.id))
 }
 
 /// Whether one group easily carries a stream of `count` shards at their limits. Its puts then share entries, and none

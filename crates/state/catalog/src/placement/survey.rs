@@ -9,7 +9,7 @@ use crate::cluster::group::{Group, Replica, ReplicaState};
 use crate::cluster::node::{Node, NodeState};
 use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
-use anabranch_types::{GroupId, NodeId, ReplicaId};
+use anabranch_types::{GroupId, NodeId, ReplicaId, is_majority};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -190,9 +190,7 @@ impl<'a> Survey<'a> {
 
     /// Whether a majority of the members, excluding `without`, can vote.
     pub fn has_quorum(&self, group: &Group, without: Option<ReplicaId>) -> bool {
-        let members = || group.members().filter(|member| Some(member.id) != without);
-        let healthy = members().filter(|member| self.runs(member)).count();
-        healthy > members().count() / 2
+        is_majority(group.members().filter(|member| Some(member.id) != without), |member| self.runs(member))
     }
 
     /// Whether the group can fill a new replica.

@@ -3,6 +3,7 @@
 use super::{PlacementOptions, group_size, has_splits};
 use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
+use anabranch_types::majority;
 use std::collections::BTreeMap;
 
 /// From this many nodes on, two failures at once are likely enough to plan for. Gateways do not count.
@@ -21,7 +22,8 @@ pub(super) fn voters_wanted(map: &ShardMap, options: &PlacementOptions) -> usize
     for node in staying().filter(|node| node.roles.has(NodeRole::Metadata)) {
         *domains.entry((&node.zone, node.zone.is_empty().then_some(node.id))).or_default() += 1;
     }
-    let survives_zone = |voters: usize| domains.values().map(|nodes| (voters / 2).min(*nodes)).sum::<usize>() >= voters;
+    let survives_zone =
+        |voters: usize| domains.values().map(|nodes| (majority(voters) - 1).min(*nodes)).sum::<usize>() >= voters;
     let has_nodes = domains.values().sum::<usize>() >= LARGE_VOTERS;
     if has_nodes && (survives_zone(LARGE_VOTERS) || !survives_zone(least)) { least.max(LARGE_VOTERS) } else { least }
 }

@@ -6,7 +6,7 @@ use crate::cluster::group::Group;
 use crate::cluster::roles::NodeRole;
 use crate::feature_level::ZONES_LEVEL;
 use crate::shard_map::ShardMap;
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, majority};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ impl<'a> Survey<'a> {
     fn avoidable_majority(&self, group: &'a Group) -> Option<&'a str> {
         let kept = self.kept(group);
         let mut spread = self.spread(&kept);
-        let (&FailureDomain::Zone(zone), _) = spread.iter().find(|(_, count)| **count > kept.len() / 2)? else {
+        let (&FailureDomain::Zone(zone), _) = spread.iter().find(|(_, count)| **count >= majority(kept.len()))? else {
             return None;
         };
         let spare = self.spare_nodes(group);
@@ -46,7 +46,7 @@ impl<'a> Survey<'a> {
             *spread.entry(self.failure_domain(*node)).or_default() += 1;
         }
         let size = self.full_size(group);
-        let places: usize = spread.values().map(|nodes| (size / 2).min(*nodes)).sum();
+        let places: usize = spread.values().map(|nodes| (majority(size) - 1).min(*nodes)).sum();
         (!spare.is_empty() && places >= size).then_some(zone)
     }
 

@@ -5,7 +5,7 @@
 
 use crate::metrics;
 use anabranch_cluster::WallTimes;
-use anabranch_types::{NodeId, Timestamp};
+use anabranch_types::{NodeId, Timestamp, majority};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A clock further than this from the median is skewed (D5).
@@ -28,7 +28,7 @@ impl SkewedClocks {
         let tolerance = |node: &NodeId| if self.0.contains(node) { RECOVERED_UP_TO_MS } else { SKEWED_ABOVE_MS };
         let differs = |(node, ahead_ms): &(&NodeId, &i128)| ahead_ms.unsigned_abs() > tolerance(node);
         let wrong: BTreeSet<NodeId> = ahead.iter().filter(differs).map(|(node, _)| *node).collect();
-        if 2 * (ahead.len() - wrong.len()) > nodes {
+        if ahead.len() - wrong.len() >= majority(nodes) {
             for (node, ahead_ms) in &ahead {
                 if !wrong.contains(node) {
                     if self.0.remove(node) {

@@ -5,7 +5,7 @@
 
 use anabranch_catalog::{Group, ReplicaFault};
 use anabranch_cluster::{GroupReport, NodeVitals};
-use anabranch_types::{NodeId, ReplicaId};
+use anabranch_types::{NodeId, ReplicaId, is_majority};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -55,8 +55,7 @@ impl StuckDisks {
     /// The leader counts as writable if it accepts writes again, or if no majority does, because no other leader could
     /// commit more then.
     pub fn faults(&self, group: &Group, leader: NodeId) -> impl Iterator<Item = (ReplicaId, ReplicaFault)> {
-        let writable = group.members().filter(|member| self.writable.contains(&member.node)).count();
-        let lacks_majority = 2 * writable <= group.members().count();
+        let lacks_majority = !is_majority(group.members(), |member| self.writable.contains(&member.node));
         group.members().filter_map(move |member| {
             let is_writable = self.writable.contains(&member.node);
             let fault = if member.node == leader && (is_writable || lacks_majority) {
