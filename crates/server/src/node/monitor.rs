@@ -15,13 +15,13 @@ pub(super) use diagnosis::Diagnosis;
 pub(super) use survey::{Survey, Surveyor};
 
 use crate::health::Health;
-use anabranch_catalog::ShardMap;
+use anabranch_catalog::{Lasting, ShardMap};
 use anabranch_cluster::{KnownPeers, Vitals};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{GroupId, NodeId};
 use parking_lot::Mutex;
 pub(super) use readiness::Readiness;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -61,8 +61,8 @@ impl Monitor {
     }
 
     async fn run(mut self, mut is_ready: bool, env: Env) {
-        let mut silent = Lasting::<NodeId>::new();
-        let mut leaderless = Lasting::<GroupId>::new();
+        let mut silent = Faults::new();
+        let mut leaderless = Faults::new();
         let mut level = None;
         loop {
             self.publish_feature_level(&mut level);
@@ -153,22 +153,21 @@ fn log_groups(changes: Vec<(GroupId, bool)>, warns: bool) {
     }
 }
 
-/// Finds the faults that last for [`REPORT_AFTER`].
-struct Lasting<K> {
-    since: BTreeMap<K, Duration>,
+/// The faults that have lasted for [`REPORT_AFTER`].
+struct Faults<K> {
+    lasting: Lasting<K>,
     reported: BTreeSet<K>,
 }
 
-impl<K: Ord + Copy> Lasting<K> {
+impl<K: Ord + Copy> Faults<K> {
     fn new() -> Self {
-        Lasting { since: BTreeMap::new(), reported: BTreeSet::new() }
+        Faults { lasting: Lasting::default(), reported: BTreeSet::new() }
     }
 
     /// Records the `faults` at `now`. Returns those that are newly reported (true) or no longer reported (false).
     fn update(&mut self, faults: BTreeSet<K>, now: Duration) -> Vec<(K, bool)> {
-        self.since = faults.into_iter().map(|key| (key, self.since.get(&key).copied().unwrap_or(now))).collect();
-        let lasting = self.since.iter().filter(|(_, since)| now >= **since + REPORT_AFTER);
-        let before = std::mem::replace(&mut self.reported, lasting.map(|(key, _)| *key).collect());
+        let lasting = self.lasting.observe(faults, REPORT_AFTER, now);
+        let before = std::mem::replace(&mut self.reported, lasting.into_iter().collect());
         before.symmetric_difference(&self.reported).map(|key| (*key, self.reported.contains(key))).collect()
     }
 }

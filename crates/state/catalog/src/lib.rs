@@ -57,7 +57,7 @@ pub use feature_level::{
 };
 pub use group_changes::{CancelledSplits, GroupSplit};
 pub use image::Image;
-pub use placement::{Balancer, LeaderBalancer, REPLICAS_PER_NODE_MAX, ShardUsage, Thresholds};
+pub use placement::{Balancer, Lasting, LeaderBalancer, REPLICAS_PER_NODE_MAX, ShardUsage, Thresholds};
 pub use placement::{Diagnosis, ReplicaCondition, avoidable_zone_majorities};
 pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves};
 pub use placement::{LeaderMove, PlacementOptions, ReplicaFault, Step, members_wanted, plan};

@@ -30,6 +30,7 @@ mod zones;
 
 pub use balancer::{Balancer, PlanTime, remaining_moves};
 pub use cut::shards_to_split;
+pub use lasting::Lasting;
 pub use leader_balancer::LeaderBalancer;
 pub use leaders::{LeaderMove, ReplicaFault};
 pub use new_group::pending_groups;

@@ -190,7 +190,7 @@ fn a_node_is_not_ready_while_a_group_lacks_the_replica_that_it_could_hold() {
 
 #[test]
 fn a_fault_is_reported_once_it_lasts_and_again_when_it_ends() {
-    let mut lasting = Lasting::new();
+    let mut lasting = Faults::new();
     let mut at =
         |faults: &[u8], seconds| lasting.update(faults.iter().copied().collect(), Duration::from_secs(seconds));
     assert_eq!((at(&[1, 2], 0), at(&[1], 1)), (vec![], vec![]));

@@ -1,8 +1,9 @@
 //! Finds the groups that have entries and commit none.
 
+use anabranch_catalog::Lasting;
 use anabranch_consensus::GroupStatus;
 use anabranch_types::GroupId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const STALLED_AFTER: Duration = Duration::from_secs(10);
@@ -25,22 +26,15 @@ impl From<GroupStatus> for Position {
 /// Since when each replica with waiting entries has had its applied index. Followers are tracked too, so that repeated
 /// elections do not hide a stall.
 #[derive(Default)]
-pub(super) struct Stalls(BTreeMap<(GroupId, Option<u64>), Duration>);
+pub(super) struct Stalls(Lasting<(GroupId, Option<u64>)>);
 
 impl Stalls {
     /// Records all replicas at the monotonic time `now`, and returns the stalled groups that this node leads.
     pub fn observe(&mut self, replicas: impl Iterator<Item = Position>, now: Duration) -> BTreeSet<GroupId> {
-        let before = std::mem::take(&mut self.0);
-        let mut stalled = BTreeSet::new();
-        for replica in replicas.filter(|replica| replica.last > replica.applied) {
-            let key = (replica.group, replica.applied);
-            let since = before.get(&key).copied().unwrap_or(now);
-            self.0.insert(key, since);
-            if replica.leads && now >= since + STALLED_AFTER {
-                stalled.insert(replica.group);
-            }
-        }
-        stalled
+        let waiting: Vec<_> = replicas.filter(|replica| replica.last > replica.applied).collect();
+        let key = |replica: &Position| (replica.group, replica.applied);
+        let stalled = self.0.observe(waiting.iter().map(key), STALLED_AFTER, now);
+        waiting.iter().filter(|own| own.leads && stalled.contains(&key(own))).map(|own| own.group).collect()
     }
 }
 

@@ -1,11 +1,11 @@
-//! Tells lasting conditions from passing ones, so that a burst moves nothing.
+//! Tells lasting conditions from passing ones, such as a burst or an election.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Since when a condition has held for each subject without a break.
 #[derive(Debug)]
-pub(super) struct Lasting<T> {
+pub struct Lasting<T> {
     since: BTreeMap<T, Duration>,
 }
 
