@@ -37,7 +37,7 @@ impl LeaderBalancer {
     }
 
     /// Returns the transfers to start at the monotonic time `now`, at most one per group. Each goes to a member on an
-    /// active node that is not in `down`, the nodes that are unresponsive or should not lead.
+    /// active node that is not `ineligible`.
     ///
     /// `leaders` gives the current leaders. A group without one is skipped. Leadership moves off ineligible nodes and
     /// off non-members, and from a replica with a fault to a member with a lesser fault or none. Nothing else moves
@@ -46,12 +46,13 @@ impl LeaderBalancer {
         &mut self,
         map: &ShardMap,
         leaders: &BTreeMap<GroupId, NodeId>,
-        down: &BTreeSet<NodeId>,
+        ineligible: &BTreeSet<NodeId>,
         faults: &BTreeMap<ReplicaId, ReplicaFault>,
         usage: Option<&Usage>,
         now: Duration,
     ) -> Vec<LeaderMove> {
-        let mut assignment = LeaderAssignment::new(map, leaders, down, faults, usage.unwrap_or(&Usage::default()));
+        let mut assignment =
+            LeaderAssignment::new(map, leaders, ineligible, faults, usage.unwrap_or(&Usage::default()));
         if usage.is_none() || map.is_balancing_paused() {
             return assignment.moves();
         }

@@ -117,11 +117,11 @@ impl<'a> LeaderAssignment<'a> {
     pub fn new(
         map: &'a ShardMap,
         leaders: &BTreeMap<GroupId, NodeId>,
-        down: &BTreeSet<NodeId>,
+        ineligible: &BTreeSet<NodeId>,
         faults: &BTreeMap<ReplicaId, ReplicaFault>,
         usage: &Usage,
     ) -> Self {
-        let may_lead = || map.nodes().filter(|node| node.state == NodeState::Active && !down.contains(&node.id));
+        let may_lead = || map.nodes().filter(|node| node.state == NodeState::Active && !ineligible.contains(&node.id));
         let storing = may_lead().filter(|node| node.roles.has(NodeRole::Storage)).count();
         let mut assignment = LeaderAssignment {
             nodes: may_lead().map(|node| (node.id, Led::default())).collect(),

@@ -1,8 +1,12 @@
 use super::clocks::tests::clocks;
 use super::*;
 use NodeState::{Active, Decommissioning, Draining};
-use anabranch_catalog::{Group, Replica, ReplicaState};
+use anabranch_catalog::{
+    Bootstrap, Catalog, Command, FEATURE_LEVEL, Group, NodeAddresses, Replica, ReplicaState, TokenSecret,
+};
+use anabranch_cluster::GroupReport;
 use anabranch_consensus::{Progress, Role};
+use anabranch_types::{ClusterId, Incarnation, Timestamp};
 
 /// Replica 1 leads the catalog and replica 4 has no vote. Each replica is on the node with its number.
 fn status(lags: &[(u64, u64)]) -> GroupStatus {
@@ -194,4 +198,72 @@ fn a_new_leader_does_not_count_nodes_as_down_before_it_has_heard_from_them() {
     let catalog = status(&[(2, 0), (3, 0)]);
     assert_eq!(down_nodes(&catalog, false), BTreeSet::new());
     assert_eq!(down_nodes(&catalog, true), [2, 3].map(NodeId).into());
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Symptom {
+    Down,
+    Unreported,
+    Skewed,
+    Slow,
+    NoTier,
+    Failed,
+}
+
+/// Whether a sole node with the `symptoms` is ineligible, and the faults of its catalog replica and its data replica.
+fn fitness_with(symptoms: &[Symptom]) -> (bool, [Option<ReplicaFault>; 2]) {
+    let node = NodeId(1);
+    let bootstrap = Bootstrap {
+        cluster: ClusterId(7),
+        node,
+        incarnation: Incarnation(1),
+        addresses: NodeAddresses::new("n1:1", "").unwrap(),
+        feature_level: FEATURE_LEVEL,
+        data_groups: 1,
+        token_secret: TokenSecret::new([1; 32]),
+        now: Timestamp::EPOCH,
+    };
+    let mut catalog = Catalog::default();
+    catalog.apply(1, &bootstrap.encode(), &mut Vec::new()).unwrap();
+    let map = catalog.shard_map();
+    let groups = [GroupId::METADATA, GroupId(1)];
+    let replicas = groups.map(|group| map.group(group).unwrap().replicas[0].id);
+
+    let has = |symptom| symptoms.contains(&symptom);
+    let nodes = |symptom| BTreeSet::from_iter(has(symptom).then_some(node));
+    let failure = has(Symptom::Failed).then(|| "bad checksum".to_owned());
+    let report = GroupReport { group: groups[1], replica: replicas[1], failure, ..status(&[]).into() };
+    let reports = BTreeMap::from_iter((!has(Symptom::Unreported)).then(|| (node, vec![report])));
+    let mut vitals = anabranch_cluster::NodeVitals::default();
+    vitals.condition.is_disk_slow = has(Symptom::Slow);
+    let mut disks = StuckDisks::default();
+    disks.observe(&reports, Duration::ZERO);
+    disks.observe_speeds(&[(node, vitals)].into());
+
+    let evidence = Evidence {
+        reports: &reports,
+        down: nodes(Symptom::Down),
+        skewed: nodes(Symptom::Skewed),
+        without_tier: nodes(Symptom::NoTier),
+        disks: &disks,
+    };
+    let fitness = fitness::evaluate(&map, &groups.map(|group| (group, node)).into(), &evidence);
+    (fitness.ineligible.contains(&node), replicas.map(|replica| fitness.faults.get(&replica).copied()))
+}
+
+#[test]
+fn a_node_that_is_down_misses_a_poll_or_has_a_skewed_clock_is_ineligible() {
+    assert_eq!(fitness_with(&[]), (false, [None, None]));
+    for symptom in [Symptom::Down, Symptom::Unreported, Symptom::Skewed] {
+        assert_eq!(fitness_with(&[symptom]), (true, [None, None]), "{symptom:?}");
+    }
+}
+
+#[test]
+fn the_worst_fault_of_a_replica_counts_and_the_catalog_needs_no_tier() {
+    use ReplicaFault::{Corrupt, LacksTier, SlowDisk};
+    use Symptom::{Failed, NoTier, Slow};
+    assert_eq!(fitness_with(&[Slow]), (false, [Some(SlowDisk), Some(SlowDisk)]));
+    assert_eq!(fitness_with(&[Slow, NoTier]), (false, [Some(SlowDisk), Some(LacksTier)]));
+    assert_eq!(fitness_with(&[Slow, NoTier, Failed]), (false, [Some(SlowDisk), Some(Corrupt)]));
 }

@@ -2,9 +2,8 @@
 //!
 //! Only a leader uploads and releases records, and reads them from the tier.
 
-use anabranch_catalog::{Group, ReplicaFault};
 use anabranch_cluster::{NodeVitals, TierAccess};
-use anabranch_types::{NodeId, ReplicaId};
+use anabranch_types::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ pub(crate) struct FailingTiers {
     /// The monotonic time since which each node has failed while another has not.
     since: BTreeMap<NodeId, Duration>,
     /// The nodes that have failed for [`PATIENCE`]. They stay here until they report full access, also across a restart.
-    unfit: BTreeSet<NodeId>,
+    pub unfit: BTreeSet<NodeId>,
 }
 
 impl FailingTiers {
@@ -43,11 +42,6 @@ impl FailingTiers {
                 _ => {}
             }
         }
-    }
-
-    pub fn faults(&self, group: &Group) -> impl Iterator<Item = (ReplicaId, ReplicaFault)> {
-        let unfit = group.members().filter(|member| self.unfit.contains(&member.node));
-        unfit.map(|member| (member.id, ReplicaFault::LacksTier))
     }
 }
 
