@@ -86,8 +86,8 @@ async fn run_in(
         health.unready("cluster", "the directory is empty and the node has not joined a cluster yet");
     }
     let listeners = Listeners::bind(config).await?;
-    crate::metrics::describe();
-    crate::metrics::node_feature_level(config.feature_level);
+    crate::metrics::register();
+    crate::metrics::node_feature_level().set(config.feature_level);
     env.tasks.spawn("metrics", OnFailure::Log, fold_histograms(env.clone(), metrics.clone()));
     let render = Arc::new(move || metrics.render());
     let mut node = Node::new(env.clone(), config, &listeners, &health, render)?;

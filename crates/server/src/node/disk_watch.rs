@@ -83,7 +83,7 @@ impl DiskWatch {
     fn poll(&self) {
         metrics::log_counters(self.log.stats().counters);
         let shortage = self.shortage();
-        metrics::puts_rejected(shortage.is_some());
+        metrics::disk_puts_rejected().set(u8::from(shortage.is_some()));
         if let Some(mut reason) = shortage {
             if !WallTimes::of(&self.env).delay.deletion.is_zero() {
                 reason += &format!("; the deletion of expired records is delayed: {CONFIRM_CLOCK_ADVICE}");
@@ -106,7 +106,7 @@ impl DiskWatch {
             Ok(disk) => disk,
             Err(error) => return Some(format!("cannot read the free space of the data directory: {error}")),
         };
-        metrics::disk_available(disk.available);
+        metrics::disk_available_bytes().set(disk.available as f64);
         let flush_reserve = self.log.keep_free_bytes();
         self.log.set_low_on_space(disk.available < (2 * flush_reserve).max(disk.all / 100 * SPARES_PERCENT_MIN));
         self.env

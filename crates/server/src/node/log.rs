@@ -45,7 +45,10 @@ pub(super) async fn open(
             anabranch_telemetry::end_logs();
             std::process::exit(1);
         })),
-        on_sync: Some(OnSync { clock: Arc::clone(&env.clock), hook: crate::metrics::log_synced }),
+        on_sync: Some(OnSync {
+            clock: Arc::clone(&env.clock),
+            hook: |took| crate::metrics::log_sync_seconds().record(took),
+        }),
         ..Options::default()
     };
     let (path, fs) = (dir.clone(), Arc::clone(&env.fs));

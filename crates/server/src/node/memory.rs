@@ -5,9 +5,9 @@
 //! RPCs. Clients are throttled when that is exhausted.
 
 use crate::config::NodeConfig;
+use crate::metrics;
 use anabranch_consensus::InFlight;
 use anabranch_runtime::{Env, MemoryBudget, OnFailure};
-use metrics::{Unit, counter, describe_counter, describe_gauge, gauge};
 use std::time::Duration;
 
 /// The share of the budget for the log's entry cache, which serves lagging followers.
@@ -72,18 +72,6 @@ impl MemoryShares {
 
     /// Exports the usage of the request share as metrics until `env` stops.
     pub fn export_metrics(&self, env: &Env) {
-        describe_gauge!("anabranch_memory_requests_bytes", Unit::Bytes, "memory held by requests and responses");
-        describe_gauge!("anabranch_memory_requests_bytes_max", Unit::Bytes, "memory budget for requests and responses");
-        describe_counter!(
-            "anabranch_memory_refused_total",
-            Unit::Count,
-            "reservations rejected because the request budget was exhausted"
-        );
-        describe_counter!(
-            "anabranch_memory_claimed_back_total",
-            Unit::Count,
-            "reservations reclaimed from slow clients"
-        );
         env.tasks.spawn_until_stopped(
             "memory_metrics",
             OnFailure::Log,
@@ -95,10 +83,10 @@ impl MemoryShares {
 async fn export_usage(requests: MemoryBudget, env: Env) {
     loop {
         let usage = requests.usage();
-        gauge!("anabranch_memory_requests_bytes").set(usage.taken_bytes as f64);
-        gauge!("anabranch_memory_requests_bytes_max").set(usage.bytes_max as f64);
-        counter!("anabranch_memory_refused_total").absolute(usage.rejected);
-        counter!("anabranch_memory_claimed_back_total").absolute(usage.reclaimed);
+        metrics::memory_requests_bytes().set(usage.taken_bytes as f64);
+        metrics::memory_requests_bytes_max().set(usage.bytes_max as f64);
+        metrics::memory_rejected().absolute(usage.rejected);
+        metrics::memory_reclaimed().absolute(usage.reclaimed);
         env.sleep(METRICS_INTERVAL).await;
     }
 }

@@ -15,6 +15,7 @@ pub(super) use diagnosis::Diagnosis;
 pub(super) use survey::{Survey, Surveyor};
 
 use crate::health::Health;
+use crate::metrics;
 use anabranch_catalog::{Lasting, ShardMap};
 use anabranch_cluster::{KnownPeers, Vitals};
 use anabranch_runtime::{Env, OnFailure};
@@ -73,10 +74,10 @@ impl Monitor {
             if is_ready && let Some(shared) = summary::usable(self.this, &map, self.vitals.all(self.this, now)) {
                 self.publish_nodes(&map, silent.update(shared.down.clone(), now), warns);
                 log_groups(leaderless.update(BTreeSet::new(), now), warns);
-                crate::metrics::cluster(&summary::health(&shared, &map, &silent.reported), 0);
+                metrics::cluster(&summary::health(&shared, &map, &silent.reported), 0);
                 self.publish_repairs(shared.repairs);
             } else {
-                crate::metrics::survey();
+                metrics::surveys().increment(1);
                 let mut survey = self.surveyor.survey().await;
                 let now = env.clock.monotonic();
                 is_ready = is_ready || self.assess(&survey, now);
@@ -86,11 +87,13 @@ impl Monitor {
                 self.publish_nodes(&survey.map, silent.update(std::mem::take(&mut survey.down), now), warns);
                 survey.down.clone_from(&silent.reported);
                 log_groups(leaderless.update(survey.groups_without_leader().collect(), now), warns);
-                crate::metrics::cluster(&survey.health(), leaderless.reported.len());
+                metrics::cluster(&survey.health(), leaderless.reported.len());
                 self.publish_repairs(survey.repairs());
             }
-            crate::metrics::aged_groups(map.aged_groups_in_use().count());
-            map.last_backup().into_iter().for_each(crate::metrics::last_backup);
+            metrics::groups_aged().set(map.aged_groups_in_use().count() as f64);
+            if let Some(began) = map.last_backup() {
+                metrics::last_backup().set(began.as_secs() as f64);
+            }
             env.sleep(if is_ready { INTERVAL } else { STARTING_INTERVAL }).await;
         }
     }
@@ -99,7 +102,7 @@ impl Monitor {
     fn publish_feature_level(&self, published: &mut Option<u16>) {
         let level = self.surveyor.view.load().feature_level;
         if published.replace(level) != Some(level) {
-            crate::metrics::cluster_feature_level(level);
+            metrics::cluster_feature_level().set(level);
             tracing::info!(cluster_feature_level = level, "the cluster rejects builds below its feature level");
         }
     }

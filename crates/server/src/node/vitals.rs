@@ -7,6 +7,7 @@ mod stalls;
 use super::admin::Reporter;
 use super::monitor::Diagnosis;
 use crate::health::Health;
+use crate::metrics;
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{NodeCondition, UsersFileState};
 use anabranch_metadata::Metadata;
@@ -77,8 +78,9 @@ impl VitalsWatch {
                 tier_fault,
                 tier_access,
             };
-            let broken_paths = diagnosis.broken_paths().count();
-            crate::metrics::vitals(condition.is_disk_slow, diagnosis.stalled_groups().count(), broken_paths);
+            metrics::disk_slow().set(u8::from(condition.is_disk_slow));
+            metrics::groups_stalled().set(diagnosis.stalled_groups().count() as f64);
+            metrics::paths_broken().set(diagnosis.broken_paths().count() as f64);
             self.metadata.vitals().publish(condition);
             if let Some(tier) = tier {
                 tier.observe_nodes(&map, &self.metadata.vitals().all(self.this, now));

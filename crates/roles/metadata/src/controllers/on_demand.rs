@@ -47,7 +47,7 @@ pub(crate) async fn run(service: MetadataService) {
             poll(&service, &mut history).await;
         } else {
             history = History::default();
-            metrics::hot_keys(0);
+            metrics::hot_keys().set(0);
         }
     }
 }
@@ -77,7 +77,7 @@ async fn poll(service: &MetadataService, history: &mut History) {
     history.hot_keys.retain(|_, seen| now.saturating_sub(*seen) < HOT_KEY_LOG_EXPIRY);
     history.begun.retain(|uid, _| view.map.stream(*uid).is_some());
     history.cooldown_until.retain(|_, until| now < *until);
-    metrics::hot_keys(hot_keys);
+    metrics::hot_keys().set(hot_keys as f64);
 }
 
 impl History {
@@ -124,7 +124,7 @@ async fn begin(service: &MetadataService, map: &StreamMap, reshapes: &[ShardChan
     match propose(&metadata.group, &command).await {
         Ok(Ok(begun)) => {
             history.begun.insert(uid, begun.after);
-            metrics::on_demand_reshard(begun.after > begun.before);
+            metrics::on_demand_reshards(if begun.after > begun.before { "up" } else { "down" }).increment(1);
             tracing::info!(%stream, before = begun.before, after = begun.after, "resharding on-demand stream");
         }
         // Another change to the stream came first.

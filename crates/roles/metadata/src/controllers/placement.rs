@@ -39,8 +39,8 @@ pub(crate) async fn run(service: MetadataService) {
     let mut outages = Outages::default();
     let mut balancer = Balancer::new(metadata.placement);
     let mut measurements = metadata.usage.subscribe();
-    metrics::repairs(true, 0);
-    metrics::repairs(false, 0);
+    metrics::count_repairs(true, 0);
+    metrics::count_repairs(false, 0);
     loop {
         tokio::select! {
             () = metadata.env.sleep(POLL_INTERVAL) => {}

@@ -147,7 +147,7 @@ pub(crate) fn note_removal(map: &ShardMap, diagnosis: &Diagnosis, step: &Step) {
     let Some(removed) = removed.filter(|removed| diagnosis.has_failed(removed)) else { return };
     let is_corrupt = diagnosis.condition(removed).is_corrupt();
     tracing::info!(%group, %replica, node = %removed.node, is_corrupt, "repair removes a failed replica");
-    metrics::repairs(is_corrupt, 1);
+    metrics::count_repairs(is_corrupt, 1);
 }
 
 #[cfg(test)]

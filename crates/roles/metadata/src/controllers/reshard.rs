@@ -223,7 +223,7 @@ async fn seal_and_commit(
     match propose(&service.metadata.group, &commit).await? {
         Ok(_) => {
             let pause = env.clock.monotonic().saturating_sub(begun);
-            metrics::round_committed(pause);
+            metrics::reshard_pause().record(pause);
             let (closed, opened) = (round.parents().len(), round.children.len());
             tracing::info!(stream = %map.stream.name, closed, opened, ?pause, "reshard round committed");
             Ok(())
@@ -311,7 +311,7 @@ async fn next_round(service: &MetadataService, map: &StreamMap, scaling: Scaling
 async fn abort(service: &MetadataService, map: &StreamMap, request: RequestId, reason: &str) -> Result<(), NodeError> {
     match propose(&service.metadata.group, &AbortReshard { uid: map.stream.uid, request }).await? {
         Ok(_) => {
-            metrics::reshard_aborted();
+            metrics::reshards_aborted().increment(1);
             tracing::warn!(stream = %map.stream.name, request_id = %request, reason, "reshard aborted");
             Ok(())
         }

@@ -117,7 +117,7 @@ fn poll_and_warn(file: &mut UsersFile, account: AccountId) -> Option<Result<User
 impl Callers {
     /// Applies each valid new version of `file` until the node stops.
     pub async fn watch(self: Arc<Self>, file: UsersFile, env: Env) {
-        metrics::users_file_rejected(false);
+        metrics::users_file_rejected().set(0);
         let poll = |(file, account): &mut (UsersFile, AccountId)| poll_and_warn(file, *account);
         file_watch::watch((file, self.account), poll, |users| self.apply(users, env.clock.monotonic()), env.clone())
             .await;
@@ -127,7 +127,8 @@ impl Callers {
     pub async fn refresh_issuers(self: Arc<Self>, env: Env) {
         loop {
             let users = self.users.load_full();
-            metrics::issuers_failing(users.directory.refresh_keys(env.clock.monotonic()).await);
+            let failing = users.directory.refresh_keys(env.clock.monotonic()).await;
+            metrics::issuers_failing().set(failing as f64);
             env.sleep(ISSUER_POLL_INTERVAL).await;
         }
     }
@@ -141,7 +142,7 @@ impl Callers {
 
     fn apply(&self, users: Result<UsersAndRoles, ConfigError>, now: Duration) {
         self.is_file_rejected.store(users.is_err(), Ordering::Relaxed);
-        metrics::users_file_rejected(users.is_err());
+        metrics::users_file_rejected().set(u8::from(users.is_err()));
         match users {
             Ok(mut file) => {
                 file.directory.inherit_keys(&self.users.load().directory);

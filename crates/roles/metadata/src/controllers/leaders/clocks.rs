@@ -24,7 +24,8 @@ impl SkewedClocks {
     /// are correct.
     pub fn evaluate(&mut self, times: &BTreeMap<NodeId, WallTimes>, nodes: usize) -> BTreeSet<NodeId> {
         let ahead = differences(times);
-        metrics::clock_difference(ahead.values().map(|ahead_ms| ahead_ms.unsigned_abs()).max().unwrap_or(0));
+        let largest_ms = ahead.values().map(|ahead_ms| ahead_ms.unsigned_abs()).max().unwrap_or(0);
+        metrics::clock_difference().set(largest_ms as f64 / 1_000.0);
         let tolerance = |node: &NodeId| if self.0.contains(node) { RECOVERED_UP_TO_MS } else { SKEWED_ABOVE_MS };
         let differs = |(node, ahead_ms): &(&NodeId, &i128)| ahead_ms.unsigned_abs() > tolerance(node);
         let wrong: BTreeSet<NodeId> = ahead.iter().filter(differs).map(|(node, _)| *node).collect();
