@@ -81,20 +81,24 @@ async fn run_in(
     anabranch_cli::raise_open_file_limit();
     listeners::warn_of_exposure(config);
     tracing::info!(budget_bytes = config.memory.budget_bytes, "set the memory budget");
+
     let health = Health::new();
     if opened.identity().is_none() {
         health.unready("cluster", "the directory is empty and the node has not joined a cluster yet");
     }
     let listeners = Listeners::bind(config).await?;
+
     crate::metrics::register();
     crate::metrics::node_feature_level().set(config.feature_level);
     env.tasks.spawn("metrics", OnFailure::Log, fold_histograms(env.clone(), metrics.clone()));
     let render = Arc::new(move || metrics.render());
     let mut node = Node::new(env.clone(), config, &listeners, &health, render)?;
+
     let identified = ensure_identity(config, opened, &listeners, node.transport(), &env);
     let Some(identified) = start_unless_stopped(&mut signals, identified).await else { return Ok(()) };
     let directory = &*kept.insert(identified?);
     health.ready("cluster");
+
     let start = node.start(config, directory, listeners);
     match start_unless_stopped(&mut signals, start).await {
         Some(started) => {
@@ -137,6 +141,7 @@ async fn ensure_identity(
         Opened::Member(directory) => return Ok(directory),
         Opened::Empty(empty) => empty,
     };
+
     let waiting = env.in_group("waiting");
     if let Some(listener) = listeners.clone_peer_listener()? {
         let member_calls = MemberCalls::default();

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 /// Returns the function that renders the metrics of channels.
 pub(super) fn start(config: &NodeConfig, gateway: &Gateway, reporter: &Reporter, env: &Env) -> Render {
-    let (down, storage) = (Arc::clone(&reporter.down), Arc::clone(&reporter.storage));
+    let down = Arc::clone(&reporter.down);
+    let storage = Arc::clone(&reporter.storage);
     let store = config.channels.store.clone();
     let delivery = Delivery {
         node: reporter.identity.node,

@@ -26,14 +26,20 @@ const SPARES_PERCENT_MIN: u64 = 10;
 /// must precede a purge.
 pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable, tier: Option<Arc<Tier>>) {
     env.disk_space.watch(&env.fs, data_dir);
-    let (data_dir, log, writable) = (data_dir.to_owned(), log.clone(), writable.clone());
-    let watch = DiskWatch { env: env.clone(), data_dir, log, writable, tier };
+    let watch = DiskWatch {
+        env: env.clone(),
+        data_dir: data_dir.to_owned(),
+        log: log.clone(),
+        writable: writable.clone(),
+        tier,
+    };
     env.tasks.spawn_until_stopped("disk-watch", OnFailure::ShutDown, watch.run());
 }
 
 /// Returns the space that snapshot transfers must leave free: enough for puts to resume and for one more log segment.
 pub(super) fn snapshot_reserve(data_dir: &Path, log: &Walog, segment_bytes: u64) -> ReservedSpace {
-    let (data_dir, log) = (data_dir.to_owned(), log.clone());
+    let data_dir = data_dir.to_owned();
+    let log = log.clone();
     ReservedSpace::new(move || {
         let flush_reserve = log.keep_free_bytes();
         // If `statvfs` fails, a transfer cannot start anyway.
@@ -118,7 +124,8 @@ impl DiskWatch {
         let least = disk.required_for_puts(flush_reserve, self.writable.check().is_err());
         let mebibytes = |bytes: u64| bytes >> 20;
         (disk.available < least).then(|| {
-            let (available, needed) = (mebibytes(disk.available), mebibytes(least));
+            let available = mebibytes(disk.available);
+            let needed = mebibytes(least);
             format!("the disk is nearly full: {available} MiB available, {needed} MiB needed")
         })
     }

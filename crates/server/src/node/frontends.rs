@@ -104,7 +104,8 @@ impl Frontends {
     pub(super) fn open(
         config: &NodeConfig,
         env: Env,
-        (listeners, memory): (&Listeners, MemoryBudget),
+        listeners: &Listeners,
+        memory: &MemoryBudget,
         health: &Health,
         render_metrics: Render,
     ) -> Result<Self, StartError> {
@@ -112,10 +113,12 @@ impl Frontends {
         let address = listener.local_addr()?;
         let endpoints = Endpoints::new(health.clone(), render_metrics, Arc::clone(&env.clock));
         let AuthConfig { verification, identities, roles, watched_users } = AuthConfig::of(config)?;
-        let mut http_options = http_options(config, verification.clone(), &endpoints, memory);
+
+        let mut http_options = http_options(config, verification.clone(), &endpoints, memory.clone());
         let settings = console_settings(config, &listeners.bound()?);
         http_options.pages = config.console.then(|| anabranch_console::pages(&settings));
         let grpc_options = grpc_options(config, verification, http_options.timeouts.drain);
+
         let backends = Backends::default();
         let grpc = GrpcApi::new(backends.kinesis.clone(), grpc_options, env.clone());
         let server = HttpServer::new(KinesisService::new(backends.kinesis.clone()), http_options, env.clone());
@@ -127,6 +130,7 @@ impl Frontends {
         }
         let server = Arc::new(server.with_protocol(grpc));
         env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&server).serve_tcp(listener, None));
+
         let callers = watched_users.as_ref().map(|(callers, _)| Arc::clone(callers));
         if let Some((callers, file)) = watched_users {
             let refresh = Arc::clone(&callers).refresh_issuers(env.clone());
@@ -183,17 +187,20 @@ impl Frontends {
     /// Enables `/status` and backups, and the client APIs if the node is a gateway.
     pub(super) fn serve_calls(
         &self,
-        (gateway, kms): (Gateway, Arc<dyn Kms>),
-        (config, roles): (&NodeConfig, &Roles),
+        gateway: Gateway,
+        kms: Arc<dyn Kms>,
+        config: &NodeConfig,
+        roles: &Roles,
         reporter: Reporter,
-        env: &Env,
     ) {
+        let env = &roles.env;
         let channel_metrics = super::delivery::start(config, &gateway, &reporter, env);
-        let storage = Arc::clone(&reporter.storage);
         let reporter = Arc::new(reporter);
         let status = Arc::clone(&reporter);
         self.endpoints.set_status(Arc::new(move || status.status().to_json()));
-        let (shard_metrics, lag_metrics) = (gateway.shard_metrics(), gateway.lag_metrics());
+
+        let shard_metrics = gateway.shard_metrics();
+        let lag_metrics = gateway.lag_metrics();
         let cloudwatch_metrics = gateway.cloudwatch_metrics();
         let cap_metrics = gateway.cap_metrics();
         self.endpoints.add_metrics(Arc::new(move || {
@@ -204,18 +211,23 @@ impl Frontends {
                 + &cloudwatch_metrics()
                 + &reporter.usage_metrics()
         }));
-        let (draining, receiving) = (self.calls().stopping(), gateway.clone());
+
+        let draining = self.calls().stopping();
+        let receiving = gateway.clone();
         self.calls().spawn("end_receives", OnFailure::ShutDown, async move {
             draining.cancelled().await;
             receiving.end_receives();
         });
+
         let gateway = Arc::new(AuthorizedGateway::new(gateway, Arc::clone(&self.identities)));
-        self.endpoints.set_backups(roles.backups(config, Arc::clone(&gateway), kms, env));
+        self.endpoints.set_backups(roles.backups(config, Arc::clone(&gateway), kms));
         if config.roles.has(NodeRole::Gateway) {
             self.backends.set(&gateway);
         } else {
             self.backends.disable("This node does not have the gateway role; send the request to a gateway.");
         }
+
+        let storage = Arc::clone(&roles.storage);
         env.tasks.spawn_until_stopped("consumer_lag", OnFailure::ShutDown, async move {
             let leads = |group| storage.hosted(group).is_some_and(|host| host.group().is_leader());
             gateway.measure_lag(&leads).await;

@@ -80,7 +80,7 @@ impl Stores {
 
     /// Configures the groups for a node with peers: they retain entries for followers and transfer snapshots. Incoming
     /// snapshots leave `reserved_space` on the disk.
-    pub(super) fn connected(mut self, transport: Arc<dyn Transport>, reserved_space: ReservedSpace, env: &Env) -> Self {
+    pub(super) fn connect(&mut self, transport: Arc<dyn Transport>, reserved_space: ReservedSpace, env: &Env) {
         let snapshots = SnapshotOptions {
             reserved_space,
             bytes_per_second: self.snapshot_bytes_per_second,
@@ -91,9 +91,8 @@ impl Stores {
             kept_entries: GroupOptions::KEPT_ENTRIES,
             keeps_log_for_voters: true,
             snapshots: Some(Snapshots::new(snapshots, env.clone())),
-            ..self.group_options
+            ..self.group_options.clone()
         };
-        self
     }
 
     pub(super) fn flush_after_bytes(&self) -> u64 {
@@ -193,14 +192,16 @@ impl NodeFiles {
 
 impl ReplicaFiles for NodeFiles {
     fn open(&self, group: &GroupRow, own: Replica, map: &ShardMap) -> BoxFuture<'_, Result<HostParts, FilesError>> {
-        let (id, log) = (group.id, self.log.group(group.id));
+        let id = group.id;
+        let log = self.log.group(group.id);
         let initial_members = initial_members(group, own, map, &log);
         Box::pin(async move {
             let lost = |_| StartError::Lost { group: id, dir: self.stores.data_dir.clone() };
             let initial_members = initial_members.map_err(lost)?;
             self.lift_quarantine_if_new(id).await?;
             let (store, home) = self.stores.open(id, &self.log).await?;
-            let (home, writable) = (Some(home), self.writable.clone());
+            let home = Some(home);
+            let writable = self.writable.clone();
             Ok(HostParts { group: id, initial_members, replica: own.id, log, store, home, writable })
         })
     }
@@ -221,7 +222,8 @@ impl ReplicaFiles for NodeFiles {
     }
 
     fn delete(&self, group: GroupId) -> BoxFuture<'_, Result<(), FilesError>> {
-        let (place, snapshots) = (self.stores.place(group), self.stores.group_options.snapshots.clone());
+        let place = self.stores.place(group);
+        let snapshots = self.stores.group_options.snapshots.clone();
         Box::pin(async move {
             // Remove the log first. That also syncs the catalog entry that ordered the removal, so after a crash the
             // node deletes the rest instead of starting the replica.

@@ -121,7 +121,8 @@ pub(super) fn advertise_addresses(
     env: &Env,
 ) -> Result<(), StartError> {
     let Identity { cluster, node, incarnation, .. } = *identity;
-    let (caller, addresses) = (NodeIdentity { cluster, node, incarnation }, addresses(config, bound)?);
+    let caller = NodeIdentity { cluster, node, incarnation };
+    let addresses = addresses(config, bound)?;
     let request = JoinRequest { caller, addresses, feature_level: config.feature_level, roles: config.roles };
     for member in configured_members(&config.cluster) {
         let task = advertise_to(member, request.clone(), options.clone(), view.clone(), env.clone());

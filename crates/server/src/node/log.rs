@@ -51,7 +51,8 @@ pub(super) async fn open(
         }),
         ..Options::default()
     };
-    let (path, fs) = (dir.clone(), Arc::clone(&env.fs));
+    let path = dir.clone();
+    let fs = Arc::clone(&env.fs);
     let log = tokio::task::spawn_blocking(move || Walog::open(fs, &path, options)).await??;
     // In a cluster, a quarantined data group stops only its own replica.
     let is_standalone = config.peer_listen.is_none();

@@ -2,12 +2,12 @@
 
 use super::error::StartError;
 use super::peers::PeerNet;
+use super::roles::Roles;
 use crate::config::NodeConfig;
 use crate::health::Health;
 use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks, ViewWatch};
 use anabranch_runtime::{Env, OnFailure, TaskGroup};
 use anabranch_types::NodeId;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// How often to contact the peers. A removed node is not notified, so an idle one would otherwise never find out.
@@ -20,23 +20,19 @@ const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// It also exits if its supervisor should start it as a new node: a gateway always, and a node that may rejoin if it was
 /// removed before this start. One that was decommissioned just now must not come back.
-pub(super) fn watch(
-    net: &PeerNet,
-    (node, config): (NodeId, &NodeConfig),
-    (metadata, view): (&MetadataRouter, ViewWatch),
-    (health, calls): (&Health, TaskGroup),
-    env: &Env,
-) {
-    let (let_go, links) = (Arc::clone(&net.options.removed), net.links.clone());
-    let (metadata, health) = (metadata.clone(), health.clone());
-    let task_env = env.clone();
-    let (is_gateway, may_rejoin) = (config.roles.is_gateway_only(), config.rejoin_when_removed);
-    env.tasks.spawn_until_stopped("membership-watch", OnFailure::ShutDown, async move {
+pub(super) fn watch(roles: &Roles, config: &NodeConfig, health: &Health, calls: TaskGroup) {
+    let Roles { identity, view, net, metadata, env, .. } = roles.clone();
+    let PeerNet { links, options, .. } = net;
+    let health = health.clone();
+    let is_gateway = config.roles.is_gateway_only();
+    let may_rejoin = config.rejoin_when_removed;
+
+    roles.env.tasks.spawn_until_stopped("membership-watch", OnFailure::ShutDown, async move {
         let mut was_member = false;
         tokio::select! {
-            () = poll_peers(&links, &metadata, &health, &mut was_member, &task_env) => {}
-            () = announce_departure(node, &view, &health) => {}
-            rejection = let_go.wait() => {
+            () = poll_peers(&links, &metadata, &health, &mut was_member, &env) => {}
+            () = announce_departure(identity.node, &view, &health) => {}
+            rejection = options.removed.wait() => {
                 calls.stopping().cancel();
                 if is_gateway || may_rejoin && !was_member {
                     return Err(StartError::Rejected { reason: format!("{rejection}: start it again to rejoin") });

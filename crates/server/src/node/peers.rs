@@ -63,6 +63,7 @@ impl PeerTransport {
 }
 
 /// The outgoing links to peers and the services offered to them.
+#[derive(Clone)]
 pub(super) struct PeerNet {
     pub links: PeerLinks,
     pub served: PeerServices,
@@ -76,7 +77,8 @@ impl PeerNet {
     pub fn start(
         transport: &PeerTransport,
         directory: &DataDir,
-        (listener, memory): (Option<TcpListener>, MemoryBudget),
+        listener: Option<TcpListener>,
+        memory: MemoryBudget,
         view: ViewWatch,
         env: &Env,
     ) -> Self {
@@ -87,10 +89,12 @@ impl PeerNet {
         let served = PeerServices::default();
         let known = Arc::new(KnownPeers::new(view.clone()));
         let peers: Arc<dyn Peers> = Arc::clone(&known) as _;
+
         if let Some(listener) = listener {
             let server = PeerServer::new(this, served.clone(), Arc::clone(&peers), options.clone(), env.clone());
             transport.serve(server, listener, &env);
         }
+
         let links = PeerLinks::new(this, peers, options.clone(), env.clone());
         if !options.listens_at.is_empty() {
             env.tasks.spawn("introductions", OnFailure::Log, links.clone().introduce_to_members(view));

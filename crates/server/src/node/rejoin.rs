@@ -41,7 +41,8 @@ pub(crate) async fn reset_if_removed(
         tracing::info!(%node, "this gateway was restored from an old copy: setting its files aside and joining as a new node");
         return Ok(Opened::Empty(directory.set_aside()?));
     }
-    let (caller, addresses) = (NodeIdentity { cluster, node, incarnation }, addresses(config, bound)?);
+    let caller = NodeIdentity { cluster, node, incarnation };
+    let addresses = addresses(config, bound)?;
     let request = JoinRequest { caller, addresses, feature_level: config.feature_level, roles: config.roles };
     let options = transport.options();
     let calls = members.iter().map(|member| Box::pin(join(member.as_str(), &request, options.clone(), env, TIMEOUT)));

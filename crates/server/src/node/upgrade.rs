@@ -8,9 +8,9 @@ mod wait;
 
 use super::error::StartError;
 use super::join;
-use super::peers::PeerNet;
+use super::roles::Roles;
 use crate::config::{NodeConfig, SettingFiles};
-use crate::data_dir::{DataDir, Identity};
+use crate::data_dir::Identity;
 use crate::listeners::Bound;
 use crate::operations::OperationError;
 use anabranch_admin_api::UpgradeStatus;
@@ -49,15 +49,9 @@ pub(super) struct Upgrade {
 }
 
 impl Upgrade {
-    pub fn new(
-        config: &NodeConfig,
-        (directory, bound): (&DataDir, Bound),
-        wait: Wait,
-        (metadata, view): (&MetadataRouter, &ViewWatch),
-        net: &PeerNet,
-        env: &Env,
-    ) -> Result<Arc<Self>, StartError> {
-        let Identity { node, incarnation, .. } = *directory.identity();
+    pub fn new(config: &NodeConfig, bound: Bound, wait: Wait, roles: &Roles) -> Result<Arc<Self>, StartError> {
+        let Roles { identity, view, metadata, net, env, .. } = roles;
+        let Identity { node, incarnation, .. } = *identity;
         let addresses = join::addresses(config, bound)?;
         let own = wait.report(config.feature_level);
         let reports = view.load().map.nodes().map(|known| (known.id, (known.id == node).then_some(own))).collect();

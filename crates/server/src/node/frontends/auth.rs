@@ -83,7 +83,8 @@ impl AuthConfig {
     pub fn of(config: &NodeConfig) -> Result<Self, ConfigError> {
         let own = match &config.access {
             Access::Anyone => {
-                let (identities, roles) = (Arc::new(AllowAll), Arc::new(AnyRole));
+                let identities = Arc::new(AllowAll);
+                let roles = Arc::new(AnyRole);
                 return Ok(AuthConfig { verification: Verification::FormOnly, identities, roles, watched_users: None });
             }
             Access::Credentials(own) => own,
@@ -180,7 +181,8 @@ impl RoleService for Callers {
 
 impl Identities for Callers {
     fn identify(&self, principal: &Principal) -> Option<Identity> {
-        let (name, users) = (&principal.access_key, self.users.load());
+        let name = &principal.access_key;
+        let users = self.users.load();
         if let Some(session) = &principal.session {
             let (name, role) = users.directory.role_of(session)?;
             return Some(Identity { user: Arc::clone(name), policies: role.policies.clone() });

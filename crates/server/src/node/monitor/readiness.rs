@@ -39,7 +39,8 @@ impl Readiness {
 
     /// What `group` still needs from this node.
     fn replica_fault(&mut self, survey: &Survey, group: &Group, now: Duration) -> Option<String> {
-        let (map, name) = (&*survey.map, describe_group(group.id));
+        let map = &*survey.map;
+        let name = describe_group(group.id);
         let is_member = group.members().any(|member| member.node == self.this);
         let members = group.members().filter(|member| !survey.is_lost(member.node)).count();
         let wanted = members_wanted(map, &PlacementOptions::default(), group);

@@ -43,7 +43,8 @@ impl Surveyor {
         let (reports, version) = tokio::join!(collect_reports(&self.router, &asked, TIMEOUT), version);
         let silent = asked.nodes().filter(|node| node.state != NodeState::Lost && !reports.contains_key(&node.id));
         let down = silent.map(|node| node.id).collect();
-        let (map, catalog_version) = (Arc::clone(&self.view.load().map), version.ok().and_then(Result::ok));
+        let map = Arc::clone(&self.view.load().map);
+        let catalog_version = version.ok().and_then(Result::ok);
         Survey { map, reports, down, catalog_version }
     }
 }

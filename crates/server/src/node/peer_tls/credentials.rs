@@ -28,8 +28,10 @@ impl Credentials {
     /// # Errors
     /// [`TlsError`] if a file is unreadable or lacks the expected item, or if the key does not match the certificate.
     pub fn load(config: &PeerTlsConfig, advertised: &str) -> Result<Self, TlsError> {
-        let (chain, key) = (read_certificates(&config.certificate)?, read_key(&config.key)?);
-        let (roots, provider) = (Arc::new(read_authorities(&config.authority)?), Arc::new(default_provider()));
+        let chain = read_certificates(&config.certificate)?;
+        let key = read_key(&config.key)?;
+        let roots = Arc::new(read_authorities(&config.authority)?);
+        let provider = Arc::new(default_provider());
         let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build()?;
         let servers = PeerVerifier(WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build()?);
         if let Err(error) = check_own(&chain, advertised, &servers, &*clients) {
