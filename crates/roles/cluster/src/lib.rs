@@ -28,7 +28,7 @@ pub use anabranch_types::RecordOut;
 pub use call_deadline::call_within;
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
 pub use collect::metrics::collect_metrics;
-pub use collect::reports::{collect_reports, confirmed_leader, leaders_of};
+pub use collect::reports::{ReportPoll, collect_reports, confirmed_leader, leaders_of};
 pub use collect::stored_bytes::{StreamSize, measure_stream};
 pub use collect::usage::{collect_usage, combine_usage};
 pub use epochs::{EPOCHS_FILE, EpochError, Epochs};

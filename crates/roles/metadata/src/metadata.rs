@@ -11,7 +11,9 @@ use crate::{create_stream, delete_stream, set_retention};
 use anabranch_catalog::{
     CommandKind, CreateAutoStream, CreateOnDemandStream, CreateStreamWithSettings, PlacementOptions, Usage,
 };
-use anabranch_cluster::{CreateStreamReply, GroupReport, MetadataNode, NodeError, Router, ViewWatch, Vitals, Writable};
+use anabranch_cluster::{
+    CreateStreamReply, GroupReport, MetadataNode, NodeError, ReportPoll, Router, ViewWatch, Vitals, Writable,
+};
 use anabranch_consensus::{BarrierError, Group};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{AccountId, MapVersion, NodeId, RequestId, StreamName, limits};
@@ -20,7 +22,7 @@ use futures::future::BoxFuture;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
 /// A replica of the metadata group and its controllers. Cheap to clone.
 #[derive(Clone)]
@@ -35,6 +37,8 @@ pub struct Metadata {
     pub(crate) placement: PlacementOptions,
     /// What the nodes have reported about their replicas.
     pub(crate) observations: watch::Sender<Observations>,
+    /// The polls of the leader controller, as they start.
+    pub(crate) polls: broadcast::Sender<ReportPoll>,
     /// How long a node may be down before its replicas are replaced. `None` never replaces them.
     pub(crate) replace_down_after: Option<Duration>,
     pub(crate) vitals: Arc<Vitals>,
@@ -55,6 +59,7 @@ impl Metadata {
             usage,
             placement: PlacementOptions::default(),
             observations,
+            polls: broadcast::Sender::new(1),
             replace_down_after: None,
             vitals,
             env,
@@ -163,6 +168,13 @@ impl Metadata {
 pub struct MetadataService {
     pub(crate) metadata: Metadata,
     pub(crate) router: Router,
+}
+
+impl MetadataService {
+    /// Waits up to `timeout` for the leader controller to start a poll. It polls only on the catalog's voters.
+    pub async fn next_poll(&self, timeout: Duration) -> Option<ReportPoll> {
+        tokio::time::timeout(timeout, self.metadata.polls.subscribe().recv()).await.ok()?.ok()
+    }
 }
 
 impl MetadataNode for MetadataService {

@@ -484,3 +484,15 @@ async fn a_group_split_without_a_verdict_is_cancelled_through_its_parent() {
     let view = world.catalog.wait_within(130 * SECOND, |view| !view.map.is_splitting(uid)).await.unwrap();
     assert_eq!(view.map.cancelled_splits(world.stream(uid).shards()[0].group).unwrap().reason, "requested");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_shared_poll_calls_each_node_once_and_outlasts_the_timeout_of_the_controller() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::start(dir.path()).await;
+    world.delay_reports(SECOND * 3 / 2);
+    let before = world.report_calls();
+    let poll = world.service.next_poll(3 * SECOND).await.unwrap();
+    let (short, long) = tokio::join!(poll.clone().within(SECOND), poll.within(2 * SECOND));
+    assert_eq!((short.len(), long.len()), (0, 1));
+    assert_eq!(world.report_calls(), before + 1);
+}

@@ -216,7 +216,7 @@ impl NodeOperations {
 
     async fn survey(&self) -> Survey {
         Surveyor { view: self.view.clone(), router: self.router.clone(), metadata: self.metadata.clone() }
-            .survey()
+            .survey(None)
             .await
     }
 

@@ -1,7 +1,7 @@
 //! Watches the cluster from this node: its gauges, its warnings, and this node's readiness after a start.
 //!
-//! The catalog's voters survey all nodes. Another node does so only while it starts or has no usable [`summary`], so
-//! all of this works without a quorum.
+//! The catalog's voters survey all nodes, with the polls of their leader controllers. Another node surveys only while
+//! it starts or has no usable [`summary`], so all of this works without a quorum.
 
 mod diagnosis;
 mod outage;
@@ -18,6 +18,7 @@ use crate::health::Health;
 use crate::metrics;
 use anabranch_catalog::{Lasting, ShardMap};
 use anabranch_cluster::{KnownPeers, Vitals};
+use anabranch_metadata::MetadataService;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{GroupId, NodeId};
 use parking_lot::Mutex;
@@ -28,6 +29,8 @@ use std::time::Duration;
 
 /// The pause between surveys.
 const INTERVAL: Duration = Duration::from_secs(2);
+/// How long a voter waits for its leader controller, which has the same pause, before it polls for itself.
+const POLL_WAIT: Duration = Duration::from_millis(2_500);
 /// The pause while this node is not ready yet.
 const STARTING_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a node must be silent, or a group without a leader, before it is reported. An election takes less.
@@ -44,6 +47,7 @@ pub(super) type Repairs = Arc<Mutex<Vec<String>>>;
 pub(super) struct Monitor {
     pub this: NodeId,
     pub surveyor: Surveyor,
+    pub service: MetadataService,
     pub vitals: Arc<Vitals>,
     pub readiness: Readiness,
     pub peers: Arc<KnownPeers>,
@@ -57,7 +61,7 @@ impl Monitor {
     pub async fn start(mut self, env: &Env) {
         self.health.unready(PART, "the node has not heard from the others yet");
         let is_alone = self.surveyor.view.load().map.nodes().count() == 1;
-        let is_ready = is_alone && self.assess(&self.surveyor.survey().await, env.clock.monotonic());
+        let is_ready = is_alone && self.assess(&self.surveyor.survey(None).await, env.clock.monotonic());
         env.tasks.spawn_until_stopped("monitor", OnFailure::ShutDown, self.run(is_ready, env.clone()));
     }
 
@@ -65,6 +69,7 @@ impl Monitor {
         let mut silent = Faults::new();
         let mut leaderless = Faults::new();
         let mut level = None;
+        let mut poll = None;
         loop {
             self.publish_feature_level(&mut level);
             // A node that is still starting does not warn of others that are starting too.
@@ -78,11 +83,12 @@ impl Monitor {
                 self.publish_repairs(shared.repairs);
             } else {
                 metrics::surveys().increment(1);
-                let mut survey = self.surveyor.survey().await;
-                let now = env.clock.monotonic();
-                is_ready = is_ready || self.assess(&survey, now);
+                let mut survey = self.surveyor.survey(poll).await;
+                // Faults are dated by the start, because the ends of two surveys can be less than an interval apart.
+                let ended = env.clock.monotonic();
+                is_ready = is_ready || self.assess(&survey, ended);
                 if map.votes_on_catalog(self.this) {
-                    self.vitals.publish_survey(survey.summary(), now);
+                    self.vitals.publish_survey(survey.summary(), ended);
                 }
                 self.publish_nodes(&survey.map, silent.update(std::mem::take(&mut survey.down), now), warns);
                 survey.down.clone_from(&silent.reported);
@@ -94,7 +100,13 @@ impl Monitor {
             if let Some(began) = map.last_backup() {
                 metrics::last_backup().set(began.as_secs() as f64);
             }
-            env.sleep(if is_ready { INTERVAL } else { STARTING_INTERVAL }).await;
+
+            let pause = match is_ready {
+                true if map.votes_on_catalog(self.this) => POLL_WAIT,
+                true => INTERVAL,
+                false => STARTING_INTERVAL,
+            };
+            poll = self.service.next_poll(pause).await;
         }
     }
 

@@ -134,6 +134,7 @@ impl Roles {
                 router: self.router.clone(),
                 metadata: self.metadata.clone(),
             },
+            service: self.service.clone(),
             vitals: Arc::clone(&self.net.options.vitals),
             readiness: Readiness::new(self.identity.node, listed),
             peers: Arc::clone(&self.net.known),

@@ -4,9 +4,36 @@ use crate::roles::reports::GroupReport;
 use crate::router::Router;
 use anabranch_catalog::{Group, ShardMap};
 use anabranch_types::{GroupId, NodeId};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt, Shared, join_all};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+/// One query to each node for its replica reports. Clones share the queries, and each waits as long as it needs.
+#[derive(Clone)]
+pub struct ReportPoll(BTreeMap<NodeId, Shared<Query>>);
+
+type Query = BoxFuture<'static, Option<Vec<GroupReport>>>;
+
+impl ReportPoll {
+    /// The queries start when the first clone waits for them.
+    pub fn new(router: &Router, map: &ShardMap) -> Self {
+        let query = |id| {
+            let node = router.node(id);
+            async move { node?.report().await.ok() }.boxed().shared()
+        };
+        ReportPoll(map.nodes().map(|node| (node.id, query(node.id))).collect())
+    }
+
+    pub fn includes(&self, node: NodeId) -> bool {
+        self.0.contains_key(&node)
+    }
+
+    /// The reports of the nodes that respond within `timeout`.
+    pub fn within(self, timeout: Duration) -> BoxFuture<'static, BTreeMap<NodeId, Vec<GroupReport>>> {
+        let reply = |(id, query)| async move { Some((id, tokio::time::timeout(timeout, query).await.ok().flatten()?)) };
+        join_all(self.0.into_iter().map(reply)).map(|replies| replies.into_iter().flatten().collect()).boxed()
+    }
+}
 
 /// The replica reports of every node in `map` that responds within `timeout`.
 pub fn collect_reports<'a>(
@@ -14,14 +41,7 @@ pub fn collect_reports<'a>(
     map: &'a ShardMap,
     timeout: Duration,
 ) -> BoxFuture<'a, BTreeMap<NodeId, Vec<GroupReport>>> {
-    Box::pin(async move {
-        let queries = map.nodes().filter_map(|node| Some((node.id, router.node(node.id)?)));
-        let queries = queries.map(|(id, node)| async move {
-            let reply = tokio::time::timeout(timeout, node.report()).await;
-            reply.ok().and_then(Result::ok).map(|reports| (id, reports))
-        });
-        futures::future::join_all(queries).await.into_iter().flatten().collect()
-    })
+    ReportPoll::new(router, map).within(timeout)
 }
 
 /// The report of the leader of `group`. A claim counts only if a majority of the voters responded in its term, because

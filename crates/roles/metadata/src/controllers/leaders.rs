@@ -14,7 +14,7 @@ use self::tiers::FailingTiers;
 use crate::controllers::placement::{down_nodes, map_of};
 use crate::metadata::MetadataService;
 use anabranch_catalog::{LeaderBalancer, LeaderMove, NodeState, ReplicaFault, ShardMap};
-use anabranch_cluster::{NodeError, StorageNode, collect_reports};
+use anabranch_cluster::{NodeError, ReportPoll, StorageNode};
 use anabranch_consensus::GroupStatus;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use futures::future::{join, join_all};
@@ -67,8 +67,11 @@ pub(crate) async fn run(service: MetadataService) {
 /// Polls the nodes, and publishes the observations to the other controllers.
 async fn observe(service: &MetadataService, map: &ShardMap, history: &mut History) -> Fitness {
     let metadata = &service.metadata;
+    let poll = ReportPoll::new(&service.router, map);
+    // The send fails unless the node's monitor is waiting.
+    let _ = metadata.polls.send(poll.clone());
     let times = service.router.wall_times(map.nodes().map(|node| node.id).collect());
-    let (reports, times) = join(collect_reports(&service.router, map, REPORT_TIMEOUT), times).await;
+    let (reports, times) = join(poll.within(REPORT_TIMEOUT), times).await;
     metadata.observations.send_modify(|observations| observations.update(map, &reports));
 
     let History { clocks, disks, tiers } = history;

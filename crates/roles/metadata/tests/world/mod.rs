@@ -95,6 +95,14 @@ impl World {
         World { env, service, catalog, shown, group, groups, log, hangs, _in_place: in_place }
     }
 
+    pub fn delay_reports(&self, delay: Duration) {
+        self.groups.calls.lock().unwrap().report_delay = Some(delay);
+    }
+
+    pub fn report_calls(&self) -> usize {
+        self.groups.calls.lock().unwrap().reports
+    }
+
     /// Shows the controllers a state of the catalog.
     pub fn show(&self, view: &ClusterView) {
         self.shown.publish(view.clone());
@@ -291,6 +299,8 @@ struct Groups {
 
 #[derive(Default)]
 struct Calls {
+    reports: usize,
+    report_delay: Option<Duration>,
     silent: BTreeSet<(StreamUid, Call)>,
     silent_groups: BTreeSet<GroupId>,
     stopped: BTreeSet<GroupId>,
@@ -386,7 +396,16 @@ impl StorageNode for Groups {
         let view = self.catalog.load();
         let stopped = view.map.groups().filter(|group| self.is_stopped(group.id));
         let reports = stopped.map(|group| GroupReport::stopped(group.id, group.replicas[0].id, "corrupt".to_owned()));
-        Box::pin(ready(Ok(reports.collect())))
+        let reports = ready(Ok(reports.collect()));
+        let mut calls = self.calls.lock().unwrap();
+        calls.reports += 1;
+        let delay = calls.report_delay;
+        Box::pin(async move {
+            if let Some(delay) = delay {
+                self.env.sleep(delay).await;
+            }
+            reports.await
+        })
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {

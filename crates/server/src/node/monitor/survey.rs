@@ -4,7 +4,7 @@ use anabranch_admin_api::ClusterHealth;
 use anabranch_catalog::{EXHAUSTED_LOG_INDEX, avoidable_zone_majorities, members_wanted};
 use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ReplicaState, ShardMap};
 use anabranch_cluster::{
-    GroupReport, MemberReport, MetadataNode, MetadataRouter, Router, ViewWatch, collect_reports, confirmed_leader,
+    GroupReport, MemberReport, MetadataNode, MetadataRouter, ReportPoll, Router, ViewWatch, confirmed_leader,
 };
 use anabranch_types::{GroupId, MapVersion, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,13 +36,15 @@ pub(in crate::node) struct Survey {
 }
 
 impl Surveyor {
-    /// Asks all nodes, within [`TIMEOUT`].
-    pub async fn survey(&self) -> Survey {
+    /// Queries all nodes, unless a `poll` has just started. Takes at most [`TIMEOUT`].
+    pub async fn survey(&self, poll: Option<ReportPoll>) -> Survey {
         let asked = Arc::clone(&self.view.load().map);
+        let poll = poll.unwrap_or_else(|| ReportPoll::new(&self.router, &asked));
+        let expected = asked.nodes().filter(|node| node.state != NodeState::Lost && poll.includes(node.id));
+
         let version = tokio::time::timeout(TIMEOUT, self.metadata.version());
-        let (reports, version) = tokio::join!(collect_reports(&self.router, &asked, TIMEOUT), version);
-        let silent = asked.nodes().filter(|node| node.state != NodeState::Lost && !reports.contains_key(&node.id));
-        let down = silent.map(|node| node.id).collect();
+        let (reports, version) = tokio::join!(poll.clone().within(TIMEOUT), version);
+        let down = expected.map(|node| node.id).filter(|node| !reports.contains_key(node)).collect();
         let map = Arc::clone(&self.view.load().map);
         let catalog_version = version.ok().and_then(Result::ok);
         Survey { map, reports, down, catalog_version }
