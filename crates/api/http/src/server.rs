@@ -79,6 +79,11 @@ impl HttpServer {
         HttpServer { protocol: Some(Box::new(protocol)), ..self }
     }
 
+    /// Changes the connection limit. Connections that are already open stay open.
+    pub fn set_connections_max(&self, max: usize) {
+        self.slots.set_max(max);
+    }
+
     /// The tasks that serve API calls. Shutting them down drains the server: open requests finish,
     /// new calls are rejected, and endpoints stay available.
     pub fn api_tasks(&self) -> TaskGroup {

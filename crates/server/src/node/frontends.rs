@@ -14,11 +14,11 @@ use crate::data_dir::DataDir;
 use crate::endpoints::{Endpoints, Render};
 use crate::health::Health;
 use crate::listeners::{self, Bound};
-use crate::open_files;
+use crate::open_files::OpenFiles;
 use anabranch_aws_api::KinesisService;
 use anabranch_catalog::NodeRole;
 use anabranch_cloudwatch_api::{CloudWatchService, StsService};
-use anabranch_cluster::UsersFileState;
+use anabranch_cluster::{UsersFileState, ViewWatch};
 use anabranch_console::{ConsoleService, Settings};
 use anabranch_dynamodb_api::DynamoDbService;
 use anabranch_gateway::{AuthorizedGateway, Gateway, Identities};
@@ -26,6 +26,7 @@ use anabranch_grpc_api::{GrpcApi, GrpcOptions};
 use anabranch_http::{HttpOptions, HttpServer, TlsIdentity, TlsName, Verification};
 use anabranch_kms::Kms;
 use anabranch_runtime::{Env, MemoryBudget, OnFailure, TaskGroup};
+use anabranch_types::NodeId;
 use auth::{AuthConfig, Callers};
 use backends::Backends;
 use certificate::Certificate;
@@ -169,6 +170,12 @@ impl Frontends {
         Ok(())
     }
 
+    /// Keeps the connection limit within the files that the peers and replicas of `node` leave.
+    pub(super) fn limit_connections(&self, config: &NodeConfig, node: NodeId, view: ViewWatch) {
+        let follow = OpenFiles::of(config).follow(node, view, Arc::clone(&self.server));
+        self.env.tasks.spawn_until_stopped("open_files", OnFailure::ShutDown, follow);
+    }
+
     /// Reports the users file. A gateway without one differs from the nodes that have one, but other roles need none.
     pub(super) fn users_file(&self, config: &NodeConfig) -> UsersFileProbe {
         let callers = self.callers.clone();
@@ -259,7 +266,7 @@ fn http_options(
     options.require_tls = config.require_tls;
     options.endpoints = endpoints.local();
     options.admin_routes = endpoints.calls();
-    options.limits.connections_max = open_files::connections_max(config, options.limits.connections_max);
+    options.limits.connections_max = OpenFiles::of(config).connections_max(1, 0);
     options.memory = memory;
     options.timeouts.drain = config.drain_timeout - DRAIN_RESERVE_MAX.min(config.drain_timeout / 4);
     options

@@ -54,7 +54,7 @@ impl Stores {
             data_dir: directory.path().to_owned(),
             options: StoreOptions {
                 flush_after_bytes,
-                open_files_max: crate::open_files::table_files_max(config),
+                open_files_max: crate::open_files::OpenFiles::of(config).table_files,
                 ..StoreOptions::default()
             },
             shared: Arc::new(SharedResources::new(&shared).map_err(StartError::SharedStore)?),

@@ -47,6 +47,7 @@ impl Startup<'_> {
         let mut files = self.open_files().await?;
         let catalog = groups::open_catalog(&files.stores, &files.log, config.feature_level).await?;
         self.node.catalog_store = Some(catalog.store());
+        self.node.frontends.limit_connections(config, identity.node, catalog.view());
 
         let net = self.connect_to_peers(listeners.peer, catalog.view(), &mut files);
         let metadata = self.start_metadata(catalog, &files, &net).await?;

@@ -103,3 +103,19 @@ fn idle_clients_leave_a_node_the_files_that_it_needs() {
     assert!(status == 200 && metrics.contains("anabranch_aws_connections_refused_total"), "{status} {metrics}");
     node.stop();
 }
+
+#[test]
+fn the_connection_limit_follows_the_replicas_in_the_catalog() {
+    let allowed = |created_groups: &str| {
+        let scratch = tempfile::tempdir().expect("a temporary directory");
+        Node::serving(&mut node::dev(scratch.path(), &["--groups", created_groups])).stop();
+
+        let mut shell = Command::new("sh");
+        shell.args(["-c", "ulimit -n 8192 && exec \"$0\" \"$@\""]).arg(node::binary());
+        let mut node = Node::serving(shell.args(node::dev(scratch.path(), &["--groups", "1"]).get_args()));
+        let warning = node.logged("the open file limit");
+        node.stop();
+        warning["connections"].as_u64().expect("a number")
+    };
+    assert_eq!(allowed("1") - allowed("7"), 144, "files for six replicas are always reserved");
+}

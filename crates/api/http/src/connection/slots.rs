@@ -12,12 +12,12 @@ use std::sync::Arc;
 /// Counts the connections of all listeners.
 #[derive(Debug)]
 pub(crate) struct ConnectionSlots {
-    max: usize,
     used: Arc<Mutex<UsedSlots>>,
 }
 
 #[derive(Debug, Default)]
 struct UsedSlots {
+    max: usize,
     /// Includes evicted connections that have not closed yet.
     count: usize,
     last_id: u64,
@@ -34,13 +34,17 @@ pub(super) struct Slot {
 
 impl ConnectionSlots {
     pub(crate) fn new(max: usize) -> Self {
-        ConnectionSlots { max, used: Arc::default() }
+        ConnectionSlots { used: Arc::new(Mutex::new(UsedSlots { max, ..UsedSlots::default() })) }
+    }
+
+    pub(crate) fn set_max(&self, max: usize) {
+        self.used.lock().max = max;
     }
 
     /// Returns `None` if authenticated connections hold all slots.
     pub(super) fn acquire(&self, connection: &ConnectionState) -> Option<Slot> {
         let mut used = self.used.lock();
-        if used.count >= self.max {
+        if used.count >= used.max {
             metrics::connections_rejected().increment(1);
             if !used.evict_oldest_unauthenticated() {
                 return None;

@@ -357,6 +357,23 @@ async fn connections_beyond_the_limit_are_closed_until_one_is_free() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_changed_limit_applies_only_to_new_connections() {
+    let (server, _, sender) = listening(options());
+    let mut first = dial(&sender).await;
+    call(&mut first, "ListStreams", "{}").await;
+    read_until(&mut first, "}").await;
+
+    server.set_connections_max(0);
+    assert_eq!(closed_after(&mut dial(&sender).await).await, 0);
+
+    server.set_connections_max(2);
+    for io in [&mut first, &mut dial(&sender).await] {
+        call(io, "ListStreams", "{}").await;
+        assert!(read_until(io, "}").await.starts_with("HTTP/1.1 200 "));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_connection_evicts_the_oldest_unauthenticated_one() {
     let limits = HttpLimits { connections_max: 2, ..HttpLimits::default() };
     let (_server, _, sender) = listening(HttpOptions { limits, ..options() });
