@@ -5,6 +5,7 @@ use crate::group::Group;
 use crate::raft_types::RaftStoredMembership;
 use crate::transport::Peer;
 use anabranch_types::ReplicaId;
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::linearizable_read::LinearizerOption;
@@ -25,8 +26,8 @@ impl Group {
     ///
     /// # Errors
     /// [`BarrierError`] if this replica cannot confirm that it is the leader.
-    pub async fn read_barrier(&self) -> Result<(), BarrierError> {
-        self.barrier(Awaited::Committed).await
+    pub fn read_barrier(&self) -> BoxFuture<'_, Result<(), BarrierError>> {
+        Box::pin(self.barrier(Awaited::Committed))
     }
 
     /// Like [`Group::read_barrier`], but does not wait for this leader's own entries, whose apply can wait for a flush.
@@ -34,8 +35,8 @@ impl Group {
     ///
     /// # Errors
     /// Those of [`Group::read_barrier`].
-    pub async fn leader_barrier(&self) -> Result<(), BarrierError> {
-        self.barrier(Awaited::EarlierTerms).await
+    pub fn leader_barrier(&self) -> BoxFuture<'_, Result<(), BarrierError>> {
+        Box::pin(self.barrier(Awaited::EarlierTerms))
     }
 
     async fn barrier(&self, awaited: Awaited) -> Result<(), BarrierError> {
