@@ -93,8 +93,6 @@ pub(crate) struct ClusterInfo {
     pub streams: Vec<StreamUid>,
 }
 
-/// Part of the response of a node that does not know a call.
-pub(crate) const UNKNOWN_CALL: &str = "malformed or too new";
 /// The response to a call of a restore that is no longer pending.
 pub(crate) const RESTORE_ENDED: &str = "another command has finished or cancelled this restore";
 

@@ -1,5 +1,7 @@
 //! The errors of the backup commands.
 
+use crate::call::RESTORE_ENDED;
+
 /// A backup command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
@@ -14,9 +16,28 @@ pub enum BackupError {
     /// The location belongs to another cluster, so repeating the command cannot help.
     #[error("{0}")]
     NotOwner(String),
+    /// The node's version does not know the call, or replies in a form that this version does not know.
+    #[error("{0}")]
+    UnknownCall(String),
+    /// The restore of the call is no longer pending.
+    #[error("{0}")]
+    RestoreEnded(String),
     /// The cluster failed or rejected a call, or the cluster and the repository do not fit together.
     #[error("{0}")]
     Failed(String),
+}
+
+impl BackupError {
+    /// Classifies the error of a call. Nodes send one code for all rejections, so only `message` has the cause.
+    pub fn of_call(message: String) -> Self {
+        if message.contains("malformed or too new") {
+            BackupError::UnknownCall(message)
+        } else if message.contains(RESTORE_ENDED) {
+            BackupError::RestoreEnded(message)
+        } else {
+            BackupError::Failed(message)
+        }
+    }
 }
 
 /// What is wrong with an object.
@@ -44,5 +65,24 @@ pub(crate) fn survivable<T>(result: Result<T, BackupError>) -> Result<Result<T, 
     match result {
         Err(BackupError::Object { fault, .. }) => Ok(Err(fault)),
         other => other.map(Ok),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_rejections_of_version_0_3_0_and_of_this_one_have_their_causes() {
+        let cause = |message: &str| BackupError::of_call(message.to_owned());
+        let released = "corrupt: a backup message is malformed or too new: Serde Deserialization Error";
+        let own = anabranch_cluster::unpack::<crate::call::Call>(&vec![127].into()).unwrap_err();
+        assert_eq!(own.to_string(), released);
+        assert!(matches!(cause(released), BackupError::UnknownCall(_)));
+        assert!(matches!(
+            cause("another command has finished or cancelled this restore"),
+            BackupError::RestoreEnded(_)
+        ));
+        assert!(matches!(cause("no data group is available"), BackupError::Failed(_)));
     }
 }

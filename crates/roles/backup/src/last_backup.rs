@@ -1,6 +1,7 @@
 //! Reports a backup to its cluster, which exports the time of the last one as a metric.
 
-use crate::call::{Call, UNKNOWN_CALL};
+use crate::call::Call;
+use crate::error::BackupError;
 use crate::job::Job;
 use crate::manifest::Manifest;
 use crate::node::Node;
@@ -12,7 +13,7 @@ impl Job<'_> {
         let age = Duration::from_millis(self.env.now().millis_since(manifest.created));
         if !manifest.has_gaps()
             && let Err(error) = node.run(Call::RecordBackup(age), &[]).await
-            && !error.to_string().contains(UNKNOWN_CALL)
+            && !matches!(error, BackupError::UnknownCall(_))
         {
             self.warn(format!("the cluster's metric of its last backup was not updated: {error}"));
         }

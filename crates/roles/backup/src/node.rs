@@ -16,7 +16,8 @@ const SNAPSHOT_ATTEMPTS: u32 = 5;
 
 /// The connection to a node's [`BackupService`](crate::BackupService).
 pub trait Node {
-    /// Sends one call, and retries it for a while if the cluster is unavailable.
+    /// Sends one call, and retries it for a while if the cluster is unavailable. [`BackupError::of_call`] converts a
+    /// failure.
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>>;
 }
 
@@ -27,7 +28,8 @@ impl dyn Node + '_ {
         call: Call,
         payload: &[u8],
     ) -> Result<(T, Bytes), BackupError> {
-        unpack(&self.call(pack(&call, payload)).await?).map_err(unreadable)
+        let reply = self.call(pack(&call, payload)).await?;
+        unpack(&reply).map_err(|error| BackupError::UnknownCall(unreadable(error).to_string()))
     }
 
     /// Sends a call whose reply is empty.

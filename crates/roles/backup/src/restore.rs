@@ -6,7 +6,7 @@ mod target;
 
 pub use target::{Cancelled, cancel_restore};
 
-use crate::call::{Call, RESTORE_ENDED, UNKNOWN_CALL};
+use crate::call::Call;
 use crate::error::{BackupError, failed, survivable, unreadable};
 use crate::gap::Gap;
 use crate::import::{Import, Skipped};
@@ -111,7 +111,7 @@ impl Job<'_> {
         let prepared = self.prepare(node, &tier, &target, &id, options).await;
         let has_begun = target.pending().is_some() || prepared.is_ok();
         let result = async { self.run((node, &target), &tier, prepared?, options, &mut skipped).await }.await;
-        if has_begun && result.as_ref().is_err_and(|error| !error.to_string().contains(RESTORE_ENDED)) {
+        if has_begun && result.as_ref().is_err_and(|error| !matches!(error, BackupError::RestoreEnded(_))) {
             (self.report)(&format!("the restore is unfinished: {RESTORE_REMEDY}"));
             return result;
         }
@@ -328,7 +328,7 @@ impl Job<'_> {
             let name = stream.stream.name.to_string();
             match node.query::<Option<String>>(Call::CheckKeys, &image.encode()).await {
                 Ok((reason, _)) => undecryptable.extend(reason.map(|reason| (name, reason))),
-                Err(error) if error.to_string().contains(UNKNOWN_CALL) => {
+                Err(BackupError::UnknownCall(_)) => {
                     self.warn(format!("the node is too old to check its key file: read a record of {name} afterwards"));
                 }
                 Err(error) => return Err(error),

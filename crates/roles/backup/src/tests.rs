@@ -182,7 +182,7 @@ impl crate::Node for Cluster {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         let (mut state, (call, payload)) = (self.0.borrow_mut(), unpack::<Call>(&message).expect("a call"));
         if matches!(call, Call::DescribeRestore | Call::RecordBackup(_)) {
-            return Box::pin(std::future::ready(Err(BackupError::Failed(crate::call::UNKNOWN_CALL.to_owned()))));
+            return Box::pin(std::future::ready(Err(BackupError::UnknownCall("malformed or too new".to_owned()))));
         }
         state.calls += 1;
         let fails = state.fails_at == Some(state.calls);

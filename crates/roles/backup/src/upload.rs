@@ -1,6 +1,6 @@
 //! Copies the records that a location lacks from the cluster into segments.
 
-use crate::call::{Call, UNKNOWN_CALL};
+use crate::call::Call;
 use crate::continuous::Merges;
 use crate::create::Start;
 use crate::error::{BackupError, unreadable};
@@ -150,7 +150,7 @@ impl<'a> Upload<'a> {
         if !self.is_old.get() {
             match self.node.query(Call::ExportReadable(uid, shard, from), &[]).await {
                 Ok((read, list)) => return Ok((read, chunks(list)?)),
-                Err(error) if error.to_string().contains(UNKNOWN_CALL) => self.is_old.set(true),
+                Err(BackupError::UnknownCall(_)) => self.is_old.set(true),
                 Err(error) => return Err(error),
             }
         }

@@ -1,6 +1,6 @@
 //! `backup adopt-tier`: lets a restored cluster delete the objects that it has borrowed from a lost one.
 
-use crate::call::{Call, UNKNOWN_CALL};
+use crate::call::Call;
 use crate::error::{BackupError, failed};
 use crate::node::Node;
 use anabranch_cluster::Adoption;
@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 pub async fn adopt_tier(node: &dyn Node, env: &Env, report: &dyn Fn(&str)) -> Result<Vec<String>, BackupError> {
     loop {
         let states = match node.query::<Vec<(u128, Adoption)>>(Call::AdoptTier, &[]).await {
-            Err(error) if error.to_string().contains(UNKNOWN_CALL) => return Ok(Vec::new()),
+            Err(BackupError::UnknownCall(_)) => return Ok(Vec::new()),
             reply => reply?.0,
         };
         let first = |wanted| states.iter().find(|(_, state)| *state == wanted).map(|(id, _)| ClusterId(*id));

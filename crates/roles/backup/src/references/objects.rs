@@ -1,7 +1,7 @@
 //! Finds out which records of a referenced row the tier still has.
 
 use super::Reference;
-use crate::call::{Call, UNKNOWN_CALL};
+use crate::call::Call;
 use crate::error::{BackupError, failed, unreadable};
 use crate::node::Node;
 use anabranch_cluster::{TierPart, TierRead, TierSpan, unpack};
@@ -117,7 +117,7 @@ impl<'a> TierReader<'a> {
         };
         match node.query::<bool>(Call::CheckTier(shard), &row.encode()).await {
             Ok((has_tier, row)) => has_tier.then(|| TierRow::decode(&row)).transpose().map_err(unreadable),
-            Err(error) if error.to_string().contains(UNKNOWN_CALL) => Ok(None),
+            Err(BackupError::UnknownCall(_)) => Ok(None),
             Err(error) => Err(error),
         }
     }
@@ -132,7 +132,7 @@ impl<'a> TierReader<'a> {
     ) -> Result<Option<Remains>, BackupError> {
         let Some(mut row) = self.surviving(shard, before).await? else { return Ok(None) };
         let spans = match self.spans(shard, before).await {
-            Err(error) if error.to_string().contains(UNKNOWN_CALL) => {
+            Err(BackupError::UnknownCall(_)) => {
                 self.is_outdated.set(true);
                 return Ok(Some(Remains { missing: missing(&[], target, row.hidden), row, spans: Vec::new(), target }));
             }

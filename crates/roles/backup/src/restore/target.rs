@@ -1,6 +1,6 @@
 //! The cluster that a restore writes to, and the cancellation of its restore.
 
-use crate::call::{Call, ClusterInfo, LatestRestore, RestoreInfo, UNKNOWN_CALL};
+use crate::call::{Call, ClusterInfo, LatestRestore, RestoreInfo};
 use crate::error::{BackupError, failed};
 use crate::node::Node;
 use anabranch_catalog::{STREAM_RESTORE_LEVEL, UPGRADE_ADVICE};
@@ -21,7 +21,7 @@ impl Target {
         let (cluster, _) = node.query::<ClusterInfo>(Call::Describe, &[]).await?;
         let RestoreInfo { restores_streams, latest } = match node.query(Call::DescribeRestore, &[]).await {
             Ok((info, _)) => info,
-            Err(error) if error.to_string().contains(UNKNOWN_CALL) => {
+            Err(BackupError::UnknownCall(_)) => {
                 let (generation, is_pending) = (cluster.generation, cluster.is_restoring);
                 let latest = |backup| LatestRestore { backup, generation, is_pending, ..LatestRestore::default() };
                 RestoreInfo { restores_streams: false, latest: cluster.restored_from.clone().map(latest) }

@@ -44,7 +44,7 @@ impl Node for RetryingNode {
                     Err(error) => error,
                 };
                 if !error.is_retryable() || !self.has_responded.get() || env.clock.monotonic() >= until {
-                    return Err(BackupError::Failed(error.to_string()));
+                    return Err(BackupError::of_call(error.to_string()));
                 }
                 if pause == PAUSE_MAX {
                     note(&format!("{error}; retrying"));
