@@ -27,10 +27,9 @@ GRPC_METHODS = {
 def operations() -> dict[str, tuple[str, str]]:
     """The rows of the table of operations: `Read` or `Write`, and the output type."""
     table = (ROOT / "crates/engine/service/src/operations.rs").read_text()
-    rows = re.findall(r"^ +(\w+) \[(?:As )?(\w+).*\]\n.* -> (.*);$", table, re.MULTILINE)
+    rows = re.findall(r"^ +(\w+) \[(Read|Write)[^\]]*\]\n.* -> (.*);$", table, re.MULTILINE)
     assert len(rows) == len(re.findall(r"^ +\w+::\w+\(\w*\) -> ", table, re.MULTILINE)) > 60
-    kinds = {name: kind for name, kind, _ in rows}
-    return {name: (kinds.get(kind, kind), output) for name, kind, output in rows}
+    return {name: (kind, output) for name, kind, output in rows}
 
 
 class Server(iam_roles.Server):

@@ -204,51 +204,54 @@ macro_rules! kinesis_operations {
 /// Invokes the macro `$derive` with the whole table: the rows of [`kinesis_operations`], and the operations that only
 /// the gRPC API and the web console offer.
 ///
-/// These have no [`Operation`] or call rate of their own. Their rows have `As Action` instead of `Read` or
-/// `Write`, which names the AWS operation whose permission the caller needs, unless the row states otherwise.
+/// These have no [`Operation`] or call rate of their own. Each row states what the caller needs:
+///
+/// - `as` lists the IAM actions, in the order in which they are checked.
+/// - `operator` also requires an operator's credentials, always or `if` a condition holds. It is checked first.
 #[macro_export]
 macro_rules! all_operations {
     ($derive:ident) => {
         $crate::kinesis_operations! {
             $derive
             /// Returns the write load of a stream's open shards, as far as it is known.
-            MeasureShardLoad [As ListShards, on Stream(request.stream)]
+            MeasureShardLoad [Read as ListShards, on Stream(request.stream)]
                 streams::measure_shard_load(request) -> Vec<ShardWriteLoad>;
             /// Starts to spread a stream's open shards over the replication groups.
-            RebalanceStream [As UpdateShardCount, on Stream(request.stream)]
+            RebalanceStream [Write as UpdateShardCount, on Stream(request.stream)]
                 streams::rebalance_stream(request) -> Rebalance;
-            /// Sets the limits of each of a stream's shards. Only an operator may call it.
-            UpdateStreamLimits [As UpdateShardCount, on Stream(request.stream)]
+            /// Sets the limits of each of a stream's shards. They protect other streams, so `kinesis:*` is not enough.
+            UpdateStreamLimits [Write as UpdateShardCount, on Stream(request.stream), operator]
                 streams::update_stream_limits(request) -> ();
             /// Counts a queue's unacknowledged records. It fails unless all of the queue's data groups respond.
-            CountQueueRecords [As DescribeQueue, on Attachment(request.queue)]
+            CountQueueRecords [Read as DescribeQueue, on Attachment(request.queue)]
                 queue_records::count_queue_records(request) -> QueueCounts;
             /// Returns a stream's stored bytes, cap and protection.
-            DescribeStreamStorage [As DescribeStreamSummary, on Stream(request.stream)]
+            DescribeStreamStorage [Read as DescribeStreamSummary, on Stream(request.stream)]
                 streams::describe_stream_storage(request) -> StreamStorage;
-            /// Sets the cap on a stream's stored bytes. It needs its own action instead, and an operator.
-            UpdateStreamCap [As UpdateShardCount, on Stream(request.stream)]
+            /// Sets the cap on a stream's stored bytes.
+            UpdateStreamCap [Write as UpdateStreamCap, on Stream(request.stream), operator]
                 streams::update_stream_cap(request) -> ();
-            /// Turns a stream's protection on or off. It needs its own action instead, and an operator to turn it off.
-            UpdateStreamProtection [As DeleteStream, on Stream(request.stream)]
+            /// Turns a stream's protection on or off.
+            UpdateStreamProtection [Write as UpdateStreamProtection, on Stream(request.stream),
+                operator if !request.is_protected]
                 streams::update_stream_protection(request) -> ();
-            /// Sets a retention period below 24 hours. It also needs its own action.
-            SetShortRetention [As DeleteStream, on Stream(request.stream)]
+            /// Sets a retention period below 24 hours. In AWS, only DeleteStream destroys the last day's records.
+            SetShortRetention [Write as SetShortRetention and DeleteStream, on Stream(request.stream)]
                 streams::set_short_retention(request) -> ();
-            /// Removes a stream's oldest records, which are unreadable when the call returns. It also needs its own action.
-            TrimStream [As DeleteStream, on Stream(request.stream)]
+            /// Removes a stream's oldest records, which are unreadable when the call returns.
+            TrimStream [Write as TrimStream and DeleteStream, on Stream(request.stream)]
                 trim::trim_stream(request) -> Trimmed;
-            /// Returns the nodes that may still hold the records of a trim. It needs the action TrimStream instead.
-            DescribeTrim [As DescribeStreamSummary, on Stream(request.stream)]
+            /// Returns the nodes that may still hold the records of a trim.
+            DescribeTrim [Read as TrimStream, on Stream(request.stream)]
                 trim::describe_trim(request) -> Vec<ErasingNode>;
-            /// Sets how long a stream's records stay on disk before only the tier has them. It needs an operator.
-            UpdateLocalRetention [As UpdateShardCount, on Stream(request.stream)]
+            /// Sets how long a stream's records stay on the shared disks before only the tier has them.
+            UpdateLocalRetention [Write as UpdateShardCount, on Stream(request.stream), operator]
                 tier::update_local_retention(request) -> ();
-            /// Reads some of a shard's objects in the tier. It needs an operator.
-            VerifyTier [As DescribeStreamSummary, on Stream(request.stream)]
+            /// Reads some of a shard's objects in the tier.
+            VerifyTier [Read as DescribeStreamSummary, on Stream(request.stream), operator]
                 tier::verify_tier(request) -> TierVerified;
-            /// Lets readers skip the records of a missing or corrupt object. It needs an operator.
-            GiveUpTierRange [As DeleteStream, on Stream(request.stream)]
+            /// Lets readers skip the records of a missing or corrupt object.
+            GiveUpTierRange [Write as DeleteStream, on Stream(request.stream), operator]
                 tier::give_up_tier_range(request) -> TierRange;
         }
     };

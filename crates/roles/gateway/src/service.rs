@@ -10,16 +10,22 @@ use std::sync::Arc;
 
 /// Runs `$check` unless the operation is one that AWS lacks.
 macro_rules! if_aws {
-    (As, $check:expr) => {};
-    ($access:ident, $check:expr) => {
-        $check?
+    ([] $($check:expr)?) => {
+        $($check?)?
     };
+    ($actions:tt $check:expr) => {};
 }
 
-/// Whether a row is a change. One that borrows the action of another operation is a change if that one is.
+/// Whether a row is a change. Every write that AWS lacks is one.
 macro_rules! is_change {
-    ($action:ident $($own:ident)?) => {
-        const { Operation::$action.is_change() }
+    ($name:ident $access:ident) => {
+        const { Operation::$name.is_change() }
+    };
+    ($name:ident Write $($action:ident)+) => {
+        true
+    };
+    ($name:ident Read $($action:ident)+) => {
+        false
     };
 }
 
@@ -65,18 +71,20 @@ macro_rules! audit_entry {
 macro_rules! delegate {
     ($(
         $(#[$doc:meta])*
-        $name:ident [$access:ident $($action:ident)? $(, on $target:ident $(($resource:expr))? $(, rate $rate:literal)?)?]
+        $name:ident [
+            $access:ident $(as $($action:ident)and+)?
+            $(, on $target:ident $(($resource:expr))? $(, rate $rate:literal)? $(, operator $(if $condition:expr)?)?)?
+        ]
             $subject:ident::$method:ident($($request:ident)?) -> $output:ty;
     )*) => {
         $(
             fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
-                let entry = is_change!($($action)? $name)
+                let entry = is_change!($name $access $($($action)+)?)
                     .then(|| audit_entry!(self context $name($($request)?) $(Target::$target$((&$resource))?)?));
                 let call = Box::pin(async move {
-                    $(if_aws!(
-                        $access,
+                    if_aws!([$($($action)+)?] $(
                         self.check_call_rate(Operation::$name, context, Target::$target$((&$resource))?.stream_name())
-                    );)?
+                    )?);
                     crate::$subject::$method(self, context, $($request)?).await
                 });
                 match entry {

@@ -44,28 +44,41 @@ macro_rules! authorized_method {
     (CreateChannel $($row:tt)*) => {};
     (CreateQueue $($row:tt)*) => {};
     (CreateStream $($row:tt)*) => {};
-    (DescribeTrim $($row:tt)*) => {};
     (GetRecords $($row:tt)*) => {};
-    (GiveUpTierRange $($row:tt)*) => {};
     (ListShards $($row:tt)*) => {};
     (PutResourcePolicy $($row:tt)*) => {};
     (ReceiveDeadLetterQueueRecords $($row:tt)*) => {};
     (ReceiveQueueRecords $($row:tt)*) => {};
     (RegisterStreamConsumer $($row:tt)*) => {};
-    (SetShortRetention $($row:tt)*) => {};
     (SubscribeToShard $($row:tt)*) => {};
-    (TrimStream $($row:tt)*) => {};
-    (UpdateLocalRetention $($row:tt)*) => {};
-    (UpdateStreamCap $($row:tt)*) => {};
-    (UpdateStreamLimits $($row:tt)*) => {};
-    (UpdateStreamProtection $($row:tt)*) => {};
-    (VerifyTier $($row:tt)*) => {};
-    // The action is the one that the row names, or else the operation's own.
-    ($name:ident [$action:ident $($own:ident)?] $method:ident($($request:ident)?) -> $output:ty, $target:expr) => {
+    // An operation of AWS needs its own action.
+    (
+        $name:ident [$access:ident, on $target:ident $(($resource:expr))? $(, rate $rate:literal)?]
+            $method:ident($($request:ident)?) -> $output:ty
+    ) => {
         fn $method<'a>(&'a self, context: &'a RequestContext, $($request: $name)?) -> Call<'a, $output> {
             Box::pin(async move {
-                self.authorize_with(context, Operation::$action.name(), $target, details!($name $($request)?)).await?;
+                let target = Target::$target$((&$resource))?;
+                self.authorize_with(context, Operation::$name.name(), target, details!($name $($request)?)).await?;
                 self.gateway.$method(context, $($request)?).await
+            })
+        }
+    };
+    (
+        $name:ident [
+            $access:ident as $($action:ident)and+, on $target:ident($resource:expr)
+            $(, operator $(if $condition:expr)?)?
+        ] $method:ident($request:ident) -> $output:ty
+    ) => {
+        fn $method<'a>(&'a self, context: &'a RequestContext, $request: $name) -> Call<'a, $output> {
+            // Each action has a request type, so a misspelled one does not compile.
+            $(let _: $action;)+
+            Box::pin(async move {
+                $($(if $condition)? {
+                    self.authorize_operator(context, stringify!($name), &$resource)?;
+                })?
+                $(self.authorize_named(context, stringify!($action), Target::$target(&$resource)).await?;)+
+                self.gateway.$method(context, $request).await
             })
         }
     };
@@ -74,12 +87,9 @@ macro_rules! authorized_method {
 macro_rules! authorized_methods {
     ($(
         $(#[$doc:meta])*
-        $name:ident [$access:ident $($action:ident)? $(, on $target:ident $(($resource:expr))? $(, rate $rate:literal)?)?]
-            $subject:ident::$method:ident($($request:ident)?) -> $output:ty;
+        $name:ident $attributes:tt $subject:ident::$method:ident $parameters:tt -> $output:ty;
     )*) => {
-        $(authorized_method!(
-            $name [$($action)? $name] $method($($request)?) -> $output $(, Target::$target$((&$resource))?)?
-        );)*
+        $(authorized_method!($name $attributes $method $parameters -> $output);)*
     };
 }
 
@@ -303,90 +313,6 @@ impl Kinesis for AuthorizedGateway {
     /// Not authorized here: no frontend reveals the routes.
     fn routes(&self, context: &RequestContext, stream: &StreamSelector) -> Option<Arc<dyn Routes>> {
         self.gateway.routes(context, stream)
-    }
-
-    /// Limits protect the other streams, so `kinesis:*` on a stream must not be enough to lift them.
-    fn update_stream_limits<'a>(&'a self, context: &'a RequestContext, request: UpdateStreamLimits) -> Call<'a, ()> {
-        Box::pin(async move {
-            self.authorize_operator(context, "UpdateStreamLimits", &request.stream)?;
-            self.authorize(context, Operation::UpdateShardCount, Target::Stream(&request.stream)).await?;
-            self.gateway.update_stream_limits(context, request).await
-        })
-    }
-
-    fn update_stream_cap<'a>(&'a self, context: &'a RequestContext, request: UpdateStreamCap) -> Call<'a, ()> {
-        Box::pin(async move {
-            self.authorize_operator(context, "UpdateStreamCap", &request.stream)?;
-            self.authorize_named(context, "UpdateStreamCap", Target::Stream(&request.stream)).await?;
-            self.gateway.update_stream_cap(context, request).await
-        })
-    }
-
-    fn update_stream_protection<'a>(
-        &'a self,
-        context: &'a RequestContext,
-        request: UpdateStreamProtection,
-    ) -> Call<'a, ()> {
-        Box::pin(async move {
-            if !request.is_protected {
-                self.authorize_operator(context, "UpdateStreamProtection", &request.stream)?;
-            }
-            self.authorize_named(context, "UpdateStreamProtection", Target::Stream(&request.stream)).await?;
-            self.gateway.update_stream_protection(context, request).await
-        })
-    }
-
-    /// No retention change in AWS destroys the last day's records, so this needs the right that does.
-    fn set_short_retention<'a>(&'a self, context: &'a RequestContext, request: SetShortRetention) -> Call<'a, ()> {
-        Box::pin(async move {
-            self.authorize_named(context, "SetShortRetention", Target::Stream(&request.stream)).await?;
-            self.authorize(context, Operation::DeleteStream, Target::Stream(&request.stream)).await?;
-            self.gateway.set_short_retention(context, request).await
-        })
-    }
-
-    fn trim_stream<'a>(&'a self, context: &'a RequestContext, request: TrimStream) -> Call<'a, Trimmed> {
-        Box::pin(async move {
-            self.authorize_named(context, "TrimStream", Target::Stream(&request.stream)).await?;
-            self.authorize(context, Operation::DeleteStream, Target::Stream(&request.stream)).await?;
-            self.gateway.trim_stream(context, request).await
-        })
-    }
-
-    fn describe_trim<'a>(&'a self, context: &'a RequestContext, request: DescribeTrim) -> Call<'a, Vec<ErasingNode>> {
-        Box::pin(async move {
-            self.authorize_named(context, "TrimStream", Target::Stream(&request.stream)).await?;
-            self.gateway.describe_trim(context, request).await
-        })
-    }
-
-    /// The setting decides how much of the shared disks a stream takes, and how many requests the store gets.
-    fn update_local_retention<'a>(
-        &'a self,
-        context: &'a RequestContext,
-        request: UpdateLocalRetention,
-    ) -> Call<'a, ()> {
-        Box::pin(async move {
-            self.authorize_operator(context, "UpdateLocalRetention", &request.stream)?;
-            self.authorize(context, Operation::UpdateShardCount, Target::Stream(&request.stream)).await?;
-            self.gateway.update_local_retention(context, request).await
-        })
-    }
-
-    fn verify_tier<'a>(&'a self, context: &'a RequestContext, request: VerifyTier) -> Call<'a, TierVerified> {
-        Box::pin(async move {
-            self.authorize_operator(context, "VerifyTier", &request.stream)?;
-            self.authorize(context, Operation::DescribeStreamSummary, Target::Stream(&request.stream)).await?;
-            self.gateway.verify_tier(context, request).await
-        })
-    }
-
-    fn give_up_tier_range<'a>(&'a self, context: &'a RequestContext, request: GiveUpTierRange) -> Call<'a, TierRange> {
-        Box::pin(async move {
-            self.authorize_operator(context, "GiveUpTierRange", &request.stream)?;
-            self.authorize(context, Operation::DeleteStream, Target::Stream(&request.stream)).await?;
-            self.gateway.give_up_tier_range(context, request).await
-        })
     }
 
     fn consumer_groups(&self) -> Option<&dyn ConsumerGroups> {

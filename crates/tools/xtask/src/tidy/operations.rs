@@ -75,10 +75,10 @@ fn text<'a>(files: &'a [SourceFile], path: &str) -> &'a str {
 }
 
 /// The names of the AWS operations in table order. Their rows start with `Name [Read` or `Name [Write`, and those of
-/// the operations that only the gRPC API has start with `Name [As`.
+/// the operations that only the gRPC API has continue with `as`.
 fn operations(files: &[SourceFile]) -> impl Iterator<Item = &str> {
     let rows = text(files, OPERATIONS).lines().filter_map(|line| line.trim().split_once(" ["));
-    let rows = rows.filter(|(_, attributes)| attributes.starts_with("Read") || attributes.starts_with("Write"));
+    let rows = rows.filter(|(_, attributes)| matches!(attributes.split([',', ']']).next(), Some("Read" | "Write")));
     rows.map(|(name, _)| name).filter(|name| name.chars().all(char::is_alphanumeric))
 }
 
@@ -141,7 +141,7 @@ mod tests {
             file(
                 OPERATIONS,
                 "/// Name [Read]\n    PutRecord [Write]\n        records::put_record(request) -> ();\n\
-                 UpdateStreamMode [Write]\n    RebalanceStream [As UpdateShardCount]\n",
+                 UpdateStreamMode [Write]\n    RebalanceStream [Write as UpdateShardCount]\n",
             ),
             file("proto/anabranch/v1/records.proto", "  rpc PutRecord(PutRecordRequest)"),
             file("tests/aws/test_a.py", "client.put_record(x)\nclient.update_stream_mode(x)"),
