@@ -41,7 +41,7 @@ anabranch_telemetry::declare_metrics! {
 /// Registers the help texts of all metrics of a node. Call it once at startup.
 pub(crate) fn register() {
     describe();
-    anabranch_cluster::metrics::describe();
+    anabranch_cluster::metrics::register();
     anabranch_consensus::metrics::describe();
     anabranch_storage::describe();
     anabranch_metadata::describe();

@@ -66,7 +66,7 @@ async fn watch(file: &ClockFile, router: &Router, view: &ViewWatch, env: &Env) {
             log(doubt, times);
             known = doubt;
         }
-        metrics::deletion_delay(times.delay.deletion);
+        metrics::deletion_delay().set(times.delay.deletion);
         env.tick(INTERVAL).await;
     }
 }

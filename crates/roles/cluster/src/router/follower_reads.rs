@@ -155,7 +155,7 @@ impl FollowerReads {
         let now = self.env.clock.monotonic();
         let pause = ((now - begun).min(within) * PAUSE_FACTOR).max(PAUSE_MIN);
         if self.avoided.lock().insert(group, now + pause).is_none() {
-            metrics::follower_avoided();
+            metrics::follower_fallbacks().increment(1);
             tracing::info!(%group, %error, "reads use the leader until the nearby follower recovers");
         }
         None

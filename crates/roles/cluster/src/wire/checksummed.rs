@@ -129,7 +129,7 @@ impl<S> Checksummed<S> {
     }
 
     fn corrupt(&self) -> io::Error {
-        crate::metrics::checksum_failed();
+        crate::metrics::checksum_failures().increment(1);
         tracing::warn!(
             peer = %self.peer,
             "corrupt bytes arrived from a peer and were discarded; if this repeats, check the network hardware"
