@@ -17,7 +17,7 @@ use crate::view::ViewWatch;
 use anabranch_catalog::{Group as GroupRow, ReplicaJoined, ReplicaLeft, ReplicaState};
 use anabranch_consensus::{Group, GroupStatus, MembersError, Progress, Role, TransferError};
 use anabranch_runtime::Env;
-use anabranch_types::{GroupId, MapVersion, NodeId, ReplicaId};
+use anabranch_types::{GroupId, MapVersion, NodeId, ReplicaId, is_majority};
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -95,7 +95,7 @@ impl RecentIndexes {
     }
 }
 
-/// Reconciles the membership of `group` whenever this replica leads, until `env` stops.
+/// Reconciles the membership of `group` whenever this replica leads. It runs until it is dropped.
 pub fn reconcile_members(
     group: Group,
     view: ViewWatch,
@@ -103,22 +103,17 @@ pub fn reconcile_members(
     env: Env,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let stopping = env.tasks.stopping();
         let mut changes = view.changes();
         let mut recent = RecentIndexes::default();
         loop {
             tokio::select! {
-                () = stopping.cancelled() => return,
                 () = env.tick(POLL_INTERVAL) => {}
                 Ok(()) = changes.changed() => {}
             }
             recent.sample(env.clock.monotonic(), || group.status().applied_index);
             let status = || recent.without_late_learners(group.status());
             loop {
-                let step = tokio::select! {
-                    () = stopping.cancelled() => return,
-                    step = step_now(status, &view, || metadata.version(), || confirm_leadership(&group)) => step,
-                };
+                let step = step_now(status, &view, || metadata.version(), || confirm_leadership(&group)).await;
                 let step = match step {
                     Ok(Some(step)) => step,
                     Ok(None) => break,
@@ -127,10 +122,7 @@ pub fn reconcile_members(
                         break;
                     }
                 };
-                let executed = tokio::select! {
-                    () = stopping.cancelled() => return,
-                    executed = execute(&group, &step, &*metadata) => executed,
-                };
+                let executed = execute(&group, &step, &*metadata).await;
                 match executed {
                     Ok(()) => tracing::info!(group = %group.id(), ?step, "membership step completed"),
                     Err(error) => {
@@ -140,7 +132,6 @@ pub fn reconcile_members(
                 }
                 if let Step::ReportJoined(replica) | Step::ReportLeft(replica) = step {
                     tokio::select! {
-                        () = stopping.cancelled() => return,
                         () = env.sleep(POLL_INTERVAL) => {}
                         _ = view.wait(|view| is_recorded(view.map.group(group.id()), replica)) => {}
                     }
@@ -276,7 +267,7 @@ fn has_live_majority(status: &GroupStatus, voters: &BTreeSet<ReplicaId>) -> bool
     let is_live = |id: &&ReplicaId| {
         **id == status.replica || status.progress.iter().any(|other| other.replica == **id && other.is_responsive())
     };
-    voters.iter().filter(is_live).count() > voters.len() / 2
+    is_majority(voters, is_live)
 }
 
 /// Whether replica `id` is the leader, or is both up to date and responsive.

@@ -41,7 +41,7 @@ impl Doubt {
 
 /// Runs until the node stops. Resume the timeline from `file` before the node serves any call.
 pub async fn keep_time(file: ClockFile, router: Router, view: ViewWatch, env: Env) {
-    env.tasks.stopping().run_until_cancelled(watch(&file, &router, &view, &env)).await;
+    env.tasks.until_stopped(watch(&file, &router, &view, &env)).await;
     save(&file, &env).await;
 }
 

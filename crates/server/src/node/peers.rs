@@ -97,7 +97,7 @@ impl PeerNet {
 
         let links = PeerLinks::new(this, peers, options.clone(), env.clone());
         if !options.listens_at.is_empty() {
-            env.tasks.spawn("introductions", OnFailure::Log, links.clone().introduce_to_members(view));
+            env.tasks.spawn_until_stopped("introductions", OnFailure::Log, links.clone().introduce_to_members(view));
         }
         PeerNet { links, served, options, known, tasks: env.tasks }
     }

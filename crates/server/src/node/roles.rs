@@ -66,7 +66,7 @@ impl Roles {
 
         let leader: Arc<dyn MetadataNode> = Arc::new(leaders.clone());
         let members = reconcile_members(metadata.group().clone(), view.clone(), leader, env.clone());
-        env.tasks.spawn("membership", OnFailure::ShutDown, members);
+        env.tasks.spawn_until_stopped("membership", OnFailure::ShutDown, members);
         Roles { identity, view, net, storage, own_metadata: metadata, service, router, metadata: leaders, env }
     }
 

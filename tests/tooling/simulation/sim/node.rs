@@ -208,7 +208,7 @@ impl SimulatedNode {
         let catalog: Arc<dyn MetadataNode> = Arc::new(leaders.clone());
         served.joining.started(joining(&identity, &catalog, &view, &work));
         let members = reconcile_members(metadata.group().clone(), view.clone(), Arc::clone(&catalog), work.clone());
-        work.tasks.spawn("membership", OnFailure::ShutDown, members);
+        work.tasks.spawn_until_stopped("membership", OnFailure::ShutDown, members);
         let router_of_catalog = leaders.clone();
         self.announce(&identity, &metadata, leaders, &work).await?;
         let files = Arc::new(NodeFiles { directory: self.directory.clone(), log, writable, env: work.clone() });

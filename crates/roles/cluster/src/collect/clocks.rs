@@ -2,7 +2,7 @@
 
 use crate::roles::reports::WallTimes;
 use crate::router::Router;
-use anabranch_types::{GroupId, NodeId, Timestamp};
+use anabranch_types::{GroupId, NodeId, Timestamp, majority};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -50,7 +50,7 @@ fn counted_nodes(voters: &BTreeSet<NodeId>, present: BTreeSet<NodeId>) -> BTreeS
 /// The latest time that more than half of `count` clocks have reached, given the known `readings`.
 pub(crate) fn reached_by_majority(mut readings: Vec<Timestamp>, count: usize) -> Option<Timestamp> {
     readings.sort_unstable_by_key(|time| Reverse(*time));
-    readings.get(count / 2).copied()
+    readings.get(majority(count) - 1).copied()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use crate::roles::reports::GroupReport;
 use crate::router::Router;
 use anabranch_catalog::{Group, ShardMap};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, NodeId, is_majority};
 use futures::future::{BoxFuture, FutureExt, Shared, join_all};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,9 +50,9 @@ pub fn confirmed_leader<'a>(reports: &'a BTreeMap<NodeId, Vec<GroupReport>>, gro
     let report = |node: NodeId| reports.get(&node)?.iter().find(|report| report.group == group.id);
     let claims = group.voters().filter_map(|voter| report(voter.node)).filter(|report| report.leads());
     let leader = claims.max_by_key(|report| report.term)?;
-    let voters = || leader.members.iter().filter(|member| member.votes);
+    let voters = leader.members.iter().filter(|member| member.votes);
     let follows = |node| report(node).is_some_and(|report| report.term == leader.term);
-    (voters().filter(|voter| follows(voter.node)).count() * 2 > voters().count()).then_some(leader)
+    is_majority(voters, |voter| follows(voter.node)).then_some(leader)
 }
 
 /// The leader of each group and its report. The claim with the highest term wins.

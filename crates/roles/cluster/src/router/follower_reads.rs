@@ -172,13 +172,13 @@ impl FollowerReads {
         // Its grant uses no limit and claims no slot.
         let request = ReadRequest { attempt: Attempt::Retry, subscription: None, ..request };
         let reads = self.clone();
-        self.env.tasks.spawn("follower_probe", OnFailure::Log, async move {
+        self.env.tasks.spawn_until_stopped("follower_probe", OnFailure::Log, async move {
             let probe = async {
                 let grant = timeout(TIMEOUT, leader.grant_read(request)).await.ok()?.ok()??;
                 let awaited = grant.newest.filter(|_| matches!(follower, Follower::InZone(..)));
                 reads.fetch(&follower, GrantedRead { request, grant, awaited }).await
             };
-            if reads.env.tasks.stopping().run_until_cancelled(probe).await.flatten().is_some() {
+            if probe.await.is_some() {
                 reads.avoided.lock().remove(&group);
                 tracing::info!(%group, "reads use the nearby follower again");
             }

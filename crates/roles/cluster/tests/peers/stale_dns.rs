@@ -67,7 +67,7 @@ impl Member {
 
     fn introduce(&self) {
         let introductions = self.node.links.clone().introduce_to_members(self.view.clone());
-        self.node.env.tasks.spawn("introductions", OnFailure::Log, introductions);
+        self.node.env.tasks.spawn_until_stopped("introductions", OnFailure::Log, introductions);
     }
 }
 

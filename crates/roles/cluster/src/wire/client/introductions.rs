@@ -14,23 +14,21 @@ use futures::future::{BoxFuture, join};
 
 impl PeerLinks {
     /// Introduces this node to all members in `view`, now and whenever one is added, and probes them until the node
-    /// stops.
+    /// stops. The future runs until it is dropped.
     pub fn introduce_to_members(self, view: ViewWatch) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let (tasks, this) = (&self.common.env.tasks, self.common.identification.this.node);
-            let stopping = tasks.stopping();
             // Ids increase, so every member above this one is new.
             let mut highest = NodeId(0);
             loop {
-                let grown = view.wait(move |view| view.map.nodes().any(|node| node.id > highest));
-                let Some(grown) = stopping.run_until_cancelled(grown).await else { return };
+                let grown = view.wait(move |view| view.map.nodes().any(|node| node.id > highest)).await;
                 let new: Vec<NodeId> = grown.map.nodes().map(|node| node.id).filter(|node| *node > highest).collect();
                 for node in new {
                     highest = node;
                     if node != this {
-                        let (links, stopping) = (self.clone(), stopping.clone());
-                        tasks.spawn("introduction", OnFailure::Log, async move {
-                            stopping.run_until_cancelled(join(links.introduce_to(node), links.probe(node))).await;
+                        let links = self.clone();
+                        tasks.spawn_until_stopped("introduction", OnFailure::Log, async move {
+                            join(links.introduce_to(node), links.probe(node)).await;
                         });
                     }
                 }

@@ -115,7 +115,7 @@ impl Lane {
                 Step::Connect(attempt) => {
                     let lane = Arc::clone(self);
                     let connecting = async move { lane.run(attempt, peer.address).await };
-                    self.common.env.tasks.spawn("peer_link", OnFailure::Log, connecting);
+                    self.common.env.tasks.spawn_until_stopped("peer_link", OnFailure::Log, connecting);
                 }
                 Step::Wait => {}
             }
@@ -153,21 +153,15 @@ impl Lane {
 
     /// Connects and holds the connection until it ends.
     async fn run(&self, attempt: u64, address: String) {
-        let stopping = self.common.env.tasks.stopping();
         let source = self.common.options.sources.get(&address);
         let detour = self.common.detours.lock().get(&self.node).cloned();
-        let opened = tokio::select! {
-            () = stopping.cancelled() => return,
-            opened = dial(self, &address, detour) => opened,
-        };
-        let reason = match opened {
+        let reason = match dial(self, &address, detour).await {
             Ok((connection, driver)) => {
                 let since = self.common.env.clock.monotonic();
                 let route = connection.route().clone();
                 self.become_if_current(attempt, || State::Ready { attempt, connection });
                 tracing::info!(node = %self.node, lane = self.name, "connected");
                 let ended = tokio::select! {
-                    () = stopping.cancelled() => return,
                     ended = driver => ended,
                     () = route.replaced(&self.common) => Ok(()),
                 };

@@ -91,9 +91,9 @@ impl LinkLane {
             starts
         });
         if starts {
-            let (lane, stopping) = (Arc::clone(self), env.tasks.stopping());
-            env.tasks.spawn("peer_link", OnFailure::Log, async move {
-                stopping.run_until_cancelled(lane.run(connection, peer)).await;
+            let lane = Arc::clone(self);
+            env.tasks.spawn_until_stopped("peer_link", OnFailure::Log, async move {
+                lane.run(connection, peer).await;
             });
         }
     }

@@ -137,16 +137,11 @@ fn start(common: &Common, connection: Connection) {
         clock: Arc::clone(&common.env.clock),
         next_tag: 0,
     };
-    let (stopping, reply_bytes_max) = (common.env.tasks.stopping(), common.options.call_bytes_max);
-    common.env.tasks.spawn("put_stream", OnFailure::Log, async move {
+    let reply_bytes_max = common.options.call_bytes_max;
+    common.env.tasks.spawn_until_stopped("put_stream", OnFailure::Log, async move {
         let _live = live;
-        tokio::select! {
-            () = stopping.cancelled() => {}
-            result = run(connection, queue, outgoing, reply_bytes_max) => {
-                if let Err(status) = result {
-                    tracing::debug!(%status, "a put stream failed");
-                }
-            }
+        if let Err(status) = run(connection, queue, outgoing, reply_bytes_max).await {
+            tracing::debug!(%status, "a put stream failed");
         }
     });
 }

@@ -30,12 +30,7 @@ impl PeerServer {
     /// Accepts from `listener` until the server's tasks stop. Open calls then get the drain time, and append streams
     /// and links end at once.
     pub async fn serve<L: PeerListener>(self: Arc<Self>, mut listener: L) {
-        let stopping = self.env.tasks.stopping();
-        loop {
-            let accepted = tokio::select! {
-                () = stopping.cancelled() => return,
-                accepted = listener.accept() => accepted,
-            };
+        while let Some(accepted) = self.env.tasks.until_stopped(listener.accept()).await {
             let (stream, origin) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
@@ -67,11 +62,10 @@ impl PeerServer {
                 }
             };
             let serving = async {
-                let stopping = self.env.tasks.stopping();
-                let Some(stream) = stopping.run_until_cancelled(handshake).await else { return Ok(()) };
+                let Some(stream) = self.env.tasks.until_stopped(handshake).await else { return Ok(()) };
                 let Some(stream) = self.serve_stream(stream?, origin, &slot).await? else { return Ok(()) };
                 let handshake = checksummed::accept(stream, origin);
-                let Some(stream) = stopping.run_until_cancelled(handshake).await else { return Ok(()) };
+                let Some(stream) = self.env.tasks.until_stopped(handshake).await else { return Ok(()) };
                 self.serve_stream(stream?, origin, &slot).await.map(drop)
             };
             tokio::select! {
@@ -109,7 +103,7 @@ impl PeerServer {
             Ok((checksummed::MARK, stream)) => return Ok(Some(stream)),
             Ok((_, stream)) => {
                 let link = self.serve_link(stream, origin.ip(), slot, nonce);
-                return stopping.run_until_cancelled(link).await.transpose().map(|_| None);
+                return self.env.tasks.until_stopped(link).await.transpose().map(|_| None);
             }
             Err(_) => {}
         }
