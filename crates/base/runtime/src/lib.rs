@@ -1,7 +1,7 @@
 //! Injectable time, randomness, disk and tasks, and the node's memory budget (D12).
 //!
 //! Higher layers get these only from this crate, which lints enforce. That lets a whole cluster run in the
-//! deterministic simulator. This crate has no networking and knows nothing about streams. Start with [`Env`].
+//! deterministic simulator. This crate opens no sockets and knows nothing about streams. Start with [`Env`].
 #![allow(
     clippy::disallowed_methods,
     reason = "this crate wraps the real clock, randomness and tasks for all other crates"
@@ -23,6 +23,7 @@ mod random;
 mod tasks;
 mod timeline;
 mod trusted_wall;
+mod watched;
 
 pub use backoff::{Backoff, BackoffLimits};
 pub use blocking::{BlockingInPlace, blocking};
@@ -39,3 +40,4 @@ pub use random::{OsRandom, Random, SeededRandom};
 pub use tasks::{FailureCause, OnFailure, Stragglers, TASK_SPAN_TARGET, TaskFailure, TaskGroup, TaskOutcome};
 pub use timeline::{ExpiryDelay, GAP_TOLERATED, Gap, PROVEN_AFTER, Timeline};
 pub use trusted_wall::TrustedWall;
+pub use watched::{SilencePolicy, Watched};

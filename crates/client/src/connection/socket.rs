@@ -4,19 +4,16 @@
 
 use anabranch_proto::health::v1::HealthCheckRequest;
 use anabranch_proto::health::v1::health_client::HealthClient;
-use anabranch_runtime::BUFFER_DRAIN_MAX;
+use anabranch_runtime::{BUFFER_DRAIN_MAX, SilencePolicy, Watched};
 use futures::future::BoxFuture;
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
-use std::io::{self, IoSlice};
-use std::pin::Pin;
 use std::sync::{OnceLock, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
 use tower_service::Service;
 
@@ -33,7 +30,7 @@ pub(super) struct Connector {
 }
 
 impl Service<Uri> for Connector {
-    type Response = TokioIo<Socket<TcpStream>>;
+    type Response = TokioIo<Watched<TcpStream, NodeSilence>>;
     type Error = Box<dyn std::error::Error + Send + Sync>;
     type Future = BoxFuture<'static, Result<Self::Response, Self::Error>>;
 
@@ -51,58 +48,26 @@ impl Service<Uri> for Connector {
             // Otherwise the kernel accepts megabytes at once, and hides their progress. Some sandboxes lack the option.
             #[cfg(target_os = "linux")]
             let _ = socket2::SockRef::from(&stream).set_tcp_notsent_lowat(32 << 10);
-            Ok(TokioIo::new(Socket::new(stream, probes)))
+            Ok(TokioIo::new(watched(stream, probes)))
         })
     }
 }
 
-pub(super) struct Socket<S> {
-    stream: S,
+fn watched<S>(stream: S, probes: Weak<OnceLock<Channel>>) -> Watched<S, NodeSilence> {
+    Watched::new(stream, NodeSilence { probes, silent_from: Instant::now(), is_probing: false }, PROBE_AFTER)
+}
+
+pub(super) struct NodeSilence {
     probes: Weak<OnceLock<Channel>>,
     /// In the future while the buffers of a slow link may be draining.
     silent_from: Instant,
     is_probing: bool,
-    blocked_since: Option<Instant>,
-    timer: Pin<Box<Sleep>>,
 }
 
-impl<S> Socket<S> {
-    fn new(stream: S, probes: Weak<OnceLock<Channel>>) -> Self {
-        let timer = Box::pin(sleep(PROBE_AFTER));
-        Socket { stream, probes, silent_from: Instant::now(), is_probing: false, blocked_since: None, timer }
-    }
-
+impl NodeSilence {
     fn record_life(&mut self, drain: Duration) {
         self.silent_from = self.silent_from.max(Instant::now() + drain);
         self.is_probing = false;
-    }
-
-    fn record_write(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if written.is_pending() {
-            self.blocked_since.get_or_insert_with(Instant::now);
-            return self.poll_silence(cx);
-        }
-        if let Some(since) = self.blocked_since.take() {
-            self.record_life(if since.elapsed() >= SLOW_WRITE { BUFFER_DRAIN_MAX } else { Duration::ZERO });
-        }
-        written
-    }
-
-    fn poll_silence<T>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
-        while self.timer.as_mut().poll(cx).is_ready() {
-            if self.is_probing {
-                let reason = format!("timed out after {:?} without a response", PROBE_AFTER + PROBE_TIME);
-                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, reason)));
-            }
-            let mut next = self.silent_from + PROBE_AFTER;
-            if next <= Instant::now() {
-                self.probe();
-                // Counted from now, because this process may have been paused.
-                next = Instant::now() + PROBE_TIME;
-            }
-            self.timer.as_mut().reset(next);
-        }
-        Poll::Pending
     }
 
     fn probe(&mut self) {
@@ -114,55 +79,43 @@ impl<S> Socket<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
-        if read.is_pending() {
-            return self.poll_silence(cx);
-        }
+impl SilencePolicy for NodeSilence {
+    const WATCHES_FLUSH: bool = false;
+
+    fn record_read(&mut self, _: usize) {
         self.record_life(Duration::ZERO);
-        read
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for Socket<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.record_write(cx, written)
     }
 
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        pieces: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, pieces);
-        self.record_write(cx, written)
+    fn record_write(&mut self, waited: Duration) {
+        self.record_life(if waited >= SLOW_WRITE { BUFFER_DRAIN_MAX } else { Duration::ZERO });
     }
 
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+    fn check(&mut self, _: Instant) -> Result<Instant, String> {
+        if self.is_probing {
+            return Err(format!("timed out after {:?} without a response", PROBE_AFTER + PROBE_TIME));
+        }
+        let probe_at = self.silent_from + PROBE_AFTER;
+        if probe_at > Instant::now() {
+            return Ok(probe_at);
+        }
+        self.probe();
+        // Counted from now, because this process may have been paused.
+        Ok(Instant::now() + PROBE_TIME)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+    use tokio::time::sleep;
 
     #[tokio::test(start_paused = true)]
     async fn an_upload_fails_only_after_the_node_has_stopped_reading() {
         for (pause_ms, expected) in [(0, 10), (100, 10 + 10), (8_000, 800 + 64 + 10)] {
             let (near, mut far) = duplex(1);
-            let mut socket = Socket::new(near, Weak::new());
+            let mut socket = watched(near, Weak::new());
             let begun = Instant::now();
             let node = async {
                 for _ in 0..100 {
@@ -178,7 +131,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_byte_from_the_node_is_a_sign_of_life_but_a_buffered_write_is_not() {
         let (near, mut far) = duplex(100);
-        let mut socket = Socket::new(near, Weak::new());
+        let mut socket = watched(near, Weak::new());
         for _ in 0..10 {
             assert!(timeout(Duration::from_secs(9), socket.read_u8()).await.is_err());
             far.write_u8(0).await.unwrap();

@@ -1,98 +1,38 @@
-//! Ends an HTTP/2 connection that has become silent.
-//!
-//! hyper's own keep-alive waits for the response to a ping. On a slow link that ping queues behind the data, and a
-//! healthy connection would be closed in the middle of a transfer.
+//! Ends a connection between nodes after a fixed time of silence.
 
-use std::io::{self, IoSlice};
-use std::pin::Pin;
+use anabranch_runtime::{SilencePolicy, Watched};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Instant, Sleep, sleep_until};
+use tokio::time::Instant;
 
-/// A stream that fails once the other end has neither sent bytes nor freed space for too long.
-pub(super) struct Watched<S> {
-    stream: S,
+pub(super) fn watched<S>(stream: S, silence_max: Duration) -> Watched<S, PeerSilence> {
+    let policy = PeerSilence { silence_max, alive_at: Instant::now(), received: Arc::default() };
+    Watched::new(stream, policy, silence_max)
+}
+
+pub(super) struct PeerSilence {
     silence_max: Duration,
     alive_at: Instant,
-    timer: Pin<Box<Sleep>>,
-    is_blocked: bool,
-    received: Arc<AtomicU64>,
-}
-
-impl<S> Watched<S> {
-    pub fn new(stream: S, silence_max: Duration) -> Self {
-        let timer = Box::pin(sleep_until(Instant::now() + silence_max));
-        Watched { stream, silence_max, alive_at: Instant::now(), timer, is_blocked: false, received: Arc::default() }
-    }
-
     /// The running total of the bytes that have arrived.
-    pub fn received(&self) -> Arc<AtomicU64> {
-        Arc::clone(&self.received)
-    }
-
-    /// Only a write that had to wait proves something, because a socket accepts the others without the peer.
-    fn record_write<T>(&mut self, cx: &mut Context<'_>, written: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        if std::mem::replace(&mut self.is_blocked, written.is_pending()) && written.is_ready() {
-            self.alive_at = Instant::now();
-        }
-        if written.is_ready() { written } else { self.poll_silence(cx) }
-    }
-
-    fn poll_silence<T>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
-        while self.timer.as_mut().poll(cx).is_ready() {
-            let dead_at = self.alive_at + self.silence_max;
-            if dead_at <= self.timer.deadline() {
-                let reason = format!("nothing arrived for {:?}", self.silence_max);
-                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, reason)));
-            }
-            self.timer.as_mut().reset(dead_at);
-        }
-        Poll::Pending
-    }
+    pub received: Arc<AtomicU64>,
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let before = buf.filled().len();
-        if let Poll::Ready(read) = Pin::new(&mut self.stream).poll_read(cx, buf) {
-            self.alive_at = Instant::now();
-            self.received.fetch_add((buf.filled().len() - before) as u64, Ordering::Relaxed);
-            return Poll::Ready(read);
-        }
-        self.poll_silence(cx)
-    }
-}
+impl SilencePolicy for PeerSilence {
+    const WATCHES_FLUSH: bool = true;
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(cx, buf);
-        self.record_write(cx, written)
+    fn record_read(&mut self, bytes: usize) {
+        self.alive_at = Instant::now();
+        self.received.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
-        self.record_write(cx, written)
+    fn record_write(&mut self, _: Duration) {
+        self.alive_at = Instant::now();
     }
 
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
-        self.record_write(cx, flushed)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let closed = Pin::new(&mut self.stream).poll_shutdown(cx);
-        self.record_write(cx, closed)
+    fn check(&mut self, due: Instant) -> Result<Instant, String> {
+        let dead_at = self.alive_at + self.silence_max;
+        if dead_at <= due { Err(format!("nothing arrived for {:?}", self.silence_max)) } else { Ok(dead_at) }
     }
 }
 
@@ -100,6 +40,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<S> {
 #[allow(clippy::disallowed_methods, reason = "time is paused, so a sleep only advances it")]
 mod tests {
     use super::*;
+    use std::io;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
     use tokio::time::sleep;
 
@@ -108,7 +49,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_transfer_continues_until_the_other_end_stops_reading() {
         let (near, mut far) = duplex(1);
-        let mut near = Watched::new(near, SILENCE_MAX);
+        let mut near = watched(near, SILENCE_MAX);
         let begun = Instant::now();
         let reading = async {
             for _ in 0..10 {
@@ -124,7 +65,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_write_into_a_free_buffer_is_no_sign_of_life() {
         let (near, _far) = duplex(100);
-        let mut near = Watched::new(near, SILENCE_MAX);
+        let mut near = watched(near, SILENCE_MAX);
         let begun = Instant::now();
         sleep(Duration::from_secs(3)).await;
         near.write_u8(0).await.unwrap();

@@ -12,7 +12,7 @@ use crate::wire::network::PeerStream;
 use crate::wire::peers::PeerAddress;
 use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
-use crate::wire::watched::Watched;
+use crate::wire::watched::watched;
 use anabranch_runtime::response_cost;
 use anabranch_types::{Incarnation, NodeId};
 use futures::FutureExt;
@@ -106,8 +106,8 @@ pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Conne
     let origin = origin_of(address)?;
     let stream = connect(common, address, &to).await?;
     let options = &common.options;
-    let stream = Watched::new(stream, options.silence_max());
-    let received = stream.received();
+    let stream = watched(stream, options.silence_max());
+    let received = Arc::clone(&stream.policy().received);
     let (mut sender, driver) = Builder::new(TokioExecutor::new())
         .timer(TokioTimer::new())
         .initial_stream_window_size(options.stream_window_bytes)

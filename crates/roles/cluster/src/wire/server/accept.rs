@@ -6,7 +6,7 @@ use super::slots::Slot;
 use crate::wire::checksummed;
 use crate::wire::network::{PeerListener, PeerStream};
 use crate::wire::secret::Nonce;
-use crate::wire::watched::Watched;
+use crate::wire::watched::watched;
 use anabranch_runtime::OnFailure;
 use futures::future::BoxFuture;
 use hyper::server::conn::http2::Builder;
@@ -90,7 +90,7 @@ impl PeerServer {
             async move { Ok::<_, Infallible>(server.handle(request, origin.ip(), &slot, nonce).await) }
         });
         let (stream, mut other_protocol) = Http2Stream::new(stream);
-        let stream = Watched::new(stream, self.options.silence_max());
+        let stream = watched(stream, self.options.silence_max());
         let mut connection = pin!(self.builder().serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,

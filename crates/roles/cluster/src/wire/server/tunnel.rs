@@ -7,7 +7,7 @@ use crate::wire::identity::TUNNEL;
 use crate::wire::link::handshake::write_headers;
 use crate::wire::link::invalid;
 use crate::wire::network::PeerStream;
-use crate::wire::watched::Watched;
+use crate::wire::watched::watched;
 use anabranch_types::NodeId;
 use http::{HeaderMap, HeaderValue};
 use std::io;
@@ -35,8 +35,8 @@ impl PeerServer {
         let mut response = HeaderMap::from_iter([self.identification.responder_header()]);
         response.insert(TUNNEL, target.clone());
         write_headers(&mut caller, &response).await?;
-        let mut caller = Watched::new(caller, options.silence_max());
-        let mut onward = Watched::new(onward, options.silence_max());
+        let mut caller = watched(caller, options.silence_max());
+        let mut onward = watched(onward, options.silence_max());
         copy_bidirectional_with_sizes(&mut caller, &mut onward, BUFFER_BYTES, BUFFER_BYTES).await.map(drop)
     }
 }
