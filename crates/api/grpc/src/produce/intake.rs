@@ -25,7 +25,8 @@ pub(super) struct SentRecord {
 impl From<ProduceRecord> for SentRecord {
     fn from(ProduceRecord { number, entry, writer_number, writer_index }: ProduceRecord) -> Self {
         let (key, data) = entry.as_ref().map_or(("", 0), |entry| (&entry.partition_key, entry.data.len()));
-        let (key, bytes) = (PartitionKey::hash_key_of(key.as_bytes()), (key.len() + data) as u64);
+        let bytes = (key.len() + data) as u64;
+        let key = PartitionKey::hash_key_of(key.as_bytes());
         SentRecord { number, writer_number, writer_index, key, bytes, entry: wire::entry_in(entry) }
     }
 }
