@@ -4,7 +4,8 @@
 //! defines those traits, finds each group's leader, retries calls, and carries them over gRPC. It is the only layer
 //! that retries calls between roles. It does not implement the roles or Raft.
 //!
-//! Start with `roles/storage.rs` for the calls, [`LeaderCalls`] for retries, and `wire.rs` for the network.
+//! Start with `roles/storage.rs` and `roles/calls.rs` for the calls, [`LeaderCalls`] for retries, and `wire.rs` for
+//! the network.
 
 mod call_deadline;
 mod collect;

@@ -1,6 +1,7 @@
 //! The traits through which roles call each other, and their request and reply types.
 
 pub(crate) mod backup;
+pub(crate) mod calls;
 pub(crate) mod joining;
 pub(crate) mod metadata;
 pub(crate) mod referral;

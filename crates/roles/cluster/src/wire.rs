@@ -18,6 +18,7 @@ mod rejection;
 mod secret;
 mod server;
 mod sources;
+mod untyped;
 mod watched;
 
 pub use client::{JoinFailed, PeerLinks, RemoteMetadata, RemoteStorage, join};

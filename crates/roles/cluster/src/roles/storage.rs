@@ -1,6 +1,7 @@
 //! The interface of the storage role.
 
 use crate::error::NodeError;
+use crate::roles::calls::{storage_calls, trait_methods};
 use crate::roles::referral::{GrantedRead, LeaderRead};
 use crate::roles::reports::{GroupReport, NodeUsage, StoredShards, StreamLoad, UsageDetail, WallTimes};
 use crate::roles::split::{SplitCall, SplitVerdict};
@@ -280,6 +281,8 @@ pub struct StateHash {
 ///
 /// `anabranch-storage` implements it for this node, and `wire/client/remote_storage.rs` for other nodes.
 pub trait StorageNode: Send + Sync + 'static {
+    storage_calls!(trait_methods);
+
     /// Writes records. Returns when each is durable on a majority (D2) or rejected.
     fn put(&self, request: Arc<PutRequest>, attempt: Attempt) -> BoxFuture<'_, Result<PutReply, NodeError>>;
 
@@ -290,7 +293,7 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Reads the records that this node's replica has applied, for a leader that cannot read its own. It neither waits
     /// nor uses a budget.
     fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group: request.group, leader: None })))
+        Box::pin(std::future::ready(not_leader(request.group)))
     }
 
     /// As [`StorageNode::read`], but may leave the records to the replica on node `follower`.
@@ -301,7 +304,7 @@ pub trait StorageNode: Send + Sync + 'static {
     /// Reads from this node's replica under the leader's grant, and uses no budget. It returns no records if it doubts
     /// that they are the leader's. It fails if the replica lags or is faulty.
     fn read_granted(&self, read: GrantedRead) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group: read.request.group, leader: None })))
+        Box::pin(std::future::ready(not_leader(read.request.group)))
     }
 
     /// Whether this node has a healthy follower with enough of the records to repay further calls to the leader. False if
@@ -321,114 +324,25 @@ pub trait StorageNode: Send + Sync + 'static {
         Box::pin(std::future::ready(Ok(None)))
     }
 
-    /// Charges the bytes of a granted read to its limit (I8).
-    fn charge_read(&self, request: ReadRequest, _bytes: u64) -> BoxFuture<'_, Result<(), NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group: request.group, leader: None })))
-    }
-
-    /// Finds the counter to start reading at.
-    fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>>;
-
     /// Creates shards of a stream. Idempotent.
     fn create_shards(&self, group: GroupId, new: Arc<NewShards>) -> BoxFuture<'_, Result<(), NodeError>>;
-
-    /// Permanently closes shards of a stream and returns their endings in the same order. Idempotent.
-    fn seal(
-        &self,
-        group: GroupId,
-        stream: StreamUid,
-        shards: Arc<[ShardId]>,
-    ) -> BoxFuture<'_, Result<Vec<Ending>, NodeError>>;
-
-    /// Drops a stream's shards. Idempotent.
-    fn drop_stream(&self, group: GroupId, stream: StreamUid) -> BoxFuture<'_, Result<(), NodeError>>;
 
     /// Changes a stream's retention, durably on a majority. A repeated or older change has no effect. Expired records
     /// stay expired.
     fn set_retention(&self, group: GroupId, new: NewRetention) -> BoxFuture<'_, Result<(), NodeError>>;
-
-    /// The write load of the shards of `streams` in `group`. A leader measures a stream only while it is queried, and
-    /// reports nothing if limits are disabled.
-    fn loads(&self, _group: GroupId, _streams: Arc<[StreamUid]>) -> BoxFuture<'_, Result<Vec<StreamLoad>, NodeError>> {
-        Box::pin(std::future::ready(Ok(Vec::new())))
-    }
-
-    /// Applies an encoded request of `anabranch-coordination`, and returns the encoded result once it is durable.
-    fn execute(&self, group: GroupId, _request: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
-    }
-
-    /// Evaluates an encoded query of `anabranch-coordination`. It sees everything acknowledged before the call.
-    fn query(&self, group: GroupId, _query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
-    }
-
-    /// Serves an encoded [`BackupCall`](crate::BackupCall). Needs feature level 11.
-    fn backup(&self, group: GroupId, _call: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
-    }
-
-    /// Serves an encoded call of `anabranch-queue`. `waits` is whether it is a long poll. Needs feature level 16.
-    fn queue(&self, group: GroupId, _call: Bytes, _waits: bool) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
-    }
-
-    /// Serves a call about a split of `group`. Needs feature level 19.
-    fn split(&self, group: GroupId, _call: SplitCall) -> BoxFuture<'_, Result<SplitVerdict, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
-    }
-
-    /// Takes a step of a trim in one shard.
-    fn trim(&self, group: GroupId, _call: TrimCall) -> BoxFuture<'_, Result<Option<RecordMark>, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
-    }
-
-    /// Measures, verifies or gives up records in the tier. Needs feature level 22.
-    fn tier(&self, group: GroupId, _call: TierCall) -> BoxFuture<'_, Result<TierReply, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::NotLeader { group, leader: None })))
-    }
-
-    /// Transfers leadership of `group` to replica `to` and waits until it leads. Concurrent calls are redirected to the
-    /// new leader.
-    fn transfer_leader(&self, group: GroupId, to: ReplicaId) -> BoxFuture<'_, Result<(), NodeError>>;
 
     /// The leader of `group` known to the local replica. `None` if it knows none or the role is remote.
     fn leader(&self, _group: GroupId) -> Option<NodeId> {
         None
     }
 
-    /// Starts to read every block of this node's replica of `group`, unless it is verified or being verified.
-    /// [`StorageNode::report`] shows the result.
-    fn verify(&self, _group: GroupId) -> BoxFuture<'_, Result<(), NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::unavailable("this node verifies nothing"))))
-    }
-
-    /// The state hash of this node's replica of `group` (I9).
-    fn state_hash(&self, group: GroupId) -> BoxFuture<'_, Result<StateHash, NodeError>>;
-
-    /// Reports this node's replicas of data groups. A stopping node fails this call, so that it is given no leadership.
-    fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>>;
-
     /// This node's stored bytes, free space and traffic.
     fn usage(&self, _detail: UsageDetail) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
         let unsupported = NodeError::unavailable("this node does not report its usage");
         Box::pin(std::future::ready(Err(unsupported)))
     }
+}
 
-    /// The bytes of `stream` in this node's replica, which need not lead. Needs feature level 20.
-    fn stored_bytes(&self, _group: GroupId, _stream: StreamUid) -> BoxFuture<'_, Result<StoredShards, NodeError>> {
-        let unsupported = NodeError::unavailable("this node does not measure streams");
-        Box::pin(std::future::ready(Err(unsupported)))
-    }
-
-    /// This node's time. A node that fails this call has no influence on when data expires.
-    fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
-        let unsupported = NodeError::unavailable("this node does not report its time");
-        Box::pin(std::future::ready(Err(unsupported)))
-    }
-
-    /// Evaluates an encoded query of `anabranch-metric-store` on this node's metrics. It involves no group.
-    fn query_metrics(&self, _query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(std::future::ready(Err(NodeError::unavailable("this node keeps no metrics"))))
-    }
+fn not_leader<T>(group: GroupId) -> Result<T, NodeError> {
+    Err(NodeError::NotLeader { group, leader: None })
 }

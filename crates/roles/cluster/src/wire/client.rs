@@ -22,6 +22,7 @@ mod probes;
 mod put_stream;
 mod remote_metadata;
 mod remote_storage;
+mod role_call;
 mod route;
 mod status_details;
 mod transport;

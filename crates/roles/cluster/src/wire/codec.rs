@@ -3,8 +3,10 @@
 //! Incoming messages are validated like any other input (I10). A bad one is a [`CodecError`].
 
 mod error;
+mod fields;
 mod loads;
 mod membership;
+mod packed;
 mod put;
 mod read;
 mod referral;
@@ -15,24 +17,14 @@ mod vitals;
 
 pub(super) use error::replied;
 use error::{error_in, error_out};
-pub(super) use loads::{loads_in, loads_out, loads_reply_in, loads_reply_out};
 pub(super) use membership::{join_in, join_out, join_reply_in, join_reply_out};
-pub(super) use membership::{propose_reply_in, propose_reply_out, version_reply_in, version_reply_out};
-pub(super) use membership::{report_reply_in, report_reply_out, state_hash_reply_in, state_hash_reply_out};
-pub(super) use membership::{wall_times_reply_in, wall_times_reply_out};
 pub(super) use put::{put_in, put_out, put_reply_in, put_reply_out};
-pub(super) use read::{charge_read_in, grant_reply_in, grant_reply_out};
-pub(super) use read::{locate_in, locate_out, locate_reply_in, locate_reply_out};
 pub(super) use read::{read_in, read_out, read_reply_in, read_reply_out};
 pub(super) use referral::{granted_read_in, granted_read_out, referral_in, referral_out};
-pub(super) use seal::{seal_in, seal_out, seal_reply_in, seal_reply_out};
-pub(super) use streams::{create_shards_in, create_shards_out, done_in, done_out, set_retention_in, set_retention_out};
-pub(super) use streams::{create_stream_in, create_stream_out, create_stream_reply_in, create_stream_reply_out};
-pub(super) use streams::{delete_stream_in, delete_stream_out, delete_stream_reply_in, delete_stream_reply_out};
-pub(super) use usage::{
-    stored_bytes_reply_in, stored_bytes_reply_out, usage_in, usage_out, usage_reply_in, usage_reply_out,
-};
+pub(super) use streams::{create_shards_in, create_shards_out, set_retention_in, set_retention_out};
+pub(super) use usage::{usage_in, usage_out};
 
+use crate::error::NodeError;
 use crate::roles::storage::{Attempt, ShardKey};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{Counter, ShardId, StreamUid};
@@ -45,6 +37,8 @@ pub(super) enum CodecError {
     /// A field's value breaks a rule.
     #[error("{field} is invalid: {reason}")]
     Invalid { field: &'static str, reason: String },
+    #[error("the {0} call is malformed or too new")]
+    UnknownCall(&'static str),
 }
 
 impl CodecError {
@@ -52,6 +46,54 @@ impl CodecError {
         CodecError::Invalid { field, reason: reason.to_string() }
     }
 }
+
+/// A parameter of a call, which is one field of its request.
+pub(super) trait Field: Sized {
+    type Wire;
+
+    fn field_out(self) -> Self::Wire;
+    fn field_in(field: Self::Wire) -> Result<Self, CodecError>;
+}
+
+/// The output of a call. Its message holds either the output or the role's error.
+pub(super) trait Reply: Sized {
+    type Message;
+
+    fn reply_out(reply: Result<Self, NodeError>) -> Self::Message;
+    fn reply_in(reply: Self::Message) -> Decoded<Self>;
+}
+
+/// The result of the called role, unless its reply is invalid.
+pub(super) type Decoded<T> = Result<Result<T, NodeError>, CodecError>;
+
+/// Implements [`Reply`] for outputs that have one variant in their message's `outcome`. Each row converts to that
+/// variant's value, and back.
+macro_rules! replies {
+    ($(
+        $output:ty as $message:ident($module:ident::$variant:ident):
+            |$value:pat_param| $encode:expr, |$wire:pat_param| $decode:expr;
+    )*) => {
+        $(impl super::Reply for $output {
+            type Message = proto::$message;
+
+            fn reply_out(reply: Result<Self, crate::NodeError>) -> Self::Message {
+                let outcome = match reply {
+                    Ok($value) => proto::$module::Outcome::$variant($encode),
+                    Err(error) => proto::$module::Outcome::Error(super::error_out(error)),
+                };
+                proto::$message { outcome: Some(outcome) }
+            }
+
+            fn reply_in(reply: Self::Message) -> super::Decoded<Self> {
+                match super::needed(reply.outcome, "outcome")? {
+                    proto::$module::Outcome::$variant($wire) => Ok(Ok($decode)),
+                    proto::$module::Outcome::Error(error) => super::error_in(error).map(Err),
+                }
+            }
+        })*
+    };
+}
+use replies;
 
 fn needed<T>(value: Option<T>, field: &'static str) -> Result<T, CodecError> {
     value.ok_or(CodecError::Missing { field })

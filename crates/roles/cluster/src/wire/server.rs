@@ -10,13 +10,12 @@ mod gate;
 mod joining_calls;
 mod link;
 mod messages;
-mod metadata_calls;
 mod protocol;
 mod put_streams;
 mod replicas;
 mod role;
+mod role_calls;
 mod slots;
-mod storage_calls;
 mod tunnel;
 
 pub use replicas::Replicas;
@@ -33,22 +32,18 @@ use crate::wire::identity::Identification;
 use crate::wire::peers::Peers;
 use crate::wire::rejection::{RejectedField, Rejection};
 use anabranch_proto::peer::v1::joining_server::JoiningServer;
-use anabranch_proto::peer::v1::metadata_calls_server::MetadataCallsServer;
 use anabranch_proto::peer::v1::replica_appends_server::ReplicaAppendsServer;
 use anabranch_proto::peer::v1::replica_messages_server::ReplicaMessagesServer;
 use anabranch_proto::peer::v1::replica_snapshots_server::ReplicaSnapshotsServer;
-use anabranch_proto::peer::v1::storage_calls_server::StorageCallsServer;
 use anabranch_proto::peer::v1::storage_puts_server::StoragePutsServer;
 use anabranch_runtime::Env;
 use appends::Appends;
 use fetches::Fetches;
 use joining_calls::LocalJoining;
 use messages::Messages;
-use metadata_calls::LocalMetadata;
 use put_streams::PutStreams;
 use slots::Slots;
 use std::sync::Arc;
-use storage_calls::LocalStorage;
 use tokio::sync::Semaphore;
 use tonic::Status;
 
@@ -60,13 +55,11 @@ pub struct PeerServer {
     env: Env,
     slots: Slots,
     tunnels: Semaphore,
-    replicas: Replicas,
+    served: Arc<PeerServices>,
     messages: ReplicaMessagesServer<Messages>,
     appends: ReplicaAppendsServer<Appends>,
     fetches: ReplicaSnapshotsServer<Fetches>,
-    storage: StorageCallsServer<LocalStorage>,
     puts: StoragePutsServer<PutStreams>,
-    metadata: MetadataCallsServer<LocalMetadata>,
     joining: JoiningServer<LocalJoining>,
 }
 
@@ -90,8 +83,8 @@ impl PeerServer {
         options: PeerOptions,
         env: Env,
     ) -> Self {
-        let (message_max, append_max, call_max) =
-            (options.message_bytes_max, options.append_bytes_max, options.call_bytes_max);
+        let message_max = options.message_bytes_max;
+        let append_max = options.append_bytes_max;
         let messages = Messages::new(served.replicas.clone(), &options, Arc::clone(&env.clock));
         let fetches = Fetches::new(served.replicas.clone());
         let appends = Appends::new(served.replicas.clone(), env.tasks.stopping());
@@ -101,12 +94,6 @@ impl PeerServer {
             options: options.clone(),
             tasks: env.tasks.clone(),
         };
-        let storage = StorageCallsServer::new(LocalStorage(served.storage))
-            .max_decoding_message_size(call_max)
-            .max_encoding_message_size(call_max);
-        let metadata = MetadataCallsServer::new(LocalMetadata { role: served.metadata, upgrade: served.upgrade })
-            .max_decoding_message_size(call_max)
-            .max_encoding_message_size(call_max);
         let (secret, listens_at) = (options.secret.clone(), options.listens_at.clone());
         let identification = Identification { this, secret, listens_at, epochs: options.epochs.clone() };
         PeerServer {
@@ -114,14 +101,12 @@ impl PeerServer {
             peers,
             slots: Slots::new(options.connections_max),
             tunnels: Semaphore::new(options.connections_max / tunnel::SLOTS_DIVISOR),
-            replicas: served.replicas,
             messages: ReplicaMessagesServer::new(messages).max_decoding_message_size(message_max),
             appends: ReplicaAppendsServer::new(appends).max_decoding_message_size(append_max),
             fetches: ReplicaSnapshotsServer::new(fetches).max_decoding_message_size(message_max),
-            storage,
             puts: StoragePutsServer::new(puts).max_decoding_message_size(STREAMED_PUT_BYTES_MAX),
-            metadata,
-            joining: JoiningServer::new(LocalJoining(served.joining)),
+            joining: JoiningServer::new(LocalJoining(served.joining.clone())),
+            served: Arc::new(served),
             options,
             env,
         }
@@ -129,5 +114,8 @@ impl PeerServer {
 }
 
 fn malformed(error: CodecError) -> Status {
-    Rejection::new(RejectedField::Message, error.to_string()).into_status()
+    match error {
+        CodecError::UnknownCall(_) => Status::invalid_argument(error.to_string()),
+        _ => Rejection::new(RejectedField::Message, error.to_string()).into_status(),
+    }
 }

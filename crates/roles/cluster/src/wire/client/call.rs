@@ -4,18 +4,12 @@ use super::connection::Connection;
 use super::failure::CallFailure;
 use super::lane::Lane;
 use crate::call_deadline;
-use crate::error::NodeError;
-use crate::wire::codec::{self, CodecError};
-use anabranch_telemetry::fields::SPAN_KIND;
-use anabranch_telemetry::{is_in_trace, propagate_trace, record_failure};
-use anabranch_types::GroupId;
 use std::future::Future;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Code, Request, Response, Status};
-use tracing::{Instrument, Span, info_span};
 
 /// A call checks this long before its deadline whether bytes are arriving.
 const CHECK_TIME: Duration = Duration::from_secs(1);
@@ -25,34 +19,6 @@ const GRACE_TIME: Duration = Duration::from_secs(2);
 const TRANSFER_BYTES_MIN: u64 = 16 << 10;
 
 impl Lane {
-    /// Makes a [`Lane::call`] to a role and decodes its reply with `read`. Within a trace, the call has its own span,
-    /// and the other node continues it.
-    pub async fn call_role<Message, Reply, T, Fut>(
-        self: &Arc<Self>,
-        (group, within): (GroupId, Duration),
-        message: Message,
-        call: impl FnOnce(Connection, Request<Message>) -> Fut,
-        read: impl FnOnce(Reply) -> Result<Result<T, NodeError>, CodecError>,
-    ) -> Result<T, NodeError>
-    where
-        Fut: Future<Output = Result<Response<Reply>, Status>>,
-    {
-        let span = if is_in_trace() {
-            info_span!("peer_call", node = %self.node, %group, { SPAN_KIND } = "client")
-        } else {
-            Span::none()
-        };
-        let called = self.call(within, message, |connection, mut request| {
-            propagate_trace(request.metadata_mut().as_mut());
-            call(connection, request)
-        });
-        let result = match called.instrument(span.clone()).await {
-            Ok(reply) => codec::replied(read(reply)),
-            Err(failure) => Err(failure.into_node_error(group)),
-        };
-        result.inspect_err(|error| record_failure(&span, error))
-    }
-
     /// Runs `call` with a connection and `message`, which carries the remaining time. A timeout before anything was
     /// sent is `NotSent`, not `Late`.
     pub async fn call<Message, Reply, Fut>(

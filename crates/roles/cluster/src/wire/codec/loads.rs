@@ -1,40 +1,15 @@
 //! Shard load.
 
-use super::{CodecError, error_in, error_out, needed, span_in, span_out, uint128, uint128_in};
-use crate::error::NodeError;
+use super::{CodecError, needed, replies, span_in, span_out, uint128, uint128_in};
 use crate::roles::reports::StreamLoad;
 use anabranch_limiter::{Cut, HeaviestKey, LoadRate, ShardLoad};
 use anabranch_proto::peer::v1 as proto;
-use anabranch_types::{GroupId, HashKey, ShardId, StreamUid};
-use std::sync::Arc;
+use anabranch_types::{HashKey, ShardId, StreamUid};
 
-pub(in crate::wire) fn loads_out(group: GroupId, streams: &[StreamUid]) -> proto::LoadsRequest {
-    proto::LoadsRequest { group: group.0, streams: streams.iter().map(|uid| uid.0).collect() }
-}
-
-pub(in crate::wire) fn loads_in(request: proto::LoadsRequest) -> (GroupId, Arc<[StreamUid]>) {
-    (GroupId(request.group), request.streams.into_iter().map(StreamUid).collect())
-}
-
-pub(in crate::wire) fn loads_reply_out(reply: Result<Vec<StreamLoad>, NodeError>) -> proto::LoadsReply {
-    use proto::loads_reply::Outcome;
-    let outcome = match reply {
-        Ok(loads) => Outcome::Loads(proto::StreamLoads { streams: loads.into_iter().map(stream_out).collect() }),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::LoadsReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn loads_reply_in(
-    reply: proto::LoadsReply,
-) -> Result<Result<Vec<StreamLoad>, NodeError>, CodecError> {
-    use proto::loads_reply::Outcome;
-    match needed(reply.outcome, "outcome")? {
-        Outcome::Loads(proto::StreamLoads { streams }) => {
-            streams.into_iter().map(stream_in).collect::<Result<_, _>>().map(Ok)
-        }
-        Outcome::Error(error) => error_in(error).map(Err),
-    }
+replies! {
+    Vec<StreamLoad> as LoadsReply(loads_reply::Loads):
+        |loads| proto::StreamLoads { streams: loads.into_iter().map(stream_out).collect() },
+        |loads| loads.streams.into_iter().map(stream_in).collect::<Result<_, _>>()?;
 }
 
 fn stream_out(load: StreamLoad) -> proto::StreamLoad {

@@ -1,6 +1,6 @@
 //! Reports, leadership, the time, commands of the catalog, and joining.
 
-use super::{CodecError, error_in, error_out, needed, uint128, uint128_in};
+use super::{CodecError, error_in, error_out, needed, replies, uint128, uint128_in};
 use crate::error::NodeError;
 use crate::node_identity::NodeIdentity;
 use crate::roles::joining::{JoinReply, JoinRequest, Welcome};
@@ -13,25 +13,35 @@ use anabranch_types::{ClusterId, GroupId, MapVersion, NodeId, ReplicaId, Timesta
 use bytes::Bytes;
 use std::time::Duration;
 
-pub(in crate::wire) fn report_reply_out(reply: Result<Vec<GroupReport>, NodeError>) -> proto::ReportReply {
-    use proto::report_reply::Outcome;
-    let outcome = match reply {
-        Ok(reports) => {
-            Outcome::Reports(proto::ReplicaReports { replicas: reports.into_iter().map(report_out).collect() })
-        }
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::ReportReply { outcome: Some(outcome) }
-}
+replies! {
+    Bytes as ProposeReply(propose_reply::Applied): |outcome| outcome, |outcome| outcome;
+    MapVersion as VersionReply(version_reply::Version): |version| version.0, |version| MapVersion(version);
 
-pub(in crate::wire) fn report_reply_in(
-    reply: proto::ReportReply,
-) -> Result<Result<Vec<GroupReport>, NodeError>, CodecError> {
-    use proto::report_reply::Outcome;
-    match needed(reply.outcome, "outcome")? {
-        Outcome::Reports(reports) => Ok(Ok(reports.replicas.into_iter().map(report_in).collect())),
-        Outcome::Error(error) => error_in(error).map(Err),
-    }
+    Vec<GroupReport> as ReportReply(report_reply::Reports):
+        |reports| proto::ReplicaReports { replicas: reports.into_iter().map(report_out).collect() },
+        |reports| reports.replicas.into_iter().map(report_in).collect();
+
+    StateHash as StateHashReply(state_hash_reply::State):
+        |StateHash { applied, hash }| proto::AppliedHash { applied, hash },
+        |proto::AppliedHash { applied, hash }| StateHash { applied, hash };
+
+    WallTimes as WallTimesReply(wall_times_reply::Times):
+        |WallTimes { shown, stamped, delay }| proto::WallTimes {
+            shown_ms: shown.as_millis(),
+            stamped_ms: stamped.as_millis(),
+            deletion_delay_ms: delay.deletion.as_millis() as u64,
+            hiding_delay_ms: delay.hiding.as_millis() as u64,
+            is_confirmed: delay.is_confirmed,
+        },
+        |times| WallTimes {
+            shown: Timestamp::from_millis(times.shown_ms),
+            stamped: Timestamp::from_millis(times.stamped_ms),
+            delay: ExpiryDelay {
+                deletion: Duration::from_millis(times.deletion_delay_ms),
+                hiding: Duration::from_millis(times.hiding_delay_ms),
+                is_confirmed: times.is_confirmed,
+            },
+        };
 }
 
 fn report_out(report: GroupReport) -> proto::ReplicaReport {
@@ -89,91 +99,6 @@ fn report_in(report: proto::ReplicaReport) -> GroupReport {
         flushed: report.flushed,
         failure: report.failure,
         refuses_writes: report.refuses_writes,
-    }
-}
-
-pub(in crate::wire) fn state_hash_reply_out(reply: Result<StateHash, NodeError>) -> proto::StateHashReply {
-    use proto::state_hash_reply::Outcome;
-    let outcome = match reply {
-        Ok(StateHash { applied, hash }) => Outcome::State(proto::AppliedHash { applied, hash }),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::StateHashReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn state_hash_reply_in(
-    reply: proto::StateHashReply,
-) -> Result<Result<StateHash, NodeError>, CodecError> {
-    use proto::state_hash_reply::Outcome;
-    match needed(reply.outcome, "outcome")? {
-        Outcome::State(proto::AppliedHash { applied, hash }) => Ok(Ok(StateHash { applied, hash })),
-        Outcome::Error(error) => error_in(error).map(Err),
-    }
-}
-
-pub(in crate::wire) fn wall_times_reply_out(reply: Result<WallTimes, NodeError>) -> proto::WallTimesReply {
-    use proto::wall_times_reply::Outcome;
-    let outcome = match reply {
-        Ok(WallTimes { shown, stamped, delay }) => Outcome::Times(proto::WallTimes {
-            shown_ms: shown.as_millis(),
-            stamped_ms: stamped.as_millis(),
-            deletion_delay_ms: delay.deletion.as_millis() as u64,
-            hiding_delay_ms: delay.hiding.as_millis() as u64,
-            is_confirmed: delay.is_confirmed,
-        }),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::WallTimesReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn wall_times_reply_in(
-    reply: proto::WallTimesReply,
-) -> Result<Result<WallTimes, NodeError>, CodecError> {
-    use proto::wall_times_reply::Outcome;
-    match needed(reply.outcome, "outcome")? {
-        Outcome::Times(proto::WallTimes { shown_ms, stamped_ms, deletion_delay_ms, hiding_delay_ms, is_confirmed }) => {
-            let (shown, stamped) = (Timestamp::from_millis(shown_ms), Timestamp::from_millis(stamped_ms));
-            let deletion = Duration::from_millis(deletion_delay_ms);
-            let hiding = Duration::from_millis(hiding_delay_ms);
-            Ok(Ok(WallTimes { shown, stamped, delay: ExpiryDelay { deletion, hiding, is_confirmed } }))
-        }
-        Outcome::Error(error) => error_in(error).map(Err),
-    }
-}
-
-pub(in crate::wire) fn propose_reply_out(reply: Result<Bytes, NodeError>) -> proto::ProposeReply {
-    use proto::propose_reply::Outcome;
-    let outcome = match reply {
-        Ok(outcome) => Outcome::Applied(outcome),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::ProposeReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn propose_reply_in(reply: proto::ProposeReply) -> Result<Result<Bytes, NodeError>, CodecError> {
-    use proto::propose_reply::Outcome;
-    match needed(reply.outcome, "outcome")? {
-        Outcome::Applied(outcome) => Ok(Ok(outcome)),
-        Outcome::Error(error) => error_in(error).map(Err),
-    }
-}
-
-pub(in crate::wire) fn version_reply_out(reply: Result<MapVersion, NodeError>) -> proto::VersionReply {
-    use proto::version_reply::Outcome;
-    let outcome = match reply {
-        Ok(version) => Outcome::Version(version.0),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::VersionReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn version_reply_in(
-    reply: proto::VersionReply,
-) -> Result<Result<MapVersion, NodeError>, CodecError> {
-    use proto::version_reply::Outcome;
-    match needed(reply.outcome, "outcome")? {
-        Outcome::Version(version) => Ok(Ok(MapVersion(version))),
-        Outcome::Error(error) => error_in(error).map(Err),
     }
 }
 

@@ -1,15 +1,19 @@
 //! Reading records.
 
 use super::{
-    CodecError, attempt_in, attempt_out, counter_in, error_in, error_out, needed, shard_key_in, shard_key_out, span_in,
-    span_out, uint128, uint128_in,
+    CodecError, Decoded, Reply, attempt_in, attempt_out, counter_in, error_in, error_out, needed, replies,
+    shard_key_in, shard_key_out, span_in, span_out, uint128, uint128_in,
 };
 use crate::error::NodeError;
-use crate::roles::storage::{ReadGrant, ReadReply, ReadRequest, ReadStart, ShardKey, SubscriptionRead};
+use crate::roles::storage::{ReadGrant, ReadReply, ReadRequest, SubscriptionRead};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{ChunkList, Chunks, Counter, GroupId, MapVersion, RecordMark, RecordOut, RequestId, Timestamp};
 use bytes::Bytes;
 use std::time::Duration;
+
+replies! {
+    Counter as LocateReply(locate_reply::Counter): |counter| counter.bits(), |bits| counter_in(bits, "counter")?;
+}
 
 pub(in crate::wire) fn read_out(request: ReadRequest) -> proto::ReadRequest {
     proto::ReadRequest {
@@ -162,61 +166,24 @@ pub(super) fn grant_in(grant: proto::ReadGrant) -> Result<ReadGrant, CodecError>
     })
 }
 
-pub(in crate::wire) fn grant_reply_out(reply: Result<Option<ReadGrant>, NodeError>) -> proto::GrantReadReply {
-    use proto::grant_read_reply::Outcome;
-    let outcome = match reply {
-        Ok(grant) => grant.map(grant_out).map(Outcome::Grant),
-        Err(error) => Some(Outcome::Error(error_out(error))),
-    };
-    proto::GrantReadReply { outcome }
-}
+impl Reply for Option<ReadGrant> {
+    type Message = proto::GrantReadReply;
 
-pub(in crate::wire) fn grant_reply_in(
-    reply: proto::GrantReadReply,
-) -> Result<Result<Option<ReadGrant>, NodeError>, CodecError> {
-    use proto::grant_read_reply::Outcome;
-    match reply.outcome {
-        Some(Outcome::Grant(grant)) => Ok(Ok(Some(grant_in(grant)?))),
-        Some(Outcome::Error(error)) => error_in(error).map(Err),
-        None => Ok(Ok(None)),
+    fn reply_out(reply: Result<Self, NodeError>) -> Self::Message {
+        use proto::grant_read_reply::Outcome;
+        let outcome = match reply {
+            Ok(grant) => grant.map(grant_out).map(Outcome::Grant),
+            Err(error) => Some(Outcome::Error(error_out(error))),
+        };
+        proto::GrantReadReply { outcome }
     }
-}
 
-pub(in crate::wire) fn charge_read_in(request: proto::ChargeReadRequest) -> Result<(ReadRequest, u64), CodecError> {
-    Ok((read_in(needed(request.read, "read")?)?, request.bytes))
-}
-
-pub(in crate::wire) fn locate_out(group: GroupId, shard: ShardKey, start: ReadStart) -> proto::LocateRequest {
-    use proto::locate_request::Start;
-    let start = match start {
-        ReadStart::Latest => Start::Latest(proto::Empty {}),
-        ReadStart::AtTimestamp(at) => Start::AtMs(at.as_millis()),
-    };
-    proto::LocateRequest { group: group.0, shard: Some(shard_key_out(shard)), start: Some(start) }
-}
-
-pub(in crate::wire) fn locate_in(request: proto::LocateRequest) -> Result<(GroupId, ShardKey, ReadStart), CodecError> {
-    use proto::locate_request::Start;
-    let start = match needed(request.start, "start")? {
-        Start::Latest(proto::Empty {}) => ReadStart::Latest,
-        Start::AtMs(millis) => ReadStart::AtTimestamp(Timestamp::from_millis(millis)),
-    };
-    Ok((GroupId(request.group), shard_key_in(request.shard)?, start))
-}
-
-pub(in crate::wire) fn locate_reply_out(reply: Result<Counter, NodeError>) -> proto::LocateReply {
-    use proto::locate_reply::Outcome;
-    let outcome = match reply {
-        Ok(counter) => Outcome::Counter(counter.bits()),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::LocateReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn locate_reply_in(reply: proto::LocateReply) -> Result<Result<Counter, NodeError>, CodecError> {
-    use proto::locate_reply::Outcome;
-    match needed(reply.outcome, "outcome")? {
-        Outcome::Counter(bits) => counter_in(bits, "counter").map(Ok),
-        Outcome::Error(error) => error_in(error).map(Err),
+    fn reply_in(reply: Self::Message) -> Decoded<Self> {
+        use proto::grant_read_reply::Outcome;
+        match reply.outcome {
+            Some(Outcome::Grant(grant)) => Ok(Ok(Some(grant_in(grant)?))),
+            Some(Outcome::Error(error)) => error_in(error).map(Err),
+            None => Ok(Ok(None)),
+        }
     }
 }

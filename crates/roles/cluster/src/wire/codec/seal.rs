@@ -1,37 +1,14 @@
 //! Closing shards.
 
-use super::{CodecError, error_in, error_out, needed};
-use crate::error::NodeError;
+use super::replies;
 use anabranch_catalog::Ending;
 use anabranch_proto::peer::v1 as proto;
-use anabranch_types::{GroupId, ShardEpoch, ShardId, StreamUid, Timestamp};
-use std::sync::Arc;
+use anabranch_types::{ShardEpoch, ShardId, Timestamp};
 
-pub(in crate::wire) fn seal_out(group: GroupId, stream: StreamUid, shards: &[ShardId]) -> proto::SealRequest {
-    let shards = shards.iter().map(|shard| shard.0).collect();
-    proto::SealRequest { group: group.0, stream: stream.0, shards }
-}
-
-pub(in crate::wire) fn seal_in(request: proto::SealRequest) -> (GroupId, StreamUid, Arc<[ShardId]>) {
-    let shards = request.shards.into_iter().map(ShardId).collect();
-    (GroupId(request.group), StreamUid(request.stream), shards)
-}
-
-pub(in crate::wire) fn seal_reply_out(reply: Result<Vec<Ending>, NodeError>) -> proto::SealReply {
-    use proto::seal_reply::Outcome;
-    let outcome = match reply {
-        Ok(endings) => Outcome::Endings(proto::Endings { endings: endings.into_iter().map(ending_out).collect() }),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::SealReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn seal_reply_in(reply: proto::SealReply) -> Result<Result<Vec<Ending>, NodeError>, CodecError> {
-    use proto::seal_reply::Outcome;
-    Ok(match needed(reply.outcome, "outcome")? {
-        Outcome::Endings(proto::Endings { endings }) => Ok(endings.into_iter().map(ending_in).collect()),
-        Outcome::Error(error) => Err(error_in(error)?),
-    })
+replies! {
+    Vec<Ending> as SealReply(seal_reply::Endings):
+        |endings| proto::Endings { endings: endings.into_iter().map(ending_out).collect() },
+        |reply| reply.endings.into_iter().map(ending_in).collect();
 }
 
 fn ending_out(ending: Ending) -> proto::Ending {

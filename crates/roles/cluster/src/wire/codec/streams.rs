@@ -1,16 +1,22 @@
 //! Creating and deleting streams and their shards.
 
-use super::{CodecError, counter_in, error_in, error_out, needed, span_in, span_out, uint128, uint128_in};
+use super::{
+    CodecError, Decoded, Field, Reply, counter_in, error_in, error_out, needed, replies, span_in, span_out, uint128,
+    uint128_in,
+};
 use crate::error::NodeError;
 use crate::roles::metadata::CreateStreamReply;
 use crate::roles::storage::{NewRetention, NewShards};
 use anabranch_catalog::{Closed, Parents, Shard};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{
-    AccountId, GroupId, HashKey, HashKeyRange, MapVersion, RequestId, SequenceNumber, ShardEpoch, ShardId, StreamName,
-    StreamUid, Timestamp,
+    GroupId, HashKey, HashKeyRange, MapVersion, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp,
 };
-use std::num::NonZeroU32;
+
+replies! {
+    () as DoneReply(done_reply::Done): |()| proto::Empty {}, |_| ();
+    bool as DeleteStreamReply(delete_stream_reply::Deleted): |deleted| deleted, |deleted| deleted;
+}
 
 pub(in crate::wire) fn create_shards_out(group: GroupId, new: &NewShards) -> proto::CreateShardsRequest {
     proto::CreateShardsRequest {
@@ -29,8 +35,8 @@ pub(in crate::wire) fn create_shards_in(
 ) -> Result<(GroupId, NewShards), CodecError> {
     let new = NewShards {
         stream: StreamUid(request.stream),
-        account: account_in(&request.account)?,
-        name: name_in(&request.name)?,
+        account: Field::field_in(request.account)?,
+        name: Field::field_in(request.name)?,
         retention: span_in(request.retention, "retention")?,
         shards: request.shards.into_iter().map(shard_in).collect::<Result<_, _>>()?,
         retention_change: MapVersion(request.retention_change),
@@ -59,109 +65,33 @@ pub(in crate::wire) fn set_retention_in(
     Ok((GroupId(request.group), new))
 }
 
-pub(in crate::wire) fn done_out(reply: Result<(), NodeError>) -> proto::DoneReply {
-    use proto::done_reply::Outcome;
-    let outcome = match reply {
-        Ok(()) => Outcome::Done(proto::Empty {}),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::DoneReply { outcome: Some(outcome) }
-}
+impl Reply for CreateStreamReply {
+    type Message = proto::CreateStreamReply;
 
-pub(in crate::wire) fn done_in(reply: proto::DoneReply) -> Result<Result<(), NodeError>, CodecError> {
-    use proto::done_reply::Outcome;
-    match needed(reply.outcome, "outcome")? {
-        Outcome::Done(proto::Empty {}) => Ok(Ok(())),
-        Outcome::Error(error) => error_in(error).map(Err),
+    fn reply_out(reply: Result<Self, NodeError>) -> Self::Message {
+        use proto::create_stream_reply::Outcome;
+        let outcome = match reply {
+            Ok(CreateStreamReply::Created) => Outcome::Created(proto::Empty {}),
+            Ok(CreateStreamReply::Exists) => Outcome::Exists(proto::Empty {}),
+            Ok(CreateStreamReply::ShardLimit { current, limit }) => {
+                Outcome::ShardLimit(proto::ShardLimit { current, limit })
+            }
+            Err(error) => Outcome::Error(error_out(error)),
+        };
+        proto::CreateStreamReply { outcome: Some(outcome) }
     }
-}
 
-pub(in crate::wire) fn create_stream_out(
-    request: RequestId,
-    account: AccountId,
-    name: &StreamName,
-    shards: NonZeroU32,
-) -> proto::CreateStreamRequest {
-    proto::CreateStreamRequest {
-        request_id: Some(uint128(request.0)),
-        account: account.to_string(),
-        name: name.to_string(),
-        shards: shards.get(),
+    fn reply_in(reply: Self::Message) -> Decoded<Self> {
+        use proto::create_stream_reply::Outcome;
+        Ok(match needed(reply.outcome, "outcome")? {
+            Outcome::Created(proto::Empty {}) => Ok(CreateStreamReply::Created),
+            Outcome::Exists(proto::Empty {}) => Ok(CreateStreamReply::Exists),
+            Outcome::ShardLimit(proto::ShardLimit { current, limit }) => {
+                Ok(CreateStreamReply::ShardLimit { current, limit })
+            }
+            Outcome::Error(error) => Err(error_in(error)?),
+        })
     }
-}
-
-pub(in crate::wire) fn create_stream_in(
-    request: proto::CreateStreamRequest,
-) -> Result<(RequestId, AccountId, StreamName, NonZeroU32), CodecError> {
-    let shards = NonZeroU32::new(request.shards).ok_or_else(|| CodecError::invalid("shards", "must be at least 1"))?;
-    let id = RequestId(uint128_in(request.request_id, "request id")?);
-    Ok((id, account_in(&request.account)?, name_in(&request.name)?, shards))
-}
-
-pub(in crate::wire) fn create_stream_reply_out(
-    reply: Result<CreateStreamReply, NodeError>,
-) -> proto::CreateStreamReply {
-    use proto::create_stream_reply::Outcome;
-    let outcome = match reply {
-        Ok(CreateStreamReply::Created) => Outcome::Created(proto::Empty {}),
-        Ok(CreateStreamReply::Exists) => Outcome::Exists(proto::Empty {}),
-        Ok(CreateStreamReply::ShardLimit { current, limit }) => {
-            Outcome::ShardLimit(proto::ShardLimit { current, limit })
-        }
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::CreateStreamReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn create_stream_reply_in(
-    reply: proto::CreateStreamReply,
-) -> Result<Result<CreateStreamReply, NodeError>, CodecError> {
-    use proto::create_stream_reply::Outcome;
-    Ok(match needed(reply.outcome, "outcome")? {
-        Outcome::Created(proto::Empty {}) => Ok(CreateStreamReply::Created),
-        Outcome::Exists(proto::Empty {}) => Ok(CreateStreamReply::Exists),
-        Outcome::ShardLimit(proto::ShardLimit { current, limit }) => {
-            Ok(CreateStreamReply::ShardLimit { current, limit })
-        }
-        Outcome::Error(error) => Err(error_in(error)?),
-    })
-}
-
-pub(in crate::wire) fn delete_stream_out(account: AccountId, name: &StreamName) -> proto::DeleteStreamRequest {
-    proto::DeleteStreamRequest { account: account.to_string(), name: name.to_string() }
-}
-
-pub(in crate::wire) fn delete_stream_in(
-    request: proto::DeleteStreamRequest,
-) -> Result<(AccountId, StreamName), CodecError> {
-    Ok((account_in(&request.account)?, name_in(&request.name)?))
-}
-
-pub(in crate::wire) fn delete_stream_reply_out(reply: Result<bool, NodeError>) -> proto::DeleteStreamReply {
-    use proto::delete_stream_reply::Outcome;
-    let outcome = match reply {
-        Ok(deleted) => Outcome::Deleted(deleted),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::DeleteStreamReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn delete_stream_reply_in(
-    reply: proto::DeleteStreamReply,
-) -> Result<Result<bool, NodeError>, CodecError> {
-    use proto::delete_stream_reply::Outcome;
-    match needed(reply.outcome, "outcome")? {
-        Outcome::Deleted(deleted) => Ok(Ok(deleted)),
-        Outcome::Error(error) => error_in(error).map(Err),
-    }
-}
-
-fn account_in(text: &str) -> Result<AccountId, CodecError> {
-    AccountId::parse(text).ok_or_else(|| CodecError::invalid("account", "must be twelve digits"))
-}
-
-fn name_in(text: &str) -> Result<StreamName, CodecError> {
-    StreamName::new(text).map_err(|error| CodecError::invalid("name", error))
 }
 
 fn shard_out(shard: &Shard) -> proto::Shard {

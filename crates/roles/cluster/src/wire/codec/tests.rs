@@ -33,6 +33,14 @@ fn same(one: impl Debug, other: impl Debug) {
     assert_eq!(format!("{one:?}"), format!("{other:?}"));
 }
 
+fn field_survives<T: Field + Clone + Debug>(value: T) {
+    same(T::field_in(value.clone().field_out()).unwrap(), value);
+}
+
+fn reply_survives<T: Reply<Message: Message + Default> + Clone + Debug>(reply: Result<T, NodeError>) {
+    same(T::reply_in(over_the_wire(T::reply_out(reply.clone()))).unwrap(), reply);
+}
+
 fn bytes() -> impl Strategy<Value = Bytes> {
     vec(any::<u8>(), 0..200).prop_map(Bytes::from)
 }
@@ -233,14 +241,15 @@ proptest! {
         reply in result(vec((any::<u64>(), any::<Duration>(), vec((any::<u32>(), load()), 0..3)), 0..3)),
     ) {
         let (group, streams) = (GroupId(group), streams.into_iter().map(StreamUid).collect::<Arc<[_]>>());
-        same(loads_in(over_the_wire(loads_out(group, &streams))), (group, streams));
+        field_survives(group);
+        field_survives(streams);
         let load = |(stream, watched_for, shards): (u64, Duration, Vec<(u32, ShardLoad)>)| StreamLoad {
             stream: StreamUid(stream),
             watched_for,
             shards: shards.into_iter().map(|(shard, load)| (ShardId(shard), load)).collect(),
         };
         let reply = reply.map(|loads| loads.into_iter().map(load).collect::<Vec<_>>());
-        same(loads_reply_in(over_the_wire(loads_reply_out(reply.clone()))).unwrap(), reply);
+        reply_survives(reply);
     }
 
     #[test]
@@ -298,7 +307,7 @@ proptest! {
 
     #[test]
     fn read_grants_survive_the_wire(reply in result(option::of(read_grant()))) {
-        same(grant_reply_in(over_the_wire(grant_reply_out(reply.clone()))).unwrap(), reply);
+        reply_survives(reply);
     }
 
     #[test]
@@ -308,8 +317,17 @@ proptest! {
     ) {
         let start = at.map_or(ReadStart::Latest, ReadStart::AtTimestamp);
         let group = GroupId(group);
-        same(locate_in(over_the_wire(locate_out(group, shard, start))).unwrap(), (group, shard, start));
-        same(locate_reply_in(over_the_wire(locate_reply_out(reply.clone()))).unwrap(), reply);
+        field_survives(group);
+        field_survives(shard);
+        field_survives(start);
+        reply_survives(reply);
+    }
+
+    #[test]
+    fn the_record_that_a_trim_finds_travels_as_a_packed_pair(found in option::of((counter(), timestamp()))) {
+        let mark = found.map(|(counter, arrival)| anabranch_types::RecordMark { counter, arrival });
+        same(Reply::reply_out(Ok(mark)), Bytes::reply_out(Ok(crate::pack(&found, &[]))));
+        reply_survives(Ok(mark));
     }
 
     #[test]
@@ -323,7 +341,7 @@ proptest! {
         let change_request = NewRetention { stream: StreamUid(stream), retention, change: MapVersion(change) };
         same(set_retention_in(over_the_wire(set_retention_out(group, change_request))).unwrap(), (group, change_request));
         same(create_shards_in(over_the_wire(create_shards_out(group, &new))).unwrap(), (group, new));
-        same(done_in(over_the_wire(done_out(reply.clone()))).unwrap(), reply);
+        reply_survives(reply);
     }
 
     #[test]
@@ -333,12 +351,14 @@ proptest! {
     ) {
         let (group, stream) = (GroupId(group), StreamUid(stream));
         let shards: Arc<[ShardId]> = shards.into_iter().map(ShardId).collect();
-        same(seal_in(over_the_wire(seal_out(group, stream, &shards))), (group, stream, shards));
+        field_survives(group);
+        field_survives(stream);
+        field_survives(shards);
         let ending = |(created_s, shard, closed)| {
             Ending { epoch: ShardEpoch { created_s, shard: ShardId(shard) }, closed }
         };
         let reply = endings.map(|endings| endings.into_iter().map(ending).collect::<Vec<_>>());
-        same(seal_reply_in(over_the_wire(seal_reply_out(reply.clone()))).unwrap(), reply);
+        reply_survives(reply);
     }
 
     #[test]
@@ -348,15 +368,15 @@ proptest! {
         deleted in result(any::<bool>()),
     ) {
         let (id, shards) = (RequestId(id), NonZeroU32::new(shards).unwrap());
-        let created = over_the_wire(create_stream_out(id, account, &name, shards));
-        same(create_stream_in(created).unwrap(), (id, account, &name, shards));
-        same(delete_stream_in(over_the_wire(delete_stream_out(account, &name))).unwrap(), (account, &name));
+        field_survives(id);
+        field_survives(account);
+        field_survives(name);
+        field_survives(shards);
         for reply in [CreateStreamReply::Created, CreateStreamReply::Exists, CreateStreamReply::ShardLimit { current, limit }] {
-            same(create_stream_reply_in(over_the_wire(create_stream_reply_out(Ok(reply)))).unwrap(), Ok::<_, NodeError>(reply));
+            reply_survives(Ok(reply));
         }
-        let failed = create_stream_reply_out(deleted.clone().map(|_| CreateStreamReply::Exists));
-        same(create_stream_reply_in(over_the_wire(failed)).unwrap().map(|_| ()), deleted.clone().map(|_| ()));
-        same(delete_stream_reply_in(over_the_wire(delete_stream_reply_out(deleted.clone()))).unwrap(), deleted);
+        reply_survives(deleted.clone().map(|_| CreateStreamReply::Exists));
+        reply_survives(deleted);
     }
 
     #[test]
@@ -366,16 +386,20 @@ proptest! {
         let _ = proto::PutReply::decode(input.clone()).map(put_reply_in);
         let _ = proto::ReadRequest::decode(input.clone()).map(read_in);
         let _ = proto::ReadReply::decode(input.clone()).map(read_reply_in);
-        let _ = proto::LocateRequest::decode(input.clone()).map(locate_in);
-        let _ = proto::LocateReply::decode(input.clone()).map(locate_reply_in);
+        let _ = proto::LocateRequest::decode(input.clone())
+            .map(|request| (ShardKey::field_in(request.shard), ReadStart::field_in(request.start)));
+        let _ = proto::LocateReply::decode(input.clone()).map(Counter::reply_in);
         let _ = proto::CreateShardsRequest::decode(input.clone()).map(create_shards_in);
-        let _ = proto::DoneReply::decode(input.clone()).map(done_in);
-        let _ = proto::SealRequest::decode(input.clone()).map(seal_in);
-        let _ = proto::SealReply::decode(input.clone()).map(seal_reply_in);
-        let _ = proto::LoadsRequest::decode(input.clone()).map(loads_in);
-        let _ = proto::LoadsReply::decode(input.clone()).map(loads_reply_in);
-        let _ = proto::CreateStreamRequest::decode(input.clone()).map(create_stream_in);
-        let _ = proto::CreateStreamReply::decode(input).map(create_stream_reply_in);
+        let _ = proto::DoneReply::decode(input.clone()).map(<()>::reply_in);
+        let _ = proto::SealRequest::decode(input.clone()).map(|request| Arc::<[ShardId]>::field_in(request.shards));
+        let _ = proto::SealReply::decode(input.clone()).map(Vec::<Ending>::reply_in);
+        let _ = proto::LoadsRequest::decode(input.clone()).map(|request| Arc::<[StreamUid]>::field_in(request.streams));
+        let _ = proto::LoadsReply::decode(input.clone()).map(Vec::<StreamLoad>::reply_in);
+        let _ = proto::CreateStreamRequest::decode(input.clone()).map(|request| {
+            let _ = (RequestId::field_in(request.request_id), NonZeroU32::field_in(request.shards));
+            (AccountId::field_in(request.account), StreamName::field_in(request.name))
+        });
+        let _ = proto::CreateStreamReply::decode(input).map(CreateStreamReply::reply_in);
     }
 }
 
@@ -444,7 +468,7 @@ fn bad_replies_are_rejected_with_their_field() {
     let reason = |error: CodecError| error.to_string();
     assert_eq!(put_reply_in(proto::PutReply::default()).map_err(reason).unwrap_err(), "outcome is missing");
     let counter = proto::LocateReply { outcome: Some(proto::locate_reply::Outcome::Counter(u64::MAX)) };
-    assert!(locate_reply_in(counter).map_err(reason).unwrap_err().starts_with("counter is invalid"));
+    assert!(Counter::reply_in(counter).map_err(reason).unwrap_err().starts_with("counter is invalid"));
     let span = proto::Span { seconds: u64::MAX, nanos: 1_000_000_000 };
     assert!(span_in(Some(span), "retry after").map_err(reason).unwrap_err().starts_with("retry after is invalid"));
     let record = proto::Record { partition_key: Some(Bytes::from_static(b"\xff")), ..Default::default() };
@@ -465,7 +489,7 @@ fn a_share_above_1000_per_mille_is_rejected() {
         proto::ShardLoad { measured_for: span(), quiet_for: span(), short, long, heaviest, ..Default::default() };
     let streams = vec![proto::StreamLoad { stream: 1, watched_for: span(), shards: vec![shard] }];
     let outcome = proto::loads_reply::Outcome::Loads(proto::StreamLoads { streams });
-    let failed = loads_reply_in(proto::LoadsReply { outcome: Some(outcome) }).unwrap_err();
+    let failed = Vec::<StreamLoad>::reply_in(proto::LoadsReply { outcome: Some(outcome) }).unwrap_err();
     assert_eq!(failed.to_string(), "part is invalid: must be at most 1000 per mille, got 1001");
 }
 

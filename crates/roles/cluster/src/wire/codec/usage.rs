@@ -1,12 +1,34 @@
 //! Stored bytes and traffic.
 
-use super::{CodecError, error_in, error_out, needed};
-use crate::error::NodeError;
+use super::replies;
 use crate::roles::reports::{NodeUsage, ReplicaUsage, StoredShards, UsageDetail};
 use anabranch_catalog::{GroupUsage, ShardUsage};
 use anabranch_proto::peer::v1 as proto;
-use anabranch_proto::peer::v1::usage_reply::Outcome;
 use anabranch_types::{GroupId, ShardId, StreamUid};
+
+replies! {
+    NodeUsage as UsageReply(usage_reply::Usage):
+        |usage| proto::NodeUsage {
+            free_bytes: usage.free_bytes,
+            replicas: usage.replicas.into_iter().map(replica_out).collect(),
+            shards: usage.shards.into_iter().map(shard_out).collect(),
+        },
+        |usage| NodeUsage {
+            free_bytes: usage.free_bytes,
+            replicas: usage.replicas.into_iter().map(replica_in).collect(),
+            shards: usage.shards.into_iter().map(shard_in).collect(),
+        };
+
+    StoredShards as StoredBytesReply(stored_bytes_reply::Stored):
+        |StoredShards { is_current, shards }| {
+            let shards = shards.into_iter().map(|(id, bytes)| proto::stored_shards::Shard { id: id.0, bytes });
+            proto::StoredShards { is_current, shards: shards.collect() }
+        },
+        |proto::StoredShards { is_current, shards }| {
+            let shards = shards.into_iter().map(|shard| (ShardId(shard.id), shard.bytes));
+            StoredShards { is_current, shards: shards.collect() }
+        };
+}
 
 pub(in crate::wire) fn usage_out(detail: UsageDetail) -> proto::UsageRequest {
     proto::UsageRequest { with_streams: detail == UsageDetail::Streams, with_shards: detail == UsageDetail::Shards }
@@ -18,54 +40,6 @@ pub(in crate::wire) fn usage_in(request: proto::UsageRequest) -> UsageDetail {
         proto::UsageRequest { with_streams: true, .. } => UsageDetail::Streams,
         _ => UsageDetail::Groups,
     }
-}
-
-pub(in crate::wire) fn usage_reply_out(reply: Result<NodeUsage, NodeError>) -> proto::UsageReply {
-    let outcome = match reply {
-        Ok(NodeUsage { free_bytes, replicas, shards }) => Outcome::Usage(proto::NodeUsage {
-            free_bytes,
-            replicas: replicas.into_iter().map(replica_out).collect(),
-            shards: shards.into_iter().map(shard_out).collect(),
-        }),
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::UsageReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn usage_reply_in(reply: proto::UsageReply) -> Result<Result<NodeUsage, NodeError>, CodecError> {
-    Ok(match needed(reply.outcome, "outcome")? {
-        Outcome::Usage(proto::NodeUsage { free_bytes, replicas, shards }) => Ok(NodeUsage {
-            free_bytes,
-            replicas: replicas.into_iter().map(replica_in).collect(),
-            shards: shards.into_iter().map(shard_in).collect(),
-        }),
-        Outcome::Error(error) => Err(error_in(error)?),
-    })
-}
-
-pub(in crate::wire) fn stored_bytes_reply_out(reply: Result<StoredShards, NodeError>) -> proto::StoredBytesReply {
-    use proto::stored_bytes_reply::Outcome;
-    let outcome = match reply {
-        Ok(StoredShards { is_current, shards }) => {
-            let shards = shards.into_iter().map(|(id, bytes)| proto::stored_shards::Shard { id: id.0, bytes });
-            Outcome::Stored(proto::StoredShards { is_current, shards: shards.collect() })
-        }
-        Err(error) => Outcome::Error(error_out(error)),
-    };
-    proto::StoredBytesReply { outcome: Some(outcome) }
-}
-
-pub(in crate::wire) fn stored_bytes_reply_in(
-    reply: proto::StoredBytesReply,
-) -> Result<Result<StoredShards, NodeError>, CodecError> {
-    use proto::stored_bytes_reply::Outcome;
-    Ok(match needed(reply.outcome, "outcome")? {
-        Outcome::Stored(proto::StoredShards { is_current, shards }) => {
-            let shards = shards.into_iter().map(|shard| (ShardId(shard.id), shard.bytes));
-            Ok(StoredShards { is_current, shards: shards.collect() })
-        }
-        Outcome::Error(error) => Err(error_in(error)?),
-    })
 }
 
 fn replica_out(replica: ReplicaUsage) -> proto::ReplicaUsage {
@@ -92,6 +66,7 @@ fn shard_in(shard: proto::ShardUsage) -> ShardUsage {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wire::codec::Reply;
 
     #[test]
     fn a_usage_report_reads_back() {
@@ -103,8 +78,8 @@ mod tests {
         }
         for free_bytes in [None, Some(0), Some(6)] {
             let usage = NodeUsage { free_bytes, replicas: vec![replica.clone()], shards: vec![shard] };
-            assert_eq!(usage_reply_in(usage_reply_out(Ok(usage.clone()))).unwrap().unwrap(), usage);
+            assert_eq!(NodeUsage::reply_in(NodeUsage::reply_out(Ok(usage.clone()))).unwrap().unwrap(), usage);
         }
-        assert!(usage_reply_in(proto::UsageReply { outcome: None }).is_err());
+        assert!(NodeUsage::reply_in(proto::UsageReply { outcome: None }).is_err());
     }
 }

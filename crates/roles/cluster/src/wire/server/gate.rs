@@ -1,6 +1,7 @@
 //! Authenticates each call, applies its deadline and dispatches it to its service.
 
 use super::PeerServer;
+use super::role_calls::{metadata_handler, storage_handler};
 use super::slots::Slot;
 use crate::node_identity::NodeIdentity;
 use crate::wire::charged::{Charged, MessageCharge, OnExhaustion};
@@ -139,14 +140,14 @@ impl PeerServer {
                 let charge = MessageCharge::new(self.options.memory.open());
                 let is_read = matches!(request.uri().path().rsplit_once('/'), Some((_, "Read" | "ReadGranted")));
                 let on_exhaustion = if is_read { OnExhaustion::Reject } else { OnExhaustion::SendUncharged };
-                let request = request.map(|body| Charged::arriving(body, charge.clone(), call_cost));
-                let result = self.storage.clone().call(request).await;
+                let request = request.map(|body| Body::new(Charged::arriving(body, charge.clone(), call_cost)));
+                let response = self.call_role(storage_handler, request).await;
                 drop(charge);
                 let memory = self.options.memory.clone();
-                result.map(|response| response.map(|body| Body::new(Charged::leaving(body, memory, on_exhaustion))))
+                Ok(response.map(|body| Body::new(Charged::leaving(body, memory, on_exhaustion))))
             }
             PUTS => self.puts.clone().call(request).await,
-            METADATA => self.metadata.clone().call(request).await,
+            METADATA => Ok(self.call_role(metadata_handler, request.map(Body::new)).await),
             JOINING => self.joining.clone().call(request).await,
             _ => Ok(Status::unimplemented("unknown service").into_http()),
         };

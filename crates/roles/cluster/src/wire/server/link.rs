@@ -83,7 +83,7 @@ impl Calls<'_> {
         let mut append = None;
         let responses = if frame.kind == Kind::Request {
             let code = frame.body.try_get_u8()?;
-            server.replicas.get(group, replica).and_then(|replica| {
+            server.served.replicas.get(group, replica).and_then(|replica| {
                 let kind = MessageKind::from_code(code).ok_or_else(|| format!("unknown kind {code}"))?;
                 Ok(replica.handle(kind, frame.body).into_stream().boxed())
             })
@@ -91,7 +91,7 @@ impl Calls<'_> {
             let (messages, mut received) = mpsc::channel(MESSAGES_MAX);
             append = Some(Append { messages: Some(messages), window: Window::default() });
             let received = stream::poll_fn(move |cx| received.poll_recv(cx)).boxed();
-            server.replicas.get(group, replica).map(|replica| replica.append(received))
+            server.served.replicas.get(group, replica).map(|replica| replica.append(received))
         };
         let responses = match responses {
             Ok(responses) => responses.map_err(|rejection| rejection.to_string()).boxed(),
