@@ -107,6 +107,7 @@ impl HostedGroup {
         let current = machine.current();
         // Everything applied from here on is at the tip.
         let tip = Tip::new(current.load().published());
+
         let group = Group::start(id, replica, log, Box::new(machine), group_options).await?;
         if !initial_members.is_empty() {
             group.bootstrap(&initial_members).await?;
@@ -114,6 +115,7 @@ impl HostedGroup {
         if group.is_alone().await {
             group.wait_ready(READY_TIMEOUT).await?;
         }
+
         let host = HostedGroup { tip, ..HostedGroup::new(group, current, writable, router, env, options) };
         host.init().await?;
         suspect_restore(&host);
@@ -220,22 +222,29 @@ impl HostedGroup {
             let shards = keys.iter().filter_map(|key| state.shard(key.stream, key.shard));
             shards.map(|shard| (shard.no, self.limits_of(shard.stream))).collect()
         };
-        let (shards, clock) = (known(&self.current.load()), || self.env.clock.monotonic());
+        let shards = known(&self.current.load());
+        let clock = || self.env.clock.monotonic();
         if shards.len() == keys.len() && self.budgets.update(self.group.term(), shards, clock).is_empty() {
             return Ok(());
         }
+
         // A new leader may not have applied its predecessor's puts and new shards yet.
         self.leader_barrier().await?;
         let guard = self.budgets.rebuild_lock().await;
-        let (term, now, begun) = (self.group.term(), self.env.now(), self.env.clock.monotonic());
-        let (shared, budgets) = (self.current.load(), Arc::clone(&self.budgets));
+        let term = self.group.term();
+        let now = self.env.now();
+        let begun = self.env.clock.monotonic();
+        let shared = self.current.load();
+        let budgets = Arc::clone(&self.budgets);
         let missing = budgets.update(term, known(&shared), || begun);
+
         let (recent, idle): (Vec<_>, Vec<_>) =
             missing.into_iter().partition(|(no, _)| consumption::is_recent(&shared, *no, now));
         idle.into_iter().for_each(|(no, limits)| budgets.init(term, no, &limits, Vec::new(), begun));
         if recent.is_empty() {
             return Ok(());
         }
+
         // The rebuild continues if the caller is cancelled, so it never has to be repeated.
         let state = Arc::clone(&shared);
         let read = self.read_store(&shared, move || {
@@ -314,7 +323,9 @@ impl HostedGroup {
         L: FnOnce() -> Result<T, NodeError> + Send + 'static,
     {
         let (reply, receiver) = oneshot::channel();
-        let (group, shared, stopping) = (self.group.clone(), Arc::clone(shared), self.env.tasks.stopping());
+        let group = self.group.clone();
+        let shared = Arc::clone(shared);
+        let stopping = self.env.tasks.stopping();
         self.env.tasks.spawn("store_read", OnFailure::ShutDown, async move {
             tokio::select! {
                 () = stopping.cancelled() => {}
@@ -324,6 +335,7 @@ impl HostedGroup {
                 }
             }
         });
+
         let found =
             receiver.await.unwrap_or_else(|_| Err(NodeError::Unknown { reason: "the replica is stopping".to_owned() }));
         if matches!(found, Err(NodeError::Corrupt { .. })) {
@@ -367,6 +379,7 @@ impl HostedGroup {
             let first_lacking = progress.matched_index.map_or(0, |index| index + 1);
             member.lag_bytes = self.group.entry_bytes(first_lacking.max(oldest_counted)..end);
         }
+
         let faults = self.current.load().faults();
         let earlier = faults.was_corrupt.then_some("found before the last restart");
         let corruption =
@@ -397,7 +410,8 @@ where
         found => return found,
     };
     let offer = || async {
-        let (id, replica) = (group.id(), group.replica_id());
+        let id = group.id();
+        let replica = group.replica_id();
         tracing::error!(group = %id, %replica, reason, "cannot read stored records; another replica should lead");
         group.hand_over(HANDOVER_TIMEOUT).await;
         reason.clone()

@@ -63,6 +63,7 @@ pub fn initial_members(
     if own.state != ReplicaState::Member || members.len() != 1 {
         members.clear();
     }
+
     // The state of a quarantined log is unreliable, and the replica's start reports the quarantine.
     let is_quarantined = log.quarantine().is_some_and(|quarantine| quarantine.group.is_some());
     let is_new = !is_quarantined && log.state().last.is_none() && log.state().purged.is_none();
@@ -160,6 +161,7 @@ impl Hosting {
         self.storage.stopped.retain(|group, replica| own_in(group) == Some(replica));
         self.recover(&view.map).await;
         self.start_seeds(&view.map);
+
         for (row, own) in self.missing(&view.map) {
             match self.start(&row, own, &view.map).await {
                 Ok(()) if self.storage.stopped.contains(own.id) => {}
@@ -169,6 +171,7 @@ impl Hosting {
                 }
             }
         }
+
         for (group, own) in self.retired(&view.map) {
             match self.delete(group, own).await {
                 Ok(()) => tracing::info!(%group, replica = %own.id, "deleted the data of a retired replica"),
@@ -222,9 +225,11 @@ impl Hosting {
     /// Makes a running replica reachable, and has it follow the catalog's members.
     pub(crate) fn connect(&self, host: &HostedGroup) {
         self.replicas.insert(Arc::new(host.group().clone()));
-        let (view, metadata, env) = (self.view.clone(), Arc::clone(&self.metadata), host.env().clone());
+        let view = self.view.clone();
+        let metadata = Arc::clone(&self.metadata);
+        let env = host.env().clone();
         let members = reconcile_members(host.group().clone(), view, metadata, env);
-        host.env().tasks.spawn("membership", OnFailure::ShutDown, members);
+        host.env().tasks.spawn_until_stopped("membership", OnFailure::ShutDown, members);
     }
 
     async fn delete(&self, group: GroupId, own: Replica) -> Result<(), FilesError> {

@@ -83,9 +83,12 @@ async fn search_any_copy(
     mut search: TimeSearch,
     published: Counter,
 ) -> Result<Counter, NodeError> {
-    let (group, wait_max, attempt) = (host.id(), Duration::ZERO, Attempt::First);
+    let group = host.id();
+    let wait_max = Duration::ZERO;
+    let attempt = Attempt::First;
     while let Some(step) = search.probe() {
-        let (mut from, mut key) = (step.start, None);
+        let mut from = step.start;
+        let mut key = None;
         while from < published {
             let request =
                 ReadRequest { group, shard, from, records_max: 1, bytes_max: 1, wait_max, subscription: None, attempt };

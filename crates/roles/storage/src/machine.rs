@@ -88,7 +88,8 @@ pub(crate) fn load(store: Arc<dyn Store>) -> Result<(SharedState, AppliedState),
 
 /// The last chunk key in `bucket` that belongs to `shard` or a lower-numbered shard.
 pub(crate) fn newest_chunk(store: &dyn Store, bucket: BucketId, shard: ShardNo) -> Result<Option<Vec<u8>>, StoreError> {
-    let (from, to) = (ChunkKey::seek(ShardNo(0), Counter::ZERO), ChunkKey::end_of(shard));
+    let from = ChunkKey::seek(ShardNo(0), Counter::ZERO);
+    let to = ChunkKey::end_of(shard);
     let mut newest = None;
     store.scan(Family::Bucket(bucket.0), &from, &to, Direction::Descending, &mut |key, _| {
         newest = Some(key.to_vec());
@@ -105,9 +106,12 @@ impl Machine for ShardMachine {
     fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
         let mut outcomes = Vec::with_capacity(entries.len());
         let shared = self.current.load();
-        let (mut effects, mut batch, mut applied) = (Effects::new(), Batch::new(), self.applied.clone());
+        let mut effects = Effects::new();
+        let mut batch = Batch::new();
+        let mut applied = self.applied.clone();
         let mut wakes_all = entries.iter().any(|entry| !matches!(entry.payload, Payload::Command(_)));
-        let (mut pins, mut unshared_bytes) = (false, 0);
+        let mut pins = false;
+        let mut unshared_bytes = 0;
         let latest = {
             // Async threads read the shards' state, so its lock is not held during table work.
             let mut state = None;
@@ -188,7 +192,8 @@ impl Machine for ShardMachine {
     }
 
     fn begin_flush(&mut self) -> FlushJob {
-        let (shared, applied) = (self.current.load(), self.applied.clone());
+        let shared = self.current.load();
+        let applied = self.applied.clone();
         #[cfg(feature = "planted-bugs")]
         if planted::is_planted(planted::Bug::PurgesBeforeFlush) {
             return Box::new(move || Ok(applied));

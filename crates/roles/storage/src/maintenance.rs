@@ -30,9 +30,9 @@ const COUNT_TIME: Duration = Duration::from_secs(10);
 const FLUSH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const FLUSH_CHECKS_MAX: u32 = 30;
 
-/// Flushes when the interval has passed or the log is under pressure, provided the disk has space. A flush lets the log be
-/// purged. Also detects a stalled disk, advances the tip and looks after queues. Runs until the node stops.
-pub(crate) async fn flush(host: Arc<HostedGroup>) {
+/// The replica's frequent checks. It samples the disk, the tip and the traffic, restarts the work of queues and splits,
+/// flushes, frees space, and hands over after a failed checkpoint. Runs until the replica stops.
+pub(crate) async fn upkeep(host: Arc<HostedGroup>) {
     let stopping = host.env.tasks.stopping();
     let mut flushed_at = host.env.clock.monotonic();
     let mut freed = Freed::default();
@@ -45,10 +45,12 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
         host.log_hangs.store(host.group.log_hangs(now), Ordering::Relaxed);
         host.tip.advance(host.current.load().published(), now);
         host.traffic.update(now);
+
         crate::queues::maintain(&host);
         crate::split::cancel_abandoned(&host);
+
         metrics::unflushed(host.id(), flush_largest::unflushed_bytes(&host));
-        // Compare indexes, not bytes: an entry that writes no bytes still pins the log.
+        // A flush lets the log be purged. Compare indexes, not bytes: an entry that writes no bytes still pins the log.
         let status = host.group.status();
         let pinning = status.applied_index > status.flushed_index;
         let due = now.saturating_sub(flushed_at) >= host.options.flush_every;
@@ -56,11 +58,13 @@ pub(crate) async fn flush(host: Arc<HostedGroup>) {
             host.group.request_flush().await;
             flushed_at = now;
         }
+
         free_full_disk(&host, &mut freed).await;
         if !host.splits.needs_log() || host.group.log_is_under_pressure() {
             host.group.reclaim_log_space().await;
             prefer_snapshots_after_split(&host).await;
         }
+
         hand_over_after_failed_checkpoint(&host).await;
     }
 }

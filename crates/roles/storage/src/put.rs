@@ -26,6 +26,7 @@ pub(crate) async fn put(
     attempt: Attempt,
 ) -> Result<PutReply, NodeError> {
     crate::tier::extension::before_put(host, &request).await?;
+
     let is_lookup = request.is_lookup();
     let results = if is_lookup {
         idempotent::look_up(host, &request).await?
@@ -34,6 +35,7 @@ pub(crate) async fn put(
     } else {
         write(host, request, attempt).await?
     };
+
     until_readable(host, &results).await?;
     let reply = PutReply { results };
     // Count retries too: their earlier attempts got no response.
@@ -69,11 +71,13 @@ async fn write(
     {
         return Ok(request.items.iter().map(|item| vec![RecordResult::Closed; item.records.len()]).collect());
     }
+
     // Deduplicate before any check can reject: a written record must not be reported as rejected.
     let recorded = host.current.load().state.read().recorded(request.request_id);
     if let Some(outcome) = recorded {
         return Ok(results_from_recorded(&request, &outcome));
     }
+
     prepare(host, &request, attempt).await?;
     let shards = admission::shards_of(&host.current.load().state.read(), &request);
     let undecided = request.items.iter().map(|item| vec![None; item.records.len()]).collect();
@@ -88,6 +92,7 @@ async fn write(
     if admitted.items.is_empty() {
         return Ok(merge_results(&admitted, &[]));
     }
+
     let (index, outcome) = propose(host, &admitted).await?;
     match &outcome {
         outcome if is_duplicate(outcome, index) => {
@@ -113,8 +118,10 @@ async fn prepare(host: &HostedGroup, request: &PutRequest, attempt: Attempt) -> 
             format!("group {} has run out of log indexes: run `anabranch stream rebalance` on this stream", host.id());
         return Err(NodeError::unavailable(reason));
     }
+
     host.count_put(request);
     batches::check_backlog(host, attempt)?;
+
     let shards: Vec<_> = request.items.iter().map(|item| item.shard).collect();
     host.ensure_budgets(&shards).await?;
     plaintext::check(host, request).await?;
@@ -138,13 +145,10 @@ fn results_of_earlier_attempt(host: &HostedGroup, admitted: &AdmittedPut) -> Opt
     let request = &admitted.request;
     let shared = host.current.load();
     // Read both under one lock, or an eviction in between would go unnoticed.
-    let (recorded, requests_from) = {
-        let state = shared.state.read();
-        (state.recorded(request.request_id), state.requests_from())
-    };
-    match recorded {
+    let state = shared.state.read();
+    match state.recorded(request.request_id) {
         Some(outcome) => Some(results_from_recorded(request, &outcome)),
-        None if request.issued < requests_from => Some(all_too_old(admitted)),
+        None if request.issued < state.requests_from() => Some(all_too_old(admitted)),
         None => None,
     }
 }

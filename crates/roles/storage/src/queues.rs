@@ -117,7 +117,8 @@ fn dispatcher_of(host: &Arc<HostedGroup>, key: QueueKey) -> mpsc::Sender<(Call, 
     if let Some(running) = dispatchers.get(&key).filter(|sender| !sender.is_closed()) {
         return running.clone();
     }
-    let ((sender, mut calls), own) = (mpsc::channel(CALLS_MAX), Arc::clone(host));
+    let (sender, mut calls) = mpsc::channel(CALLS_MAX);
+    let own = Arc::clone(host);
     dispatchers.insert(key, sender.clone());
     host.env.tasks.spawn("queue", OnFailure::ShutDown, async move {
         let stopping = own.env.tasks.stopping();
@@ -145,7 +146,8 @@ pub(crate) fn maintain(host: &Arc<HostedGroup>) {
     host.queues.backlogs.lock().retain(|key, _| is_leader && Definition::find(host, *key).is_ok());
     host.queues.turns.lock().retain(|key, _| Definition::find(host, *key).is_ok());
     let Some(view) = host.options.view.as_ref().filter(|_| is_leader) else { return };
-    let (view, shared) = (view.load(), host.current.load());
+    let view = view.load();
+    let shared = host.current.load();
     for (key, queue) in shared.queues.read().iter() {
         if queue.has_pending() || is_deleted(&view.map, *key, queue) {
             dispatcher_of(host, *key);

@@ -58,11 +58,11 @@ impl Storage {
         env.tasks.spawn("flush_largest", OnFailure::ShutDown, flusher);
         let receipts = receipts::run(Arc::clone(&groups), env.clone(), options.clone());
         env.tasks.spawn("receipts", OnFailure::ShutDown, receipts);
-        let (stopped, verifications) = (Arc::default(), Arc::default());
+
         Storage {
             groups,
-            stopped,
-            verifications,
+            stopped: Arc::default(),
+            verifications: Arc::default(),
             options,
             group_options,
             seeds: Seeds::default(),
@@ -78,9 +78,12 @@ impl Storage {
     /// [`HostError`] if the replica does not start.
     pub async fn host(&self, parts: HostParts, router: Router) -> Result<Arc<HostedGroup>, HostError> {
         let env = self.env.in_group("replica");
-        let (log, store) = (parts.log.clone(), Arc::clone(&parts.store));
+        let log = parts.log.clone();
+        let store = Arc::clone(&parts.store);
         let has_other_members = parts.initial_members.is_empty();
-        let (shared_router, options) = (Arc::new(router), self.options.clone());
+
+        let shared_router = Arc::new(router);
+        let options = self.options.clone();
         let started = HostedGroup::start(parts, Arc::downgrade(&shared_router), env, options, &self.group_options);
         let host = match started.await {
             Ok(host) => Arc::new(host),
@@ -92,6 +95,7 @@ impl Storage {
             }
             Err(error) => return Err(error),
         };
+
         self.serve(&host, log, shared_router);
         Ok(host)
     }
@@ -116,13 +120,16 @@ impl Storage {
     fn serve(&self, host: &Arc<HostedGroup>, log: GroupLog, shared_router: Arc<Router>) {
         let env = &host.env;
         let router = Router::clone(&shared_router);
-        env.tasks.spawn("flush", OnFailure::ShutDown, maintenance::flush(Arc::clone(host)));
+        env.tasks.spawn("flush", OnFailure::ShutDown, maintenance::upkeep(Arc::clone(host)));
         env.tasks.spawn("tick", OnFailure::ShutDown, maintenance::tick(Arc::clone(host), router));
         env.tasks.spawn("indexing", OnFailure::ShutDown, maintenance::indexing::run(Arc::clone(host)));
         env.tasks.spawn("reclaim", OnFailure::ShutDown, maintenance::reclaim::run(Arc::clone(host)));
         env.tasks.spawn("tier", OnFailure::ShutDown, crate::tier::run(Arc::clone(host)));
+
         self.groups.write().insert(host.id(), Arc::clone(host));
-        let (watched, groups, stopped) = (Arc::clone(host), Arc::clone(&self.groups), Arc::clone(&self.stopped));
+        let watched = Arc::clone(host);
+        let groups = Arc::clone(&self.groups);
+        let stopped = Arc::clone(&self.stopped);
         env.tasks.spawn("group", OnFailure::ShutDown, async move {
             let _router = shared_router;
             watch(&watched, &log, &groups, &stopped).await
@@ -132,7 +139,8 @@ impl Storage {
     /// Starts the scrub, if it is enabled. Call it once, after the node's replicas have started.
     pub(crate) fn start_scrub(self: &Arc<Self>) {
         let Some(options) = self.options.scrub.clone() else { return };
-        let (scrub, stopping) = (scrub::run(Arc::clone(self), options, self.env.clone()), self.env.tasks.stopping());
+        let scrub = scrub::run(Arc::clone(self), options, self.env.clone());
+        let stopping = self.env.tasks.stopping();
         self.env.tasks.spawn("scrub", OnFailure::Log, async move {
             stopping.run_until_cancelled(scrub).await;
         });
@@ -245,6 +253,7 @@ async fn watch(
     if 2 * others <= status.voters.len() || !stopped::is_corrupt(log, &*host.current.load().store) {
         return Err(GroupStopped { group: host.id(), reason });
     }
+
     // In this order, so that `Hosting` never sees the replica as missing.
     stopped.insert(host.id(), status.replica, &reason);
     groups.write().remove(&host.id());
@@ -351,7 +360,8 @@ impl StorageNode for Storage {
     }
 
     fn query_metrics(&self, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        let (store, now) = (Arc::clone(&self.options.metrics), Minute::of(self.env.now()));
+        let store = Arc::clone(&self.options.metrics);
+        let now = Minute::of(self.env.now());
         Box::pin(async move {
             let query = decode(&query).map_err(NodeError::unavailable)?;
             // A listing scans every series.
@@ -380,7 +390,8 @@ impl StorageNode for Storage {
 
     fn usage(&self, detail: UsageDetail) -> BoxFuture<'_, Result<NodeUsage, NodeError>> {
         let traffic = Arc::clone(&self.options.shard_traffic);
-        let (groups, env) = (Arc::clone(&self.groups), self.env.clone());
+        let groups = Arc::clone(&self.groups);
+        let env = self.env.clone();
         Box::pin(async move {
             let measured = anabranch_runtime::blocking(move || measure(&groups, &traffic, &env, detail));
             measured.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
@@ -401,7 +412,8 @@ impl StorageNode for Storage {
             let current = self.host_of(group)?.current.load();
             // Takes time proportional to the number of shards and recorded requests.
             let hashed = anabranch_runtime::blocking(move || {
-                let (state, coordination) = (current.state.read(), current.coordination.read());
+                let state = current.state.read();
+                let coordination = current.coordination.read();
                 let queues = current.queues.read();
                 StateHash {
                     applied: state.applied().max(coordination.applied()).max(queues.applied()),

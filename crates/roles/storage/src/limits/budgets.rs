@@ -48,7 +48,8 @@ impl Budgets {
         shards: Vec<(ShardNo, Option<ShardLimits>)>,
         now: impl Fn() -> Duration,
     ) -> Vec<(ShardNo, ShardLimits)> {
-        let (mut term_state, mut missing) = (self.term_state(term), Vec::new());
+        let mut term_state = self.term_state(term);
+        let mut missing = Vec::new();
         for (shard, limits) in shards {
             let Some(limits) = limits else {
                 term_state.by_shard.insert(shard, None);

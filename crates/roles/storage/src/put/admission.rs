@@ -92,22 +92,27 @@ pub(crate) fn admit(
     shards: Vec<OpenShard>,
     mut results: Vec<Vec<Option<RecordResult>>>,
 ) -> Result<AdmittedPut, NodeError> {
-    let (mut items, now) = (Vec::new(), host.env.clock.monotonic());
-    for (index, ((item, shard), results)) in request.items.iter().zip(shards).zip(&mut results).enumerate() {
+    let mut items = Vec::new();
+    let now = host.env.clock.monotonic();
+    for (index, shard) in shards.into_iter().enumerate() {
+        let item = &request.items[index];
+        let results = &mut results[index];
         let shard = admit_item(host, item, shard, results, attempt, now);
         if attempt == Attempt::First {
             host.loads.record(item, results, now);
         }
-        let (records, bytes) =
-            undecided(item.records.infos(), results).fold((0, 0), |(n, b), r| (n + 1, b + r.counted_bytes));
+
+        let (records, bytes) = undecided(item.records.infos(), results)
+            .fold((0, 0), |(records, bytes), info| (records + 1, bytes + info.counted_bytes));
         if let Some(shard) = shard
             && records > 0
         {
             items.push(AdmittedItem { item: index, shard, bytes, records, part: None });
         }
     }
-    let (budgets, may_be_written) = (Arc::clone(&host.budgets), AtomicBool::new(false));
-    let mut put = AdmittedPut { request, attempt, items, results, budgets, may_be_written };
+
+    let budgets = Arc::clone(&host.budgets);
+    let mut put = AdmittedPut { request, attempt, items, results, budgets, may_be_written: AtomicBool::new(false) };
     // Only now, so that an error refunds the budgets.
     for item in &mut put.items {
         item.part = admitted_part(&put.request.items[item.item], &put.results[item.item])?;
@@ -181,6 +186,7 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
     let earliest = host.current.load().state.read().requests_from();
     let now = host.env.now();
     let arrival = now.max(earliest);
+
     let mut limits = host.options.receipts;
     limits.bytes_max = host.receipt_bytes_max.load(Ordering::Relaxed);
     let mut builder = if is_misdated(host, earliest, now) {
@@ -191,6 +197,7 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
     } else {
         PutBuilder::new(arrival, bytes_max)
     };
+
     for put in puts {
         put.may_be_written.store(true, Ordering::Relaxed);
         let request = &put.request;
@@ -206,6 +213,7 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
             builder.push_chunks(records);
         }
     }
+
     let command = builder.finish();
     debug_assert!(command.len() <= bytes_max, "command of {} bytes exceeds {bytes_max}", command.len());
     command

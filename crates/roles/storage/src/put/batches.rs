@@ -126,10 +126,12 @@ fn enqueue(host: &Arc<HostedGroup>, put: QueuedPut) -> Option<(InFlightSlot, Vec
     } else if state.waiting.is_empty() {
         state.round_trip = host.group.round_trip();
     }
+
     if state.waiting.is_empty() && (put.bytes >= FULL_BATCH_BYTES || state.in_flight.is_due(1, state.round_trip)) {
         state.in_flight.begin(1);
         return Some((InFlightSlot { host: Arc::clone(host), puts: 1 }, vec![put]));
     }
+
     state.waiting_bytes += put.bytes;
     state.waiting.push_back(put);
     start_due_batch(host, state);
@@ -168,9 +170,12 @@ impl InFlightSlot {
         tasks.spawn("puts", OnFailure::ShutDown, async move {
             let mut next = Some(first);
             while let Some(batch) = next {
-                let (env, bytes) = (&self.host.env, batch.iter().map(|put| put.bytes).sum());
-                let (puts, started) = (batch.len(), env.clock.monotonic());
+                let env = &self.host.env;
+                let bytes = batch.iter().map(|put| put.bytes).sum();
+                let puts = batch.len();
+                let started = env.clock.monotonic();
                 write(&self.host, batch).await;
+
                 match linger(puts, bytes, env.clock.monotonic().saturating_sub(started)) {
                     Some(pause) => env.sleep(pause).await,
                     // Let the tasks that are ready add their puts. This takes no time on an idle node.
@@ -225,7 +230,8 @@ impl State {
     fn next_batch(&mut self) -> Option<Vec<QueuedPut>> {
         self.drop_abandoned();
         let mut batch: Vec<QueuedPut> = vec![self.pop()?];
-        let (mut bytes, mut records) = (batch[0].bytes, batch[0].records);
+        let mut bytes = batch[0].bytes;
+        let mut records = batch[0].records;
         self.drop_abandoned();
         while let Some(next) = self.waiting.front() {
             bytes += next.bytes;
@@ -261,10 +267,12 @@ async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
     let _fences = host.routing.read().await;
     let bytes_max = queued.iter().map(|put| put.command_bytes_max).sum();
     let reservation = host.group.admit(bytes_max).await;
+
     // Read before the checks, which hold only in this term: another leader can log a fence.
     let term = host.group.term();
     let caught_up = if host.options.view.is_some() { plaintext::catch_up(host).await } else { Ok(()) };
-    let (mut batch, mut puts) = (Vec::with_capacity(queued.len()), Vec::with_capacity(queued.len()));
+    let mut batch = Vec::with_capacity(queued.len());
+    let mut puts = Vec::with_capacity(queued.len());
     for waiting in queued {
         // Drop abandoned puts only now: on a stalled disk the reservation can outlast their callers.
         let Some(put) = waiting.put() else { continue };
@@ -279,6 +287,7 @@ async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
     if batch.is_empty() {
         return;
     }
+
     let outcomes = match reservation {
         Ok(reservation) => propose_entry(host, puts, reservation, term).await,
         Err(full) => Err(NodeError::unavailable(full)),
@@ -305,9 +314,11 @@ async fn propose_entry(
     term: u64,
 ) -> Result<(u64, Vec<RequestOutcome>), NodeError> {
     let command = admission::pack(host, puts.iter().map(|put| put.as_ref()));
-    let (count, bytes) = (puts.len(), command.len());
+    let count = puts.len();
+    let bytes = command.len();
     // The command holds a copy, so the callers can free their records.
     drop(puts);
+
     let proposed = host.group.propose_admitted(command, reservation, term).await;
     host.batches.state.lock().last_progress = host.env.clock.monotonic();
     let proposed = proposed.map_err(|error| host.propose_failed(error))?;
@@ -316,6 +327,7 @@ async fn propose_entry(
         return Err(NodeError::NotLeader { group: host.id(), leader: None });
     }
     metrics::entry_applied(bytes);
+
     let corrupt = |reason: String| NodeError::Corrupt { reason };
     let outcomes = decode_put_outcome(&proposed.outcome).map_err(|malformed| corrupt(malformed.to_string()))?;
     if outcomes.len() != count {

@@ -9,6 +9,7 @@ use super::{all_too_old, merge_results, prepare, propose, routing};
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{Attempt, NodeError, PutItem, PutRequest, RecordResult};
 use anabranch_shard::{GroupState, ItemOutcome, Recalled, RequestOutcome, ShardState};
+use anabranch_types::Timestamp;
 use std::sync::Arc;
 
 /// A pass is repeated only after another attempt has stored some of the same records.
@@ -16,6 +17,26 @@ const PASSES_MAX: usize = 8;
 
 /// The result of each record of each item, as far as the receipts decide it.
 type Known = Vec<Vec<Option<RecordResult>>>;
+
+/// The group's knowledge of a request's earlier attempts. It is read under one lock, so that a shard that is seen
+/// sealed has all its receipts.
+struct Earlier {
+    known: Known,
+    shards: Vec<OpenShard>,
+    recorded: Option<RequestOutcome>,
+    requests_from: Timestamp,
+}
+
+impl Earlier {
+    fn of(state: &GroupState, request: &PutRequest) -> Self {
+        Earlier {
+            known: recall(state, request),
+            shards: admission::shards_of(state, request),
+            recorded: state.recorded(request.request_id),
+            requests_from: state.requests_from(),
+        }
+    }
+}
 
 pub(super) async fn write(
     host: &Arc<HostedGroup>,
@@ -25,20 +46,17 @@ pub(super) async fn write(
     host.check_leader()?;
     // Its error must wait: a written record must not be reported as rejected.
     let prepared = prepare(host, &request, attempt).await;
+
     for _ in 0..PASSES_MAX {
-        // Read all under one lock, so that a shard that is seen sealed has all its receipts.
-        let (known, shards, recorded, requests_from) = {
-            let shared = host.current.load();
-            let state = shared.state.read();
-            let shards = admission::shards_of(&state, &request);
-            (recall(&state, &request), shards, state.recorded(request.request_id), state.requests_from())
-        };
+        let Earlier { known, shards, recorded, requests_from } =
+            Earlier::of(&host.current.load().state.read(), &request);
         if let Some(outcome) = recorded {
             return Ok(results_of_applied(known, &shards, &outcome));
         }
         if known.iter().flatten().all(Option::is_some) {
             return Ok(known.into_iter().map(|item| item.into_iter().flatten().collect()).collect());
         }
+
         prepared.clone()?;
         let admitted = Arc::new(admission::admit(host, Arc::clone(&request), attempt, shards, known)?);
         if attempt == Attempt::Retry && request.issued < requests_from && admitted.has_closed_shard() {
@@ -47,6 +65,7 @@ pub(super) async fn write(
         if admitted.items.is_empty() {
             return Ok(merge_results(&admitted, &[]));
         }
+
         let (index, outcome) = propose(host, &admitted).await?;
         if let RequestOutcome::Items(items) = &outcome
             && accepted(&outcome).is_some_and(|(entry, _)| entry == index)
@@ -78,6 +97,7 @@ pub(super) async fn look_up(host: &HostedGroup, request: &PutRequest) -> Result<
             Box::pin(routing::fence(host, request)).await?;
         }
     }
+
     let known = recall(&host.current.load().state.read(), request);
     // The shard's new group may have later receipts.
     request.items.iter().try_for_each(|item| host.unless_moved(item.shard, Ok(())))?;

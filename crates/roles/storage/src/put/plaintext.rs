@@ -23,7 +23,8 @@ pub(crate) async fn check(host: &HostedGroup, request: &PutRequest) -> Result<()
     let Some(view) = &host.options.view else { return Ok(()) };
     catch_up(host).await?;
     let shared = host.current.load();
-    let (state, view) = (shared.state.read(), view.load());
+    let state = shared.state.read();
+    let view = view.load();
     let is_rejected = |item: &PutItem| {
         let uid = item.shard.stream;
         let is_stale = state.stream(uid).is_some_and(|stream| view.map.version().0 < stream.retention_change);
@@ -35,7 +36,8 @@ pub(crate) async fn check(host: &HostedGroup, request: &PutRequest) -> Result<()
 
 /// Waits until this leader has applied the fences that its predecessors wrote. That takes one barrier per term.
 pub(super) async fn catch_up(host: &HostedGroup) -> Result<(), NodeError> {
-    let (term, caught_up_term) = (host.group.term(), &host.plaintext.caught_up_term);
+    let term = host.group.term();
+    let caught_up_term = &host.plaintext.caught_up_term;
     if caught_up_term.load(Ordering::Acquire) < term {
         host.read_barrier().await?;
         caught_up_term.fetch_max(term, Ordering::Release);

@@ -52,7 +52,8 @@ pub(super) async fn fence(host: &HostedGroup, lookup: &PutRequest) -> Result<(),
     let mut fences = host.routing.write().await;
     if fences.get(&uid) < Some(&routed.version) {
         // The period is that of the latest real change up to this version, so superseding that change loses nothing.
-        let (retention, change) = (map.stream.target_retention(), map.stream.version);
+        let retention = map.stream.target_retention();
+        let change = map.stream.version;
         set_retention(host, NewRetention { stream: uid, retention, change }).await?;
         fences.retain(|uid, _| host.current.load().state.read().stream(*uid).is_some());
         fences.insert(uid, change);

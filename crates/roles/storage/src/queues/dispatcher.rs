@@ -50,7 +50,8 @@ pub(super) struct Dispatcher<'h> {
 
 impl<'h> Dispatcher<'h> {
     pub async fn start(host: &'h HostedGroup, key: QueueKey) -> Result<Self, NodeError> {
-        let (term, definition) = (host.group.term(), Definition::find(host, key)?);
+        let term = host.group.term();
+        let definition = Definition::find(host, key)?;
         host.read_barrier().await?;
         let (applied, clock_ms) = with_queue(host, key, |queue| (queue.applied(), queue.clock_ms()));
         #[cfg(feature = "planted-bugs")]
@@ -80,8 +81,10 @@ impl<'h> Dispatcher<'h> {
     }
 
     pub async fn run(mut self, inbox: &mut mpsc::Receiver<(Call, Reply)>, view: &ViewWatch) -> Result<(), NodeError> {
-        let (host, mut catalog_changes) = (self.host, view.changes());
-        let (mut calls, mut called_at) = (Vec::new(), host.env.clock.monotonic());
+        let host = self.host;
+        let mut catalog_changes = view.changes();
+        let mut calls = Vec::new();
+        let mut called_at = host.env.clock.monotonic();
         loop {
             // A batch must not wait with its clock, or the pause would shorten its visibility timeouts.
             host.wait_thawed().await;
@@ -204,7 +207,8 @@ impl<'h> Dispatcher<'h> {
     }
 
     async fn commit(&self, batch: Batch) -> Result<Outcome, NodeError> {
-        let (host, settings) = (self.host, self.definition.attachment.queue());
+        let host = self.host;
+        let settings = self.definition.attachment.queue();
         // Otherwise records would keep passing through the reserve into the dead letters.
         let dead_letters_max = if self.room() == 0 { RESERVED_RECORDS } else { DEAD_LETTERS_MAX };
         let batch = Batch {
@@ -234,7 +238,8 @@ impl<'h> Dispatcher<'h> {
             let mut visible = self.queue(|queue| self.reader.pending(queue, kind).take(ENTRY_RECORDS_MAX).count());
             let new_max = self.new_max();
             if new_max == 0 && !std::mem::replace(&mut self.has_logged_limit, true) {
-                let (queue, group) = (self.definition.attachment.name.as_str(), self.host.id());
+                let queue = self.definition.attachment.name.as_str();
+                let group = self.host.id();
                 let cause = match self.room() {
                     0 => "the memory for queues is full",
                     _ => "too many unacknowledged records",

@@ -32,8 +32,12 @@ pub(super) async fn scan(
     records_max: usize,
     fetch_wait: Duration,
 ) -> Result<ReadReply, NodeError> {
-    let (group, shard, bytes_max) = (host.id(), ShardKey { stream, shard }, SCAN_BYTES_MAX);
-    let (wait_max, subscription, attempt) = (Duration::ZERO, None, Attempt::First);
+    let group = host.id();
+    let shard = ShardKey { stream, shard };
+    let bytes_max = SCAN_BYTES_MAX;
+    let wait_max = Duration::ZERO;
+    let subscription = None;
+    let attempt = Attempt::First;
     let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
     let reply = read_any_copy(host, request, fetch_wait).await?;
     Ok(ReadReply { records: reply.records.expand()?, ..reply })
@@ -192,7 +196,8 @@ impl<'h> Reader<'h> {
 
     /// The readable shards that have more records. The others move to the tip, where scans do not queue.
     fn unread(&mut self) -> Vec<ShardId> {
-        let (shared, mut unread) = (self.host.current.load(), Vec::new());
+        let shared = self.host.current.load();
+        let mut unread = Vec::new();
         for (shard, no) in self.numbers() {
             let from = self.positions[&shard];
             let waits = crate::tier::extension::must_wait(self.host, ShardKey { stream: self.key.stream, shard }, from);
@@ -236,12 +241,14 @@ impl<'h> Reader<'h> {
 
     /// The stream has no other records from `start` and `since` to the reply's end. Returns `None` after a failure.
     pub async fn read(&mut self, start: RecordKey, since: Timestamp, records_max: usize) -> Option<ReadReply> {
-        let ((shard, from), queue) = (start, AttachmentId(self.key.id));
+        let (shard, from) = start;
+        let queue = AttachmentId(self.key.id);
         match scan_since(self.host, self.key.stream, start, since, records_max).await {
             Ok(reply) => Some(reply),
             // A queue has no position that an operator could move, so waiting would lose the later records too.
             Err(NodeError::CorruptRecords { next, reason }) => {
-                let (from, until) = (from.bits(), next.bits());
+                let from = from.bits();
+                let until = next.bits();
                 tracing::error!(%queue, %shard, from, until, reason, "a queue skips records that no replica can read");
                 metrics::queue_skipped_range();
                 Some(skipped_to(next))

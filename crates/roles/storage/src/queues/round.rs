@@ -132,7 +132,8 @@ impl Round {
     /// into dead letters.
     pub fn reply(self, host: &HostedGroup, stream: StreamUid, outcome: Outcome) -> Vec<Settlement> {
         let mut undone = Vec::new();
-        let (mut settled, mut deliveries) = (outcome.settled.into_iter(), outcome.deliveries.into_iter());
+        let mut settled = outcome.settled.into_iter();
+        let mut deliveries = outcome.deliveries.into_iter();
         for (count, reply) in self.settles {
             drop(reply.send(Ok(encode(&Vec::from_iter(settled.by_ref().take(count))).into())));
         }
@@ -149,7 +150,8 @@ impl Round {
                 host.count_read(ShardKey { stream, shard: one.shard }, one.record.counted_bytes());
             }
             metrics::read_served(list.len(), bytes);
-            let (message, mut charge) = (Delivered::encode_list(&list), host.options.memory.open());
+            let message = Delivered::encode_list(&list);
+            let mut charge = host.options.memory.open();
             // The copy replaces records that were charged, and a rejection would now waste their delivery.
             drop(list);
             let _is_charged = charge.grow_to(response_cost(message.len()));

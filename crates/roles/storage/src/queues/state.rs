@@ -10,7 +10,8 @@ use bytes::Bytes;
 use std::ops::ControlFlow;
 
 pub(crate) fn load(store: &dyn Store) -> Result<Queues, OpenError> {
-    let (mut queues, mut loaded) = (Queues::default(), Ok(()));
+    let mut queues = Queues::default();
+    let mut loaded = Ok(());
     store.scan(Family::Meta, ROWS_FROM, ROWS_TO, Direction::Ascending, &mut |key, value| {
         loaded = queues.load_row(key, value);
         if loaded.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }

@@ -31,7 +31,8 @@ impl LastBarrier {
 
 /// Confirms that this replica may serve `request`.
 pub(crate) async fn pass(host: &HostedGroup, request: &ReadRequest) -> Result<(), NodeError> {
-    let (term, now) = (host.group.term(), host.env.clock.monotonic());
+    let term = host.group.term();
+    let now = host.env.clock.monotonic();
     if is_continued(host, term, request) && host.last_barrier.is_recent(term, now) {
         return host.check_leader();
     }

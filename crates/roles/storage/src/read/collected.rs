@@ -36,7 +36,8 @@ impl Collected {
     }
 
     pub fn finish(self) -> Chunks {
-        let (mut chunks, mut charges) = (self.chunks.finish(), self.charges.into_iter());
+        let mut chunks = self.chunks.finish();
+        let mut charges = self.charges.into_iter();
         chunks.hold_with(|| charges.next().expect("every list has a charge"));
         chunks
     }

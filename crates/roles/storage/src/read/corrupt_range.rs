@@ -27,7 +27,9 @@ pub(crate) fn scan_to_range(
 ) -> Result<Option<RangeEnd>, StoreError> {
     // With the next shard's first key as the bound, RocksDB would read that shard's first block.
     let series = ChunkKey::range(plan.shard).start..ChunkKey::seek(plan.shard, counters.end).to_vec();
-    let (mut passed, mut corrupt_until, mut has_expired) = (counters.start, None, false);
+    let mut passed = counters.start;
+    let mut corrupt_until = None;
+    let mut has_expired = false;
     let scanned = store.scan_intact(bucket, &series, &ChunkKey::seek(plan.shard, passed), &mut |found| {
         let Found::Entry { key, value } = found else {
             corrupt_until = Some(counters.end);

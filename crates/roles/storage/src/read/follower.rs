@@ -4,7 +4,8 @@
 //! returns none (docs/internals/adr/0021-follower-reads.md).
 
 use super::backlog::Backlog;
-use super::{cut_from, permits_for, scan_permits, scan_with_permit};
+use super::own_copy::{permits_for, scan_with_permit};
+use super::{cut_from, scan_permits};
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use crate::shared_state::SharedState;
@@ -39,11 +40,13 @@ pub(crate) async fn read(host: &HostedGroup, read: GrantedRead) -> Result<ReadRe
         let applied = tokio::time::timeout(LAG_MAX, until_applied(host, ShardNo(grant.shard_no), record));
         applied.await.map_err(|_| unavailable("the replica lags"))?;
     }
+
     // The leader reports a move.
     let Ok(Some(reply)) = host.unless_moved(request.shard, Ok(scan(host, request, &grant).await?)) else {
         let records = Chunks::default();
         return Ok(ReadReply { records, next: request.from, millis_behind_latest: 1, ended: false, trimmed: None });
     };
+
     let bytes = reply.records.counted_bytes();
     host.count_read(request.shard, bytes);
     let count = if host.group.is_leader() { metrics::read_served } else { metrics::follower_read_served };
@@ -68,6 +71,7 @@ async fn scan(host: &HostedGroup, request: ReadRequest, grant: &ReadGrant) -> Re
     if !has_prefix(&shared, no, request.from, grant) {
         return Ok(None);
     }
+
     let permit = scan_permits::next(permits_for(host, request.from)).await;
     let permit = permit.ok_or_else(|| unavailable("the replica's disk is busy"))?;
     match scan_with_permit(host, &shared, no, request, grant.now, permit).await {

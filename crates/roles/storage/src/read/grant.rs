@@ -1,10 +1,10 @@
 //! The leader's part of a read that a follower serves: the barrier and the limits (I5, I8).
 
 use super::backlog::Backlog;
-use super::{Admitted, ReadBudget, begin, count_served, cut_from};
+use super::{ClientRead, ReadBudget, count_served, cut_from};
 use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
-use anabranch_cluster::{Attempt, LeaderRead, NodeError, ReadGrant, ReadOutline, ReadRequest, Referral};
+use anabranch_cluster::{LeaderRead, NodeError, ReadGrant, ReadOutline, ReadRequest, Referral};
 use anabranch_shard::{ShardNo, ShardState};
 use anabranch_types::NodeId;
 
@@ -14,11 +14,9 @@ const REFERRED_BYTES_MIN: u64 = 256;
 /// Admits `request` like a read, and describes the shard instead of scanning it. It does not wait for records.
 pub(crate) async fn grant(host: &HostedGroup, request: ReadRequest) -> Result<ReadGrant, NodeError> {
     let granted = async {
-        let (shared, no, budget) = begin(host, &request).await?;
-        if request.attempt == Attempt::First {
-            budget.admit(host, no)?;
-        }
-        describe(host, &shared, no, &request)
+        let read = ClientRead::begin(host, request).await?;
+        read.admit(host)?;
+        describe(host, &read.shared, read.no, &request)
     };
     host.unless_moved(request.shard, granted.await)
 }
@@ -39,18 +37,22 @@ pub(crate) async fn read_or_refer(
 }
 
 async fn refer(host: &HostedGroup, request: ReadRequest) -> Result<LeaderRead, NodeError> {
-    let admitted = Admitted::wait(host, request).await?;
-    let Admitted { ref shared, no, .. } = admitted;
-    let backlog = Backlog::of(host, shared, &admitted.request);
+    let mut read = ClientRead::begin(host, request).await?;
+    read.wait_at_tip(host).await?;
+    read.admit(host)?;
+
+    let ClientRead { ref shared, no, .. } = read;
+    let backlog = Backlog::of(host, shared, &read.request);
     if backlog.is_some() && cut_from(shared, no, request.from).is_none() {
         // This ends a subscription that was taken over while it waited.
-        admitted.budget.charge(host, no, 0)?;
+        read.budget.charge(host, no, 0)?;
         let grant = describe(host, shared, no, &request)?;
         let awaited = grant.newest.filter(|_| backlog == Some(Backlog::NearTip));
         return Ok(LeaderRead::Referred(Referral { grant, awaited, outline: None }));
     }
+
     // A small scan costs less than a second round trip, which would have to charge the follower's bytes.
-    let reply = admitted.scan_and_charge(host).await?;
+    let reply = read.scan_and_charge(host).await?;
     let is_local = !super::tiered::is_released(shared, no, request.from);
     let Some(outline) = ReadOutline::of(&reply).filter(|outline| outline.bytes >= REFERRED_BYTES_MIN && is_local)
     else {

@@ -31,13 +31,16 @@ pub(super) async fn or_other_copy(
     };
     // The failed scan may have passed leadership on.
     host.check_leader()?;
+
     let request = ReadRequest { bytes_max: request.bytes_max.min(BYTES_MAX), ..request };
-    let (status, router) = (host.group.status(), host.router.upgrade());
+    let status = host.group.status();
+    let router = host.router.upgrade();
     let others = status.voters.iter().filter(|voter| **voter != status.replica);
     let reads = others.map(|voter| {
         let node = status.node_of(*voter).zip(router.as_ref()).and_then(|(node, router)| router.node(node));
         async move { (voter, async { call_within(&host.env, TIMEOUT, node?.read_replica(request)).await }.await) }
     });
+
     let mut reads: FuturesUnordered<_> = reads.collect();
     while let Some((voter, result)) = reads.next().await {
         match result {
@@ -45,7 +48,10 @@ pub(super) async fn or_other_copy(
             Some(Err(NodeError::CorruptRecords { next, .. })) if next > request.from => {
                 corrupt_until = corrupt_until.map(|until| until.min(next));
             }
-            _ => (corrupt_until, reason) = (None, format!("{reason}; replica {voter} is unavailable or lags")),
+            _ => {
+                corrupt_until = None;
+                reason = format!("{reason}; replica {voter} is unavailable or lags");
+            }
         }
     }
     Err(match corrupt_until {
@@ -58,17 +64,20 @@ pub(super) async fn or_other_copy(
 fn as_from_leader(host: &HostedGroup, request: &ReadRequest, mut reply: ReadReply) -> Result<ReadReply, NodeError> {
     let shared = host.current.load();
     let state = shared.state.read();
-    let plan =
-        state.shard(request.shard.stream, request.shard.shard).and_then(|shard| state.read_plan(shard.no, reply.next));
+    let shard = state.shard(request.shard.stream, request.shard.shard);
+
+    let plan = shard.and_then(|shard| state.read_plan(shard.no, reply.next));
     let visible_from = plan.as_ref().map_or(Timestamp::EPOCH, |plan| plan.visible_from);
     if reply.records.first().is_some_and(|first| first.arrival < visible_from) {
         reply.records = reply.records.into_records()?.filter(|record| record.arrival >= visible_from).collect();
     }
-    let cut = state.shard(request.shard.stream, request.shard.shard).and_then(|shard| shard.cut);
+
+    let cut = shard.and_then(|shard| shard.cut);
     if let Some(cut) = cut.filter(|cut| request.from <= cut.counter) {
         super::pass_over(&mut reply, cut)?;
     }
-    let released = state.shard(request.shard.stream, request.shard.shard).and_then(|shard| shard.released());
+
+    let released = shard.and_then(|shard| shard.released());
     let is_behind =
         plan.is_some_and(|plan| !plan.steps.is_empty()) || released.is_some_and(|last| last.counter >= reply.next);
     Ok(ReadReply { millis_behind_latest: reply.millis_behind_latest.max(is_behind.into()), ..reply })

@@ -1,8 +1,8 @@
 //! Reads the records whose local copy was released.
 
-use super::collected::Collected;
-use super::{MEMORY_PAUSE, ReadBudget, SCAN_MAX, ScanLimit, ScanProgress, Stopped};
-use super::{collect_chunk, empty_reply, read_own_copy, replicas, shard_no};
+use super::own_copy::{MEMORY_PAUSE, count_throttled, read_own_copy};
+use super::scan::{Found, Scan, ScanLimit, Stopped};
+use super::{empty_reply, replicas, shard_no};
 use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
 use crate::tier::{FetchedPage, Lookup, Need};
@@ -33,7 +33,7 @@ pub(crate) async fn read_any_copy(
     }
     let shared = host.current.load();
     let no = shard_no(host, &shared, &request)?;
-    let reply = read_somewhere(host, &shared, no, request, &ReadBudget::LongPoll, fetch_wait).await;
+    let reply = read_somewhere(host, &shared, no, request, fetch_wait).await.inspect_err(count_throttled);
     host.unless_moved(request.shard, reply)
 }
 
@@ -43,7 +43,6 @@ pub(super) async fn read_somewhere(
     shared: &Arc<SharedState>,
     no: ShardNo,
     request: ReadRequest,
-    budget: &ReadBudget,
     fetch_wait: Duration,
 ) -> Result<ReadReply, NodeError> {
     // Boxed, so that local reads stay small.
@@ -52,7 +51,7 @@ pub(super) async fn read_somewhere(
     {
         return Ok(reply);
     }
-    let own = read_own_copy(host, shared, no, request, budget).await;
+    let own = read_own_copy(host, shared, no, request).await;
     replicas::or_other_copy(host, request, own).await
 }
 
@@ -100,23 +99,24 @@ async fn read(
             trimmed: None,
         }));
     }
-    let mut fetched = first.page(host, need(&request, (0, 0), wait), ends_at.saturating_sub(now())).await?;
+
+    let mut copied = Copied { found: Found::new(&host.options.memory, request.from), is_whole: true };
+    let mut fetched = first.page(host, need(&request, &copied.found, wait), ends_at.saturating_sub(now())).await?;
     let ends_at = ends_at.min(now() + FILL_TIME);
-    let records = Collected::new(&host.options.memory);
-    let mut copied = Copied { records, taken: (0, 0), passed: request.from, stopped: None, is_whole: true };
     loop {
         copied = copied.add(host, shared, no, request, fetched).await?;
-        let has_room =
-            copied.is_whole && copied.taken.0 < request.records_max && copied.taken.1 < request.bytes_max.max(1);
-        let Some(more) = lookup(copied.passed).filter(|_| has_room) else { break };
+        let found = &copied.found;
+        let has_room = copied.is_whole && found.count < request.records_max && found.bytes < request.bytes_max.max(1);
+        let Some(more) = lookup(found.passed).filter(|_| has_room) else { break };
         let wait = ends_at.saturating_sub(now());
         // The next read reports a failure.
-        let Ok(page) = more.page(host, need(&request, copied.taken, wait), wait).await else { break };
+        let Ok(page) = more.page(host, need(&request, found, wait), wait).await else { break };
         fetched = page;
     }
-    let Copied { records, passed, stopped, is_whole, .. } = copied;
+
+    let Found { records, passed, stopped, .. } = copied.found;
     let records = records.finish();
-    let next = records.last().filter(|_| !is_whole).map_or(passed, |record| record.counter.next());
+    let next = records.last().filter(|_| !copied.is_whole).map_or(passed, |record| record.counter.next());
     match stopped.filter(|_| records.is_empty()) {
         Some(Stopped::NoMemory(_)) => {
             host.env.sleep(MEMORY_PAUSE.min(wait)).await;
@@ -143,25 +143,22 @@ fn estimate_age(page: &Page, now: Timestamp) -> Option<u64> {
 }
 
 /// What a read needs of its next page, by the records and bytes that it has taken.
-fn need(request: &ReadRequest, (records, bytes): (usize, u64), wait: Duration) -> Need {
+fn need(request: &ReadRequest, &Found { count, bytes, .. }: &Found, wait: Duration) -> Need {
     if request.records_max <= 1 {
         return Need::Record;
     }
     if wait.is_zero() {
         // A fetch could only serve a later call, and the cache may not keep much until then.
-        return if records == 0 { Need::Replay(0) } else { Need::Cached };
+        return if count == 0 { Need::Replay(0) } else { Need::Cached };
     }
-    let record_bytes = bytes.checked_div(records as u64).unwrap_or(RECORD_BYTES);
-    let by_count = record_bytes.saturating_mul((request.records_max - records) as u64);
+    let record_bytes = bytes.checked_div(count as u64).unwrap_or(RECORD_BYTES);
+    let by_count = record_bytes.saturating_mul((request.records_max - count) as u64);
     Need::Replay(by_count.min(request.bytes_max - bytes) as usize)
 }
 
-/// A [`ScanProgress`] between two pages.
+/// A read between two pages.
 struct Copied {
-    records: Collected,
-    taken: (usize, u64),
-    passed: Counter,
-    stopped: Option<Stopped>,
+    found: Found,
     /// Whether no record of the last page was left out.
     is_whole: bool,
 }
@@ -177,24 +174,25 @@ impl Copied {
     ) -> Result<Self, NodeError> {
         let published = shared.published();
         // Records may have expired during the wait.
-        let plan = shared.state.read().read_plan(no, self.passed).ok_or(NodeError::NoSuchShard { group: host.id() })?;
+        let plan =
+            shared.state.read().read_plan(no, self.found.passed).ok_or(NodeError::NoSuchShard { group: host.id() })?;
         let caller = Arc::new(());
-        let until = host.env.clock.monotonic() + SCAN_MAX;
-        let limit = ScanLimit { clock: Arc::clone(&host.env.clock), until, caller: Arc::downgrade(&caller) };
+        let limit = ScanLimit::new(Arc::clone(&host.env.clock), Arc::downgrade(&caller));
+        let from = plan.from;
+        let scan = Scan { plan, request, published, limit };
+        let mut found = Found { passed: from, stopped: None, ..self.found };
+
         let copy = move || {
-            let Copied { records, taken, .. } = self;
-            let mut found = ScanProgress { limit: &limit, records, taken, passed: plan.from, stopped: None };
-            let flow = fetched.chunks.iter().filter(|chunk| chunk.last() >= plan.from).try_for_each(|chunk| {
+            let flow = fetched.chunks.iter().filter(|chunk| chunk.last() >= from).try_for_each(|chunk| {
                 let key = ChunkKey { shard: no, last: chunk.last(), arrival: chunk.arrival() }.encode();
-                collect_chunk(&plan, &request, published, &key, chunk.value(), &mut found)
+                scan.collect_chunk(&key, chunk.value(), &mut found)
             });
-            let ScanProgress { records, taken, passed, stopped, .. } = found;
             let is_whole = flow.is_continue();
             if is_whole {
                 fetched.pass();
+                found.passed = fetched.end.max(from);
             }
-            let passed = if is_whole { fetched.end.max(plan.from) } else { passed };
-            Copied { records, taken, passed, stopped, is_whole }
+            Copied { found, is_whole }
         };
         blocking(copy).await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
     }

@@ -1,0 +1,86 @@
+//! The limits that a client's read counts against.
+
+use crate::hosted_group::HostedGroup;
+use crate::metrics;
+use anabranch_cluster::{NodeError, ReadRequest, SubscriptionRead};
+use anabranch_shard::ShardNo;
+use anabranch_types::StreamUid;
+
+pub(super) enum ReadBudget {
+    /// The shard's read bytes and read calls.
+    Polling,
+    /// The shard's read bytes only.
+    LongPoll,
+    /// The registered consumer's own bytes, by the limits of this stream.
+    Subscription(SubscriptionRead, StreamUid),
+}
+
+impl ReadBudget {
+    pub fn of(request: &ReadRequest) -> Self {
+        match request.subscription {
+            Some(subscription) => ReadBudget::Subscription(subscription, request.shard.stream),
+            None if request.wait_max.is_zero() => ReadBudget::Polling,
+            None => ReadBudget::LongPoll,
+        }
+    }
+
+    /// Ensures that the shard has a budget, or that the subscription holds its consumer's slot.
+    ///
+    /// A new subscription claims the slot only once its first read succeeds or is throttled. Until then the previous
+    /// subscription continues.
+    pub async fn begin(&self, host: &HostedGroup, no: ShardNo, request: &ReadRequest) -> Result<(), NodeError> {
+        match self {
+            ReadBudget::Polling | ReadBudget::LongPoll => host.ensure_budgets(&[request.shard]).await,
+            ReadBudget::Subscription(subscription, _) if subscription.begins => {
+                host.subscriptions.check(host.group.term(), no, subscription, host.env.clock.monotonic())
+            }
+            ReadBudget::Subscription(subscription, stream) => claim(host, *stream, no, subscription),
+        }
+    }
+
+    pub fn admit(&self, host: &HostedGroup, no: ShardNo) -> Result<(), NodeError> {
+        let now = host.env.clock.monotonic();
+        let admitted = match self {
+            ReadBudget::Polling => host.budgets.admit_read(no, now).map_err(throttled),
+            ReadBudget::LongPoll => host.budgets.admit_following_read(no, now).map_err(throttled),
+            ReadBudget::Subscription(subscription, _) => host.subscriptions.admit(no, subscription.consumer, now),
+        };
+        admitted.map_err(|throttle| self.reject(host, no, throttle))
+    }
+
+    /// The error for a throttled read. A throttled subscription waits and continues, so it claims its slot here, or
+    /// fails if it cannot.
+    pub fn reject(&self, host: &HostedGroup, no: ShardNo, throttle: NodeError) -> NodeError {
+        if let ReadBudget::Subscription(subscription, stream) = self
+            && let Err(error) = claim(host, *stream, no, subscription)
+        {
+            return error;
+        }
+        metrics::read_throttled();
+        throttle
+    }
+
+    /// Charges the bytes of a reply before it is returned.
+    pub fn charge(&self, host: &HostedGroup, no: ShardNo, bytes: u64) -> Result<(), NodeError> {
+        let now = host.env.clock.monotonic();
+        match self {
+            ReadBudget::Polling | ReadBudget::LongPoll => host.budgets.charge_read(no, bytes, now),
+            ReadBudget::Subscription(subscription, stream) => {
+                // Another subscription may have taken over while this one waited.
+                claim(host, *stream, no, subscription)?;
+                host.subscriptions.charge(no, subscription.consumer, bytes, now);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn throttled(exceeded: anabranch_limiter::Exceeded) -> NodeError {
+    NodeError::Throttled { bucket: exceeded.bucket, retry_after: exceeded.retry_after }
+}
+
+fn claim(host: &HostedGroup, stream: StreamUid, no: ShardNo, subscription: &SubscriptionRead) -> Result<(), NodeError> {
+    let term = host.group.term();
+    let now = host.env.clock.monotonic();
+    host.subscriptions.claim(term, no, subscription, now, host.env.now(), host.limits_of(stream))
+}

@@ -1,0 +1,94 @@
+//! Reads this replica's store, within the node's permits and memory. It knows nothing of clients' limits.
+
+use super::scan::{ScanLimit, scan};
+use super::{empty_reply, scan_permits, shard_no, tiered};
+use crate::hosted_group::HostedGroup;
+use crate::metrics;
+use crate::shared_state::SharedState;
+use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
+use anabranch_limiter::Bucket;
+use anabranch_shard::ShardNo;
+use anabranch_types::{Counter, Timestamp};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// How long a read polls for memory before it is rejected. Reads do not queue for memory, so that puts get it first.
+const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
+/// Pause between polls for memory: roughly the time it takes to send a response.
+pub(super) const MEMORY_PAUSE: Duration = Duration::from_millis(20);
+
+/// Reads what this replica has applied, without a barrier or a budget.
+pub(crate) async fn read_replica(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
+    crate::tier::extension::before_read(host, request.shard, request.from).await?;
+    let shared = host.current.load();
+    let no = shard_no(host, &shared, &request)?;
+    let reply = read_own_copy(host, &shared, no, request).await.inspect_err(count_throttled);
+    host.unless_moved(request.shard, reply)
+}
+
+/// For reads without a budget, which would do the counting.
+pub(super) fn count_throttled(error: &NodeError) {
+    if matches!(error, NodeError::Throttled { .. }) {
+        metrics::read_throttled();
+    }
+}
+
+/// Scans, waiting a bounded time for a permit and for memory.
+pub(super) async fn read_own_copy(
+    host: &HostedGroup,
+    shared: &Arc<SharedState>,
+    no: ShardNo,
+    request: ReadRequest,
+) -> Result<ReadReply, NodeError> {
+    if let Some(nothing) = empty_reply(shared, no, request.from) {
+        return Ok(nothing);
+    }
+
+    let permits = permits_for(host, request.from);
+    let now = host.env.now();
+    let retry_until = host.env.clock.monotonic() + MEMORY_WAIT_MAX;
+    loop {
+        // Report a saturated disk as throttling, which every client knows how to handle.
+        let busy = NodeError::Throttled { bucket: Bucket::DiskReads, retry_after: scan_permits::WAIT_MAX };
+        let permit = scan_permits::next(permits).await.ok_or(busy)?;
+
+        match scan_with_permit(host, shared, no, request, now, permit).await {
+            Err(error) if error.is_fetching() => return Err(error),
+            // Not even one record fits in memory. Other responses will free some soon.
+            Err(NodeError::Unavailable { .. }) if host.env.clock.monotonic() < retry_until => {
+                host.env.sleep(MEMORY_PAUSE).await;
+            }
+            scanned => return scanned?.ok_or(NodeError::NoSuchShard { group: host.id() }),
+        }
+    }
+}
+
+pub(super) fn permits_for(host: &HostedGroup, from: Counter) -> &Arc<Semaphore> {
+    if host.tip.holds(from) { &host.options.tip_scans } else { &host.options.scans }
+}
+
+pub(super) async fn scan_with_permit(
+    host: &HostedGroup,
+    shared: &Arc<SharedState>,
+    no: ShardNo,
+    request: ReadRequest,
+    now: Timestamp,
+    permit: OwnedSemaphorePermit,
+) -> Result<Option<ReadReply>, NodeError> {
+    // Dropped with this future, which signals the detached scan to stop.
+    let caller = Arc::new(());
+    let waiting = Arc::downgrade(&caller);
+
+    let state = Arc::clone(shared);
+    let memory = host.options.memory.clone();
+    let clock = Arc::clone(&host.env.clock);
+    let checks = tiered::checks_releases(host);
+    let scanned = host.read_store(shared, move || {
+        let _permit = permit;
+        let scanned = scan(&state, no, request, now, &memory, ScanLimit::new(clock, waiting));
+        // The next attempt goes to the leader, which reads the tier.
+        if checks && tiered::is_released(&state, no, request.from) { Err(NodeError::fetching()) } else { scanned }
+    });
+    scanned.await
+}
