@@ -61,10 +61,9 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
         view: view.clone(),
     });
     let (host, env) = (Arc::clone(host), host.env.clone());
-    let stopping = env.tasks.stopping();
-    env.tasks.spawn("coordination", OnFailure::ShutDown, async move {
+    env.tasks.spawn_until_stopped("coordination", OnFailure::ShutDown, async move {
         let timers = futures::future::join(timers::assign_leases(&host, view), timers::expire_items(&host, router));
-        stopping.run_until_cancelled(futures::future::join(proposals, timers)).await;
+        futures::future::join(proposals, timers).await;
     });
 }
 

@@ -325,15 +325,9 @@ impl HostedGroup {
         let (reply, receiver) = oneshot::channel();
         let group = self.group.clone();
         let shared = Arc::clone(shared);
-        let stopping = self.env.tasks.stopping();
-        self.env.tasks.spawn("store_read", OnFailure::ShutDown, async move {
-            tokio::select! {
-                () = stopping.cancelled() => {}
-                found = read_or_hand_over(&group, &shared, read) => {
-                    // The caller may have been cancelled.
-                    let _ = reply.send(found);
-                }
-            }
+        self.env.tasks.spawn_until_stopped("store_read", OnFailure::ShutDown, async move {
+            // The caller may have been cancelled.
+            let _ = reply.send(read_or_hand_over(&group, &shared, read).await);
         });
 
         let found =

@@ -138,21 +138,19 @@ impl Hosting {
         Box::pin(async move {
             self.storage.start_scrub();
             crate::tier::start(&self);
-            let stopping = self.env.tasks.stopping();
-            let mut changes = self.view.changes();
-            loop {
-                let work = self.reconcile();
-                tokio::select! {
-                    () = stopping.cancelled() => return,
-                    () = work => {}
-                }
-                tokio::select! {
-                    () = stopping.cancelled() => return,
-                    () = self.env.sleep(RETRY_EVERY) => {}
-                    Ok(()) = changes.changed() => {}
-                }
-            }
+            self.env.tasks.until_stopped(self.reconcile_forever()).await;
         })
+    }
+
+    async fn reconcile_forever(&self) {
+        let mut changes = self.view.changes();
+        loop {
+            self.reconcile().await;
+            tokio::select! {
+                () = self.env.sleep(RETRY_EVERY) => {}
+                Ok(()) = changes.changed() => {}
+            }
+        }
     }
 
     async fn reconcile(&self) {

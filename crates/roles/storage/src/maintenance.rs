@@ -33,14 +33,9 @@ const FLUSH_CHECKS_MAX: u32 = 30;
 /// The replica's frequent checks. It samples the disk, the tip and the traffic, restarts the work of queues and splits,
 /// flushes, frees space, and hands over after a failed checkpoint. Runs until the replica stops.
 pub(crate) async fn upkeep(host: Arc<HostedGroup>) {
-    let stopping = host.env.tasks.stopping();
     let mut flushed_at = host.env.clock.monotonic();
     let mut freed = Freed::default();
-    loop {
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = host.env.tick(host.options.flush_check_interval) => {}
-        }
+    while host.env.every(host.options.flush_check_interval).await {
         let now = host.env.clock.monotonic();
         host.log_hangs.store(host.group.log_hangs(now), Ordering::Relaxed);
         host.tip.advance(host.current.load().published(), now);
@@ -139,21 +134,19 @@ async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
 
 /// Logs trims, and expires due records and shards, until the node stops.
 pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
-    let stopping = host.env.tasks.stopping();
     // Take the baseline for clock jump detection now, not at the first tick.
     host.env.now();
     let mut agreed = None;
     loop {
         tokio::select! {
-            () = stopping.cancelled() => return,
-            () = host.env.sleep(host.options.tick_every) => {}
+            is_running = host.env.after(host.options.tick_every) => if !is_running { return },
             () = host.trim_due.notified() => {}
         }
-        if let Some(Err(error)) = stopping.run_until_cancelled(crate::trim::catch_up(&host)).await {
+        if let Some(Err(error)) = host.env.tasks.until_stopped(crate::trim::catch_up(&host)).await {
             tracing::warn!(group = %host.id(), %error, "failed to apply a trim; will retry");
         }
         expire(&host, &router, &mut agreed).await;
-        if let Some(Err(error)) = stopping.run_until_cancelled(crate::forget_shards::forget_shards(&host)).await {
+        if let Some(Err(error)) = host.env.tasks.until_stopped(crate::forget_shards::forget_shards(&host)).await {
             tracing::warn!(group = %host.id(), %error, "failed to remove expired shards; will retry");
         }
     }

@@ -120,9 +120,8 @@ fn dispatcher_of(host: &Arc<HostedGroup>, key: QueueKey) -> mpsc::Sender<(Call, 
     let (sender, mut calls) = mpsc::channel(CALLS_MAX);
     let own = Arc::clone(host);
     dispatchers.insert(key, sender.clone());
-    host.env.tasks.spawn("queue", OnFailure::ShutDown, async move {
-        let stopping = own.env.tasks.stopping();
-        if let Some(Err(error)) = stopping.run_until_cancelled(run(&own, key, &mut calls)).await {
+    host.env.tasks.spawn_until_stopped("queue", OnFailure::ShutDown, async move {
+        if let Err(error) = run(&own, key, &mut calls).await {
             tracing::debug!(group = %own.id(), queue = %AttachmentId(key.id), %error, "queue dispatcher ended");
         }
     });

@@ -38,7 +38,7 @@ pub(crate) fn is_pending_child(map: &ShardMap, group: GroupId) -> bool {
 #[derive(Default)]
 pub(crate) struct Splits {
     /// The newest child, and how far its seed on this node is.
-    seed: watch::Sender<Option<(GroupId, Progress)>>,
+    seed: watch::Sender<Option<(GroupId, SeedProgress)>>,
     /// Held by the leader's task.
     leading: Arc<tokio::sync::Mutex<()>>,
     /// That task takes the write lock to hold the group's writes.
@@ -49,7 +49,7 @@ pub(crate) struct Splits {
     cancelled: Mutex<Option<(GroupId, String)>>,
 }
 
-enum Progress {
+enum SeedProgress {
     Forking,
     /// It has applied the parent's log up to this index.
     Following(u64),
@@ -60,10 +60,10 @@ enum Progress {
 impl Splits {
     /// Whether a seed still reads the parent's log.
     pub fn needs_log(&self) -> bool {
-        matches!(*self.seed.borrow(), Some((_, Progress::Forking | Progress::Following(_))))
+        matches!(*self.seed.borrow(), Some((_, SeedProgress::Forking | SeedProgress::Following(_))))
     }
 
-    fn report(&self, child: GroupId, progress: Progress) {
+    fn report(&self, child: GroupId, progress: SeedProgress) {
         self.seed.send_modify(|seed| {
             if seed.as_ref().is_none_or(|(newest, _)| *newest <= child) {
                 *seed = Some((child, progress));
@@ -73,11 +73,11 @@ impl Splits {
 
     /// Waits until the seed has reached `index`, is complete, or has failed.
     async fn await_seed(&self, child: GroupId, index: u64) -> SplitVerdict {
-        let verdict = |seed: &Option<(GroupId, Progress)>| match seed.as_ref().filter(|(own, _)| *own == child) {
-            Some((_, Progress::Following(applied))) if *applied >= index => SplitVerdict::Finished,
-            Some((_, Progress::Complete)) => SplitVerdict::Finished,
-            Some((_, Progress::Failed(reason))) => SplitVerdict::Cancelled { reason: reason.clone() },
-            Some((_, Progress::Forking | Progress::Following(_))) | None => SplitVerdict::Pending,
+        let verdict = |seed: &Option<(GroupId, SeedProgress)>| match seed.as_ref().filter(|(own, _)| *own == child) {
+            Some((_, SeedProgress::Following(applied))) if *applied >= index => SplitVerdict::Finished,
+            Some((_, SeedProgress::Complete)) => SplitVerdict::Finished,
+            Some((_, SeedProgress::Failed(reason))) => SplitVerdict::Cancelled { reason: reason.clone() },
+            Some((_, SeedProgress::Forking | SeedProgress::Following(_))) | None => SplitVerdict::Pending,
         };
         let mut seed = self.seed.subscribe();
         drop(tokio::time::timeout(SEED_WAIT, seed.wait_for(|seed| verdict(seed) != SplitVerdict::Pending)).await);

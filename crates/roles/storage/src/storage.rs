@@ -21,7 +21,7 @@ use anabranch_cluster::{
 use anabranch_consensus::GroupOptions;
 use anabranch_metric_store::{Minute, decode, encode};
 use anabranch_runtime::{Env, OnFailure};
-use anabranch_types::{Counter, GroupId, NodeId, RecordMark, ReplicaId, ShardId, StreamUid};
+use anabranch_types::{Counter, GroupId, NodeId, RecordMark, ReplicaId, ShardId, StreamUid, is_majority};
 use anabranch_walog::GroupLog;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -57,7 +57,7 @@ impl Storage {
         let flusher = flush_largest::run(Arc::clone(&groups), env.clone(), options.clone());
         env.tasks.spawn("flush_largest", OnFailure::ShutDown, flusher);
         let receipts = receipts::run(Arc::clone(&groups), env.clone(), options.clone());
-        env.tasks.spawn("receipts", OnFailure::ShutDown, receipts);
+        env.tasks.spawn_until_stopped("receipts", OnFailure::ShutDown, receipts);
 
         Storage {
             groups,
@@ -122,7 +122,7 @@ impl Storage {
         let router = Router::clone(&shared_router);
         env.tasks.spawn("flush", OnFailure::ShutDown, maintenance::upkeep(Arc::clone(host)));
         env.tasks.spawn("tick", OnFailure::ShutDown, maintenance::tick(Arc::clone(host), router));
-        env.tasks.spawn("indexing", OnFailure::ShutDown, maintenance::indexing::run(Arc::clone(host)));
+        env.tasks.spawn_until_stopped("indexing", OnFailure::ShutDown, maintenance::indexing::run(Arc::clone(host)));
         env.tasks.spawn("reclaim", OnFailure::ShutDown, maintenance::reclaim::run(Arc::clone(host)));
         env.tasks.spawn("tier", OnFailure::ShutDown, crate::tier::run(Arc::clone(host)));
 
@@ -140,10 +140,7 @@ impl Storage {
     pub(crate) fn start_scrub(self: &Arc<Self>) {
         let Some(options) = self.options.scrub.clone() else { return };
         let scrub = scrub::run(Arc::clone(self), options, self.env.clone());
-        let stopping = self.env.tasks.stopping();
-        self.env.tasks.spawn("scrub", OnFailure::Log, async move {
-            stopping.run_until_cancelled(scrub).await;
-        });
+        self.env.tasks.spawn_until_stopped("scrub", OnFailure::Log, scrub);
     }
 
     /// The node's object storage, if it has one.
@@ -246,18 +243,17 @@ async fn watch(
     groups: &Groups,
     stopped: &StoppedReplicas,
 ) -> Result<(), GroupStopped> {
-    let stopping = host.env.tasks.stopping();
-    let Some(reason) = stopping.run_until_cancelled(host.group.stopped()).await else { return Ok(()) };
+    let Some(reason) = host.env.tasks.until_stopped(host.group.stopped()).await else { return Ok(()) };
     let status = host.group.status();
-    let others = status.voters.iter().filter(|voter| **voter != status.replica).count();
-    if 2 * others <= status.voters.len() || !stopped::is_corrupt(log, &*host.current.load().store) {
+    let can_continue = is_majority(&status.voters, |voter| **voter != status.replica);
+    if !can_continue || !stopped::is_corrupt(log, &*host.current.load().store) {
         return Err(GroupStopped { group: host.id(), reason });
     }
 
     // In this order, so that `Hosting` never sees the replica as missing.
     stopped.insert(host.id(), status.replica, &reason);
     groups.write().remove(&host.id());
-    stopping.cancel();
+    host.env.tasks.stopping().cancel();
     metrics::unflushed(host.id(), 0);
     host.options.queues.report(host.id(), 0);
     host.group.shutdown().await;

@@ -143,13 +143,13 @@ impl Tier {
 pub(crate) fn start(hosting: &Hosting) {
     let hosting = hosting.clone();
     let Some(tier) = hosting.storage.own_tier() else {
-        hosting.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
-            hosting.env.tasks.stopping().run_until_cancelled(absent::run(&hosting)).await;
+        hosting.env.clone().tasks.spawn_until_stopped("tier", OnFailure::ShutDown, async move {
+            absent::run(&hosting).await;
         });
         return;
     };
     tier.metadata.get_or_init(|| Arc::downgrade(&hosting.metadata));
-    tier.env.clone().tasks.spawn("tier", OnFailure::ShutDown, async move {
+    tier.env.clone().tasks.spawn_until_stopped("tier", OnFailure::ShutDown, async move {
         let work = futures::future::join5(
             futures::future::join(marker::run(&hosting, &tier), survey::run(&hosting, &tier)),
             presence::run(&hosting, &tier),
@@ -157,7 +157,7 @@ pub(crate) fn start(hosting: &Hosting) {
             sweep::run(&hosting, &tier),
             tier.cache.run(),
         );
-        tier.env.tasks.stopping().run_until_cancelled(work).await;
+        work.await;
     });
 }
 
@@ -167,7 +167,7 @@ pub(crate) async fn run(host: Arc<HostedGroup>) {
     let leader = Leader { host: &host, tier, view };
     let work =
         futures::future::join4(upload::run(leader), release::run(leader), removal::run(leader), extension::run(leader));
-    host.env.tasks.stopping().run_until_cancelled(work).await;
+    host.env.tasks.until_stopped(work).await;
     tier.status.forget_group(host.id());
     crate::metrics::tier_usage(host.id(), 0, 0, 0);
 }

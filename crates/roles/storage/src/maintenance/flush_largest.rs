@@ -20,13 +20,11 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 /// Flushes the largest group whenever all groups together hold `flush_after_bytes`. Runs until the node stops.
 pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>, env: Env, options: StorageOptions) {
     let StorageOptions { flush_after_bytes, flush_check_interval: check_interval, .. } = options;
-    let stopping = env.tasks.stopping();
     let mut left_bytes = flush_after_bytes;
     loop {
         let fills_within = Duration::from_millis(left_bytes / BYTES_PER_MILLISECOND_MAX);
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = env.sleep(fills_within.clamp(CHECK_INTERVAL_MIN.min(check_interval), check_interval)) => {}
+        if !env.after(fills_within.clamp(CHECK_INTERVAL_MIN.min(check_interval), check_interval)).await {
+            return;
         }
         let hosts: Vec<_> = groups.read().values().cloned().collect();
         let sizes = hosts.iter().map(|host| (unflushed_bytes(host), host));

@@ -16,16 +16,8 @@ use std::time::Duration;
 /// The pause after each bucket, which leaves the disk to clients.
 const BUCKET_PAUSE: Duration = Duration::from_millis(100);
 
-/// Works whenever this replica leads. Ends once every bucket is indexed, or when the node stops.
+/// Works whenever this replica leads. Ends once every bucket is indexed.
 pub(crate) async fn run(host: Arc<HostedGroup>) {
-    let stopping = host.env.tasks.stopping();
-    tokio::select! {
-        () = stopping.cancelled() => {}
-        () = index_all(&host) => {}
-    }
-}
-
-async fn index_all(host: &HostedGroup) {
     loop {
         let (has_extents, newest) = {
             let shared = host.current.load();
@@ -34,8 +26,8 @@ async fn index_all(host: &HostedGroup) {
         };
         let step = match (has_extents, newest) {
             (true, None) => return,
-            (true, Some(bucket)) => index(host, bucket).await,
-            (false, _) => enable(host).await,
+            (true, Some(bucket)) => index(&host, bucket).await,
+            (false, _) => enable(&host).await,
         };
         let pause = match step {
             Ok(()) => BUCKET_PAUSE,

@@ -14,9 +14,8 @@ use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Sets the limit that each group's next puts carry. Runs until the node stops.
+/// Sets the limit that each group's next puts carry.
 pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>, env: Env, options: StorageOptions) {
-    let stopping = env.tasks.stopping();
     let mut sizes = BTreeMap::new();
     // The window starts when the feature level allows receipts. A node that has no catalog yet sees level 0.
     let mut window_max = Duration::MAX;
@@ -24,10 +23,7 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
         let level = options.view.as_ref().map_or(0, |view| view.load().feature_level);
         let is_off = (1..IDEMPOTENCE_LEVEL).contains(&level);
         window_max = if is_off { Duration::ZERO } else { window_max.saturating_add(CHECK_INTERVAL) };
-        tokio::select! {
-            () = stopping.cancelled() => return,
-            () = env.tick(CHECK_INTERVAL) => {}
-        }
+        env.tick(CHECK_INTERVAL).await;
         let hosts = groups.read().clone();
         let size = |(id, host): (&GroupId, &Arc<HostedGroup>)| {
             Some((*id, export(host, window_max).or(sizes.get(id).copied())?))

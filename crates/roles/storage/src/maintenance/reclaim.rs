@@ -41,12 +41,8 @@ struct Usage {
 
 /// Rewrites buckets until the node stops.
 pub(crate) async fn run(host: Arc<HostedGroup>) {
-    let stopping = host.env.tasks.stopping();
     metrics::buckets(host.id(), host.current.load().state.read().buckets().count(), 0);
-    tokio::select! {
-        () = stopping.cancelled() => {}
-        () = reclaim_all(&host) => {}
-    }
+    host.env.tasks.until_stopped(reclaim_all(&host)).await;
     metrics::buckets(host.id(), 0, 0);
 }
 

@@ -209,7 +209,7 @@ fn linger(puts: usize, bytes: u64, took: Duration) -> Option<Duration> {
 impl Drop for InFlightSlot {
     fn drop(&mut self) {
         let mut state = self.host.batches.state.lock();
-        if self.host.env.tasks.stopping().is_cancelled() {
+        if self.host.env.tasks.is_stopping() {
             state.waiting.clear();
             state.waiting_bytes = 0;
         }

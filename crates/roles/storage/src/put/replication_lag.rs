@@ -28,7 +28,7 @@ impl ReplicationLag {
         let status = status();
         let is_majority = |counts: &dyn Fn(&Progress) -> bool| {
             let others = status.progress.iter().filter(|other| status.voters.contains(&other.replica) && counts(other));
-            2 * (1 + others.count()) > status.voters.len()
+            1 + others.count() >= anabranch_types::majority(status.voters.len())
         };
         if status.term != self.term || is_majority(&|other| other.matched_index >= self.index) {
             *self = ReplicationLag { index: status.last_index, term: status.term, sampled_at: now };

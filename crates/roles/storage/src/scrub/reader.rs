@@ -49,8 +49,7 @@ pub(super) async fn read_on(
             }
         }
     };
-    let stopping = host.env.tasks.stopping();
-    match stopping.run_until_cancelled(futures::future::join(read, pace)).await {
+    match host.env.tasks.until_stopped(futures::future::join(read, pace)).await {
         Some((Err(NodeError::Unavailable(reason)), ())) => {
             tracing::warn!(group = %host.id(), reason = reason.to_string(), "cannot verify the files of a replica; will retry");
             Err(NodeError::Unavailable(reason))

@@ -46,8 +46,9 @@ impl Verifications {
     }
 
     async fn run(&self, host: &HostedGroup) {
-        let (group, replica, stopping) = (host.id(), host.group.replica_id(), host.env.tasks.stopping());
-        if let Some(Ok(())) = stopping.run_until_cancelled(self.read_all(host)).await {
+        let group = host.id();
+        let replica = host.group.replica_id();
+        if let Some(Ok(())) = host.env.tasks.until_stopped(self.read_all(host)).await {
             tracing::info!(%group, %replica, "the replica is intact");
             self.expiries.lock().insert(replica, Some(host.env.clock.monotonic() + VALID_FOR));
         } else {

@@ -91,15 +91,12 @@ fn verdict(host: &HostedGroup, child: GroupId) -> SplitVerdict {
 fn spawn(host: &Arc<HostedGroup>, child: GroupId) {
     let Ok(leading) = Arc::clone(&host.splits.leading).try_lock_owned() else { return };
     let own = Arc::clone(host);
-    host.env.tasks.spawn("split", OnFailure::ShutDown, async move {
-        let work = async {
-            if let Err(Stop::Cancel(reason)) = lead(&own, child).await
-                && let Err(error) = cancel(&own, child, reason).await
-            {
-                tracing::debug!(group = %own.id(), %child, %error, "the next leader decides the split");
-            }
-        };
-        own.env.tasks.stopping().run_until_cancelled(work).await;
+    host.env.tasks.spawn_until_stopped("split", OnFailure::ShutDown, async move {
+        if let Err(Stop::Cancel(reason)) = lead(&own, child).await
+            && let Err(error) = cancel(&own, child, reason).await
+        {
+            tracing::debug!(group = %own.id(), %child, %error, "the next leader decides the split");
+        }
         drop(leading);
     });
 }

@@ -3,7 +3,7 @@
 //! The seed is a fork of the parent's store that follows the parent's log. All slow work thus precedes the freeze, which
 //! waits only for the child's log. A seed is attempted once, and only the catalog has its files deleted (D8).
 
-use super::{Progress, is_pending_child};
+use super::{SeedProgress, is_pending_child};
 use crate::hosted_group::{HostParts, HostedGroup};
 use crate::hosting::{FilesError, Hosting};
 use crate::machine::{ShardMachine, applied_in};
@@ -59,7 +59,7 @@ impl Hosting {
             };
             let Some(parent) = self.storage.hosted(split.parent) else { continue };
             seeds.insert(child, true);
-            parent.splits.report(child, Progress::Forking);
+            parent.splits.report(child, SeedProgress::Forking);
             let hosting = self.clone();
             let split = split.clone();
             let map = Arc::clone(map);
@@ -72,7 +72,7 @@ impl Hosting {
                     }
                     Err(error) => {
                         tracing::debug!(group = %split.parent, %child, %error, "a split gets no seed from this node");
-                        parent.splits.report(child, Progress::Failed(error.to_string()));
+                        parent.splits.report(child, SeedProgress::Failed(error.to_string()));
                     }
                 }
                 hosting.storage.seeds.0.lock().insert(child, false);
@@ -118,7 +118,7 @@ impl Hosting {
         parent.group.fork_log(Fork { log: parts.log.clone(), leader, flushed, last, command, members }).await?;
         let log = parts.log.clone();
         let machine = blocking(move || replay(&log, &mut machine, &mut |_| true).map(|_| machine)).await??;
-        parent.splits.report(child, Progress::Complete);
+        parent.splits.report(child, SeedProgress::Complete);
         tracing::debug!(group = %split.parent, %child, index = last.index, "seeded the child of a split");
         if own.id == leader {
             // The other members run by the time of the verdict. A failed attempt to reach them would delay the next.
@@ -162,7 +162,7 @@ impl Hosting {
         let group = seed.group.clone();
         let child = group.id();
         let decided = self.view.wait(|view| !is_pending_child(&view.map, child));
-        let view = self.env.tasks.stopping().run_until_cancelled(decided).await;
+        let view = self.env.tasks.until_stopped(decided).await;
         let is_placed = view.filter(|view| !view.map.is_halted(child)).is_some_and(|view| {
             let own = view.map.group(child).and_then(|row| row.replica_on(self.node));
             own.is_some_and(|own| own.id == group.replica_id())
@@ -174,7 +174,7 @@ impl Hosting {
         let host = self.storage.host_seed(seed, self.router.clone());
         self.connect(&host);
         tracing::info!(group = %child, replica = %group.replica_id(), "replica started");
-        self.env.tasks.stopping().run_until_cancelled(self.env.sleep(FIRST_ELECTION)).await;
+        self.env.after(FIRST_ELECTION).await;
         group.enable_elections();
     }
 }
@@ -208,7 +208,7 @@ async fn follow(
             let is_exact = machine.applied().last.map(|last| last.index) == frozen_at;
             return if is_exact { Ok(machine) } else { Err("the copy was taken after the freeze".into()) };
         }
-        parent.splits.report(child, Progress::Following(applied));
+        parent.splits.report(child, SeedProgress::Following(applied));
         let more = parent.group.wait_status(|status| status.applied_index > Some(applied));
         more.await.map_err(|_| "the replica has stopped")?;
     }

@@ -484,7 +484,7 @@ impl Cache {
                     cache.env.sleep(FAULT_KEPT_FOR).await;
                 }
             };
-            cache.env.tasks.stopping().run_until_cancelled(fetch).await;
+            cache.env.tasks.until_stopped(fetch).await;
             // In this order, so that a woken caller that starts over gets a new fetch.
             cache.contents.lock().fetches.remove(&key);
             let _ = own.set(Ok(()));
