@@ -44,7 +44,7 @@ pub(crate) async fn upkeep(host: Arc<HostedGroup>) {
         crate::queues::maintain(&host);
         crate::split::cancel_abandoned(&host);
 
-        metrics::unflushed(host.id(), flush_largest::unflushed_bytes(&host));
+        metrics::unflushed(host.id().to_string()).set(flush_largest::unflushed_bytes(&host) as f64);
         // A flush lets the log be purged. Compare indexes, not bytes: an entry that writes no bytes still pins the log.
         let status = host.group.status();
         let pinning = status.applied_index > status.flushed_index;

@@ -41,7 +41,8 @@ impl ScrubOptions {
 
 /// Scrubs the replicas of `storage` until the future is dropped. They must have started.
 pub(crate) async fn run(storage: Arc<Storage>, options: ScrubOptions, env: Env) {
-    metrics::scrub_started();
+    // Export the count before the first pass ends, which can take days.
+    metrics::scrub_passes().increment(0);
     env.sleep(START_DELAY).await;
     let (fs, file) = (Arc::clone(&env.fs), options.position_file.clone());
     let mut position = blocking(move || Position::load(&*fs, &file)).await.ok().flatten().unwrap_or_default();
@@ -54,7 +55,7 @@ pub(crate) async fn run(storage: Arc<Storage>, options: ScrubOptions, env: Env) 
             tracing::debug!(%error, "cannot save the position of the scrub");
         }
         if has_finished {
-            metrics::scrub_finished();
+            metrics::scrub_passes().increment(1);
             tracing::debug!("the scrub has read every replica");
             env.sleep(options.rest()).await;
         }

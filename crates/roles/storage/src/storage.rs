@@ -164,7 +164,7 @@ impl Storage {
         if let Err(left) = host.env.tasks.shutdown(REMOVE_TIMEOUT).await {
             tracing::warn!(%group, %left, "aborted tasks of a removed replica that did not stop in time");
         }
-        metrics::unflushed(group, 0);
+        metrics::unflushed(group.to_string()).set(0);
         self.options.queues.report(group, 0);
         host.group.shutdown().await;
     }
@@ -254,7 +254,7 @@ async fn watch(
     stopped.insert(host.id(), status.replica, &reason);
     groups.write().remove(&host.id());
     host.env.tasks.stopping().cancel();
-    metrics::unflushed(host.id(), 0);
+    metrics::unflushed(host.id().to_string()).set(0);
     host.options.queues.report(host.id(), 0);
     host.group.shutdown().await;
     Ok(())

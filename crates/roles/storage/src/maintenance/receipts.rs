@@ -38,7 +38,8 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
 fn export(host: &HostedGroup, window_max: Duration) -> Option<u64> {
     let shared = host.current.load();
     let state = shared.state.try_read().filter(|state| state.policy().is_some())?;
-    metrics::receipts(host.id(), state.receipt_window(host.env.now()).min(window_max), state.receipt_bytes());
+    metrics::idempotence_window(host.id().to_string()).set(state.receipt_window(host.env.now()).min(window_max));
+    metrics::receipt_bytes(host.id().to_string()).set(state.receipt_bytes() as f64);
     Some(state.receipt_bytes())
 }
 

@@ -41,9 +41,9 @@ struct Usage {
 
 /// Rewrites buckets until the node stops.
 pub(crate) async fn run(host: Arc<HostedGroup>) {
-    metrics::buckets(host.id(), host.current.load().state.read().buckets().count(), 0);
+    metrics::bucket_usage(host.id(), host.current.load().state.read().buckets().count(), 0);
     host.env.tasks.until_stopped(reclaim_all(&host)).await;
-    metrics::buckets(host.id(), 0, 0);
+    metrics::bucket_usage(host.id(), 0, 0);
 }
 
 async fn reclaim_all(host: &HostedGroup) {
@@ -89,7 +89,7 @@ async fn reclaim_one(
 ) -> Result<bool, StoreError> {
     measure_changed(host, shared, usages).await?;
     let garbage_bytes: u64 = usages.values().map(|usage| usage.garbage_bytes).sum();
-    metrics::buckets(host.id(), shared.state.read().buckets().count(), garbage_bytes);
+    metrics::bucket_usage(host.id(), shared.state.read().buckets().count(), garbage_bytes);
     publish(shared, usages);
     let due = usages.iter_mut().filter(|(_, usage)| usage.garbage_bytes > 0);
     let due = due.min_by_key(|(bucket, usage)| (check_space(host, **bucket, usage.kept_bytes).is_err(), **bucket));

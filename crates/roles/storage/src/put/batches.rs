@@ -326,7 +326,8 @@ async fn propose_entry(
         // A freeze has overtaken the entry. The callers retry, and are held until the verdict.
         return Err(NodeError::NotLeader { group: host.id(), leader: None });
     }
-    metrics::entry_applied(bytes);
+    metrics::put_entries().increment(1);
+    metrics::put_bytes().increment(bytes as u64);
 
     let corrupt = |reason: String| NodeError::Corrupt { reason };
     let outcomes = decode_put_outcome(&proposed.outcome).map_err(|malformed| corrupt(malformed.to_string()))?;

@@ -37,7 +37,8 @@ impl QueueMemory {
             0 => self.counts.lock().remove(&group),
             _ => self.counts.lock().insert(group, count),
         };
-        metrics::queue_records(group, count, self.records_max(group));
+        metrics::queue_records_max(group.to_string()).set(self.records_max(group) as f64);
+        metrics::queue_records(group.to_string()).set(count as f64);
     }
 
     /// What the other groups leave to this one.

@@ -250,7 +250,7 @@ impl<'h> Reader<'h> {
                 let from = from.bits();
                 let until = next.bits();
                 tracing::error!(%queue, %shard, from, until, reason, "a queue skips records that no replica can read");
-                metrics::queue_skipped_range();
+                metrics::queue_skips().increment(1);
                 Some(skipped_to(next))
             }
             Err(NodeError::Moved { .. }) => None,

@@ -56,7 +56,7 @@ impl ReadBudget {
         {
             return error;
         }
-        metrics::read_throttled();
+        metrics::reads_throttled().increment(1);
         throttle
     }
 

@@ -49,8 +49,10 @@ pub(crate) async fn read(host: &HostedGroup, read: GrantedRead) -> Result<ReadRe
 
     let bytes = reply.records.counted_bytes();
     host.count_read(request.shard, bytes);
-    let count = if host.group.is_leader() { metrics::read_served } else { metrics::follower_read_served };
-    count(reply.records.len(), bytes);
+    metrics::read_served(reply.records.len(), bytes);
+    if !host.group.is_leader() {
+        metrics::follower_read_bytes().increment(bytes);
+    }
     Ok(reply)
 }
 

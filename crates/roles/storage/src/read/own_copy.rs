@@ -30,7 +30,7 @@ pub(crate) async fn read_replica(host: &HostedGroup, request: ReadRequest) -> Re
 /// For reads without a budget, which would do the counting.
 pub(super) fn count_throttled(error: &NodeError) {
     if matches!(error, NodeError::Throttled { .. }) {
-        metrics::read_throttled();
+        metrics::reads_throttled().increment(1);
     }
 }
 

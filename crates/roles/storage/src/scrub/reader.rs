@@ -62,7 +62,7 @@ pub(super) async fn read_on(
 /// Reads until the column family ends or `pieces` closes. Waits for `pieces` to accept the size of each piece.
 fn read_pieces(store: &dyn Store, place: Place, pieces: &mpsc::Sender<u64>) -> Result<Option<Place>, NodeError> {
     let is_accepted = |bytes: u64| {
-        metrics::scrubbed(bytes);
+        metrics::scrubbed_bytes().increment(bytes);
         pieces.blocking_send(bytes).is_ok()
     };
     let mut bytes = 0;

@@ -27,7 +27,8 @@ impl Hold<'_> {
 
 impl Drop for Hold<'_> {
     fn drop(&mut self) {
-        metrics::split_held(self.elapsed());
+        metrics::split_holds().increment(1);
+        metrics::split_held().set(self.elapsed());
     }
 }
 

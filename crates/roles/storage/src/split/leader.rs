@@ -61,7 +61,7 @@ pub(super) async fn cancel(host: &HostedGroup, child: GroupId, reason: String) -
         log(host, &Split::Cancel { child }).await?;
         if host.split_stage(child) == Some(SplitStage::Cancelled) {
             tracing::info!(group = %host.id(), %child, reason, "the group cancelled a split");
-            metrics::split_ended("cancelled");
+            metrics::splits("cancelled").increment(1);
         }
     }
     Ok(verdict(host, child))
@@ -127,7 +127,7 @@ async fn lead(host: &HostedGroup, child: GroupId) -> Result<(), Stop> {
     log(host, &Split::Finish { child }).await?;
     if host.split_stage(child) == Some(SplitStage::Finished) {
         tracing::info!(group = %host.id(), %child, held = ?hold.elapsed(), "the group finished a split");
-        metrics::split_ended("finished");
+        metrics::splits("finished").increment(1);
         host.forget_absent_shards();
     }
     Ok(())

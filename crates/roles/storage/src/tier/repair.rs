@@ -75,7 +75,7 @@ pub(super) async fn repair(
         let object = built.map_err(|error| error.to_string())?;
 
         tier.objects.upload(&object).await?;
-        metrics::tier_repaired();
+        metrics::tier_repairs().increment(1);
         tracing::warn!(key = name.key(), reason, "uploaded an object to the tier again");
         previous = Some(object.header.last());
         bytes += object.plain_bytes;

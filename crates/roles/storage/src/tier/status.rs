@@ -190,7 +190,7 @@ impl Status {
         let of_reads =
             unreadable.values().map(|(_, failure)| failure).chain(stalled.values().filter(|one| one.is_lasting()));
         let fault = failures.values().chain(of_reads).next().map(|failure| failure.text.clone());
-        metrics::tier_failing(fault.is_some());
+        metrics::tier_failing().set(u8::from(fault.is_some()));
         fault
     }
 }
