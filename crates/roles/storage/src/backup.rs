@@ -4,6 +4,7 @@ pub(crate) mod contents;
 mod export;
 
 use crate::coordination;
+use crate::error::corrupt;
 use crate::hosted_group::HostedGroup;
 use crate::tier::{Lookup, references};
 use anabranch_catalog::COMPRESSION_LEVEL;
@@ -123,8 +124,4 @@ async fn propose(host: &HostedGroup, command: Bytes) -> Result<(), NodeError> {
         Outcome::Rejected(rejection) => Err(corrupt(format!("group {} rejected an import: {rejection}", host.id()))),
         _ => Ok(()),
     }
-}
-
-fn corrupt(reason: impl ToString) -> NodeError {
-    NodeError::Corrupt { reason: reason.to_string() }
 }

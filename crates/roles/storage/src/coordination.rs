@@ -12,6 +12,7 @@ mod turns;
 pub(crate) use export::export;
 pub(crate) use state::CoordinationState;
 
+use crate::error::unknown;
 use crate::hosted_group::HostedGroup;
 use anabranch_catalog::TABLE_WORK_LEVEL;
 use anabranch_cluster::{NodeError, Router, ViewWatch};
@@ -183,7 +184,7 @@ async fn holding<P: Send + 'static, T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<(T, P), NodeError> {
     let done = anabranch_runtime::blocking(move || (work(), permit));
-    done.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
+    done.await.map_err(unknown)
 }
 
 async fn renew(host: &HostedGroup, key: &GroupKey, worker: WorkerId) -> Result<(), NodeError> {

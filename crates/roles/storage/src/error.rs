@@ -50,6 +50,14 @@ pub(crate) struct GroupStopped {
     pub reason: String,
 }
 
+pub(crate) fn corrupt(reason: impl ToString) -> NodeError {
+    NodeError::Corrupt { reason: reason.to_string() }
+}
+
+pub(crate) fn unknown(reason: impl ToString) -> NodeError {
+    NodeError::Unknown { reason: reason.to_string() }
+}
+
 /// Reports corruption only if the engine detected it. Intact data is also unreadable when the process is out of file
 /// descriptors or the disk is briefly unavailable.
 pub(crate) fn store_failed(error: StoreError) -> NodeError {

@@ -2,7 +2,7 @@
 
 use crate::config::StorageOptions;
 use crate::coordination::Coordination;
-use crate::error::{HostError, join_failed};
+use crate::error::{HostError, corrupt, join_failed, unknown};
 use crate::limits::budgets::Budgets;
 use crate::limits::consumption;
 use crate::limits::loads::Loads;
@@ -268,7 +268,7 @@ impl HostedGroup {
     /// Proposes a command other than Put. It must either free space or have passed `check_writable`.
     pub(crate) async fn propose(&self, command: Bytes) -> Result<Outcome, NodeError> {
         let proposed = self.when_thawed(|| self.group.propose_freeing(command.clone())).await?;
-        Outcome::decode(&proposed.outcome).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
+        Outcome::decode(&proposed.outcome).map_err(corrupt)
     }
 
     pub(crate) fn propose_failed(&self, error: ProposeError) -> NodeError {
@@ -306,7 +306,7 @@ impl HostedGroup {
             rejected @ (TransferError::Behind { .. } | TransferError::NotVoter { .. }) => {
                 NodeError::unavailable(rejected)
             }
-            failed @ TransferError::Failed { .. } => NodeError::Unknown { reason: failed.to_string() },
+            failed @ TransferError::Failed { .. } => unknown(failed),
         })
     }
 
@@ -330,8 +330,7 @@ impl HostedGroup {
             let _ = reply.send(read_or_hand_over(&group, &shared, read).await);
         });
 
-        let found =
-            receiver.await.unwrap_or_else(|_| Err(NodeError::Unknown { reason: "the replica is stopping".to_owned() }));
+        let found = receiver.await.unwrap_or_else(|_| Err(unknown("the replica is stopping")));
         if matches!(found, Err(NodeError::Corrupt { .. })) {
             self.check_leader()?;
         }

@@ -1,5 +1,6 @@
 //! Finds the counter at which a LATEST or AT_TIMESTAMP iterator begins.
 
+use crate::error::corrupt;
 use crate::hosted_group::HostedGroup;
 use crate::read::{read_any_copy, run_search, scan_permits};
 use crate::tier::{FETCH_WAIT, Lookup};
@@ -112,7 +113,7 @@ async fn search_any_copy(
         }
         let key = key.map(|key| key.encode());
         let found = search.found(key.as_ref().map(|key| &key[..]));
-        found.map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
+        found.map_err(corrupt)?;
     }
     Ok(search.result())
 }

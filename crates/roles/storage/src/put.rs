@@ -10,6 +10,7 @@ pub(crate) mod plaintext;
 mod replication_lag;
 pub(crate) mod routing;
 
+use crate::error::{corrupt, unknown};
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use admission::AdmittedPut;
@@ -53,7 +54,7 @@ async fn until_readable(host: &HostedGroup, results: &[Vec<RecordResult>]) -> Re
     };
     if results.iter().flatten().any(is_unpublished) {
         // Any other error would mean that the records were not written.
-        Box::pin(host.read_barrier()).await.map_err(|error| NodeError::Unknown { reason: error.to_string() })?;
+        Box::pin(host.read_barrier()).await.map_err(unknown)?;
     }
     Ok(())
 }
@@ -105,7 +106,7 @@ async fn write(
             Ok(all_too_old(&admitted))
         }
         RequestOutcome::Items(_) | RequestOutcome::Overlap => {
-            Err(NodeError::Corrupt { reason: "the put outcome does not match its request".to_owned() })
+            Err(corrupt("the put outcome does not match its request"))
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::config::StorageOptions;
 use crate::coordination;
-use crate::error::{GroupStopped, HostError};
+use crate::error::{GroupStopped, HostError, unknown};
 use crate::hosted_group::{HostParts, HostedGroup};
 use crate::limits::loads;
 use crate::maintenance::{flush_largest, receipts};
@@ -323,7 +323,7 @@ impl StorageNode for Storage {
             let host = self.host_of(group)?;
             // Takes time proportional to the number of shards.
             let reported = anabranch_runtime::blocking(move || loads::loads(&host, &streams));
-            reported.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })?
+            reported.await.map_err(unknown)?
         })
     }
 
@@ -362,7 +362,7 @@ impl StorageNode for Storage {
             let query = decode(&query).map_err(NodeError::unavailable)?;
             // A listing scans every series.
             let reply = anabranch_runtime::blocking(move || encode(&store.query(&query, now)).into());
-            reply.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
+            reply.await.map_err(unknown)
         })
     }
 
@@ -390,7 +390,7 @@ impl StorageNode for Storage {
         let env = self.env.clone();
         Box::pin(async move {
             let measured = anabranch_runtime::blocking(move || measure(&groups, &traffic, &env, detail));
-            measured.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
+            measured.await.map_err(unknown)
         })
     }
 
@@ -416,7 +416,7 @@ impl StorageNode for Storage {
                     hash: state.hash() ^ coordination.hash() ^ queues.hash(),
                 }
             });
-            hashed.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
+            hashed.await.map_err(unknown)
         })
     }
 }

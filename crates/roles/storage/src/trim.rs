@@ -1,6 +1,6 @@
 //! The leader's part of a trim: it finds each shard's cut, and logs the cuts that the catalog has committed.
 
-use crate::error::store_failed;
+use crate::error::{corrupt, store_failed};
 use crate::hosted_group::HostedGroup;
 use crate::locate::locate;
 use crate::queues::expiry::Undelivered;
@@ -84,9 +84,7 @@ pub(crate) fn end_chunk(
         ControlFlow::Break(())
     });
     match scanned {
-        Ok(()) | Err(StoreError::UnknownBucket { .. }) => {
-            found.transpose().map_err(|error| NodeError::Corrupt { reason: error.to_string() })
-        }
+        Ok(()) | Err(StoreError::UnknownBucket { .. }) => found.transpose().map_err(corrupt),
         Err(error) => Err(store_failed(error)),
     }
 }

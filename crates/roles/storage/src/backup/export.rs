@@ -1,7 +1,7 @@
 //! Reads a shard's chunks from one replica, a page at a time.
 
-use super::{PAGE_BYTES, corrupt};
-use crate::error::store_failed;
+use super::PAGE_BYTES;
+use crate::error::{corrupt, store_failed};
 use crate::hosted_group::HostedGroup;
 use crate::read::{corrupt_range, scan_permits};
 use crate::shared_state::SharedState;

@@ -3,6 +3,7 @@
 //! An expensive request needs a [`Turn`] and gets an entry of its own, so a cheap one waits for at most one of them.
 
 use super::turns::Turn;
+use crate::error::{corrupt, unknown};
 use crate::hosted_group::HostedGroup;
 use anabranch_catalog::{TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL};
 use anabranch_cluster::{NodeError, ViewWatch};
@@ -44,7 +45,7 @@ impl Batcher {
         let (reply, result) = oneshot::channel();
         // A failed send drops `reply`, which the next line reports.
         drop(self.0.send(Waiting { request, turn, reply }).await);
-        result.await.unwrap_or_else(|_| Err(NodeError::Unknown { reason: "the replica is stopping".to_owned() }))
+        result.await.unwrap_or_else(|_| Err(unknown("the replica is stopping")))
     }
 }
 
@@ -199,7 +200,7 @@ async fn propose(host: &HostedGroup, view: &ViewWatch, requests: Vec<Bytes>) -> 
     } else {
         super::holding((), move || decode(&proposed.outcome)).await?.0
     };
-    results.map_err(|error| NodeError::Corrupt { reason: error.to_string() })
+    results.map_err(corrupt)
 }
 
 #[cfg(test)]

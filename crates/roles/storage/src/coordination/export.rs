@@ -4,6 +4,7 @@
 //! its children.
 
 use crate::backup::PAGE_BYTES;
+use crate::error::unknown;
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, pack};
 use bytes::Bytes;
@@ -31,7 +32,7 @@ pub(crate) async fn export(host: &HostedGroup, id: u128, offset: u64) -> Result<
         let encoded = anabranch_runtime::blocking(move || {
             shared.coordination.read().encode_snapshot(|bytes| memory.charge(bytes).map_err(|_| no_memory(bytes)))
         });
-        let (bytes, charge) = encoded.await.map_err(|error| NodeError::Unknown { reason: error.to_string() })??;
+        let (bytes, charge) = encoded.await.map_err(unknown)??;
         Some(charge.hold(bytes))
     } else {
         held.lock().take_if(|(held, ..)| *held == id).map(|(_, snapshot, _)| snapshot)

@@ -2,7 +2,7 @@
 //!
 //! It rewrites every bucket with any garbage, because the garbage of a split no longer shows which stream it belonged to.
 
-use crate::error::store_failed;
+use crate::error::{corrupt, store_failed};
 use crate::hosted_group::HostedGroup;
 use crate::maintenance::reclaim::{STEP_BYTES, rewrite};
 use crate::maintenance::wait_flushed;
@@ -161,7 +161,7 @@ impl Kept {
             let first = end_chunk(store, (self.bucket.0, shard), from..Counter::END, Direction::Ascending)?;
             let Some(chunk) = first.filter(|chunk| chunk.first() < from) else { continue };
             let key = ChunkKey { shard, last: chunk.last(), arrival: chunk.arrival() };
-            let rest = chunk.starting_at(from).map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
+            let rest = chunk.starting_at(from).map_err(corrupt)?;
             changed.extend(rest.map(|rest| (key.encode().to_vec(), rest.into_value())));
         }
         if changed.is_empty() && !self.may_have_other_keys(store) {

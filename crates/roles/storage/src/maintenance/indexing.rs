@@ -2,7 +2,7 @@
 //!
 //! Until a bucket is indexed, reads must search it for every shard, and it stays for the group's longest retention.
 
-use crate::error::store_failed;
+use crate::error::{corrupt, store_failed};
 use crate::hosted_group::HostedGroup;
 use crate::machine::newest_chunk;
 use crate::maintenance::wait_flushed;
@@ -44,11 +44,11 @@ pub(crate) async fn run(host: Arc<HostedGroup>) {
 async fn enable(host: &HostedGroup) -> Result<(), NodeError> {
     host.check_leader()?;
     if host.options.view.as_ref().is_none_or(|view| view.load().feature_level < EXTENTS_LEVEL) {
-        return Err(postponed(format!("the cluster is below feature level {EXTENTS_LEVEL}")));
+        return Err(NodeError::unavailable(format!("the cluster is below feature level {EXTENTS_LEVEL}")));
     }
     match host.propose(EnableExtents.encode()).await? {
         Outcome::Indexed { .. } => Ok(()),
-        other => Err(postponed(format!("{other:?}"))),
+        other => Err(NodeError::unavailable(format!("{other:?}"))),
     }
 }
 
@@ -56,7 +56,7 @@ async fn index(host: &HostedGroup, bucket: Bucket) -> Result<(), NodeError> {
     host.check_leader()?;
     // The state is ahead of the store, and the store estimates only what it has flushed.
     if !wait_flushed(host, bucket.end.log_index()).await {
-        return Err(postponed("the bucket is not flushed".to_owned()));
+        return Err(NodeError::unavailable("the bucket is not flushed"));
     }
     let shared = host.current.load();
     // Dropped with this future, which signals the detached survey to stop.
@@ -67,7 +67,7 @@ async fn index(host: &HostedGroup, bucket: Bucket) -> Result<(), NodeError> {
     let left: Vec<_> = host.current.load().state.read().unindexed_buckets().map(|left| left.id).collect();
     if left.contains(&bucket.id) {
         tracing::warn!(group = %host.id(), bucket = bucket.id.0, ?outcome, "failed to index a bucket; will retry");
-        return Err(postponed(format!("{outcome:?}")));
+        return Err(NodeError::unavailable(format!("{outcome:?}")));
     }
     tracing::info!(group = %host.id(), bucket = bucket.id.0, left = left.len(), "indexed a bucket of an earlier version");
     Ok(())
@@ -77,16 +77,16 @@ async fn index(host: &HostedGroup, bucket: Bucket) -> Result<(), NodeError> {
 /// shards in proportion to their disk space.
 fn survey(store: &dyn Store, bucket: Bucket, caller: &Weak<()>) -> Result<IndexBucket, NodeError> {
     let failed = |error: StoreError| match error {
-        StoreError::UnknownBucket { .. } => postponed("the bucket has expired".to_owned()),
+        StoreError::UnknownBucket { .. } => NodeError::unavailable("the bucket has expired"),
         other => store_failed(other),
     };
     let (mut keys, mut next) = (Vec::new(), Some(ShardNo(u32::MAX)));
     while let Some(shard) = next {
         if caller.strong_count() == 0 {
-            return Err(postponed("the replica is stopping".to_owned()));
+            return Err(NodeError::unavailable("the replica is stopping"));
         }
         let Some(key) = newest_chunk(store, bucket.id, shard).map_err(failed)? else { break };
-        let key = ChunkKey::decode(&key).map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
+        let key = ChunkKey::decode(&key).map_err(corrupt)?;
         next = key.shard.0.checked_sub(1).map(ShardNo);
         keys.push(key);
     }
@@ -98,8 +98,4 @@ fn survey(store: &dyn Store, bucket: Bucket, caller: &Weak<()>) -> Result<IndexB
     let total: u128 = weights.clone().sum();
     let shares = weights.map(|weight| (u128::from(bucket.chunk_bytes) * weight).div_ceil(total) as u64);
     Ok(IndexBucket { bucket: bucket.id, shards: keys.into_iter().zip(shares).collect() })
-}
-
-fn postponed(reason: String) -> NodeError {
-    NodeError::unavailable(reason)
 }

@@ -1,6 +1,7 @@
 //! Checks records before they are proposed: the shard must be here and open, and each record must fit its hash key
 //! range and budget. Copies the chunks of several calls into one command, and splits those that are admitted in part.
 
+use crate::error::corrupt;
 use crate::hosted_group::HostedGroup;
 use crate::limits::budgets::Budgets;
 use crate::maintenance::is_misdated;
@@ -171,7 +172,7 @@ fn admitted_part(item: &PutItem, results: &[Option<RecordResult>]) -> Result<Opt
         return Ok(None);
     }
     let records = item.records.keep(|position| results[position].is_none());
-    let records = records.map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
+    let records = records.map_err(corrupt)?;
     Ok(Some(PutItem { shard: item.shard, records, ids: undecided(&item.ids, results).copied().collect() }))
 }
 

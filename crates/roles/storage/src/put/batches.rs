@@ -7,6 +7,7 @@
 //! A put's memory is charged to its caller, and a stalled disk can outlast the caller. A queued put is therefore
 //! dropped with its caller, and a stalled group accepts no more puts.
 
+use crate::error::{corrupt, unknown};
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use crate::put::admission::{self, AdmittedPut};
@@ -115,7 +116,7 @@ pub(crate) async fn propose(host: &Arc<HostedGroup>, put: &Arc<AdmittedPut>) -> 
         write(host, alone).await;
         drop(slot);
     }
-    receiver.await.unwrap_or_else(|_| Err(NodeError::Unknown { reason: "the group is stopping".to_owned() }))
+    receiver.await.unwrap_or_else(|_| Err(unknown("the group is stopping")))
 }
 
 /// Queues `put`, or returns it with a slot if the caller should write it now as an entry of its own.
@@ -329,8 +330,7 @@ async fn propose_entry(
     metrics::put_entries().increment(1);
     metrics::put_bytes().increment(bytes as u64);
 
-    let corrupt = |reason: String| NodeError::Corrupt { reason };
-    let outcomes = decode_put_outcome(&proposed.outcome).map_err(|malformed| corrupt(malformed.to_string()))?;
+    let outcomes = decode_put_outcome(&proposed.outcome).map_err(corrupt)?;
     if outcomes.len() != count {
         return Err(corrupt(format!("got {} outcomes for {count} puts in entry {}", outcomes.len(), proposed.index)));
     }

@@ -27,18 +27,14 @@ fn is_faulty(host: &HostedGroup) -> bool {
     faults.was_corrupt || faults.corruption.initialized() || host.log_hangs.load(Ordering::Relaxed)
 }
 
-fn unavailable(reason: &str) -> NodeError {
-    NodeError::unavailable(reason)
-}
-
 pub(crate) async fn read(host: &HostedGroup, read: GrantedRead) -> Result<ReadReply, NodeError> {
     let GrantedRead { request, grant, awaited } = read;
     if is_faulty(host) {
-        return Err(unavailable("the replica is corrupt, or its log hangs"));
+        return Err(NodeError::unavailable("the replica is corrupt, or its log hangs"));
     }
     if let Some(record) = awaited {
         let applied = tokio::time::timeout(LAG_MAX, until_applied(host, ShardNo(grant.shard_no), record));
-        applied.await.map_err(|_| unavailable("the replica lags"))?;
+        applied.await.map_err(|_| NodeError::unavailable("the replica lags"))?;
     }
 
     // The leader reports a move.
@@ -75,7 +71,7 @@ async fn scan(host: &HostedGroup, request: ReadRequest, grant: &ReadGrant) -> Re
     }
 
     let permit = scan_permits::next(permits_for(host, request.from)).await;
-    let permit = permit.ok_or_else(|| unavailable("the replica's disk is busy"))?;
+    let permit = permit.ok_or_else(|| NodeError::unavailable("the replica's disk is busy"))?;
     match scan_with_permit(host, &shared, no, request, grant.now, permit).await {
         // The leader reports the gap.
         Ok(_) if cut_from(&shared, no, request.from).is_some() => Ok(None),

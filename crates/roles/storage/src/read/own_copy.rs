@@ -5,7 +5,7 @@ use super::{empty_reply, scan_permits, shard_no, tiered};
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use crate::shared_state::SharedState;
-use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
+use anabranch_cluster::{Cause, NodeError, ReadReply, ReadRequest};
 use anabranch_limiter::Bucket;
 use anabranch_shard::ShardNo;
 use anabranch_types::{Counter, Timestamp};
@@ -54,9 +54,8 @@ pub(super) async fn read_own_copy(
         let permit = scan_permits::next(permits).await.ok_or(busy)?;
 
         match scan_with_permit(host, shared, no, request, now, permit).await {
-            Err(error) if error.is_fetching() => return Err(error),
             // Not even one record fits in memory. Other responses will free some soon.
-            Err(NodeError::Unavailable { .. }) if host.env.clock.monotonic() < retry_until => {
+            Err(NodeError::Unavailable(Cause::NoMemory)) if host.env.clock.monotonic() < retry_until => {
                 host.env.sleep(MEMORY_PAUSE).await;
             }
             scanned => return scanned?.ok_or(NodeError::NoSuchShard { group: host.id() }),

@@ -2,7 +2,7 @@
 
 use super::collected::Collected;
 use super::{corrupt_range, ends_below};
-use crate::error::store_failed;
+use crate::error::{corrupt, store_failed};
 use crate::shared_state::SharedState;
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
 use anabranch_runtime::{BudgetExhausted, Clock, MemoryBudget};
@@ -304,7 +304,7 @@ pub(crate) fn run_search(store: &dyn Store, search: &mut TimeSearch, caller: &We
             return Err(NodeError::unavailable("the search was cancelled"));
         }
         let first = first_key(store, &step)?;
-        search.found(first.as_deref()).map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
+        search.found(first.as_deref()).map_err(corrupt)?;
     }
     Ok(())
 }

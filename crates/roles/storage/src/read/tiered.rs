@@ -3,6 +3,7 @@
 use super::own_copy::{MEMORY_PAUSE, count_throttled, read_own_copy};
 use super::scan::{Found, Scan, ScanLimit, Stopped};
 use super::{empty_reply, replicas, shard_no};
+use crate::error::unknown;
 use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
 use crate::tier::{FetchedPage, Lookup, Need};
@@ -194,6 +195,6 @@ impl Copied {
             }
             Copied { found, is_whole }
         };
-        blocking(copy).await.map_err(|error| NodeError::Unknown { reason: error.to_string() })
+        blocking(copy).await.map_err(unknown)
     }
 }

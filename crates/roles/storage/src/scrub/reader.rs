@@ -1,6 +1,7 @@
 //! Reads a replica's files for a limited time, at a limited rate.
 
 use super::position::Place;
+use crate::error::corrupt;
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
 use anabranch_cluster::NodeError;
@@ -79,7 +80,7 @@ fn read_pieces(store: &dyn Store, place: Place, pieces: &mpsc::Sender<u64>) -> R
     match scrubbed {
         Ok(Some(key)) => Ok(Some(Place { key, ..place })),
         Ok(None) | Err(StoreError::UnknownBucket { .. }) => Ok(place.next_bucket(&store.buckets())),
-        Err(error @ StoreError::Corrupt { .. }) => Err(NodeError::Corrupt { reason: error.to_string() }),
+        Err(error @ StoreError::Corrupt { .. }) => Err(corrupt(error)),
         // Unlike a failed read for a client, this is no reason to transfer leadership.
         Err(error) => Err(NodeError::unavailable(error)),
     }

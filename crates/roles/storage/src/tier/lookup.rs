@@ -4,6 +4,7 @@ use super::Tier;
 use super::cache::{FetchedPage, Need};
 use super::objects::{Fault, TierObjects};
 use crate::backup::PAGE_BYTES;
+use crate::error::corrupt;
 use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
 use anabranch_cluster::{ChunkPage, NodeError, ReadablePage, ShardKey};
@@ -225,7 +226,7 @@ impl Lookup {
         let mut list = Vec::new();
         for chunk in chunks.iter().filter(|chunk| self.is_reached_by(chunk)) {
             let kept = chunk.clone().starting_at(self.kept_from);
-            let kept = kept.map_err(|error| NodeError::Corrupt { reason: error.to_string() })?;
+            let kept = kept.map_err(corrupt)?;
             kept.iter().for_each(|chunk| chunk.write(&mut list));
         }
         Ok((ChunkPage { next: page.counters().end, tip, visible_from: self.visible_from }.into(), list))

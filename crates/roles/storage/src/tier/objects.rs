@@ -18,8 +18,6 @@ use std::sync::Arc;
 
 /// An upload is read back in parts of this size.
 pub(super) const READ_BACK_BYTES: usize = 4 << 20;
-/// Part of the error of an upload whose name is taken.
-pub(super) const CONFLICT: &str = "exists with other records";
 const DELETES_AT_ONCE: usize = 16;
 /// A search takes more failing objects than this for an outage.
 const FAILING_MAX: usize = 64;
@@ -38,6 +36,23 @@ pub(crate) enum Fault {
 impl From<String> for Fault {
     fn from(cause: String) -> Self {
         Fault::Unreachable(cause)
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UploadError {
+    #[error(
+        "{key} exists with other records, so the disks were rolled back, or a copy of them has written to the tier. \
+         Stop any copy. If this lasts, run `anabranch upgrade finish`"
+    )]
+    Conflict { key: String },
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<String> for UploadError {
+    fn from(cause: String) -> Self {
+        UploadError::Other(cause)
     }
 }
 
@@ -299,22 +314,19 @@ impl TierObjects {
     }
 
     /// Uploads an object and reads it back. It replaces only an object with the same range, or a corrupt one.
-    pub(super) async fn upload(&self, object: &BuiltObject) -> Result<(), String> {
+    pub(super) async fn upload(&self, object: &BuiltObject) -> Result<(), UploadError> {
         let BuiltObject { header, bytes, .. } = object;
         let key = header.name.key();
         if let Ok(found) = self.header(header.name).await?
             && (found.previous, found.last()) != (header.previous, header.last())
         {
-            return Err(format!(
-                "{key} {CONFLICT}, so the disks were rolled back, or a copy of them has written to \
-                 the tier. Stop any copy. If this lasts, run `anabranch upgrade finish`"
-            ));
+            return Err(UploadError::Conflict { key });
         }
         self.put(&key, bytes.clone()).await?;
         for (nth, part) in bytes.chunks(READ_BACK_BYTES).enumerate() {
             let start = (nth * READ_BACK_BYTES) as u64;
             if self.get(&key, start..start + part.len() as u64).await?.as_deref() != Some(part) {
-                return Err(format!("{key} was read back with other bytes than were written"));
+                return Err(format!("{key} was read back with other bytes than were written").into());
             }
         }
         Ok(())

@@ -4,6 +4,7 @@ use super::lookup::unreachable_error;
 use super::propose;
 use super::verify::confirmed_tier;
 use crate::backup::PAGE_BYTES;
+use crate::error::corrupt;
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, ShardKey, TierRead, pack, unpack};
 use anabranch_shard::{GroupState, ImportRow, TierRow, TierStep};
@@ -11,7 +12,7 @@ use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
 use bytes::Bytes;
 
 fn decode(row: &[u8]) -> Result<TierRow, NodeError> {
-    TierRow::decode(row).map_err(|error| NodeError::Corrupt { reason: error.to_string() })
+    TierRow::decode(row).map_err(corrupt)
 }
 
 /// The reply of [`anabranch_cluster::BackupCall::ExportTier`]. `None` if there is no such shard.

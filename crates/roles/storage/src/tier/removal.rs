@@ -204,5 +204,5 @@ async fn erase(leader: Leader<'_>, name: ObjectName, kept_from: Counter) -> Resu
         builder.add(&kept);
     }
     let Some(object) = builder.finish(header.last()).filter(|_| is_changed) else { return Ok(()) };
-    Ok(tier.objects.upload(&object).await?)
+    Ok(tier.objects.upload(&object).await.map_err(|error| error.to_string())?)
 }

@@ -74,7 +74,7 @@ pub(super) async fn repair(
         let built = add_local_records(host, lookup.key, builder, (from, bad.last), bytes_max).await;
         let object = built.map_err(|error| error.to_string())?;
 
-        tier.objects.upload(&object).await?;
+        tier.objects.upload(&object).await.map_err(|error| error.to_string())?;
         metrics::tier_repairs().increment(1);
         tracing::warn!(key = name.key(), reason, "uploaded an object to the tier again");
         previous = Some(object.header.last());

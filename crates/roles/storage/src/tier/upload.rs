@@ -3,10 +3,11 @@
 //! A logged range never changes, so any leader can complete it, and a late put only repeats an object.
 
 use super::extension::note_conflict;
-use super::objects::{CONFLICT, READ_BACK_BYTES};
+use super::objects::{READ_BACK_BYTES, UploadError};
 use super::status::Activity;
 use super::{Leader, RETRY_AFTER, ROUND, live_stream, propose};
 use crate::backup::{PAGE_BYTES, export_local};
+use crate::error::corrupt;
 use crate::hosted_group::HostedGroup;
 use crate::read::backlog::bytes_from;
 use anabranch_cluster::{
@@ -29,7 +30,7 @@ const MEMORY_WAIT: Duration = Duration::from_secs(1);
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The shards whose last attempt has failed, each with the monotonic time of the next one and the cause.
-type Failures = BTreeMap<ShardKey, (Duration, String)>;
+type Failures = BTreeMap<ShardKey, (Duration, UploadError)>;
 
 /// The next object of a shard.
 struct Upload {
@@ -66,7 +67,7 @@ pub(super) async fn run(leader: Leader<'_>) {
         let mut has_progress = false;
         for (key, result) in results.into_iter().flatten() {
             has_progress |= result.is_ok();
-            if result.as_ref().is_err_and(|cause| cause.contains(CONFLICT)) {
+            if matches!(result, Err(UploadError::Conflict { .. })) {
                 note_conflict(host, key);
             }
             match result {
@@ -140,7 +141,7 @@ fn batches(due: Vec<Upload>, bytes_max: u64, count: usize) -> Vec<Vec<Upload>> {
 }
 
 /// Returns the shards that were uploaded, and those that need attention. The others only have to wait.
-async fn upload_batch(leader: Leader<'_>, batch: Vec<Upload>) -> Vec<(ShardKey, Result<(), String>)> {
+async fn upload_batch(leader: Leader<'_>, batch: Vec<Upload>) -> Vec<(ShardKey, Result<(), UploadError>)> {
     let mut results = Vec::new();
     if let Err(error) = try_batch(leader, batch, &mut results).await {
         tracing::debug!(group = %leader.host.id(), %error, "an upload to the tier is postponed");
@@ -151,13 +152,13 @@ async fn upload_batch(leader: Leader<'_>, batch: Vec<Upload>) -> Vec<(ShardKey, 
 async fn try_batch(
     leader: Leader<'_>,
     batch: Vec<Upload>,
-    results: &mut Vec<(ShardKey, Result<(), String>)>,
+    results: &mut Vec<(ShardKey, Result<(), UploadError>)>,
 ) -> Result<(), NodeError> {
     let Leader { host, tier, .. } = leader;
     let _slot = tier.uploads.acquire().await.expect("the semaphore is never closed");
     let memory = tier.memory.charge_when_free(tier.object_bytes as usize + READ_BACK_BYTES);
     let charge = tokio::time::timeout(MEMORY_WAIT, memory).await.ok().and_then(Result::ok);
-    let _charge = charge.ok_or_else(|| postponed("the request memory is exhausted"))?;
+    let _charge = charge.ok_or_else(|| NodeError::unavailable("the request memory is exhausted"))?;
     // The batch was planned from a state that may have been ahead of the store.
     host.read_barrier().await?;
     let mut built: Vec<(Upload, BuiltObject)> = Vec::new();
@@ -169,7 +170,7 @@ async fn try_batch(
         }
         match upload.build(host, tier.object_bytes - used_bytes).await {
             Ok(object) => built.push((upload, object)),
-            Err(error @ NodeError::Corrupt { .. }) => results.push((upload.key(), Err(error.to_string()))),
+            Err(error @ NodeError::Corrupt { .. }) => results.push((upload.key(), Err(error.to_string().into()))),
             Err(NodeError::NoSuchShard { .. }) => {}
             Err(error) => return Err(error),
         }
@@ -183,14 +184,6 @@ async fn try_batch(
     propose(host, stored.map(|((upload, object), _)| upload.finish(object)).collect()).await?;
     results.extend(built.iter().map(|(upload, _)| upload.key()).zip(puts));
     Ok(())
-}
-
-fn postponed(reason: &str) -> NodeError {
-    NodeError::unavailable(reason)
-}
-
-fn corrupt(reason: impl ToString) -> NodeError {
-    NodeError::Corrupt { reason: reason.to_string() }
 }
 
 impl Upload {
@@ -242,7 +235,7 @@ pub(super) async fn add_local_records(
         }
         let (read, mut chunks) = read_page(host, key, from).await?;
         if read.page.next <= from {
-            return Err(postponed("the records are not stored yet"));
+            return Err(NodeError::unavailable("the records are not stored yet"));
         }
         if read.is_gap {
             let (shard, from, until) = (key.shard, from.bits(), read.page.next.bits());
@@ -279,7 +272,7 @@ async fn export_any_copy(
     from: Counter,
     reason: &str,
 ) -> Result<(ReadablePage, Vec<StoredChunk>), NodeError> {
-    let router = host.router.upgrade().ok_or_else(|| postponed("the replica is stopping"))?;
+    let router = host.router.upgrade().ok_or_else(|| NodeError::unavailable("the replica is stopping"))?;
     let status = host.group.status();
     let call = pack(&BackupCall::ExportReadable(key.stream, key.shard, from), &[]);
     for voter in &status.voters {
