@@ -6,6 +6,7 @@ mod export;
 use crate::coordination;
 use crate::error::corrupt;
 use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::tier::{Lookup, references};
 use anabranch_catalog::COMPRESSION_LEVEL;
 use anabranch_cluster::{BackupCall, ChunkPage, NodeError, ReadablePage, ShardKey, pack, unpack};
@@ -59,7 +60,7 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
             host.read_barrier().await?;
             let key = ShardKey { stream, shard };
             crate::tier::extension::before_read(host, key, Counter::ZERO).await?;
-            let reply = references::export(&host.current.load().state.read(), key);
+            let reply = references::export(&host.shared().state.read(), key);
             host.unless_moved(key, reply.ok_or(NodeError::NoSuchShard { group: host.id() }))
         }
         BackupCall::CheckTier(shard) => references::check(host, shard, &payload).await,
@@ -71,26 +72,26 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
 
 /// `None` if the page at `from` is local.
 async fn export_released(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     key: ShardKey,
     from: Counter,
 ) -> Result<Option<(ReadablePage, Vec<u8>)>, NodeError> {
-    crate::tier::extension::before_read(host, key, from).await?;
-    let shared = host.current.load();
+    crate::tier::extension::before_read(replica, key, from).await?;
+    let shared = replica.shared();
     let Some(lookup) = Lookup::released(&shared, key, from, Timestamp::EPOCH) else { return Ok(None) };
-    lookup.export(host, shared.published()).await.map(Some)
+    lookup.export(replica, shared.published()).await.map(Some)
 }
 
 /// A page of this replica's own chunks, and their list.
 pub(crate) async fn export_local(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     key: ShardKey,
     from: Counter,
 ) -> Result<(ChunkPage, Bytes), NodeError> {
-    unpack(&Export::run(host, (key.stream, key.shard, from), Export::copied).await?)
+    unpack(&Export::run(replica, (key.stream, key.shard, from), Export::copied).await?)
 }
 
-async fn import(host: &HostedGroup, stream: StreamUid, shard: ShardId, list: &Bytes) -> Result<Bytes, NodeError> {
+async fn import(replica: &LocalReplica, stream: StreamUid, shard: ShardId, list: &Bytes) -> Result<Bytes, NodeError> {
     let mut chunks = StoredChunk::read_list(list).map_err(corrupt)?;
     // Their expanded size would have no bound, and the cluster may not know them.
     if chunks.iter().any(StoredChunk::is_compressed) {
@@ -99,29 +100,29 @@ async fn import(host: &HostedGroup, stream: StreamUid, shard: ShardId, list: &By
     chunks.iter().try_for_each(StoredChunk::verify).map_err(corrupt)?;
     // A new leader's state may be stale. That only repeats work, because apply skips chunks too.
     let newest = {
-        let shared = host.current.load();
+        let shared = replica.shared();
         let state = shared.state.read();
         state.shard(stream, shard).and_then(|shard| shard.newest).map(|newest| newest.last)
     };
     chunks.retain(|chunk| Some(chunk.last()) > newest);
     if !chunks.is_empty() {
-        if host.options.view.as_ref().is_some_and(|view| view.load().feature_level >= COMPRESSION_LEVEL) {
+        if replica.has_level(COMPRESSION_LEVEL) {
             let compress = move || chunks.into_iter().map(StoredChunk::compress).collect::<Result<_, _>>();
             chunks = blocking(compress).await.map_err(corrupt)?.map_err(corrupt)?;
         }
-        propose(host, ImportChunks { stream, shard, now: host.env.now(), chunks }.encode()).await?;
+        propose(replica, ImportChunks { stream, shard, now: replica.env().now(), chunks }.encode()).await?;
     }
     Ok(pack(&newest, &[]))
 }
 
-async fn propose(host: &HostedGroup, command: Bytes) -> Result<(), NodeError> {
-    host.check_writable()?;
-    let proposed = host.propose_unreserved(command).await?;
+async fn propose(replica: &LocalReplica, command: Bytes) -> Result<(), NodeError> {
+    replica.check_writable()?;
+    let proposed = replica.propose_unreserved(command).await?;
     match Outcome::decode(&proposed.outcome).map_err(corrupt)? {
         Outcome::Rejected(Rejection::NotInitialized) => {
-            Err(NodeError::unavailable(format!("group {} is still starting", host.id())))
+            Err(NodeError::unavailable(format!("group {} is still starting", replica.id())))
         }
-        Outcome::Rejected(rejection) => Err(corrupt(format!("group {} rejected an import: {rejection}", host.id()))),
+        Outcome::Rejected(rejection) => Err(corrupt(format!("group {} rejected an import: {rejection}", replica.id()))),
         _ => Ok(()),
     }
 }

@@ -51,7 +51,7 @@ pub(crate) struct Coordination {
 /// Lets `host` serve as the coordination group until the replica stops.
 pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
     let (batcher, proposals) = Batcher::new(Arc::clone(host), view.clone());
-    host.coordination.get_or_init(|| Coordination {
+    host.start_coordination(Coordination {
         batcher,
         coordinator: Mutex::default(),
         snapshot: Default::default(),
@@ -61,7 +61,7 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
         plain_reads: Turns::default(),
         view: view.clone(),
     });
-    let (host, env) = (Arc::clone(host), host.env.clone());
+    let (host, env) = (Arc::clone(host), host.env().clone());
     env.tasks.spawn_until_stopped("coordination", OnFailure::ShutDown, async move {
         let timers = futures::future::join(timers::assign_leases(&host, view), timers::expire_items(&host, router));
         futures::future::join(proposals, timers).await;
@@ -84,7 +84,7 @@ pub(crate) async fn execute(host: &HostedGroup, request: Bytes) -> Result<Bytes,
     let decoded = if is_small {
         decode(&request).map(target)
     } else {
-        let (shared, encoded) = (host.current.load(), request.clone());
+        let (shared, encoded) = (host.shared(), request.clone());
         let check = move || {
             let _state = shared.coordination.read();
             decode(&encoded).map(target)
@@ -107,7 +107,7 @@ async fn execute_in_turn(host: &HostedGroup, table: &str, request: Bytes) -> Res
     let turn = coordination.writes.take(table).await?;
     // Below this level, replicas apply an entry whatever it costs.
     let checks_work = coordination.view.load().feature_level < TABLE_WORK_LEVEL;
-    let (shared, encoded) = (host.current.load(), request.clone());
+    let (shared, encoded) = (host.shared(), request.clone());
     let check = move || {
         let state = shared.coordination.read();
         decode(&encoded).map(|request: Request| checks_work.then(|| state.reject_expensive(&request)).flatten())
@@ -126,7 +126,7 @@ pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, N
     let query = (!Query::is_table(&encoded)).then(|| decode::<Query>(&encoded)).transpose().map_err(malformed)?;
     host.read_barrier().await?;
     let Some(query) = query else { return query_table(host, encoded).await };
-    let shared = host.current.load();
+    let shared = host.shared();
     let evaluate = || shared.coordination.with(|state| state.query(&query));
     match &query {
         Query::Renew(key, worker) => renew(host, key, *worker).await?,
@@ -146,7 +146,7 @@ pub(crate) async fn query(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, N
 async fn query_table(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, NodeError> {
     let (mut table, mut has_filter) = (LARGE_REQUESTS.to_owned(), true);
     if encoded.len() <= INLINE_BYTES {
-        let (shared, encoded) = (host.current.load(), encoded.clone());
+        let (shared, encoded) = (host.shared(), encoded.clone());
         let probe = move || {
             let state = shared.coordination.read();
             let Query::Table(query) = decode(&encoded).map_err(malformed)? else { unreachable!("a table query") };
@@ -161,7 +161,7 @@ async fn query_table(host: &HostedGroup, encoded: Bytes) -> Result<Bytes, NodeEr
     }
     let Coordination { filtered_reads, plain_reads, .. } = host.coordination()?;
     let turn = if has_filter { filtered_reads } else { plain_reads }.take(&table).await?;
-    let shared = host.current.load();
+    let shared = host.shared();
     let evaluate = move || {
         let reply = shared.coordination.read().query(&decode(&encoded).map_err(malformed)?);
         Ok(encode(&reply))
@@ -188,17 +188,16 @@ async fn holding<P: Send + 'static, T: Send + 'static>(
 }
 
 async fn renew(host: &HostedGroup, key: &GroupKey, worker: WorkerId) -> Result<(), NodeError> {
-    with_coordinator(host, |coordinator, leases| coordinator.renew(leases, key, worker, host.env.clock.monotonic()))
-        .await
+    with_coordinator(host, |coordinator, leases| coordinator.renew(leases, key, worker, host.monotonic())).await
 }
 
 async fn with_coordinator<T>(
     host: &HostedGroup,
     work: impl FnOnce(&mut Coordinator, &Leases) -> T,
 ) -> Result<T, NodeError> {
-    let (coordinator, shared) = (&host.coordination()?.coordinator, host.current.load());
+    let (coordinator, shared) = (&host.coordination()?.coordinator, host.shared());
     let result = shared.coordination.with(|state| {
-        let (term, mut guard) = (host.group.term(), coordinator.lock());
+        let (term, mut guard) = (host.group().term(), coordinator.lock());
         if guard.0 < term {
             *guard = (term, Coordinator::default());
         }
@@ -209,10 +208,4 @@ async fn with_coordinator<T>(
 
 fn malformed(error: anabranch_coordination::DecodeError) -> NodeError {
     NodeError::unavailable(error)
-}
-
-impl HostedGroup {
-    fn coordination(&self) -> Result<&Coordination, NodeError> {
-        self.coordination.get().ok_or(NodeError::NotLeader { group: self.id(), leader: None })
-    }
 }

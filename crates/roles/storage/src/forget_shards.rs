@@ -24,11 +24,11 @@ pub(crate) async fn forget_shards(host: &HostedGroup) -> Result<(), NodeError> {
 }
 
 fn due_command(host: &HostedGroup) -> Option<ForgetShards> {
-    let view = host.options.view.as_ref()?.load();
-    if !host.group.is_leader() || view.feature_level < FORGET_SHARDS_LEVEL || view.map.split_of(host.id()).is_some() {
+    let view = host.view()?.load();
+    if !host.is_leader() || view.feature_level < FORGET_SHARDS_LEVEL || view.map.split_of(host.id()).is_some() {
         return None;
     }
-    let shared = host.current.load();
+    let shared = host.shared();
     let state = shared.state.read();
     let shards = due_shards(&view.map, &state, &shared.queues.read());
     (!shards.is_empty()).then(|| ForgetShards { generation: view.map.generation(), shards })

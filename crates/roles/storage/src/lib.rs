@@ -4,7 +4,8 @@
 //! catalog does).
 //!
 //! Start with [`Storage`], which dispatches each call to a [`HostedGroup`]. `put.rs` and `read.rs` hold the two main
-//! paths. [`Hosting`] starts and deletes replicas as the catalog changes.
+//! paths. [`Hosting`] starts and deletes replicas as the catalog changes. The tier and the queues get only a group's
+//! [`LocalReplica`].
 
 mod backup;
 mod codec;
@@ -17,6 +18,7 @@ mod forget_shards;
 mod hosted_group;
 mod hosting;
 mod limits;
+mod local_replica;
 mod locate;
 mod machine;
 mod maintenance;
@@ -42,6 +44,7 @@ pub use config::{StorageAllowances, StorageOptions};
 pub use error::{HostError, OpenError};
 pub use hosted_group::{HostParts, HostedGroup};
 pub use hosting::{FilesError, Hosting, HostingError, ReplicaFiles, ReplicaLost, initial_members};
+pub use local_replica::LocalReplica;
 pub use machine::ShardMachine;
 pub use maintenance::erase::ErasureProgress;
 pub use metrics::describe;

@@ -1,7 +1,7 @@
 //! Finds the counter at which a LATEST or AT_TIMESTAMP iterator begins.
 
 use crate::error::corrupt;
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::read::{read_any_copy, run_search, scan_permits};
 use crate::tier::{FETCH_WAIT, Lookup};
 use anabranch_cluster::{Attempt, NodeError, ReadRequest, ReadStart, ShardKey};
@@ -13,41 +13,41 @@ use std::time::Duration;
 /// The highest arrival time of a chunk key.
 const NEVER: Timestamp = Timestamp::from_millis((1 << 48) - 1);
 
-pub(crate) async fn locate(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
-    locate_within(host, shard, start, FETCH_WAIT).await
+pub(crate) async fn locate(replica: &LocalReplica, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
+    locate_within(replica, shard, start, FETCH_WAIT).await
 }
 
 /// Like [`locate`], but waits for the tier for at most `fetch_wait`.
 pub(crate) async fn locate_within(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     shard: ShardKey,
     start: ReadStart,
     fetch_wait: Duration,
 ) -> Result<Counter, NodeError> {
     let found = async {
-        let local = find(host, shard, start).await?;
+        let local = find(replica, shard, start).await?;
         // This follows the local search, which takes a bucket for empty if it is released meanwhile.
         let ReadStart::AtTimestamp(at) = start else { return Ok(local) };
-        match Lookup::released(&host.current.load(), shard, Counter::ZERO, at) {
+        match Lookup::released(&replica.shared(), shard, Counter::ZERO, at) {
             // A result at the cut of a trim is lower, and lets the reader see that gap.
-            Some(lookup) if !is_cut(host, shard, local) => lookup.counter(host, fetch_wait).await,
+            Some(lookup) if !is_cut(replica, shard, local) => lookup.counter(replica, fetch_wait).await,
             Some(_) | None => Ok(local),
         }
     };
-    host.unless_moved(shard, found.await)
+    replica.unless_moved(shard, found.await)
 }
 
-fn is_cut(host: &HostedGroup, key: ShardKey, counter: Counter) -> bool {
-    host.current.load().state.read().shard(key.stream, key.shard).is_some_and(|shard| counter < shard.kept_from())
+fn is_cut(replica: &LocalReplica, key: ShardKey, counter: Counter) -> bool {
+    replica.shared().state.read().shard(key.stream, key.shard).is_some_and(|shard| counter < shard.kept_from())
 }
 
-async fn find(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
-    let no_such_shard = || NodeError::NoSuchShard { group: host.id() };
+async fn find(replica: &LocalReplica, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
+    let no_such_shard = || NodeError::NoSuchShard { group: replica.id() };
     // LATEST must lie after everything acknowledged before this call.
-    host.read_barrier().await?;
+    replica.read_barrier().await?;
     let from = if matches!(start, ReadStart::Latest) { Counter::END } else { Counter::ZERO };
-    crate::tier::extension::before_read(host, shard, from).await?;
-    let shared = host.current.load();
+    crate::tier::extension::before_read(replica, shard, from).await?;
+    let shared = replica.shared();
     let published = shared.published();
     let (no, search) = {
         let state = shared.state.read();
@@ -58,7 +58,7 @@ async fn find(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<C
         }
     };
     let busy = || NodeError::unavailable("the disk is busy with other reads");
-    let permit = scan_permits::next(&host.options.scans).await.ok_or_else(busy)?;
+    let permit = scan_permits::next(&replica.options().scans).await.ok_or_else(busy)?;
     let store = Arc::clone(&shared.store);
     // Dropped with this future, which signals the detached search to stop.
     let caller = Arc::new(());
@@ -68,8 +68,8 @@ async fn find(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<C
         let _permit = permit;
         run_search(&*store, &mut own, &waiting).map(|()| own.result())
     };
-    let found = match host.read_store(&shared, scan).await {
-        Err(NodeError::Corrupt { .. }) => search_any_copy(host, (shard, no), search, published).await?,
+    let found = match replica.read_store(&shared, scan).await {
+        Err(NodeError::Corrupt { .. }) => search_any_copy(replica, (shard, no), search, published).await?,
         found => found?,
     };
     // The search may have missed a record that is being applied. Do not skip past it.
@@ -79,12 +79,12 @@ async fn find(host: &HostedGroup, shard: ShardKey, start: ReadStart) -> Result<C
 /// Runs `search` with reads, which find an intact copy. Corrupt records count as recent enough unless a later record
 /// is too old. The result can therefore lie at corrupt records, but never skips those that the reader may want.
 async fn search_any_copy(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     (shard, no): (ShardKey, ShardNo),
     mut search: TimeSearch,
     published: Counter,
 ) -> Result<Counter, NodeError> {
-    let group = host.id();
+    let group = replica.id();
     let wait_max = Duration::ZERO;
     let attempt = Attempt::First;
     while let Some(step) = search.probe() {
@@ -93,7 +93,7 @@ async fn search_any_copy(
         while from < published {
             let request =
                 ReadRequest { group, shard, from, records_max: 1, bytes_max: 1, wait_max, subscription: None, attempt };
-            from = match read_any_copy(host, request, FETCH_WAIT).await {
+            from = match read_any_copy(replica, request, FETCH_WAIT).await {
                 Ok(reply) => {
                     let Some(record) = reply.records.first() else {
                         from = reply.next;

@@ -10,6 +10,7 @@ pub(crate) mod trimming;
 
 use crate::error::store_failed;
 use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::metrics;
 use crate::queues::expiry::Undelivered;
 use anabranch_catalog::FUTURE_RECORDS_LEVEL;
@@ -19,7 +20,6 @@ use anabranch_shard::{BucketId, Outcome, Tick};
 use anabranch_types::Timestamp;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// The agreed time is refreshed at this age even if nothing is due, because many clocks may be wrong at boot.
@@ -33,30 +33,30 @@ const FLUSH_CHECKS_MAX: u32 = 30;
 /// The replica's frequent checks. It samples the disk, the tip and the traffic, restarts the work of queues and splits,
 /// flushes, frees space, and hands over after a failed checkpoint. Runs until the replica stops.
 pub(crate) async fn upkeep(host: Arc<HostedGroup>) {
-    let mut flushed_at = host.env.clock.monotonic();
+    let mut flushed_at = host.monotonic();
     let mut freed = Freed::default();
-    while host.env.every(host.options.flush_check_interval).await {
-        let now = host.env.clock.monotonic();
-        host.log_hangs.store(host.group.log_hangs(now), Ordering::Relaxed);
-        host.tip.advance(host.current.load().published(), now);
-        host.traffic.update(now);
+    while host.env().every(host.options().flush_check_interval).await {
+        let now = host.monotonic();
+        host.check_log(now);
+        host.tip().advance(host.shared().published(), now);
+        host.traffic().update(now);
 
-        crate::queues::maintain(&host);
+        crate::queues::maintain(host.queues());
         crate::split::cancel_abandoned(&host);
 
         metrics::unflushed(host.id().to_string()).set(flush_largest::unflushed_bytes(&host) as f64);
         // A flush lets the log be purged. Compare indexes, not bytes: an entry that writes no bytes still pins the log.
-        let status = host.group.status();
+        let status = host.group().status();
         let pinning = status.applied_index > status.flushed_index;
-        let due = now.saturating_sub(flushed_at) >= host.options.flush_every;
-        if pinning && (due || host.group.log_is_under_pressure()) && flush_largest::flush_fits_on_disk(&host) {
-            host.group.request_flush().await;
+        let due = now.saturating_sub(flushed_at) >= host.options().flush_every;
+        if pinning && (due || host.group().log_is_under_pressure()) && flush_largest::flush_fits_on_disk(&host) {
+            host.group().request_flush().await;
             flushed_at = now;
         }
 
         free_full_disk(&host, &mut freed).await;
-        if !host.splits.needs_log() || host.group.log_is_under_pressure() {
-            host.group.reclaim_log_space().await;
+        if !host.splits().needs_log() || host.group().log_is_under_pressure() {
+            host.group().reclaim_log_space().await;
             prefer_snapshots_after_split(&host).await;
         }
 
@@ -80,49 +80,49 @@ async fn free_full_disk(host: &HostedGroup, freed: &mut Freed) {
         return;
     }
     {
-        let shared = host.current.load();
+        let shared = host.shared();
         let state = shared.state.read();
         let contents = Some((state.buckets().map(|bucket| bucket.id).collect(), state.buckets_with_garbage()));
         if freed.contents != contents {
             *freed = Freed { contents, applied: state.applied() };
-            host.erasure.due.notify_one();
+            host.erasure().due.notify_one();
         }
     }
-    if host.group.status().flushed_index.unwrap_or(0) < freed.applied && flush_largest::flush_fits_on_disk(host) {
-        host.group.request_flush().await;
+    if host.group().status().flushed_index.unwrap_or(0) < freed.applied && flush_largest::flush_fits_on_disk(host) {
+        host.group().request_flush().await;
     }
 }
 
 /// Keeps new replicas from replaying the whole log, which also has the records that a split has moved away.
 async fn prefer_snapshots_after_split(host: &HostedGroup) {
-    if !host.group.has_whole_log() || !host.current.load().state.read().has_moved_shards() {
+    if !host.group().has_whole_log() || !host.shared().state.read().has_moved_shards() {
         return;
     }
-    if host.group.status().flushed_index.is_some() {
-        host.group.purge_first_entry().await;
+    if host.group().status().flushed_index.is_some() {
+        host.group().purge_first_entry().await;
     } else if flush_largest::flush_fits_on_disk(host) {
-        host.group.request_flush().await;
+        host.group().request_flush().await;
     }
 }
 
 /// Flushes, unless entry `index` is already flushed. Returns false if the disk lacks space or the flush takes too long.
-async fn wait_flushed(host: &HostedGroup, index: u64) -> bool {
+async fn wait_flushed(replica: &LocalReplica, index: u64) -> bool {
     for _ in 0..FLUSH_CHECKS_MAX {
-        if host.group.status().flushed_index >= Some(index) {
+        if replica.group().status().flushed_index >= Some(index) {
             return true;
         }
-        if !flush_largest::flush_fits_on_disk(host) {
+        if !flush_largest::flush_fits_on_disk(replica) {
             break;
         }
-        host.group.request_flush().await;
-        host.env.sleep(FLUSH_CHECK_INTERVAL).await;
+        replica.group().request_flush().await;
+        replica.env().sleep(FLUSH_CHECK_INTERVAL).await;
     }
     false
 }
 
 /// If this replica failed to create a snapshot for a follower, lets another replica lead and try.
 async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
-    let shared = host.current.load();
+    let shared = host.shared();
     let Some(error) = shared.checkpoint_error.lock().take() else { return };
     shared
         .faults()
@@ -135,18 +135,18 @@ async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
 /// Logs trims, and expires due records and shards, until the node stops.
 pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
     // Take the baseline for clock jump detection now, not at the first tick.
-    host.env.now();
+    host.env().now();
     let mut agreed = None;
     loop {
         tokio::select! {
-            is_running = host.env.after(host.options.tick_every) => if !is_running { return },
-            () = host.trim_due.notified() => {}
+            is_running = host.env().after(host.options().tick_every) => if !is_running { return },
+            () = host.erasure().trim_due.notified() => {}
         }
-        if let Some(Err(error)) = host.env.tasks.until_stopped(crate::trim::catch_up(&host)).await {
+        if let Some(Err(error)) = host.env().tasks.until_stopped(crate::trim::catch_up(&host)).await {
             tracing::warn!(group = %host.id(), %error, "failed to apply a trim; will retry");
         }
         expire(&host, &router, &mut agreed).await;
-        if let Some(Err(error)) = host.env.tasks.until_stopped(crate::forget_shards::forget_shards(&host)).await {
+        if let Some(Err(error)) = host.env().tasks.until_stopped(crate::forget_shards::forget_shards(&host)).await {
             tracing::warn!(group = %host.id(), %error, "failed to remove expired shards; will retry");
         }
     }
@@ -155,10 +155,8 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
 /// Whether a clock that was ahead has stamped `time`, and the cluster knows the commands that limit the harm.
 pub(crate) fn is_misdated(host: &HostedGroup, time: Timestamp, now: Timestamp) -> bool {
     // A node that does not follow its clock is more likely to be behind itself.
-    let follows_clock = || (now.minus(JUMP_TOLERATED)..now.plus(JUMP_TOLERATED)).contains(&host.env.clock.wall());
-    time > now.plus(GAP_TOLERATED)
-        && follows_clock()
-        && host.options.view.as_ref().is_some_and(|view| view.load().feature_level >= FUTURE_RECORDS_LEVEL)
+    let follows_clock = || (now.minus(JUMP_TOLERATED)..now.plus(JUMP_TOLERATED)).contains(&host.env().clock.wall());
+    time > now.plus(GAP_TOLERATED) && follows_clock() && host.has_level(FUTURE_RECORDS_LEVEL)
 }
 
 /// Proposes a tick if this replica leads and something is due. The tick carries the time that a majority has proven,
@@ -167,15 +165,15 @@ pub(crate) fn is_misdated(host: &HostedGroup, time: Timestamp, now: Timestamp) -
 /// `agreed` holds the last agreed time and the monotonic time of that reading. It is extrapolated while too few nodes
 /// respond. Followers refresh it too, because most nodes may be down by the time they lead.
 async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timestamp, Duration)>) {
-    let is_due = |now: Timestamp| trimming::is_due(&host.current.load().state.read(), now);
-    let since = |at: Duration| host.env.clock.monotonic().saturating_sub(at);
-    let own = host.env.now();
-    let is_wanted = host.group.is_leader() && is_due(own);
+    let is_due = |now: Timestamp| trimming::is_due(&host.shared().state.read(), now);
+    let since = |at: Duration| host.monotonic().saturating_sub(at);
+    let own = host.env().now();
+    let is_wanted = host.is_leader() && is_due(own);
     if !is_wanted && agreed.is_some_and(|(_, at)| since(at) < AGREED_TIME_AGE_MAX) {
         return;
     }
     if let Some(now) = router.agreed_time(host.id()).await {
-        *agreed = Some((now, host.env.clock.monotonic()));
+        *agreed = Some((now, host.monotonic()));
     }
     if !is_wanted {
         return;
@@ -190,7 +188,7 @@ async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timest
         return;
     }
     let undelivered = Undelivered::count(host, |stream| stream.visible_from(now), COUNT_TIME).await;
-    let newest = host.current.load().state.read().buckets().map(|bucket| bucket.last_arrival).max().unwrap_or_default();
+    let newest = host.shared().state.read().buckets().map(|bucket| bucket.last_arrival).max().unwrap_or_default();
     let tick = Tick { now };
     let command = if is_misdated(host, newest, own) { tick.encode_despite_future() } else { tick.encode() };
     match host.propose(command).await.inspect(|_| undelivered.report(host)) {

@@ -3,12 +3,12 @@
 //! `put/admission.rs` checks the records, and `put/batches.rs` proposes them to the group. Once the entry commits,
 //! `machine.rs` applies it on every replica. `put/idempotent.rs` handles records that have identities.
 
-pub(crate) mod admission;
-pub(crate) mod batches;
+mod admission;
+mod batches;
 mod idempotent;
-pub(crate) mod plaintext;
+mod plaintext;
 mod replication_lag;
-pub(crate) mod routing;
+mod routing;
 
 use crate::error::{corrupt, unknown};
 use crate::hosted_group::HostedGroup;
@@ -19,6 +19,23 @@ use anabranch_cluster::{Attempt, NodeError, PutItem, PutReply, PutRequest, Recor
 use anabranch_shard::{ItemOutcome, RequestOutcome};
 use anabranch_types::{Counter, Timestamp};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// The volatile state of one group's puts.
+#[derive(Default)]
+pub(crate) struct Puts {
+    batches: batches::PutBatches,
+    plaintext: plaintext::PlaintextFence,
+    routing: routing::RoutingFences,
+    receipt_bytes_max: AtomicU64,
+}
+
+impl Puts {
+    /// Sets this group's part of the node's memory for receipts.
+    pub fn limit_receipts(&self, bytes_max: u64) {
+        self.receipt_bytes_max.store(bytes_max, Ordering::Relaxed);
+    }
+}
 
 #[tracing::instrument(name = "storage.put", skip_all, fields(group = %host.id(), request_id = %request.request_id))]
 pub(crate) async fn put(
@@ -47,7 +64,7 @@ pub(crate) async fn put(
 /// A retry can find its outcome in the state before the store has its records. Reads do not wait for those, so its
 /// acknowledgement must.
 async fn until_readable(host: &HostedGroup, results: &[Vec<RecordResult>]) -> Result<(), NodeError> {
-    let published = host.current.load().published();
+    let published = host.shared().published();
     let is_unpublished = |result: &RecordResult| match result {
         RecordResult::Stored { counter, .. } | RecordResult::Repeated { counter, .. } => *counter >= published,
         _ => false,
@@ -68,19 +85,19 @@ async fn write(
     #[cfg(feature = "planted-bugs")]
     if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::TombstoneBeforeLookup)
         && request.items.iter().any(|item| host.unless_moved(item.shard, Ok(())).is_err())
-        && host.current.load().state.read().recorded(request.request_id).is_some()
+        && host.shared().state.read().recorded(request.request_id).is_some()
     {
         return Ok(request.items.iter().map(|item| vec![RecordResult::Closed; item.records.len()]).collect());
     }
 
     // Deduplicate before any check can reject: a written record must not be reported as rejected.
-    let recorded = host.current.load().state.read().recorded(request.request_id);
+    let recorded = host.shared().state.read().recorded(request.request_id);
     if let Some(outcome) = recorded {
         return Ok(results_from_recorded(&request, &outcome));
     }
 
     prepare(host, &request, attempt).await?;
-    let shards = admission::shards_of(&host.current.load().state.read(), &request);
+    let shards = admission::shards_of(&host.shared().state.read(), &request);
     let undecided = request.items.iter().map(|item| vec![None; item.records.len()]).collect();
     // Dropping this refunds the budget if nothing is written.
     let admitted = Arc::new(admission::admit(host, request, attempt, shards, undecided)?);
@@ -114,7 +131,7 @@ async fn write(
 /// Checks that the group can accept `request` now, and loads the budgets of its shards.
 async fn prepare(host: &HostedGroup, request: &PutRequest, attempt: Attempt) -> Result<(), NodeError> {
     host.check_writable()?;
-    if host.current.load().published().log_index() >= EXHAUSTED_LOG_INDEX {
+    if host.shared().published().log_index() >= EXHAUSTED_LOG_INDEX {
         let reason =
             format!("group {} has run out of log indexes: run `anabranch stream rebalance` on this stream", host.id());
         return Err(NodeError::unavailable(reason));
@@ -144,7 +161,7 @@ async fn propose(host: &Arc<HostedGroup>, admitted: &Arc<AdmittedPut>) -> batche
 /// `Closed` for it would write its records to a child shard a second time (I12).
 fn results_of_earlier_attempt(host: &HostedGroup, admitted: &AdmittedPut) -> Option<Vec<Vec<RecordResult>>> {
     let request = &admitted.request;
-    let shared = host.current.load();
+    let shared = host.shared();
     // Read both under one lock, or an eviction in between would go unnoticed.
     let state = shared.state.read();
     match state.recorded(request.request_id) {

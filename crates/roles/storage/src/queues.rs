@@ -14,7 +14,7 @@ mod unreadable;
 
 pub(crate) use state::{apply, load, remove_shards};
 
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use anabranch_catalog::{Attachment, ShardMap, StreamMap};
 use anabranch_cluster::NodeError;
 use anabranch_metric_store::{KinesisMetric, Minute};
@@ -35,12 +35,18 @@ const CALLS_MAX: usize = 128;
 type Reply = oneshot::Sender<Result<Bytes, NodeError>>;
 
 /// A leader's volatile state.
-#[derive(Default)]
 pub(crate) struct LedQueues {
+    replica: Arc<LocalReplica>,
     dispatchers: Mutex<BTreeMap<QueueKey, mpsc::Sender<(Call, Reply)>>>,
     backlogs: Mutex<BTreeMap<QueueKey, Arc<tokio::sync::Mutex<Backlog>>>>,
     /// The shard that had the last turn. It outlives the dispatcher, which ends between the calls of a periodic worker.
     turns: Mutex<BTreeMap<QueueKey, ShardId>>,
+}
+
+impl LedQueues {
+    pub fn new(replica: Arc<LocalReplica>) -> Self {
+        LedQueues { replica, dispatchers: Mutex::default(), backlogs: Mutex::default(), turns: Mutex::default() }
+    }
 }
 
 /// A queue in this node's view of the catalog.
@@ -52,19 +58,19 @@ struct Definition {
 
 impl Definition {
     /// The error makes the caller retry, because the view may be behind.
-    fn find(host: &HostedGroup, key: QueueKey) -> Result<Self, NodeError> {
-        let found = host.options.view.as_ref().and_then(|view| {
+    fn find(replica: &LocalReplica, key: QueueKey) -> Result<Self, NodeError> {
+        let found = replica.view().and_then(|view| {
             let view = view.load();
             let stream = Arc::clone(view.map.stream(key.stream)?);
             let attachment = Arc::clone(stream.attachment(AttachmentId(key.id))?);
             Some(Definition { version: view.map.version(), stream, attachment })
         });
-        found.ok_or_else(|| retry(host))
+        found.ok_or_else(|| retry(replica))
     }
 
     /// The queue's shards in this group, each with the counter of its next new record.
-    fn cursors(&self, host: &HostedGroup, queue: &Queue) -> Vec<(ShardId, Counter)> {
-        let own = self.stream.shards().iter().filter(|shard| shard.group == host.id());
+    fn cursors(&self, replica: &LocalReplica, queue: &Queue) -> Vec<(ShardId, Counter)> {
+        let own = self.stream.shards().iter().filter(|shard| shard.group == replica.id());
         #[cfg(feature = "planted-bugs")]
         let own = own.filter(|shard| {
             use anabranch_runtime::planted::{Bug, is_planted};
@@ -76,80 +82,83 @@ impl Definition {
 }
 
 /// Serves an encoded [`Call`].
-pub(crate) async fn serve(host: &Arc<HostedGroup>, message: &[u8]) -> Result<Bytes, NodeError> {
-    host.check_leader()?;
+pub(crate) async fn serve(led: &Arc<LedQueues>, message: &[u8]) -> Result<Bytes, NodeError> {
+    let replica = &led.replica;
+    replica.check_leader()?;
     let (key, call): (QueueKey, Call) = decode(message).map_err(malformed)?;
     if let Call::Settle(settlements) = &call {
         // Apply rejects those that pass this check too early, and their retry fails here.
-        check_not_moved(host, key, settlements.iter().map(|settlement| settlement.record.0))?;
+        check_not_moved(replica, key, settlements.iter().map(|settlement| settlement.record.0))?;
     }
     let reply = match call {
-        Call::Receive(_) | Call::Settle(_) | Call::Wait(..) => return dispatch(host, key, call).await,
-        Call::Count => encode(&backlog::count(host, key).await?),
+        Call::Receive(_) | Call::Settle(_) | Call::Wait(..) => return dispatch(led, key, call).await,
+        Call::Count => encode(&backlog::count(led, key).await?),
         Call::Export(shard) => {
-            host.read_barrier().await?;
-            let progress = with_queue(host, key, |queue| queue.export(shard));
-            check_not_moved(host, key, [shard])?;
+            replica.read_barrier().await?;
+            let progress = with_queue(replica, key, |queue| queue.export(shard));
+            check_not_moved(replica, key, [shard])?;
             encode(&progress)
         }
         Call::Import(version, shard, progress) => {
-            host.check_writable()?;
+            replica.check_writable()?;
             let entry = Entry::Import(version, shard, progress).encode(key);
-            host.propose_unreserved(entry).await?;
-            check_not_moved(host, key, [shard])?;
+            replica.propose_unreserved(entry).await?;
+            check_not_moved(replica, key, [shard])?;
             encode(&())
         }
     };
     Ok(reply.into())
 }
 
-async fn dispatch(host: &Arc<HostedGroup>, key: QueueKey, call: Call) -> Result<Bytes, NodeError> {
-    host.check_writable()?;
+async fn dispatch(led: &Arc<LedQueues>, key: QueueKey, call: Call) -> Result<Bytes, NodeError> {
+    led.replica.check_writable()?;
     let (reply, result) = oneshot::channel();
     // A failed send drops `reply`, as a dispatcher does when it ends.
-    drop(dispatcher_of(host, key).send((call, reply)).await);
-    result.await.unwrap_or_else(|_| Err(retry(host)))
+    drop(dispatcher_of(led, key).send((call, reply)).await);
+    result.await.unwrap_or_else(|_| Err(retry(&led.replica)))
 }
 
 /// Starts the queue's task, unless it is running. The task of a deleted queue drops its state.
-fn dispatcher_of(host: &Arc<HostedGroup>, key: QueueKey) -> mpsc::Sender<(Call, Reply)> {
-    let mut dispatchers = host.queues.dispatchers.lock();
+fn dispatcher_of(led: &Arc<LedQueues>, key: QueueKey) -> mpsc::Sender<(Call, Reply)> {
+    let mut dispatchers = led.dispatchers.lock();
     if let Some(running) = dispatchers.get(&key).filter(|sender| !sender.is_closed()) {
         return running.clone();
     }
     let (sender, mut calls) = mpsc::channel(CALLS_MAX);
-    let own = Arc::clone(host);
+    let own = Arc::clone(led);
     dispatchers.insert(key, sender.clone());
-    host.env.tasks.spawn_until_stopped("queue", OnFailure::ShutDown, async move {
+    led.replica.env().tasks.spawn_until_stopped("queue", OnFailure::ShutDown, async move {
         if let Err(error) = run(&own, key, &mut calls).await {
-            tracing::debug!(group = %own.id(), queue = %AttachmentId(key.id), %error, "queue dispatcher ended");
+            tracing::debug!(group = %own.replica.id(), queue = %AttachmentId(key.id), %error, "queue dispatcher ended");
         }
     });
     sender
 }
 
-async fn run(host: &HostedGroup, key: QueueKey, calls: &mut mpsc::Receiver<(Call, Reply)>) -> Result<(), NodeError> {
-    let view = host.options.view.as_ref().ok_or_else(|| retry(host))?;
-    if with_queue(host, key, |queue| is_deleted(&view.load().map, key, queue)) {
-        return host.when_thawed(|| host.group.propose_freeing(Entry::Drop.encode(key))).await.map(drop);
+async fn run(led: &LedQueues, key: QueueKey, calls: &mut mpsc::Receiver<(Call, Reply)>) -> Result<(), NodeError> {
+    let replica = &led.replica;
+    let view = replica.view().ok_or_else(|| retry(replica))?;
+    if with_queue(replica, key, |queue| is_deleted(&view.load().map, key, queue)) {
+        return replica.when_thawed(|| replica.group().propose_freeing(Entry::Drop.encode(key))).await.map(drop);
     }
-    Dispatcher::start(host, key).await?.run(calls, view).await
+    Dispatcher::start(led, key).await?.run(calls, view).await
 }
 
 /// Starts the tasks of the queues that have work without any call, and forgets those that have ended. Call it
 /// periodically.
-pub(crate) fn maintain(host: &Arc<HostedGroup>) {
-    let is_leader = host.group.is_leader();
-    host.options.queues.report(host.id(), host.current.load().queues.read().pending_count());
-    host.queues.dispatchers.lock().retain(|_, sender| !sender.is_closed());
-    host.queues.backlogs.lock().retain(|key, _| is_leader && Definition::find(host, *key).is_ok());
-    host.queues.turns.lock().retain(|key, _| Definition::find(host, *key).is_ok());
-    let Some(view) = host.options.view.as_ref().filter(|_| is_leader) else { return };
+pub(crate) fn maintain(led: &Arc<LedQueues>) {
+    let replica = &led.replica;
+    let is_leader = replica.is_leader();
+    replica.options().queues.report(replica.id(), replica.shared().queues.read().pending_count());
+    led.dispatchers.lock().retain(|_, sender| !sender.is_closed());
+    led.backlogs.lock().retain(|key, _| is_leader && Definition::find(replica, *key).is_ok());
+    led.turns.lock().retain(|key, _| Definition::find(replica, *key).is_ok());
+    let Some(view) = replica.view().filter(|_| is_leader) else { return };
     let view = view.load();
-    let shared = host.current.load();
+    let shared = replica.shared();
     for (key, queue) in shared.queues.read().iter() {
         if queue.has_pending() || is_deleted(&view.map, *key, queue) {
-            dispatcher_of(host, *key);
+            dispatcher_of(led, *key);
         }
     }
 }
@@ -166,27 +175,27 @@ fn not_before(queue: &Attachment) -> Timestamp {
     settings.map(|settings| settings.start).filter(|start| *start > queue.created).unwrap_or(Timestamp::EPOCH)
 }
 
-fn record_metric(host: &HostedGroup, queue: &Attachment, metric: KinesisMetric, value: f64) {
-    host.options.metrics.record_queue(queue.id, &queue.name, [(metric, value)], Minute::of(host.env.now()));
+fn record_metric(replica: &LocalReplica, queue: &Attachment, metric: KinesisMetric, value: f64) {
+    replica.options().metrics.record_queue(queue.id, &queue.name, [(metric, value)], Minute::of(replica.env().now()));
 }
 
-fn with_queue<T>(host: &HostedGroup, key: QueueKey, read: impl FnOnce(&Queue) -> T) -> T {
-    read(host.current.load().queues.read().get(key))
+fn with_queue<T>(replica: &LocalReplica, key: QueueKey, read: impl FnOnce(&Queue) -> T) -> T {
+    read(replica.shared().queues.read().get(key))
 }
 
 fn check_not_moved(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     key: QueueKey,
     shards: impl IntoIterator<Item = ShardId>,
 ) -> Result<(), NodeError> {
-    let shared = host.current.load();
+    let shared = replica.shared();
     let state = shared.state.read();
     let has_moved = shards.into_iter().any(|shard| state.has_moved(key.stream, shard));
-    if has_moved { Err(NodeError::Moved { group: host.id() }) } else { Ok(()) }
+    if has_moved { Err(NodeError::Moved { group: replica.id() }) } else { Ok(()) }
 }
 
-fn retry(host: &HostedGroup) -> NodeError {
-    NodeError::NotLeader { group: host.id(), leader: None }
+fn retry(replica: &LocalReplica) -> NodeError {
+    NodeError::NotLeader { group: replica.id(), leader: None }
 }
 
 fn malformed(error: Malformed) -> NodeError {

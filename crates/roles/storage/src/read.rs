@@ -23,6 +23,7 @@ pub(crate) use scan::run_search;
 pub(crate) use tiered::read_any_copy;
 
 use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::metrics;
 use crate::read::budget::ReadBudget;
 use crate::read::tiered::read_somewhere;
@@ -77,7 +78,7 @@ impl ClientRead {
         }
         crate::tier::extension::before_read(host, request.shard, request.from).await?;
 
-        let shared = host.current.load();
+        let shared = host.shared();
         let no = shard_no(host, &shared, &request)?;
         let budget = ReadBudget::of(&request);
         budget.begin(host, no, &request).await?;
@@ -143,9 +144,9 @@ fn pass_over(reply: &mut ReadReply, cut: RecordMark) -> Result<(), NodeError> {
     Ok(())
 }
 
-fn shard_no(host: &HostedGroup, shared: &SharedState, request: &ReadRequest) -> Result<ShardNo, NodeError> {
+fn shard_no(replica: &LocalReplica, shared: &SharedState, request: &ReadRequest) -> Result<ShardNo, NodeError> {
     let no = shared.state.read().shard(request.shard.stream, request.shard.shard).map(|shard| shard.no);
-    no.map_or_else(|| host.unless_moved(request.shard, Err(NodeError::NoSuchShard { group: host.id() })), Ok)
+    no.map_or_else(|| replica.unless_moved(request.shard, Err(NodeError::NoSuchShard { group: replica.id() })), Ok)
 }
 
 /// The reply for a reader that has seen every record, built without reading the store. `None` if there are records at

@@ -28,7 +28,7 @@ impl Hosting {
             let Some(recovery) = map.recovery(row.id).filter(|_| !self.storage.seeds.is_running(row.id)) else {
                 continue;
             };
-            if let Some(running) = self.storage.hosted(row.id).map(|host| host.group.replica_id())
+            if let Some(running) = self.storage.hosted(row.id).map(|host| host.group().replica_id())
                 && running < recovery.replica
             {
                 self.replicas.remove(row.id, running);
@@ -101,7 +101,7 @@ impl Hosting {
         let resent = resend::resend(&host, map, generation).await;
         host.stop_and_flush().await;
         resent.map_err(|error| failed(group, error))?;
-        let newest = host.current.load().state.read().shards().filter_map(|shard| Some(shard.newest?.arrival)).max();
+        let newest = host.shared().state.read().shards().filter_map(|shard| Some(shard.newest?.arrival)).max();
         let newest_arrival = newest.map(|time| time.to_rfc3339());
         tracing::warn!(%group, generation, newest_arrival, "the group continues from this replica; later records are lost");
         Ok(newest)

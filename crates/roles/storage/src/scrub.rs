@@ -70,7 +70,7 @@ async fn step(storage: &Storage, options: &ScrubOptions, position: Position) -> 
     if !host.report().condition.is_corrupt() {
         match reader::read_on(&host, place.clone(), Some(options.bytes_per_second)).await {
             Ok(Some(place)) => return Some(Position { group, place }),
-            Err(_) if host.env.tasks.is_stopping() => return Some(Position { group, place }),
+            Err(_) if host.env().tasks.is_stopping() => return Some(Position { group, place }),
             // The next pass tries again.
             Ok(None) | Err(_) => {}
         }

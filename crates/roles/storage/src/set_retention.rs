@@ -1,6 +1,6 @@
 //! Changes how long a group keeps a stream's records.
 
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::queues::expiry::Undelivered;
 use anabranch_cluster::{NewRetention, NodeError};
 use anabranch_shard::{Outcome, Rejection, SetRetention, Stream};
@@ -12,16 +12,16 @@ const COUNT_TIME: Duration = Duration::from_secs(1);
 
 /// Also works on a full disk: a shorter retention frees space, and a longer one must apply before records expire (I11).
 /// Succeeds without effect if the group does not have the stream.
-pub(crate) async fn set_retention(host: &HostedGroup, new: NewRetention) -> Result<(), NodeError> {
+pub(crate) async fn set_retention(replica: &LocalReplica, new: NewRetention) -> Result<(), NodeError> {
     let NewRetention { stream, retention, change } = new;
-    host.check_leader()?;
-    let hidden_before = host.current.load().state.read().trim_clock().minus(retention);
+    replica.check_leader()?;
+    let hidden_before = replica.shared().state.read().trim_clock().minus(retention);
     let is_changed = |own: &Stream| own.uid == stream && own.retention_change < change.0;
     let horizon = |own: &Stream| if is_changed(own) { hidden_before } else { Timestamp::EPOCH };
-    let undelivered = Undelivered::count(host, horizon, COUNT_TIME).await;
-    match host.propose(SetRetention { stream, retention, change: change.0 }.encode()).await? {
+    let undelivered = Undelivered::count(replica, horizon, COUNT_TIME).await;
+    match replica.propose(SetRetention { stream, retention, change: change.0 }.encode()).await? {
         Outcome::RetentionSet { .. } | Outcome::Rejected(Rejection::NotFound) => {
-            undelivered.report(host);
+            undelivered.report(replica);
             Ok(())
         }
         other => Err(NodeError::unavailable(format!("failed to set retention: {other:?}"))),

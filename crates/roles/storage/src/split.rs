@@ -7,9 +7,11 @@ mod hold;
 mod leader;
 pub(crate) mod seed;
 
+pub(crate) use hold::WriteGate;
 pub(crate) use leader::{cancel_abandoned, log};
 
 use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{NodeError, ShardKey, SplitCall, SplitVerdict};
 use anabranch_shard::{Command, Split, SplitStage};
@@ -18,7 +20,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{RwLock, watch};
+use tokio::sync::watch;
 
 /// How long a member waits for its seed before it responds.
 const SEED_WAIT: Duration = Duration::from_millis(500);
@@ -41,8 +43,6 @@ pub(crate) struct Splits {
     seed: watch::Sender<Option<(GroupId, SeedProgress)>>,
     /// Held by the leader's task.
     leading: Arc<tokio::sync::Mutex<()>>,
-    /// That task takes the write lock to hold the group's writes.
-    gate: RwLock<()>,
     /// The monotonic time of the latest [`SplitCall::Run`].
     requested_at: Mutex<Duration>,
     /// The child that this leader cancelled last, and why.
@@ -89,25 +89,25 @@ pub(crate) async fn serve(host: &Arc<HostedGroup>, call: SplitCall) -> Result<Sp
     match call {
         SplitCall::Run(child) => leader::run(host, child).await,
         SplitCall::Cancel(child) => leader::cancel(host, child, "its cancellation was requested".to_owned()).await,
-        SplitCall::AwaitIndex(child, index) => Ok(host.splits.await_seed(child, index).await),
-        SplitCall::AwaitSeed(child) => Ok(host.splits.await_seed(child, u64::MAX).await),
+        SplitCall::AwaitIndex(child, index) => Ok(host.splits().await_seed(child, index).await),
+        SplitCall::AwaitSeed(child) => Ok(host.splits().await_seed(child, u64::MAX).await),
     }
 }
 
-impl HostedGroup {
+impl LocalReplica {
     fn split_stage(&self, child: GroupId) -> Option<SplitStage> {
-        self.current.load().state.read().split_stage(child)
+        self.shared().state.read().split_stage(child)
     }
 
     pub(crate) fn frozen_for(&self) -> Option<GroupId> {
-        self.current.load().state.read().frozen_for()
+        self.shared().state.read().frozen_for()
     }
 
     /// Replaces the `result` of a call for a shard that has moved. This check must come last: a split can drop a bucket
     /// during a scan, which then takes it as empty, and the group's position passes the child's first records.
     pub(crate) fn unless_moved<T>(&self, key: ShardKey, result: Result<T, NodeError>) -> Result<T, NodeError> {
         let is_served = !matches!(result, Err(NodeError::NotLeader { .. }));
-        if is_served && self.current.load().state.read().has_moved(key.stream, key.shard) {
+        if is_served && self.shared().state.read().has_moved(key.stream, key.shard) {
             return Err(NodeError::Moved { group: self.id() });
         }
         result

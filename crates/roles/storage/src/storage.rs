@@ -5,6 +5,7 @@ use crate::coordination;
 use crate::error::{GroupStopped, HostError, unknown};
 use crate::hosted_group::{HostParts, HostedGroup};
 use crate::limits::loads;
+use crate::local_replica::LocalReplica;
 use crate::maintenance::{flush_largest, receipts};
 use crate::scrub::verification::Verifications;
 use crate::split::seed::{Seed, Seeds};
@@ -105,26 +106,24 @@ impl Storage {
         let Seed { group, current, parts } = seed;
         let router = Arc::new(router);
         let env = self.env.in_group("replica");
-        let host = Arc::new(HostedGroup::new(
-            group,
-            current,
-            parts.writable,
-            Arc::downgrade(&router),
-            env,
-            self.options.clone(),
-        ));
+        let tip_from = current.load().published();
+        let options = self.options.clone();
+        let replica =
+            LocalReplica::new(group, current, tip_from, parts.writable, Arc::downgrade(&router), env, options);
+
+        let host = Arc::new(HostedGroup::new(replica));
         self.serve(&host, parts.log, router);
         host
     }
 
     fn serve(&self, host: &Arc<HostedGroup>, log: GroupLog, shared_router: Arc<Router>) {
-        let env = &host.env;
+        let env = host.env();
         let router = Router::clone(&shared_router);
         env.tasks.spawn("flush", OnFailure::ShutDown, maintenance::upkeep(Arc::clone(host)));
         env.tasks.spawn("tick", OnFailure::ShutDown, maintenance::tick(Arc::clone(host), router));
-        env.tasks.spawn_until_stopped("indexing", OnFailure::ShutDown, maintenance::indexing::run(Arc::clone(host)));
+        env.tasks.spawn_until_stopped("indexing", OnFailure::ShutDown, maintenance::indexing::run(host.replica()));
         env.tasks.spawn("reclaim", OnFailure::ShutDown, maintenance::reclaim::run(Arc::clone(host)));
-        env.tasks.spawn("tier", OnFailure::ShutDown, crate::tier::run(Arc::clone(host)));
+        env.tasks.spawn("tier", OnFailure::ShutDown, crate::tier::run(host.replica()));
 
         self.groups.write().insert(host.id(), Arc::clone(host));
         let watched = Arc::clone(host);
@@ -161,12 +160,12 @@ impl Storage {
     /// Stops the replica permanently, without a flush. Its group continues without it.
     pub async fn remove(&self, group: GroupId) {
         let Some(host) = self.groups.write().remove(&group) else { return };
-        if let Err(left) = host.env.tasks.shutdown(REMOVE_TIMEOUT).await {
+        if let Err(left) = host.env().tasks.shutdown(REMOVE_TIMEOUT).await {
             tracing::warn!(%group, %left, "aborted tasks of a removed replica that did not stop in time");
         }
         metrics::unflushed(group.to_string()).set(0);
         self.options.queues.report(group, 0);
-        host.group.shutdown().await;
+        host.group().shutdown().await;
     }
 
     /// Stops the replica so that its files can be opened again.
@@ -216,7 +215,7 @@ impl Storage {
         Box::pin(async move {
             self.is_stopping.store(true, Ordering::Relaxed);
             let hosts: Vec<_> = self.groups.read().values().cloned().collect();
-            futures::future::join_all(hosts.iter().map(|host| host.group.hand_over(timeout))).await;
+            futures::future::join_all(hosts.iter().map(|host| host.group().hand_over(timeout))).await;
         })
     }
 
@@ -243,20 +242,20 @@ async fn watch(
     groups: &Groups,
     stopped: &StoppedReplicas,
 ) -> Result<(), GroupStopped> {
-    let Some(reason) = host.env.tasks.until_stopped(host.group.stopped()).await else { return Ok(()) };
-    let status = host.group.status();
+    let Some(reason) = host.env().tasks.until_stopped(host.group().stopped()).await else { return Ok(()) };
+    let status = host.group().status();
     let can_continue = is_majority(&status.voters, |voter| **voter != status.replica);
-    if !can_continue || !stopped::is_corrupt(log, &*host.current.load().store) {
+    if !can_continue || !stopped::is_corrupt(log, &*host.shared().store) {
         return Err(GroupStopped { group: host.id(), reason });
     }
 
     // In this order, so that `Hosting` never sees the replica as missing.
     stopped.insert(host.id(), status.replica, &reason);
     groups.write().remove(&host.id());
-    host.env.tasks.stopping().cancel();
+    host.env().tasks.stopping().cancel();
     metrics::unflushed(host.id().to_string()).set(0);
-    host.options.queues.report(host.id(), 0);
-    host.group.shutdown().await;
+    host.options().queues.report(host.id(), 0);
+    host.group().shutdown().await;
     Ok(())
 }
 
@@ -340,7 +339,7 @@ impl StorageNode for Storage {
     }
 
     fn queue(&self, group: GroupId, call: Bytes, _waits: bool) -> BoxFuture<'_, Result<Bytes, NodeError>> {
-        Box::pin(async move { crate::queues::serve(&self.host_of(group)?, &call).await })
+        Box::pin(async move { crate::queues::serve(self.host_of(group)?.queues(), &call).await })
     }
 
     fn split(&self, group: GroupId, call: SplitCall) -> BoxFuture<'_, Result<SplitVerdict, NodeError>> {
@@ -375,7 +374,7 @@ impl StorageNode for Storage {
     }
 
     fn leader(&self, group: GroupId) -> Option<NodeId> {
-        self.hosted(group)?.group.status().leader_node()
+        self.hosted(group)?.group().status().leader_node()
     }
 
     fn report(&self) -> BoxFuture<'_, Result<Vec<GroupReport>, NodeError>> {
@@ -405,7 +404,7 @@ impl StorageNode for Storage {
 
     fn state_hash(&self, group: GroupId) -> BoxFuture<'_, Result<StateHash, NodeError>> {
         Box::pin(async move {
-            let current = self.host_of(group)?.current.load();
+            let current = self.host_of(group)?.shared();
             // Takes time proportional to the number of shards and recorded requests.
             let hashed = anabranch_runtime::blocking(move || {
                 let state = current.state.read();

@@ -30,8 +30,8 @@ pub(crate) use lookup::Lookup;
 pub use objects::TierObjects;
 pub(crate) use verify::serve;
 
-use crate::hosted_group::HostedGroup;
 use crate::hosting::Hosting;
+use crate::local_replica::LocalReplica;
 use adoption::Adoptions;
 use anabranch_catalog::{ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{MetadataNode, NodeError, NodeVitals, TierAccess, ViewWatch};
@@ -162,38 +162,38 @@ pub(crate) fn start(hosting: &Hosting) {
 }
 
 /// Works whenever this replica leads, until it stops.
-pub(crate) async fn run(host: Arc<HostedGroup>) {
-    let Some((tier, view)) = host.options.tier.as_deref().zip(host.options.view.as_ref()) else { return };
-    let leader = Leader { host: &host, tier, view };
+pub(crate) async fn run(replica: Arc<LocalReplica>) {
+    let Some((tier, view)) = replica.options().tier.as_deref().zip(replica.view()) else { return };
+    let leader = Leader { replica: &replica, tier, view };
     let work =
         futures::future::join4(upload::run(leader), release::run(leader), removal::run(leader), extension::run(leader));
-    host.env.tasks.until_stopped(work).await;
-    tier.status.forget_group(host.id());
-    crate::metrics::tier_usage(host.id(), 0, 0, 0);
+    replica.env().tasks.until_stopped(work).await;
+    tier.status.forget_group(replica.id());
+    crate::metrics::tier_usage(replica.id(), 0, 0, 0);
 }
 
 /// What the tasks of a group share.
 #[derive(Clone, Copy)]
 struct Leader<'a> {
-    host: &'a HostedGroup,
+    replica: &'a LocalReplica,
     tier: &'a Tier,
     view: &'a ViewWatch,
 }
 
 impl Leader<'_> {
     fn may_use_store(self) -> bool {
-        self.host.group.is_leader() && self.tier.status.may_write()
+        self.replica.is_leader() && self.tier.status.may_write()
     }
 }
 
 /// Also works on a full disk, where a release is the way to free space.
-async fn propose(host: &HostedGroup, steps: Vec<TierStep>) -> Result<(), NodeError> {
+async fn propose(replica: &LocalReplica, steps: Vec<TierStep>) -> Result<(), NodeError> {
     if steps.is_empty() {
         return Ok(());
     }
-    match host.propose(anabranch_shard::Tier { steps }.encode()).await? {
+    match replica.propose(anabranch_shard::Tier { steps }.encode()).await? {
         Outcome::Tiered => Ok(()),
-        other => Err(NodeError::unavailable(format!("group {} cannot tier yet: {other:?}", host.id()))),
+        other => Err(NodeError::unavailable(format!("group {} cannot tier yet: {other:?}", replica.id()))),
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) async fn serve(host: &HostedGroup, call: TrimCall) -> Result<Option<R
 }
 
 fn shard_of(host: &HostedGroup, key: ShardKey) -> Result<Shard, NodeError> {
-    let shard = host.current.load().state.read().shard(key.stream, key.shard).cloned();
+    let shard = host.shared().state.read().shard(key.stream, key.shard).cloned();
     shard.ok_or(NodeError::NoSuchShard { group: host.id() })
 }
 
@@ -39,7 +39,7 @@ async fn find_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result
     let local = find_local_below(host, key, below).await?;
     // This follows the local search, which takes a bucket for empty if it is released meanwhile.
     let released = shard_of(host, key)?.released();
-    if let Some(lookup) = Lookup::released(&host.current.load(), key, below, Timestamp::EPOCH) {
+    if let Some(lookup) = Lookup::released(&host.shared(), key, below, Timestamp::EPOCH) {
         return lookup.record_below(host, below, FETCH_WAIT).await;
     }
     let candidates = local.into_iter().chain(released).filter(|last| last.counter < below);
@@ -49,7 +49,7 @@ async fn find_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result
 async fn find_local_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result<Option<RecordMark>, NodeError> {
     host.read_barrier().await?;
     crate::tier::extension::before_read(host, key, Counter::ZERO).await?;
-    let shared = host.current.load();
+    let shared = host.shared();
     if shared.state.read().unindexed_buckets().next().is_some() {
         return Err(NodeError::unavailable(format!("group {} is still indexing its records", host.id())));
     }
@@ -96,30 +96,30 @@ async fn await_cut(host: &HostedGroup, key: ShardKey, last: Counter) -> Result<O
             break;
         }
         wake_if_due(host);
-        host.env.sleep(AWAIT_PAUSE).await;
+        host.env().sleep(AWAIT_PAUSE).await;
     }
     Ok(shard_of(host, key)?.cut)
 }
 
 fn is_due(host: &HostedGroup) -> bool {
-    let wanted = host.options.view.as_ref().map_or(0, |view| view.load().map.erasure().last_trim);
-    wanted > host.current.load().state.read().last_trim() && host.coordination.get().is_none() && host.group.is_leader()
+    let wanted = host.view().map_or(0, |view| view.load().map.erasure().last_trim);
+    wanted > host.shared().state.read().last_trim() && host.coordination().is_err() && host.is_leader()
 }
 
 /// Has the tick task call [`catch_up`] now.
 pub(crate) fn wake_if_due(host: &HostedGroup) {
     if is_due(host) {
-        host.trim_due.notify_one();
+        host.erasure().trim_due.notify_one();
     }
 }
 
 /// Logs the catalog's latest trim, if this replica leads and the group lacks it.
 pub(crate) async fn catch_up(host: &HostedGroup) -> Result<(), NodeError> {
-    let Some(view) = host.options.view.as_ref().filter(|_| is_due(host)) else { return Ok(()) };
+    let Some(view) = host.view().filter(|_| is_due(host)) else { return Ok(()) };
     let view = view.load();
     // The state then has every shard that the view has a cut for.
     host.read_barrier().await?;
-    let shared = host.current.load();
+    let shared = host.shared();
     let new_cut = |shard: &Shard| {
         let cut = *view.map.stream(shard.stream)?.stream.cuts.get(&shard.epoch.shard)?;
         (cut.counter >= shard.kept_from()).then_some(cut)
@@ -127,7 +127,7 @@ pub(crate) async fn catch_up(host: &HostedGroup) -> Result<(), NodeError> {
     let shards: Vec<_> =
         shared.state.read().shards().filter_map(|shard| new_cut(shard).map(|cut| (shard.clone(), cut))).collect();
     let store = Arc::clone(&shared.store);
-    let clock = Arc::clone(&host.env.clock);
+    let clock = Arc::clone(&host.env().clock);
     let measure = move || {
         let until = clock.monotonic() + COUNT_TIME;
         let cuts = shards.into_iter().map(|(shard, last)| {

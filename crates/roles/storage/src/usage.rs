@@ -1,6 +1,7 @@
 //! Measures the stored bytes and the traffic of replicas and shards, for placement and `anabranch status`.
 
 use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use anabranch_catalog::{GroupUsage, ShardUsage};
 use anabranch_cluster::{PutRequest, ReplicaUsage, ShardKey, StoredShards};
 use anabranch_types::StreamUid;
@@ -88,7 +89,7 @@ impl ShardTraffic {
         let rates = self.update(now).into_iter();
         let mut shards: BTreeMap<_, _> = rates.map(|(key, traffic)| (key, GroupUsage { bytes: 0, traffic })).collect();
         for host in hosts {
-            for (shard, bytes) in host.current.load().state.read().shard_bytes() {
+            for (shard, bytes) in host.shared().state.read().shard_bytes() {
                 shards.entry(ShardKey { stream: shard.stream, shard: shard.epoch.shard }).or_default().bytes = bytes;
             }
         }
@@ -96,25 +97,25 @@ impl ShardTraffic {
     }
 }
 
-impl HostedGroup {
+impl LocalReplica {
     pub(crate) fn count_put(&self, request: &PutRequest) {
         for item in &request.items {
             let bytes = item.records.infos().iter().map(|record| record.counted_bytes.max(RECORD_BYTES_MIN)).sum();
-            self.traffic.add(bytes);
-            self.options.shard_traffic.add(item.shard, bytes);
+            self.traffic().add(bytes);
+            self.options().shard_traffic.add(item.shard, bytes);
         }
     }
 
     pub(crate) fn count_read(&self, shard: ShardKey, bytes: u64) {
-        self.traffic.add(bytes);
-        self.options.shard_traffic.add(shard, bytes / READ_DIVISOR);
+        self.traffic().add(bytes);
+        self.options().shard_traffic.add(shard, bytes / READ_DIVISOR);
     }
 
     /// The bytes that count towards the stream's cap.
     pub(crate) async fn stored_shards(&self, stream: StreamUid) -> StoredShards {
         let is_current = self.check_leader().is_ok()
             && matches!(tokio::time::timeout(BARRIER_TIMEOUT, self.read_barrier()).await, Ok(Ok(())));
-        let shared = self.current.load();
+        let shared = self.shared();
         let state = shared.state.read();
         let own = state.shard_bytes().filter(|(shard, _)| shard.stream == stream);
         StoredShards { is_current, shards: own.map(|(shard, bytes)| (shard.epoch.shard, bytes)).collect() }
@@ -124,8 +125,8 @@ impl HostedGroup {
     pub(crate) fn usage(&self, with_streams: bool) -> ReplicaUsage {
         ReplicaUsage {
             group: self.id(),
-            disk_bytes: self.current.load().live_disk_bytes(),
-            traffic_bytes_per_second: self.traffic.update(self.env.clock.monotonic()),
+            disk_bytes: self.shared().live_disk_bytes(),
+            traffic_bytes_per_second: self.traffic().update(self.monotonic()),
             streams: if with_streams { self.stream_bytes() } else { Vec::new() },
         }
     }

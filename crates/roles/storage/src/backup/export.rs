@@ -2,7 +2,7 @@
 
 use super::PAGE_BYTES;
 use crate::error::{corrupt, store_failed};
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::read::{corrupt_range, scan_permits};
 use crate::shared_state::SharedState;
 use crate::tier::Lookup;
@@ -57,12 +57,13 @@ impl Export {
 
     /// Runs `read` on the blocking pool, unless the plan is empty.
     pub async fn run(
-        host: &HostedGroup,
+        replica: &LocalReplica,
         (stream, shard, from): (StreamUid, ShardId, Counter),
         read: fn(&Export) -> Result<Bytes, NodeError>,
     ) -> Result<Bytes, NodeError> {
-        let shared = host.current.load();
-        let export = Export::plan(&shared, stream, shard, from).ok_or(NodeError::NoSuchShard { group: host.id() })?;
+        let shared = replica.shared();
+        let export =
+            Export::plan(&shared, stream, shard, from).ok_or(NodeError::NoSuchShard { group: replica.id() })?;
         // A bucket that was released before or during the scan only looks empty.
         let unless_released = |page| match Lookup::released(&shared, ShardKey { stream, shard }, from, Timestamp::EPOCH)
         {
@@ -73,12 +74,12 @@ impl Export {
             return unless_released(read(&export));
         }
         let busy = || NodeError::unavailable("the disk is busy with other reads");
-        let permit = scan_permits::next(&host.options.scans).await.ok_or_else(busy)?;
+        let permit = scan_permits::next(&replica.options().scans).await.ok_or_else(busy)?;
         let read = move || {
             let _permit = permit;
             read(&export)
         };
-        unless_released(host.read_store(&shared, read).await)
+        unless_released(replica.read_store(&shared, read).await)
     }
 
     /// Returns an encoded [`ChunkPage`] with its chunks.

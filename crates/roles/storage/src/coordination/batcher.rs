@@ -64,7 +64,7 @@ async fn propose_batches(host: Arc<HostedGroup>, view: ViewWatch, mut queue: mps
         {
             batches.push(next);
         }
-        if batches.is_due(host.group.round_trip()) {
+        if batches.is_due(host.group().round_trip()) {
             let Some((batch, claims)) = take_batch(&host, &mut batches).await else {
                 // The trial run has failed, and its requests and counts are lost.
                 entries.clear();
@@ -77,7 +77,7 @@ async fn propose_batches(host: Arc<HostedGroup>, view: ViewWatch, mut queue: mps
 
 /// Table requests are tried on the blocking pool.
 async fn take_batch(host: &HostedGroup, batches: &mut Batches) -> Option<Batch> {
-    let shared = host.current.load();
+    let shared = host.shared();
     if !batches.cheap.iter().any(|waiting| Request::is_table(&waiting.request)) {
         return Some(shared.coordination.with(|state| batches.take(state)).await);
     }
@@ -192,9 +192,9 @@ async fn propose(host: &HostedGroup, view: &ViewWatch, requests: Vec<Bytes>) -> 
         TABLE_WORK_LEVEL.. => EntryVersion::Bounded,
         _ => EntryVersion::Unbounded,
     };
-    let entry = Entry::encode(version, host.env.now(), &requests);
+    let entry = Entry::encode(version, host.env().now(), &requests);
     drop(requests);
-    let proposed = host.group.propose(entry).await.map_err(|error| host.propose_failed(error))?;
+    let proposed = host.group().propose(entry).await.map_err(|error| host.propose_failed(error))?;
     let results = if proposed.outcome.len() <= super::INLINE_BYTES {
         decode(&proposed.outcome)
     } else {

@@ -22,7 +22,7 @@ pub(crate) async fn export(host: &HostedGroup, id: u128, offset: u64) -> Result<
     let held = &host.coordination()?.snapshot;
     let snapshot = if offset == 0 {
         host.read_barrier().await?;
-        let (shared, memory) = (host.current.load(), host.options.memory.clone());
+        let (shared, memory) = (host.shared(), host.options().memory.clone());
         let no_memory = |bytes: usize| {
             NodeError::unavailable(format!(
                 "the tables' leader has no {} MiB of memory free to export them. Retry, or raise memory.budget_bytes",
@@ -41,7 +41,7 @@ pub(crate) async fn export(host: &HostedGroup, id: u128, offset: u64) -> Result<
     let start = usize::try_from(offset).unwrap_or(usize::MAX).min(snapshot.len());
     let end = snapshot.len().min(start + PAGE_BYTES);
     if end < snapshot.len() {
-        *held.lock() = Some((id, snapshot.clone(), host.env.clock.monotonic() + KEPT_FOR));
+        *held.lock() = Some((id, snapshot.clone(), host.monotonic() + KEPT_FOR));
     }
     Ok(pack(&Some(snapshot.len() as u64), &snapshot[start..end]))
 }
@@ -49,6 +49,6 @@ pub(crate) async fn export(host: &HostedGroup, id: u128, offset: u64) -> Result<
 /// Frees the snapshot of a backup that has stopped.
 pub(super) fn drop_abandoned(host: &HostedGroup) {
     if let Ok(coordination) = host.coordination() {
-        coordination.snapshot.lock().take_if(|(.., until)| *until <= host.env.clock.monotonic());
+        coordination.snapshot.lock().take_if(|(.., until)| *until <= host.monotonic());
     }
 }

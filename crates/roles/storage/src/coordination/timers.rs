@@ -17,15 +17,15 @@ const ITEM_CHECK_EVERY: Duration = Duration::from_secs(2);
 /// not start one.
 pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
     loop {
-        let shared = host.current.load();
+        let shared = host.shared();
         let mut revisions = shared.coordination.lease_revisions();
-        if host.group.is_leader()
+        if host.is_leader()
             && let Err(error) = plan(host, &view).await
         {
             tracing::debug!(%error, "lease plan not applied");
         }
         tokio::select! {
-            () = host.env.tick(LEASE_CHECK_EVERY) => {}
+            () = host.env().tick(LEASE_CHECK_EVERY) => {}
             Ok(()) = revisions.changed() => {}
         }
     }
@@ -33,7 +33,7 @@ pub(super) async fn assign_leases(host: &HostedGroup, view: ViewWatch) {
 
 /// A new leader may plan before it has applied the whole log. The state machine rejects such a plan as stale.
 async fn plan(host: &HostedGroup, view: &ViewWatch) -> Result<(), NodeError> {
-    let (map, now) = (Arc::clone(&view.load().map), host.env.clock.monotonic());
+    let (map, now) = (Arc::clone(&view.load().map), host.monotonic());
     if map.is_restoring() {
         // Older commands import a group before its stream, and a plan would delete it.
         return Ok(());
@@ -65,9 +65,9 @@ fn log(key: &GroupKey, command: &LeaseCommand) {
 /// Like records, items expire by the time that a majority of the nodes has reached, never by one clock (I11).
 pub(super) async fn expire_items(host: &HostedGroup, router: Router) {
     loop {
-        host.env.sleep(ITEM_CHECK_EVERY).await;
+        host.env().sleep(ITEM_CHECK_EVERY).await;
         super::export::drop_abandoned(host);
-        if !host.group.is_leader() || !has_expired(host, host.env.now()).await {
+        if !host.is_leader() || !has_expired(host, host.env().now()).await {
             continue;
         }
         let Some(now) = router.agreed_time(host.id()).await else { continue };
@@ -76,11 +76,11 @@ pub(super) async fn expire_items(host: &HostedGroup, router: Router) {
 }
 
 async fn has_expired(host: &HostedGroup, now: Timestamp) -> bool {
-    host.current.load().coordination.with(|state| state.tables().has_expired(now)).await
+    host.shared().coordination.with(|state| state.tables().has_expired(now)).await
 }
 
 async fn submit(host: &HostedGroup, command: Command) -> Result<(), NodeError> {
-    let after = host.current.load().coordination.with(|state| state.sequence()).await;
-    let request = Request { id: host.env.random.u128(), after, command };
+    let after = host.shared().coordination.with(|state| state.sequence()).await;
+    let request = Request { id: host.env().random.u128(), after, command };
     host.coordination()?.batcher.submit(encode(&request), None).await.map(drop)
 }

@@ -155,13 +155,13 @@ pub(crate) fn loads(host: &HostedGroup, streams: &[StreamUid]) -> Result<Vec<Str
     if streams.is_empty() {
         return Ok(Vec::new());
     }
-    let shared = host.current.load();
+    let shared = host.shared();
     // Lock once per shard, so that apply does not wait for the whole report.
     let is_open = |stream, shard| {
         let state = shared.state.read();
         state.shard(stream, shard).is_some_and(|shard| matches!(shard.state, ShardState::Open))
     };
-    Ok(host.loads.report(host.group.term(), &streams, is_open, host.env.clock.monotonic()))
+    Ok(host.loads().report(host.group().term(), &streams, is_open, host.monotonic()))
 }
 
 #[cfg(test)]

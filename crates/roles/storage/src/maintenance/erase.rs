@@ -19,10 +19,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{Notify, RwLock};
 
-/// The node's request to a replica's reclaim task.
+/// The node's request to a replica's tick and reclaim tasks.
 #[derive(Default)]
 pub(crate) struct ErasureRequest {
     trim: AtomicU64,
+    /// Wakes the tick task when the catalog has a new trim.
+    pub trim_due: Notify,
+    /// Wakes the reclaim task.
     pub due: Notify,
     failure: Mutex<Option<String>>,
     /// Shared by the reads of the scrub. Such a read keeps deleted files open, with their records and their space.
@@ -44,10 +47,10 @@ pub enum ErasureProgress {
 impl HostedGroup {
     /// Requests that the records of all trims up to number `trim` leave the replica's store and snapshots.
     pub fn erase(&self, trim: u64) -> ErasureProgress {
-        self.erasure.trim.fetch_max(trim, Ordering::Relaxed);
+        self.erasure().trim.fetch_max(trim, Ordering::Relaxed);
         // Check this before the state, which a snapshot replaces.
-        let is_receiving = self.group.is_receiving_snapshot();
-        let shared = self.current.load();
+        let is_receiving = self.group().is_receiving_snapshot();
+        let shared = self.shared();
         if is_receiving {
             return ErasureProgress::Working;
         }
@@ -58,25 +61,25 @@ impl HostedGroup {
             wake_if_due(self);
             return ErasureProgress::Behind;
         }
-        if self.group.is_sending_snapshot() {
+        if self.group().is_sending_snapshot() {
             return ErasureProgress::Sending;
         }
-        if let Some(reason) = self.erasure.failure.lock().clone() {
+        if let Some(reason) = self.erasure().failure.lock().clone() {
             return ErasureProgress::Failed(reason);
         }
-        self.erasure.due.notify_one();
+        self.erasure().due.notify_one();
         ErasureProgress::Working
     }
 
     /// Has the next call of [`HostedGroup::erase`] start a new attempt at once.
     pub fn forget_erasure_failure(&self) {
-        *self.erasure.failure.lock() = None;
+        *self.erasure().failure.lock() = None;
     }
 }
 
 /// Returns whether any files may have changed.
 pub(super) async fn run_if_due(host: &HostedGroup, shared: &Arc<SharedState>) -> bool {
-    let wanted = host.erasure.trim.load(Ordering::Relaxed);
+    let wanted = host.erasure().trim.load(Ordering::Relaxed);
     let (trim, applied, buckets) = {
         let state = shared.state.read();
         let is_ready = state.last_trim() >= wanted && state.unindexed_buckets().next().is_none();
@@ -92,22 +95,22 @@ pub(super) async fn run_if_due(host: &HostedGroup, shared: &Arc<SharedState>) ->
     }
     let result = erase(host, shared, applied, buckets).await;
     if result.is_ok() {
-        drop(host.erasure.open_files.write().await);
+        drop(host.erasure().open_files.write().await);
     }
     // A snapshot that was created meanwhile links to the old files.
     if result.is_ok() && discard_unused_snapshots(host).await {
         shared.erased_trim.store(trim, Ordering::Relaxed);
     }
-    *host.erasure.failure.lock() = result.err();
+    *host.erasure().failure.lock() = result.err();
     true
 }
 
 /// Returns false if they are in use.
 async fn discard_unused_snapshots(host: &HostedGroup) -> bool {
-    if host.group.is_sending_snapshot() {
+    if host.group().is_sending_snapshot() {
         return false;
     }
-    host.group.discard_snapshots().await;
+    host.group().discard_snapshots().await;
     true
 }
 

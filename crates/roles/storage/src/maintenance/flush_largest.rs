@@ -5,6 +5,7 @@
 
 use crate::config::StorageOptions;
 use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use anabranch_runtime::Env;
 use anabranch_types::GroupId;
 use parking_lot::RwLock;
@@ -35,16 +36,16 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
             continue;
         }
         if let Some((_, largest)) = sizes.max_by_key(|(bytes, _)| *bytes).filter(|(_, host)| flush_fits_on_disk(host)) {
-            largest.group.request_flush().await;
+            largest.group().request_flush().await;
         }
     }
 }
 
 /// The bytes that a flush would write now.
-pub(crate) fn unflushed_bytes(host: &HostedGroup) -> u64 {
-    host.current.load().store.unflushed_bytes()
+pub(crate) fn unflushed_bytes(replica: &LocalReplica) -> u64 {
+    replica.shared().store.unflushed_bytes()
 }
 
-pub(crate) fn flush_fits_on_disk(host: &HostedGroup) -> bool {
-    host.env.disk_space.fits_flush(unflushed_bytes(host))
+pub(crate) fn flush_fits_on_disk(replica: &LocalReplica) -> bool {
+    replica.env().disk_space.fits_flush(unflushed_bytes(replica))
 }

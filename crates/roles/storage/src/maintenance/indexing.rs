@@ -3,7 +3,7 @@
 //! Until a bucket is indexed, reads must search it for every shard, and it stays for the group's longest retention.
 
 use crate::error::{corrupt, store_failed};
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::machine::newest_chunk;
 use crate::maintenance::wait_flushed;
 use anabranch_catalog::EXTENTS_LEVEL;
@@ -17,59 +17,62 @@ use std::time::Duration;
 const BUCKET_PAUSE: Duration = Duration::from_millis(100);
 
 /// Works whenever this replica leads. Ends once every bucket is indexed.
-pub(crate) async fn run(host: Arc<HostedGroup>) {
+pub(crate) async fn run(replica: Arc<LocalReplica>) {
     loop {
         let (has_extents, newest) = {
-            let shared = host.current.load();
+            let shared = replica.shared();
             let state = shared.state.read();
             (state.has_extents(), state.unindexed_buckets().last().copied())
         };
         let step = match (has_extents, newest) {
             (true, None) => return,
-            (true, Some(bucket)) => index(&host, bucket).await,
-            (false, _) => enable(&host).await,
+            (true, Some(bucket)) => index(&replica, bucket).await,
+            (false, _) => enable(&replica).await,
         };
         let pause = match step {
             Ok(()) => BUCKET_PAUSE,
             // The replica does not lead, the cluster is not ready, or a failed read was already logged.
             Err(error) => {
-                tracing::debug!(group = %host.id(), %error, "buckets are not indexed now");
-                host.options.tick_every
+                tracing::debug!(group = %replica.id(), %error, "buckets are not indexed now");
+                replica.options().tick_every
             }
         };
-        host.env.sleep(pause).await;
+        replica.env().sleep(pause).await;
     }
 }
 
-async fn enable(host: &HostedGroup) -> Result<(), NodeError> {
-    host.check_leader()?;
-    if host.options.view.as_ref().is_none_or(|view| view.load().feature_level < EXTENTS_LEVEL) {
+async fn enable(replica: &LocalReplica) -> Result<(), NodeError> {
+    replica.check_leader()?;
+    if !replica.has_level(EXTENTS_LEVEL) {
         return Err(NodeError::unavailable(format!("the cluster is below feature level {EXTENTS_LEVEL}")));
     }
-    match host.propose(EnableExtents.encode()).await? {
+    match replica.propose(EnableExtents.encode()).await? {
         Outcome::Indexed { .. } => Ok(()),
         other => Err(NodeError::unavailable(format!("{other:?}"))),
     }
 }
 
-async fn index(host: &HostedGroup, bucket: Bucket) -> Result<(), NodeError> {
-    host.check_leader()?;
+async fn index(replica: &LocalReplica, bucket: Bucket) -> Result<(), NodeError> {
+    replica.check_leader()?;
     // The state is ahead of the store, and the store estimates only what it has flushed.
-    if !wait_flushed(host, bucket.end.log_index()).await {
+    if !wait_flushed(replica, bucket.end.log_index()).await {
         return Err(NodeError::unavailable("the bucket is not flushed"));
     }
-    let shared = host.current.load();
+    let shared = replica.shared();
     // Dropped with this future, which signals the detached survey to stop.
     let caller = Arc::new(());
     let (store, waiting) = (Arc::clone(&shared.store), Arc::downgrade(&caller));
-    let command = host.read_store(&shared, move || survey(&*store, bucket, &waiting)).await?;
-    let outcome = host.propose(command.encode()).await?;
-    let left: Vec<_> = host.current.load().state.read().unindexed_buckets().map(|left| left.id).collect();
+    let command = replica.read_store(&shared, move || survey(&*store, bucket, &waiting)).await?;
+    let outcome = replica.propose(command.encode()).await?;
+    let left: Vec<_> = replica.shared().state.read().unindexed_buckets().map(|left| left.id).collect();
     if left.contains(&bucket.id) {
-        tracing::warn!(group = %host.id(), bucket = bucket.id.0, ?outcome, "failed to index a bucket; will retry");
+        tracing::warn!(group = %replica.id(), bucket = bucket.id.0, ?outcome, "failed to index a bucket; will retry");
         return Err(NodeError::unavailable(format!("{outcome:?}")));
     }
-    tracing::info!(group = %host.id(), bucket = bucket.id.0, left = left.len(), "indexed a bucket of an earlier version");
+    tracing::info!(
+        group = %replica.id(), bucket = bucket.id.0, left = left.len(),
+        "indexed a bucket of an earlier version"
+    );
     Ok(())
 }
 

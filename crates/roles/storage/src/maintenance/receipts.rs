@@ -9,7 +9,6 @@ use anabranch_types::GroupId;
 use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -30,15 +29,15 @@ pub(crate) async fn run(groups: Arc<RwLock<BTreeMap<GroupId, Arc<HostedGroup>>>>
         };
         sizes = hosts.iter().filter_map(size).collect();
         let limit = fair_limit(sizes.values().copied().collect(), options.receipts.bytes_max);
-        hosts.values().for_each(|host| host.receipt_bytes_max.store(limit, Ordering::Relaxed));
+        hosts.values().for_each(|host| host.puts().limit_receipts(limit));
     }
 }
 
 /// Returns the size of the group's receipts. `None` during an apply, which may be long.
 fn export(host: &HostedGroup, window_max: Duration) -> Option<u64> {
-    let shared = host.current.load();
+    let shared = host.shared();
     let state = shared.state.try_read().filter(|state| state.policy().is_some())?;
-    metrics::idempotence_window(host.id().to_string()).set(state.receipt_window(host.env.now()).min(window_max));
+    metrics::idempotence_window(host.id().to_string()).set(state.receipt_window(host.env().now()).min(window_max));
     metrics::receipt_bytes(host.id().to_string()).set(state.receipt_bytes() as f64);
     Some(state.receipt_bytes())
 }

@@ -41,22 +41,22 @@ struct Usage {
 
 /// Rewrites buckets until the node stops.
 pub(crate) async fn run(host: Arc<HostedGroup>) {
-    metrics::bucket_usage(host.id(), host.current.load().state.read().buckets().count(), 0);
-    host.env.tasks.until_stopped(reclaim_all(&host)).await;
+    metrics::bucket_usage(host.id(), host.shared().state.read().buckets().count(), 0);
+    host.env().tasks.until_stopped(reclaim_all(&host)).await;
     metrics::bucket_usage(host.id(), 0, 0);
 }
 
 async fn reclaim_all(host: &HostedGroup) {
     let (mut usages, mut measured) = (BTreeMap::new(), Weak::<SharedState>::new());
-    let mut pause = host.options.tick_every;
+    let mut pause = host.options().tick_every;
     let mut repairs = Repairs::default();
     loop {
         tokio::select! {
             biased;
-            () = host.env.sleep(pause) => {}
-            () = host.erasure.due.notified() => {}
+            () = host.env().sleep(pause) => {}
+            () = host.erasure().due.notified() => {}
         }
-        let shared = host.current.load();
+        let shared = host.shared();
         // A store allows one rewrite at a time, so repairs and erasures share this task.
         let is_repaired = repairs.run_if_due(host, &shared).await;
         if erase::run_if_due(host, &shared).await || is_repaired || measured.as_ptr() != Arc::as_ptr(&shared) {
@@ -65,7 +65,7 @@ async fn reclaim_all(host: &HostedGroup) {
             measured = Arc::downgrade(&shared);
         }
         pause = match reclaim_one(host, &shared, &mut usages).await {
-            Ok(false) => host.options.tick_every,
+            Ok(false) => host.options().tick_every,
             Ok(true) | Err(StoreError::UnknownBucket { .. }) => STEP_MIN,
             Err(error @ StoreError::Corrupt { .. }) => {
                 // Handle it like a failed read. No caller needs the result.
@@ -157,13 +157,13 @@ pub(super) async fn rewrite(
     mut step: Rewrite,
     kept_bytes: u64,
 ) -> Result<bool, StoreError> {
-    let _permit = host.options.rewrites.acquire().await.expect("the semaphore is never closed");
-    while Arc::ptr_eq(shared, &host.current.load()) {
+    let _permit = host.options().rewrites.acquire().await.expect("the semaphore is never closed");
+    while Arc::ptr_eq(shared, &host.shared()) {
         check_space(host, bucket, kept_bytes.saturating_sub(step.written_bytes()))?;
-        let (store, next) = (Arc::clone(&shared.store), host.env.clock.monotonic() + STEP_MIN);
+        let (store, next) = (Arc::clone(&shared.store), host.monotonic() + STEP_MIN);
         let Some(rest) = blocking(move || store.rewrite(step)).await? else { return Ok(true) };
         step = rest;
-        host.env.sleep(next.saturating_sub(host.env.clock.monotonic())).await;
+        host.env().sleep(next.saturating_sub(host.monotonic())).await;
     }
     Ok(false)
 }
@@ -171,11 +171,11 @@ pub(super) async fn rewrite(
 /// Flushes must still fit after a copy, because one that meets a full disk stops the node.
 pub(super) fn check_space(host: &HostedGroup, bucket: BucketId, left_bytes: u64) -> Result<(), StoreError> {
     let unflushed_bytes =
-        host.options.unflushed_bytes.load(Ordering::Relaxed).max(flush_largest::unflushed_bytes(host));
+        host.options().unflushed_bytes.load(Ordering::Relaxed).max(flush_largest::unflushed_bytes(host));
     // The longer a copy takes, the more arrives meanwhile.
-    let flush_bytes = (unflushed_bytes + left_bytes).min(host.options.flush_after_bytes);
+    let flush_bytes = (unflushed_bytes + left_bytes).min(host.options().flush_after_bytes);
     let needed_bytes = (left_bytes + flush_bytes) / 2 * 3 + SLACK_BYTES;
-    if host.env.disk_space.fits(needed_bytes) {
+    if host.env().disk_space.fits(needed_bytes) {
         return Ok(());
     }
     let needed_mib = needed_bytes.div_ceil(1 << 20);

@@ -58,7 +58,7 @@ pub(super) struct Repairs {
 impl Repairs {
     /// Returns whether it has attempted a repair.
     pub async fn run_if_due(&mut self, host: &HostedGroup, shared: &Arc<SharedState>) -> bool {
-        if host.env.clock.monotonic() < self.not_before || !host.report().condition.is_corrupt() {
+        if host.monotonic() < self.not_before || !host.report().condition.is_corrupt() {
             return false;
         }
         let Some(donors) = corrupt_donors(host).await else { return false };
@@ -68,11 +68,11 @@ impl Repairs {
                 self.pause = Duration::ZERO;
             }
             Err(error) => {
-                self.pause = (self.pause * 2).max(host.options.tick_every).min(PAUSE_MAX);
+                self.pause = (self.pause * 2).max(host.options().tick_every).min(PAUSE_MAX);
                 tracing::warn!(group = %host.id(), %error, retry_in = ?self.pause, "cannot repair the replica");
             }
         }
-        self.not_before = host.env.clock.monotonic() + self.pause;
+        self.not_before = host.monotonic() + self.pause;
         true
     }
 }
@@ -80,12 +80,12 @@ impl Repairs {
 /// `None` if no other voter runs, or if one may be intact. The cluster then replaces this replica, which can also move
 /// it off a failing disk.
 async fn corrupt_donors(host: &HostedGroup) -> Option<Donors> {
-    let status = host.group.status();
-    let router = host.router.upgrade()?;
+    let status = host.group().status();
+    let router = host.router()?;
     let mut donors = Donors::new();
     for voter in status.voters.iter().filter(|voter| **voter != status.replica) {
         let Some(node) = status.node_of(*voter).and_then(|node| router.node(node)) else { continue };
-        let Some(Ok(reports)) = call_within(&host.env, REPORT_TIMEOUT, node.report()).await else { continue };
+        let Some(Ok(reports)) = call_within(host.env(), REPORT_TIMEOUT, node.report()).await else { continue };
         match reports.iter().find(|report| report.replica == *voter).map(|report| report.condition) {
             Some(ReplicaCondition::Corrupt) => donors.push(node),
             Some(ReplicaCondition::Unverified | ReplicaCondition::Verified) => return None,
@@ -96,7 +96,7 @@ async fn corrupt_donors(host: &HostedGroup) -> Option<Donors> {
 }
 
 async fn repair(host: &HostedGroup, shared: &Arc<SharedState>, donors: &Donors) -> Result<(), RepairError> {
-    let _permit = host.options.rewrites.acquire().await.expect("the semaphore is never closed");
+    let _permit = host.options().rewrites.acquire().await.expect("the semaphore is never closed");
     if !is_intact(shared, Family::Meta).await? {
         return Err(RepairError::Metadata);
     }
@@ -128,7 +128,7 @@ async fn repair_bucket(
         return Ok(());
     }
     let step = |rewrite: Rewrite| async move {
-        if !Arc::ptr_eq(shared, &host.current.load()) {
+        if !Arc::ptr_eq(shared, &host.shared()) {
             return Err(RepairError::Replaced);
         }
         check_space(host, bucket, STEP_BYTES as u64)?;
@@ -150,7 +150,7 @@ async fn repair_bucket(
             if bytes >= STEP_BYTES {
                 bytes = 0;
                 rewrite = step(rewrite.supply(std::mem::take(&mut entries))).await?.expect("entries were supplied");
-                host.env.sleep(STEP_MIN).await;
+                host.env().sleep(STEP_MIN).await;
             }
         }
     }

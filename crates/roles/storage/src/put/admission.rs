@@ -94,13 +94,13 @@ pub(crate) fn admit(
     mut results: Vec<Vec<Option<RecordResult>>>,
 ) -> Result<AdmittedPut, NodeError> {
     let mut items = Vec::new();
-    let now = host.env.clock.monotonic();
+    let now = host.monotonic();
     for (index, shard) in shards.into_iter().enumerate() {
         let item = &request.items[index];
         let results = &mut results[index];
         let shard = admit_item(host, item, shard, results, attempt, now);
         if attempt == Attempt::First {
-            host.loads.record(item, results, now);
+            host.loads().record(item, results, now);
         }
 
         let (records, bytes) = undecided(item.records.infos(), results)
@@ -112,7 +112,7 @@ pub(crate) fn admit(
         }
     }
 
-    let budgets = Arc::clone(&host.budgets);
+    let budgets = Arc::clone(host.budgets());
     let mut put = AdmittedPut { request, attempt, items, results, budgets, may_be_written: AtomicBool::new(false) };
     // Only now, so that an error refunds the budgets.
     for item in &mut put.items {
@@ -150,10 +150,10 @@ fn admit_item(
             let sizes = undecided(item.records.infos(), results).map(|record| record.counted_bytes);
             if attempt == Attempt::Retry {
                 let (records, bytes) = sizes.fold((0, 0), |(records, sum), bytes| (records + 1, sum + bytes));
-                host.budgets.charge_writes(no, bytes, records, now);
+                host.budgets().charge_writes(no, bytes, records, now);
                 return Some(no);
             }
-            if let Some((admitted, Exceeded { bucket, retry_after })) = host.budgets.admit_writes(no, sizes, now) {
+            if let Some((admitted, Exceeded { bucket, retry_after })) = host.budgets().admit_writes(no, sizes, now) {
                 let throttled = results.iter_mut().filter(|result| result.is_none()).skip(admitted);
                 throttled.for_each(|result| *result = Some(RecordResult::Throttled { bucket, retry_after }));
             }
@@ -184,12 +184,12 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
     let bytes_max: usize = puts.clone().map(AdmittedPut::command_bytes_max).sum();
     // After the clock is set back, new requests look older than the deduplication window. A first attempt cannot be a
     // duplicate, so its time moves forward, and the entry's time with it.
-    let earliest = host.current.load().state.read().requests_from();
-    let now = host.env.now();
+    let earliest = host.shared().state.read().requests_from();
+    let now = host.env().now();
     let arrival = now.max(earliest);
 
-    let mut limits = host.options.receipts;
-    limits.bytes_max = host.receipt_bytes_max.load(Ordering::Relaxed);
+    let mut limits = host.options().receipts;
+    limits.bytes_max = host.puts().receipt_bytes_max.load(Ordering::Relaxed);
     let mut builder = if is_misdated(host, earliest, now) {
         PutBuilder::with_future_floor(now, bytes_max, limits)
     } else if puts.clone().any(|put| put.request.has_ids()) {

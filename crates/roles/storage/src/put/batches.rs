@@ -90,9 +90,9 @@ struct InFlightSlot {
 /// # Errors
 /// `NotLeader` if the group is stalled, and [`NodeError::overloaded`] if it only waits for its followers.
 pub(crate) fn check_backlog(host: &HostedGroup, attempt: Attempt) -> Result<(), NodeError> {
-    let now = host.env.clock.monotonic();
-    let mut state = host.batches.state.lock();
-    let lag = state.lag.at(now, || host.group.status());
+    let now = host.monotonic();
+    let mut state = host.puts().batches.state.lock();
+    let lag = state.lag.at(now, || host.group().status());
     let is_stalled =
         state.in_flight.rounds() >= FULL_ENTRIES_MAX && now.saturating_sub(state.last_progress) >= STALLED_AFTER;
     if (lag >= LAG_MAX && attempt == Attempt::First) || (is_stalled && !lag.is_zero()) {
@@ -121,11 +121,11 @@ pub(crate) async fn propose(host: &Arc<HostedGroup>, put: &Arc<AdmittedPut>) -> 
 
 /// Queues `put`, or returns it with a slot if the caller should write it now as an entry of its own.
 fn enqueue(host: &Arc<HostedGroup>, put: QueuedPut) -> Option<(InFlightSlot, Vec<QueuedPut>)> {
-    let mut state = host.batches.state.lock();
+    let mut state = host.puts().batches.state.lock();
     if state.in_flight.rounds() == 0 {
-        state.last_progress = host.env.clock.monotonic();
+        state.last_progress = host.monotonic();
     } else if state.waiting.is_empty() {
-        state.round_trip = host.group.round_trip();
+        state.round_trip = host.group().round_trip();
     }
 
     if state.waiting.is_empty() && (put.bytes >= FULL_BATCH_BYTES || state.in_flight.is_due(1, state.round_trip)) {
@@ -167,11 +167,11 @@ impl QueuedPut {
 impl InFlightSlot {
     /// Writes batches in a separate task, so that cancelling one caller does not cancel the others' puts.
     fn spawn_writer(mut self, first: Vec<QueuedPut>) {
-        let tasks = self.host.env.tasks.clone();
+        let tasks = self.host.env().tasks.clone();
         tasks.spawn("puts", OnFailure::ShutDown, async move {
             let mut next = Some(first);
             while let Some(batch) = next {
-                let env = &self.host.env;
+                let env = self.host.env();
                 let bytes = batch.iter().map(|put| put.bytes).sum();
                 let puts = batch.len();
                 let started = env.clock.monotonic();
@@ -189,7 +189,7 @@ impl InFlightSlot {
 
     /// The batch that is due now that this slot's entry has completed.
     fn next_batch(&mut self) -> Option<Vec<QueuedPut>> {
-        let mut state = self.host.batches.state.lock();
+        let mut state = self.host.puts().batches.state.lock();
         state.in_flight.end(self.puts);
         let batch = state.due_batch();
         self.puts = batch.as_ref().map_or(0, Vec::len);
@@ -209,8 +209,8 @@ fn linger(puts: usize, bytes: u64, took: Duration) -> Option<Duration> {
 
 impl Drop for InFlightSlot {
     fn drop(&mut self) {
-        let mut state = self.host.batches.state.lock();
-        if self.host.env.tasks.is_stopping() {
+        let mut state = self.host.puts().batches.state.lock();
+        if self.host.env().tasks.is_stopping() {
             state.waiting.clear();
             state.waiting_bytes = 0;
         }
@@ -265,13 +265,13 @@ impl State {
 async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
     host.wait_thawed().await;
     // Before the reservation, because a fence needs one too while it holds this lock.
-    let _fences = host.routing.read().await;
+    let _fences = host.puts().routing.read().await;
     let bytes_max = queued.iter().map(|put| put.command_bytes_max).sum();
-    let reservation = host.group.admit(bytes_max).await;
+    let reservation = host.group().admit(bytes_max).await;
 
     // Read before the checks, which hold only in this term: another leader can log a fence.
-    let term = host.group.term();
-    let caught_up = if host.options.view.is_some() { plaintext::catch_up(host).await } else { Ok(()) };
+    let term = host.group().term();
+    let caught_up = if host.view().is_some() { plaintext::catch_up(host).await } else { Ok(()) };
     let mut batch = Vec::with_capacity(queued.len());
     let mut puts = Vec::with_capacity(queued.len());
     for waiting in queued {
@@ -320,8 +320,8 @@ async fn propose_entry(
     // The command holds a copy, so the callers can free their records.
     drop(puts);
 
-    let proposed = host.group.propose_admitted(command, reservation, term).await;
-    host.batches.state.lock().last_progress = host.env.clock.monotonic();
+    let proposed = host.group().propose_admitted(command, reservation, term).await;
+    host.puts().batches.state.lock().last_progress = host.monotonic();
     let proposed = proposed.map_err(|error| host.propose_failed(error))?;
     if proposed.outcome == FROZEN_OUTCOME {
         // A freeze has overtaken the entry. The callers retry, and are held until the verdict.

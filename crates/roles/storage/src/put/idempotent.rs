@@ -48,8 +48,7 @@ pub(super) async fn write(
     let prepared = prepare(host, &request, attempt).await;
 
     for _ in 0..PASSES_MAX {
-        let Earlier { known, shards, recorded, requests_from } =
-            Earlier::of(&host.current.load().state.read(), &request);
+        let Earlier { known, shards, recorded, requests_from } = Earlier::of(&host.shared().state.read(), &request);
         if let Some(outcome) = recorded {
             return Ok(results_of_applied(known, &shards, &outcome));
         }
@@ -86,19 +85,19 @@ pub(super) async fn write(
 /// queried after a change of the record distribution, and its leader first fences the earlier attempts.
 pub(super) async fn look_up(host: &HostedGroup, request: &PutRequest) -> Result<Vec<Vec<RecordResult>>, NodeError> {
     let is_sealed = |item: &PutItem| {
-        let shared = host.current.load();
+        let shared = host.shared();
         let state = shared.state.read();
         state.shard(item.shard.stream, item.shard.shard).is_some_and(|shard| shard.state != ShardState::Open)
     };
     if !request.items.iter().all(is_sealed) {
         host.read_barrier().await?;
-        let shards = admission::shards_of(&host.current.load().state.read(), request);
+        let shards = admission::shards_of(&host.shared().state.read(), request);
         if shards.iter().any(Result::is_ok) {
             Box::pin(routing::fence(host, request)).await?;
         }
     }
 
-    let known = recall(&host.current.load().state.read(), request);
+    let known = recall(&host.shared().state.read(), request);
     // The shard's new group may have later receipts.
     request.items.iter().try_for_each(|item| host.unless_moved(item.shard, Ok(())))?;
     let or_closed = |result: Option<RecordResult>| result.unwrap_or(RecordResult::Closed);

@@ -20,9 +20,9 @@ pub(crate) struct PlaintextFence {
 /// # Errors
 /// [`NodeError::plaintext_rejected`] if one is, or if this node's view is too old to show it.
 pub(crate) async fn check(host: &HostedGroup, request: &PutRequest) -> Result<(), NodeError> {
-    let Some(view) = &host.options.view else { return Ok(()) };
+    let Some(view) = host.view() else { return Ok(()) };
     catch_up(host).await?;
-    let shared = host.current.load();
+    let shared = host.shared();
     let state = shared.state.read();
     let view = view.load();
     let is_rejected = |item: &PutItem| {
@@ -36,8 +36,8 @@ pub(crate) async fn check(host: &HostedGroup, request: &PutRequest) -> Result<()
 
 /// Waits until this leader has applied the fences that its predecessors wrote. That takes one barrier per term.
 pub(super) async fn catch_up(host: &HostedGroup) -> Result<(), NodeError> {
-    let term = host.group.term();
-    let caught_up_term = &host.plaintext.caught_up_term;
+    let term = host.group().term();
+    let caught_up_term = &host.puts().plaintext.caught_up_term;
     if caught_up_term.load(Ordering::Acquire) < term {
         host.read_barrier().await?;
         caught_up_term.fetch_max(term, Ordering::Release);

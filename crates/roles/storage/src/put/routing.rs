@@ -30,8 +30,8 @@ fn routing_of(request: &PutRequest) -> Option<(StreamUid, RoutedBy)> {
 /// [`NodeError::stale_routing`] if the distribution has changed since `request` was routed, or if this node's view is
 /// too old to rule that out.
 pub(super) fn check(host: &HostedGroup, request: &PutRequest) -> Result<(), NodeError> {
-    let (Some(view), Some((uid, routed))) = (&host.options.view, routing_of(request)) else { return Ok(()) };
-    let fence = host.current.load().state.read().stream(uid).map_or(0, |stream| stream.retention_change);
+    let (Some(view), Some((uid, routed))) = (host.view(), routing_of(request)) else { return Ok(()) };
+    let fence = host.shared().state.read().stream(uid).map_or(0, |stream| stream.retention_change);
     let own = view.load().map.stream(uid).map(|map| RoutedBy::of(map));
     let newest = own.filter(|own| own.version > routed.version).unwrap_or(routed);
     let is_current = newest.version.0 >= fence && newest.distribution == routed.distribution;
@@ -41,21 +41,21 @@ pub(super) fn check(host: &HostedGroup, request: &PutRequest) -> Result<(), Node
 /// Returns once every put of an earlier distribution than that of `lookup` is applied here, or never will be. Writes
 /// one entry per version of the stream, which binds later leaders.
 pub(super) async fn fence(host: &HostedGroup, lookup: &PutRequest) -> Result<(), NodeError> {
-    let (Some(view), Some((uid, routed))) = (&host.options.view, routing_of(lookup)) else { return Ok(()) };
-    if host.routing.read().await.get(&uid) >= Some(&routed.version) {
+    let (Some(view), Some((uid, routed))) = (host.view(), routing_of(lookup)) else { return Ok(()) };
+    if host.puts().routing.read().await.get(&uid) >= Some(&routed.version) {
         return Ok(());
     }
     let view = view.wait_within(VIEW_TIMEOUT, |view: &ClusterView| view.map.version() >= routed.version).await;
     let Some(map) = view.and_then(|view| view.map.stream(uid).cloned()) else {
         return Err(NodeError::unavailable("the leader lacks the stream's latest settings"));
     };
-    let mut fences = host.routing.write().await;
+    let mut fences = host.puts().routing.write().await;
     if fences.get(&uid) < Some(&routed.version) {
         // The period is that of the latest real change up to this version, so superseding that change loses nothing.
         let retention = map.stream.target_retention();
         let change = map.stream.version;
         set_retention(host, NewRetention { stream: uid, retention, change }).await?;
-        fences.retain(|uid, _| host.current.load().state.read().stream(*uid).is_some());
+        fences.retain(|uid, _| host.shared().state.read().stream(*uid).is_some());
         fences.insert(uid, change);
     }
     Ok(())

@@ -1,8 +1,8 @@
 //! Counts a queue's records. Counters have gaps, so those that were never delivered must be read to be counted.
 
 use super::reader::{SCAN_RECORDS_MAX, kept_from, scan_since, visible_from};
-use super::{Definition, check_not_moved, not_before, record_metric, with_queue};
-use crate::hosted_group::HostedGroup;
+use super::{Definition, LedQueues, check_not_moved, not_before, record_metric, with_queue};
+use crate::local_replica::LocalReplica;
 use crate::tier::Lookup;
 use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_metric_store::KinesisMetric;
@@ -31,45 +31,45 @@ struct Span {
     first_arrival: Option<Timestamp>,
 }
 
-pub(super) async fn count(host: &HostedGroup, key: QueueKey) -> Result<Counts, NodeError> {
-    let definition = Definition::find(host, key)?;
-    host.read_barrier().await?;
-    let until = host.env.clock.monotonic() + SCAN_TIME;
-    let backlog = Arc::clone(host.queues.backlogs.lock().entry(key).or_default());
+pub(super) async fn count(led: &LedQueues, key: QueueKey) -> Result<Counts, NodeError> {
+    let replica = &led.replica;
+    let definition = Definition::find(replica, key)?;
+    replica.read_barrier().await?;
+    let until = replica.monotonic() + SCAN_TIME;
+    let backlog = Arc::clone(led.backlogs.lock().entry(key).or_default());
     let mut backlog = backlog.lock().await;
-    let (mut counts, cursors) = with_queue(host, key, |queue| (queue.counts(), definition.cursors(host, queue)));
+    let (mut counts, cursors) = with_queue(replica, key, |queue| (queue.counts(), definition.cursors(replica, queue)));
     let cursors: BTreeMap<_, _> =
-        cursors.into_iter().map(|(shard, at)| (shard, at.max(kept_from(host, key.stream, shard)))).collect();
-    let horizon = visible_from(host, key.stream);
-    check_not_moved(host, key, cursors.keys().copied())?;
+        cursors.into_iter().map(|(shard, at)| (shard, at.max(kept_from(replica, key.stream, shard)))).collect();
+    let horizon = visible_from(replica, key.stream);
+    check_not_moved(replica, key, cursors.keys().copied())?;
     backlog.0.retain(|(shard, start), span| {
         cursors.get(shard).is_some_and(|cursor| start >= cursor) && span.first_arrival.is_none_or(|at| at >= horizon)
     });
-    let tip = host.current.load().published();
+    let tip = replica.shared().published();
     for (shard, mut at) in cursors {
         let mut has_first = false;
         let shard_key = ShardKey { stream: key.stream, shard };
         // Counting the records in the tier would download them all. A count of 0 would let an autoscaler stop every worker.
-        if let Some(lookup) = Lookup::released(&host.current.load(), shard_key, at, not_before(&definition.attachment))
-        {
-            let arrival = lookup.arrival(host, until.saturating_sub(host.env.clock.monotonic())).await;
+        if let Some(lookup) = Lookup::released(&replica.shared(), shard_key, at, not_before(&definition.attachment)) {
+            let arrival = lookup.arrival(replica, until.saturating_sub(replica.monotonic())).await;
             counts.oldest_arrival = Some(counts.oldest_arrival.map_or(arrival, |oldest| oldest.min(arrival)));
             counts.visible += 1;
             counts.has_more_visible = true;
             has_first = true;
         }
-        if let Some(lookup) = Lookup::released(&host.current.load(), shard_key, at, Timestamp::EPOCH) {
+        if let Some(lookup) = Lookup::released(&replica.shared(), shard_key, at, Timestamp::EPOCH) {
             at = lookup.last_released().counter.next();
             backlog.0.retain(|(of, start), _| *of != shard || *start >= at);
         }
         while at < tip {
             // The first record of every shard is needed for the oldest arrival.
-            let may_scan = !has_first || (counts.visible < COUNTED_MAX && host.env.clock.monotonic() < until);
+            let may_scan = !has_first || (counts.visible < COUNTED_MAX && replica.monotonic() < until);
             let span = match backlog.0.get(&(shard, at)).copied() {
                 Some(span) => span,
-                None if may_scan => backlog.scan(host, &definition, (shard, at)).await?,
+                None if may_scan => backlog.scan(led, &definition, (shard, at)).await?,
                 None => {
-                    counts.has_more_visible |= has_records(host, key.stream, (shard, at));
+                    counts.has_more_visible |= has_records(replica, key.stream, (shard, at));
                     break;
                 }
             };
@@ -78,24 +78,25 @@ pub(super) async fn count(host: &HostedGroup, key: QueueKey) -> Result<Counts, N
             (at, has_first) = (span.end, true);
         }
     }
-    let oldest = with_queue(host, key, Queue::oldest_arrival).into_iter().chain(counts.oldest_arrival).min();
-    let age = Duration::from_millis(oldest.map_or(0, |at| host.env.now().millis_since(at)));
+    let oldest = with_queue(replica, key, Queue::oldest_arrival).into_iter().chain(counts.oldest_arrival).min();
+    let age = Duration::from_millis(oldest.map_or(0, |at| replica.env().now().millis_since(at)));
     let percent = 100.0 * age.div_duration_f64(definition.stream.stream.retention);
-    record_metric(host, &definition.attachment, KinesisMetric::QueueRetentionUsed, percent);
+    record_metric(replica, &definition.attachment, KinesisMetric::QueueRetentionUsed, percent);
     Ok(counts)
 }
 
-fn has_records(host: &HostedGroup, stream: StreamUid, (shard, from): RecordKey) -> bool {
-    let newest = host.current.load().state.read().shard(stream, shard).and_then(|shard| shard.newest);
+fn has_records(replica: &LocalReplica, stream: StreamUid, (shard, from): RecordKey) -> bool {
+    let newest = replica.shared().state.read().shard(stream, shard).and_then(|shard| shard.newest);
     newest.is_some_and(|newest| newest.last >= from)
 }
 
 impl Backlog {
     /// Counts from `start`, at most up to the next known span, and remembers the result.
-    async fn scan(&mut self, host: &HostedGroup, queue: &Definition, start: RecordKey) -> Result<Span, NodeError> {
+    async fn scan(&mut self, led: &LedQueues, queue: &Definition, start: RecordKey) -> Result<Span, NodeError> {
         let (shard, from) = start;
         let known = self.0.range(start..=(shard, Counter::END)).next().map_or(Counter::END, |(key, _)| key.1);
-        let scanned = scan_since(host, queue.stream.stream.uid, start, not_before(&queue.attachment), SCAN_RECORDS_MAX);
+        let scanned =
+            scan_since(&led.replica, queue.stream.stream.uid, start, not_before(&queue.attachment), SCAN_RECORDS_MAX);
         let (records, next) = match scanned.await {
             Ok(reply) => (reply.records.to_vec(), reply.next),
             Err(NodeError::CorruptRecords { next, .. }) => (Vec::new(), next),
@@ -107,7 +108,7 @@ impl Backlog {
         let records = &records[..records.partition_point(|record| record.counter < known)];
         let first_arrival = records.first().map(|record| record.arrival);
         let span = Span { end: next.min(known), records: records.len() as u64, first_arrival };
-        let queues = host.queues.backlogs.lock().len() as u64;
+        let queues = led.backlogs.lock().len() as u64;
         let span_records = SPAN_RECORDS * queues.div_ceil(QUEUES_WITH_SMALL_SPANS);
         match self.0.range_mut((shard, Counter::ZERO)..start).next_back() {
             Some((_, last)) if last.records < span_records => {

@@ -6,8 +6,8 @@
 use super::expiry::Expired;
 use super::reader::{Reader, hidden_pending};
 use super::round::Round;
-use super::{CALLS_MAX, Definition, Reply, malformed, not_before, retry, with_queue};
-use crate::hosted_group::HostedGroup;
+use super::{CALLS_MAX, Definition, LedQueues, Reply, malformed, not_before, retry, with_queue};
+use crate::local_replica::LocalReplica;
 use crate::read::waiters::Signal;
 use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_queue::limits::{DEAD_LETTERS_MAX, ENTRY_RECORDS_MAX, RESERVED_RECORDS, UNACKNOWLEDGED_MAX};
@@ -28,7 +28,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(3);
 
 pub(super) struct Dispatcher<'h> {
-    host: &'h HostedGroup,
+    replica: &'h LocalReplica,
     key: QueueKey,
     term: u64,
     definition: Definition,
@@ -49,50 +49,51 @@ pub(super) struct Dispatcher<'h> {
 }
 
 impl<'h> Dispatcher<'h> {
-    pub async fn start(host: &'h HostedGroup, key: QueueKey) -> Result<Self, NodeError> {
-        let term = host.group.term();
-        let definition = Definition::find(host, key)?;
-        host.read_barrier().await?;
-        let (applied, clock_ms) = with_queue(host, key, |queue| (queue.applied(), queue.clock_ms()));
+    pub async fn start(led: &'h LedQueues, key: QueueKey) -> Result<Self, NodeError> {
+        let replica = &led.replica;
+        let term = replica.group().term();
+        let definition = Definition::find(replica, key)?;
+        replica.read_barrier().await?;
+        let (applied, clock_ms) = with_queue(replica, key, |queue| (queue.applied(), queue.clock_ms()));
         #[cfg(feature = "planted-bugs")]
         let clock_ms = if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::QueueByWallClock) {
-            clock_ms.max(host.env.now().as_millis())
+            clock_ms.max(replica.env().now().as_millis())
         } else {
             clock_ms
         };
-        let origin = (clock_ms, host.env.clock.monotonic());
-        let reader = Reader::new(host, key, not_before(&definition.attachment));
-        let (groups, waits, prefers_new, has_logged_limit) = Default::default();
+        let origin = (clock_ms, replica.monotonic());
+        let reader = Reader::new(led, key, not_before(&definition.attachment));
+
         let mut started = Dispatcher {
-            host,
+            replica,
             key,
             term,
             definition,
-            groups,
+            groups: 0,
             reader,
             applied,
             origin,
-            waits,
-            prefers_new,
-            has_logged_limit,
+            waits: Vec::new(),
+            prefers_new: false,
+            has_logged_limit: false,
         };
         started.load_shards();
         Ok(started)
     }
 
     pub async fn run(mut self, inbox: &mut mpsc::Receiver<(Call, Reply)>, view: &ViewWatch) -> Result<(), NodeError> {
-        let host = self.host;
+        let replica = self.replica;
         let mut catalog_changes = view.changes();
         let mut calls = Vec::new();
-        let mut called_at = host.env.clock.monotonic();
+        let mut called_at = replica.monotonic();
         loop {
             // A batch must not wait with its clock, or the pause would shorten its visibility timeouts.
-            host.wait_thawed().await;
+            replica.wait_thawed().await;
             self.refresh()?;
             self.serve(std::mem::take(&mut calls)).await?;
             let signals = self.end_waits().await;
             self.reader.trim();
-            let now = host.env.clock.monotonic();
+            let now = replica.monotonic();
             if now > called_at + IDLE && self.waits.is_empty() && inbox.is_empty() && !self.queue(Queue::has_pending) {
                 return Ok(());
             }
@@ -100,30 +101,30 @@ impl<'h> Dispatcher<'h> {
             for signal in &signals {
                 puts.push(signal.wait());
             }
-            let pause = self.until_due().unwrap_or(Duration::MAX).min(host.env.until_multiple_of(CHECK_INTERVAL));
+            let pause = self.until_due().unwrap_or(Duration::MAX).min(replica.env().until_multiple_of(CHECK_INTERVAL));
             let ends = self.waits.iter().map(|wait| wait.1).chain(self.reader.unreadable.paused_until);
             let ends = ends.chain(self.reader.resumes_at());
             let pause = ends.min().map_or(pause, |end| pause.min(end.saturating_sub(now)));
             tokio::select! {
                 biased;
-                _ = inbox.recv_many(&mut calls, CALLS_MAX) => called_at = host.env.clock.monotonic(),
+                _ = inbox.recv_many(&mut calls, CALLS_MAX) => called_at = replica.monotonic(),
                 Some(_) = puts.next() => {}
                 Ok(()) = catalog_changes.changed() => {}
-                () = host.env.sleep(pause) => {}
+                () = replica.env().sleep(pause) => {}
             }
         }
     }
 
     fn queue<T>(&self, read: impl FnOnce(&Queue) -> T) -> T {
-        with_queue(self.host, self.key, read)
+        with_queue(self.replica, self.key, read)
     }
 
     fn refresh(&mut self) -> Result<(), NodeError> {
-        self.host.check_leader()?;
-        if self.host.group.term() != self.term || self.queue(Queue::applied) != self.applied {
-            return Err(retry(self.host));
+        self.replica.check_leader()?;
+        if self.replica.group().term() != self.term || self.queue(Queue::applied) != self.applied {
+            return Err(retry(self.replica));
         }
-        let earlier = std::mem::replace(&mut self.definition, Definition::find(self.host, self.key)?);
+        let earlier = std::mem::replace(&mut self.definition, Definition::find(self.replica, self.key)?);
         if !Arc::ptr_eq(&earlier.stream, &self.definition.stream) {
             self.load_shards();
         }
@@ -132,25 +133,25 @@ impl<'h> Dispatcher<'h> {
 
     fn load_shards(&mut self) {
         self.groups = BTreeSet::from_iter(self.definition.stream.shards().iter().map(|shard| shard.group)).len();
-        let cursors = self.queue(|queue| self.definition.cursors(self.host, queue));
+        let cursors = self.queue(|queue| self.definition.cursors(self.replica, queue));
         self.reader.seek(cursors);
     }
 
     fn clock_ms(&self) -> u64 {
-        self.origin.0 + self.host.env.clock.monotonic().saturating_sub(self.origin.1).as_millis() as u64
+        self.origin.0 + self.replica.monotonic().saturating_sub(self.origin.1).as_millis() as u64
     }
 
     /// The time until the clock must be logged. `None` if no record is in flight or the disk is full.
     fn until_due(&self) -> Option<Duration> {
         let due =
             self.queue(|queue| Some((queue.next_deadline_ms()? + 1).min(queue.clock_ms() + CLOCK_INTERVAL_MS)))?;
-        self.host.check_writable().ok().map(|()| Duration::from_millis(due.saturating_sub(self.clock_ms())))
+        self.replica.check_writable().ok().map(|()| Duration::from_millis(due.saturating_sub(self.clock_ms())))
     }
 
     /// How many more records the memory allows in all queues of the group.
     fn room(&self) -> usize {
-        let pending = self.host.current.load().queues.read().pending_count();
-        self.host.options.queues.records_max(self.host.id()).saturating_sub(pending)
+        let pending = self.replica.shared().queues.read().pending_count();
+        self.replica.options().queues.records_max(self.replica.id()).saturating_sub(pending)
     }
 
     /// How many new records the limits allow.
@@ -161,9 +162,9 @@ impl<'h> Dispatcher<'h> {
     }
 
     async fn serve(&mut self, calls: Vec<(Call, Reply)>) -> Result<(), NodeError> {
-        let now = self.host.env.clock.monotonic();
-        with_queue(self.host, self.key, |queue| self.reader.unreadable.update(queue, now));
-        let mut round = Round::new(self.new_max(), hidden_pending(self.host, self.key));
+        let now = self.replica.monotonic();
+        with_queue(self.replica, self.key, |queue| self.reader.unreadable.update(queue, now));
+        let mut round = Round::new(self.new_max(), hidden_pending(self.replica, self.key));
         for (call, reply) in calls {
             match call {
                 Call::Wait(kind, wait) => self.waits.push((kind, now.saturating_add(wait), reply)),
@@ -186,8 +187,8 @@ impl<'h> Dispatcher<'h> {
         match self.commit(std::mem::take(&mut round.batch)).await {
             Ok(outcome) => {
                 self.applied = outcome.applied;
-                expired.report(self.host, &self.definition.attachment);
-                let settlements = round.reply(self.host, self.key.stream, outcome);
+                expired.report(self.replica, &self.definition.attachment);
+                let settlements = round.reply(self.replica, self.key.stream, outcome);
                 if !settlements.is_empty() {
                     self.applied = self.commit(Batch { settlements, ..Batch::default() }).await?.applied;
                 }
@@ -207,24 +208,24 @@ impl<'h> Dispatcher<'h> {
     }
 
     async fn commit(&self, batch: Batch) -> Result<Outcome, NodeError> {
-        let host = self.host;
+        let replica = self.replica;
         let settings = self.definition.attachment.queue();
         // Otherwise records would keep passing through the reserve into the dead letters.
         let dead_letters_max = if self.room() == 0 { RESERVED_RECORDS } else { DEAD_LETTERS_MAX };
         let batch = Batch {
             after: self.applied,
             clock_ms: self.clock_ms(),
-            now: host.env.now(),
+            now: replica.env().now(),
             max_receive_count: settings.and_then(|settings| settings.max_receive_count).map(u32::from),
             dead_letters_max: dead_letters_max.div_ceil(self.groups),
             ..batch
         };
         let entry = Entry::Batch(self.definition.version, batch).encode(self.key);
-        let proposed = host.group.propose(entry).await.map_err(|error| host.propose_failed(error))?;
+        let proposed = replica.group().propose(entry).await.map_err(|error| replica.propose_failed(error))?;
         if proposed.outcome == FROZEN_OUTCOME {
-            return Err(retry(host));
+            return Err(retry(replica));
         }
-        decode::<Option<Outcome>>(&proposed.outcome).map_err(malformed)?.ok_or_else(|| retry(host))
+        decode::<Option<Outcome>>(&proposed.outcome).map_err(malformed)?.ok_or_else(|| retry(replica))
     }
 
     /// Replies to the waits that have records or have ended. Returns the signals that the others need.
@@ -239,7 +240,7 @@ impl<'h> Dispatcher<'h> {
             let new_max = self.new_max();
             if new_max == 0 && !std::mem::replace(&mut self.has_logged_limit, true) {
                 let queue = self.definition.attachment.name.as_str();
-                let group = self.host.id();
+                let group = self.replica.id();
                 let cause = match self.room() {
                     0 => "the memory for queues is full",
                     _ => "too many unacknowledged records",
@@ -250,7 +251,7 @@ impl<'h> Dispatcher<'h> {
                 signals = self.reader.signals();
                 visible += self.reader.estimate().await.min(new_max);
             }
-            let now = self.host.env.clock.monotonic();
+            let now = self.replica.monotonic();
             for (_, _, reply) in self.waits.extract_if(.., |wait| wait.0 == kind && (visible > 0 || wait.1 <= now)) {
                 drop(reply.send(Ok(encode(&visible).into())));
             }

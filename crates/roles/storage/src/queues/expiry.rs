@@ -4,7 +4,7 @@
 
 use super::reader::{SCAN_RECORDS_MAX, scan};
 use super::{not_before, record_metric, with_queue};
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::tier::FETCH_WAIT;
 use anabranch_catalog::Attachment;
 use anabranch_cluster::NodeError;
@@ -27,17 +27,18 @@ pub(super) struct Expired {
 }
 
 impl Expired {
-    pub fn report(&self, host: &HostedGroup, queue: &Attachment) {
+    pub fn report(&self, replica: &LocalReplica, queue: &Attachment) {
         let Expired { undelivered, unacknowledged, dead_letters, is_lower_bound } = *self;
         if undelivered + unacknowledged + dead_letters == 0 {
             return;
         }
         tracing::warn!(
-            queue = queue.name.as_str(), group = %host.id(), undelivered, unacknowledged, dead_letters, is_lower_bound,
+            queue = queue.name.as_str(), group = %replica.id(),
+            undelivered, unacknowledged, dead_letters, is_lower_bound,
             "records of a queue have expired or were trimmed; repair or add workers, or raise the stream's retention period"
         );
-        record_metric(host, queue, Metric::QueueExpired, (undelivered + unacknowledged) as f64);
-        record_metric(host, queue, Metric::DeadLettersExpired, dead_letters as f64);
+        record_metric(replica, queue, Metric::QueueExpired, (undelivered + unacknowledged) as f64);
+        record_metric(replica, queue, Metric::DeadLettersExpired, dead_letters as f64);
     }
 }
 
@@ -57,16 +58,16 @@ pub(crate) struct Undelivered(BTreeMap<AttachmentId, (Arc<Attachment>, Expired)>
 impl Undelivered {
     /// `horizon` returns a stream's oldest visible arrival after the entry. It returns within `time`, because expiry
     /// must free the disk whatever the queues hold.
-    pub async fn count(host: &HostedGroup, horizon: impl Fn(&Stream) -> Timestamp + Sync, time: Duration) -> Self {
+    pub async fn count(replica: &LocalReplica, horizon: impl Fn(&Stream) -> Timestamp + Sync, time: Duration) -> Self {
         let of_shard = |state: &GroupState, shard: &Shard| {
             Some(RecordMark { counter: Counter::END, arrival: horizon(state.stream(shard.stream)?) })
         };
-        Self::count_before(host, of_shard, time).await
+        Self::count_before(replica, of_shard, time).await
     }
 
     /// Like [`Self::count`]. `cut` returns the last record that a shard loses.
     pub async fn count_trimmed(
-        host: &HostedGroup,
+        replica: &LocalReplica,
         cut: impl Fn(&Shard) -> Option<RecordMark> + Sync,
         time: Duration,
     ) -> Self {
@@ -74,41 +75,46 @@ impl Undelivered {
             counter: last.counter.next(),
             arrival: last.arrival.plus(Duration::from_millis(1)),
         };
-        Self::count_before(host, |_, shard| cut(shard).map(after), time).await
+        Self::count_before(replica, |_, shard| cut(shard).map(after), time).await
     }
 
     async fn count_before(
-        host: &HostedGroup,
+        replica: &LocalReplica,
         horizon: impl Fn(&GroupState, &Shard) -> Option<RecordMark> + Sync,
         time: Duration,
     ) -> Self {
         let mut found = Undelivered::default();
-        if endangered(host, &horizon).is_empty() {
+        if endangered(replica, &horizon).is_empty() {
             return found;
         }
-        let hurry_at = host.env.clock.monotonic() + time / 2;
+        let hurry_at = replica.monotonic() + time / 2;
         let counting = async {
             // A new leader may not have applied the latest cursors.
-            let mut is_whole = host.read_barrier().await.is_ok();
-            for shard in endangered(host, &horizon) {
-                is_whole &= found.count_shard(host, &shard, hurry_at).await.is_ok();
+            let mut is_whole = replica.read_barrier().await.is_ok();
+            for shard in endangered(replica, &horizon) {
+                is_whole &= found.count_shard(replica, &shard, hurry_at).await.is_ok();
             }
             is_whole
         };
         if !tokio::time::timeout(time, counting).await.unwrap_or(false) {
-            tracing::warn!(group = %host.id(), "cannot read all expiring records; queues may lose some uncounted");
+            tracing::warn!(group = %replica.id(), "cannot read all expiring records; queues may lose some uncounted");
             found.0.values_mut().for_each(|(_, expired)| expired.is_lower_bound = true);
         }
         found
     }
 
     /// All queues share the scans. From `hurry_at`, it scans only once from each cursor.
-    async fn count_shard(&mut self, host: &HostedGroup, of: &Endangered, hurry_at: Duration) -> Result<(), NodeError> {
+    async fn count_shard(
+        &mut self,
+        replica: &LocalReplica,
+        of: &Endangered,
+        hurry_at: Duration,
+    ) -> Result<(), NodeError> {
         let cursor_from = |from: Counter| of.queues.iter().map(|queue| queue.1).filter(|at| *at >= from).min();
         let mut next = cursor_from(Counter::ZERO);
         while let Some(from) = next {
-            let reply = match scan(host, of.stream, (of.shard, from), SCAN_RECORDS_MAX, FETCH_WAIT).await {
-                Err(error) if error.is_fetching() && host.env.clock.monotonic() < hurry_at => continue,
+            let reply = match scan(replica, of.stream, (of.shard, from), SCAN_RECORDS_MAX, FETCH_WAIT).await {
+                Err(error) if error.is_fetching() && replica.monotonic() < hurry_at => continue,
                 Err(NodeError::CorruptRecords { next: after, .. }) => {
                     next = Some(after);
                     continue;
@@ -119,7 +125,7 @@ impl Undelivered {
             let RecordMark { counter, arrival } = of.horizon;
             let expiring = &records[..records.partition_point(|one| one.arrival < arrival && one.counter < counter)];
             let is_last = expiring.len() < records.len() || reply.millis_behind_latest == 0;
-            let is_cut = !is_last && host.env.clock.monotonic() >= hurry_at;
+            let is_cut = !is_last && replica.monotonic() >= hurry_at;
             for (queue, cursor) in &of.queues {
                 let passed = expiring.partition_point(|one| one.counter < *cursor || one.arrival < not_before(queue));
                 let (_, expired) = self.0.entry(queue.id).or_insert_with(|| (Arc::clone(queue), Expired::default()));
@@ -132,18 +138,18 @@ impl Undelivered {
     }
 
     /// Call it once the entry is applied.
-    pub fn report(self, host: &HostedGroup) {
+    pub fn report(self, replica: &LocalReplica) {
         for (queue, expired) in self.0.values() {
-            expired.report(host, queue);
+            expired.report(replica, queue);
         }
     }
 }
 
 /// Takes the shards from the group, because the catalog may already have removed a closed one.
-fn endangered(host: &HostedGroup, horizon: &impl Fn(&GroupState, &Shard) -> Option<RecordMark>) -> Vec<Endangered> {
-    let Some(view) = &host.options.view else { return Vec::new() };
+fn endangered(replica: &LocalReplica, horizon: &impl Fn(&GroupState, &Shard) -> Option<RecordMark>) -> Vec<Endangered> {
+    let Some(view) = replica.view() else { return Vec::new() };
     let view = view.load();
-    let shared = host.current.load();
+    let shared = replica.shared();
     let state = shared.state.read();
     let shards = state.shards().filter_map(|shard| {
         let stream = shard.stream;
@@ -158,7 +164,7 @@ fn endangered(host: &HostedGroup, horizon: &impl Fn(&GroupState, &Shard) -> Opti
     for Endangered { stream, shard, horizon, queues } in &mut shards {
         queues.retain_mut(|(queue, cursor)| {
             let key = QueueKey { stream: *stream, id: queue.id.0 };
-            *cursor = with_queue(host, key, |queue| queue.cursor(*shard)).unwrap_or(*cursor);
+            *cursor = with_queue(replica, key, |queue| queue.cursor(*shard)).unwrap_or(*cursor);
             earliest_arrival(&shared.state.read(), *stream, *shard, *cursor).is_some_and(|at| at < horizon.arrival)
         });
     }

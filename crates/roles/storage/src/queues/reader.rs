@@ -1,8 +1,9 @@
 //! Reads a queue's records. New records are read ahead, so that many receives share one scan.
 
+use super::LedQueues;
 use super::read_ahead::ReadAhead;
 use super::unreadable::Unreadable;
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::locate::locate_within;
 use crate::metrics;
 use crate::read::waiters::Signal;
@@ -26,37 +27,37 @@ const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns expanded chunks. Uses none of the shard's read limits.
 pub(super) async fn scan(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     stream: StreamUid,
     (shard, from): RecordKey,
     records_max: usize,
     fetch_wait: Duration,
 ) -> Result<ReadReply, NodeError> {
-    let group = host.id();
+    let group = replica.id();
     let shard = ShardKey { stream, shard };
     let bytes_max = SCAN_BYTES_MAX;
     let wait_max = Duration::ZERO;
     let subscription = None;
     let attempt = Attempt::First;
     let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
-    let reply = read_any_copy(host, request, fetch_wait).await?;
+    let reply = read_any_copy(replica, request, fetch_wait).await?;
     Ok(ReadReply { records: reply.records.expand()?, ..reply })
 }
 
 /// Like [`scan`], but passes over the records that arrived before `since`. It never waits for the tier, because
 /// acknowledgements wait for it.
 pub(super) async fn scan_since(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     stream: StreamUid,
     start: RecordKey,
     since: Timestamp,
     records_max: usize,
 ) -> Result<ReadReply, NodeError> {
-    let reply = scan(host, stream, start, records_max, Duration::ZERO).await?;
+    let reply = scan(replica, stream, start, records_max, Duration::ZERO).await?;
     let Some(early) = reply.records.first().filter(|first| first.arrival < since) else { return Ok(reply) };
     drop(reply);
     let key = ShardKey { stream, shard: start.0 };
-    let found = locate_within(host, key, ReadStart::AtTimestamp(since), Duration::ZERO).await?;
+    let found = locate_within(replica, key, ReadStart::AtTimestamp(since), Duration::ZERO).await?;
     Ok(skipped_to(found.max(early.counter.next())))
 }
 
@@ -65,22 +66,22 @@ fn skipped_to(next: Counter) -> ReadReply {
 }
 
 /// The stream's records that arrived earlier have expired (I11).
-pub(super) fn visible_from(host: &HostedGroup, stream: StreamUid) -> Timestamp {
-    let shared = host.current.load();
+pub(super) fn visible_from(replica: &LocalReplica, stream: StreamUid) -> Timestamp {
+    let shared = replica.shared();
     let state = shared.state.read();
     state.stream(stream).map_or(Timestamp::EPOCH, |stream| stream.visible_from(state.trim_clock()))
 }
 
 /// The records of the shard below this counter are trimmed.
-pub(super) fn kept_from(host: &HostedGroup, stream: StreamUid, shard: ShardId) -> Counter {
-    host.current.load().state.read().shard(stream, shard).map_or(Counter::ZERO, |shard| shard.kept_from())
+pub(super) fn kept_from(replica: &LocalReplica, stream: StreamUid, shard: ShardId) -> Counter {
+    replica.shared().state.read().shard(stream, shard).map_or(Counter::ZERO, |shard| shard.kept_from())
 }
 
 /// The pending records that have expired or are trimmed, as many as fit in an entry.
-pub(super) fn hidden_pending(host: &HostedGroup, key: QueueKey) -> Vec<RecordKey> {
-    let horizon = visible_from(host, key.stream);
-    let cuts: Vec<_> = host.current.load().state.read().cuts_of(key.stream).collect();
-    let hidden: BTreeSet<RecordKey> = super::with_queue(host, key, |queue| {
+pub(super) fn hidden_pending(replica: &LocalReplica, key: QueueKey) -> Vec<RecordKey> {
+    let horizon = visible_from(replica, key.stream);
+    let cuts: Vec<_> = replica.shared().state.read().cuts_of(key.stream).collect();
+    let hidden: BTreeSet<RecordKey> = super::with_queue(replica, key, |queue| {
         let trimmed = cuts.iter().flat_map(|(shard, cut)| queue.pending_below(*shard, cut.counter.next()));
         queue.arrived_before(horizon).chain(trimmed).take(ENTRY_RECORDS_MAX).collect()
     });
@@ -88,7 +89,8 @@ pub(super) fn hidden_pending(host: &HostedGroup, key: QueueKey) -> Vec<RecordKey
 }
 
 pub(super) struct Reader<'h> {
-    pub host: &'h HostedGroup,
+    led: &'h LedQueues,
+    pub replica: &'h LocalReplica,
     pub key: QueueKey,
     pub unreadable: Unreadable,
     not_before: Timestamp,
@@ -109,19 +111,21 @@ pub(super) struct Reader<'h> {
 
 impl Drop for Reader<'_> {
     fn drop(&mut self) {
-        self.host.queues.turns.lock().insert(self.key, self.turn);
+        self.led.turns.lock().insert(self.key, self.turn);
     }
 }
 
 impl<'h> Reader<'h> {
-    pub fn new(host: &'h HostedGroup, key: QueueKey, not_before: Timestamp) -> Self {
-        let turn = host.queues.turns.lock().get(&key).copied().unwrap_or(ShardId(0));
+    pub fn new(led: &'h LedQueues, key: QueueKey, not_before: Timestamp) -> Self {
+        let replica = &led.replica;
+        let turn = led.turns.lock().get(&key).copied().unwrap_or(ShardId(0));
         Reader {
-            host,
+            led,
+            replica,
             key,
             unreadable: Unreadable::default(),
             not_before,
-            read_ahead: ReadAhead::new(host.options.memory.usage(), host.env.clock.monotonic()),
+            read_ahead: ReadAhead::new(replica.options().memory.usage(), replica.monotonic()),
             turn,
             positions: BTreeMap::new(),
             paused: BTreeMap::new(),
@@ -138,7 +142,7 @@ impl<'h> Reader<'h> {
 
     /// Frees the records that were read ahead, unless they may stay. Call it before each wait.
     pub fn trim(&mut self) {
-        if self.read_ahead.may_keep(self.host.options.memory.usage(), self.host.env.clock.monotonic()) {
+        if self.read_ahead.may_keep(self.replica.options().memory.usage(), self.replica.monotonic()) {
             return;
         }
         if let Some(first) = std::mem::take(&mut self.ahead).front() {
@@ -161,46 +165,47 @@ impl<'h> Reader<'h> {
 
     fn is_readable(&self, (shard, counter): RecordKey) -> bool {
         let mut pauses = self.paused.get(&shard).into_iter().flatten();
-        !pauses.any(|(counters, until)| counters.contains(&counter) && self.host.env.clock.monotonic() < *until)
+        !pauses.any(|(counters, until)| counters.contains(&counter) && self.replica.monotonic() < *until)
     }
 
     /// The monotonic time at which the next pause ends.
     pub fn resumes_at(&self) -> Option<Duration> {
-        let now = self.host.env.clock.monotonic();
+        let now = self.replica.monotonic();
         self.paused.values().flatten().map(|(_, until)| *until).filter(|until| now < *until).min()
     }
 
     /// A failure of the tier leaves the shard's local records readable.
     fn pause(&mut self, (shard, from): RecordKey, error: &NodeError) {
         let key = ShardKey { stream: self.key.stream, shard };
-        let lookup = Lookup::released(&self.host.current.load(), key, from, Timestamp::EPOCH);
+        let lookup = Lookup::released(&self.replica.shared(), key, from, Timestamp::EPOCH);
         let counters =
-            lookup.map_or(Counter::ZERO..Counter::END, |lookup| from..lookup.blocked_until(self.host, error));
-        let now = self.host.env.clock.monotonic();
+            lookup.map_or(Counter::ZERO..Counter::END, |lookup| from..lookup.blocked_until(self.replica, error));
+        let now = self.replica.monotonic();
         let pauses = self.paused.entry(shard).or_default();
         pauses.retain(|(_, until)| now < *until);
         pauses.push((counters, now + if error.is_fetching() { FETCH_PAUSE } else { PAUSE }));
     }
 
     fn numbers(&self) -> Vec<(ShardId, ShardNo)> {
-        let shared = self.host.current.load();
+        let shared = self.replica.shared();
         let state = shared.state.read();
         self.positions.keys().filter_map(|id| Some((*id, state.shard(self.key.stream, *id)?.no))).collect()
     }
 
     /// One of them is set by the next put. Call it before looking for records.
     pub fn signals(&self) -> Vec<Signal> {
-        let shared = self.host.current.load();
+        let shared = self.replica.shared();
         self.numbers().into_iter().map(|(_, no)| shared.waiters.register(no)).collect()
     }
 
     /// The readable shards that have more records. The others move to the tip, where scans do not queue.
     fn unread(&mut self) -> Vec<ShardId> {
-        let shared = self.host.current.load();
+        let shared = self.replica.shared();
         let mut unread = Vec::new();
         for (shard, no) in self.numbers() {
             let from = self.positions[&shard];
-            let waits = crate::tier::extension::must_wait(self.host, ShardKey { stream: self.key.stream, shard }, from);
+            let waits =
+                crate::tier::extension::must_wait(self.replica, ShardKey { stream: self.key.stream, shard }, from);
             match empty_reply(&shared, no, from).filter(|_| !waits) {
                 Some(reply) => _ = self.positions.insert(shard, reply.next),
                 None => unread.extend(self.is_readable((shard, from)).then_some(shard)),
@@ -211,8 +216,8 @@ impl<'h> Reader<'h> {
 
     /// Scans the next shard in turn, unless records are left. Returns false if there is nothing to deliver.
     pub async fn fill(&mut self, wanted: usize) -> bool {
-        let horizon = visible_from(self.host, self.key.stream);
-        let kept_from = kept_from(self.host, self.key.stream, self.shard);
+        let horizon = visible_from(self.replica, self.key.stream);
+        let kept_from = kept_from(self.replica, self.key.stream, self.shard);
         while self.ahead.pop_front_if(|record| record.arrival < horizon || record.counter < kept_from).is_some() {}
         if !self.ahead.is_empty() {
             return true;
@@ -243,7 +248,7 @@ impl<'h> Reader<'h> {
     pub async fn read(&mut self, start: RecordKey, since: Timestamp, records_max: usize) -> Option<ReadReply> {
         let (shard, from) = start;
         let queue = AttachmentId(self.key.id);
-        match scan_since(self.host, self.key.stream, start, since, records_max).await {
+        match scan_since(self.replica, self.key.stream, start, since, records_max).await {
             Ok(reply) => Some(reply),
             // A queue has no position that an operator could move, so waiting would lose the later records too.
             Err(NodeError::CorruptRecords { next, reason }) => {

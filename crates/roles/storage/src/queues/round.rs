@@ -2,7 +2,7 @@
 
 use super::reader::Reader;
 use super::{Reply, with_queue};
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::metrics;
 use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
@@ -95,7 +95,7 @@ impl Round {
     }
 
     async fn add_pending(&mut self, reader: &mut Reader<'_>, response: &mut Response) {
-        let oldest_first: Vec<RecordKey> = with_queue(reader.host, reader.key, |queue| {
+        let oldest_first: Vec<RecordKey> = with_queue(reader.replica, reader.key, |queue| {
             let is_free = |key: &RecordKey| !self.taken.contains(key);
             reader.pending(queue, response.request.kind).filter(is_free).take(response.wanted()).collect()
         });
@@ -110,7 +110,7 @@ impl Round {
                     }
                     self.taken.insert((shard, record.counter));
                     let is_small = record.counted_bytes() < reply.records.counted_bytes() / 2;
-                    let record = if is_small { detach(record, &reader.host.options.memory) } else { record };
+                    let record = if is_small { detach(record, &reader.replica.options().memory) } else { record };
                     self.claim(response, shard, record);
                 }
             }
@@ -130,7 +130,7 @@ impl Round {
 
     /// Returns the settlements that undo the deliveries whose callers have gone. Otherwise a slow disk would turn records
     /// into dead letters.
-    pub fn reply(self, host: &HostedGroup, stream: StreamUid, outcome: Outcome) -> Vec<Settlement> {
+    pub fn reply(self, replica: &LocalReplica, stream: StreamUid, outcome: Outcome) -> Vec<Settlement> {
         let mut undone = Vec::new();
         let mut settled = outcome.settled.into_iter();
         let mut deliveries = outcome.deliveries.into_iter();
@@ -147,11 +147,11 @@ impl Round {
                 continue;
             }
             for one in &list {
-                host.count_read(ShardKey { stream, shard: one.shard }, one.record.counted_bytes());
+                replica.count_read(ShardKey { stream, shard: one.shard }, one.record.counted_bytes());
             }
             metrics::read_served(list.len(), bytes);
             let message = Delivered::encode_list(&list);
-            let mut charge = host.options.memory.open();
+            let mut charge = replica.options().memory.open();
             // The copy replaces records that were charged, and a rejection would now waste their delivery.
             drop(list);
             let _is_charged = charge.grow_to(response_cost(message.len()));

@@ -1,6 +1,6 @@
 //! Estimates from memory how much a read would return.
 
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::shared_state::SharedState;
 use anabranch_cluster::ReadRequest;
 use anabranch_shard::Extent;
@@ -18,8 +18,8 @@ pub(super) enum Backlog {
 }
 
 impl Backlog {
-    pub fn of(host: &HostedGroup, shared: &SharedState, request: &ReadRequest) -> Option<Self> {
-        let bytes_min = host.options.follower_read_bytes_min;
+    pub fn of(replica: &LocalReplica, shared: &SharedState, request: &ReadRequest) -> Option<Self> {
+        let bytes_min = replica.options().follower_read_bytes_min;
         let bytes_max = request.bytes_max.min(RECORD_BYTES.saturating_mul(request.records_max as u64));
         // The first read of a subscription claims its slot only when it succeeds, which a grant cannot know.
         if bytes_max < bytes_min || request.subscription.is_some_and(|subscription| subscription.begins) {
@@ -29,7 +29,7 @@ impl Backlog {
         let shard = state.shard(request.shard.stream, request.shard.shard)?;
         // Only the leader reads the tier.
         if state.released_target(shard, request.from, Timestamp::EPOCH).is_some()
-            && super::tiered::checks_releases(host)
+            && super::tiered::checks_releases(replica)
         {
             return None;
         }

@@ -31,13 +31,13 @@ impl LastBarrier {
 
 /// Confirms that this replica may serve `request`.
 pub(crate) async fn pass(host: &HostedGroup, request: &ReadRequest) -> Result<(), NodeError> {
-    let term = host.group.term();
-    let now = host.env.clock.monotonic();
-    if is_continued(host, term, request) && host.last_barrier.is_recent(term, now) {
+    let term = host.group().term();
+    let now = host.monotonic();
+    if is_continued(host, term, request) && host.last_barrier().is_recent(term, now) {
         return host.check_leader();
     }
     host.leader_barrier().await?;
-    host.last_barrier.record(term, now);
+    host.last_barrier().record(term, now);
     Ok(())
 }
 
@@ -47,9 +47,9 @@ fn is_continued(host: &HostedGroup, term: u64, request: &ReadRequest) -> bool {
     if request.wait_max.is_zero() {
         return false;
     }
-    let shared = host.current.load();
+    let shared = host.shared();
     let no = shared.state.read().shard(request.shard.stream, request.shard.shard).map(|shard| shard.no);
-    no.is_some_and(|no| request.subscription.is_none_or(|read| host.subscriptions.holds(term, no, &read)))
+    no.is_some_and(|no| request.subscription.is_none_or(|read| host.subscriptions().holds(term, no, &read)))
 }
 
 #[cfg(test)]

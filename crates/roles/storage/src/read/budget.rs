@@ -32,18 +32,18 @@ impl ReadBudget {
         match self {
             ReadBudget::Polling | ReadBudget::LongPoll => host.ensure_budgets(&[request.shard]).await,
             ReadBudget::Subscription(subscription, _) if subscription.begins => {
-                host.subscriptions.check(host.group.term(), no, subscription, host.env.clock.monotonic())
+                host.subscriptions().check(host.group().term(), no, subscription, host.monotonic())
             }
             ReadBudget::Subscription(subscription, stream) => claim(host, *stream, no, subscription),
         }
     }
 
     pub fn admit(&self, host: &HostedGroup, no: ShardNo) -> Result<(), NodeError> {
-        let now = host.env.clock.monotonic();
+        let now = host.monotonic();
         let admitted = match self {
-            ReadBudget::Polling => host.budgets.admit_read(no, now).map_err(throttled),
-            ReadBudget::LongPoll => host.budgets.admit_following_read(no, now).map_err(throttled),
-            ReadBudget::Subscription(subscription, _) => host.subscriptions.admit(no, subscription.consumer, now),
+            ReadBudget::Polling => host.budgets().admit_read(no, now).map_err(throttled),
+            ReadBudget::LongPoll => host.budgets().admit_following_read(no, now).map_err(throttled),
+            ReadBudget::Subscription(subscription, _) => host.subscriptions().admit(no, subscription.consumer, now),
         };
         admitted.map_err(|throttle| self.reject(host, no, throttle))
     }
@@ -62,13 +62,13 @@ impl ReadBudget {
 
     /// Charges the bytes of a reply before it is returned.
     pub fn charge(&self, host: &HostedGroup, no: ShardNo, bytes: u64) -> Result<(), NodeError> {
-        let now = host.env.clock.monotonic();
+        let now = host.monotonic();
         match self {
-            ReadBudget::Polling | ReadBudget::LongPoll => host.budgets.charge_read(no, bytes, now),
+            ReadBudget::Polling | ReadBudget::LongPoll => host.budgets().charge_read(no, bytes, now),
             ReadBudget::Subscription(subscription, stream) => {
                 // Another subscription may have taken over while this one waited.
                 claim(host, *stream, no, subscription)?;
-                host.subscriptions.charge(no, subscription.consumer, bytes, now);
+                host.subscriptions().charge(no, subscription.consumer, bytes, now);
             }
         }
         Ok(())
@@ -80,7 +80,7 @@ fn throttled(exceeded: anabranch_limiter::Exceeded) -> NodeError {
 }
 
 fn claim(host: &HostedGroup, stream: StreamUid, no: ShardNo, subscription: &SubscriptionRead) -> Result<(), NodeError> {
-    let term = host.group.term();
-    let now = host.env.clock.monotonic();
-    host.subscriptions.claim(term, no, subscription, now, host.env.now(), host.limits_of(stream))
+    let term = host.group().term();
+    let now = host.monotonic();
+    host.subscriptions().claim(term, no, subscription, now, host.env().now(), host.limits_of(stream))
 }

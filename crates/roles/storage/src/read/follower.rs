@@ -12,19 +12,18 @@ use crate::shared_state::SharedState;
 use anabranch_cluster::{GrantedRead, NodeError, ReadGrant, ReadReply, ReadRequest};
 use anabranch_shard::ShardNo;
 use anabranch_types::{Chunks, Counter};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// How long a read waits for a committed record to be applied here. The commit index left the leader with the grant.
 const LAG_MAX: Duration = Duration::from_millis(100);
 
 pub(crate) fn has_backlog(host: &HostedGroup, request: &ReadRequest) -> bool {
-    Backlog::of(host, &host.current.load(), request).is_some() && !host.group.is_leader() && !is_faulty(host)
+    Backlog::of(host, &host.shared(), request).is_some() && !host.is_leader() && !is_faulty(host)
 }
 
 fn is_faulty(host: &HostedGroup) -> bool {
-    let faults = host.current.load().faults();
-    faults.was_corrupt || faults.corruption.initialized() || host.log_hangs.load(Ordering::Relaxed)
+    let faults = host.shared().faults();
+    faults.was_corrupt || faults.corruption.initialized() || host.log_hangs()
 }
 
 pub(crate) async fn read(host: &HostedGroup, read: GrantedRead) -> Result<ReadReply, NodeError> {
@@ -46,15 +45,15 @@ pub(crate) async fn read(host: &HostedGroup, read: GrantedRead) -> Result<ReadRe
     let bytes = reply.records.counted_bytes();
     host.count_read(request.shard, bytes);
     metrics::read_served(reply.records.len(), bytes);
-    if !host.group.is_leader() {
+    if !host.is_leader() {
         metrics::follower_read_bytes().increment(bytes);
     }
     Ok(reply)
 }
 
 async fn until_applied(host: &HostedGroup, no: ShardNo, record: Counter) {
-    while host.current.load().published() <= record {
-        let shared = host.current.load();
+    while host.shared().published() <= record {
+        let shared = host.shared();
         let signal = shared.waiters.register(no);
         if shared.published() <= record {
             signal.wait().await;
@@ -64,7 +63,7 @@ async fn until_applied(host: &HostedGroup, no: ShardNo, record: Counter) {
 
 /// Scans this replica. `None` if the leader must serve the read.
 async fn scan(host: &HostedGroup, request: ReadRequest, grant: &ReadGrant) -> Result<Option<ReadReply>, NodeError> {
-    let shared = host.current.load();
+    let shared = host.shared();
     let no = ShardNo(grant.shard_no);
     if !has_prefix(&shared, no, request.from, grant) {
         return Ok(None);

@@ -31,7 +31,7 @@ pub(crate) async fn read_or_refer(
     let read = host.unless_moved(request.shard, refer(host, request).await)?;
     if let LeaderRead::Referred(Referral { awaited: Some(record), grant, .. }) = read {
         // A restored record has the index of another log.
-        host.group.hurry_commit(follower, record.log_index().min(grant.published.log_index()));
+        host.group().hurry_commit(follower, record.log_index().min(grant.published.log_index()));
     }
     Ok(read)
 }
@@ -79,7 +79,7 @@ fn describe(
         published,
         is_sealed: matches!(shard.state, ShardState::Sealed { .. }),
         visible_from: state.expired_before(shard, request.from),
-        now: host.env.now(),
+        now: host.env().now(),
         is_metered: host.limits_of(request.shard.stream).is_some(),
     })
 }
@@ -87,6 +87,6 @@ fn describe(
 /// Charges the `bytes` that a follower has read under a grant.
 pub(crate) fn charge(host: &HostedGroup, request: &ReadRequest, bytes: u64) -> Result<(), NodeError> {
     host.check_leader()?;
-    let no = super::shard_no(host, &host.current.load(), request)?;
+    let no = super::shard_no(host, &host.shared(), request)?;
     ReadBudget::of(request).charge(host, no, bytes)
 }

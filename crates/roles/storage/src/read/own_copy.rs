@@ -2,7 +2,7 @@
 
 use super::scan::{ScanLimit, scan};
 use super::{empty_reply, scan_permits, shard_no, tiered};
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::metrics;
 use crate::shared_state::SharedState;
 use anabranch_cluster::{Cause, NodeError, ReadReply, ReadRequest};
@@ -19,12 +19,12 @@ const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
 pub(super) const MEMORY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Reads what this replica has applied, without a barrier or a budget.
-pub(crate) async fn read_replica(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
-    crate::tier::extension::before_read(host, request.shard, request.from).await?;
-    let shared = host.current.load();
-    let no = shard_no(host, &shared, &request)?;
-    let reply = read_own_copy(host, &shared, no, request).await.inspect_err(count_throttled);
-    host.unless_moved(request.shard, reply)
+pub(crate) async fn read_replica(replica: &LocalReplica, request: ReadRequest) -> Result<ReadReply, NodeError> {
+    crate::tier::extension::before_read(replica, request.shard, request.from).await?;
+    let shared = replica.shared();
+    let no = shard_no(replica, &shared, &request)?;
+    let reply = read_own_copy(replica, &shared, no, request).await.inspect_err(count_throttled);
+    replica.unless_moved(request.shard, reply)
 }
 
 /// For reads without a budget, which would do the counting.
@@ -36,7 +36,7 @@ pub(super) fn count_throttled(error: &NodeError) {
 
 /// Scans, waiting a bounded time for a permit and for memory.
 pub(super) async fn read_own_copy(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     shared: &Arc<SharedState>,
     no: ShardNo,
     request: ReadRequest,
@@ -45,30 +45,30 @@ pub(super) async fn read_own_copy(
         return Ok(nothing);
     }
 
-    let permits = permits_for(host, request.from);
-    let now = host.env.now();
-    let retry_until = host.env.clock.monotonic() + MEMORY_WAIT_MAX;
+    let permits = permits_for(replica, request.from);
+    let now = replica.env().now();
+    let retry_until = replica.monotonic() + MEMORY_WAIT_MAX;
     loop {
         // Report a saturated disk as throttling, which every client knows how to handle.
         let busy = NodeError::Throttled { bucket: Bucket::DiskReads, retry_after: scan_permits::WAIT_MAX };
         let permit = scan_permits::next(permits).await.ok_or(busy)?;
 
-        match scan_with_permit(host, shared, no, request, now, permit).await {
+        match scan_with_permit(replica, shared, no, request, now, permit).await {
             // Not even one record fits in memory. Other responses will free some soon.
-            Err(NodeError::Unavailable(Cause::NoMemory)) if host.env.clock.monotonic() < retry_until => {
-                host.env.sleep(MEMORY_PAUSE).await;
+            Err(NodeError::Unavailable(Cause::NoMemory)) if replica.monotonic() < retry_until => {
+                replica.env().sleep(MEMORY_PAUSE).await;
             }
-            scanned => return scanned?.ok_or(NodeError::NoSuchShard { group: host.id() }),
+            scanned => return scanned?.ok_or(NodeError::NoSuchShard { group: replica.id() }),
         }
     }
 }
 
-pub(super) fn permits_for(host: &HostedGroup, from: Counter) -> &Arc<Semaphore> {
-    if host.tip.holds(from) { &host.options.tip_scans } else { &host.options.scans }
+pub(super) fn permits_for(replica: &LocalReplica, from: Counter) -> &Arc<Semaphore> {
+    if replica.tip().holds(from) { &replica.options().tip_scans } else { &replica.options().scans }
 }
 
 pub(super) async fn scan_with_permit(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     shared: &Arc<SharedState>,
     no: ShardNo,
     request: ReadRequest,
@@ -80,10 +80,10 @@ pub(super) async fn scan_with_permit(
     let waiting = Arc::downgrade(&caller);
 
     let state = Arc::clone(shared);
-    let memory = host.options.memory.clone();
-    let clock = Arc::clone(&host.env.clock);
-    let checks = tiered::checks_releases(host);
-    let scanned = host.read_store(shared, move || {
+    let memory = replica.options().memory.clone();
+    let clock = Arc::clone(&replica.env().clock);
+    let checks = tiered::checks_releases(replica);
+    let scanned = replica.read_store(shared, move || {
         let _permit = permit;
         let scanned = scan(&state, no, request, now, &memory, ScanLimit::new(clock, waiting));
         // The next attempt goes to the leader, which reads the tier.

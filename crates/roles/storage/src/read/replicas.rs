@@ -3,7 +3,7 @@
 //! Applied records are committed on every replica, so a follower needs no barrier to serve them (I5). Records count as
 //! corrupt only if every voter has found them so. A voter that is silent or lags may still have a good copy.
 
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest, call_within};
 use anabranch_types::Timestamp;
 use futures::StreamExt;
@@ -20,7 +20,7 @@ const BYTES_MAX: u64 = 1 << 20;
 /// # Errors
 /// [`NodeError::CorruptRecords`] if no voter has the next records. [`NodeError::Corrupt`] if that is not certain.
 pub(super) async fn or_other_copy(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     request: ReadRequest,
     own: Result<ReadReply, NodeError>,
 ) -> Result<ReadReply, NodeError> {
@@ -30,21 +30,21 @@ pub(super) async fn or_other_copy(
         other => return other,
     };
     // The failed scan may have passed leadership on.
-    host.check_leader()?;
+    replica.check_leader()?;
 
     let request = ReadRequest { bytes_max: request.bytes_max.min(BYTES_MAX), ..request };
-    let status = host.group.status();
-    let router = host.router.upgrade();
+    let status = replica.group().status();
+    let router = replica.router();
     let others = status.voters.iter().filter(|voter| **voter != status.replica);
     let reads = others.map(|voter| {
         let node = status.node_of(*voter).zip(router.as_ref()).and_then(|(node, router)| router.node(node));
-        async move { (voter, async { call_within(&host.env, TIMEOUT, node?.read_replica(request)).await }.await) }
+        async move { (voter, async { call_within(replica.env(), TIMEOUT, node?.read_replica(request)).await }.await) }
     });
 
     let mut reads: FuturesUnordered<_> = reads.collect();
     while let Some((voter, result)) = reads.next().await {
         match result {
-            Some(Ok(reply)) if reply.next > request.from => return as_from_leader(host, &request, reply),
+            Some(Ok(reply)) if reply.next > request.from => return as_from_leader(replica, &request, reply),
             Some(Err(NodeError::CorruptRecords { next, .. })) if next > request.from => {
                 corrupt_until = corrupt_until.map(|until| until.min(next));
             }
@@ -61,8 +61,8 @@ pub(super) async fn or_other_copy(
 }
 
 /// A follower may lag, so it knows neither the tip nor all that has expired (I11).
-fn as_from_leader(host: &HostedGroup, request: &ReadRequest, mut reply: ReadReply) -> Result<ReadReply, NodeError> {
-    let shared = host.current.load();
+fn as_from_leader(replica: &LocalReplica, request: &ReadRequest, mut reply: ReadReply) -> Result<ReadReply, NodeError> {
+    let shared = replica.shared();
     let state = shared.state.read();
     let shard = state.shard(request.shard.stream, request.shard.shard);
 

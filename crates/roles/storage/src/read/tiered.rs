@@ -4,7 +4,7 @@ use super::own_copy::{MEMORY_PAUSE, count_throttled, read_own_copy};
 use super::scan::{Found, Scan, ScanLimit, Stopped};
 use super::{empty_reply, replicas, shard_no};
 use crate::error::unknown;
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::shared_state::SharedState;
 use crate::tier::{FetchedPage, Lookup, Need};
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
@@ -25,22 +25,22 @@ const AGE_ERROR_DIVISOR: u64 = 100;
 /// Like [`super::read_replica`], on the leader and from wherever the records are. It waits for the tier for at most
 /// `fetch_wait`.
 pub(crate) async fn read_any_copy(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     request: ReadRequest,
     fetch_wait: Duration,
 ) -> Result<ReadReply, NodeError> {
-    if crate::tier::extension::must_wait(host, request.shard, request.from) {
+    if crate::tier::extension::must_wait(replica, request.shard, request.from) {
         return Err(NodeError::fetching());
     }
-    let shared = host.current.load();
-    let no = shard_no(host, &shared, &request)?;
-    let reply = read_somewhere(host, &shared, no, request, fetch_wait).await.inspect_err(count_throttled);
-    host.unless_moved(request.shard, reply)
+    let shared = replica.shared();
+    let no = shard_no(replica, &shared, &request)?;
+    let reply = read_somewhere(replica, &shared, no, request, fetch_wait).await.inspect_err(count_throttled);
+    replica.unless_moved(request.shard, reply)
 }
 
 /// Reads from the tier, from this replica, or else from another one.
 pub(super) async fn read_somewhere(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     shared: &Arc<SharedState>,
     no: ShardNo,
     request: ReadRequest,
@@ -48,12 +48,12 @@ pub(super) async fn read_somewhere(
 ) -> Result<ReadReply, NodeError> {
     // Boxed, so that local reads stay small.
     if is_released(shared, no, request.from)
-        && let Some(reply) = Box::pin(read(host, shared, no, request, fetch_wait)).await?
+        && let Some(reply) = Box::pin(read(replica, shared, no, request, fetch_wait)).await?
     {
         return Ok(reply);
     }
-    let own = read_own_copy(host, shared, no, request).await;
-    replicas::or_other_copy(host, request, own).await
+    let own = read_own_copy(replica, shared, no, request).await;
+    replicas::or_other_copy(replica, request, own).await
 }
 
 /// Whether a local scan from `from` would miss a visible record. It must be checked after the scan too, because a
@@ -65,31 +65,31 @@ pub(super) fn is_released(shared: &SharedState, no: ShardNo, from: Counter) -> b
 
 /// Only a planted bug turns the check of [`is_released`] off.
 #[cfg(not(feature = "planted-bugs"))]
-pub(super) fn checks_releases(_: &HostedGroup) -> bool {
+pub(super) fn checks_releases(_: &LocalReplica) -> bool {
     true
 }
 
 #[cfg(feature = "planted-bugs")]
-pub(super) fn checks_releases(host: &HostedGroup) -> bool {
+pub(super) fn checks_releases(replica: &LocalReplica) -> bool {
     use anabranch_runtime::planted::{Bug, is_planted};
-    !is_planted(if host.group.is_leader() { Bug::ScansReleasedBucket } else { Bug::FollowerSkipsTier })
+    !is_planted(if replica.is_leader() { Bug::ScansReleasedBucket } else { Bug::FollowerSkipsTier })
 }
 
 /// `None` if the read starts at local records. A failure of the tier is not one of this replica, so this must not run
-/// inside [`HostedGroup::read_store`].
+/// inside [`LocalReplica::read_store`].
 async fn read(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     shared: &SharedState,
     no: ShardNo,
     request: ReadRequest,
     wait: Duration,
 ) -> Result<Option<ReadReply>, NodeError> {
     let lookup = |from| Lookup::released(shared, request.shard, from, Timestamp::EPOCH);
-    let now = || host.env.clock.monotonic();
+    let now = || replica.monotonic();
     let Some(first) = lookup(request.from) else { return Ok(None) };
     let ends_at = now() + wait;
     if request.is_for_lag()
-        && let Some(age) = estimate_age(&first.page(host, Need::Bounds, wait).await?.page, host.env.now())
+        && let Some(age) = estimate_age(&first.page(replica, Need::Bounds, wait).await?.page, replica.env().now())
     {
         let records = Default::default();
         return Ok(Some(ReadReply {
@@ -101,17 +101,17 @@ async fn read(
         }));
     }
 
-    let mut copied = Copied { found: Found::new(&host.options.memory, request.from), is_whole: true };
-    let mut fetched = first.page(host, need(&request, &copied.found, wait), ends_at.saturating_sub(now())).await?;
+    let mut copied = Copied { found: Found::new(&replica.options().memory, request.from), is_whole: true };
+    let mut fetched = first.page(replica, need(&request, &copied.found, wait), ends_at.saturating_sub(now())).await?;
     let ends_at = ends_at.min(now() + FILL_TIME);
     loop {
-        copied = copied.add(host, shared, no, request, fetched).await?;
+        copied = copied.add(replica, shared, no, request, fetched).await?;
         let found = &copied.found;
         let has_room = copied.is_whole && found.count < request.records_max && found.bytes < request.bytes_max.max(1);
         let Some(more) = lookup(found.passed).filter(|_| has_room) else { break };
         let wait = ends_at.saturating_sub(now());
         // The next read reports a failure.
-        let Ok(page) = more.page(host, need(&request, found, wait), wait).await else { break };
+        let Ok(page) = more.page(replica, need(&request, found, wait), wait).await else { break };
         fetched = page;
     }
 
@@ -120,7 +120,7 @@ async fn read(
     let next = records.last().filter(|_| !copied.is_whole).map_or(passed, |record| record.counter.next());
     match stopped.filter(|_| records.is_empty()) {
         Some(Stopped::NoMemory(_)) => {
-            host.env.sleep(MEMORY_PAUSE.min(wait)).await;
+            replica.env().sleep(MEMORY_PAUSE.min(wait)).await;
             return Err(NodeError::fetching());
         }
         Some(Stopped::Corrupt(reason)) => return Err(NodeError::unreadable_object(&reason)),
@@ -129,7 +129,7 @@ async fn read(
     Ok(Some(match empty_reply(shared, no, next) {
         Some(tip) => ReadReply { records, ..tip },
         None => {
-            let behind = records.last().map_or(0, |record| host.env.now().millis_since(record.arrival));
+            let behind = records.last().map_or(0, |record| replica.env().now().millis_since(record.arrival));
             ReadReply { records, next, millis_behind_latest: behind.max(1), ended: false, trimmed: None }
         }
     }))
@@ -167,7 +167,7 @@ struct Copied {
 impl Copied {
     async fn add(
         self,
-        host: &HostedGroup,
+        replica: &LocalReplica,
         shared: &SharedState,
         no: ShardNo,
         request: ReadRequest,
@@ -175,10 +175,13 @@ impl Copied {
     ) -> Result<Self, NodeError> {
         let published = shared.published();
         // Records may have expired during the wait.
-        let plan =
-            shared.state.read().read_plan(no, self.found.passed).ok_or(NodeError::NoSuchShard { group: host.id() })?;
+        let plan = shared
+            .state
+            .read()
+            .read_plan(no, self.found.passed)
+            .ok_or(NodeError::NoSuchShard { group: replica.id() })?;
         let caller = Arc::new(());
-        let limit = ScanLimit::new(Arc::clone(&host.env.clock), Arc::downgrade(&caller));
+        let limit = ScanLimit::new(Arc::clone(&replica.env().clock), Arc::downgrade(&caller));
         let from = plan.from;
         let scan = Scan { plan, request, published, limit };
         let mut found = Found { passed: from, stopped: None, ..self.found };

@@ -19,9 +19,9 @@ const STREAMS_AT_ONCE: usize = 64;
 /// `map` must be from after the replica stopped. It then lacks a stream of the group only if that was deleted.
 pub(super) async fn resend(host: &HostedGroup, map: &ShardMap, generation: u8) -> Result<(), NodeError> {
     if map.coordination_group() == Some(host.id()) {
-        let request = Request::encode(host.env.random.u128(), u64::MAX, &encode(&Command::FenceWorkers(generation)));
-        let entry = Entry::encode(EntryVersion::BoundedMemory, host.env.now(), &[request]);
-        return host.group.propose_freeing(entry).await.map(drop).map_err(|error| host.propose_failed(error));
+        let request = Request::encode(host.env().random.u128(), u64::MAX, &encode(&Command::FenceWorkers(generation)));
+        let entry = Entry::encode(EntryVersion::BoundedMemory, host.env().now(), &[request]);
+        return host.group().propose_freeing(entry).await.map(drop).map_err(|error| host.propose_failed(error));
     }
     #[cfg(feature = "planted-bugs")]
     let generation = match anabranch_runtime::planted::Bug::ReusesSequenceNumbers {
@@ -31,7 +31,7 @@ pub(super) async fn resend(host: &HostedGroup, map: &ShardMap, generation: u8) -
     settle_splits(host, map).await?;
     // No stream has this uid, so the command only raises the generation.
     propose_each(host, &[PrepareImport { stream: StreamUid(0), generation }.encode()]).await?;
-    let by_stream = commands(host, &host.current.load().state.read(), map);
+    let by_stream = commands(host, &host.shared().state.read(), map);
     for streams in by_stream.chunks(STREAMS_AT_ONCE) {
         try_join_all(streams.iter().map(|commands| propose_each(host, commands))).await?;
     }
@@ -46,13 +46,12 @@ async fn settle_splits(host: &HostedGroup, map: &ShardMap) -> Result<(), NodeErr
         split::log(host, &Split::Cancel { child }).await?;
         tracing::info!(group = %host.id(), %child, "the recovery settled a split");
     }
-    let mut shards: ShardSet =
-        host.current.load().state.read().shards().map(|own| (own.stream, own.epoch.shard)).collect();
+    let mut shards: ShardSet = host.shared().state.read().shards().map(|own| (own.stream, own.epoch.shard)).collect();
     shards.retain(|(stream, id)| {
         map.stream(*stream).and_then(|stream| stream.shard(*id)).is_some_and(|shard| shard.group != host.id())
     });
     // Below the level of splits, another group has a shard only if this replica missed a deletion and a restore.
-    let knows_splits = host.options.view.as_ref().is_some_and(|view| view.load().feature_level >= SPLITS_LEVEL);
+    let knows_splits = host.has_level(SPLITS_LEVEL);
     if shards.is_empty() || !knows_splits { Ok(()) } else { split::log(host, &Split::Release { shards }).await }
 }
 
@@ -101,7 +100,7 @@ fn stream_commands(host: &HostedGroup, state: &GroupState, map: &StreamMap) -> V
         shards.iter().filter(|shard| state.shard(stream, shard.id).is_none_or(|own| own.state == ShardState::Open));
     let seals = open.filter(|shard| !shard.is_open() || parents.contains(&shard.id)).map(|shard| {
         let ended = shard.ending().map(|ending| Timestamp::from_millis(ending.arrival_s * 1_000));
-        Seal { stream, shard: shard.id, closed: ended.unwrap_or_else(|| host.env.now()) }.encode()
+        Seal { stream, shard: shard.id, closed: ended.unwrap_or_else(|| host.env().now()) }.encode()
     });
     std::iter::once(first).chain(seals).collect()
 }

@@ -33,24 +33,24 @@ pub(super) async fn read_on(
     place: Place,
     bytes_per_second: Option<NonZeroU64>,
 ) -> Result<Option<Place>, NodeError> {
-    let _open = host.erasure.open_files.read().await;
-    let shared = host.current.load();
+    let _open = host.erasure().open_files.read().await;
+    let shared = host.shared();
     let store = Arc::clone(&shared.store);
     let (pieces, mut received) = mpsc::channel(1);
     let read = host.read_store(&shared, move || read_pieces(&*store, place, &pieces));
     let pause = move |bytes: u64| bytes_per_second.map_or(Duration::ZERO, |rate| time_for(bytes, rate));
     let pace = async move {
-        let until = host.env.clock.monotonic() + OPEN_MAX;
+        let until = host.monotonic() + OPEN_MAX;
         // Opening the files counts as a piece.
-        host.env.sleep(pause(PIECE_BYTES)).await;
+        host.env().sleep(pause(PIECE_BYTES)).await;
         while let Some(bytes) = received.recv().await {
-            host.env.sleep(pause(bytes)).await;
-            if host.env.clock.monotonic() >= until {
+            host.env().sleep(pause(bytes)).await;
+            if host.monotonic() >= until {
                 break;
             }
         }
     };
-    match host.env.tasks.until_stopped(futures::future::join(read, pace)).await {
+    match host.env().tasks.until_stopped(futures::future::join(read, pace)).await {
         Some((Err(NodeError::Unavailable(reason)), ())) => {
             tracing::warn!(group = %host.id(), reason = reason.to_string(), "cannot verify the files of a replica; will retry");
             Err(NodeError::Unavailable(reason))

@@ -33,7 +33,7 @@ impl Verifications {
         if host.report().condition.is_corrupt() {
             return;
         }
-        let (replica, now) = (host.group.replica_id(), host.env.clock.monotonic());
+        let (replica, now) = (host.group().replica_id(), host.monotonic());
         let mut expiries = self.expiries.lock();
         expiries.retain(|_, expiry| expiry.is_none_or(|expiry| now < expiry));
         if expiries.contains_key(&replica) {
@@ -42,15 +42,15 @@ impl Verifications {
         expiries.insert(replica, None);
         drop(expiries);
         let (this, verified) = (Arc::clone(self), Arc::clone(host));
-        host.env.tasks.spawn("verify", OnFailure::ShutDown, async move { this.run(&verified).await });
+        host.env().tasks.spawn("verify", OnFailure::ShutDown, async move { this.run(&verified).await });
     }
 
     async fn run(&self, host: &HostedGroup) {
         let group = host.id();
-        let replica = host.group.replica_id();
-        if let Some(Ok(())) = host.env.tasks.until_stopped(self.read_all(host)).await {
+        let replica = host.group().replica_id();
+        if let Some(Ok(())) = host.env().tasks.until_stopped(self.read_all(host)).await {
             tracing::info!(%group, %replica, "the replica is intact");
-            self.expiries.lock().insert(replica, Some(host.env.clock.monotonic() + VALID_FOR));
+            self.expiries.lock().insert(replica, Some(host.monotonic() + VALID_FOR));
         } else {
             self.expiries.lock().remove(&replica);
         }

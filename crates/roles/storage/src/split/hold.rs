@@ -1,27 +1,31 @@
 //! Delays a group's proposals during a split, so that callers notice only a pause.
 
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::metrics;
 use anabranch_cluster::NodeError;
 use anabranch_consensus::{ProposeError, Proposed, Role};
 use anabranch_shard::FROZEN_OUTCOME;
 use bytes::Bytes;
 use std::time::Duration;
-use tokio::sync::RwLockWriteGuard;
+use tokio::sync::{RwLock, RwLockWriteGuard};
 
 /// A freeze rejects only the entries that were in flight when it began, so a third attempt needs another split.
 const ATTEMPTS_MAX: usize = 4;
 
+/// The leader's task of a split takes the write lock.
+#[derive(Default)]
+pub(crate) struct WriteGate(RwLock<()>);
+
 /// The group's writes wait until this is dropped.
 pub(super) struct Hold<'a> {
-    host: &'a HostedGroup,
+    replica: &'a LocalReplica,
     since: Duration,
     _gate: RwLockWriteGuard<'a, ()>,
 }
 
 impl Hold<'_> {
     pub fn elapsed(&self) -> Duration {
-        self.host.env.clock.monotonic().saturating_sub(self.since)
+        self.replica.monotonic().saturating_sub(self.since)
     }
 }
 
@@ -32,10 +36,10 @@ impl Drop for Hold<'_> {
     }
 }
 
-impl HostedGroup {
+impl LocalReplica {
     pub(super) async fn hold_writes(&self) -> Hold<'_> {
-        let gate = self.splits.gate.write().await;
-        Hold { host: self, since: self.env.clock.monotonic(), _gate: gate }
+        let gate = self.gate().0.write().await;
+        Hold { replica: self, since: self.monotonic(), _gate: gate }
     }
 
     /// Waits while this replica leads a group that is frozen, or is about to be.
@@ -44,10 +48,10 @@ impl HostedGroup {
         if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::FrozenGroupAdvances) {
             return;
         }
-        drop(self.splits.gate.read().await);
+        drop(self.gate().0.read().await);
         if self.frozen_for().is_some() {
             // A proposal reports that the replica has stopped.
-            let _ = self.group.wait_status(|status| status.role != Role::Leader || self.frozen_for().is_none()).await;
+            let _ = self.group().wait_status(|status| status.role != Role::Leader || self.frozen_for().is_none()).await;
         }
     }
 
@@ -66,8 +70,8 @@ impl HostedGroup {
         Err(NodeError::NotLeader { group: self.id(), leader: None })
     }
 
-    /// Unlike [`HostedGroup::propose`], it leaves the reserve of a full log alone.
+    /// Unlike [`LocalReplica::propose`], it leaves the reserve of a full log alone.
     pub(crate) async fn propose_unreserved(&self, command: Bytes) -> Result<Proposed, NodeError> {
-        self.when_thawed(|| self.group.propose(command.clone())).await
+        self.when_thawed(|| self.group().propose(command.clone())).await
     }
 }

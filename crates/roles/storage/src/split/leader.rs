@@ -3,6 +3,7 @@
 use super::hold::Hold;
 use super::is_pending_child;
 use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::metrics;
 use anabranch_cluster::{NodeError, SplitCall, SplitVerdict, call_within};
 use anabranch_runtime::OnFailure;
@@ -44,12 +45,12 @@ impl From<NodeError> for Stop {
 
 pub(super) async fn run(host: &Arc<HostedGroup>, child: GroupId) -> Result<SplitVerdict, NodeError> {
     host.check_leader()?;
-    *host.splits.requested_at.lock() = host.env.clock.monotonic();
+    *host.splits().requested_at.lock() = host.monotonic();
     if host.split_stage(child).is_none() {
         spawn(host, child);
     }
     // An applied verdict is committed, so it needs no barrier.
-    let decided = host.group.wait_status(|_| verdict(host, child) != SplitVerdict::Pending);
+    let decided = host.group().wait_status(|_| verdict(host, child) != SplitVerdict::Pending);
     drop(tokio::time::timeout(VERDICT_WAIT, decided).await);
     Ok(verdict(host, child))
 }
@@ -57,7 +58,7 @@ pub(super) async fn run(host: &Arc<HostedGroup>, child: GroupId) -> Result<Split
 pub(super) async fn cancel(host: &HostedGroup, child: GroupId, reason: String) -> Result<SplitVerdict, NodeError> {
     host.check_leader()?;
     if verdict(host, child) == SplitVerdict::Pending {
-        *host.splits.cancelled.lock() = Some((child, reason.clone()));
+        *host.splits().cancelled.lock() = Some((child, reason.clone()));
         log(host, &Split::Cancel { child }).await?;
         if host.split_stage(child) == Some(SplitStage::Cancelled) {
             tracing::info!(group = %host.id(), %child, reason, "the group cancelled a split");
@@ -69,7 +70,7 @@ pub(super) async fn cancel(host: &HostedGroup, child: GroupId, reason: String) -
 
 /// Ends a freeze that no task of this leader watches. Call it periodically.
 pub(crate) fn cancel_abandoned(host: &Arc<HostedGroup>) {
-    if host.group.is_leader()
+    if host.is_leader()
         && let Some(child) = host.frozen_for()
     {
         spawn(host, child);
@@ -81,7 +82,7 @@ fn verdict(host: &HostedGroup, child: GroupId) -> SplitVerdict {
         None | Some(SplitStage::Frozen) => SplitVerdict::Pending,
         Some(SplitStage::Finished) => SplitVerdict::Finished,
         Some(SplitStage::Cancelled) => {
-            let known = host.splits.cancelled.lock().clone().filter(|(own, _)| *own == child);
+            let known = host.splits().cancelled.lock().clone().filter(|(own, _)| *own == child);
             SplitVerdict::Cancelled { reason: known.map_or_else(|| ABANDONED.to_owned(), |(_, reason)| reason) }
         }
     }
@@ -89,9 +90,9 @@ fn verdict(host: &HostedGroup, child: GroupId) -> SplitVerdict {
 
 /// Starts the leader's task, unless it is running.
 fn spawn(host: &Arc<HostedGroup>, child: GroupId) {
-    let Ok(leading) = Arc::clone(&host.splits.leading).try_lock_owned() else { return };
+    let Ok(leading) = Arc::clone(&host.splits().leading).try_lock_owned() else { return };
     let own = Arc::clone(host);
-    host.env.tasks.spawn_until_stopped("split", OnFailure::ShutDown, async move {
+    host.env().tasks.spawn_until_stopped("split", OnFailure::ShutDown, async move {
         if let Err(Stop::Cancel(reason)) = lead(&own, child).await
             && let Err(error) = cancel(&own, child, reason).await
         {
@@ -106,16 +107,16 @@ async fn lead(host: &HostedGroup, child: GroupId) -> Result<(), Stop> {
     if host.split_stage(child).is_some() {
         return Err(Stop::Cancel(ABANDONED.to_owned()));
     }
-    let view = host.options.view.as_ref().ok_or(Stop::Postpone)?;
+    let view = host.view().ok_or(Stop::Postpone)?;
     let view = view.wait_within(VERDICT_WAIT, |view| is_pending_child(&view.map, child)).await.ok_or(Stop::Postpone)?;
     let split = view.map.split_of(host.id()).filter(|split| split.child.id == child).ok_or(Stop::Postpone)?;
-    if !host.current.load().state.read().is_indexed() {
+    if !host.shared().state.read().is_indexed() {
         return Err(Stop::Cancel("the group is still indexing the records of an earlier version".to_owned()));
     }
     let nodes: Vec<NodeId> = split.child.replicas.iter().map(|replica| replica.node).collect();
     #[cfg(feature = "planted-bugs")]
     let nodes = match anabranch_runtime::planted::Bug::FinishesWithOneSeed {
-        bug if anabranch_runtime::planted::is_planted(bug) => host.group.status().leader_node().into_iter().collect(),
+        bug if anabranch_runtime::planted::is_planted(bug) => host.group().status().leader_node().into_iter().collect(),
         _ => nodes,
     };
     await_all(host, &nodes, SplitCall::AwaitIndex(child, 0), FORK_TIMEOUT).await?;
@@ -135,11 +136,11 @@ async fn lead(host: &HostedGroup, child: GroupId) -> Result<(), Stop> {
 
 /// Holds the writes once every seed is close to this replica, and the catalog's controller is waiting for the verdict.
 async fn catch_up<'a>(host: &'a HostedGroup, nodes: &[NodeId], child: GroupId) -> Result<Hold<'a>, Stop> {
-    let applied = || SplitCall::AwaitIndex(child, host.group.status().applied_index.unwrap_or_default());
+    let applied = || SplitCall::AwaitIndex(child, host.group().status().applied_index.unwrap_or_default());
     let mut attempts = 0;
     loop {
         let reached = try_join_all(nodes.iter().map(|node| query(host, *node, applied()))).await?;
-        if host.env.clock.monotonic() > *host.splits.requested_at.lock() + CALLER_SILENCE_MAX {
+        if host.monotonic() > *host.splits().requested_at.lock() + CALLER_SILENCE_MAX {
             return Err(Stop::Postpone);
         }
         let lagging = nodes.iter().zip(reached).find(|(_, has_reached)| !has_reached).map(|(node, _)| *node);
@@ -155,7 +156,7 @@ async fn catch_up<'a>(host: &'a HostedGroup, nodes: &[NodeId], child: GroupId) -
             let reason = format!("node {node} cannot keep up with the writes: check its link and its disk");
             return Err(Stop::Cancel(reason));
         }
-        host.env.sleep(CATCH_UP_INTERVAL).await;
+        host.env().sleep(CATCH_UP_INTERVAL).await;
     }
 }
 
@@ -176,8 +177,8 @@ async fn await_all(host: &HostedGroup, nodes: &[NodeId], call: SplitCall, within
 async fn query(host: &HostedGroup, node: NodeId, call: SplitCall) -> Result<bool, Stop> {
     host.check_leader()?;
     let silent = || Stop::Cancel(format!("the replica on node {node} does not respond"));
-    let member = host.router.upgrade().and_then(|router| router.node(node)).ok_or_else(silent)?;
-    match call_within(&host.env, MEMBER_TIMEOUT, member.split(host.id(), call)).await {
+    let member = host.router().and_then(|router| router.node(node)).ok_or_else(silent)?;
+    match call_within(host.env(), MEMBER_TIMEOUT, member.split(host.id(), call)).await {
         Some(Ok(SplitVerdict::Finished)) => Ok(true),
         Some(Ok(SplitVerdict::Pending)) => Ok(false),
         Some(Ok(SplitVerdict::Cancelled { reason })) => Err(Stop::Cancel(format!("on node {node}: {reason}"))),
@@ -186,6 +187,6 @@ async fn query(host: &HostedGroup, node: NodeId, call: SplitCall) -> Result<bool
 }
 
 /// Passes the hold on writes. A full log must not keep the group frozen, so it uses the reserve.
-pub(crate) async fn log(host: &HostedGroup, step: &Split) -> Result<(), NodeError> {
-    host.group.propose_freeing(step.encode()).await.map(drop).map_err(|error| host.propose_failed(error))
+pub(crate) async fn log(replica: &LocalReplica, step: &Split) -> Result<(), NodeError> {
+    replica.group().propose_freeing(step.encode()).await.map(drop).map_err(|error| replica.propose_failed(error))
 }

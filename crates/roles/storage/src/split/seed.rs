@@ -59,7 +59,7 @@ impl Hosting {
             };
             let Some(parent) = self.storage.hosted(split.parent) else { continue };
             seeds.insert(child, true);
-            parent.splits.report(child, SeedProgress::Forking);
+            parent.splits().report(child, SeedProgress::Forking);
             let hosting = self.clone();
             let split = split.clone();
             let map = Arc::clone(map);
@@ -72,7 +72,7 @@ impl Hosting {
                     }
                     Err(error) => {
                         tracing::debug!(group = %split.parent, %child, %error, "a split gets no seed from this node");
-                        parent.splits.report(child, SeedProgress::Failed(error.to_string()));
+                        parent.splits().report(child, SeedProgress::Failed(error.to_string()));
                     }
                 }
                 hosting.storage.seeds.0.lock().insert(child, false);
@@ -93,7 +93,7 @@ impl Hosting {
         if let Some(failure) = parent.report().failure {
             return Err(failure.into());
         }
-        let source = parent.current.load();
+        let source = parent.shared();
         self.files.fork(Arc::clone(&source.store), child).await?;
         let parts = self.files.open(&split.child, own, map).await?;
         let store = Arc::clone(&parts.store);
@@ -101,7 +101,7 @@ impl Hosting {
         let machine = blocking(move || ShardMachine::open(store, home)).await??;
 
         let mut flushed = machine.applied().last;
-        let stopping = parent.env.tasks.stopping();
+        let stopping = parent.env().tasks.stopping();
         let mut machine = tokio::select! {
             biased;
             () = stopping.cancelled() => return Err("the replica has stopped".into()),
@@ -115,17 +115,17 @@ impl Hosting {
         let members = split.child.replicas.iter().map(|replica| (replica.id, replica.node)).collect();
         let leader = split.child.replicas[child.0 as usize % split.child.replicas.len()].id;
         let command = Split::Adopt.encode();
-        parent.group.fork_log(Fork { log: parts.log.clone(), leader, flushed, last, command, members }).await?;
+        parent.group().fork_log(Fork { log: parts.log.clone(), leader, flushed, last, command, members }).await?;
         let log = parts.log.clone();
         let machine = blocking(move || replay(&log, &mut machine, &mut |_| true).map(|_| machine)).await??;
-        parent.splits.report(child, SeedProgress::Complete);
+        parent.splits().report(child, SeedProgress::Complete);
         tracing::debug!(group = %split.parent, %child, index = last.index, "seeded the child of a split");
         if own.id == leader {
             // The other members run by the time of the verdict. A failed attempt to reach them would delay the next.
             tokio::select! {
             biased;
             () = stopping.cancelled() => return Err("the replica has stopped".into()),
-            _ = parent.group.wait_status(|_| parent.frozen_for() != Some(child)) => {}
+            _ = parent.group().wait_status(|_| parent.frozen_for() != Some(child)) => {}
             _ = self.view.wait(|view| !is_pending_child(&view.map, child)) => {}
             }
             if parent.split_stage(child) == Some(SplitStage::Cancelled) {
@@ -142,10 +142,10 @@ impl Hosting {
     /// A linked file is freed only when both halves have copied their part of it. Earlier splits may still owe copies.
     fn check_space_for_halves(&self, parent: &HostedGroup, map: &ShardMap) -> Result<(), FilesError> {
         let copied_bytes = |host: Arc<HostedGroup>| {
-            if host.id() == parent.id() || host.splits.needs_log() {
+            if host.id() == parent.id() || host.splits().needs_log() {
                 return host.disk_bytes();
             }
-            host.current.load().garbage_bytes.load(Ordering::Relaxed)
+            host.shared().garbage_bytes.load(Ordering::Relaxed)
         };
         let needed: u64 = map.data_groups().filter_map(|group| self.storage.hosted(group.id)).map(copied_bytes).sum();
         match self.env.disk_space.free_for_puts() {
@@ -188,8 +188,8 @@ async fn follow(
 ) -> Result<ShardMachine, FilesError> {
     loop {
         // Read before the state. If that is not frozen, this index is below the `Freeze`.
-        let applied = parent.group.status().applied_index.unwrap_or_default();
-        if !Arc::ptr_eq(source, &parent.current.load()) {
+        let applied = parent.group().status().applied_index.unwrap_or_default();
+        if !Arc::ptr_eq(source, &parent.shared()) {
             return Err("the replica fell behind and has received a snapshot".into());
         }
         let frozen_at = {
@@ -200,7 +200,7 @@ async fn follow(
                 Some(SplitStage::Finished | SplitStage::Cancelled) => return Err("the split has ended".into()),
             }
         };
-        let group = parent.group.clone();
+        let group = parent.group().clone();
         let index = frozen_at.unwrap_or(applied);
         machine = blocking(move || group.apply_to(&mut machine, index).map(|()| machine)).await??;
         if frozen_at.is_some() {
@@ -208,8 +208,8 @@ async fn follow(
             let is_exact = machine.applied().last.map(|last| last.index) == frozen_at;
             return if is_exact { Ok(machine) } else { Err("the copy was taken after the freeze".into()) };
         }
-        parent.splits.report(child, SeedProgress::Following(applied));
-        let more = parent.group.wait_status(|status| status.applied_index > Some(applied));
+        parent.splits().report(child, SeedProgress::Following(applied));
+        let more = parent.group().wait_status(|status| status.applied_index > Some(applied));
         more.await.map_err(|_| "the replica has stopped")?;
     }
 }
@@ -221,7 +221,7 @@ async fn keep_flushed(
     flushed: &mut Option<LogId>,
 ) -> Result<Infallible, FilesError> {
     loop {
-        parent.env.sleep(FLUSH_CHECK_INTERVAL).await;
+        parent.env().sleep(FLUSH_CHECK_INTERVAL).await;
         if store.unflushed_bytes() >= FLUSH_BYTES {
             parent.check_writable()?;
             let store = Arc::clone(store);

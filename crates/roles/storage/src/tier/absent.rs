@@ -2,8 +2,8 @@
 
 use super::release::changed_settings;
 use super::{ROUND, live_stream};
-use crate::hosted_group::HostedGroup;
 use crate::hosting::Hosting;
+use crate::local_replica::LocalReplica;
 use crate::storage::Storage;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, LeaveTier, ShardMap};
 use anabranch_cluster::propose;
@@ -21,11 +21,11 @@ pub(super) async fn run(hosting: &Hosting) {
             tracing::debug!(%error, "failed to record that this node has no tier; will retry");
         }
         // A group that missed the end of a stream's tiering would keep sizing its buckets by the local retention.
-        let hosts = Vec::from_iter(view.map.data_groups().filter_map(|group| hosting.storage.hosted(group.id)));
-        for host in hosts {
-            if host.group.is_leader() {
-                let steps = changed_settings(&host.current.load().state.read(), &view.map);
-                let _retried = super::propose(&host, steps).await;
+        let replicas = Vec::from_iter(view.map.data_groups().filter_map(|group| hosting.storage.hosted(group.id)));
+        for replica in replicas {
+            if replica.is_leader() {
+                let steps = changed_settings(&replica.shared().state.read(), &view.map);
+                let _retried = super::propose(&replica, steps).await;
             }
         }
         hosting.env.tick(ROUND).await;
@@ -37,16 +37,16 @@ impl Storage {
     /// deletion count until the tier is turned off.
     pub fn needs_tier(&self, map: &ShardMap) -> bool {
         let mut streams = map.streams().chain(map.hidden_streams());
-        let mut hosts = map.data_groups().filter_map(|group| self.hosted(group.id));
+        let mut replicas = map.data_groups().filter_map(|group| self.hosted(group.id));
         map.is_tier_used()
             && (streams.any(|of| of.stream.tiering.local_retention().is_some())
                 || (map.active_tier().is_some() && !map.tier_garbage().is_empty())
-                || hosts.any(|host| has_objects(&host, map)))
+                || replicas.any(|replica| has_objects(&replica, map)))
     }
 }
 
-fn has_objects(host: &HostedGroup, map: &ShardMap) -> bool {
-    let shared = host.current.load();
+fn has_objects(replica: &LocalReplica, map: &ShardMap) -> bool {
+    let shared = replica.shared();
     let state = shared.state.read();
     let counts = |shard: &Shard| match map.active_tier() {
         Some(_) => shard.tier.as_ref().is_some_and(|row| row.deleted < row.next),

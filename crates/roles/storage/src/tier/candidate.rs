@@ -68,7 +68,7 @@ impl Candidate<'_> {
 
     /// The extended row from the first unreleased record on, and the last visible record that the extension releases.
     fn extended(&self, by: &Extension) -> Option<(Lookup, Option<RecordMark>)> {
-        let shared = self.leader.host.current.load();
+        let shared = self.leader.replica.shared();
         let state = shared.state.read();
         let shard = state.shard(self.key.stream, self.key.shard)?;
         let target = state.target(shard, counter_after(shard.released()), Timestamp::EPOCH);
@@ -107,13 +107,13 @@ impl Candidate<'_> {
 
     /// Reads the objects through `last`, and uploads the bad ones again.
     async fn secure_local_records(&self, stale: &TierRow, mut lookup: Lookup, last: RecordMark) -> Result<(), String> {
-        let Leader { host, tier, .. } = self.leader;
+        let Leader { replica, tier, .. } = self.leader;
         let mut known = lookup.clone();
         known.row = stale.clone();
         let end = counter_after(stale.uploaded);
         while known.target.from < end {
             let reply =
-                check(host, tier, &mut known, Check::Release { end }).await.map_err(|error| error.to_string())?;
+                check(replica, tier, &mut known, Check::Release { end }).await.map_err(|error| error.to_string())?;
             if let Some(range) = reply.unreadable {
                 return Err(known.describe(&range.counters, &range.reason).to_string());
             }
@@ -131,7 +131,7 @@ impl Candidate<'_> {
         while lookup.target.is_reached_by(last) {
             let next = match self.read_run(&lookup, &mut header).await {
                 Err(Fault::Unreadable { reason, .. }) => {
-                    repair(host, tier, &lookup, &reason, Some(last)).await.map(|(_, next)| next)
+                    repair(replica, tier, &lookup, &reason, Some(last)).await.map(|(_, next)| next)
                 }
                 next => next,
             };

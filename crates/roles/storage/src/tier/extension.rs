@@ -8,7 +8,7 @@ use super::chain::Listed;
 use super::status::Activity;
 use super::verify::confirmed_tier;
 use super::{FETCH_WAIT, Leader, RETRY_AFTER, ROUND, propose};
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::queues::expiry::Undelivered;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap, TakeGeneration, Tiering};
 use anabranch_cluster::{NodeError, PutRequest, ShardKey};
@@ -42,99 +42,98 @@ fn key_of(shard: &Shard) -> ShardKey {
     ShardKey { stream: shard.stream, shard: shard.epoch.shard }
 }
 
-fn can_extend(host: &HostedGroup) -> bool {
-    host.options.view.as_ref().is_some_and(|view| view.load().feature_level >= CHECKED_TIER_LEVEL)
-}
-
 fn is_tiered(map: &ShardMap, stream: StreamUid) -> bool {
     map.stream(stream).is_some_and(|own| own.stream.tiering != Tiering::Never)
 }
 
-fn extensible_shards(host: &HostedGroup, map: &ShardMap) -> ShardSet {
-    if !can_extend(host) || map.active_tier().is_none() {
+fn extensible_shards(replica: &LocalReplica, map: &ShardMap) -> ShardSet {
+    if !replica.has_level(CHECKED_TIER_LEVEL) || map.active_tier().is_none() {
         return ShardSet::new();
     }
-    host.current.load().state.read().shards().map(|shard| (shard.stream, shard.epoch.shard)).collect()
+    replica.shared().state.read().shards().map(|shard| (shard.stream, shard.epoch.shard)).collect()
 }
 
 /// Has the leaders of a group extend all its rows. Call it before the group serves in a new `generation`, which the
 /// catalog must have. It does not use the store.
-pub(crate) async fn mark_stale(host: &HostedGroup, map: &ShardMap, generation: u8) -> Result<(), NodeError> {
-    let mut shards = extensible_shards(host, map);
+pub(crate) async fn mark_stale(replica: &LocalReplica, map: &ShardMap, generation: u8) -> Result<(), NodeError> {
+    let mut shards = extensible_shards(replica, map);
     shards.retain(|(stream, _)| is_tiered(map, *stream));
-    if shards.is_empty() { Ok(()) } else { propose(host, vec![TierStep::MarkStale { generation, shards }]).await }
+    if shards.is_empty() { Ok(()) } else { propose(replica, vec![TierStep::MarkStale { generation, shards }]).await }
 }
 
 /// Call it before a replica serves. In a larger cluster, the peers shut out a restored node.
-pub(crate) fn suspect_restore(host: &HostedGroup) {
-    let Some(view) = host.options.view.as_ref().map(|view| view.load()) else { return };
-    if host.options.tier.is_some() && view.map.nodes().count() == 1 {
+pub(crate) fn suspect_restore(replica: &LocalReplica) {
+    let Some(view) = replica.view().map(|view| view.load()) else { return };
+    if replica.options().tier.is_some() && view.map.nodes().count() == 1 {
         // A stream may have been tiered after the copy.
-        let shards = extensible_shards(host, &view.map);
-        *host.unlisted.shards.lock() = shards;
-        *host.unlisted.held_until.lock() = host.env.clock.monotonic() + HOLD_MAX;
+        let shards = extensible_shards(replica, &view.map);
+        *replica.unlisted().shards.lock() = shards;
+        *replica.unlisted().held_until.lock() = replica.monotonic() + HOLD_MAX;
     }
 }
 
-pub(super) fn note_conflict(host: &HostedGroup, key: ShardKey) {
-    if can_extend(host) {
-        host.unlisted.shards.lock().insert((key.stream, key.shard));
+pub(super) fn note_conflict(replica: &LocalReplica, key: ShardKey) {
+    if replica.has_level(CHECKED_TIER_LEVEL) {
+        replica.unlisted().shards.lock().insert((key.stream, key.shard));
     }
 }
 
-fn is_holding(host: &HostedGroup) -> bool {
-    let until = *host.unlisted.held_until.lock();
-    !until.is_zero() && host.env.clock.monotonic() < until
+fn is_holding(replica: &LocalReplica) -> bool {
+    let until = *replica.unlisted().held_until.lock();
+    !until.is_zero() && replica.monotonic() < until
 }
 
 /// Whether a read from `from` could pass over records that are about to return.
-pub(crate) fn must_wait(host: &HostedGroup, key: ShardKey, from: Counter) -> bool {
+pub(crate) fn must_wait(replica: &LocalReplica, key: ShardKey, from: Counter) -> bool {
     // A shard is marked before it leaves the list, so this order misses neither.
-    if is_holding(host) && host.unlisted.contains(key) {
+    if is_holding(replica) && replica.unlisted().contains(key) {
         return true;
     }
-    let shared = host.current.load();
+    let shared = replica.shared();
     let state = shared.state.read();
     state.shard(key.stream, key.shard).is_some_and(|shard| state.awaits_extension(shard, from))
 }
 
-pub(crate) async fn before_read(host: &HostedGroup, key: ShardKey, from: Counter) -> Result<(), NodeError> {
-    wait_while(host, || must_wait(host, key, from)).await
+pub(crate) async fn before_read(replica: &LocalReplica, key: ShardKey, from: Counter) -> Result<(), NodeError> {
+    wait_while(replica, || must_wait(replica, key, from)).await
 }
 
-pub(crate) async fn before_put(host: &HostedGroup, request: &PutRequest) -> Result<(), NodeError> {
-    wait_while(host, || is_holding(host) && request.items.iter().any(|item| host.unlisted.contains(item.shard))).await
+pub(crate) async fn before_put(replica: &LocalReplica, request: &PutRequest) -> Result<(), NodeError> {
+    wait_while(replica, || {
+        is_holding(replica) && request.items.iter().any(|item| replica.unlisted().contains(item.shard))
+    })
+    .await
 }
 
-async fn wait_while(host: &HostedGroup, is_waiting: impl Fn() -> bool) -> Result<(), NodeError> {
+async fn wait_while(replica: &LocalReplica, is_waiting: impl Fn() -> bool) -> Result<(), NodeError> {
     for _ in 0..FETCH_WAIT.as_millis() / PAUSE.as_millis() {
         if !is_waiting() {
             return Ok(());
         }
-        Box::pin(host.env.sleep(PAUSE)).await;
+        Box::pin(replica.env().sleep(PAUSE)).await;
     }
     let reason = "the shard is still looking for its objects in the tier; see `anabranch health`";
     Err(NodeError::unavailable(reason))
 }
 
 pub(super) async fn run(leader: Leader<'_>) {
-    let Leader { host, tier, .. } = leader;
+    let Leader { replica, tier, .. } = leader;
     loop {
         let may_work = leader.may_use_store() && tier.surveyed.initialized();
         let listed = if may_work { list_folders(leader).await } else { Ok(()) };
         if may_work || tier.status.probe_failure().is_some() {
-            *host.unlisted.held_until.lock() = Duration::ZERO;
+            *replica.unlisted().held_until.lock() = Duration::ZERO;
         }
         let extended = if may_work { extend_stale_rows(leader).await } else { Ok(()) };
 
-        let failure = listed.and(extended).err().filter(|_| host.group.is_leader());
+        let failure = listed.and(extended).err().filter(|_| replica.is_leader());
         let pause = if failure.is_some() { RETRY_AFTER } else { ROUND };
         let failure = failure.map(|cause| format!("cannot look for a shard's newer objects: {cause}"));
-        tier.status.set(Activity::Extension(host.id()), failure);
-        if is_holding(host) {
-            host.env.sleep(PAUSE).await;
+        tier.status.set(Activity::Extension(replica.id()), failure);
+        if is_holding(replica) {
+            replica.env().sleep(PAUSE).await;
         } else {
-            host.env.tick(pause).await;
+            replica.env().tick(pause).await;
         }
     }
 }
@@ -144,19 +143,20 @@ fn text(error: impl ToString) -> String {
 }
 
 /// The shard's row, and the group's generation.
-fn row_of(host: &HostedGroup, key: ShardKey) -> (TierRow, u8) {
-    let shared = host.current.load();
+fn row_of(replica: &LocalReplica, key: ShardKey) -> (TierRow, u8) {
+    let shared = replica.shared();
     let state = shared.state.read();
     let row = state.shard(key.stream, key.shard).and_then(|shard| shard.tier.as_deref().cloned());
     (row.unwrap_or_default(), state.generation())
 }
 
 async fn list_folders(leader: Leader<'_>) -> Result<(), String> {
-    let host = leader.host;
-    host.unlisted.shards.lock().retain(|(stream, _)| is_tiered(&leader.view.load().map, *stream));
-    let keys = Vec::from_iter(host.unlisted.shards.lock().iter().map(|&(stream, shard)| ShardKey { stream, shard }));
+    let replica = leader.replica;
+    replica.unlisted().shards.lock().retain(|(stream, _)| is_tiered(&leader.view.load().map, *stream));
+    let keys =
+        Vec::from_iter(replica.unlisted().shards.lock().iter().map(|&(stream, shard)| ShardKey { stream, shard }));
     for some in keys.chunks(REQUESTS_AT_ONCE) {
-        host.read_barrier().await.map_err(text)?;
+        replica.read_barrier().await.map_err(text)?;
         let found = try_join_all(Vec::from_iter(some.iter().map(|key| unknown_generation(leader, *key)))).await?;
         if let Some(highest) = found.iter().copied().max().flatten() {
             let stale = some.iter().zip(&found).filter_map(|(key, own)| own.and(Some((key.stream, key.shard))));
@@ -164,7 +164,7 @@ async fn list_folders(leader: Leader<'_>) -> Result<(), String> {
             raise_above(leader, highest, shards).await?;
         }
         for key in some {
-            host.unlisted.shards.lock().remove(&(key.stream, key.shard));
+            replica.unlisted().shards.lock().remove(&(key.stream, key.shard));
         }
     }
     Ok(())
@@ -173,7 +173,7 @@ async fn list_folders(leader: Leader<'_>) -> Result<(), String> {
 /// The highest generation of the objects that the shard's row lacks.
 async fn unknown_generation(leader: Leader<'_>, key: ShardKey) -> Result<Option<u8>, String> {
     let objects = &leader.tier.objects;
-    let (row, generation) = row_of(leader.host, key);
+    let (row, generation) = row_of(leader.replica, key);
     let Some(newest) = objects.newer((objects.cluster, key.stream), key.shard, &row).await?.pop() else {
         return Ok(None);
     };
@@ -189,29 +189,32 @@ async fn unknown_generation(leader: Leader<'_>, key: ShardKey) -> Result<Option<
 
 /// Marks `shards`, and gives the group a generation above `used`.
 async fn raise_above(leader: Leader<'_>, used: u8, shards: ShardSet) -> Result<(), String> {
-    let mut generation = leader.host.current.load().state.read().generation();
+    let mut generation = leader.replica.shared().state.read().generation();
     if generation <= used {
         // The groups of a restored node share one generation.
         generation = leader.view.load().map.generation().max(used + 1);
         let metadata = leader.tier.metadata.get().and_then(Weak::upgrade).ok_or("the node is stopping")?;
         anabranch_cluster::propose(&*metadata, &TakeGeneration { generation }).await.map_err(text)?.map_err(text)?;
-        tracing::warn!(group = %leader.host.id(), generation, "the tier is newer than the disks, so a new generation begins");
+        tracing::warn!(
+            group = %leader.replica.id(), generation,
+            "the tier is newer than the disks, so a new generation begins"
+        );
     }
-    propose(leader.host, vec![TierStep::MarkStale { generation, shards }]).await.map_err(text)
+    propose(leader.replica, vec![TierStep::MarkStale { generation, shards }]).await.map_err(text)
 }
 
 async fn extend_stale_rows(leader: Leader<'_>) -> Result<(), String> {
-    let host = leader.host;
-    let stale = Vec::from_iter(host.current.load().state.read().shards().filter(|shard| shard.is_stale()).map(key_of));
+    let replica = leader.replica;
+    let stale = Vec::from_iter(replica.shared().state.read().shards().filter(|shard| shard.is_stale()).map(key_of));
     if stale.is_empty() {
         return Ok(());
     }
     // The group's clock is as old as its rows, and expired records must not return (I11).
-    let router = host.router.upgrade().ok_or("the replica is stopping")?;
-    let now = router.agreed_time(host.id()).await.ok_or("too few nodes report their time")?.min(host.env.now());
-    let undelivered = Undelivered::count(host, |stream| stream.visible_from(now), FETCH_WAIT).await;
-    host.propose(Tick { now }.encode()).await.map_err(text)?;
-    undelivered.report(host);
+    let router = replica.router().ok_or("the replica is stopping")?;
+    let now = router.agreed_time(replica.id()).await.ok_or("too few nodes report their time")?.min(replica.env().now());
+    let undelivered = Undelivered::count(replica, |stream| stream.visible_from(now), FETCH_WAIT).await;
+    replica.propose(Tick { now }.encode()).await.map_err(text)?;
+    undelivered.report(replica);
 
     let mut result = Ok(());
     for some in stale.chunks(REQUESTS_AT_ONCE) {
@@ -226,15 +229,15 @@ async fn extend_stale_rows(leader: Leader<'_>) -> Result<(), String> {
 
 /// Extends a stale row by the objects that continue it, and names the others in the log.
 async fn extend_row(leader: Leader<'_>, key: ShardKey) -> Result<(), String> {
-    let Leader { host, tier, view } = leader;
+    let Leader { replica, tier, view } = leader;
     let map = view.load().map.clone();
     let Some(stream) = map.stream(key.stream) else { return Ok(()) };
-    let (row, generation) = row_of(host, key);
+    let (row, generation) = row_of(replica, key);
     let own = tier.objects.newer((tier.objects.cluster, key.stream), key.shard, &row).await?;
     if let Some(newest) = own.last().filter(|newest| newest.first.generation >= generation) {
         // Another leader may have extended the row and uploaded since.
-        host.read_barrier().await.map_err(text)?;
-        if !row_of(host, key).0.is_stale {
+        replica.read_barrier().await.map_err(text)?;
+        if !row_of(replica, key).0.is_stale {
             return Ok(());
         }
         return raise_above(leader, newest.first.generation, [(key.stream, key.shard)].into()).await;
@@ -248,18 +251,18 @@ async fn extend_row(leader: Leader<'_>, key: ShardKey) -> Result<(), String> {
         }
     }
     listed.sort_by_key(|folder| folder.first.generation);
-    let is_recovery = map.recovery(host.id()).is_some_and(|recovery| recovery.generation == generation);
+    let is_recovery = map.recovery(replica.id()).is_some_and(|recovery| recovery.generation == generation);
     let found = Candidate { leader, key, stream }.choose(&row, &listed, is_recovery).await?;
 
     // An emptied or wrong store lists nothing.
-    confirmed_tier(host).await.map_err(text)?;
-    propose(host, vec![TierStep::Extend(key.stream, key.shard, found.clone().map(Box::new))]).await.map_err(text)?;
+    confirmed_tier(replica).await.map_err(text)?;
+    propose(replica, vec![TierStep::Extend(key.stream, key.shard, found.clone().map(Box::new))]).await.map_err(text)?;
     let (stream, shard) = (stream.stream.name.as_str(), key.shard);
     if let Some(Extension { runs, next, uploaded, .. }) = &found {
         let newest_arrival = uploaded.arrival.to_rfc3339();
         tracing::info!(stream, %shard, first = runs[0].first, next, newest_arrival, "took over objects from the tier");
     }
-    let (extended, _) = row_of(host, key);
+    let (extended, _) = row_of(replica, key);
     for folder in own {
         let run = extended.runs().find(|(run, _)| (run.generation, run.source) == (folder.first.generation, None));
         let unused = run.map_or(0, |(_, numbers)| numbers.end).max(folder.first.number);

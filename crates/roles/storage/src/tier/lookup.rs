@@ -5,7 +5,7 @@ use super::cache::{FetchedPage, Need};
 use super::objects::{Fault, TierObjects};
 use crate::backup::PAGE_BYTES;
 use crate::error::corrupt;
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::shared_state::SharedState;
 use anabranch_cluster::{ChunkPage, NodeError, ReadablePage, ShardKey};
 use anabranch_shard::{
@@ -56,15 +56,15 @@ impl Lookup {
     }
 
     /// The end of the records that a failed read holds up: the unreadable range that it has met, or else all released ones.
-    pub fn blocked_until(&self, host: &HostedGroup, error: &NodeError) -> Counter {
-        let tier = host.options.tier.as_ref().filter(|_| error.is_unreadable_object());
+    pub fn blocked_until(&self, replica: &LocalReplica, error: &NodeError) -> Counter {
+        let tier = replica.options().tier.as_ref().filter(|_| error.is_unreadable_object());
         let known = tier.and_then(|tier| tier.status.unreadable_range(self.key));
         let end = self.last_released().counter.next();
         known.filter(|range| range.end > self.target.from).map_or(end, |range| range.end.min(end))
     }
 
-    async fn fetch(&self, host: &HostedGroup, need: Need, wait: Duration) -> Result<Arc<FetchedPage>, Miss> {
-        let Some(tier) = &host.options.tier else {
+    async fn fetch(&self, replica: &LocalReplica, need: Need, wait: Duration) -> Result<Arc<FetchedPage>, Miss> {
+        let Some(tier) = &replica.options().tier else {
             let cause = "the shard's leader has no tier in its configuration";
             return Err(Miss::Fault(Fault::Unreachable(cause.to_owned())));
         };
@@ -101,8 +101,13 @@ impl Lookup {
     /// # Errors
     /// [`NodeError::CorruptRecords`] only for records that are permanently lost, because queues and channels skip those.
     /// [`NodeError::fetching`] if the page has not arrived within `wait`.
-    pub async fn page(&self, host: &HostedGroup, need: Need, wait: Duration) -> Result<Arc<FetchedPage>, NodeError> {
-        let fetched = self.fetch(host, need, wait).await.map_err(|miss| self.error(miss))?;
+    pub async fn page(
+        &self,
+        replica: &LocalReplica,
+        need: Need,
+        wait: Duration,
+    ) -> Result<Arc<FetchedPage>, NodeError> {
+        let fetched = self.fetch(replica, need, wait).await.map_err(|miss| self.error(miss))?;
         if fetched.page.is_gap() {
             return Err(NodeError::CorruptRecords { next: fetched.page.counters().end, reason: GAP_REASON.to_owned() });
         }
@@ -110,16 +115,16 @@ impl Lookup {
     }
 
     /// About when the record arrived, by the headers. If they do not arrive within `wait`, it is the earliest possible time.
-    pub async fn arrival(&self, host: &HostedGroup, wait: Duration) -> Timestamp {
-        match self.fetch(host, Need::Bounds, wait).await {
+    pub async fn arrival(&self, replica: &LocalReplica, wait: Duration) -> Timestamp {
+        match self.fetch(replica, Need::Bounds, wait).await {
             Ok(fetched) => fetched.page.last().arrival,
             Err(_) => self.row.earliest_arrival(self.target.from).max(self.target.at),
         }
     }
 
     /// The counter of the record. If it may be among unreadable ones, that is the first of those, so that the read fails.
-    pub async fn counter(&self, host: &HostedGroup, wait: Duration) -> Result<Counter, NodeError> {
-        let found = match self.fetch(host, Need::Chunks, wait).await {
+    pub async fn counter(&self, replica: &LocalReplica, wait: Duration) -> Result<Counter, NodeError> {
+        let found = match self.fetch(replica, Need::Chunks, wait).await {
             Ok(fetched) => {
                 let first = fetched.chunks.iter().find(|chunk| self.is_reached_by(chunk));
                 first.map_or(fetched.page.counters().start, StoredChunk::first)
@@ -137,11 +142,11 @@ impl Lookup {
     /// The last record below `below`, which must be the counter of this lookup.
     pub async fn record_below(
         &self,
-        host: &HostedGroup,
+        replica: &LocalReplica,
         below: Counter,
         wait: Duration,
     ) -> Result<Option<RecordMark>, NodeError> {
-        let fetched = match self.fetch(host, Need::Chunks, wait).await {
+        let fetched = match self.fetch(replica, Need::Chunks, wait).await {
             Ok(fetched) => fetched,
             // A trim needs only a position, and a time at or before its last record.
             Err(Miss::Fault(Fault::Unreadable { .. })) => {
@@ -158,11 +163,11 @@ impl Lookup {
 
     /// A page for a backup, from the chunk with the record. A missing or corrupt object is a gap, and so is a lasting outage.
     /// Neither must stop the backup of other records.
-    pub async fn export(&self, host: &HostedGroup, tip: Counter) -> Result<(ReadablePage, Vec<u8>), NodeError> {
-        match self.fetch(host, Need::Replay(PAGE_BYTES), super::FETCH_WAIT).await {
-            Ok(fetched) => self.export_cached(host, fetched, tip).await,
+    pub async fn export(&self, replica: &LocalReplica, tip: Counter) -> Result<(ReadablePage, Vec<u8>), NodeError> {
+        match self.fetch(replica, Need::Replay(PAGE_BYTES), super::FETCH_WAIT).await {
+            Ok(fetched) => self.export_cached(replica, fetched, tip).await,
             Err(Miss::Fault(Fault::Unreadable { counters, .. })) => Ok(self.gap(counters.end, tip)),
-            Err(miss) if self.is_outage(host, &miss) => Ok(self.gap(Counter::END, tip)),
+            Err(miss) if self.is_outage(replica, &miss) => Ok(self.gap(Counter::END, tip)),
             Err(miss) => Err(self.error(miss)),
         }
     }
@@ -170,7 +175,7 @@ impl Lookup {
     /// Exports `fetched`, and the next pages that are in memory.
     async fn export_cached(
         &self,
-        host: &HostedGroup,
+        replica: &LocalReplica,
         mut fetched: Arc<FetchedPage>,
         tip: Counter,
     ) -> Result<(ReadablePage, Vec<u8>), NodeError> {
@@ -182,7 +187,7 @@ impl Lookup {
             if !next.target.is_reached_by(self.last_released()) {
                 break;
             }
-            match next.fetch(host, Need::Cached, Duration::ZERO).await {
+            match next.fetch(replica, Need::Cached, Duration::ZERO).await {
                 Ok(more) if joined.add(more.page, &more.chunks) => fetched = more,
                 _ => break,
             }
@@ -191,8 +196,8 @@ impl Lookup {
     }
 
     /// A store that is only slow delivers in the end.
-    fn is_outage(&self, host: &HostedGroup, miss: &Miss) -> bool {
-        host.options.tier.as_ref().is_none_or(|tier| {
+    fn is_outage(&self, replica: &LocalReplica, miss: &Miss) -> bool {
+        replica.options().tier.as_ref().is_none_or(|tier| {
             tier.status.is_store_down() || (!matches!(miss, Miss::Late) && tier.status.is_stalled(self.key))
         })
     }

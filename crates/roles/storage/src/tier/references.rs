@@ -5,7 +5,7 @@ use super::propose;
 use super::verify::confirmed_tier;
 use crate::backup::PAGE_BYTES;
 use crate::error::corrupt;
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use anabranch_cluster::{NodeError, ShardKey, TierRead, pack, unpack};
 use anabranch_shard::{GroupState, ImportRow, TierRow, TierStep};
 use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
@@ -21,27 +21,32 @@ pub(crate) fn export(state: &GroupState, key: ShardKey) -> Option<Bytes> {
     Some(pack(&state.visible_from(shard), &shard.tier.as_ref().map(|row| row.encode()).unwrap_or_default()))
 }
 
-pub(crate) async fn check(host: &HostedGroup, shard: ShardId, row: &[u8]) -> Result<Bytes, NodeError> {
-    let surviving = confirmed_tier(host).await?.objects.surviving(shard, decode(row)?).await;
+pub(crate) async fn check(replica: &LocalReplica, shard: ShardId, row: &[u8]) -> Result<Bytes, NodeError> {
+    let surviving = confirmed_tier(replica).await?.objects.surviving(shard, decode(row)?).await;
     Ok(surviving.map_err(|cause| unreachable_error(&cause))?.encode().into())
 }
 
-pub(crate) async fn read(host: &HostedGroup, shard: ShardId, read: TierRead, row: &[u8]) -> Result<Bytes, NodeError> {
-    let tier = confirmed_tier(host).await?;
+pub(crate) async fn read(
+    replica: &LocalReplica,
+    shard: ShardId,
+    read: TierRead,
+    row: &[u8],
+) -> Result<Bytes, NodeError> {
+    let tier = confirmed_tier(replica).await?;
     let _charge = tier.memory.charge(PAGE_BYTES)?;
     tier.objects.read_referenced(shard, &decode(row)?, read).await.map_err(|cause| unreachable_error(&cause))
 }
 
-pub(crate) async fn import(host: &HostedGroup, key: ShardKey, payload: &Bytes) -> Result<Bytes, NodeError> {
+pub(crate) async fn import(replica: &LocalReplica, key: ShardKey, payload: &Bytes) -> Result<Bytes, NodeError> {
     let ((visible_from, cut), row) = unpack::<(Timestamp, Option<(Counter, Timestamp)>)>(payload)?;
     let row = decode(&row)?;
     let next = row.next;
     let cut = cut.map(|(counter, arrival)| RecordMark { counter, arrival });
     let import = ImportRow { stream: key.stream, shard: key.shard, row, visible_from, cut };
-    propose(host, vec![TierStep::Import(Box::new(import))]).await?;
-    let shared = host.current.load();
+    propose(replica, vec![TierStep::Import(Box::new(import))]).await?;
+    let shared = replica.shared();
     let state = shared.state.read();
-    let shard = state.shard(key.stream, key.shard).ok_or(NodeError::NoSuchShard { group: host.id() })?;
+    let shard = state.shard(key.stream, key.shard).ok_or(NodeError::NoSuchShard { group: replica.id() })?;
     if shard.tier.as_ref().is_some_and(|own| own.next >= next) {
         return Ok(Bytes::new());
     }
@@ -49,8 +54,8 @@ pub(crate) async fn import(host: &HostedGroup, key: ShardKey, payload: &Bytes) -
     Err(NodeError::Corrupt { reason })
 }
 
-pub(crate) async fn adopt(host: &HostedGroup) -> Result<Bytes, NodeError> {
-    let tier = confirmed_tier(host).await?;
-    let map = host.options.view.as_ref().map(|view| view.load().map.clone()).unwrap_or_default();
+pub(crate) async fn adopt(replica: &LocalReplica) -> Result<Bytes, NodeError> {
+    let tier = confirmed_tier(replica).await?;
+    let map = replica.view().map(|view| view.load().map.clone()).unwrap_or_default();
     Ok(pack(&tier.adopt(&map).await.map_err(|cause| unreachable_error(&cause))?, &[]))
 }

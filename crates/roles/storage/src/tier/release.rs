@@ -40,28 +40,28 @@ pub(super) async fn run(leader: Leader<'_>) {
 }
 
 async fn copy_settings(leader: Leader<'_>) {
-    let host = leader.host;
+    let replica = leader.replica;
     loop {
-        host.env.tick(ROUND).await;
-        if let Err(error) = propose(host, observe(leader)).await {
-            tracing::debug!(group = %host.id(), %error, "failed to copy a local retention; will retry");
+        replica.env().tick(ROUND).await;
+        if let Err(error) = propose(replica, observe(leader)).await {
+            tracing::debug!(group = %replica.id(), %error, "failed to copy a local retention; will retry");
         }
     }
 }
 
 /// Exports the group's usage, and returns the settings that it lacks.
 fn observe(leader: Leader<'_>) -> Vec<TierStep> {
-    let host = leader.host;
+    let replica = leader.replica;
     let view = leader.view.load();
-    let shared = host.current.load();
+    let shared = replica.shared();
     let state = shared.state.read();
-    if !host.group.is_leader() || !state.is_indexed() {
-        metrics::tier_usage(host.id(), 0, 0, 0);
+    if !replica.is_leader() || !state.is_indexed() {
+        metrics::tier_usage(replica.id(), 0, 0, 0);
         return Vec::new();
     }
     let stored = state.shards().filter_map(|shard| Some(shard.tier.as_ref()?.bytes())).sum();
     let backlog = state.shards().map(|shard| backlog_bytes(&state, shard)).sum();
-    metrics::tier_usage(host.id(), stored, backlog, state.release_plan(host.env.now(), None).overdue_bytes);
+    metrics::tier_usage(replica.id(), stored, backlog, state.release_plan(replica.env().now(), None).overdue_bytes);
     changed_settings(&state, &view.map)
 }
 
@@ -77,38 +77,38 @@ pub(super) fn changed_settings(state: &GroupState, map: &ShardMap) -> Vec<TierSt
 }
 
 async fn release(leader: Leader<'_>) {
-    let Leader { host, tier, .. } = leader;
+    let Leader { replica, tier, .. } = leader;
     let mut checks = Checks::new();
     loop {
         let mut has_progress = false;
         // A store that has lost its contents must not get the only copy.
         if leader.may_use_store() {
-            let now = host.env.now();
+            let now = replica.env().now();
             has_progress = advance(leader, now, &mut checks).await;
-            if let Err(error) = propose(host, Vec::from_iter(step(leader, now, &checks))).await {
-                tracing::debug!(group = %host.id(), %error, "failed to release records; will retry");
+            if let Err(error) = propose(replica, Vec::from_iter(step(leader, now, &checks))).await {
+                tracing::debug!(group = %replica.id(), %error, "failed to release records; will retry");
             }
-        } else if !host.group.is_leader() {
+        } else if !replica.is_leader() {
             checks.clear();
         }
 
         let failure = checks.values().find_map(|of| Some(of.failure.as_ref()?.1.clone()));
-        tier.status.set(Activity::Release(host.id()), failure);
+        tier.status.set(Activity::Release(replica.id()), failure);
         if has_progress {
-            host.env.sleep(PAUSE).await;
+            replica.env().sleep(PAUSE).await;
         } else {
-            host.env.tick(ROUND).await;
+            replica.env().tick(ROUND).await;
         }
     }
 }
 
 /// Continues the check of each shard for a few seconds. Returns whether one has advanced.
 async fn advance(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> bool {
-    let host = leader.host;
+    let replica = leader.replica;
     let work = Vec::from_iter(unchecked(leader, now, checks).into_iter().map(|(of, end)| check_shard(leader, of, end)));
     let results: Vec<_> = stream::iter(work).buffer_unordered(SHARDS_AT_ONCE).collect().await;
 
-    let ended_at = host.env.clock.monotonic();
+    let ended_at = replica.monotonic();
     let mut has_progress = false;
     for (lookup, result) in results {
         let ShardKey { stream, shard } = lookup.key;
@@ -132,9 +132,9 @@ async fn advance(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> boo
 /// The shards to check now, each from its first unchecked record to the end of its release.
 fn unchecked(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> Vec<(Lookup, Counter)> {
     let view = leader.view.load();
-    let shared = leader.host.current.load();
+    let shared = leader.replica.shared();
     let state = shared.state.read();
-    let clock = leader.host.env.clock.monotonic();
+    let clock = leader.replica.monotonic();
     let mut ends = state.release_plan(now, None).ends(&state);
     // A repair must add nothing to a folder that the catalog is about to delete.
     ends.retain(|(stream, _), _| live_stream(&view.map, *stream).is_some());
@@ -174,7 +174,7 @@ async fn check_shard(leader: Leader<'_>, mut lookup: Lookup, end: Counter) -> (L
     if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::ReleasesUnchecked) {
         return (lookup, Ok(end));
     }
-    let result = check(leader.host, leader.tier, &mut lookup, Check::Release { end }).await;
+    let result = check(leader.replica, leader.tier, &mut lookup, Check::Release { end }).await;
     let result = result.and_then(|reply| match reply.unreadable {
         Some(range) => Err(lookup.describe(&range.counters, &range.reason)),
         None => Ok(reply.next.map_or(end, |next| next.min(end))),
@@ -187,7 +187,7 @@ fn step(leader: Leader<'_>, now: Timestamp, checks: &Checks) -> Option<TierStep>
     for (stream, of) in checks {
         checked.extend(of.intact_below.iter().map(|(shard, below)| ((*stream, *shard), *below)));
     }
-    let shared = leader.host.current.load();
+    let shared = leader.replica.shared();
     let state = shared.state.read();
     let plan = state.release_plan(now, Some(&checked));
     if plan.is_empty() || !leader.may_use_store() {

@@ -18,12 +18,13 @@ const REMOVALS_PER_GRACE: u32 = 8;
 const SHARDS_AT_ONCE: usize = 8;
 
 pub(super) async fn run(leader: Leader<'_>) {
-    let Leader { host, tier, .. } = leader;
+    let Leader { replica, tier, .. } = leader;
     loop {
         let failure = if leader.may_use_store() { round(leader).await.err() } else { None };
         let pause = if failure.is_some() { RETRY_AFTER } else { ROUND };
-        tier.status.set(Activity::Removal(host.id()), failure.map(|cause| format!("cannot remove objects: {cause}")));
-        host.env.tick(pause).await;
+        tier.status
+            .set(Activity::Removal(replica.id()), failure.map(|cause| format!("cannot remove objects: {cause}")));
+        replica.env().tick(pause).await;
     }
 }
 
@@ -50,7 +51,7 @@ fn is_expiry_due(Lookup { row, target, .. }: &Lookup, grace: Duration, now: Time
 
 fn due(leader: Leader<'_>, grace: Duration, now: Timestamp) -> Vec<Lookup> {
     let view = leader.view.load();
-    let shared = leader.host.current.load();
+    let shared = leader.replica.shared();
     let state = shared.state.read();
     let shards = state.shards().filter(|shard| {
         // The sweep deletes the folders of the others.
@@ -64,12 +65,12 @@ fn due(leader: Leader<'_>, grace: Duration, now: Timestamp) -> Vec<Lookup> {
 }
 
 async fn round(leader: Leader<'_>) -> Result<(), String> {
-    let host = leader.host;
+    let replica = leader.replica;
     let Some(grace) = leader.view.load().map.tier().map(TierSettings::grace) else { return Ok(()) };
-    let due = due(leader, grace, host.env.now());
-    let Some(router) = host.router.upgrade().filter(|_| !due.is_empty()) else { return Ok(()) };
+    let due = due(leader, grace, replica.env().now());
+    let Some(router) = replica.router().filter(|_| !due.is_empty()) else { return Ok(()) };
     // One wrong clock must neither end a grace period nor backdate its start (D5).
-    let Some(agreed) = router.agreed_time(host.id()).await else { return Ok(()) };
+    let Some(agreed) = router.agreed_time(replica.id()).await else { return Ok(()) };
     let mut result = Ok(());
     for some in due.chunks(SHARDS_AT_ONCE) {
         let work = Vec::from_iter(some.iter().map(|lookup| next_step(leader, lookup, grace, agreed)));
@@ -83,7 +84,7 @@ async fn round(leader: Leader<'_>) -> Result<(), String> {
                 }
             }
         }
-        if propose(host, steps).await.is_err() || !leader.may_use_store() {
+        if propose(replica, steps).await.is_err() || !leader.may_use_store() {
             break;
         }
     }
@@ -96,7 +97,7 @@ async fn next_step(
     grace: Duration,
     agreed: Timestamp,
 ) -> Result<Option<ObjectStep>, String> {
-    let now = leader.host.env.now();
+    let now = leader.replica.env().now();
     if let Some(removal) = due_removal(leader.tier, lookup, grace, agreed.min(now)) {
         remove(leader, lookup, removal, agreed.min(now)).await?;
         return Ok(Some(ObjectStep::Removed(removal)));
@@ -112,7 +113,7 @@ async fn expiry_despite_failure(
     grace: Duration,
     agreed: Timestamp,
 ) -> Option<TierStep> {
-    let now = leader.host.env.now();
+    let now = leader.replica.env().now();
     let is_due = lookup.row.removals.last()?.at.plus(grace) <= agreed.min(now) && is_expiry_due(lookup, grace, now);
     let step = if is_due { expire(leader, lookup, agreed.max(now)).await.ok() } else { None };
     Some(TierStep::Shard(lookup.key.stream, lookup.key.shard, step?))

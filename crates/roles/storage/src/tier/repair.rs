@@ -6,7 +6,7 @@ use super::lookup::Lookup;
 use super::objects::{Fault, READ_BACK_BYTES};
 use super::upload::add_local_records;
 use super::{OBJECT_BYTES_MAX, Tier};
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::metrics;
 use anabranch_shard::{ObjectBuilder, ObjectHeader, ObjectSearch, Target, counter_after};
 use anabranch_types::{Counter, RecordMark, Timestamp};
@@ -31,7 +31,7 @@ struct BadObjects {
 /// # Errors
 /// [`Fault::Unreadable`] has the released records that must be restored or given up first.
 pub(super) async fn repair(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     tier: &Tier,
     lookup: &Lookup,
     reason: &str,
@@ -46,8 +46,8 @@ pub(super) async fn repair(
     let _slot = tier.uploads.acquire().await.expect("the semaphore is never closed");
     let charge = tier.memory.charge(tier.object_bytes as usize + READ_BACK_BYTES);
     let _charge = charge.map_err(|spent| spent.to_string())?;
-    host.read_barrier().await.map_err(|error| error.to_string())?;
-    let visible = first_visible(host, lookup, &bad).ok_or_else(|| "the shard has moved".to_owned())?;
+    replica.read_barrier().await.map_err(|error| error.to_string())?;
+    let visible = first_visible(replica, lookup, &bad).ok_or_else(|| "the shard has moved".to_owned())?;
     let earlier_bytes = bytes_before(tier, lookup, &bad).await?;
 
     // Only the lost headers had the ranges. Each object now takes as many records as any can, so the last ones may be empty.
@@ -71,7 +71,7 @@ pub(super) async fn repair(
         }
         let from = counter_after(previous).max(counter_after(visible.row.released));
         let bytes_max = (number + 1 < bad.numbers.end).then_some(OBJECT_BYTES_MAX);
-        let built = add_local_records(host, lookup.key, builder, (from, bad.last), bytes_max).await;
+        let built = add_local_records(replica, lookup.key, builder, (from, bad.last), bytes_max).await;
         let object = built.map_err(|error| error.to_string())?;
 
         tier.objects.upload(&object).await.map_err(|error| error.to_string())?;
@@ -101,8 +101,8 @@ async fn find(tier: &Tier, Lookup { key, row, target, .. }: &Lookup) -> Result<B
 }
 
 /// Uses the present state, because a release or a trim may have followed `lookup`.
-fn first_visible(host: &HostedGroup, lookup: &Lookup, bad: &BadObjects) -> Option<Lookup> {
-    let shared = host.current.load();
+fn first_visible(replica: &LocalReplica, lookup: &Lookup, bad: &BadObjects) -> Option<Lookup> {
+    let shared = replica.shared();
     let state = shared.state.read();
     let shard = state.shard(lookup.key.stream, lookup.key.shard)?;
     Lookup::of(&state, shard, state.target(shard, counter_after(bad.previous), Timestamp::EPOCH))

@@ -24,7 +24,7 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
 /// The catalog's leader may have no tier, so the leader of one data group does this. Two at once do no harm.
 fn is_responsible(hosting: &Hosting, map: &ShardMap) -> bool {
     let first = map.data_groups().find(|group| map.is_available(group.id));
-    first.and_then(|group| hosting.storage.hosted(group.id)).is_some_and(|host| host.group.is_leader())
+    first.and_then(|group| hosting.storage.hosted(group.id)).is_some_and(|replica| replica.is_leader())
 }
 
 fn due(tier: &Tier, map: &ShardMap, now: Timestamp) -> Vec<TierFolder> {

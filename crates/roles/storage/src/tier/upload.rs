@@ -8,7 +8,7 @@ use super::status::Activity;
 use super::{Leader, RETRY_AFTER, ROUND, live_stream, propose};
 use crate::backup::{PAGE_BYTES, export_local};
 use crate::error::corrupt;
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::read::backlog::bytes_from;
 use anabranch_cluster::{
     Attempt, BackupCall, ChunkPage, NodeError, ReadRequest, ReadablePage, ShardKey, call_within, pack, unpack,
@@ -54,13 +54,13 @@ pub(super) fn backlog_bytes(state: &GroupState, shard: &Shard) -> u64 {
 }
 
 pub(super) async fn run(leader: Leader<'_>) {
-    let Leader { host, tier, .. } = leader;
+    let Leader { replica, tier, .. } = leader;
     let mut failures = Failures::new();
     loop {
         let mut due = if leader.may_use_store() { due(leader) } else { Vec::new() };
         let mut earlier = std::mem::take(&mut failures);
         failures.extend(due.iter().filter_map(|upload| earlier.remove_entry(&upload.key())));
-        let now = host.env.clock.monotonic();
+        let now = replica.monotonic();
         due.retain(|upload| failures.get(&upload.key()).is_none_or(|(retry_at, _)| *retry_at <= now));
         let batches = batches(due, tier.object_bytes, tier.uploads_max);
         let results = join_all(Vec::from_iter(batches.into_iter().map(|batch| upload_batch(leader, batch)))).await;
@@ -68,17 +68,17 @@ pub(super) async fn run(leader: Leader<'_>) {
         for (key, result) in results.into_iter().flatten() {
             has_progress |= result.is_ok();
             if matches!(result, Err(UploadError::Conflict { .. })) {
-                note_conflict(host, key);
+                note_conflict(replica, key);
             }
             match result {
                 Ok(()) => failures.remove(&key),
-                Err(cause) => failures.insert(key, (host.env.clock.monotonic() + RETRY_AFTER, cause)),
+                Err(cause) => failures.insert(key, (replica.monotonic() + RETRY_AFTER, cause)),
             };
         }
         let failure = failures.values().next().map(|(_, cause)| format!("cannot upload records: {cause}"));
-        tier.status.set(Activity::Upload(host.id()), failure);
+        tier.status.set(Activity::Upload(replica.id()), failure);
         if !has_progress {
-            host.env.tick(ROUND).await;
+            replica.env().tick(ROUND).await;
         }
     }
 }
@@ -86,9 +86,9 @@ pub(super) async fn run(leader: Leader<'_>) {
 /// Oldest first, which frees the oldest bucket.
 fn due(leader: Leader<'_>) -> Vec<Upload> {
     let view = leader.view.load();
-    let shared = leader.host.current.load();
+    let shared = leader.replica.shared();
     let state = shared.state.read();
-    let now = leader.host.env.now();
+    let now = leader.replica.env().now();
     let of_shard = |shard: &Shard| {
         let map = live_stream(&view.map, shard.stream)?;
         // The group learns of a changed setting after the catalog.
@@ -118,7 +118,7 @@ fn due(leader: Leader<'_>) -> Vec<Upload> {
         })
     };
     let mut due: Vec<Upload> = state.shards().filter(|shard| !shard.is_stale()).filter_map(of_shard).collect();
-    due.retain(|upload| !leader.host.unlisted.contains(upload.key()));
+    due.retain(|upload| !leader.replica.unlisted().contains(upload.key()));
     due.sort_by_key(|upload| upload.since);
     due
 }
@@ -144,7 +144,7 @@ fn batches(due: Vec<Upload>, bytes_max: u64, count: usize) -> Vec<Vec<Upload>> {
 async fn upload_batch(leader: Leader<'_>, batch: Vec<Upload>) -> Vec<(ShardKey, Result<(), UploadError>)> {
     let mut results = Vec::new();
     if let Err(error) = try_batch(leader, batch, &mut results).await {
-        tracing::debug!(group = %leader.host.id(), %error, "an upload to the tier is postponed");
+        tracing::debug!(group = %leader.replica.id(), %error, "an upload to the tier is postponed");
     }
     results
 }
@@ -154,13 +154,13 @@ async fn try_batch(
     batch: Vec<Upload>,
     results: &mut Vec<(ShardKey, Result<(), UploadError>)>,
 ) -> Result<(), NodeError> {
-    let Leader { host, tier, .. } = leader;
+    let Leader { replica, tier, .. } = leader;
     let _slot = tier.uploads.acquire().await.expect("the semaphore is never closed");
     let memory = tier.memory.charge_when_free(tier.object_bytes as usize + READ_BACK_BYTES);
     let charge = tokio::time::timeout(MEMORY_WAIT, memory).await.ok().and_then(Result::ok);
     let _charge = charge.ok_or_else(|| NodeError::unavailable("the request memory is exhausted"))?;
     // The batch was planned from a state that may have been ahead of the store.
-    host.read_barrier().await?;
+    replica.read_barrier().await?;
     let mut built: Vec<(Upload, BuiltObject)> = Vec::new();
     for upload in batch {
         // The estimates can be too low.
@@ -168,7 +168,7 @@ async fn try_batch(
         if used_bytes >= tier.object_bytes {
             break;
         }
-        match upload.build(host, tier.object_bytes - used_bytes).await {
+        match upload.build(replica, tier.object_bytes - used_bytes).await {
             Ok(object) => built.push((upload, object)),
             Err(error @ NodeError::Corrupt { .. }) => results.push((upload.key(), Err(error.to_string().into()))),
             Err(NodeError::NoSuchShard { .. }) => {}
@@ -176,12 +176,12 @@ async fn try_batch(
         }
     }
     let new = built.iter().filter(|(upload, _)| !upload.is_logged);
-    propose(host, new.map(|(upload, object)| upload.begin(object)).collect()).await?;
+    propose(replica, new.map(|(upload, object)| upload.begin(object)).collect()).await?;
     // This check follows the scans. After a pause, another leader may have finished the range and released its records.
-    built.retain(|(upload, object)| upload.is_pending(host, object));
+    built.retain(|(upload, object)| upload.is_pending(replica, object));
     let puts = join_all(Vec::from_iter(built.iter().map(|(_, object)| tier.objects.upload(object)))).await;
     let stored = built.iter().zip(&puts).filter(|(_, put)| put.is_ok());
-    propose(host, stored.map(|((upload, object), _)| upload.finish(object)).collect()).await?;
+    propose(replica, stored.map(|((upload, object), _)| upload.finish(object)).collect()).await?;
     results.extend(built.iter().map(|(upload, _)| upload.key()).zip(puts));
     Ok(())
 }
@@ -202,8 +202,8 @@ impl Upload {
         TierStep::Shard(stream, shard, step)
     }
 
-    fn is_pending(&self, host: &HostedGroup, object: &BuiltObject) -> bool {
-        let shared = host.current.load();
+    fn is_pending(&self, replica: &LocalReplica, object: &BuiltObject) -> bool {
+        let shared = replica.shared();
         let state = shared.state.read();
         let row = state.shard(self.name.stream, self.name.shard).and_then(|shard| shard.tier.as_deref());
         row.is_some_and(|row| {
@@ -212,16 +212,16 @@ impl Upload {
     }
 
     /// Reads the logged range, or else about `bytes_max`.
-    async fn build(&self, host: &HostedGroup, bytes_max: u64) -> Result<BuiltObject, NodeError> {
+    async fn build(&self, replica: &LocalReplica, bytes_max: u64) -> Result<BuiltObject, NodeError> {
         let builder = ObjectBuilder::new(self.name, self.previous, self.earlier_bytes);
         let range = (counter_after(self.previous), self.until);
-        add_local_records(host, self.key(), builder, range, (!self.is_logged).then_some(bytes_max)).await
+        add_local_records(replica, self.key(), builder, range, (!self.is_logged).then_some(bytes_max)).await
     }
 }
 
 /// Completes an object with the records from `from` through `until`. With `bytes_max`, it ends early at about that size.
 pub(super) async fn add_local_records(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     key: ShardKey,
     mut builder: ObjectBuilder,
     (mut from, until): (Counter, RecordMark),
@@ -233,7 +233,7 @@ pub(super) async fn add_local_records(
             last = end;
             break;
         }
-        let (read, mut chunks) = read_page(host, key, from).await?;
+        let (read, mut chunks) = read_page(replica, key, from).await?;
         if read.page.next <= from {
             return Err(NodeError::unavailable("the records are not stored yet"));
         }
@@ -254,30 +254,30 @@ pub(super) async fn add_local_records(
 }
 
 async fn read_page(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     key: ShardKey,
     from: Counter,
 ) -> Result<(ReadablePage, Vec<StoredChunk>), NodeError> {
-    match export_local(host, key, from).await {
+    match export_local(replica, key, from).await {
         Ok((page, list)) => Ok((page.into(), StoredChunk::read_list(&list).map_err(corrupt)?)),
-        Err(NodeError::Corrupt { reason }) => export_any_copy(host, key, from, &reason).await,
+        Err(NodeError::Corrupt { reason }) => export_any_copy(replica, key, from, &reason).await,
         Err(error) => Err(error),
     }
 }
 
 /// A range is a gap only if every voter has found it corrupt. One that is silent or lags may still have a good copy.
 async fn export_any_copy(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     key: ShardKey,
     from: Counter,
     reason: &str,
 ) -> Result<(ReadablePage, Vec<StoredChunk>), NodeError> {
-    let router = host.router.upgrade().ok_or_else(|| NodeError::unavailable("the replica is stopping"))?;
-    let status = host.group.status();
+    let router = replica.router().ok_or_else(|| NodeError::unavailable("the replica is stopping"))?;
+    let status = replica.group().status();
     let call = pack(&BackupCall::ExportReadable(key.stream, key.shard, from), &[]);
     for voter in &status.voters {
         let Some(node) = status.node_of(*voter).and_then(|node| router.node(node)) else { continue };
-        let reply = call_within(&host.env, REPLICA_TIMEOUT, node.backup(host.id(), call.clone())).await;
+        let reply = call_within(replica.env(), REPLICA_TIMEOUT, node.backup(replica.id(), call.clone())).await;
         let Some(Ok((mut read, list))) = reply.map(|reply| unpack::<ReadablePage>(&reply?)) else { continue };
         let chunks = StoredChunk::read_list(&list).map_err(corrupt)?;
         if let Some(last) = chunks.last() {
@@ -292,7 +292,7 @@ async fn export_any_copy(
     }
     // An export also reports a gap after an error that may pass. A read tells corruption from that.
     let request = ReadRequest {
-        group: host.id(),
+        group: replica.id(),
         shard: key,
         from,
         records_max: 1,
@@ -301,7 +301,7 @@ async fn export_any_copy(
         subscription: None,
         attempt: Attempt::First,
     };
-    match crate::read::read_any_copy(host, request, Duration::ZERO).await {
+    match crate::read::read_any_copy(replica, request, Duration::ZERO).await {
         Err(NodeError::CorruptRecords { next, .. }) => {
             let page = ChunkPage { next, tip: next, visible_from: Timestamp::EPOCH };
             Ok((ReadablePage { page, is_gap: true }, Vec::new()))

@@ -7,7 +7,7 @@ use super::objects::{Fault, PageChunks, READ_BACK_BYTES};
 use super::repair::repair;
 use super::upload::backlog_bytes;
 use super::{Tier, propose};
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use anabranch_cluster::{NodeError, ShardKey, TierCall, TierReply, UnreadableRange};
 use anabranch_shard::{
     LOST_RANGES_MAX, ObjectHeader, ObjectSearch, ObjectStep, Page, Source, Target, TierStep, counter_after,
@@ -37,29 +37,29 @@ pub(super) enum Check {
     },
 }
 
-pub(crate) async fn serve(host: &HostedGroup, call: TierCall) -> Result<TierReply, NodeError> {
-    host.read_barrier().await?;
+pub(crate) async fn serve(replica: &LocalReplica, call: TierCall) -> Result<TierReply, NodeError> {
+    replica.read_barrier().await?;
     match call {
-        TierCall::Measure(stream) => Ok(measure(host, stream)),
+        TierCall::Measure(stream) => Ok(measure(replica, stream)),
         TierCall::Verify(stream, shard, from) => {
             let key = ShardKey { stream, shard };
-            host.unless_moved(key, verify(host, key, from, Check::Verify).await)
+            replica.unless_moved(key, verify(replica, key, from, Check::Verify).await)
         }
         TierCall::GiveUp(stream, shard, through) => {
             let key = ShardKey { stream, shard };
-            host.unless_moved(key, give_up(host, key, through).await)
+            replica.unless_moved(key, give_up(replica, key, through).await)
         }
     }
 }
 
-fn measure(host: &HostedGroup, stream: StreamUid) -> TierReply {
-    let shared = host.current.load();
+fn measure(replica: &LocalReplica, stream: StreamUid) -> TierReply {
+    let shared = replica.shared();
     let state = shared.state.read();
     let shards = || state.shards().filter(|shard| shard.stream == stream);
     let rows = shards().filter_map(|shard| shard.tier.as_deref());
     let mut runs = rows.flat_map(|row| row.runs().filter(|(_, numbers)| numbers.end > row.deleted));
     let is_foreign =
-        |(cluster, _): Source| host.options.tier.as_ref().is_none_or(|tier| tier.owned_from(cluster).is_none());
+        |(cluster, _): Source| replica.options().tier.as_ref().is_none_or(|tier| tier.owned_from(cluster).is_none());
     TierReply {
         has_borrowed: runs.any(|(run, _)| run.source.is_some_and(is_foreign)),
         bytes: shards().filter_map(|shard| Some(shard.tier.as_ref()?.bytes())).sum(),
@@ -69,9 +69,9 @@ fn measure(host: &HostedGroup, stream: StreamUid) -> TierReply {
 }
 
 /// In a wrong or emptied store every object is missing, and none of them must be given up.
-pub(super) async fn confirmed_tier(host: &HostedGroup) -> Result<&Tier, NodeError> {
-    let marker = host.options.view.as_ref().and_then(|view| view.load().map.tier().map(|tier| tier.marker));
-    let Some((tier, marker)) = host.options.tier.as_deref().zip(marker) else {
+pub(super) async fn confirmed_tier(replica: &LocalReplica) -> Result<&Tier, NodeError> {
+    let marker = replica.view().and_then(|view| view.load().map.tier().map(|tier| tier.marker));
+    let Some((tier, marker)) = replica.options().tier.as_deref().zip(marker) else {
         return Err(unreachable_error("the shard's leader has no tier in its configuration"));
     };
     let late = |_| Err(format!("no response within {MARKER_TIMEOUT:?}"));
@@ -83,22 +83,22 @@ pub(super) async fn confirmed_tier(host: &HostedGroup) -> Result<&Tier, NodeErro
 }
 
 /// Bypasses the cache, and includes the records that still have a local copy.
-async fn verify(host: &HostedGroup, key: ShardKey, from: Counter, kind: Check) -> Result<TierReply, NodeError> {
+async fn verify(replica: &LocalReplica, key: ShardKey, from: Counter, kind: Check) -> Result<TierReply, NodeError> {
     let lookup = {
-        let shared = host.current.load();
+        let shared = replica.shared();
         let state = shared.state.read();
-        let shard = state.shard(key.stream, key.shard).ok_or(NodeError::NoSuchShard { group: host.id() })?;
+        let shard = state.shard(key.stream, key.shard).ok_or(NodeError::NoSuchShard { group: replica.id() })?;
         Lookup::of(&state, shard, state.target(shard, from, Timestamp::EPOCH))
     };
     let Some(mut lookup) = lookup else { return Ok(TierReply::default()) };
-    let tier = confirmed_tier(host).await?;
-    check(host, tier, &mut lookup, kind).await
+    let tier = confirmed_tier(replica).await?;
+    check(replica, tier, &mut lookup, kind).await
 }
 
 /// Reads from the record of `lookup` on, for a few seconds or up to the first bad object. It repairs that object if it can.
 /// An unreadable range in the reply has no local copy.
 pub(super) async fn check(
-    host: &HostedGroup,
+    replica: &LocalReplica,
     tier: &Tier,
     lookup: &mut Lookup,
     kind: Check,
@@ -123,7 +123,7 @@ pub(super) async fn check(
         return Ok(reply);
     }
 
-    match repair(host, tier, lookup, &reason, None).await {
+    match repair(replica, tier, lookup, &reason, None).await {
         Ok((bytes, end)) => {
             tier.status.note_passed(lookup.key, counters.start);
             // The upload has read all of these records back.
@@ -198,27 +198,27 @@ async fn read_run(tier: &Tier, header: &ObjectHeader, first: Page) -> Result<Vec
 }
 
 /// The reply has no range if the record can be read, from the tier or from disk.
-async fn give_up(host: &HostedGroup, key: ShardKey, through: Counter) -> Result<TierReply, NodeError> {
+async fn give_up(replica: &LocalReplica, key: ShardKey, through: Counter) -> Result<TierReply, NodeError> {
     let has_record = |range: &UnreadableRange| range.counters.contains(&through);
-    let Some(earlier) = verify(host, key, through, Check::GiveUp).await?.unreadable.filter(has_record) else {
+    let Some(earlier) = verify(replica, key, through, Check::GiveUp).await?.unreadable.filter(has_record) else {
         return Ok(TierReply::default());
     };
-    host.env.sleep(GIVE_UP_PAUSE).await;
-    let Some(mut range) = verify(host, key, through, Check::GiveUp).await?.unreadable.filter(has_record) else {
+    replica.env().sleep(GIVE_UP_PAUSE).await;
+    let Some(mut range) = verify(replica, key, through, Check::GiveUp).await?.unreadable.filter(has_record) else {
         return Ok(TierReply::default());
     };
     range.counters.start = range.counters.start.max(earlier.counters.start);
     // The operator has seen no later record.
     range.counters.end = through.next();
-    propose(host, vec![TierStep::Shard(key.stream, key.shard, ObjectStep::GiveUp(range.counters.clone()))]).await?;
-    let shared = host.current.load();
+    propose(replica, vec![TierStep::Shard(key.stream, key.shard, ObjectStep::GiveUp(range.counters.clone()))]).await?;
+    let shared = replica.shared();
     let lost = shared.state.read().shard(key.stream, key.shard).and_then(|shard| shard.tier.as_ref()?.lost_at(through));
     if lost.is_none() {
         let reason =
             format!("{LOST_RANGES_MAX} separate ranges of the shard are given up already; trim the oldest ones");
         return Err(NodeError::unavailable(reason));
     }
-    host.options.tier.iter().for_each(|tier| tier.status.note_passed(key, through));
+    replica.options().tier.iter().for_each(|tier| tier.status.note_passed(key, through));
     let (from, until) = (range.counters.start.bits(), range.counters.end.bits());
     tracing::warn!(stream_uid = %key.stream, shard = %key.shard, from, until, "an operator gave up records in the tier");
     Ok(TierReply { unreadable: Some(UnreadableRange { is_given_up: true, ..range }), ..TierReply::default() })

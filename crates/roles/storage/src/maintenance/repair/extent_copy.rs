@@ -2,7 +2,7 @@
 
 use super::{Donors, RepairError};
 use crate::backup::PAGE_BYTES;
-use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::maintenance::reclaim::blocking;
 use crate::read::corrupt_range::scan_to_range;
 use crate::shared_state::SharedState;
@@ -70,7 +70,7 @@ impl ExtentCopy {
     /// Returns `None` after the last page, or an error if chunks are missing.
     pub async fn next_page(
         &mut self,
-        host: &HostedGroup,
+        replica: &LocalReplica,
         shared: &SharedState,
         donors: &Donors,
     ) -> Result<Option<Entries>, RepairError> {
@@ -85,7 +85,7 @@ impl ExtentCopy {
         let mut page = blocking(move || Ok(read_own(&*store, &plan, extent))).await?;
         for donor in donors {
             if page.entries.is_none()
-                && let Some(other) = self.fetch(host, &**donor).await
+                && let Some(other) = self.fetch(replica, &**donor).await
                 && (other.entries.is_some() || other.next < page.next)
             {
                 page = other;
@@ -109,9 +109,9 @@ impl ExtentCopy {
     }
 
     /// `None` if the donor fails, or has not applied the whole extent.
-    async fn fetch(&mut self, host: &HostedGroup, donor: &dyn StorageNode) -> Option<Page> {
+    async fn fetch(&mut self, replica: &LocalReplica, donor: &dyn StorageNode) -> Option<Page> {
         let call = pack(&BackupCall::ExportReadable(self.stream, self.shard, self.next), &[]);
-        let reply = call_within(&host.env, FETCH_TIMEOUT, donor.backup(host.id(), call)).await?.ok()?;
+        let reply = call_within(replica.env(), FETCH_TIMEOUT, donor.backup(replica.id(), call)).await?.ok()?;
         let (ReadablePage { page, is_gap }, list) = unpack(&reply).ok()?;
         if page.tip <= self.extent.last || page.next <= self.next {
             return None;
