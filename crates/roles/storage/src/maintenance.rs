@@ -146,6 +146,7 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
             tracing::warn!(group = %host.id(), %error, "failed to apply a trim; will retry");
         }
         expire(&host, &router, &mut agreed).await;
+        tracing::debug!(group = %host.id(), leads = host.is_leader(), "retention checked");
         if let Some(Err(error)) = host.env().tasks.until_stopped(crate::forget_shards::forget_shards(&host)).await {
             tracing::warn!(group = %host.id(), %error, "failed to remove expired shards; will retry");
         }
