@@ -10,14 +10,12 @@ pub(crate) mod fork;
 mod members;
 mod pacer;
 mod read_heartbeats;
-pub(crate) mod start_guard;
 pub(crate) mod status;
 
 use crate::error::{LogFull, ProposeError, StartError};
 use crate::group::config::GroupOptions;
 use crate::group::confirmations::Confirmations;
 use crate::group::read_heartbeats::ReadHeartbeats;
-use crate::group::start_guard::StartGuard;
 use crate::group::status::GroupStatus;
 use crate::log::in_flight::{Admission, InFlight};
 use crate::log::pending_purge::PendingPurge;
@@ -28,7 +26,7 @@ use crate::machine::adapter::MachineAdapter;
 use crate::network::Network;
 use crate::network::commit_delay::AwaitedCommits;
 use crate::raft_types::{Command, CommittedLeader, Member, RaftTypes};
-use crate::slow_disk::{EarlyHeartbeats, VoteSyncs};
+use crate::slow_disk::{AppendSyncs, VoteSyncs};
 use crate::snapshot::{Incoming, Outgoing, clear};
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use anabranch_walog::{GroupLog, LogError, LogId};
@@ -61,14 +59,13 @@ pub struct Group {
     /// See [`LogStorage::forked_at`].
     forked: Option<LogId>,
     in_flight: InFlight,
-    guard: StartGuard,
     read_heartbeats: Arc<ReadHeartbeats>,
     pending_purge: PendingPurge,
     awaited_commits: AwaitedCommits,
     /// `None` unless the log is kept for lagging voters.
     retention: Option<Arc<Retention>>,
     vote_syncs: Arc<VoteSyncs>,
-    heartbeats: EarlyHeartbeats,
+    append_syncs: AppendSyncs,
     stopping: Arc<watch::Sender<bool>>,
     /// Both are `None` if the node does not transfer snapshots.
     outgoing: Option<Arc<Outgoing>>,
@@ -112,13 +109,10 @@ impl Group {
     ) -> Result<Self, StartError> {
         let mut config = options.raft_config(&format!("group-{id}"))?;
         Arc::make_mut(&mut config).enable_elect = forked.is_none();
-        Arc::make_mut(&mut config).enable_leader_restore = Some(forked.is_some());
         let unreadable = |reason: String| StartError::Unreadable { group: id, reason };
         let flushed = machine.applied().last;
         check_log(&log, flushed).await.map_err(unreadable)?;
-        let has_voted = log.state().vote.is_some() && forked.is_none();
-        let guard = if has_voted { StartGuard::after_restart(options.election_max) } else { StartGuard::none() };
-        let machine = MachineAdapter::new(machine);
+        let machine = MachineAdapter::new(machine, log.clone());
         let (mut outgoing, mut incoming) = (None, None);
         if let Some(snapshots) = &options.snapshots {
             let applied_index = machine.applied().last.map(|last| last.index);
@@ -135,47 +129,48 @@ impl Group {
         let pending_purge = PendingPurge::new(options.purge_wait_max, options.entries_kept_by_raft());
         let awaited_commits = AwaitedCommits::default();
         let (stopping, stopped) = watch::channel(false);
-        let vote_syncs = VoteSyncs::new(id, replica, options, guard, stopped.clone());
+        let vote_syncs = VoteSyncs::new(id, replica, options);
+        let append_syncs = AppendSyncs::default();
         let network = Network {
             group: id,
             replica,
             confirmations: confirmations.clone(),
             transport: Arc::clone(&options.transport),
-            guard,
             vote_syncs: Arc::clone(&vote_syncs),
             append_timeout: options.append_timeout,
             heartbeat_timeout: options.heartbeat_timeout(),
             pending_purge: pending_purge.clone(),
             awaited_commits: awaited_commits.clone(),
-            outgoing: outgoing.clone(),
+            outgoing: outgoing.as_ref().map(Arc::downgrade).unwrap_or_default(),
         };
-        let storage = LogStorage::new(log.clone(), stopped.clone(), Arc::clone(&vote_syncs)).forked_at(forked);
+        let storage =
+            LogStorage::new(log.clone(), stopped, Arc::clone(&vote_syncs), append_syncs.clone()).forked_at(forked);
         let raft = Raft::new(replica.0, config, network, storage, machine.with_outgoing(outgoing.clone()));
         let raft = raft.await.map_err(|error| unreadable(error.to_string()))?;
         vote_syncs.set_metrics(raft.server_metrics());
-        pacer::start(raft.clone(), options, stopped);
         if let Some(outgoing) = &outgoing {
             let metrics = raft.metrics();
             outgoing.set_leads(Box::new(move || metrics.borrow_watched().state == ServerState::Leader));
         }
-        Ok(Group {
+        let group = Group {
             id,
             replica,
             raft,
             log,
             forked,
             in_flight: options.in_flight.clone(),
-            guard,
             read_heartbeats: ReadHeartbeats::new(replica, confirmations, options),
             pending_purge,
             awaited_commits,
             retention: Retention::of(options),
             vote_syncs,
-            heartbeats: EarlyHeartbeats::default(),
+            append_syncs,
             stopping: Arc::new(stopping),
             outgoing,
             incoming,
-        })
+        };
+        group.start_pacer(options);
+        Ok(group)
     }
 
     /// Sets the initial members of a new group. Call it on one member, or on all with the same `members`. Does nothing
@@ -206,12 +201,8 @@ impl Group {
     /// [`StartError::Unreadable`] if that takes longer than `timeout`.
     pub fn wait_ready(&self, timeout: Duration) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async move {
-            let failed = |reason: String| StartError::Unreadable { group: self.id, reason };
-            if self.is_alone().await && !self.raft.is_leader() {
-                self.raft.trigger().elect(false).await.map_err(|error| failed(error.to_string()))?;
-            }
-            self.raft.wait_for_recovery(Some(timeout)).await.map_err(|error| failed(error.to_string()))?;
-            Ok(())
+            let recovered = self.raft.wait_for_recovery(Some(timeout)).await;
+            recovered.map(drop).map_err(|error| StartError::Unreadable { group: self.id, reason: error.to_string() })
         })
     }
 
@@ -422,16 +413,12 @@ impl Group {
         self.retention.as_deref()
     }
 
-    pub(crate) fn guard(&self) -> StartGuard {
-        self.guard
-    }
-
     pub(crate) fn vote_syncs(&self) -> &VoteSyncs {
         &self.vote_syncs
     }
 
-    pub(crate) fn heartbeats(&self) -> &EarlyHeartbeats {
-        &self.heartbeats
+    pub(crate) fn append_syncs(&self) -> &AppendSyncs {
+        &self.append_syncs
     }
 
     pub fn replica_id(&self) -> ReplicaId {
@@ -488,10 +475,10 @@ impl Group {
 
     /// Waits until the group stops, and returns the reason.
     pub async fn stopped(&self) -> String {
-        // Server metrics change only with elections and membership, not with every entry. Both channels close when the
-        // group's task ends.
-        let mut server_metrics = self.raft.server_metrics();
-        while server_metrics.changed().await.is_ok() {}
+        // The metrics change with every message, but the vote only with elections. All channels close when the group's
+        // task ends.
+        let mut votes = self.raft.watch_vote_progress();
+        while votes.changed().await.is_ok() {}
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
             Ok(()) => "its task ended".to_owned(),
@@ -508,7 +495,7 @@ impl Group {
             if let Some(outgoing) = &self.outgoing {
                 outgoing.stop().await;
             }
-            if let Err(error) = self.raft.shutdown().await {
+            if let Err(error) = self.raft.try_shutdown().await {
                 tracing::warn!(group = %self.id, %error, "group did not stop cleanly");
             }
         })

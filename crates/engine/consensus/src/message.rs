@@ -61,17 +61,19 @@ pub(crate) fn vote_request(envelope: Envelope, kind: MessageKind, request: &Vote
     let mut out = head(envelope, kind.code());
     put_vote(&mut out, &request.vote);
     put_optional(&mut out, request.last_log_id.as_ref());
-    out.put_u8(u8::from(request.leadership_transfer));
+    out.put_u8(u8::from(request.leadership_transfer_from.is_some()));
     out.freeze()
 }
 
+/// The bytes do not name the leader that requested a transfer. The candidate's vote stands in for it, and ends no lease
+/// until the receiver replaces it.
 pub(crate) fn decode_vote_request(
     mut bytes: Bytes,
     kind: MessageKind,
 ) -> Result<(Envelope, VoteRequest<RaftTypes>), MessageError> {
     let envelope = take_head(&mut bytes, kind.code())?;
     let mut request = VoteRequest::new(take_vote_of(&mut bytes, false)?, take_optional(&mut bytes)?);
-    request.leadership_transfer = take_flag(&mut bytes)?;
+    request.leadership_transfer_from = take_flag(&mut bytes)?.then_some(request.vote);
     at_end(&bytes)?;
     Ok((envelope, request))
 }

@@ -9,7 +9,6 @@ pub(crate) mod heartbeats;
 mod probe;
 
 use crate::group::confirmations::Confirmations;
-use crate::group::start_guard::StartGuard;
 use crate::log::pending_purge::PendingPurge;
 use crate::machine::adapter::SnapshotData;
 use crate::message::response::{decode_transfer_response, decode_vote_response};
@@ -33,19 +32,15 @@ use openraft::network::{
     stream_append_sequential,
 };
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::{OptionalSend, RPCTypes};
 use parking_lot::Mutex;
 use std::error::Error;
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::time::Instant;
-
-/// The delay after failing to open a stream. openraft backs off only between the messages of an open stream.
-const REOPEN_PAUSE: Duration = Duration::from_millis(50);
 
 pub(crate) type RpcError = RPCError<RaftTypes>;
 
@@ -54,7 +49,6 @@ pub(crate) struct Network {
     pub group: GroupId,
     pub replica: ReplicaId,
     pub transport: Arc<dyn Transport>,
-    pub guard: StartGuard,
     pub vote_syncs: Arc<VoteSyncs>,
     pub confirmations: Confirmations,
     /// How long to wait for the response to an append.
@@ -63,8 +57,9 @@ pub(crate) struct Network {
     pub heartbeat_timeout: Duration,
     pub pending_purge: PendingPurge,
     pub awaited_commits: AwaitedCommits,
-    /// `None` if the node does not transfer snapshots.
-    pub outgoing: Option<Arc<Outgoing>>,
+    /// Empty if the node does not transfer snapshots. Weak because openraft lets requests finish after a stop, and they
+    /// must not keep the store open.
+    pub outgoing: Weak<Outgoing>,
 }
 
 impl Network {
@@ -73,7 +68,6 @@ impl Network {
             peer: Peer { group: self.group, replica: ReplicaId(target), node: member.node },
             replica: self.replica,
             transport: Arc::clone(&self.transport),
-            guard: self.guard,
             vote_syncs: Arc::clone(&self.vote_syncs),
             confirmations: self.confirmations.clone(),
             append_timeout: self.append_timeout,
@@ -105,7 +99,6 @@ pub(crate) struct Client {
     peer: Peer,
     replica: ReplicaId,
     transport: Arc<dyn Transport>,
-    guard: StartGuard,
     vote_syncs: Arc<VoteSyncs>,
     confirmations: Confirmations,
     append_timeout: Duration,
@@ -115,7 +108,7 @@ pub(crate) struct Client {
     late_response: Arc<Mutex<Option<LateResponse>>>,
     pending_purge: PendingPurge,
     awaited_commits: AwaitedCommits,
-    outgoing: Option<Arc<Outgoing>>,
+    outgoing: Weak<Outgoing>,
     /// Sends appends as single heartbeat requests, so that they never queue behind entries.
     heartbeats: bool,
 }
@@ -131,11 +124,6 @@ impl Client {
 
     pub(crate) fn envelope(&self) -> Envelope {
         Envelope { group: self.peer.group, from: self.replica, to: self.peer.replica }
-    }
-
-    /// Sends one request, with the hard TTL of `option` as its timeout.
-    async fn call(&self, kind: MessageKind, body: Bytes, option: &RPCOption) -> Result<Bytes, TransportError> {
-        self.call_within(kind, body, option.hard_ttl()).await
     }
 
     pub(crate) async fn call_within(
@@ -154,13 +142,9 @@ impl Client {
         &self,
         kind: MessageKind,
         request: VoteRequest<RaftTypes>,
-        option: RPCOption,
+        within: Duration,
     ) -> Result<VoteResponse<RaftTypes>, RpcError> {
-        if !request.leadership_transfer {
-            // openraft's timeout for the request also covers this wait.
-            self.guard.passed().await;
-        }
-        let response = self.call(kind, vote_request(self.envelope(), kind, &request), &option).await;
+        let response = self.call_within(kind, vote_request(self.envelope(), kind, &request), within).await;
         let response = response.map_err(|transport_error| self.rpc_error(RPCTypes::Vote, transport_error))?;
         decode_vote_response(response, kind).map_err(unreachable)
     }
@@ -194,9 +178,9 @@ impl NetVote<RaftTypes> for Client {
     async fn vote(
         &mut self,
         request: VoteRequest<RaftTypes>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<RaftTypes>, RpcError> {
-        self.request_vote(MessageKind::Vote, request, option).await
+        self.request_vote(MessageKind::Vote, request, self.vote_syncs.request_timeout()).await
     }
 
     async fn pre_vote(
@@ -207,7 +191,7 @@ impl NetVote<RaftTypes> for Client {
         if self.vote_syncs.pauses_pre_votes() {
             return Err(unreachable(ReplicaError::ElectionInProgress));
         }
-        self.request_vote(MessageKind::PreVote, request, option).await
+        self.request_vote(MessageKind::PreVote, request, option.hard_ttl()).await
     }
 }
 
@@ -218,7 +202,7 @@ impl NetTransferLeader<RaftTypes> for Client {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<RaftTypes>, RpcError> {
         let body = transfer_request(self.envelope(), &request);
-        let response = self.call(MessageKind::TransferLeader, body, &option).await;
+        let response = self.call_within(MessageKind::TransferLeader, body, option.hard_ttl()).await;
         let response = response.map_err(|transport_error| self.rpc_error(RPCTypes::TransferLeader, transport_error))?;
         decode_transfer_response(response).map_err(unreachable)
     }
@@ -229,7 +213,7 @@ impl NetStreamAppend<RaftTypes> for Client {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<RaftTypes>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<RaftTypes>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<RaftTypes>> + OptionalSend + Unpin + 'static,
     {
@@ -245,9 +229,6 @@ impl NetStreamAppend<RaftTypes> for Client {
         async move {
             let timeout = TransportError::Timeout { peer: self.peer, within };
             let opened = tokio::time::timeout(within, opening).await.unwrap_or(Err(timeout));
-            if opened.is_err() {
-                tokio::time::sleep_until(Instant::now() + REOPEN_PAUSE).await;
-            }
             let responses =
                 opened.map_err(|transport_error| self.rpc_error(RPCTypes::AppendEntries, transport_error))?;
             let responses: BoxStream<'s, _> = read_responses(responses, state, self).boxed();
@@ -268,7 +249,7 @@ impl NetSnapshot<RaftTypes> for Client {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
-        let Some(outgoing) = &self.outgoing else {
+        let Some(outgoing) = &self.outgoing.upgrade() else {
             return Err(unreachable(SendError::NoSnapshots(self.peer)).into());
         };
         tokio::select! {

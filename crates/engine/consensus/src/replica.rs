@@ -17,7 +17,6 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use std::fmt::Display;
 use std::sync::Arc;
-use std::time::Duration;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicaError {
@@ -26,9 +25,8 @@ pub enum ReplicaError {
     /// The message is for another replica. Replica ids are never reused (D14).
     #[error("message for replica {target} of group {group} reached replica {this} of group {this_group}")]
     NotThisReplica { group: GroupId, target: ReplicaId, this_group: GroupId, this: ReplicaId },
-    /// The replica restarted too recently to grant votes (D1).
-    #[error("this replica just restarted and will not vote for another {left:?}")]
-    JustStarted { left: Duration },
+    #[error("this replica's disk has stopped completing writes")]
+    DiskStalled,
     /// The replica voted too recently, relative to the speed of its disk, to grant pre-votes.
     #[error("this replica is waiting for the result of an election")]
     ElectionInProgress,
@@ -92,16 +90,16 @@ impl Group {
     async fn handle_message(&self, kind: MessageKind, body: Bytes) -> Result<Bytes, ReplicaError> {
         match kind {
             MessageKind::Vote | MessageKind::PreVote => {
-                let (envelope, request) = decode_vote_request(body, kind)?;
+                let (envelope, mut request) = decode_vote_request(body, kind)?;
                 self.check_envelope(envelope)?;
-                if let (Some(left), false) = (self.guard().left(), request.leadership_transfer) {
-                    return Err(ReplicaError::JustStarted { left });
+                if request.leadership_transfer_from.is_some() {
+                    // The successor campaigns in the term after that of the leader that chose it.
+                    let followed = self.raft().with_raft_state(|state| *state.vote_ref()).await.map_err(stopped)?;
+                    let is_successor = followed.leader_id.term.checked_add(1) == Some(request.vote.leader_id.term);
+                    request.leadership_transfer_from = is_successor.then_some(followed);
                 }
                 let response = if kind == MessageKind::Vote {
-                    match self.vote_syncs().reject_rival(&request) {
-                        Some(rejection) => Ok(rejection),
-                        None => self.raft().vote(request).await,
-                    }
+                    self.raft().vote(request).await
                 } else if self.vote_syncs().pauses_pre_votes() {
                     return Err(ReplicaError::ElectionInProgress);
                 } else {
@@ -112,10 +110,12 @@ impl Group {
             MessageKind::Heartbeat => {
                 let (envelope, request) = decode_append_request(body, kind.code())?;
                 self.check_envelope(envelope)?;
-                let before = request.prev_log_id;
-                let response = self.heartbeats().handle(self.raft(), request).await.map_err(stopped)?;
-                // openraft unwraps `before` on a conflict. That is safe because a request without it cannot conflict.
-                Ok(append_response(kind.code(), &response.into_stream_result(before, before)))
+                // openraft gets the heartbeat in any case, so that a stalled replica starts no election.
+                let response = self.raft().append_entries(request).await.map_err(stopped)?;
+                if self.append_syncs().is_stalled() {
+                    return Err(ReplicaError::DiskStalled);
+                }
+                Ok(append_response(kind.code(), &response))
             }
             MessageKind::TransferLeader => {
                 let (envelope, request) = decode_transfer_request(body)?;

@@ -323,6 +323,12 @@ impl GroupLog {
         Ok(cached.collect())
     }
 
+    /// The id and the kind of an entry, if the log has it. Does not read the disk.
+    pub fn id_and_kind(&self, index: u64) -> Option<(LogId, u8)> {
+        let state = self.shared.state.lock();
+        state.groups.get(&self.group)?.slot(index).map(|slot| (slot.id, slot.kind))
+    }
+
     /// The size of the bodies of those entries in `indexes` that the log has. It takes time proportional to their number.
     pub fn body_bytes(&self, indexes: Range<u64>) -> u64 {
         let state = self.shared.state.lock();

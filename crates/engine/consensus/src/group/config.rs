@@ -19,7 +19,7 @@ pub struct GroupOptions {
     /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
     /// A follower starts an election `election_max` after the last heartbeat, plus a random delay between
-    /// `election_min` and `election_max`. Must exceed two heartbeats plus a tick.
+    /// `election_min` and `election_max`. Must exceed two heartbeats.
     pub election_min: Duration,
     /// See `election_min`. Also the length of a leader's lease.
     pub election_max: Duration,
@@ -96,6 +96,8 @@ impl GroupOptions {
             heartbeat_interval: millis(self.heartbeat),
             // Below the interval, so that a late heartbeat does not suppress the next one.
             heartbeat_min_interval: Some(millis(self.heartbeat) * 3 / 4),
+            // The pacer triggers the heartbeats. Elections have their own timer.
+            enable_tick: false,
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
             // Without pre-vote, a replica that returns from a partition deposes a healthy leader.
@@ -103,7 +105,7 @@ impl GroupOptions {
             // A leader that lost its majority steps down (openraft #2080). Must be at least the lease plus an election
             // timeout.
             quorum_loss_probe_interval: Some(2 * millis(self.election_max)),
-            // Apply does not sync the machine, so a restarted leader must be elected again.
+            // A restarted leader would campaign without a pre-vote, and so could depose its successor.
             enable_leader_restore: Some(false),
             // A follower can lose its last batch after acknowledging it. The leader then resends it.
             allow_log_reversion: Some(true),

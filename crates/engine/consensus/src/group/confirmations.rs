@@ -1,9 +1,8 @@
 //! Tracks which voters confirmed this leader after a read began.
 //!
-//! openraft's own tracking is unsafe for reads. On an append stream, it credits a response to the newest request that
-//! the response's log id covers. A leader that was paused while another took over could send an empty request after a
-//! read began, find an old response in its socket, and count it as a confirmation. This module instead credits each
-//! response to its own request, since responses arrive in request order.
+//! openraft's own tracking cannot serve reads. It gets late responses in reply to newer heartbeats
+//! (`network/heartbeats.rs`), and does not see the heartbeats of reads. This module credits each response to its own
+//! request.
 
 use openraft::Membership;
 use parking_lot::Mutex;

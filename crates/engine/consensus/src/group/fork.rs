@@ -5,7 +5,7 @@
 use crate::error::{MachineError, StartError};
 use crate::group::Group;
 use crate::group::config::GroupOptions;
-use crate::log::codec::{encode_entry, encode_vote, to_raft_log_id};
+use crate::log::codec::{decode_vote, encode_entry, encode_vote, to_raft_log_id};
 use crate::machine::Machine;
 use crate::machine::replay::{BATCH_BYTES, apply_range};
 use crate::raft_types::{Command, Member, RaftEntry, RaftMembership, RaftVote};
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
+use openraft::raft::VoteRequest;
 use std::collections::BTreeMap;
 use std::io;
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -66,8 +67,23 @@ impl Group {
         machine: Box<dyn Machine>,
         options: &GroupOptions,
     ) -> BoxFuture<'_, Result<Self, StartError>> {
-        let forked = machine.applied().last;
-        Box::pin(Self::start_raft(log.id(), replica, log, machine, options, forked))
+        Box::pin(async move {
+            let forked = machine.applied().last;
+            let group = Self::start_raft(log.id(), replica, log, machine, options, forked).await?;
+            let started = group.lead_if_first_leader().await;
+            started.map_err(|error| StartError::Unreadable { group: group.id, reason: error.to_string() })?;
+            Ok(group)
+        })
+    }
+
+    /// openraft never resumes a stored leadership, because a crash may have lost entries of that term. A new fork has
+    /// written none. A request with the stored vote makes it lead, which saves the three syncs of an election.
+    async fn lead_if_first_leader(&self) -> io::Result<()> {
+        let stored = self.log.state().vote.map(decode_vote).transpose()?;
+        if let Some(vote) = stored.filter(|vote| vote.leader_id.voted_for == self.replica.0) {
+            self.raft.vote(VoteRequest::new(vote, self.forked.map(to_raft_log_id))).await.map_err(io::Error::other)?;
+        }
+        Ok(())
     }
 
     pub fn enable_elections(&self) {

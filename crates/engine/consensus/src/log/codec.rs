@@ -127,6 +127,9 @@ pub(crate) fn decode_membership(mut bytes: Bytes) -> io::Result<RaftMembership> 
     if configs.is_empty() && members.is_empty() {
         return Ok(RaftMembership::default());
     }
+    if configs.iter().any(BTreeSet::is_empty) {
+        return Err(malformed("membership: no voters"));
+    }
     RaftMembership::new(configs, members).map_err(|error| malformed(&error.to_string()))
 }
 
@@ -148,6 +151,12 @@ mod tests {
         let entry = |body| Entry { id: LogId { term: 1, index: 2 }, kind: KIND_BLANK, body };
         assert!(decode_entry(entry(Bytes::new())).is_ok());
         assert!(decode_entry(entry(Bytes::from_static(b"x"))).is_err());
+    }
+
+    #[test]
+    fn a_membership_with_an_empty_set_of_voters_is_rejected() {
+        let error = decode_membership(Bytes::from_static(&[1, 1, 0, 0, 0, 0, 0])).expect_err("no voters");
+        assert_eq!(error.to_string(), "malformed membership: no voters");
     }
 
     proptest! {

@@ -36,9 +36,8 @@ impl PendingPurge {
     /// Returns the index up to which openraft should purge now. `purged` is the last purged index. `wanted` is the last
     /// flushed index, or `None` if no purge is needed.
     ///
-    /// A pending purge is returned on every call, because each flush resets openraft's target to its automatic one. The
-    /// target does not follow `wanted`, since a later index would postpone the purge. It advances only with the
-    /// automatic target, below which openraft never purges.
+    /// The target of a pending purge does not follow `wanted`, since a later index would postpone the purge. It
+    /// advances only with openraft's automatic target, below which openraft never purges.
     pub(crate) fn request(&self, purged: Option<u64>, wanted: Option<u64>, is_under_pressure: bool) -> Option<u64> {
         let mut state = self.state.lock();
         let waiting = state.requested.filter(|(upto, _)| purged < Some(*upto));

@@ -1,11 +1,14 @@
 //! Implements openraft's log storage on a group's part of the shared log.
 
-use crate::log::codec::{decode_entry, decode_vote, encode_entry, encode_vote, from_raft_log_id, to_raft_log_id};
+use crate::log::codec::{
+    KIND_COMMAND, decode_entry, decode_vote, encode_entry, encode_vote, from_raft_log_id, to_raft_log_id,
+};
 use crate::log::in_flight::Admission;
 use crate::raft_types::{RaftEntry, RaftLogId, RaftTypes, RaftVote};
-use crate::slow_disk::VoteSyncs;
+use crate::slow_disk::{AppendSyncs, VoteSyncs};
 use anabranch_walog::{Done, Entry, GroupLog, LogError, LogId};
-use futures::Stream;
+use bytes::Bytes;
+use futures::{Stream, StreamExt};
 use openraft::alias::LogIdOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
@@ -15,6 +18,7 @@ use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::time::Duration;
+use std::vec::IntoIter;
 use tokio::sync::{oneshot, watch};
 
 /// The size limit of one log read. Bounds the memory that replication and apply use at a time.
@@ -30,6 +34,7 @@ pub(crate) struct LogStorage {
     /// Becomes true when the group is stopping, which ends all waits for space.
     stopping: watch::Receiver<bool>,
     vote_syncs: Arc<VoteSyncs>,
+    append_syncs: AppendSyncs,
     forked: Option<LogId>,
 }
 
@@ -42,8 +47,13 @@ enum Until {
 }
 
 impl LogStorage {
-    pub(crate) fn new(log: GroupLog, stopping: watch::Receiver<bool>, vote_syncs: Arc<VoteSyncs>) -> Self {
-        LogStorage { log, stopping, vote_syncs, forked: None }
+    pub(crate) fn new(
+        log: GroupLog,
+        stopping: watch::Receiver<bool>,
+        vote_syncs: Arc<VoteSyncs>,
+        append_syncs: AppendSyncs,
+    ) -> Self {
+        LogStorage { log, stopping, vote_syncs, append_syncs, forked: None }
     }
 
     /// Reports the entries up to `forked` as purged. Every member of a fork has them, but its first leader would send them
@@ -98,23 +108,34 @@ impl LogStorage {
         let submitted = anabranch_runtime::blocking(move || log.append_reserved(entries, done));
         submitted.await.map_err(io::Error::other)
     }
+}
 
-    /// Reads `start..end` up to a size limit, but at least one entry if there is any. Uncached entries are read on the
-    /// blocking pool, because a lagging follower needs many of them.
-    async fn read(&self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
-        if start >= end {
-            return Ok(Vec::new());
-        }
-        let entries = match self.log.read_cached(start..end, READ_BYTES_MAX).map_err(log_failed)? {
-            Some(entries) => entries,
-            None => {
-                let log = self.log.clone();
-                let read = anabranch_runtime::blocking(move || log.read(start..end, READ_BYTES_MAX));
-                read.await.map_err(io::Error::other)?.map_err(log_failed)?
-            }
-        };
-        entries.into_iter().map(decode_entry).collect()
+/// Reads `start..end` up to a size limit, but at least one entry if there is any. Uncached entries are read on the
+/// blocking pool, because a lagging follower needs many of them.
+async fn read(log: &GroupLog, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
+    if start >= end {
+        return Ok(Vec::new());
     }
+    let entries = match log.read_cached(start..end, READ_BYTES_MAX).map_err(log_failed)? {
+        Some(entries) => entries,
+        None => {
+            let log = log.clone();
+            let read = anabranch_runtime::blocking(move || log.read(start..end, READ_BYTES_MAX));
+            read.await.map_err(io::Error::other)?.map_err(log_failed)?
+        }
+    };
+    entries.into_iter().map(decode_entry).collect()
+}
+
+/// Like [`read`], for entries that must exist. Returns the first entry and those after it.
+pub(crate) async fn read_committed(
+    log: &GroupLog,
+    start: u64,
+    end: u64,
+) -> io::Result<(RaftEntry, IntoIter<RaftEntry>)> {
+    let mut page = read(log, start, end).await?.into_iter();
+    let first = page.next().ok_or_else(|| io::Error::other(format!("log entry {start} is missing")))?;
+    Ok((first, page))
 }
 
 /// Converts `range` to half-open bounds.
@@ -133,22 +154,20 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
 }
 
 impl RaftLogReader<RaftTypes> for LogStorage {
+    /// Returns the entries to apply, with empty commands. openraft holds any number of them in memory, so the machine's
+    /// adapter reads the commands itself, a page at a time.
     async fn entries_stream<R>(&mut self, range: R) -> impl Stream<Item = Result<RaftEntry, io::Error>> + OptionalSend
     where
         R: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (start, end) = bounds(&range);
-        let pages = futures::stream::unfold((self.clone(), start), move |(log, next)| async move {
-            match log.read(next, end).await {
-                Ok(page) if page.is_empty() => None,
-                Ok(page) => {
-                    let following = page.last().map_or(end, |entry| entry.log_id.index + 1);
-                    Some((page.into_iter().map(Ok).collect::<Vec<_>>(), (log, following)))
-                }
-                Err(error) => Some((vec![Err(error)], (log, end))),
+        let log = &self.log;
+        futures::stream::iter(start..end).then(move |index| async move {
+            match log.id_and_kind(index) {
+                Some((id, KIND_COMMAND)) => decode_entry(Entry { id, kind: KIND_COMMAND, body: Bytes::new() }),
+                _ => read_committed(log, index, index + 1).await.map(|(entry, _)| entry),
             }
-        });
-        Box::pin(futures::StreamExt::flat_map(pages, futures::stream::iter))
+        })
     }
 
     async fn try_get_log_entries<R>(&mut self, range: R) -> Result<Vec<RaftEntry>, io::Error>
@@ -158,24 +177,15 @@ impl RaftLogReader<RaftTypes> for LogStorage {
         let (mut next, end) = bounds(&range);
         let mut all = Vec::new();
         loop {
-            let page = self.read(next, end).await?;
+            let page = read(&self.log, next, end).await?;
             let Some(last) = page.last() else { return Ok(all) };
             next = last.log_id.index + 1;
             all.extend(page);
         }
     }
 
-    /// Reads entries for replication. Returns no entries if they are purged.
-    ///
-    /// openraft does not purge entries that it is sending to members. But a broken stream, or one to a replica that was
-    /// just removed, may keep reading briefly, and an error would stop the group. On an empty result openraft sends a
-    /// heartbeat and retries every 10 ms until it closes the stream (`read_log_entries` in
-    /// `replication/stream_state.rs` of 0.10.0-alpha.37).
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<RaftEntry>, io::Error> {
-        match self.read(start, end).await {
-            Err(error) if is_purged(&error) => Ok(Vec::new()),
-            page => page,
-        }
+        read(&self.log, start, end).await
     }
 
     async fn read_vote(&mut self) -> Result<Option<RaftVote>, io::Error> {
@@ -198,6 +208,10 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
 
     async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), io::Error> {
         let (vote_syncs, encoded) = (Arc::clone(&self.vote_syncs), encode_vote(vote));
+        // The first leader of a fork repeats the vote that is already durable.
+        if self.forked.is_some() && self.log.state().vote.as_ref() == Some(&encoded) {
+            return Ok(());
+        }
         let last = self.get_log_state().await?.last_log_id;
         let sync = self.retry_while_full(Until::Durable, move |log, done| log.save_vote(encoded.clone(), done));
         vote_syncs.save(*vote, last, sync).await
@@ -229,8 +243,9 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
         let admissions = entries.iter().filter_map(admission).collect();
         let entries: Vec<Entry> = entries.into_iter().map(encode_entry).collect();
         let waiting = Arc::new(Mutex::new(Some((callback, admissions))));
+        self.append_syncs.begin();
         loop {
-            let (full_reason, done) = completion_for(&waiting);
+            let (full_reason, done) = completion_for(&waiting, self.append_syncs.clone());
             self.submit(entries.clone(), done).await?;
             let Some(reason) = full_reason.lock().take() else { return Ok(()) };
             if self.wait_for_space_or_stop(&reason).await {
@@ -270,13 +285,14 @@ type FullReason = Arc<Mutex<Option<String>>>;
 
 /// Returns a `Done` that completes `waiting`. On [`LogError::Full`] it sets the [`FullReason`] instead, before the
 /// append returns, and leaves `waiting` in place for the retry.
-fn completion_for(waiting: &PendingAppend) -> (FullReason, Done) {
+fn completion_for(waiting: &PendingAppend, syncs: AppendSyncs) -> (FullReason, Done) {
     let (full_reason, waiting) = (FullReason::default(), Arc::clone(waiting));
     let of_done = Arc::clone(&full_reason);
     let done: Done = Box::new(move |result| match result {
         Err(LogError::Full(reason)) => *of_done.lock() = Some(reason),
         result => {
             let (callback, _admissions) = waiting.lock().take().expect("an append completes once");
+            syncs.end();
             callback.io_completed(result.map_err(log_failed));
         }
     });
@@ -287,18 +303,10 @@ fn log_failed(error: LogError) -> io::Error {
     io::Error::other(error)
 }
 
-/// Whether the read failed because the entries are purged.
-fn is_purged(error: &io::Error) -> bool {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<LogError>());
-    matches!(cause, Some(LogError::Purged { .. }))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::group::config::GroupOptions;
-    use crate::group::start_guard::StartGuard;
-    use crate::log::codec::KIND_COMMAND;
     use anabranch_runtime::BlockingInPlace;
     use anabranch_runtime::fs::StdFs;
     use anabranch_types::{GroupId, ReplicaId};
@@ -312,8 +320,8 @@ mod tests {
 
     fn storage_of(walog: &Walog, stopped: watch::Receiver<bool>) -> LogStorage {
         let (group, options) = (GroupId(1), GroupOptions::default());
-        let vote_syncs = VoteSyncs::new(group, ReplicaId(1), &options, StartGuard::none(), stopped.clone());
-        LogStorage::new(walog.group(group), stopped, vote_syncs)
+        let vote_syncs = VoteSyncs::new(group, ReplicaId(1), &options);
+        LogStorage::new(walog.group(group), stopped, vote_syncs, AppendSyncs::default())
     }
 
     /// Opens a log with entries 0 and 1 of group 1. Only entry 1 is cached.
@@ -329,15 +337,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reading_purged_entries_is_an_error_for_apply_but_not_for_replication() {
+    async fn entries_that_wait_for_their_apply_hold_no_commands_and_none_is_skipped() {
         let dir = tempfile::tempdir().expect("temporary directory");
         let walog = log_of_two(dir.path()).await;
         let (_stopping, stopped) = watch::channel(false);
         let mut storage = storage_of(&walog, stopped);
-        storage.purge(to_raft_log_id(id(0))).await.expect("purge");
-        assert_eq!(storage.limited_get_log_entries(0, 2).await.expect("no error").len(), 0);
-        assert_eq!(storage.limited_get_log_entries(1, 2).await.expect("read").len(), 1);
-        assert!(storage.try_get_log_entries(0..2).await.is_err());
+        let entries: Vec<_> =
+            storage.entries_stream(0..3).await.map(|entry| entry.map(encode_entry).ok()).collect().await;
+        let empty = |index| Some(Entry { id: id(index), kind: KIND_COMMAND, body: Bytes::new() });
+        assert_eq!(entries, [empty(0), empty(1), None]);
         walog.close();
     }
 

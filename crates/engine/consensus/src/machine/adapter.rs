@@ -6,12 +6,14 @@
 
 use crate::error::MachineError;
 use crate::log::codec::{decode_membership, encode_membership, from_raft_log_id, to_raft_log_id};
+use crate::log::storage::read_committed;
 use crate::machine::pages::Pages;
 use crate::machine::{AppliedState, CheckpointJob, Committed, Machine, Payload};
 use crate::metrics;
 use crate::raft_types::{RaftLogId, RaftMembership, RaftStoredMembership, RaftTypes};
 use crate::snapshot::Outgoing;
-use futures::{Stream, StreamExt};
+use anabranch_walog::GroupLog;
+use futures::{Stream, TryStreamExt};
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
@@ -45,6 +47,7 @@ pub(crate) enum SnapshotData {
 /// The machine, shared between openraft's apply task and snapshot builds.
 pub(crate) struct MachineAdapter {
     machine: Arc<Mutex<Box<dyn Machine>>>,
+    log: GroupLog,
     /// The state reported to openraft as durable. Never moves backwards.
     durable: Arc<Mutex<AppliedState>>,
     /// `None` if the node does not transfer snapshots.
@@ -52,9 +55,9 @@ pub(crate) struct MachineAdapter {
 }
 
 impl MachineAdapter {
-    pub(crate) fn new(machine: Box<dyn Machine>) -> Self {
+    pub(crate) fn new(machine: Box<dyn Machine>, log: GroupLog) -> Self {
         let durable = Arc::new(Mutex::new(machine.applied()));
-        MachineAdapter { machine: Arc::new(Mutex::new(machine)), durable, outgoing: None }
+        MachineAdapter { machine: Arc::new(Mutex::new(machine)), log, durable, outgoing: None }
     }
 
     pub(crate) fn applied(&self) -> AppliedState {
@@ -155,13 +158,21 @@ impl RaftStateMachine<RaftTypes> for MachineAdapter {
         to_raft_state(&self.machine.lock().applied())
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    async fn apply<S>(&mut self, entries: S) -> Result<(), io::Error>
     where
         S: Stream<Item = Result<EntryResponder<RaftTypes>, io::Error>> + Unpin + Send,
     {
+        let entries: Vec<_> = entries.try_collect().await?;
+        let end = entries.last().map_or(0, |(last, _)| last.log_id.index + 1);
+        let mut page = Vec::new().into_iter();
         let mut batch = Batch::default();
-        while let Some(item) = entries.next().await {
-            batch.push(item?);
+        for (entry, responder) in entries {
+            // Except during a start, the commands are still in the log (`LogStorage::entries_stream`).
+            let mut entry = page.next().unwrap_or(entry);
+            if matches!(&entry.payload, EntryPayload::Normal(command) if command.bytes.is_empty()) {
+                (entry, page) = read_committed(&self.log, entry.log_id.index, end).await?;
+            }
+            batch.push((entry, responder));
             if batch.is_full() {
                 self.apply_batch(std::mem::take(&mut batch)).await?;
             }
@@ -272,7 +283,9 @@ fn machine_failed(error: MachineError) -> io::Error {
 mod tests {
     use super::*;
     use crate::machine::FlushJob;
-    use anabranch_walog::LogId;
+    use anabranch_runtime::fs::StdFs;
+    use anabranch_types::GroupId;
+    use anabranch_walog::{LogId, Options, Walog};
     use bytes::Bytes;
     use std::path::Path;
     use std::sync::mpsc;
@@ -322,13 +335,17 @@ mod tests {
     /// Each command is its weight and its length, in KiB. A blank entry precedes them.
     async fn is_applied_inline(commands: &[(u8, usize)], is_full: bool) -> bool {
         let (threads, applied_on) = mpsc::channel();
-        let adapter = MachineAdapter::new(Box::new(Observed { threads, is_full }));
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let options = Options { segment_bytes: 256 << 10, entry_bytes_max: 16 << 10, ..Options::default() };
+        let walog = Walog::open(Arc::new(StdFs), dir.path(), options).expect("the log opens");
+        let adapter = MachineAdapter::new(Box::new(Observed { threads, is_full }), walog.group(GroupId(1)));
         let payloads = commands.iter().map(|(weight, length)| Payload::Command(vec![*weight; length << 10].into()));
         let entry = |(payload, index)| Committed { id: LogId { term: 1, index }, payload };
         let entries: Vec<_> = [Payload::Blank].into_iter().chain(payloads).zip(1..).map(entry).collect();
         let responders = entries.iter().map(|_| None).collect();
         let bytes = commands.iter().map(|(_, length)| length << 10).sum();
         adapter.apply_batch(Batch { entries, responders, bytes }).await.expect("applied");
+        walog.close();
         applied_on.try_recv().expect("applied") == thread::current().id()
     }
 

@@ -18,9 +18,7 @@ use crate::message::{
 use crate::raft_types::RaftTypes;
 use crate::transport::MessageKind;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use openraft::raft::{
-    StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderResponse, VoteResponse,
-};
+use openraft::raft::{AppendError, AppendResult, TransferLeaderError, TransferLeaderResponse, VoteResponse};
 
 const UNKNOWN_OUTCOME: MessageError = MessageError::Malformed("unknown outcome code");
 
@@ -44,18 +42,18 @@ pub(crate) fn decode_vote_response(
     Ok(VoteResponse::new(vote, last_log_id, granted))
 }
 
-pub(crate) fn append_response(kind: u8, response: &StreamAppendResult<RaftTypes>) -> Bytes {
+pub(crate) fn append_response(kind: u8, response: &AppendResult<RaftTypes>) -> Bytes {
     let mut out = head(kind);
     match response {
         Ok(matched) => {
             out.put_u8(0);
             put_optional(&mut out, matched.as_ref());
         }
-        Err(StreamAppendError::Conflict(at)) => {
+        Err(AppendError::Conflict { log_id: at, .. }) => {
             out.put_u8(1);
             put_optional(&mut out, Some(at));
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
+        Err(AppendError::HigherVote(vote)) => {
             out.put_u8(2);
             put_vote(&mut out, vote);
         }
@@ -63,18 +61,15 @@ pub(crate) fn append_response(kind: u8, response: &StreamAppendResult<RaftTypes>
     out.freeze()
 }
 
-pub(crate) fn decode_append_response(
-    mut bytes: Bytes,
-    kind: u8,
-) -> Result<StreamAppendResult<RaftTypes>, MessageError> {
+pub(crate) fn decode_append_response(mut bytes: Bytes, kind: u8) -> Result<AppendResult<RaftTypes>, MessageError> {
     take_version_and_kind(&mut bytes, kind)?;
     let response = match bytes.try_get_u8().map_err(|_| TRUNCATED)? {
         0 => Ok(take_optional(&mut bytes)?),
         1 => match take_optional(&mut bytes)? {
-            Some(at) => Err(StreamAppendError::Conflict(at)),
+            Some(at) => Err(AppendError::Conflict { log_id: at, hint: None }),
             None => return Err(MessageError::Malformed("conflict without a log id")),
         },
-        2 => Err(StreamAppendError::HigherVote(take_vote(&mut bytes)?)),
+        2 => Err(AppendError::HigherVote(take_vote(&mut bytes)?)),
         _ => return Err(UNKNOWN_OUTCOME),
     };
     at_end(&bytes)?;

@@ -7,7 +7,7 @@ use crate::raft_types::{Command, Member, RaftMembership};
 use anabranch_types::NodeId;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
-use openraft::raft::{StreamAppendError, TransferLeaderError, VoteResponse};
+use openraft::raft::{AppendError, TransferLeaderError, VoteResponse};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -87,7 +87,7 @@ proptest! {
     #[test]
     fn a_vote_request_reads_back_as_written(envelope in envelopes(), vote in votes_of(false), last in maybe_log_ids(), transfer: bool) {
         let mut request = VoteRequest::new(vote, last);
-        request.leadership_transfer = transfer;
+        request.leadership_transfer_from = transfer.then_some(vote);
         let bytes = vote_request(envelope, MessageKind::PreVote, &request);
         assert_handles_corruption(&bytes, |bytes| decode_vote_request(bytes, MessageKind::PreVote));
         prop_assert_eq!(decode_vote_request(bytes, MessageKind::PreVote), Ok((envelope, request)));
@@ -120,7 +120,7 @@ proptest! {
         assert_handles_corruption(&bytes, |bytes| decode_vote_response(bytes, MessageKind::Vote));
         prop_assert_eq!(decode_vote_response(bytes, MessageKind::Vote), Ok(response));
 
-        for response in [Ok(last), Err(StreamAppendError::Conflict(at)), Err(StreamAppendError::HigherVote(vote))] {
+        for response in [Ok(last), Err(AppendError::Conflict { log_id: at, hint: None }), Err(AppendError::HigherVote(vote))] {
             let bytes = append_response(KIND_APPEND, &response);
             assert_handles_corruption(&bytes, |bytes| decode_append_response(bytes, KIND_APPEND));
             prop_assert_eq!(decode_append_response(bytes, KIND_APPEND), Ok(response));

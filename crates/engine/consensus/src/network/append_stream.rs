@@ -13,7 +13,7 @@ use crate::transport::{AppendMessage, AppendResponses, InTransit, Peer, Transpor
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use openraft::RPCTypes;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -118,7 +118,7 @@ struct ResponseReader<'a> {
     client: &'a mut Client,
 }
 
-type Response = Result<StreamAppendResult<RaftTypes>, RpcError>;
+type Response = Result<AppendResult<RaftTypes>, RpcError>;
 
 /// Decodes `responses`. The stream ends at the first error, or after the response to the last request.
 ///

@@ -1,7 +1,8 @@
 //! Sends heartbeats, and counts a response that arrives after the next heartbeat is due.
 //!
-//! openraft waits one interval for each response, so a longer round trip would cost the leader its lease. A slow
-//! heartbeat therefore continues in its own task, and openraft gets its response in reply to a later one.
+//! openraft sends no heartbeat while one is in flight, so a lost one, or a round trip of half the lease, would cost the
+//! leader its lease. A slow heartbeat therefore continues in its own task, and openraft gets its response in reply to a
+//! later one.
 //!
 //! openraft's lease then means only that a majority has responded recently. Reads do not rely on it: they use
 //! `group/confirmations.rs`, which credits each response to its own request.
@@ -17,7 +18,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::RPCTypes;
 use openraft::network::{NetAppend, RPCOption};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use openraft::type_config::TypeConfigExt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,15 +28,15 @@ use tokio::time::timeout;
 pub(super) struct LateResponse {
     /// The previous log id of its request.
     previous: Option<RaftLogId>,
-    response: StreamAppendResult<RaftTypes>,
+    response: AppendResult<RaftTypes>,
 }
 
 impl LateResponse {
     /// The response to a later heartbeat. A conflict holds only for the log id that the follower checked.
-    fn in_reply_to(self, previous: Option<RaftLogId>) -> StreamAppendResult<RaftTypes> {
+    fn in_reply_to(self, previous: Option<RaftLogId>) -> AppendResult<RaftTypes> {
         match self.response {
-            Err(StreamAppendError::Conflict(_)) if self.previous != previous => Ok(None),
-            response => response,
+            Err(AppendError::Conflict { .. }) if self.previous != previous => Ok(previous),
+            response => response.and(Ok(previous)),
         }
     }
 }
@@ -48,7 +49,7 @@ pub(crate) fn send_heartbeat(
     peer: Peer,
     request: AppendEntriesRequest<RaftTypes>,
     within: Duration,
-) -> BoxFuture<'static, Result<StreamAppendResult<RaftTypes>, RpcError>> {
+) -> BoxFuture<'static, Result<AppendResult<RaftTypes>, RpcError>> {
     let kind = MessageKind::Heartbeat;
     let confirmations = confirmations.clone();
     let sent = confirmations.send(request.vote.leader_id.term);
@@ -58,7 +59,7 @@ pub(crate) fn send_heartbeat(
         let response = timeout(within, call).await.unwrap_or(Err(TransportError::Timeout { peer, within }));
         let response = response.map_err(|error| rpc_error(from, RPCTypes::AppendEntries, error))?;
         let response = decode_append_response(response, kind.code()).map_err(unreachable)?;
-        if !matches!(response, Err(StreamAppendError::HigherVote(_))) {
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
             confirmations.followed(peer.replica.0, sent);
         }
         Ok(response)
@@ -70,7 +71,7 @@ impl Client {
     pub(super) fn heartbeat(
         &self,
         request: AppendEntriesRequest<RaftTypes>,
-    ) -> BoxFuture<'static, Result<StreamAppendResult<RaftTypes>, RpcError>> {
+    ) -> BoxFuture<'static, Result<AppendResult<RaftTypes>, RpcError>> {
         send_heartbeat(&*self.transport, &self.confirmations, self.replica, self.peer, request, self.heartbeat_timeout)
     }
 }
@@ -80,14 +81,14 @@ impl NetAppend<RaftTypes> for Client {
         &mut self,
         request: AppendEntriesRequest<RaftTypes>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<RaftTypes>, RpcError> {
+    ) -> Result<AppendResult<RaftTypes>, RpcError> {
         let previous = request.prev_log_id;
         let within = option.soft_ttl();
         let mut heartbeat = self.heartbeat(request);
         let in_time = timeout(within, &mut heartbeat).await;
         let earlier = self.late_response.lock().take();
         if let Ok(response) = in_time {
-            return response.map(AppendEntriesResponse::from);
+            return response;
         }
         let timed_out = self.rpc_error(RPCTypes::AppendEntries, TransportError::Timeout { peer: self.peer, within });
         #[cfg(feature = "planted-bugs")]
@@ -100,6 +101,6 @@ impl NetAppend<RaftTypes> for Client {
                 *late_response.lock() = Some(LateResponse { previous, response });
             }
         }));
-        earlier.map(|earlier| AppendEntriesResponse::from(earlier.in_reply_to(previous))).ok_or(timed_out)
+        earlier.map(|earlier| earlier.in_reply_to(previous)).ok_or(timed_out)
     }
 }

@@ -1,14 +1,14 @@
 //! Keeps the entries that a follower already has, or cannot append, off the network.
 //!
-//! A new leader finds the end of a follower's log by binary search, and openraft sends a whole page with each step. A
-//! reopened stream also starts with a page that may have arrived before. Both are the first request of their stream.
+//! A leader finds the end of a lagging follower's log by binary search, and openraft sends a whole page with each step.
+//! A reopened stream also starts with a page that may have arrived before. Both are the first request of their stream.
 
 use crate::network::Client;
 use crate::raft_types::{RaftEntry, RaftLogId, RaftTypes, RaftVote};
 use futures::future::join_all;
 use futures::{Stream, StreamExt, stream};
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 
 /// A smaller request costs less than the round trip of a query.
 const QUERIED_BYTES_MIN: usize = 64 << 10;
@@ -52,8 +52,8 @@ impl Client {
     async fn has(&self, vote: RaftVote, id: Option<RaftLogId>) -> Option<bool> {
         match self.heartbeat(Request { vote, prev_log_id: id, entries: Vec::new(), leader_commit: None }).await {
             Ok(Ok(_)) => Some(true),
-            Ok(Err(StreamAppendError::Conflict(_))) => Some(false),
-            Ok(Err(StreamAppendError::HigherVote(_))) | Err(_) => None,
+            Ok(Err(AppendError::Conflict { .. })) => Some(false),
+            Ok(Err(AppendError::HigherVote(_))) | Err(_) => None,
         }
     }
 }

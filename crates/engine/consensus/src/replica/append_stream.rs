@@ -14,7 +14,7 @@ use futures::StreamExt;
 use futures::future::{OptionFuture, maybe_done};
 use futures::stream::BoxStream;
 use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use openraft::type_config::TypeConfigExt;
 use std::collections::VecDeque;
 use tokio::sync::mpsc;
@@ -78,12 +78,8 @@ async fn serve(
 async fn append(
     group: &Group,
     request: Result<AppendEntriesRequest<RaftTypes>, ReplicaError>,
-) -> Result<StreamAppendResult<RaftTypes>, ReplicaError> {
-    let request = request?;
-    let previous = request.prev_log_id;
-    let last = request.entries.last().map(|entry| entry.log_id).or(previous);
-    let response = group.raft().append_entries(request).await.map_err(stopped)?;
-    Ok(response.into_stream_result(previous, last))
+) -> Result<AppendResult<RaftTypes>, ReplicaError> {
+    group.raft().append_entries(request?).await.map_err(stopped)
 }
 
 /// Decodes and admits `message`.

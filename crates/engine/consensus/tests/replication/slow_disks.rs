@@ -2,10 +2,15 @@
 
 #![allow(clippy::disallowed_methods, reason = "time is paused, so a sleep only advances it")]
 
-use crate::cluster::{Cluster, replica, soon};
+use crate::cluster::wires::{Wire, Wires};
+use crate::cluster::{Cluster, GROUP, replica, soon};
+use crate::memory::{Disk, Memory};
+use anabranch_consensus::{Fork, Group, GroupOptions, Machine, replay};
 use anabranch_runtime::BlockingInPlace;
+use anabranch_types::{GroupId, NodeId};
 use bytes::Bytes;
 use futures::FutureExt;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -178,5 +183,44 @@ async fn a_follower_whose_disk_hangs_stops_responding() {
     cluster.set_sync_time(hung, Duration::ZERO);
     sleep(SECOND).await;
     assert!(is_responsive());
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_leader_of_a_fork_needs_no_election_and_no_sync() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (cluster, _) = settled().await;
+    let wires = Arc::<Wires>::default();
+    let mut forks = Vec::new();
+    for (at, node) in cluster.nodes.iter().flatten().enumerate() {
+        let mut machine = Memory(Disk::default());
+        *machine.0.shown.lock() = cluster.disks[at].shown.lock().clone();
+        let last = machine.applied().last.unwrap();
+        let log = node.log.group(GroupId(GROUP.0 + 1));
+        let members = ALL.map(|at| (replica(at), NodeId(replica(at).0))).to_vec();
+        let fork = Fork { log: log.clone(), leader: replica(2), flushed: last, last, command: "adopt".into(), members };
+        node.group.fork_log(fork).await.unwrap();
+        replay(&log, &mut machine, &mut |_| true).unwrap();
+
+        cluster.set_sync_time(at, Duration::from_millis(100));
+        let transport = Arc::new(Wire { from: replica(at), wires: Arc::clone(&wires) });
+        let options = GroupOptions { transport, ..GroupOptions::default() };
+        let began = Instant::now();
+        let fork = Group::start_fork(replica(at), log, Box::new(machine), &options).await.unwrap();
+        assert_eq!(began.elapsed(), Duration::ZERO);
+        wires.connect(Arc::new(fork.clone()));
+        forks.push(fork);
+    }
+    sleep(Duration::from_millis(1)).await;
+    assert!(forks[2].is_leader());
+
+    // Only its heartbeats can keep the lease for this long.
+    forks.iter().for_each(Group::enable_elections);
+    sleep(3 * SECOND).await;
+    forks[2].propose("command".into()).await.unwrap();
+    for fork in forks {
+        assert_eq!(fork.term(), cluster.group(0).term() + 1);
+        fork.shutdown().await;
+    }
     cluster.stop().await;
 }

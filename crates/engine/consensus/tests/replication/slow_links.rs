@@ -9,6 +9,7 @@ use anabranch_runtime::BlockingInPlace;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::join_all;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -53,6 +54,9 @@ async fn a_new_leader_does_not_send_the_entries_that_its_follower_has() {
         cluster.group(leader).propose(COMMAND).await.unwrap();
     }
     sleep(Duration::from_secs(1)).await;
+    // One follower lacks the last entry, so the next leader must search for the end of its log.
+    cluster.wires.cut(replica(leader), replica(others(leader)[0]));
+    acknowledged_by(&cluster, &[leader]).await;
     *cluster.wires.appended_bytes.lock() = 0;
     others(leader).into_iter().for_each(|other| cluster.wires.cut(replica(leader), replica(other)));
     acknowledged_by(&cluster, &others(leader)).await;
@@ -112,5 +116,30 @@ async fn a_waiting_read_is_redirected_when_its_leader_is_replaced() {
     assert!(read.as_mut().now_or_never().is_none());
     acknowledged_by(&cluster, &others(leader)).await;
     assert!(matches!(read.await, Err(BarrierError::NotLeader { .. })));
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_leader_releases_its_machine_while_its_entries_are_still_in_flight() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (mut cluster, leader) = settled().await;
+    *cluster.wires.byte_time.lock() = Duration::from_millis(1);
+    assert!(cluster.group(leader).propose(COMMAND).now_or_never().is_none());
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(Arc::strong_count(&cluster.disks[leader].shown), 2);
+
+    cluster.kill(leader).await;
+    sleep(Duration::from_millis(1)).await;
+    assert_eq!(Arc::strong_count(&cluster.disks[leader].shown), 1);
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_votes_for_its_successor_within_its_own_lease() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (mut cluster, leader) = settled().await;
+    let [next, down] = others(leader);
+    cluster.kill(down).await;
+    cluster.group(leader).transfer_leader(replica(next), Duration::from_millis(100)).await.unwrap();
     cluster.stop().await;
 }
