@@ -112,7 +112,7 @@ impl MachineAdapter {
             anabranch_runtime::blocking(move || machine.lock().apply(entries)).await.map_err(io::Error::other)?
         };
         let outcomes = outcomes.map_err(machine_failed)?;
-        metrics::applied(started.elapsed());
+        metrics::apply_seconds().record(started.elapsed());
         assert_eq!(outcomes.len(), responders.len(), "a machine returns one outcome per entry");
         for (responder, outcome) in responders.into_iter().zip(outcomes) {
             if let Some(responder) = responder {
@@ -245,7 +245,7 @@ impl RaftSnapshotBuilder<RaftTypes> for Flush {
         };
         let started = Instant::now();
         let flushed = anabranch_runtime::blocking(job).await.map_err(io::Error::other)?.map_err(machine_failed)?;
-        metrics::flushed(started.elapsed());
+        metrics::flush_seconds().record(started.elapsed());
         let reported = match &self.outgoing {
             Some(outgoing) => outgoing.reportable(flushed),
             None => flushed,

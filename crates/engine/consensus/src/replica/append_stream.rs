@@ -95,8 +95,8 @@ async fn request(group: &Group, message: Bytes) -> Result<AppendEntriesRequest<R
     if commands().next().is_none() {
         return Ok(request);
     }
-    let bytes = commands().sum();
-    crate::metrics::entries_received(bytes);
+    let bytes: usize = commands().sum();
+    crate::metrics::entry_received_bytes().increment(bytes as u64);
     let admission = group.admit_replicated(bytes).await.map_err(stopped)?;
     for entry in &mut request.entries {
         if let EntryPayload::Normal(command) = &mut entry.payload {

@@ -17,6 +17,7 @@ use crate::metrics;
 use crate::raft_types::{RaftMembership, RaftStoredMembership, RaftVote};
 use crate::transport::{Peer, Transport, TransportError};
 use anabranch_runtime::OnFailure;
+use anabranch_telemetry::GaugeGuard;
 use anabranch_types::{GroupId, ReplicaId};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::{Snapshot, SnapshotMeta};
@@ -281,7 +282,7 @@ async fn pull_and_install(
     };
     let mut staged = incoming.staged.lock().await;
     *staged = Some(offer.id.last.index);
-    let _counted = metrics::Incoming::begin();
+    let _counted = GaugeGuard::enter(metrics::snapshots_incoming());
     pull.runs.store(true, Ordering::Relaxed);
     let peer = Peer { group: incoming.group, replica: offer.id.origin, node: offer.node };
     tracing::info!(snapshot = %offer.id, from = %peer, bytes = offer.total_bytes, "pulling a snapshot");
@@ -309,7 +310,8 @@ async fn pull_and_install(
     let vote = *pull.vote.lock();
     let vote = install(group, vote, manifest, &puller.staging).await?;
     *incoming.installed.lock() = Some((offer.id.last.index, puller.rate_doublings));
-    metrics::snapshot_installed(reused_bytes);
+    metrics::snapshot_reused_bytes().increment(reused_bytes);
+    metrics::snapshots_installed().increment(1);
     let staging = puller.staging.clone();
     anabranch_runtime::blocking(move || staging.remove()).await.map_err(io::Error::other)??;
     *staged = None;

@@ -189,7 +189,7 @@ impl Outgoing {
         let kept = Arc::new(created);
         let replaced = self.kept.lock().insert(format, Arc::clone(&kept));
         remove(replaced).await;
-        metrics::snapshot_created();
+        metrics::snapshots_created().increment(1);
         tracing::info!(
             group = %self.group,
             snapshot = %kept.copy.id,
@@ -243,7 +243,7 @@ impl Outgoing {
         *kept.copy.used.lock() = Instant::now();
         let page = read_page(fetch.request).map_err(|error| error.0)?;
         self.catch_up.lock().advance();
-        metrics::snapshot_sent(page.len());
+        metrics::snapshot_sent_bytes().increment(page.len() as u64);
         Ok(page)
     }
 
@@ -254,7 +254,7 @@ impl Outgoing {
         if matches!(fetch.part, Part::File(_)) {
             self.catch_up.lock().advance();
         }
-        metrics::snapshot_sent(piece.len());
+        metrics::snapshot_sent_bytes().increment(piece.len() as u64);
         Ok(piece)
     }
 

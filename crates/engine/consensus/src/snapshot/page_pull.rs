@@ -79,7 +79,7 @@ impl Puller {
     async fn page(&self, request: Bytes) -> Result<Bytes, PullError> {
         let request = page_fetch(self.envelope(), &PageFetch { id: self.offer.id, request });
         let page = self.fetch_verified(request, decode_page_response).await?;
-        metrics::snapshot_received(page.len());
+        metrics::snapshot_received_bytes().increment(page.len() as u64);
         self.throttle(page.len() as u64).await?;
         Ok(page)
     }

@@ -165,7 +165,7 @@ impl Puller {
             // Not cancellable, so that no write is still running after the pull ends.
             blocking(move || out.write_all_at(&content, offset)).await?;
             space.fill(bytes as u64);
-            metrics::snapshot_received(bytes);
+            metrics::snapshot_received_bytes().increment(bytes as u64);
             self.set_progress(self.bytes.load(Ordering::Relaxed) + bytes as u64, logged_at);
         }
         blocking(move || File::sync_all(&out)).await
@@ -221,7 +221,7 @@ impl Puller {
                     if let Some(content) = verify(response)? {
                         return Ok(content);
                     }
-                    metrics::snapshot_piece_rejected();
+                    metrics::snapshot_pieces_rejected().increment(1);
                     tracing::warn!(snapshot = %self.offer.id, from = %peer, "a snapshot piece failed verification");
                     PullError::Corrupt
                 }
