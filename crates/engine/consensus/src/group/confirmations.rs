@@ -4,6 +4,7 @@
 //! (`network/heartbeats.rs`), and does not see the heartbeats of reads. This module credits each response to its own
 //! request.
 
+use anabranch_types::is_majority;
 use openraft::Membership;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -92,8 +93,7 @@ impl Confirmations {
             let heard = newest.get(voter).is_some_and(|sent| sent.term == term && sent.reads >= read);
             *voter == this || heard
         };
-        let mut majorities = members.get_joint_config().iter();
-        majorities.all(|voters| 2 * voters.iter().filter(|voter| follows(voter)).count() > voters.len())
+        members.get_joint_config().iter().all(|voters| is_majority(voters, |voter| follows(voter)))
     }
 }
 

@@ -254,12 +254,7 @@ async fn pull_in_turn(incoming: Arc<Incoming>, group: Group, end: OutcomeGuard, 
     if matches!(outcome, Err(PullError::DiskFull { .. })) {
         pull.runs.store(false, Ordering::Relaxed);
         let shared = &incoming.snapshots.0;
-        let stopping = shared.env.tasks.stopping();
-        tokio::select! {
-            () = pull.cancel.cancelled() => {}
-            () = stopping.cancelled() => {}
-            () = shared.env.sleep(shared.options.offer_every * OFFERS_WITHOUT_SPACE) => {}
-        }
+        pull.cancel.run_until_cancelled(shared.env.after(shared.options.offer_every * OFFERS_WITHOUT_SPACE)).await;
     }
     pull.outcome.send_replace(Some(outcome));
 }
@@ -271,15 +266,11 @@ async fn pull_and_install(
     offer: Offer,
 ) -> Result<RaftVote, PullError> {
     let snapshots = &incoming.snapshots;
-    let stopping = snapshots.0.env.tasks.stopping();
     // The catalog is small, and a node needs it before any records.
     let permits = u32::from(incoming.group != GroupId::METADATA);
     let turn = Arc::clone(&snapshots.0.incoming).acquire_many_owned(permits);
-    let _turn = tokio::select! {
-        turn = turn => turn.expect("the semaphore is never closed"),
-        () = pull.cancel.cancelled() => return Err(PullError::NotWanted),
-        () = stopping.cancelled() => return Err(PullError::NotWanted),
-    };
+    let turn = snapshots.0.env.tasks.until_stopped(pull.cancel.run_until_cancelled(turn)).await;
+    let _turn = turn.flatten().ok_or(PullError::NotWanted)?.expect("the semaphore is never closed");
     let mut staged = incoming.staged.lock().await;
     *staged = Some(offer.id.last.index);
     let _counted = GaugeGuard::enter(metrics::snapshots_incoming());
@@ -299,7 +290,7 @@ async fn pull_and_install(
         rate_doublings: incoming.rate_doublings(group.status().applied_index),
     };
     let stop = async {
-        stopping.cancelled().await;
+        snapshots.0.env.tasks.stopping().cancelled().await;
         pull.cancel.cancel();
         std::future::pending().await
     };

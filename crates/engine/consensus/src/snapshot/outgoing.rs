@@ -267,13 +267,11 @@ impl Outgoing {
 /// Removes `kept` and its hold on the log once it is no longer needed.
 async fn keep(outgoing: Arc<Outgoing>, kept: Arc<KeptCopy>, format: Format) {
     let env = &outgoing.snapshots.0.env;
-    let (stopping, idle_max) = (env.tasks.stopping(), outgoing.snapshots.0.options.idle_max);
+    let idle_max = outgoing.snapshots.0.options.idle_max;
     let look_every = (idle_max / 8).clamp(Duration::from_millis(10), Duration::from_secs(5));
     while outgoing.keeps(&kept) && outgoing.is_wanted(&kept.copy, Instant::now()) {
-        tokio::select! {
-            () = stopping.cancelled() => break,
-            () = outgoing.stopped.cancelled() => break,
-            () = env.sleep(look_every) => {}
+        if outgoing.stopped.run_until_cancelled(env.after(look_every)).await != Some(true) {
+            break;
         }
     }
     let ended = {
