@@ -162,7 +162,7 @@ fn log_crashes(workspace: &Workspace) -> anyhow::Result<()> {
     let mut cargo = Builder::new(workspace, Profile::Optimised).cargo();
     cargo.env("ANABRANCH_LOG_SEEDS", "10000");
     cargo.args(["test", "--profile", "optimised", "--package", "anabranch-walog"]);
-    workspace::run(cargo.args(["--test", "crashes", "--", "--nocapture"]))
+    workspace::run(cargo.args(["--test", "log", "--", "crashes::", "--nocapture"]))
 }
 
 /// Runs one file of `tests/aws` against the release binary. `variables` set its size.

@@ -1,6 +1,8 @@
-//! The log on a real file system. This file holds the shared helpers.
+//! The log on a real file system, and in `crashes` on a simulated one. This file holds the shared helpers.
 
 mod corruption;
+mod crash_harness;
+mod crashes;
 mod disk_failures;
 mod holes;
 mod requests;

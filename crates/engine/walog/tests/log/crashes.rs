@@ -5,10 +5,8 @@
 //! prints its seed.
 #![allow(clippy::print_stdout, reason = "the test prints its fault counts")]
 
-mod crash_harness;
-
+use crate::crash_harness::{Kind, Problem, Report, run_seed};
 use anabranch_walog::Bug;
-use crash_harness::{Kind, Problem, Report, run_seed};
 
 /// A planted bug must be found within this many seeds.
 const SEEDS_FOR_A_BUG: u64 = 200;
