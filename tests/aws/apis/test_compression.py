@@ -13,6 +13,7 @@ import pytest
 import reading
 from cluster import wait_until
 from data_commands import Commands
+from tiered import metric
 
 pb = importlib.import_module("anabranch.v1.records_pb2")
 rpc = importlib.import_module("anabranch.v1.records_pb2_grpc")
@@ -89,6 +90,14 @@ def a_large_call_is_compressed_chunk_by_chunk_and_keeps_its_order(node, client, 
     with grpc.insecure_channel(node.api.removeprefix("http://")) as channel:
         chunks = rpc.RecordsStub(channel).GetRecords(request, metadata=ZSTD).packed.chunks
     assert _versions(*chunks) == [COMPRESSED, PLAIN, COMPRESSED] * 3
+
+
+def one_counter_has_the_plain_bytes_of_puts_and_another_their_bytes_in_the_log(start_node):
+    api = start_node("--no-limits", "--stream=orders:1").api
+    _put(api, "orders")
+    plain = sum(len("k") + len(event) for event in EVENTS)
+    assert metric(api, "anabranch_storage_put_plain_bytes_total") == plain
+    assert 0 < metric(api, "anabranch_storage_put_bytes_total") < plain / 2
 
 
 def the_rust_client_and_a_queue_expand_the_chunks(start_node):

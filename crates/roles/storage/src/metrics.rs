@@ -7,6 +7,8 @@ anabranch_telemetry::declare_metrics! {
     counter put_entries = "anabranch_storage_put_entries_total",
         "put commands applied; one command may hold several calls";
     counter put_bytes = "anabranch_storage_put_bytes_total", "bytes of put commands that were applied";
+    counter put_plain_bytes = "anabranch_storage_put_plain_bytes_total",
+        "data and key bytes in put commands that were applied, before compression";
     counter records_stored = "anabranch_storage_records_stored_total", "records acknowledged";
     counter records_rejected(reason) = "anabranch_storage_records_refused_total", "records not written, by reason";
     counter records_deduplicated = "anabranch_storage_records_deduplicated_total",

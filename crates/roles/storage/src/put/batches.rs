@@ -317,6 +317,7 @@ async fn propose_entry(
     let command = admission::pack(host, puts.iter().map(|put| put.as_ref()));
     let count = puts.len();
     let bytes = command.len();
+    let plain_bytes = puts.iter().map(|put| put.bytes()).sum();
     // The command holds a copy, so the callers can free their records.
     drop(puts);
 
@@ -329,6 +330,7 @@ async fn propose_entry(
     }
     metrics::put_entries().increment(1);
     metrics::put_bytes().increment(bytes as u64);
+    metrics::put_plain_bytes().increment(plain_bytes);
 
     let outcomes = decode_put_outcome(&proposed.outcome).map_err(corrupt)?;
     if outcomes.len() != count {
