@@ -31,6 +31,9 @@ WATCHED = "s0"
 SMALL = [f"s{nth}" for nth in range(24)]
 # The shards of each stream, the streams that take turns, and the most that one of 12 nodes may lead.
 LOADS = {"large": (48, [WATCHED], 1.3), "small": (4, SMALL, 1.3), "skewed": (4, SMALL + ["s0", "s6"] * 10, 1.6)}
+# Twelve nodes share one machine, so the other loads get a longer election timeout.
+DEFAULT_TIMING_LOAD = "large"
+LONG_ELECTION_TIMEOUT_MS = 3_000
 STORED_MIB = 288
 WRITERS = 4
 CALLS_PER_SECOND = 8
@@ -52,8 +55,9 @@ def _busiest(values):
 
 
 class _Run(ExitStack):
-    def __init__(self, cluster, turns):
+    def __init__(self, cluster, turns, has_default_timing):
         super().__init__()
+        self.timing = "" if has_default_timing else f", election_timeout_ms = {LONG_ELECTION_TIMEOUT_MS}"
         self.cluster = cluster
         self.turns = itertools.cycle(random.Random(1).sample(turns, len(turns)))
         self.numbers = itertools.count()
@@ -94,7 +98,7 @@ class _Run(ExitStack):
         self.loops = [*self.writers, pool.submit(self.work), pool.submit(self.work)]
 
     def add_nodes(self, count):
-        """They share one machine, so they get less memory and more time than by default."""
+        """They share one machine, so they get less memory than by default."""
         cluster = self.cluster
         for _ in range(count):
             data = cluster.directory / f"node-{len(cluster.nodes) + 1}"
@@ -107,7 +111,7 @@ data_dir = "{data}"
 listen = "{free_address()}"
 limits = "off"
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
-cluster = {{ peer_listen = "{peer}", {origin}, election_timeout_ms = 3000 }}
+cluster = {{ peer_listen = "{peer}", {origin}{self.timing} }}
 channels = {{ buckets = ["lake"], endpoint = "{endpoint}", access_key = "STOREKEY", secret_key = "store-secret" }}
 memory = {{ budget_bytes = {384 << 20} }}
 """)
@@ -248,7 +252,7 @@ def added_nodes_take_an_even_share_and_every_record_is_read_once(make_cluster, t
         monkeypatch.setenv(name, value)
     KCL.build()
     shards, turns, led_max = LOADS[load]
-    with _Run(make_cluster(), turns) as run:
+    with _Run(make_cluster(), turns, load == DEFAULT_TIMING_LOAD) as run:
         run.start(shards, tmp_path)
         sizes = [(run.double(), max(led_max, 1.5)), (run.double(), led_max)]
         run.shrink()

@@ -63,7 +63,7 @@ listen = "{free_address()}"
 limits = "off"
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
 log = {{ segment_bytes = {48 << 20}, quota_bytes = {64 << 20} }}
-cluster = {{ peer_listen = "{peer}", {origin}, election_timeout_ms = 3000 }}
+cluster = {{ peer_listen = "{peer}", {origin} }}
 channels = {{ buckets = ["lake"], endpoint = "{lake.variables["ANABRANCH_S3_ENDPOINT"]}", {keys} }}
 tier = {{ location = "s3://{seaweed.BUCKET}/tier", endpoint = "{tier.endpoint}", {keys} }}
 """)
