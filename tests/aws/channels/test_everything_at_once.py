@@ -36,7 +36,7 @@ SEED = int(os.environ.get("ANABRANCH_SEED", "1"))
 STREAMS = ("orders", "clicks")
 QUEUES_PER_STREAM = 50
 # They visit the queues in turn, so the load follows the speed of the machine.
-WORKERS_PER_STREAM = 2
+SHARED_WORKERS_PER_STREAM = 2
 # The records of each stream that are 25 hours old.
 OLD = 200
 # What the one queue of each stream that has no worker does with them.
@@ -116,8 +116,8 @@ class _Run(ExitStack):
         self.mirror = self.programs.spawn([binary(), *mirror.arguments("run")])
         self.trigger = self.programs.start(self.endpoint.option, "--from=start")
 
-    def start_clients(self):
-        self.pool = self.enter_context(ThreadPoolExecutor(20))
+    def start_clients(self, workers):
+        self.pool = self.enter_context(ThreadPoolExecutor(200))
         self.callback(self.ended.set)
         self.callback(self.writing_ended.set)
         self.repeat(self.respond, 0.05, self.ended)
@@ -127,9 +127,14 @@ class _Run(ExitStack):
         for name, source in self.sources.items():
             names = [f"{name}-{nth}" for nth in range(1, QUEUES_PER_STREAM)]
             arns = [copy.copy(source).create("TRIM_HORIZON", receives=0, name=own).arn for own in names]
-            queues = itertools.cycle([(arn, self.received[name][arn]) for arn in arns])
-            for _ in range(WORKERS_PER_STREAM):
-                self.repeat(partial(self.work, name, queues), 0.05, self.ended)
+            queues = [(arn, self.received[name][arn]) for arn in arns]
+            if workers == "per_queue":
+                for queue in queues:
+                    self.repeat(partial(self.receive, source.grpc, *queue, limit=150, wait_seconds=2), 4, self.ended)
+            else:
+                turns = itertools.cycle(queues)
+                for _ in range(SHARED_WORKERS_PER_STREAM):
+                    self.repeat(partial(self.work, name, turns), 0.05, self.ended)
             write = partial(self.write, name, random.Random(f"{SEED} {name}"), itertools.count(OLD + 1))
             self.writers.append(self.repeat(write, 0.5, self.writing_ended))
 
@@ -175,11 +180,11 @@ class _Run(ExitStack):
         # A receive has the records of only one replication group.
         for _ in range(self.cluster.groups):
             if not due <= received:
-                self.receive(self.sources[name].grpc, arn, received)
+                self.receive(self.sources[name].grpc, arn, received, limit=1_000, wait_seconds=1)
 
-    def receive(self, stub, arn, received):
+    def receive(self, stub, arn, received, limit, wait_seconds):
         request = pb.ReceiveQueueRecordsRequest(
-            queue_arn=arn, limit=1_000, wait={"seconds": 1}, visibility_timeout={"seconds": 10}
+            queue_arn=arn, limit=limit, wait={"seconds": wait_seconds}, visibility_timeout={"seconds": 10}
         )
         try:
             records = stub.ReceiveQueueRecords(request, timeout=SECONDS_MAX).records
@@ -275,7 +280,8 @@ class _Run(ExitStack):
 
 
 @pytest.mark.alone
-def every_record_is_accounted_for_at_every_destination(make_cluster, start_node, tmp_path, monkeypatch):
+@pytest.mark.parametrize("workers", ["shared", "per_queue"])
+def every_record_is_accounted_for_at_every_destination(make_cluster, start_node, tmp_path, monkeypatch, workers):
     print(f"ANABRANCH_SEED={SEED}")
     cluster = make_cluster()
     with _Run(cluster, tmp_path) as run:
@@ -283,10 +289,10 @@ def every_record_is_accounted_for_at_every_destination(make_cluster, start_node,
         run.neglect_queues()
         run.start_channels()
         run.start_programs(start_node("--no-limits").api)
-        run.start_clients()
+        run.start_clients(workers)
         changes = [run.expire, run.change_distribution, run.change_distribution]
         changes += [partial(run.rotate_key, key) for key in ("first", "second")]
-        changes += [partial(run.reshard, "orders", 6), partial(run.reshard, "clicks", 9)]
+        changes += [partial(run.reshard, "orders", 6), partial(run.reshard, "clicks", 12)]
         changes += [partial(run.kill, node) for node in (2, 3)]
         random.Random(SEED).shuffle(changes)
         for change in changes:
