@@ -22,16 +22,10 @@ def wait_for_verdicts(api: str) -> None:
 
 
 def split(api: str, group: int) -> int:
-    """Returns the new group. On a busy machine, a time limit or an election can cancel an attempt."""
+    """Returns the new group. The first attempt must succeed."""
     before = group_ids(api)
-
-    def is_done() -> bool:
-        done = operators.ask(api, "group", "split", str(group))
-        assert done.returncode == 0 or "was cancelled" in done.stderr, done.stderr
-        print(done.stderr, end="")
-        return bool(done.returncode == 0)
-
-    wait_until(is_done, f"a split of group {group}")
+    done = operators.ask(api, "group", "split", str(group))
+    assert done.returncode == 0, done.stderr
     [child] = group_ids(api) - before
     return child
 
