@@ -17,6 +17,7 @@ use crate::prune::{Garbage, is_pinned};
 use crate::repository::MANIFESTS;
 use crate::upload::Upload;
 use anabranch_types::StreamUid;
+use futures::future::LocalBoxFuture;
 use std::convert::Infallible;
 use std::time::Duration;
 use succession::{Backup, New, Old};
@@ -91,40 +92,42 @@ impl Job<'_> {
     ///
     /// # Errors
     /// [`BackupError`] of the first backup, or [`BackupError::NotOwner`].
-    pub async fn create_every(
-        &self,
-        node: &dyn Node,
+    pub fn create_every<'a>(
+        &'a self,
+        node: &'a dyn Node,
         interval: Duration,
         mut options: CreateOptions,
-        done: &dyn Fn(&Created),
-    ) -> Result<Infallible, BackupError> {
-        let mut previous = None;
-        let mut has_succeeded = false;
-        let mut series = Series::default();
-        loop {
-            let started = self.env.clock.monotonic();
-            self.postpone_progress();
-            let round = async |lock: &Lock<'_>| {
-                let (created, mut newest) = self.round(node, lock, previous.take(), &mut series, options).await?;
-                done(&created);
-                // The rest can wait, so that a merge does not delay the next backup.
-                self.delete_objects(lock, &mut newest.garbage, started + interval / 2).await?;
-                Ok(newest)
-            };
-            match self.locked(round).await {
-                Ok(newest) => {
-                    previous = Some(newest);
-                    has_succeeded = true;
-                    options.take_over = false;
+        done: &'a dyn Fn(&Created),
+    ) -> LocalBoxFuture<'a, Result<Infallible, BackupError>> {
+        Box::pin(async move {
+            let mut previous = None;
+            let mut has_succeeded = false;
+            let mut series = Series::default();
+            loop {
+                let started = self.env.clock.monotonic();
+                self.postpone_progress();
+                let round = async |lock: &Lock<'_>| {
+                    let (created, mut newest) = self.round(node, lock, previous.take(), &mut series, options).await?;
+                    done(&created);
+                    // The rest can wait, so that a merge does not delay the next backup.
+                    self.delete_objects(lock, &mut newest.garbage, started + interval / 2).await?;
+                    Ok(newest)
+                };
+                match self.locked(round).await {
+                    Ok(newest) => {
+                        previous = Some(newest);
+                        has_succeeded = true;
+                        options.take_over = false;
+                    }
+                    Err(error @ BackupError::NotOwner(_)) => return Err(error),
+                    Err(error) if !has_succeeded => return Err(error),
+                    Err(error) => (self.report)(&format!("ERROR: backup failed, and will be tried again: {error}")),
                 }
-                Err(error @ BackupError::NotOwner(_)) => return Err(error),
-                Err(error) if !has_succeeded => return Err(error),
-                Err(error) => (self.report)(&format!("ERROR: backup failed, and will be tried again: {error}")),
+                // Always pause, so that other commands can get the lock.
+                let left = (started + interval).saturating_sub(self.env.clock.monotonic());
+                self.env.sleep(left.max(interval / 5)).await;
             }
-            // Always pause, so that other commands can get the lock.
-            let left = (started + interval).saturating_sub(self.env.clock.monotonic());
-            self.env.sleep(left.max(interval / 5)).await;
-        }
+        })
     }
 
     async fn round(

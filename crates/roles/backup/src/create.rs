@@ -17,6 +17,7 @@ use anabranch_cluster::pack;
 use anabranch_coordination::Snapshot;
 use anabranch_types::{Counter, Timestamp};
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -64,8 +65,12 @@ impl Job<'_> {
     ///
     /// # Errors
     /// [`BackupError`]. The next run continues with most of what this one uploaded.
-    pub async fn create(&self, node: &dyn Node, options: CreateOptions) -> Result<Created, BackupError> {
-        self.locked(async |lock| {
+    pub fn create<'a>(
+        &'a self,
+        node: &'a dyn Node,
+        options: CreateOptions,
+    ) -> LocalBoxFuture<'a, Result<Created, BackupError>> {
+        Box::pin(self.locked(async move |lock| {
             let start = self.start(node, lock).await?;
             let has_pinned = self.pin_before_recovery(&start).await?;
             let base = self.base(&start, options).await?;
@@ -90,8 +95,7 @@ impl Job<'_> {
                 created.deleted = deleted;
             }
             Ok(created)
-        })
-        .await
+        }))
     }
 
     /// Keeps the cluster's previous backup, which has the only copy of records that the cluster has lost.

@@ -3,6 +3,8 @@
 //! A command runs a [`Job`], which moves data between a [`Repository`] and one node. That node's [`BackupService`]
 //! forwards each call to the leader of the group concerned. Nodes never connect to the repository.
 //!
+//! The public functions return boxed futures, because every crate that awaits an unboxed one compiles it again.
+//!
 //! Start with `create.rs` and `restore.rs`. The objects are described in docs/internals/formats/backup.md.
 
 mod call;

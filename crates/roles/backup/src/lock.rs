@@ -9,6 +9,7 @@ use crate::error::{BackupError, failed};
 use crate::job::Job;
 use crate::repository::{Listing, Repository};
 use anabranch_types::Timestamp;
+use futures::future::LocalBoxFuture;
 use futures::future::{Either, select};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -114,12 +115,14 @@ impl Job<'_> {
     }
 
     /// Releases the lock of a command whose future was dropped. If the store fails, the lock expires instead.
-    pub async fn unlock(&self) {
-        if let Some(name) = self.lock_token.get().map(name_of) {
-            let _expires = self.repository.delete(&format!("{name}{ALIVE}")).await;
-            let _expires = self.repository.delete(&name).await;
-            self.lock_token.set(None);
-        }
+    pub fn unlock(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(name) = self.lock_token.get().map(name_of) {
+                let _expires = self.repository.delete(&format!("{name}{ALIVE}")).await;
+                let _expires = self.repository.delete(&name).await;
+                self.lock_token.set(None);
+            }
+        })
     }
 
     async fn acquire(&self) -> Result<Lock<'_>, BackupError> {

@@ -8,6 +8,7 @@ use crate::manifest::uploader_of;
 use crate::repository::{CORRUPT, MANIFESTS, OBJECTS, PIN, SKIPPED};
 use anabranch_runtime::PROVEN_AFTER;
 use anabranch_types::{ClusterId, Timestamp};
+use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,8 +58,8 @@ impl Job<'_> {
     ///
     /// # Errors
     /// [`BackupError`]. An interrupted run leaves every remaining backup whole.
-    pub async fn prune(&self, options: &PruneOptions) -> Result<Pruned, BackupError> {
-        self.locked(async |lock| {
+    pub fn prune<'a>(&'a self, options: &'a PruneOptions) -> LocalBoxFuture<'a, Result<Pruned, BackupError>> {
+        Box::pin(self.locked(async move |lock| {
             let mut inventory = Inventory::default();
             inventory.refresh(self).await?;
             let ids: Vec<String> = inventory.owners.keys().cloned().collect();
@@ -68,8 +69,7 @@ impl Job<'_> {
             let (deleted_objects, deleted_bytes) = (garbage.len() as u64, garbage.values().sum());
             self.delete_objects(lock, &mut garbage, Duration::MAX).await?;
             Ok(Pruned { deleted, deleted_objects, deleted_bytes })
-        })
-        .await
+        }))
     }
 
     /// Deletes the manifests of the cluster's backups that `keep` does not keep. Returns their ids.

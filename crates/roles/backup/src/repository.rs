@@ -7,6 +7,7 @@ use anabranch_s3::{Clients, Location, LocationError, S3Options};
 use anabranch_types::{StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::TryStreamExt;
+use futures::future::LocalBoxFuture;
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload};
 use serde::Serialize;
@@ -72,16 +73,18 @@ impl Repository {
     ///
     /// # Errors
     /// [`BackupError::Store`] if they cannot be listed.
-    pub async fn summaries(&self) -> Result<Vec<Result<Summary, BackupError>>, BackupError> {
-        let mut summaries = Vec::new();
-        for id in self.ids().await? {
-            match self.manifest(&id).await {
-                // It was pruned after the listing.
-                Err(BackupError::Object { fault: Fault::Missing, .. }) => {}
-                manifest => summaries.push(manifest.map(|manifest| manifest.summary())),
+    pub fn summaries(&self) -> LocalBoxFuture<'_, Result<Vec<Result<Summary, BackupError>>, BackupError>> {
+        Box::pin(async move {
+            let mut summaries = Vec::new();
+            for id in self.ids().await? {
+                match self.manifest(&id).await {
+                    // It was pruned after the listing.
+                    Err(BackupError::Object { fault: Fault::Missing, .. }) => {}
+                    manifest => summaries.push(manifest.map(|manifest| manifest.summary())),
+                }
             }
-        }
-        Ok(summaries)
+            Ok(summaries)
+        })
     }
 
     /// The ids of the backups, oldest first.

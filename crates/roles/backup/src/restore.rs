@@ -19,6 +19,7 @@ use crate::repository::{PIN, SKIPPED};
 use anabranch_catalog::{Image, RESTORE_REMEDY};
 use anabranch_coordination::encode;
 use anabranch_types::{StreamMode, StreamUid};
+use futures::future::LocalBoxFuture;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -95,34 +96,40 @@ impl Job<'_> {
     /// # Errors
     /// [`BackupError`]. Once the restore has begun, the cluster hides what it restores until a run succeeds or
     /// [`cancel_restore`] undoes it.
-    pub async fn restore(&self, node: &dyn Node, options: &RestoreOptions) -> Result<Restored, BackupError> {
-        let target = Target::of(node).await?;
-        if !options.streams.is_empty() {
-            target.check_level("--stream")?;
-        }
-        let id = self.choose_and_pin(&target, options).await?;
-        let pin = pin_of(&id, &target, options);
-        let mut skipped = self.skipped(&target, &pin).await?;
-        if !skipped.segments.is_empty() && !options.allow_gaps {
-            let remedy = "continue with --allow-gaps, or start over after `anabranch backup cancel-restore`";
-            return failed(format!("an earlier run has skipped records: {remedy}"));
-        }
-        let tier = TierReader::through(node);
-        let prepared = self.prepare(node, &tier, &target, &id, options).await;
-        let has_begun = target.pending().is_some() || prepared.is_ok();
-        let result = async { self.run((node, &target), &tier, prepared?, options, &mut skipped).await }.await;
-        if has_begun && result.as_ref().is_err_and(|error| !matches!(error, BackupError::RestoreEnded(_))) {
-            (self.report)(&format!("the restore is unfinished: {RESTORE_REMEDY}"));
-            return result;
-        }
-        if !skipped.segments.is_empty() {
-            let _stale = self.repository.delete(&skipped.name).await;
-        }
-        // The next restore may have the same pin.
-        if result.is_ok() || !has_begun {
-            let _expires = self.repository.delete(&pin).await;
-        }
-        result
+    pub fn restore<'a>(
+        &'a self,
+        node: &'a dyn Node,
+        options: &'a RestoreOptions,
+    ) -> LocalBoxFuture<'a, Result<Restored, BackupError>> {
+        Box::pin(async move {
+            let target = Target::of(node).await?;
+            if !options.streams.is_empty() {
+                target.check_level("--stream")?;
+            }
+            let id = self.choose_and_pin(&target, options).await?;
+            let pin = pin_of(&id, &target, options);
+            let mut skipped = self.skipped(&target, &pin).await?;
+            if !skipped.segments.is_empty() && !options.allow_gaps {
+                let remedy = "continue with --allow-gaps, or start over after `anabranch backup cancel-restore`";
+                return failed(format!("an earlier run has skipped records: {remedy}"));
+            }
+            let tier = TierReader::through(node);
+            let prepared = self.prepare(node, &tier, &target, &id, options).await;
+            let has_begun = target.pending().is_some() || prepared.is_ok();
+            let result = async { self.run((node, &target), &tier, prepared?, options, &mut skipped).await }.await;
+            if has_begun && result.as_ref().is_err_and(|error| !matches!(error, BackupError::RestoreEnded(_))) {
+                (self.report)(&format!("the restore is unfinished: {RESTORE_REMEDY}"));
+                return result;
+            }
+            if !skipped.segments.is_empty() {
+                let _stale = self.repository.delete(&skipped.name).await;
+            }
+            // The next restore may have the same pin.
+            if result.is_ok() || !has_begun {
+                let _expires = self.repository.delete(&pin).await;
+            }
+            result
+        })
     }
 
     /// Returns the backup's id.

@@ -25,6 +25,7 @@ use crate::manifest::{Manifest, State};
 use crate::upload::Upload;
 use anabranch_catalog::Image;
 use anabranch_types::{AccountId, ClusterId, MapVersion, ShardId, StreamUid, Timestamp};
+use futures::future::LocalBoxFuture;
 use records::Reader;
 use restored::Inherited;
 use serde::{Deserialize, Serialize};
@@ -63,8 +64,12 @@ impl Job<'_> {
     ///
     /// # Errors
     /// [`BackupError`]. Data that cannot be read is not an error, and is listed in the result.
-    pub async fn salvage(&self, survivors: &Survivors, take_over: bool) -> Result<Salvaged, BackupError> {
-        self.locked(async |lock| {
+    pub fn salvage<'a>(
+        &'a self,
+        survivors: &'a Survivors,
+        take_over: bool,
+    ) -> LocalBoxFuture<'a, Result<Salvaged, BackupError>> {
+        Box::pin(self.locked(async move |lock| {
             let mut start = self.begin(lock).await?;
             let restored_from = survivors.catalog.restore().map(|restore| restore.backup.clone());
             let (id, generation) = (survivors.cluster.0, survivors.generation());
@@ -94,8 +99,7 @@ impl Job<'_> {
             let mut upload = Upload::new(self, &reader, &start, records);
             upload.refers_to_tier = survivors.refers_to_tier;
             upload.salvage(lock, &reader, (base, inherited), problems).await
-        })
-        .await
+        }))
     }
 
     /// A plain restore takes the newest backup, and a salvage is older than the backups of a restored cluster.

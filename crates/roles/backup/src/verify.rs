@@ -10,6 +10,7 @@ use anabranch_cluster::pack;
 use anabranch_shard::StoredChunk;
 use anabranch_types::StreamUid;
 use futures::StreamExt;
+use futures::future::LocalBoxFuture;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -67,26 +68,28 @@ impl Job<'_> {
     ///
     /// # Errors
     /// [`BackupError`] if the store fails or has no such backup. Corruption is not an error.
-    pub async fn verify(&self, id: Option<&str>) -> Result<Verified, BackupError> {
-        let mut ids = self.repository.ids().await?;
-        self.repository.find(&ids, id)?;
-        ids.retain(|known| id.is_none_or(|id| id == known));
-        let (verified, segments, names, corrupt, holes) = Default::default();
-        let mut all = Verification { job: self, verified, segments, names, corrupt, holes };
-        // Newest first: the holes must fit the backup that the next one builds on.
-        for id in ids.iter().rev() {
-            all.backup(id).await?;
-        }
-        let Verification { mut verified, segments, corrupt, holes, .. } = all;
-        verified.intact.reverse();
-        verified.corrupt = corrupt.into_values().collect();
-        if verified.objects == 0 && verified.corrupt.is_empty() {
-            return failed("the backup was deleted before it could be read: run the command again");
-        }
-        if let Err(error) = self.record_corrupt(holes, |name| segments.get(name).is_some_and(Result::is_ok)).await {
-            self.warn(format!("cannot record the result: {error}; the next backup replaces only missing objects"));
-        }
-        Ok(verified)
+    pub fn verify<'a>(&'a self, id: Option<&'a str>) -> LocalBoxFuture<'a, Result<Verified, BackupError>> {
+        Box::pin(async move {
+            let mut ids = self.repository.ids().await?;
+            self.repository.find(&ids, id)?;
+            ids.retain(|known| id.is_none_or(|id| id == known));
+            let (verified, segments, names, corrupt, holes) = Default::default();
+            let mut all = Verification { job: self, verified, segments, names, corrupt, holes };
+            // Newest first: the holes must fit the backup that the next one builds on.
+            for id in ids.iter().rev() {
+                all.backup(id).await?;
+            }
+            let Verification { mut verified, segments, corrupt, holes, .. } = all;
+            verified.intact.reverse();
+            verified.corrupt = corrupt.into_values().collect();
+            if verified.objects == 0 && verified.corrupt.is_empty() {
+                return failed("the backup was deleted before it could be read: run the command again");
+            }
+            if let Err(error) = self.record_corrupt(holes, |name| segments.get(name).is_some_and(Result::is_ok)).await {
+                self.warn(format!("cannot record the result: {error}; the next backup replaces only missing objects"));
+            }
+            Ok(verified)
+        })
     }
 
     /// Reads every segment of `streams`, and returns the corrupt ones. The holes fit only `streams`, and are never `None`.

@@ -16,6 +16,7 @@ use anabranch_s3::{S3Options, open_tier};
 use anabranch_shard::{Target, counter_after};
 use anabranch_storage::TierObjects;
 use anabranch_types::{ClusterId, Counter, ShardId, StreamUid};
+use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -247,34 +248,39 @@ impl Job<'_> {
     ///
     /// # Errors
     /// [`BackupError`] if a store fails.
-    pub async fn verify_references(
-        &self,
-        verified: &mut Verified,
-        location: Option<(&str, &S3Options)>,
-    ) -> Result<(), BackupError> {
-        let store = location.map(|(text, s3)| open_tier(text, s3, false)).transpose().map_err(unusable)?;
-        // Every referenced row names its own clusters.
-        let tier = store.map(|store| TierReader::new(Access::Store(TierObjects::new(Arc::new(store), ClusterId(0)))));
-        if tier.is_some() && !verified.referring.is_empty() {
-            self.warn("the objects in the tier are checked by their headers: `anabranch tier verify` reads them whole");
-        }
-        for id in &verified.referring {
-            let Some(tier) = &tier else {
-                self.warn("backups refer to the tier, which was not checked: pass --tier LOCATION");
-                break;
-            };
-            let read = async {
-                let manifest = self.repository.manifest(id).await?;
-                self.repository.state(&manifest).await.map(|state| (manifest, state))
-            };
-            let Ok((manifest, state)) = survivable(read.await)? else { continue };
-            let Surviving { missing, .. } = self.surviving(tier, (&manifest, &state), Duration::ZERO).await?;
-            if !missing.is_empty() {
-                verified.missing.entry(id.clone()).or_default().extend(missing);
-                verified.intact.retain(|intact| intact != id);
+    pub fn verify_references<'a>(
+        &'a self,
+        verified: &'a mut Verified,
+        location: Option<(&'a str, &'a S3Options)>,
+    ) -> LocalBoxFuture<'a, Result<(), BackupError>> {
+        Box::pin(async move {
+            let store = location.map(|(text, s3)| open_tier(text, s3, false)).transpose().map_err(unusable)?;
+            // Every referenced row names its own clusters.
+            let tier =
+                store.map(|store| TierReader::new(Access::Store(TierObjects::new(Arc::new(store), ClusterId(0)))));
+            if tier.is_some() && !verified.referring.is_empty() {
+                self.warn(
+                    "the objects in the tier are checked by their headers: `anabranch tier verify` reads them whole",
+                );
             }
-        }
-        Ok(())
+            for id in &verified.referring {
+                let Some(tier) = &tier else {
+                    self.warn("backups refer to the tier, which was not checked: pass --tier LOCATION");
+                    break;
+                };
+                let read = async {
+                    let manifest = self.repository.manifest(id).await?;
+                    self.repository.state(&manifest).await.map(|state| (manifest, state))
+                };
+                let Ok((manifest, state)) = survivable(read.await)? else { continue };
+                let Surviving { missing, .. } = self.surviving(tier, (&manifest, &state), Duration::ZERO).await?;
+                if !missing.is_empty() {
+                    verified.missing.entry(id.clone()).or_default().extend(missing);
+                    verified.intact.retain(|intact| intact != id);
+                }
+            }
+            Ok(())
+        })
     }
 }
 

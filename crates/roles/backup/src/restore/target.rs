@@ -76,18 +76,20 @@ pub struct Cancelled {
 ///
 /// # Errors
 /// [`BackupError`], also if the latest restore has finished.
-pub async fn cancel_restore(node: &dyn Node) -> Result<Cancelled, BackupError> {
-    let target = Target::of(node).await?;
-    target.check_level("cancelling a restore")?;
-    match target.latest {
-        None => failed("no restore is in progress"),
-        Some(LatestRestore { backup, is_pending: false, is_cancelled: false, .. }) => failed(format!(
-            "no restore is in progress: that of backup {backup} has finished, and `anabranch stream delete` deletes \
-             its streams"
-        )),
-        Some(LatestRestore { backup, generation, streams, .. }) => {
-            let (deleting_streams, _) = node.query(Call::CancelRestore(generation), &[]).await?;
-            Ok(Cancelled { id: backup, chosen_streams: streams, deleting_streams })
+pub fn cancel_restore(node: &dyn Node) -> LocalBoxFuture<'_, Result<Cancelled, BackupError>> {
+    Box::pin(async move {
+        let target = Target::of(node).await?;
+        target.check_level("cancelling a restore")?;
+        match target.latest {
+            None => failed("no restore is in progress"),
+            Some(LatestRestore { backup, is_pending: false, is_cancelled: false, .. }) => failed(format!(
+                "no restore is in progress: that of backup {backup} has finished, and `anabranch stream delete` \
+                 deletes its streams"
+            )),
+            Some(LatestRestore { backup, generation, streams, .. }) => {
+                let (deleting_streams, _) = node.query(Call::CancelRestore(generation), &[]).await?;
+                Ok(Cancelled { id: backup, chosen_streams: streams, deleting_streams })
+            }
         }
-    }
+    })
 }

@@ -17,6 +17,7 @@ use anabranch_storage::{Contents, ShardMachine, TierObjects};
 use anabranch_store::{Family, RocksStore, SharedOptions, SharedResources, StateDirs, Store, StoreOptions};
 use anabranch_types::{ClusterId, GroupId, Timestamp};
 use anabranch_walog::{GroupLog, Quarantine, Walog};
+use futures::future::LocalBoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fs::{File, TryLockError};
@@ -85,16 +86,22 @@ impl Survivors {
     ///
     /// # Errors
     /// [`BackupError::Failed`] unless `location` is the cluster's tier.
-    pub async fn open_tier(&mut self, location: &str, s3: &S3Options) -> Result<(), BackupError> {
-        let unusable = |cause: String| BackupError::Failed(format!("cannot read the tier at {location}: {cause}"));
-        let tier = TierObjects::new(Arc::new(open_tier(location, s3, false).map_err(unusable)?), self.cluster);
-        if let Some(known) = self.catalog.tier()
-            && !tier.has_marker(known.marker).await.map_err(unusable)?
-        {
-            return Err(unusable(format!("it is not the tier of this cluster, which was at {}", known.location)));
-        }
-        self.tier = Some(tier);
-        Ok(())
+    pub fn open_tier<'a>(
+        &'a mut self,
+        location: &'a str,
+        s3: &'a S3Options,
+    ) -> LocalBoxFuture<'a, Result<(), BackupError>> {
+        Box::pin(async move {
+            let unusable = |cause: String| BackupError::Failed(format!("cannot read the tier at {location}: {cause}"));
+            let tier = TierObjects::new(Arc::new(open_tier(location, s3, false).map_err(unusable)?), self.cluster);
+            if let Some(known) = self.catalog.tier()
+                && !tier.has_marker(known.marker).await.map_err(unusable)?
+            {
+                return Err(unusable(format!("it is not the tier of this cluster, which was at {}", known.location)));
+            }
+            self.tier = Some(tier);
+            Ok(())
+        })
     }
 
     /// Locks and reads `dirs`.
@@ -102,35 +109,40 @@ impl Survivors {
     /// # Errors
     /// [`BackupError::Failed`] unless they are the directories of stopped nodes of one cluster. Corruption is not an
     /// error.
-    pub async fn open(job: &Job<'_>, dirs: &[PathBuf]) -> Result<Self, BackupError> {
-        let (clusters, locks): (Vec<ClusterId>, Vec<Option<File>>) =
-            dirs.iter().map(|dir| Ok((cluster_of(dir)?, lock(dir)?))).collect::<Result<_, BackupError>>()?;
-        let Some(&cluster) = clusters.first() else { return failed("no data directory was given") };
-        if let Some((dir, other)) = dirs.iter().zip(&clusters).find(|(_, other)| **other != cluster) {
-            let (first, dir) = (dirs[0].display(), dir.display());
-            return failed(format!(
-                "{first} belongs to cluster {cluster} and {dir} to {other}: pass those of only one"
-            ));
-        }
-        let scratch = tempfile::Builder::new().prefix("anabranch-salvage-").permissions(private()).tempdir();
-        let scratch = scratch.or_else(|error| failed(format!("cannot create a directory in TMPDIR: {error}")))?;
-        let shared = SharedResources::new(&SharedOptions::default()).or_else(|error| failed(error.to_string()))?;
-        let (catalog, replicas, problems) = Default::default();
-        let _locks = locks.into_iter().flatten().collect();
-        let mut all =
-            Survivors { cluster, catalog, replicas, problems, tier: None, refers_to_tier: false, scratch, _locks };
-        let (shared, mut newest) = (Arc::new(shared), (0, 0));
-        for (nth, dir) in dirs.iter().enumerate() {
-            (job.report)(&format!("reading {}", dir.display()));
-            if let Some((end, catalog)) = all.add(job, (nth, dir), &shared).await?.filter(|(end, _)| *end > newest) {
-                (newest, all.catalog) = (end, catalog);
+    pub fn open<'a>(job: &'a Job<'_>, dirs: &'a [PathBuf]) -> LocalBoxFuture<'a, Result<Self, BackupError>> {
+        Box::pin(async move {
+            let (clusters, locks): (Vec<ClusterId>, Vec<Option<File>>) =
+                dirs.iter().map(|dir| Ok((cluster_of(dir)?, lock(dir)?))).collect::<Result<_, BackupError>>()?;
+            let Some(&cluster) = clusters.first() else { return failed("no data directory was given") };
+            if let Some((dir, other)) = dirs.iter().zip(&clusters).find(|(_, other)| **other != cluster) {
+                let (first, dir) = (dirs[0].display(), dir.display());
+                return failed(format!(
+                    "{first} belongs to cluster {cluster} and {dir} to {other}: pass those of only one"
+                ));
             }
-        }
-        all.replicas.sort_by_key(|replica| std::cmp::Reverse(replica.end));
-        match all.catalog.restore().filter(|_| all.catalog.is_restoring()) {
-            Some(begun) => failed(format!("the cluster was still restoring backup {}: restore it again", begun.backup)),
-            None => Ok(all),
-        }
+            let scratch = tempfile::Builder::new().prefix("anabranch-salvage-").permissions(private()).tempdir();
+            let scratch = scratch.or_else(|error| failed(format!("cannot create a directory in TMPDIR: {error}")))?;
+            let shared = SharedResources::new(&SharedOptions::default()).or_else(|error| failed(error.to_string()))?;
+            let (catalog, replicas, problems) = Default::default();
+            let _locks = locks.into_iter().flatten().collect();
+            let mut all =
+                Survivors { cluster, catalog, replicas, problems, tier: None, refers_to_tier: false, scratch, _locks };
+            let (shared, mut newest) = (Arc::new(shared), (0, 0));
+            for (nth, dir) in dirs.iter().enumerate() {
+                (job.report)(&format!("reading {}", dir.display()));
+                if let Some((end, catalog)) = all.add(job, (nth, dir), &shared).await?.filter(|(end, _)| *end > newest)
+                {
+                    (newest, all.catalog) = (end, catalog);
+                }
+            }
+            all.replicas.sort_by_key(|replica| std::cmp::Reverse(replica.end));
+            match all.catalog.restore().filter(|_| all.catalog.is_restoring()) {
+                Some(begun) => {
+                    failed(format!("the cluster was still restoring backup {}: restore it again", begun.backup))
+                }
+                None => Ok(all),
+            }
+        })
     }
 
     /// Adds the replicas of the `nth` directory, and returns its catalog.
