@@ -1,5 +1,6 @@
 """Nodes that start with a wrong clock, or after a long shutdown."""
 
+import json
 import re
 import time
 from types import SimpleNamespace
@@ -12,8 +13,7 @@ from cluster import page, wait_until
 from data_commands import Commands
 
 YEAR = 365 * 24
-# Expiry runs every ten seconds, and leaves no trace if it finds nothing to delete.
-EXPIRY_SECONDS = 13
+LOGS_EXPIRY = {"ANABRANCH_LOG_FILTER": "info,openraft=error,anabranch_storage::maintenance=debug"}
 
 
 def _put(api, data, stream="orders"):
@@ -39,6 +39,22 @@ def _wait_for_delay(api, hours):
     wait_until(has_delay, f"a delay of {hours} hours")
 
 
+def _wait_for_expiry(api, read_log):
+    """Waits for two passes of expiry on the leader of each shard, because the first may run during the start.
+
+    The nodes need `LOGS_EXPIRY`. `read_log` returns their new lines.
+    """
+    shards = wait_until(lambda: json.loads(page(api, "/status") or "{}").get("shards"), "the shards")
+    log = []
+
+    def has_run():
+        log.append(read_log())
+        unpaused = "".join(log).rpartition("retention is paused")[2]
+        return all(unpaused.count(f"retention checked group={shard['group']} leads=true") >= 2 for shard in shards)
+
+    wait_until(has_run, lambda: f"two passes of expiry in: {''.join(log)}")
+
+
 def _restart(node, environment):
     node.stop()
     node.environment = environment
@@ -46,7 +62,7 @@ def _restart(node, environment):
 
 
 @pytest.mark.parametrize("clock_file", ["intact", "corrupt"])
-def a_start_with_a_clock_a_year_ahead_deletes_nothing(start_node, tmp_path, clock_file):
+def a_start_with_a_clock_a_year_ahead_deletes_nothing(start_node, tmp_path, capfd, clock_file):
     node = start_node("--stream=orders:1")
     _put(node.api, b"old")
     node.kill()
@@ -54,8 +70,8 @@ def a_start_with_a_clock_a_year_ahead_deletes_nothing(start_node, tmp_path, cloc
         (node.data_dir / "groups/clock").write_bytes(b"\1" * 512)
     node.environment = shifted_clock(tmp_path, YEAR)
     assert "correct the wrong clock" in Commands(node.restart().api).error("node", "confirm-clock")
-    _restart(node, node.environment)
-    time.sleep(EXPIRY_SECONDS)
+    api = _restart(node, node.environment | LOGS_EXPIRY)
+    _wait_for_expiry(api, lambda: capfd.readouterr().err)
     api = _restart(node, {})
     _put(api, b"new")
     assert _hours_ahead(api) == [0, 0]
@@ -74,7 +90,7 @@ def a_put_under_a_future_clock_misdates_its_shard_until_a_split(start_node, tmp_
 
 
 @pytest.mark.parametrize("is_new", [False, True])
-def a_clock_that_is_corrected_after_the_start_costs_no_record(start_node, tmp_path, is_new):
+def a_clock_that_is_corrected_after_the_start_costs_no_record(start_node, tmp_path, capfd, is_new):
     corrected = tmp_path / "corrected"
     behind = shifted_clock(tmp_path, -72) | {"CLOCK_CORRECTED_FILE": str(corrected)}
     node = start_node("--stream=orders:1", environment=behind if is_new else {})
@@ -83,8 +99,8 @@ def a_clock_that_is_corrected_after_the_start_costs_no_record(start_node, tmp_pa
     Commands(api).output("stream", "split", "orders", "shardId-000000000000")
     corrected.touch()
     _put(api, b"after")
-    api = _restart(node, {})
-    time.sleep(EXPIRY_SECONDS)
+    api = _restart(node, LOGS_EXPIRY)
+    _wait_for_expiry(api, lambda: capfd.readouterr().err)
     assert _hours_ahead(api) == ([-72, -72] if is_new else [0, 0])
 
 
@@ -110,12 +126,13 @@ def three_nodes_that_share_a_wrong_clock_delete_nothing_until_it_is_confirmed(ma
 
     def restart(hours):
         cluster.kill_all()
-        place.environment = shifted_clock(tmp_path, hours)
+        place.environment = shifted_clock(tmp_path, hours) | LOGS_EXPIRY
         cluster.start_all()
         cluster.wait_settled()
 
     restart(YEAR)
-    time.sleep(EXPIRY_SECONDS)
+    with (cluster.directory / "stderr.log").open() as log:
+        _wait_for_expiry(api, log.read)
     restart(0)
     _put(api, b"new")
     assert _hours_ahead(api) == [0, 0]
