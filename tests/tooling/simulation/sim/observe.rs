@@ -147,6 +147,7 @@ impl Cluster {
         let is_healthy = |map: &Arc<ShardMap>| {
             let mut steps = plan(map, &PlacementOptions::default(), &BTreeMap::new());
             // These moves even out the counts, which a cluster that balances by load leaves uneven.
+            // `check_balancer_rests` covers the moves that it does plan.
             steps.retain(|step| self.plan.splits != Splits::ByLoad || !matches!(step, Step::MoveReplica { .. }));
             // The catalog is different: every node has a replica, and only some vote.
             let mut data_groups = map.groups().filter(|group| group.id != GroupId::METADATA);

@@ -17,6 +17,7 @@ use crate::stale_leader::lead_with_a_stale_catalog;
 use crate::tier::is_repaired;
 use crate::trace::Trace;
 use crate::wrong_clocks::start_with_wrong_clocks;
+use anabranch_catalog::Group;
 use anabranch_kms::KeyFile;
 use anabranch_runtime::{BlockingInPlace, SeededRandom};
 use anyhow::{bail, ensure};
@@ -28,6 +29,8 @@ use std::time::Duration;
 
 /// How long a cluster may take to grow to its size.
 const GROWTH_MAX: Duration = Duration::from_secs(120);
+/// Several times as long as a new leader of the catalog needs to start a round of balancing.
+const REST: Duration = Duration::from_secs(30);
 /// How often [`until`] evaluates its condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -125,9 +128,26 @@ fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
     if plan.crashes.is_some() { check_nothing_is_left(cluster) } else { Ok(()) }
 }
 
+/// Once the clients have ended, the cluster must stop moving replicas, and splitting, creating and retiring groups.
+fn check_balancer_rests(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
+    let mut layout: Vec<Group> = Vec::new();
+    let mut changed_at = cluster.elapsed();
+    until(cluster, "the balancer rests", plan.liveness + REST, |cluster| {
+        let Some(map) = cluster.newest_map() else { return false };
+        if map.splits().next().is_some() || !map.data_groups().eq(&layout) {
+            layout = map.data_groups().cloned().collect();
+            changed_at = cluster.elapsed();
+        }
+        cluster.elapsed() - changed_at >= REST && cluster.is_healthy()
+    })
+}
+
 /// The history has ended, because these faults may lose or hide records.
 fn meet_disasters(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
     cluster.end_history();
+    if plan.splits == Splits::ByLoad {
+        check_balancer_rests(cluster, plan)?;
+    }
     if plan.has_stale_leader {
         lead_with_a_stale_catalog(cluster, plan)?;
     }
