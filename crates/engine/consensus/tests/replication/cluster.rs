@@ -26,6 +26,12 @@ pub async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
+/// The pause between two checks of a condition. A loop that only yields would take a core from the other tests.
+#[allow(clippy::disallowed_methods, reason = "the pause is not part of the code under test")]
+pub async fn poll_pause() {
+    tokio::time::sleep(Duration::from_millis(2)).await;
+}
+
 /// Options with long timeouts, so that a loaded machine causes no election and held responses do not time out.
 pub fn long_timeouts() -> GroupOptions {
     let (election_min, election_max) = (Duration::from_secs(7), Duration::from_secs(8));
@@ -204,7 +210,7 @@ impl Cluster {
         let purged = async {
             while node.log.group(GROUP).state().purged.map(|id| id.index) < target {
                 node.group.request_flush().await;
-                tokio::task::yield_now().await;
+                poll_pause().await;
             }
         };
         soon("a purge", purged).await;
@@ -255,7 +261,7 @@ impl Cluster {
                         Err(ProposeError::Unknown { reason }) => tracing::info!(reason, "proposed again"),
                     }
                 }
-                tokio::task::yield_now().await;
+                poll_pause().await;
             }
         };
         soon("a proposal to succeed", acknowledged).await
@@ -289,7 +295,7 @@ impl Cluster {
                     Err(error) => tracing::info!(at, %error, "the action failed on this replica"),
                 }
             }
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     }
 

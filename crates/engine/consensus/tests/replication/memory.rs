@@ -141,7 +141,9 @@ impl State {
         }
         std::fs::write(dir.join("applied"), self.applied.to_row())?;
         std::fs::write(dir.join("commands"), commands)?;
-        std::fs::write(dir.join("ballast"), (0..ballast_bytes).map(|at| (at * 31) as u8).collect::<Vec<_>>())
+        let pattern: Vec<u8> = (0..=u8::MAX).map(|at| at.wrapping_mul(31)).collect();
+        let ballast = pattern.repeat((ballast_bytes as usize).div_ceil(pattern.len()));
+        std::fs::write(dir.join("ballast"), &ballast[..ballast_bytes as usize])
     }
 
     fn read(dir: &Path) -> std::io::Result<State> {

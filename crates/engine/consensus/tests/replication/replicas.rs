@@ -1,6 +1,6 @@
 //! Three-replica groups on real logs keep every acknowledged command through failures.
 
-use crate::cluster::{Cluster, TIMEOUT, long_timeouts, replica, soon};
+use crate::cluster::{Cluster, TIMEOUT, long_timeouts, poll_pause, replica, soon};
 use crate::memory::log_options;
 use anabranch_consensus::{GroupOptions, MembersError, ProposeError, TransferError};
 use anabranch_types::{NodeId, ReplicaId};
@@ -345,7 +345,7 @@ async fn a_message_for_another_replica_is_rejected() {
     cluster.applied(follower, index).await;
     let rejected = async {
         while !cluster.wires.rejections().iter().any(|reason| reason.contains("reached replica")) {
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     };
     soon("a rejection", rejected).await;
@@ -365,7 +365,7 @@ async fn a_restarted_replica_neither_grants_nor_seeks_votes_for_one_lease() {
     cluster.wires.cut(replica(leader), replica(cut_off));
     let forgotten = async {
         while cluster.wires.pre_votes_of(replica(cut_off)) == 0 {
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     };
     soon("the replica that was cut off to stand for election", forgotten).await;
@@ -412,7 +412,7 @@ async fn i5_a_response_to_an_older_request_does_not_confirm_a_read() {
     soon("the commit", proposal).await.expect("a majority has it");
     let news = async {
         while cluster.wires.appended(replica(leader), replica(slow)) == before {
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     };
     soon("the commit notification", news).await;
@@ -491,7 +491,7 @@ async fn a_follower_with_a_full_log_flushes_and_resumes() {
     let space = async {
         while cluster.group(small).status().applied_index < Some(last) {
             cluster.group(small).request_flush().await;
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     };
     soon("the follower to flush, purge and resume", space).await;

@@ -1,6 +1,6 @@
 //! Replicas that need purged entries catch up by snapshot, despite failures during the transfer.
 
-use crate::cluster::{Cluster, GROUP, long_timeouts, replica, soon};
+use crate::cluster::{Cluster, GROUP, long_timeouts, poll_pause, replica, soon};
 use crate::memory::log_options;
 use anabranch_consensus::{GroupOptions, ReservedSpace};
 use anabranch_types::{NodeId, ReplicaId};
@@ -72,7 +72,7 @@ fn installs(cluster: &Cluster, at: usize) -> u64 {
 async fn until(what: &str, condition: impl Fn() -> bool) {
     let waited = async {
         while !condition() {
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     };
     soon(what, waited).await;
@@ -105,7 +105,7 @@ async fn reclaim_until_purged(cluster: &Cluster, among: &[usize], index: u64) {
                 cluster.group(*at).request_flush().await;
                 cluster.group(*at).reclaim_log_space().await;
             }
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     };
     soon("a purge", purged).await;
@@ -125,7 +125,7 @@ async fn a_follower_keeps_the_log_for_a_voter_that_is_down_and_serves_it_as_the_
         cluster.applied(at, last).await;
         while cluster.group(at).status().flushed_index < Some(last) {
             cluster.group(at).request_flush().await;
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
         cluster.group(at).reclaim_log_space().await;
     }
@@ -320,7 +320,7 @@ async fn a_partial_pull_is_removed_once_replication_overtakes_it() {
     let removed = async {
         while staged.exists() {
             cluster.group(behind).reclaim_log_space().await;
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     };
     soon("the staged files to be removed", removed).await;

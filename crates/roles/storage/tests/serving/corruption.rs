@@ -35,6 +35,12 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const GROUP: GroupId = GroupId(1);
 const SHARD: ShardKey = ShardKey { stream: StreamUid(7), shard: ShardId(0) };
 
+/// The pause between two checks of a condition. A loop that only yields would take a core from the other tests.
+#[allow(clippy::disallowed_methods, reason = "the pause is not part of the code under test")]
+async fn poll_pause() {
+    tokio::time::sleep(Duration::from_millis(2)).await;
+}
+
 /// The storage roles that can call each other.
 #[derive(Clone, Default)]
 struct Reachable(Arc<Mutex<BTreeMap<NodeId, Weak<Storage>>>>);
@@ -113,7 +119,7 @@ impl Node {
         let purged = async {
             while log.state().purged.map(|id| id.index) < index {
                 group.request_flush().await;
-                tokio::task::yield_now().await;
+                poll_pause().await;
             }
         };
         tokio::time::timeout(TIMEOUT, purged).await.expect("it is purged");
@@ -127,7 +133,7 @@ impl Node {
                 if let Some(condition) = conditions.find(|condition| *condition != ReplicaCondition::Unverified) {
                     return condition;
                 }
-                tokio::task::yield_now().await;
+                poll_pause().await;
             }
         };
         tokio::time::timeout(TIMEOUT, known).await.expect("a condition is reported")
@@ -139,7 +145,7 @@ impl Node {
         *self.store.bad_sector.lock() = Some(receiver);
         let hit = async {
             while self.store.bad_sector.lock().is_some() {
-                tokio::task::yield_now().await;
+                poll_pause().await;
             }
         };
         tokio::select! {
@@ -242,7 +248,7 @@ impl Cluster {
                         return;
                     }
                 }
-                tokio::task::yield_now().await;
+                poll_pause().await;
             }
         };
         tokio::time::timeout(TIMEOUT, attempts).await.expect("the leader completes the action");
@@ -366,7 +372,7 @@ async fn i2_corruption_found_after_the_reader_left_is_reported_and_moves_leaders
     drop(cluster.nodes[0].abandon_blocked_read().await);
     let reported = async {
         while storage.reports()[0].failure.is_none() {
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     };
     tokio::time::timeout(TIMEOUT, reported).await.expect("the corruption is reported");
@@ -489,7 +495,7 @@ async fn i2_a_repair_in_place_waits_until_it_has_every_record() {
     let repaired = || cluster.nodes.iter().find(|node| !node.storage.reports()[0].condition.is_corrupt());
     let wait = async |is_done: &dyn Fn() -> bool| {
         while !is_done() {
-            tokio::task::yield_now().await;
+            poll_pause().await;
         }
     };
     // An attempt that fails takes one step, and one that succeeds takes three.

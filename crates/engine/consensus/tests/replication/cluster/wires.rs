@@ -1,5 +1,6 @@
 //! An in-process transport with fault injection. Each direction between two replicas can be cut.
 
+use super::poll_pause;
 use anabranch_consensus::{
     AppendMessage, AppendResponses, MessageKind, Peer, Replica, ReplicaError, Transport, TransportError,
 };
@@ -308,7 +309,7 @@ impl Transport for Wire {
                     wait(transfer).await;
                     drop(in_transit);
                     while !wires.admit_message(from, to.replica) {
-                        tokio::task::yield_now().await;
+                        poll_pause().await;
                     }
                     wires.pass(from, to.replica, there).await;
                     message.into_bytes()
@@ -318,7 +319,7 @@ impl Transport for Wire {
                 let wires = Arc::clone(&wires);
                 async move {
                     while wires.link(to.replica, from).holds_responses {
-                        tokio::task::yield_now().await;
+                        poll_pause().await;
                     }
                     wires.pass(to.replica, from, back).await;
                     response.map_err(|error| wires.rejected(to, &error))
