@@ -38,6 +38,17 @@ impl World {
         let (before, version) = (self.catalog.clone(), self.catalog.shard_map().version());
         self.mutations.clear();
         let outcome = self.catalog.apply(self.index, command, &mut self.mutations)?;
+        assert_eq!(self.mutations.is_empty(), before == self.catalog);
+        let map = self.catalog.shard_map();
+        // A wrong total stays wrong, so a sample of the commands suffices.
+        if self.index.is_multiple_of(8) {
+            assert_indexes_match(&map);
+        }
+        // An unchanged catalog has passed the other checks already.
+        if self.mutations.is_empty() {
+            return Ok(outcome);
+        }
+
         for mutation in self.mutations.clone() {
             match mutation {
                 RowMutation::Put { key, value } => self.stored.insert(key, value),
@@ -49,16 +60,10 @@ impl World {
             assert_eq!(self.catalog.check(), Ok(()));
         }
         assert!(self.catalog.rows().eq(self.stored.clone()), "the store has the catalog's rows");
-        let map = self.catalog.shard_map();
-        // A wrong total stays wrong, so a sample of the commands suffices.
-        if self.index.is_multiple_of(8) {
-            assert_indexes_match(&map);
-        }
         let same_map = crate::ShardMap { version, ..(*map).clone() } == *before.shard_map();
         let grown = map.version().0 - version.0;
         let grown = if map.pending_restore().is_some() { grown.min(1) } else { grown };
         assert_eq!(grown, u64::from(!same_map), "the version grows with each change of the map");
-        assert_eq!(self.mutations.is_empty(), before == self.catalog);
         Ok(outcome)
     }
 
