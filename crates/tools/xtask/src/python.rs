@@ -55,7 +55,9 @@ pub fn pytest_with(
 /// When the environment cannot be created.
 pub fn module(workspace: &Workspace, name: &str) -> anyhow::Result<Command> {
     let mut python = workspace.command(environment(workspace)?.join("bin/python"));
-    python.args(["-m", name]).env("PYTHONDONTWRITEBYTECODE", "1");
+    // Without a cache, each pytest process spends seconds on rewriting the assertions of all test files.
+    python.env_remove("PYTHONDONTWRITEBYTECODE").env("PYTHONPYCACHEPREFIX", workspace.target().join("pycache"));
+    python.args(["-m", name]);
     Ok(python)
 }
 

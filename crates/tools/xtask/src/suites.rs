@@ -9,7 +9,7 @@ use std::{env, fs, thread};
 
 /// Lists the tests of `tests/aws` that only the full tier runs.
 const SLOW: &str = "tests/aws/slow.txt";
-/// Most slow tests wait for timeouts and other processes, so more of them than cores can run at once.
+/// Most tests wait for timeouts and other processes, so more of them than cores can run at once.
 const PROCESSES_PER_CORE: usize = 2;
 /// A test's cluster needs about a gigabyte.
 const PROCESSES_MAX: usize = 8;
@@ -37,8 +37,8 @@ impl<'a> Suites<'a> {
         prerequisites::ensure(self.workspace, Purpose::Browse)?;
         javascript::environment(self.workspace)?;
         let slow = self.slow_tests()?;
-        let processes = processes(|cores| cores + 1);
-        let mut args = vec!["tests/aws", "--numprocesses", &processes, "--maxprocesses", "4", "--dist", "worksteal"];
+        let processes = processes(|cores| cores * PROCESSES_PER_CORE + 1);
+        let mut args = vec!["tests/aws", "--numprocesses", &processes, "--dist", "worksteal"];
         args.extend(slow.iter().flat_map(|test| ["--deselect", test]));
         self.pytest(Profile::Dev, &args)
     }

@@ -16,9 +16,10 @@ pub fn verify(workspace: &Workspace, quick: bool) -> anyhow::Result<()> {
     let dev = Builder::new(workspace, Profile::Dev);
     let mut steps = Steps::of(if quick { "verify --quick" } else { "verify" });
     steps.run("fmt", "cargo xtask fix", || {
+        // With `--all`, the tooling workspace would check its dependencies in the main one again.
         [dev.cargo(), dev.tooling_cargo()]
             .into_iter()
-            .try_for_each(|mut cargo| workspace::run(cargo.args(["fmt", "--all", "--check"])))
+            .try_for_each(|mut cargo| workspace::run(cargo.args(["fmt", "--check"])))
     });
     steps.run("layers", "move the type down, or the code up (docs/internals/architecture.md)", || {
         layers::check(workspace)
