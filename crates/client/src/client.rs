@@ -5,6 +5,7 @@ use crate::read_metrics::{ReadMetrics, ReadMonitor};
 use crate::{ClientConfig, Error, ErrorKind, verify};
 use anabranch_runtime::{Backoff, BackoffLimits, OsRandom};
 use anabranch_types::Region;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,41 +77,50 @@ impl Client {
     /// # Errors
     /// [`ErrorKind::Unavailable`], with the cause for each endpoint. [`ErrorKind::Denied`] if the role is rejected.
     pub async fn connect(&self) -> Result<Connection, Error> {
-        let mut attempts = 0;
-        loop {
-            let connection = self.connection().await?;
-            attempts += 1;
-            match connection.refresh().await {
-                Err(error) if error.is_retryable() => {
-                    self.fail_over(&connection);
-                    if attempts == self.endpoints.len() {
-                        return Err(error);
-                    }
-                }
-                result => return result.map(|()| connection),
-            }
-        }
+        self.refreshed_connection().await
     }
 
-    async fn connection(&self) -> Result<Connection, Error> {
-        let _connecting = self.connecting.lock().await;
-        let first = match &*self.current.lock() {
-            Current { connection: Some(connection), .. } => return Ok(connection.clone()),
-            Current { index, .. } => *index,
-        };
-        let mut causes = Vec::new();
-        for index in (first..self.endpoints.len()).chain(0..first) {
-            // A caller that gives up during this attempt must not leave the next caller with the same endpoint.
-            self.current.lock().index = (index + 1) % self.endpoints.len();
-            match Connection::open(&self.endpoints[index], index, &self.config).await {
-                Ok(connection) => {
-                    *self.current.lock() = Current { index, connection: Some(connection.clone()) };
-                    return Ok(connection);
+    /// Boxed, because every call would otherwise compile its own copy.
+    fn refreshed_connection(&self) -> BoxFuture<'_, Result<Connection, Error>> {
+        Box::pin(async move {
+            let mut attempts = 0;
+            loop {
+                let connection = self.connection().await?;
+                attempts += 1;
+                match connection.refresh().await {
+                    Err(error) if error.is_retryable() => {
+                        self.fail_over(&connection);
+                        if attempts == self.endpoints.len() {
+                            return Err(error);
+                        }
+                    }
+                    result => return result.map(|()| connection),
                 }
-                Err(cause) => causes.push(format!("{}: {cause}", self.config.endpoints[index])),
             }
-        }
-        Err(Error::new(ErrorKind::Unavailable, format!("cannot connect to {}", causes.join("; "))))
+        })
+    }
+
+    fn connection(&self) -> BoxFuture<'_, Result<Connection, Error>> {
+        Box::pin(async move {
+            let _connecting = self.connecting.lock().await;
+            let first = match &*self.current.lock() {
+                Current { connection: Some(connection), .. } => return Ok(connection.clone()),
+                Current { index, .. } => *index,
+            };
+            let mut causes = Vec::new();
+            for index in (first..self.endpoints.len()).chain(0..first) {
+                // A caller that gives up during this attempt must not leave the next caller with the same endpoint.
+                self.current.lock().index = (index + 1) % self.endpoints.len();
+                match Connection::open(&self.endpoints[index], index, &self.config).await {
+                    Ok(connection) => {
+                        *self.current.lock() = Current { index, connection: Some(connection.clone()) };
+                        return Ok(connection);
+                    }
+                    Err(cause) => causes.push(format!("{}: {cause}", self.config.endpoints[index])),
+                }
+            }
+            Err(Error::new(ErrorKind::Unavailable, format!("cannot connect to {}", causes.join("; "))))
+        })
     }
 
     /// Connects, and skips endpoints that are evidently not nodes. Without this check, a call to such a server is

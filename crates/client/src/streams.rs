@@ -3,6 +3,7 @@
 use crate::proto::{self, shard_filter::Filter, stream_ref::By};
 use crate::{Client, Error};
 use anabranch_types::{HashKey, HashKeyRange};
+use futures::future::BoxFuture;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tonic::Response;
 
@@ -78,17 +79,24 @@ impl Client {
         Ok(time.unwrap_or_else(SystemTime::now))
     }
 
-    pub(crate) async fn filter_shards(&self, stream: &str, filter: Option<Filter>) -> Result<Vec<proto::Shard>, Error> {
-        let filter = filter.map(|filter| proto::ShardFilter { filter: Some(filter) });
-        let mut request = proto::ListShardsRequest { stream: stream_ref(stream), filter, ..Default::default() };
-        let mut shards = Vec::new();
-        loop {
-            let page = self.call(request, |c, request| async move { c.streams().list_shards(request).await }).await?;
-            shards.extend(page.shards);
-            if page.next_token.is_none() {
-                return Ok(shards);
+    pub(crate) fn filter_shards<'a>(
+        &'a self,
+        stream: &'a str,
+        filter: Option<Filter>,
+    ) -> BoxFuture<'a, Result<Vec<proto::Shard>, Error>> {
+        Box::pin(async move {
+            let filter = filter.map(|filter| proto::ShardFilter { filter: Some(filter) });
+            let mut request = proto::ListShardsRequest { stream: stream_ref(stream), filter, ..Default::default() };
+            let mut shards = Vec::new();
+            loop {
+                let page =
+                    self.call(request, |c, request| async move { c.streams().list_shards(request).await }).await?;
+                shards.extend(page.shards);
+                if page.next_token.is_none() {
+                    return Ok(shards);
+                }
+                request = proto::ListShardsRequest { next_token: page.next_token, ..Default::default() };
             }
-            request = proto::ListShardsRequest { next_token: page.next_token, ..Default::default() };
-        }
+        })
     }
 }

@@ -9,6 +9,7 @@ use crate::proto::{self, CheckpointRequest, RecordPosition, Release};
 use crate::record::{numeric, unpack};
 use crate::{Batch, Error, ErrorKind, Position, Record, Start, TrimGap, aggregation};
 use anabranch_types::HashKeyRange;
+use futures::future::BoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
@@ -294,30 +295,32 @@ impl Shared {
         self.queue.borrow().processed.clone()
     }
 
-    async fn store(&self, position: Option<Position>, release: Release) -> Result<(), Error> {
-        let mut stored = self.stored.lock().await;
-        if self.queue.borrow().stop == Some(Stop::Lost) {
-            return Err(Error::new(ErrorKind::LeaseLost, format!("the lease on {} has ended", self.id.shard_id)));
-        }
-        let position = position.filter(|position| Some(position) > stored.as_ref());
-        if position.is_none() && release == Release::Unspecified {
-            return Ok(());
-        }
-        let encode = |at: &Position| RecordPosition {
-            sequence_number: at.sequence_number.to_string(),
-            sub_sequence_number: at.sub_sequence_number,
-        };
-        let lease = Some(self.id.clone());
-        let request = CheckpointRequest { lease, position: position.as_ref().map(encode), release: release.into() };
-        let client = self.group.control();
-        let result = client.call(request, |c, request| async move { c.groups().checkpoint(request).await }).await;
-        match &result {
-            Ok(_) if release != Release::Unspecified => self.stop(Stop::Lost),
-            Ok(response) if response.revoked => self.stop(Stop::Handover),
-            Err(error) if error.kind() == ErrorKind::LeaseLost => self.stop(Stop::Lost),
-            _ => {}
-        }
-        result.map(|_| *stored = position.or(stored.take()))
+    fn store(&self, position: Option<Position>, release: Release) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let mut stored = self.stored.lock().await;
+            if self.queue.borrow().stop == Some(Stop::Lost) {
+                return Err(Error::new(ErrorKind::LeaseLost, format!("the lease on {} has ended", self.id.shard_id)));
+            }
+            let position = position.filter(|position| Some(position) > stored.as_ref());
+            if position.is_none() && release == Release::Unspecified {
+                return Ok(());
+            }
+            let encode = |at: &Position| RecordPosition {
+                sequence_number: at.sequence_number.to_string(),
+                sub_sequence_number: at.sub_sequence_number,
+            };
+            let lease = Some(self.id.clone());
+            let request = CheckpointRequest { lease, position: position.as_ref().map(encode), release: release.into() };
+            let client = self.group.control();
+            let result = client.call(request, |c, request| async move { c.groups().checkpoint(request).await }).await;
+            match &result {
+                Ok(_) if release != Release::Unspecified => self.stop(Stop::Lost),
+                Ok(response) if response.revoked => self.stop(Stop::Handover),
+                Err(error) if error.kind() == ErrorKind::LeaseLost => self.stop(Stop::Lost),
+                _ => {}
+            }
+            result.map(|_| *stored = position.or(stored.take()))
+        })
     }
 
     async fn keep(self: Arc<Self>, mut dropped: oneshot::Receiver<()>) {

@@ -13,6 +13,7 @@ use crate::streams::hash_key_range;
 use crate::{Client, Connection, Error, ErrorKind, TrimGap, group_ref, stream_ref};
 use anabranch_proto::latest::{self, consume_response::Event as LatestEvent};
 use anabranch_types::HashKeyRange;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -136,27 +137,34 @@ struct Session {
 }
 
 /// Joins the group and starts the worker's task. `stop` carries the grace period of a shutdown.
-pub(super) async fn start(
+pub(super) fn start(
     client: &Client,
     config: ConsumerConfig,
     granted: mpsc::Sender<Result<Lease, Error>>,
     stop: oneshot::Receiver<Duration>,
-) -> Result<JoinHandle<Result<(), Error>>, Error> {
-    let followers = Followers::new(client, &config.stream);
-    let was_unattended = config.report_expiry && is_unattended(client, &config).await;
-    let group = Arc::new(Group {
-        config,
-        has_delivered: AtomicBool::new(false),
-        followers,
-        was_unattended,
-        abandoned: watch::Sender::default(),
-        ranges: Mutex::default(),
-        control: Mutex::new(client.detached()),
-    });
-    let call = group.join().await?;
-    let session =
-        Session { group, granted, leases: HashMap::new(), tasks: TaskTracker::new(), busy_wait_max: Duration::ZERO };
-    Ok(tokio::spawn(session.run(call, stop)))
+) -> BoxFuture<'_, Result<JoinHandle<Result<(), Error>>, Error>> {
+    Box::pin(async move {
+        let followers = Followers::new(client, &config.stream);
+        let was_unattended = config.report_expiry && is_unattended(client, &config).await;
+        let group = Arc::new(Group {
+            config,
+            has_delivered: AtomicBool::new(false),
+            followers,
+            was_unattended,
+            abandoned: watch::Sender::default(),
+            ranges: Mutex::default(),
+            control: Mutex::new(client.detached()),
+        });
+        let call = group.join().await?;
+        let session = Session {
+            group,
+            granted,
+            leases: HashMap::new(),
+            tasks: TaskTracker::new(),
+            busy_wait_max: Duration::ZERO,
+        };
+        Ok(tokio::spawn(session.run(call, stop)))
+    })
 }
 
 async fn is_unattended(client: &Client, config: &ConsumerConfig) -> bool {

@@ -7,6 +7,7 @@ use crate::flow::{Flow, Shared};
 use crate::metrics;
 use anabranch_client::{Client, ErrorKind, Producer, ProducerConfig, Retry};
 use anabranch_runtime::blocking;
+use futures::future::LocalBoxFuture;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
 use std::convert::Infallible;
@@ -62,55 +63,60 @@ impl Agent {
     ///
     /// # Errors
     /// The checkpoint file is locked, invalid or not writable, or a new flow cannot read its files.
-    pub async fn open(config: Config) -> Result<Self, AgentError> {
-        blocking(move || {
-            let checkpoints = Checkpoints::open(&config.checkpoint_file)?;
-            report_replaced_flows(&config.flows, &checkpoints);
-            let producers = producers(&config.client, config.flows.iter().map(|flow| flow.stream.as_str()).collect());
-            let (descriptors, key_seed) = (Descriptors::of_process(config.flows.len()), checkpoints.key_seed());
-            let shared =
-                Shared { descriptors, key_seed, saved_at: checkpoints.saved_at(), save_wanted: Arc::default() };
-            let flows = config.flows.into_iter().map(|flow| {
-                let (stored, producer) = (checkpoints.get(&flow.id()), producers[flow.stream.as_str()].clone());
-                Flow::open(flow, stored.map(<[_]>::to_vec), producer, shared.clone()).map(Arc::new)
-            });
-            let agent = Agent {
-                client: config.client,
-                flows: flows.collect::<Result<_, _>>()?,
-                checkpoints: Mutex::new(checkpoints),
-                save_wanted: shared.save_wanted,
-                shutdown_timeout: config.shutdown_timeout,
-            };
-            agent.save()?;
-            Ok(agent)
+    pub fn open(config: Config) -> LocalBoxFuture<'static, Result<Self, AgentError>> {
+        Box::pin(async move {
+            blocking(move || {
+                let checkpoints = Checkpoints::open(&config.checkpoint_file)?;
+                report_replaced_flows(&config.flows, &checkpoints);
+                let producers =
+                    producers(&config.client, config.flows.iter().map(|flow| flow.stream.as_str()).collect());
+                let (descriptors, key_seed) = (Descriptors::of_process(config.flows.len()), checkpoints.key_seed());
+                let shared =
+                    Shared { descriptors, key_seed, saved_at: checkpoints.saved_at(), save_wanted: Arc::default() };
+                let flows = config.flows.into_iter().map(|flow| {
+                    let (stored, producer) = (checkpoints.get(&flow.id()), producers[flow.stream.as_str()].clone());
+                    Flow::open(flow, stored.map(<[_]>::to_vec), producer, shared.clone()).map(Arc::new)
+                });
+                let agent = Agent {
+                    client: config.client,
+                    flows: flows.collect::<Result<_, _>>()?,
+                    checkpoints: Mutex::new(checkpoints),
+                    save_wanted: shared.save_wanted,
+                    shutdown_timeout: config.shutdown_timeout,
+                };
+                agent.save()?;
+                Ok(agent)
+            })
+            .await?
         })
-        .await?
     }
 
     /// Ships records until `stop` resolves. Then waits for the records in flight, and saves the checkpoints.
-    pub async fn run(self, stop: impl Future<Output = ()>) -> Result<(), AgentError> {
-        let (agent, stopping, mut tasks) = (Arc::new(self), CancellationToken::new(), JoinSet::new());
-        for flow in &agent.flows {
-            tasks.spawn(Arc::clone(flow).run(stopping.clone()));
-        }
-        let flows = async {
-            tokio::select! {
-                () = stop => stopping.cancel(),
-                failed = join_all(&mut tasks) => return failed,
+    pub fn run(self, stop: LocalBoxFuture<'_, ()>) -> LocalBoxFuture<'_, Result<(), AgentError>> {
+        Box::pin(async move {
+            let (agent, stopping, mut tasks) = (Arc::new(self), CancellationToken::new(), JoinSet::new());
+            for flow in &agent.flows {
+                tasks.spawn(Arc::clone(flow).run(stopping.clone()));
             }
-            timeout(agent.shutdown_timeout, join_all(&mut tasks)).await.unwrap_or_else(|_| {
-                tracing::warn!("some records were not acknowledged in time; the next start sends them again");
-                Ok(())
-            })
-        };
-        let result = tokio::select! {
-            result = flows => result,
-            Err(error) = agent.save_periodically() => Err(error.into()),
-            never = verify_endpoint(&agent.client) => match never {},
-        };
-        tasks.shutdown().await;
-        let saved = blocking(move || agent.save()).await?;
-        result.and(saved.map_err(AgentError::from))
+            let flows = async {
+                tokio::select! {
+                    () = stop => stopping.cancel(),
+                    failed = join_all(&mut tasks) => return failed,
+                }
+                timeout(agent.shutdown_timeout, join_all(&mut tasks)).await.unwrap_or_else(|_| {
+                    tracing::warn!("some records were not acknowledged in time; the next start sends them again");
+                    Ok(())
+                })
+            };
+            let result = tokio::select! {
+                result = flows => result,
+                Err(error) = agent.save_periodically() => Err(error.into()),
+                never = verify_endpoint(&agent.client) => match never {},
+            };
+            tasks.shutdown().await;
+            let saved = blocking(move || agent.save()).await?;
+            result.and(saved.map_err(AgentError::from))
+        })
     }
 
     /// A failed save does not stop the flows. It only causes duplicates after a restart.

@@ -72,5 +72,5 @@ pub(crate) fn run(args: AgentArgs) -> anyhow::Result<()> {
 async fn ship(config: Config, service: Service) -> anyhow::Result<()> {
     let agent = Agent::open(config).await?;
     service.report_ready();
-    Ok(agent.run(service.stop.cancelled()).await?)
+    Ok(agent.run(Box::pin(service.stop.cancelled())).await?)
 }

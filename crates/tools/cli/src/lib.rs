@@ -33,6 +33,7 @@ pub use process::{Signals, StopSignal, raise_open_file_limit};
 use anabranch_client::{Error, ErrorKind};
 use args::Connection;
 use clap::Subcommand;
+use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 const FAILED: u8 = 1;
@@ -111,7 +112,7 @@ pub fn run(command: Command) -> Result<(), Failure> {
 
 fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let result = runtime.block_on(command);
+    let result = runtime.block_on(command.boxed_local());
     // A thread may be blocked on standard input or output, or in a name lookup that has timed out.
     runtime.shutdown_background();
     result
@@ -122,14 +123,14 @@ async fn run_data(command: DataCommand) -> anyhow::Result<()> {
     let log = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr);
     drop(log.without_time().with_target(false).with_ansi(false).try_init());
     match command {
-        DataCommand::Stream(args) => stream::run(args).await,
-        DataCommand::Put(args) => put::run(args).await,
-        DataCommand::Tail(args) => read::tail(args).await,
-        DataCommand::Consume(args) => read::consume(args).await,
-        DataCommand::Consumer(args) => consumer::run(args).await,
-        DataCommand::Queue(args) => queue::run(args).await,
-        DataCommand::Channel(args) => channel::run(args).await,
-        DataCommand::Tier(args) => tier::run(args).await,
+        DataCommand::Stream(args) => stream::run(args).boxed_local().await,
+        DataCommand::Put(args) => put::run(args).boxed_local().await,
+        DataCommand::Tail(args) => read::tail(args).boxed_local().await,
+        DataCommand::Consume(args) => read::consume(args).boxed_local().await,
+        DataCommand::Consumer(args) => consumer::run(args).boxed_local().await,
+        DataCommand::Queue(args) => queue::run(args).boxed_local().await,
+        DataCommand::Channel(args) => channel::run(args).boxed_local().await,
+        DataCommand::Tier(args) => tier::run(args).boxed_local().await,
     }
 }
 

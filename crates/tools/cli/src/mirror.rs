@@ -11,6 +11,7 @@ use anabranch_client::Start;
 use anabranch_mirror::{Destination, Mirror, Options, Source, Status, Stream, verify_exports};
 use anabranch_types::StreamName;
 use clap::{Args, Subcommand};
+use futures::future::{FutureExt, LocalBoxFuture};
 use side::{SourceArgs, TargetArgs};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -243,14 +244,15 @@ impl CopyArgs {
         raise_open_file_limit();
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_all().max_blocking_threads(BLOCKING_THREADS_MAX).build()?;
-        let work = Service::run(name, self.metrics_listen, telemetry.metrics(), |service| self.copy(service, job));
-        let result = LocalSet::new().block_on(&runtime, Box::pin(work));
+        let work =
+            Service::run(name, self.metrics_listen, telemetry.metrics(), |service| self.copy(service, Box::pin(job)));
+        let result = LocalSet::new().block_on(&runtime, work.boxed_local());
         // An export's last writes must end, or its files would have torn ends.
         runtime.shutdown_timeout(Duration::from_secs(10));
         result
     }
 
-    async fn copy(&self, service: Service, job: impl Future<Output = Job>) -> anyhow::Result<()> {
+    async fn copy(&self, service: Service, job: LocalBoxFuture<'_, Job>) -> anyhow::Result<()> {
         let opening = async {
             let (source, destination, mut options) = job.await?;
             self.set_range(&source, &mut options)?;
@@ -261,7 +263,7 @@ impl CopyArgs {
             service.report_ready();
         }
         let is_complete = tokio::select! {
-            result = mirror.run(service.stop.cancelled()) => result?,
+            result = mirror.run(Box::pin(service.stop.cancelled())) => result?,
             () = show_progress(&mirror) => false,
         };
         let Status { records, total_records, .. } = mirror.status();

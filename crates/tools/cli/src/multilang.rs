@@ -62,5 +62,5 @@ async fn work(config: Config, service: Service) -> anyhow::Result<()> {
     let joined = outlast(&service.stop, || Daemon::join(config.clone())).await;
     let Some(daemon) = joined.map_err(|error| with_statement(error, config.group()))? else { return Ok(()) };
     service.report_ready();
-    Ok(daemon.run(service.stop.cancelled()).await?)
+    Ok(daemon.run(Box::pin(service.stop.cancelled())).await?)
 }

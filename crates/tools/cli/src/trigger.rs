@@ -167,5 +167,5 @@ async fn work(args: TriggerArgs, service: Service) -> anyhow::Result<()> {
     let Some(trigger) = prepared.transpose().map_err(advise)?.flatten() else { return Ok(()) };
     let Some(consumer) = outlast(stop, || trigger.join()).await.map_err(advise)? else { return Ok(()) };
     service.report_ready();
-    Ok(trigger.run(consumer, stop.cancelled()).await?)
+    Ok(trigger.run(consumer, Box::pin(stop.cancelled())).await?)
 }

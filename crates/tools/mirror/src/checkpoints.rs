@@ -8,6 +8,7 @@ use crate::state::State;
 use crate::stream::Stream;
 use anabranch_table::kcl::{AT_TIMESTAMP, LATEST, SHARD_END, TRIM_HORIZON};
 use anyhow::Context;
+use futures::future::LocalBoxFuture;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -70,32 +71,34 @@ pub struct MovedCheckpoint {
 }
 
 /// Writes nothing unless every checkpoint can be translated. The mirror may be running.
-pub async fn move_checkpoints(
-    source: &Stream,
-    target: &Stream,
+pub fn move_checkpoints<'a>(
+    source: &'a Stream,
+    target: &'a Stream,
     options: CheckpointOptions,
-) -> anyhow::Result<Vec<MovedCheckpoint>> {
-    let path = &options.state;
-    let state = State::load(path)?;
-    let state =
-        state.with_context(|| format!("{} does not exist; pass the mirror's file with --state", path.display()))?;
-    state.check_streams(path, &source.describe().await?.identity, Some(&target.describe().await?.identity))?;
-    source.list().await?;
-    let shards = target.list().await?;
-    let (checkpoints, leases) = match &options.from {
-        Application::Kcl(name) => kcl::Table::new(source, options.source_dynamodb.clone(), name)?.read().await?,
-        Application::Group(name) => (group::read(source, name).await?, Vec::new()),
-    };
-    let (translated, moved) = translate::all(source, target, &state, path, checkpoints).await?;
-    let translated = translate::complete(&shards, translated);
-    match &options.to {
-        _ if options.dry_run => {}
-        Application::Kcl(name) => {
-            let table = kcl::Table::new(target, options.target_dynamodb.clone(), name)?;
-            table.clear(&leases, options.overwrite).await?;
-            table.write(&shards, &translated, kcl::target_identifier(&leases, source, target)).await?;
+) -> LocalBoxFuture<'a, anyhow::Result<Vec<MovedCheckpoint>>> {
+    Box::pin(async move {
+        let path = &options.state;
+        let state = State::load(path)?;
+        let state =
+            state.with_context(|| format!("{} does not exist; pass the mirror's file with --state", path.display()))?;
+        state.check_streams(path, &source.describe().await?.identity, Some(&target.describe().await?.identity))?;
+        source.list().await?;
+        let shards = target.list().await?;
+        let (checkpoints, leases) = match &options.from {
+            Application::Kcl(name) => kcl::Table::new(source, options.source_dynamodb.clone(), name)?.read().await?,
+            Application::Group(name) => (group::read(source, name).await?, Vec::new()),
+        };
+        let (translated, moved) = translate::all(source, target, &state, path, checkpoints).await?;
+        let translated = translate::complete(&shards, translated);
+        match &options.to {
+            _ if options.dry_run => {}
+            Application::Kcl(name) => {
+                let table = kcl::Table::new(target, options.target_dynamodb.clone(), name)?;
+                table.clear(&leases, options.overwrite).await?;
+                table.write(&shards, &translated, kcl::target_identifier(&leases, source, target)).await?;
+            }
+            Application::Group(name) => group::write(target, name, translated, options.overwrite).await?,
         }
-        Application::Group(name) => group::write(target, name, translated, options.overwrite).await?,
-    }
-    Ok(moved)
+        Ok(moved)
+    })
 }

@@ -8,6 +8,7 @@ use anabranch_https::{BodyError, HttpsClient, HttpsOptions, Incoming, Proxies, R
 use anabranch_runtime::Progress;
 use anyhow::{Context, ensure};
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
 use http::{HeaderMap, HeaderValue, Response, Uri};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::de::DeserializeOwned;
@@ -124,14 +125,20 @@ impl Endpoint {
     }
 
     /// Retries, so the operation must be safe to repeat.
-    pub(crate) async fn call(&self, operation: &str, request: &Value) -> anyhow::Result<Value> {
-        let mut retry = Retry::new(self, operation);
-        loop {
-            match self.attempt(operation, request.to_string().into(), None).await {
-                Ok(response) => return Ok(response),
-                Err(error) => retry.pause(error).await?,
+    pub(crate) fn call<'a>(
+        &'a self,
+        operation: &'a str,
+        request: &'a Value,
+    ) -> LocalBoxFuture<'a, anyhow::Result<Value>> {
+        Box::pin(async move {
+            let mut retry = Retry::new(self, operation);
+            loop {
+                match self.attempt(operation, request.to_string().into(), None).await {
+                    Ok(response) => return Ok(response),
+                    Err(error) => retry.pause(error).await?,
+                }
             }
-        }
+        })
     }
 
     pub(crate) async fn attempt<T: DeserializeOwned>(

@@ -13,6 +13,7 @@ use crate::{archive, metrics, target::Target};
 use anabranch_runtime::{OsRandom, Random};
 use anyhow::{Context, ensure};
 use futures::StreamExt;
+use futures::future::LocalBoxFuture;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -87,7 +88,15 @@ pub struct Mirror {
 
 impl Mirror {
     /// Locks the state, and creates or claims the destination.
-    pub async fn open(source: Source, destination: Destination, options: Options) -> anyhow::Result<Rc<Self>> {
+    pub fn open(
+        source: Source,
+        destination: Destination,
+        options: Options,
+    ) -> LocalBoxFuture<'static, anyhow::Result<Rc<Self>>> {
+        Box::pin(Self::lock_and_claim(source, destination, options))
+    }
+
+    async fn lock_and_claim(source: Source, destination: Destination, options: Options) -> anyhow::Result<Rc<Self>> {
         let path = &options.state;
         if let Destination::Directory(directory) = &destination {
             archive::prepare(directory, path)?;
@@ -158,33 +167,35 @@ impl Mirror {
     }
 
     /// Copies until the work is done, and returns true, or until `stop` completes. It must run in a `LocalSet`.
-    pub async fn run(self: &Rc<Self>, stop: impl Future<Output = ()>) -> anyhow::Result<bool> {
-        self.count(&[]);
-        self.compare_settings();
-        self.compare_limits().await;
-        let mut tasks = JoinSet::new();
-        let mut result = tokio::select! {
-            result = self.schedule(&mut tasks) => result.map(|()| true),
-            Err(error) = self.watch_target() => Err(error),
-            () = self.watch_limits() => Ok(false),
-            () = stop => Ok(false),
-        };
-        if let Some(target) = self.target() {
-            target.drain().await;
-            // A re-created target explains any other error, and voids a success.
-            if let Ok(Err(error)) = timeout(WATCH_INTERVAL, target.renew()).await {
-                result = Err(error);
+    pub fn run<'a>(self: &'a Rc<Self>, stop: LocalBoxFuture<'a, ()>) -> LocalBoxFuture<'a, anyhow::Result<bool>> {
+        Box::pin(async move {
+            self.count(&[]);
+            self.compare_settings();
+            self.compare_limits().await;
+            let mut tasks = JoinSet::new();
+            let mut result = tokio::select! {
+                result = self.schedule(&mut tasks) => result.map(|()| true),
+                Err(error) = self.watch_target() => Err(error),
+                () = self.watch_limits() => Ok(false),
+                () = stop => Ok(false),
+            };
+            if let Some(target) = self.target() {
+                target.drain().await;
+                // A re-created target explains any other error, and voids a success.
+                if let Ok(Err(error)) = timeout(WATCH_INTERVAL, target.renew()).await {
+                    result = Err(error);
+                }
             }
-        }
-        tasks.shutdown().await;
-        if let Sink::Directory(directory) = &self.sink {
-            let (journal, complete) = (self.journal.borrow(), matches!(result, Ok(true)));
-            // The manifest must not list more than the state does after a power loss.
-            File::open(&self.options.state)?.sync_all()?;
-            let written = archive::write_manifest(directory, &journal.state, self.source.summary(), complete);
-            result = result.and_then(|complete| written.map(|()| complete));
-        }
-        result
+            tasks.shutdown().await;
+            if let Sink::Directory(directory) = &self.sink {
+                let (journal, complete) = (self.journal.borrow(), matches!(result, Ok(true)));
+                // The manifest must not list more than the state does after a power loss.
+                File::open(&self.options.state)?.sync_all()?;
+                let written = archive::write_manifest(directory, &journal.state, self.source.summary(), complete);
+                result = result.and_then(|complete| written.map(|()| complete));
+            }
+            result
+        })
     }
 
     async fn watch_target(&self) -> anyhow::Result<()> {

@@ -5,6 +5,7 @@ use crate::reader::{Page, Position, Reader};
 use crate::retry::found;
 use crate::stream::{Shards, Stream, Summary};
 use anyhow::bail;
+use futures::future::LocalBoxFuture;
 use serde_json::json;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -25,8 +26,8 @@ impl Source {
     }
 
     /// Reads the whole export, so that corruption is found before any record is imported.
-    pub async fn of_export(directory: &Path, allows_gaps: bool) -> anyhow::Result<Self> {
-        Ok(Source(Kind::Archive(Box::new(Archive::open(directory, allows_gaps).await?))))
+    pub fn of_export(directory: &Path, allows_gaps: bool) -> LocalBoxFuture<'_, anyhow::Result<Self>> {
+        Box::pin(async move { Ok(Source(Kind::Archive(Box::new(Archive::open(directory, allows_gaps).await?)))) })
     }
 
     pub fn name(&self) -> String {

@@ -5,6 +5,7 @@ use crate::process::ProcessorError;
 use crate::shard;
 use anabranch_client::{Client, Consumer};
 use anabranch_worker::{WorkerError, process_leases};
+use futures::future::LocalBoxFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,11 +40,13 @@ impl Daemon {
     ///
     /// # Errors
     /// The first failure.
-    pub async fn run(self, stop: impl Future<Output = ()>) -> Result<(), DaemonError> {
-        let process = |lease| {
-            let config = Arc::clone(&self.processor);
-            async move { shard::process(lease, &config).await }
-        };
-        process_leases(self.consumer, self.shutdown_grace, stop, process).await
+    pub fn run(self, stop: LocalBoxFuture<'_, ()>) -> LocalBoxFuture<'_, Result<(), DaemonError>> {
+        Box::pin(async move {
+            let process = |lease| {
+                let config = Arc::clone(&self.processor);
+                async move { shard::process(lease, &config).await }
+            };
+            process_leases(self.consumer, self.shutdown_grace, stop, process).await
+        })
     }
 }

@@ -9,6 +9,7 @@ use crate::{Config, metrics, shard};
 use anabranch_client::proto::{ProduceOpen, ProduceRequest, produce_request::Step};
 use anabranch_client::{Client, Consumer, ConsumerConfig, Error, stream_ref};
 use anabranch_worker::{WorkerError, process_leases};
+use futures::future::LocalBoxFuture;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, SystemTime};
@@ -46,36 +47,42 @@ impl Trigger {
     ///
     /// # Errors
     /// If a stream cannot be described, or the handler's command fails to initialize.
-    pub async fn prepare(client: Client, mut consumer: ConsumerConfig, config: Config) -> Result<Self, StartError> {
-        metrics::register();
-        let summary = client.describe_stream(&consumer.stream).await?;
-        let names = Names::new(&summary.arn, &consumer.group);
-        if let Some(stream) = &config.on_failure_stream {
-            if client.describe_stream(stream).await.map_err(StartError::FailureStream)?.arn == names.stream_arn {
-                return Err(StartError::Loop);
+    pub fn prepare(
+        client: Client,
+        mut consumer: ConsumerConfig,
+        config: Config,
+    ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            metrics::register();
+            let summary = client.describe_stream(&consumer.stream).await?;
+            let names = Names::new(&summary.arn, &consumer.group);
+            if let Some(stream) = &config.on_failure_stream {
+                if client.describe_stream(stream).await.map_err(StartError::FailureStream)?.arn == names.stream_arn {
+                    return Err(StartError::Loop);
+                }
+                check_writable(&client, stream).await.map_err(StartError::FailureStream)?;
             }
-            check_writable(&client, stream).await.map_err(StartError::FailureStream)?;
-        }
-        let now = match client.server_time(&consumer.stream).await {
-            Err(_) if config.record_age_max.is_none() => SystemTime::now(),
-            time => time?,
-        };
-        let delivery = Arc::new(Delivery {
-            clock: (now, Instant::now()),
-            source: Source::new(&client, summary, &consumer.group, now).await,
-            handler: Handler::start(&config, &names).await.map_err(StartError::Handler)?,
-            discards: Discards::new(&client, config.on_failure_stream.as_deref(), names.clone()),
-            turns: Semaphore::new(config.concurrency),
-            backlog_bytes: AtomicUsize::new(0),
-            config,
-            names,
-        });
-        consumer.deaggregate = false;
-        // The trigger records gaps itself, before its checkpoint passes them.
-        consumer.report_expiry = false;
-        consumer.checkpoint_interval = Some(CHECKPOINT_INTERVAL);
-        consumer.shard_buffer_bytes = SHARD_BUFFER_BYTES;
-        Ok(Trigger { client, consumer, delivery })
+            let now = match client.server_time(&consumer.stream).await {
+                Err(_) if config.record_age_max.is_none() => SystemTime::now(),
+                time => time?,
+            };
+            let delivery = Arc::new(Delivery {
+                clock: (now, Instant::now()),
+                source: Source::new(&client, summary, &consumer.group, now).await,
+                handler: Handler::start(&config, &names).await.map_err(StartError::Handler)?,
+                discards: Discards::new(&client, config.on_failure_stream.as_deref(), names.clone()),
+                turns: Semaphore::new(config.concurrency),
+                backlog_bytes: AtomicUsize::new(0),
+                config,
+                names,
+            });
+            consumer.deaggregate = false;
+            // The trigger records gaps itself, before its checkpoint passes them.
+            consumer.report_expiry = false;
+            consumer.checkpoint_interval = Some(CHECKPOINT_INTERVAL);
+            consumer.shard_buffer_bytes = SHARD_BUFFER_BYTES;
+            Ok(Trigger { client, consumer, delivery })
+        })
     }
 
     /// Joins the group.
@@ -91,15 +98,21 @@ impl Trigger {
     ///
     /// # Errors
     /// If the stream or the group is deleted, access is denied, or the last checkpoints fail.
-    pub async fn run(self, consumer: Consumer, stop: impl Future<Output = ()>) -> Result<(), WorkerError<Error>> {
-        let grace = self.delivery.config.timeout + SHUTDOWN_TIME;
-        let stop = async {
-            let mut stop = std::pin::pin!(stop);
-            while tokio::time::timeout(METRICS_INTERVAL, &mut stop).await.is_err() {
-                metrics::waiting_for_key().set(self.client.read_metrics().shards_waiting_for_key as f64);
-            }
-        };
-        process_leases(consumer, grace, stop, |lease| shard::process(lease, Arc::clone(&self.delivery))).await
+    pub fn run(
+        self,
+        consumer: Consumer,
+        stop: LocalBoxFuture<'_, ()>,
+    ) -> LocalBoxFuture<'_, Result<(), WorkerError<Error>>> {
+        Box::pin(async move {
+            let grace = self.delivery.config.timeout + SHUTDOWN_TIME;
+            let stop = async {
+                let mut stop = std::pin::pin!(stop);
+                while tokio::time::timeout(METRICS_INTERVAL, &mut stop).await.is_err() {
+                    metrics::waiting_for_key().set(self.client.read_metrics().shards_waiting_for_key as f64);
+                }
+            };
+            process_leases(consumer, grace, stop, |lease| shard::process(lease, Arc::clone(&self.delivery))).await
+        })
     }
 }
 

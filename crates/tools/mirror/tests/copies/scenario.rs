@@ -181,7 +181,7 @@ fn group_by_key(records: &mut [Record]) {
 pub async fn copy(source: Source, destination: Destination, options: Options) -> anyhow::Result<()> {
     let run = Box::pin(async {
         let mirror = Mirror::open(source, destination, options).await?;
-        let is_complete = mirror.run(pending()).await?;
+        let is_complete = mirror.run(Box::pin(pending())).await?;
         assert!(is_complete);
         anyhow::Ok(())
     });
