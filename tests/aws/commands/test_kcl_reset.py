@@ -102,7 +102,8 @@ def a_reset_is_rejected_while_a_worker_renews_a_lease(node, client, stream):
             counter += 1
             table.put(counter=counter, **lease)
         assert reset.returncode == 1
-        assert b"still renew their leases" in reset.stderr.read()
+        error = reset.stderr.read()
+        assert b"still renew their leases" in error and b"shows the owners of its leases" in error
 
 
 def a_reset_that_stops_halfway_can_be_repeated_and_leaves_other_streams_alone(start_node):
@@ -142,7 +143,7 @@ def only_the_flag_resets_an_application_and_it_spares_a_group_of_the_same_name(n
 @pytest.mark.parametrize(
     ("key", "lease_keys", "cause"),
     [
-        (None, [], "Table: {stream} not found"),
+        (None, [], "Table: {stream} not found\nhint: a KCL application's lease table"),
         ("ShardID", [], 'is not a KCL lease table: its partition key is "ShardID"'),
         ("leaseKey", [], "has no leases that match {stream}"),
         ("leaseKey", ["shardId-000000000001"], "has no leases that match {stream}"),
