@@ -57,11 +57,11 @@ pub(crate) fn log_counters(counters: Counters) {
     log_disk_reads().absolute(counters.disk_reads);
 }
 
-/// Records the cluster's health. `groups_without_leader` leaves out groups that are only holding an election.
-pub(crate) fn cluster(health: &ClusterHealth, groups_without_leader: usize) {
+/// Records the cluster's health. `leaderless` leaves out groups that are only holding an election.
+pub(crate) fn cluster(health: &ClusterHealth, leaderless: usize) {
     nodes().set(health.nodes as f64);
     nodes_down().set(health.nodes_down as f64);
-    groups_without_leader().set(groups_without_leader as f64);
+    groups_without_leader().set(leaderless as f64);
     groups_under_replicated().set(health.groups_under_replicated as f64);
     replica_lag_entries().set(health.replica_lag_entries as f64);
 }
