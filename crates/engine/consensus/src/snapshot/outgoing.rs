@@ -298,7 +298,6 @@ async fn remove(kept: Option<Arc<KeptCopy>>) {
 mod tests {
     use super::*;
     use crate::group::confirmations::Confirmations;
-    use crate::group::start_guard::StartGuard;
     use crate::log::codec::{encode_membership, to_raft_log_id};
     use crate::log::pending_purge::PendingPurge;
     use crate::network::Network;
@@ -407,19 +406,18 @@ mod tests {
         outgoing: &Arc<Outgoing>,
         transport: impl Transport,
     ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
-        let (options, stopping) = (crate::GroupOptions::default(), tokio::sync::watch::channel(false).1);
+        let options = crate::GroupOptions::default();
         let mut network = Network {
             awaited_commits: Default::default(),
             group: GroupId(1),
             replica: ReplicaId(1),
             transport: Arc::new(transport),
-            guard: StartGuard::none(),
-            vote_syncs: VoteSyncs::new(GroupId(1), ReplicaId(1), &options, StartGuard::none(), stopping),
+            vote_syncs: VoteSyncs::new(GroupId(1), ReplicaId(1), &options),
             confirmations: Confirmations::new(),
             append_timeout: Duration::ZERO,
             heartbeat_timeout: Duration::ZERO,
             pending_purge: PendingPurge::new(Duration::ZERO, 0),
-            outgoing: None,
+            outgoing: Arc::downgrade(outgoing),
         };
         let client = network.new_client(2, &Member { node: NodeId(2) }).await;
         let last_membership = RaftStoredMembership::new(None, RaftMembership::default());
