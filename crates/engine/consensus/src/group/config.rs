@@ -102,9 +102,6 @@ impl GroupOptions {
             election_timeout_max: millis(self.election_max),
             // Without pre-vote, a replica that returns from a partition deposes a healthy leader.
             enable_pre_vote: Some(true),
-            // A leader that lost its majority steps down (openraft #2080). Must be at least the lease plus an election
-            // timeout.
-            quorum_loss_probe_interval: Some(2 * millis(self.election_max)),
             // A restarted leader would campaign without a pre-vote, and so could depose its successor.
             enable_leader_restore: Some(false),
             // A follower can lose its last batch after acknowledging it. The leader then resends it.

@@ -146,7 +146,7 @@ async fn a_leader_that_receives_no_responses_is_replaced() {
     let cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let term = cluster.group(leader).term();
-    // Its heartbeats still arrive. Without the quorum-loss probe the others would wait forever.
+    // Its heartbeats still arrive. Without a pause in them, the others would wait forever.
     for other in others(leader) {
         cluster.wires.cut_one_way(replica(other), replica(leader));
     }

@@ -85,6 +85,14 @@ async fn a_failover_on_fast_disks_takes_one_lease_and_one_election_timeout() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_leader_sends_its_first_entry_at_once_even_if_its_vote_took_longer_than_a_lease() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    // It syncs its vote, the committed vote and the entries.
+    let took = failover([600, 0], true).await;
+    assert!(took < Duration::from_millis(850 + 3 * 600), "{took:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn two_simultaneous_candidates_on_slow_disks_do_not_wait_for_each_other() {
     let _in_place = BlockingInPlace::on_this_thread();
     let (cluster, leader) = settled().await;

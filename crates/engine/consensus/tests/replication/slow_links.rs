@@ -143,3 +143,30 @@ async fn a_leader_votes_for_its_successor_within_its_own_lease() {
     cluster.group(leader).transfer_leader(replica(next), Duration::from_millis(100)).await.unwrap();
     cluster.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_keeps_its_term_when_the_machine_stalls_for_longer_than_its_lease() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (cluster, leader) = settled().await;
+    let term = cluster.group(leader).term();
+    tokio::time::advance(Duration::from_millis(550)).await;
+    cluster.group(leader).read_barrier().await.unwrap();
+    sleep(Duration::from_secs(2)).await;
+    assert!(cluster.running().all(|group| group.term() == term));
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_do_not_keep_a_leader_that_receives_no_responses_from_being_replaced() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (cluster, leader) = settled().await;
+    let followers = others(leader);
+    followers.into_iter().for_each(|other| cluster.wires.cut_one_way(replica(other), replica(leader)));
+    let reads =
+        async { while cluster.group(leader).read_barrier().await.is_err() && cluster.group(leader).is_leader() {} };
+    tokio::select! {
+        _ = acknowledged_by(&cluster, &followers) => {}
+        () = reads => panic!("the old leader received a response"),
+    }
+    cluster.stop().await;
+}
