@@ -136,7 +136,7 @@ impl<'a> Harness<'a> {
         let mut proxy = None;
         if options.links.are_shaped() {
             let optimised = Builder::new(workspace, Profile::Optimised);
-            optimised.build(&["--package", FAULT_PROXY])?;
+            optimised.build(&["--bin", FAULT_PROXY])?;
             proxy = Some(optimised.program(FAULT_PROXY));
         }
         let folder = workspace.target().join("bench");

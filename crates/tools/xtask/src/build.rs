@@ -11,6 +11,9 @@ use std::process::Command;
 /// The workspace of the simulator, the fuzzers and the load generator.
 pub const TOOLING: &str = "tests/tooling";
 
+/// Selects the tests' features of the dependencies, but not those of our crates.
+const TEST_FEATURES: [&str; 3] = ["--workspace", "--features", "xtask/test-features"];
+
 /// A profile of the root `Cargo.toml`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Profile {
@@ -47,9 +50,16 @@ impl<'a> Builder<'a> {
 
     /// Cargo in another checkout. It reuses the compiled dependencies, and writes its programs below `source/target`.
     pub fn cargo_in(&self, source: &Path) -> Command {
-        let mut cargo = self.cargo_with(&source.join("target"), &[]);
+        let mut cargo = self.sharing_cargo(&source.join("target"));
+        cargo.current_dir(source);
+        cargo
+    }
+
+    /// Cargo that writes only its programs below `programs`.
+    fn sharing_cargo(&self, programs: &Path) -> Command {
+        let mut cargo = self.cargo_with(programs, &[]);
         let shared = env::var_os("CARGO_BUILD_BUILD_DIR").unwrap_or_else(|| self.target.clone().into());
-        cargo.current_dir(source).env("CARGO_BUILD_BUILD_DIR", shared);
+        cargo.env("CARGO_BUILD_BUILD_DIR", shared);
         cargo
     }
 
@@ -78,7 +88,15 @@ impl<'a> Builder<'a> {
 
     /// The path of a program of the main workspace, built or not.
     pub fn program(&self, name: &str) -> PathBuf {
-        self.target.join(self.profile.folder()).join(name)
+        self.programs().join(self.profile.folder()).join(name)
+    }
+
+    /// Separates the programs of profiles that share a folder.
+    fn programs(&self) -> PathBuf {
+        match self.profile {
+            Profile::Dev | Profile::Release => self.target.clone(),
+            profile => self.target.join("programs").join(profile.name()),
+        }
     }
 
     /// The path of a program of the [`TOOLING`] workspace, built or not.
@@ -86,44 +104,55 @@ impl<'a> Builder<'a> {
         self.target.join("tooling").join(self.profile.folder()).join(name)
     }
 
-    /// Builds the server and returns its path. Only the dev build has the features that tests add.
+    /// Builds the server and returns its path. Only the dev build has the test features of our crates.
     ///
     /// # Errors
     /// When the build fails.
     pub fn server(&self) -> anyhow::Result<PathBuf> {
         self.announce_rocksdb();
-        self.build(&["--package", "anabranch-server"])?;
+        self.build(&["--bin", "anabranch"])?;
         let binary = self.program("anabranch");
         ensure!(binary.is_file(), "the build did not produce {}", binary.display());
         Ok(binary)
     }
 
-    /// Builds `packages`. The dev profile builds everything with the tests, so that no crate compiles twice.
+    /// Builds `targets`. The dev profile builds everything with the tests, so that no crate compiles twice.
     ///
     /// # Errors
     /// When the build fails.
-    pub fn build(&self, packages: &[&str]) -> anyhow::Result<()> {
-        let mut cargo = self.cargo();
+    pub fn build(&self, targets: &[&str]) -> anyhow::Result<()> {
+        let mut cargo = self.sharing_cargo(&self.programs());
         match self.profile {
             Profile::Dev => cargo.args(["build", "--workspace", "--bins", "--tests"]),
-            profile => cargo.args(["build", "--profile", profile.folder()]).args(packages),
+            Profile::Release => cargo.args(["build", "--release"]).args(targets),
+            // Cargo shares artifacts only within a profile's folder, and only `test` uses the folder of `dev`.
+            profile => cargo
+                .env("CARGO_PROFILE_TEST_INHERITS", profile.name())
+                .args(["build", "--profile", "test"])
+                .args(TEST_FEATURES)
+                .args(targets),
         };
         workspace::run(&mut cargo)
     }
 
     /// Explains the long wait before the bundled RocksDB is compiled.
     pub fn announce_rocksdb(&self) {
-        let mut outputs = self.program("build").read_dir().into_iter().flatten().flatten();
+        let scripts = self.target.join(self.profile.folder()).join("build");
+        let mut outputs = scripts.read_dir().into_iter().flatten().flatten();
         if self.rocksdb.is_none() && !outputs.any(|entry| entry.path().join("out/librocksdb.a").is_file()) {
-            eprintln!("   compiling RocksDB first: about 15 minutes on two cores, once per profile");
+            eprintln!("   compiling RocksDB first: about 15 minutes on two cores");
         }
     }
 }
 
 impl Profile {
     fn folder(self) -> &'static str {
+        if self == Profile::Release { "release" } else { "debug" }
+    }
+
+    fn name(self) -> &'static str {
         match self {
-            Profile::Dev => "debug",
+            Profile::Dev => "dev",
             Profile::Optimised => "optimised",
             Profile::Release => "release",
         }
@@ -139,4 +168,38 @@ pub fn build(workspace: &Workspace, release: bool) -> anyhow::Result<()> {
     let profile = if release { Profile::Release } else { Profile::Optimised };
     println!("{}", Builder::new(workspace, profile).server()?.display());
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    /// Each third-party package with its features.
+    fn dependencies(edges: &str, selection: &[&str]) -> BTreeSet<String> {
+        let mut cargo = Workspace::find().unwrap().cargo();
+        cargo.args(["tree", "--locked", "--prefix", "none", "--format", "{p} [{f}]", "--edges", edges]);
+        let tree = workspace::stdout_of(cargo.args(selection)).unwrap();
+        tree.lines().filter(|line| line.ends_with(']') && !line.contains("(/")).map(Into::into).collect()
+    }
+
+    #[test]
+    fn optimised_builds_and_tests_give_the_dependencies_the_same_features() {
+        let optimised = dependencies("no-dev", &TEST_FEATURES);
+        let tested = dependencies("normal,build,dev", &["--workspace"]);
+        assert!(optimised.iter().any(|line| line.starts_with("librocksdb-sys ")), "{optimised:?}");
+
+        let compiled_twice: Vec<_> = optimised.difference(&tested).collect();
+        assert!(compiled_twice.is_empty(), "extend xtask's feature `test-features`: {compiled_twice:?}");
+    }
+
+    #[test]
+    fn the_dev_profile_optimises_none_of_our_crates() {
+        let workspace = Workspace::find().unwrap();
+        let manifest = std::fs::read_to_string(workspace.root().join("Cargo.toml")).unwrap();
+        let table = manifest.split("\n[").find(|table| table.starts_with("profile.dev.package]")).unwrap();
+        for name in crate::packages::read(&workspace).unwrap().keys() {
+            assert!(table.contains(&format!("\n{name}.opt-level = 0")), "list {name} in [profile.dev.package]");
+        }
+    }
 }

@@ -30,6 +30,7 @@ pub fn server(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     prerequisites::ensure(workspace, Purpose::Build)?;
     let source = folder.join("source");
     check_out(workspace, &source)?;
+    copy_profiles(workspace, &source.join("Cargo.toml"))?;
     let mut cargo = Builder::new(workspace, Profile::Dev).cargo_in(&source);
     // Cargo names an artifact by version, relative path and profile. With a profile of their own, the release's crates
     // cannot be taken for those of a checkout with the same version. The dependencies have a fixed value.
@@ -39,6 +40,14 @@ pub fn server(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     fs::rename(source.join("target/debug/anabranch"), &binary).context("keep the release's binary")?;
     fs::remove_dir_all(&source).with_context(|| format!("remove {}", source.display()))?;
     Ok(binary)
+}
+
+/// Replaces the profiles at the end of `manifest` with ours, with which the dependencies were compiled.
+fn copy_profiles(workspace: &Workspace, manifest: &Path) -> anyhow::Result<()> {
+    let released = fs::read_to_string(manifest)?;
+    let ours = fs::read_to_string(workspace.root().join("Cargo.toml"))?;
+    let start = |text: &str| text.find("\n[profile.").context("Cargo.toml has no profile");
+    Ok(fs::write(manifest, [&released[..start(&released)?], &ours[start(&ours)?..]].concat())?)
 }
 
 /// Fetches the commit from this repository or, because a shallow clone lacks it, from its origin.

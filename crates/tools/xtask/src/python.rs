@@ -38,7 +38,7 @@ pub fn pytest_with(
     args: &[&str],
     variables: &[(&str, &str)],
 ) -> anyhow::Result<()> {
-    builder.build(&["--package", CHECKER, "--package", FAULT_PROXY])?;
+    builder.build(&["--bin", CHECKER, "--bin", FAULT_PROXY])?;
     let mut pytest = module(workspace, "pytest")?;
     pytest.args(["-p", "no:cacheprovider"]).args(args);
     pytest.env("ANABRANCH_BIN", server).env("ANABRANCH_CHECKER", builder.program(CHECKER));
