@@ -19,7 +19,9 @@ const TEST_FEATURES: [&str; 3] = ["--workspace", "--features", "xtask/test-featu
 pub enum Profile {
     /// Unoptimised. Used by lints and the fast test tier.
     Dev,
-    /// Optimised, with assertions. Used by `run` and the full test tier.
+    /// Optimised on the paths of puts and reads. Used by `run`.
+    Quick,
+    /// Optimised, with assertions. Used by `build` and the full test tier.
     Optimised,
     /// Shipped and benchmarked. Always links the bundled RocksDB statically.
     Release,
@@ -153,6 +155,7 @@ impl Profile {
     fn name(self) -> &'static str {
         match self {
             Profile::Dev => "dev",
+            Profile::Quick => "quick",
             Profile::Optimised => "optimised",
             Profile::Release => "release",
         }

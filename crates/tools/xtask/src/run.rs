@@ -16,7 +16,7 @@ const LINK_DIRECTORY: &str = "target/bin";
 /// When a prerequisite is missing, the build fails, or the server cannot be started.
 pub fn run(workspace: &Workspace, args: &[String]) -> anyhow::Result<()> {
     prerequisites::ensure(workspace, Purpose::Build)?;
-    let binary = Builder::new(workspace, Profile::Optimised).server()?;
+    let binary = Builder::new(workspace, Profile::Quick).server()?;
     if let Err(error) = link(&binary, &workspace.root().join(LINK_DIRECTORY)) {
         eprintln!("   cannot link {} into {LINK_DIRECTORY}: {error}", binary.display());
     }
