@@ -10,6 +10,7 @@ use crate::kinesis;
 use anabranch_api::{ApiError, ErrorCode, Subscription};
 use anabranch_http::StreamingBody;
 use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_types::Monotonic;
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
 use bytes::Bytes;
 use futures::stream::{self, StreamExt};
@@ -46,8 +47,8 @@ pub(crate) struct Events {
     /// Cancelled when the node drains.
     pub(crate) stopping: CancellationToken,
     pub(crate) env: Env,
-    /// When the subscription began, on the monotonic clock.
-    pub(crate) started: Duration,
+    /// When the subscription began.
+    pub(crate) started: Monotonic,
 }
 
 enum Stage {
@@ -110,7 +111,7 @@ impl Events {
 }
 
 /// Waits until a subscription that began at `started` can be replaced.
-async fn wait_for_duration_min(env: &Env, started: Duration) {
+async fn wait_for_duration_min(env: &Env, started: Monotonic) {
     let left = (started + DURATION_MIN).saturating_sub(env.clock.monotonic());
     // Even a zero sleep yields, so ready events would keep winning the `select!`.
     if !left.is_zero() {

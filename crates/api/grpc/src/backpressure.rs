@@ -8,7 +8,7 @@
 
 use crate::charged_body::CallMemory;
 use anabranch_runtime::{Env, SLOW_AFTER};
-use anabranch_types::StreamName;
+use anabranch_types::{Monotonic, StreamName};
 use futures::future::{BoxFuture, FutureExt};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -82,7 +82,7 @@ pub(crate) struct Backpressure {
     held: Held,
     turn: Turn,
     /// While the budget is exhausted: the permission to wait, and when the wait began.
-    shortage: Option<(OwnedSemaphorePermit, Duration)>,
+    shortage: Option<(OwnedSemaphorePermit, Monotonic)>,
     pause: Option<BoxFuture<'static, ()>>,
 }
 

@@ -5,7 +5,7 @@ use crate::charged_body::{CallMemory, RequestBody};
 use crate::options::GrpcOptions;
 use anabranch_api::{Kinesis, Numbering, RequestContext};
 use anabranch_runtime::Env;
-use anabranch_types::RequestId;
+use anabranch_types::{Monotonic, RequestId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -16,8 +16,8 @@ pub(crate) struct Call {
     pub service: Arc<dyn Kinesis>,
     pub caller: Caller,
     pub request_id: RequestId,
-    /// The client's own deadline on the monotonic clock, if it set one.
-    pub ends_at: Option<Duration>,
+    /// The client's own deadline, if it set one.
+    pub ends_at: Option<Monotonic>,
     /// Whether the client has requested records in chunks that may be compressed.
     pub accepts_compressed: bool,
     /// Lets a stream discard input that it no longer processes.
@@ -48,7 +48,7 @@ impl Call {
     }
 
     /// The context for one of a stream's backend requests.
-    pub fn context_until(&self, request_id: RequestId, deadline: Duration) -> RequestContext {
+    pub fn context_until(&self, request_id: RequestId, deadline: Monotonic) -> RequestContext {
         RequestContext {
             request_id,
             principal: self.caller.principal.clone(),

@@ -5,6 +5,7 @@ use crate::metrics;
 use anabranch_runtime::{BudgetExhausted, Charge, Clock};
 use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::record_failure;
+use anabranch_types::Monotonic;
 use bytes::Bytes;
 use http::HeaderMap;
 use hyper::body::{Body, Frame, SizeHint};
@@ -12,7 +13,6 @@ use std::error::Error;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Code, Status};
 use tracing::Span;
@@ -21,7 +21,7 @@ use tracing::Span;
 pub(crate) struct Observation {
     method: &'static str,
     clock: Arc<dyn Clock>,
-    started: Duration,
+    started: Monotonic,
     code: Option<Code>,
     /// Held until the call ends.
     pub permit: Option<OwnedSemaphorePermit>,

@@ -3,7 +3,7 @@
 //! Records and users see wall time. Timers, leases and budgets use only monotonic time. [`crate::ClockJump`] decides
 //! whether the wall clock can be trusted.
 
-use anabranch_types::Timestamp;
+use anabranch_types::{Monotonic, Timestamp};
 use parking_lot::Mutex;
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
@@ -13,9 +13,9 @@ pub trait Clock: Send + Sync + fmt::Debug {
     /// The time of day. An operator or a time daemon may move it in either direction.
     fn wall(&self) -> Timestamp;
 
-    /// The time since the node started. It never moves backwards, ignores wall clock jumps, and pauses while the
+    /// Zero at the start of the node. It never moves backwards, ignores wall clock jumps, and pauses while the
     /// machine is suspended.
-    fn monotonic(&self) -> Duration;
+    fn monotonic(&self) -> Monotonic;
 }
 
 #[derive(Debug)]
@@ -43,8 +43,8 @@ impl Clock for SystemClock {
         Timestamp::EPOCH.plus(since_epoch)
     }
 
-    fn monotonic(&self) -> Duration {
-        self.started.elapsed()
+    fn monotonic(&self) -> Monotonic {
+        Monotonic::ZERO + self.started.elapsed()
     }
 }
 
@@ -67,33 +67,33 @@ impl SimulatedClock {
 
     /// Sets the wall clock without changing monotonic time.
     pub fn set_wall(&self, wall: Timestamp) {
-        let elapsed_millis = self.monotonic().as_millis() as i128;
+        let elapsed_millis = self.monotonic().since_start().as_millis() as i128;
         *self.wall_at_start_millis.lock() = i128::from(wall.as_millis()) - elapsed_millis;
     }
 }
 
 impl Clock for SimulatedClock {
     fn wall(&self) -> Timestamp {
-        let elapsed_millis = self.monotonic().as_millis() as i128;
+        let elapsed_millis = self.monotonic().since_start().as_millis() as i128;
         let millis = (*self.wall_at_start_millis.lock() + elapsed_millis).max(0);
         Timestamp::from_millis(u64::try_from(millis).unwrap_or(u64::MAX))
     }
 
-    fn monotonic(&self) -> Duration {
-        self.started.elapsed()
+    fn monotonic(&self) -> Monotonic {
+        Monotonic::ZERO + self.started.elapsed()
     }
 }
 
 #[derive(Debug)]
 pub struct ManualClock {
     /// Wall and monotonic time.
-    now: Mutex<(Timestamp, Duration)>,
+    now: Mutex<(Timestamp, Monotonic)>,
 }
 
 impl ManualClock {
     /// A clock that shows `wall` and monotonic zero.
     pub fn starting_at(wall: Timestamp) -> Self {
-        ManualClock { now: Mutex::new((wall, Duration::ZERO)) }
+        ManualClock { now: Mutex::new((wall, Monotonic::ZERO)) }
     }
 
     pub fn advance(&self, span: Duration) {
@@ -111,7 +111,7 @@ impl ManualClock {
     ///
     /// # Panics
     /// If that would move monotonic time backwards.
-    pub fn set_monotonic(&self, monotonic: Duration) {
+    pub fn set_monotonic(&self, monotonic: Monotonic) {
         let mut now = self.now.lock();
         assert!(monotonic >= now.1, "monotonic time moves from {:?} back to {monotonic:?}", now.1);
         now.1 = monotonic;
@@ -123,7 +123,7 @@ impl Clock for ManualClock {
         self.now.lock().0
     }
 
-    fn monotonic(&self) -> Duration {
+    fn monotonic(&self) -> Monotonic {
         self.now.lock().1
     }
 }
@@ -139,24 +139,24 @@ mod tests {
         let clock = ManualClock::starting_at(NOON);
         clock.advance(Duration::from_secs(3));
         clock.set_wall(Timestamp::EPOCH);
-        assert_eq!((clock.wall(), clock.monotonic()), (Timestamp::EPOCH, Duration::from_secs(3)));
+        assert_eq!((clock.wall(), clock.monotonic()), (Timestamp::EPOCH, Monotonic::from_secs(3)));
     }
 
     #[test]
     fn manual_monotonic_time_moves_without_the_wall_clock() {
         let clock = ManualClock::starting_at(NOON);
-        clock.set_monotonic(Duration::from_secs(9));
-        assert_eq!((clock.wall(), clock.monotonic()), (NOON, Duration::from_secs(9)));
+        clock.set_monotonic(Monotonic::from_secs(9));
+        assert_eq!((clock.wall(), clock.monotonic()), (NOON, Monotonic::from_secs(9)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_simulated_clock_follows_sleeps_of_the_runtime() {
         let clock = SimulatedClock::starting_at(NOON);
         tokio::time::sleep(Duration::from_secs(60)).await;
-        assert_eq!(clock.monotonic(), Duration::from_secs(60));
+        assert_eq!(clock.monotonic(), Monotonic::from_secs(60));
         assert_eq!(clock.wall(), NOON.plus(Duration::from_secs(60)));
         clock.set_wall(NOON);
-        assert_eq!((clock.wall(), clock.monotonic()), (NOON, Duration::from_secs(60)));
+        assert_eq!((clock.wall(), clock.monotonic()), (NOON, Monotonic::from_secs(60)));
     }
 
     #[test]

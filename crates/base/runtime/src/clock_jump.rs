@@ -6,7 +6,7 @@
 //! This cannot determine which wall time is correct, or detect a jump while the node was down. [`crate::Timeline`]
 //! limits the harm of both.
 
-use anabranch_types::Timestamp;
+use anabranch_types::{Monotonic, Timestamp};
 use std::time::Duration;
 
 /// The largest jump that is ignored. Source: D5.
@@ -55,7 +55,7 @@ struct Watch {
     /// The trusted offset: wall time minus monotonic time, in milliseconds.
     trusted_millis: i128,
     /// The monotonic time of the last adjustment.
-    followed_at: Duration,
+    followed_at: Monotonic,
     settling: Option<Settling>,
 }
 
@@ -63,7 +63,7 @@ struct Watch {
 #[derive(Debug)]
 struct Settling {
     difference_millis: i128,
-    since: Duration,
+    since: Monotonic,
 }
 
 impl ClockJump {
@@ -77,8 +77,8 @@ impl ClockJump {
     }
 
     /// Evaluates one reading of both clocks. Call it every few seconds or more often, in order of `monotonic`.
-    pub fn observe(&mut self, wall: Timestamp, monotonic: Duration) -> Trust {
-        let difference_millis = i128::from(wall.as_millis()) - monotonic.as_millis() as i128;
+    pub fn observe(&mut self, wall: Timestamp, monotonic: Monotonic) -> Trust {
+        let difference_millis = i128::from(wall.as_millis()) - monotonic.since_start().as_millis() as i128;
         let watch = self.watch.get_or_insert(Watch {
             trusted_millis: difference_millis,
             followed_at: monotonic,
@@ -89,7 +89,7 @@ impl ClockJump {
 }
 
 impl Watch {
-    fn observe(&mut self, difference_millis: i128, monotonic: Duration) -> Trust {
+    fn observe(&mut self, difference_millis: i128, monotonic: Monotonic) -> Trust {
         let deviation_millis = difference_millis - self.trusted_millis;
         if deviation_millis.unsigned_abs() <= JUMP_TOLERATED.as_millis() {
             self.settling = None;
@@ -115,7 +115,7 @@ impl Watch {
     }
 
     /// Whether the new offset has been steady for long enough. Another jump restarts the wait.
-    fn has_settled(&mut self, difference_millis: i128, monotonic: Duration) -> bool {
+    fn has_settled(&mut self, difference_millis: i128, monotonic: Monotonic) -> bool {
         match &self.settling {
             Some(settling)
                 if (difference_millis - settling.difference_millis).unsigned_abs() <= DRIFT_TOLERATED.as_millis() =>
@@ -151,7 +151,7 @@ mod tests {
     fn steady_watch() -> ClockJump {
         let mut watch = ClockJump::new();
         for second in (0..=100).step_by(10) {
-            assert_eq!(watch.observe(NOON.plus(secs(second)), secs(second)), Trust::Steady);
+            assert_eq!(watch.observe(NOON.plus(secs(second)), Monotonic::from_secs(second)), Trust::Steady);
         }
         watch
     }
@@ -159,8 +159,8 @@ mod tests {
     #[test]
     fn a_jump_of_a_minute_is_ignored_and_a_longer_one_suspends() {
         let mut watch = steady_watch();
-        assert_eq!(watch.observe(NOON.plus(secs(160)), secs(100)), Trust::Steady);
-        let trust = watch.observe(NOON.plus(secs(171)), secs(110));
+        assert_eq!(watch.observe(NOON.plus(secs(160)), Monotonic::from_secs(100)), Trust::Steady);
+        let trust = watch.observe(NOON.plus(secs(171)), Monotonic::from_secs(110));
         assert!(matches!(trust, Trust::Suspended { jump: Jump::Forward(_) }), "{trust:?}");
     }
 
@@ -168,14 +168,17 @@ mod tests {
     fn a_jump_backwards_suspends_too() {
         let mut watch = steady_watch();
         let jump = Jump::Backward(secs(3600));
-        assert_eq!(watch.observe(NOON.plus(secs(110)).minus(secs(3600)), secs(110)), Trust::Suspended { jump });
+        assert_eq!(
+            watch.observe(NOON.plus(secs(110)).minus(secs(3600)), Monotonic::from_secs(110)),
+            Trust::Suspended { jump }
+        );
     }
 
     #[test]
     fn small_steps_add_up_to_a_jump() {
         let mut watch = steady_watch();
-        assert_eq!(watch.observe(NOON.plus(secs(110 + 50)), secs(110)), Trust::Steady);
-        let trust = watch.observe(NOON.plus(secs(120 + 100)), secs(120));
+        assert_eq!(watch.observe(NOON.plus(secs(110 + 50)), Monotonic::from_secs(110)), Trust::Steady);
+        let trust = watch.observe(NOON.plus(secs(120 + 100)), Monotonic::from_secs(120));
         assert!(matches!(trust, Trust::Suspended { .. }), "{trust:?}");
     }
 
@@ -184,15 +187,15 @@ mod tests {
         let mut watch = ClockJump::new();
         for step in 0..100_000u64 {
             let slewed = Duration::from_millis(step * 10_005);
-            assert_eq!(watch.observe(NOON.plus(slewed), secs(step * 10)), Trust::Steady);
+            assert_eq!(watch.observe(NOON.plus(slewed), Monotonic::from_secs(step * 10)), Trust::Steady);
         }
     }
 
     #[test]
     fn a_clock_that_is_set_back_is_trusted_at_once() {
         let mut watch = steady_watch();
-        assert_ne!(watch.observe(NOON.plus(secs(10_000)), secs(110)), Trust::Steady);
-        assert_eq!(watch.observe(NOON.plus(secs(120)), secs(120)), Trust::Steady);
+        assert_ne!(watch.observe(NOON.plus(secs(10_000)), Monotonic::from_secs(110)), Trust::Steady);
+        assert_eq!(watch.observe(NOON.plus(secs(120)), Monotonic::from_secs(120)), Trust::Steady);
     }
 
     #[test]
@@ -200,19 +203,19 @@ mod tests {
         let mut watch = steady_watch();
         let ahead = secs(86_400);
         for second in (110..110 + SETTLED_AFTER.as_secs()).step_by(10) {
-            let trust = watch.observe(NOON.plus(ahead + secs(second)), secs(second));
+            let trust = watch.observe(NOON.plus(ahead + secs(second)), Monotonic::from_secs(second));
             assert_eq!(trust, Trust::Suspended { jump: Jump::Forward(ahead) }, "at {second}");
         }
         let settled = secs(110) + SETTLED_AFTER;
-        assert_eq!(watch.observe(NOON.plus(ahead + settled), settled), Trust::Steady);
+        assert_eq!(watch.observe(NOON.plus(ahead + settled), Monotonic::ZERO + settled), Trust::Steady);
     }
 
     #[test]
     fn a_second_jump_restarts_the_settling_period() {
         let mut watch = steady_watch();
-        assert_ne!(watch.observe(NOON.plus(secs(10_000)), secs(110)), Trust::Steady);
-        assert_ne!(watch.observe(NOON.plus(secs(20_000)), secs(700)), Trust::Steady);
-        assert_ne!(watch.observe(NOON.plus(secs(20_020)), secs(720)), Trust::Steady);
-        assert_eq!(watch.observe(NOON.plus(secs(20_600)), secs(1300)), Trust::Steady);
+        assert_ne!(watch.observe(NOON.plus(secs(10_000)), Monotonic::from_secs(110)), Trust::Steady);
+        assert_ne!(watch.observe(NOON.plus(secs(20_000)), Monotonic::from_secs(700)), Trust::Steady);
+        assert_ne!(watch.observe(NOON.plus(secs(20_020)), Monotonic::from_secs(720)), Trust::Steady);
+        assert_eq!(watch.observe(NOON.plus(secs(20_600)), Monotonic::from_secs(1300)), Trust::Steady);
     }
 }

@@ -78,7 +78,7 @@ impl Env {
     /// The time until the monotonic clock next reaches a multiple of `period`. Periodic tasks that wait for this long
     /// share their wake-ups.
     pub fn until_multiple_of(&self, period: Duration) -> Duration {
-        period - Duration::from_nanos_u128(self.clock.monotonic().as_nanos() % period.as_nanos().max(1))
+        period - Duration::from_nanos_u128(self.clock.monotonic().since_start().as_nanos() % period.as_nanos().max(1))
     }
 
     /// Waits until the next multiple of `period`, for a task that polls. Cancel-safe.
@@ -109,12 +109,13 @@ impl fmt::Debug for Env {
 mod tests {
     use super::*;
     use crate::OnFailure;
+    use anabranch_types::Monotonic;
 
     #[tokio::test(start_paused = true)]
     async fn sleeps_and_the_clock_agree_in_a_simulated_environment() {
         let env = Env::simulated(Timestamp::from_millis(1_742_000_000_000), 1);
         env.sleep(Duration::from_secs(3600)).await;
-        assert_eq!(env.clock.monotonic(), Duration::from_secs(3600));
+        assert_eq!(env.clock.monotonic(), Monotonic::from_secs(3600));
         assert_eq!(env.clock.wall(), Timestamp::from_millis(1_742_003_600_000));
     }
 
@@ -140,7 +141,7 @@ mod tests {
             });
             env.sleep(Duration::from_secs(stop_at)).await;
             assert_eq!(env.tasks.shutdown(Duration::from_secs(60)).await, Ok(()));
-            assert_eq!(env.clock.monotonic(), Duration::from_secs(ended_at));
+            assert_eq!(env.clock.monotonic(), Monotonic::from_secs(ended_at));
         }
     }
 
@@ -150,7 +151,7 @@ mod tests {
         env.sleep(Duration::from_millis(70)).await;
         for expected in [250, 500] {
             env.tick(Duration::from_millis(250)).await;
-            assert_eq!(env.clock.monotonic(), Duration::from_millis(expected));
+            assert_eq!(env.clock.monotonic(), Monotonic::from_millis(expected));
         }
     }
 }

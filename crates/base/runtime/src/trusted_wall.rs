@@ -4,7 +4,7 @@
 //! old (D5). So a jump is ignored until the clock has settled, unless it repairs a clock that was already suspect.
 
 use crate::{Clock, ClockJump, ExpiryDelay, GAP_TOLERATED, JUMP_TOLERATED, Jump, PROVEN_AFTER, Timeline, Trust};
-use anabranch_types::Timestamp;
+use anabranch_types::{Monotonic, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -22,10 +22,10 @@ struct Reading {
     timeline: Timeline,
     /// The last reading of both clocks.
     wall: Timestamp,
-    monotonic: Duration,
+    monotonic: Monotonic,
     /// Set while the clock has been behind the stored time since the start.
-    behind_since: Option<Duration>,
-    confirmed_until: Duration,
+    behind_since: Option<Monotonic>,
+    confirmed_until: Monotonic,
     hiding_time: Option<Timestamp>,
 }
 
@@ -117,9 +117,11 @@ impl TrustedWall {
 }
 
 impl Reading {
-    fn observe(&mut self, wall: Timestamp, monotonic: Duration) {
+    fn observe(&mut self, wall: Timestamp, monotonic: Monotonic) {
         // Round the readings and not their difference, or frequent calls would stop the time.
-        let elapsed = Duration::from_millis(monotonic.as_millis().saturating_sub(self.monotonic.as_millis()) as u64);
+        let elapsed = Duration::from_millis(
+            monotonic.since_start().as_millis().saturating_sub(self.monotonic.since_start().as_millis()) as u64,
+        );
         self.timeline.now = if self.jumps.has_observed() { self.timeline.now.plus(elapsed) } else { wall };
         self.timeline.gaps.iter_mut().for_each(|gap| gap.age += elapsed);
         self.wall = wall;

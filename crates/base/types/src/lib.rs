@@ -14,6 +14,7 @@ mod ids;
 mod kms_key_id;
 pub mod limits;
 mod majority;
+mod monotonic;
 mod names;
 mod partition_key;
 mod queue_settings;
@@ -43,6 +44,7 @@ pub use ids::{
 };
 pub use kms_key_id::{InvalidKmsKeyId, KmsKeyId};
 pub use majority::{is_majority, majority};
+pub use monotonic::Monotonic;
 pub use names::{ConsumerName, InvalidConsumerName, InvalidStreamName, StreamName};
 pub use partition_key::{InvalidPartitionKey, PartitionKey};
 pub use queue_settings::{QueuePosition, QueueSettings};

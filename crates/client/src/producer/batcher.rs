@@ -17,7 +17,7 @@ use crate::streams::hash_key_range;
 use crate::{Error, ErrorKind, latest};
 use anabranch_proto::latest::ProduceResponse;
 use anabranch_types::limits::RECORD_BYTES_DEFAULT;
-use anabranch_types::{HashKey, HashKeyRange, SequenceNumber, WriterId};
+use anabranch_types::{HashKey, HashKeyRange, Monotonic, SequenceNumber, WriterId};
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,9 +45,9 @@ struct Pending<T> {
     /// The caller's, or else set on the first record of an entry when that is first sent.
     identity: Option<Identity>,
     hash: HashKey,
-    put_at: Duration,
+    put_at: Monotonic,
     /// The start of its first failed attempt.
-    failing_since: Option<Duration>,
+    failing_since: Option<Monotonic>,
     waiter: T,
 }
 
@@ -72,9 +72,9 @@ struct Round<T> {
     /// Each entry's number of records, and its outcome.
     entries: Vec<(usize, Option<Outcome>)>,
     outcomes_missing: usize,
-    sent_at: Duration,
+    sent_at: Monotonic,
     /// When its last outcome arrived.
-    completed_at: Option<Duration>,
+    completed_at: Option<Monotonic>,
 }
 
 struct Lane<T> {
@@ -87,7 +87,7 @@ struct Lane<T> {
     /// No entry of `round` or `resends` has a lower number of the producer's own writer.
     numbered_from: u64,
     failed_rounds: u32,
-    paused_until: Duration,
+    paused_until: Monotonic,
 }
 
 impl<T> Lane<T> {
@@ -100,7 +100,7 @@ impl<T> Lane<T> {
             resends: VecDeque::new(),
             numbered_from: 0,
             failed_rounds: 0,
-            paused_until: Duration::ZERO,
+            paused_until: Monotonic::ZERO,
         }
     }
 
@@ -195,7 +195,7 @@ pub(super) struct Batcher<T> {
     next_number: u64,
     /// Records with lower IDs do not wait for their batch to fill.
     flush_before: u64,
-    stored_at: Duration,
+    stored_at: Monotonic,
     pub results: Vec<(T, Result<Stored, Error>)>,
     pub metrics: ProducerMetrics,
 }
@@ -216,13 +216,13 @@ impl<T> Batcher<T> {
             next_id: 0,
             next_number: 1,
             flush_before: 0,
-            stored_at: Duration::ZERO,
+            stored_at: Monotonic::ZERO,
             results: Vec::new(),
             metrics: ProducerMetrics::default(),
         }
     }
 
-    pub fn push(&mut self, record: UserRecord, identity: Option<Identity>, waiter: T, now: Duration) {
+    pub fn push(&mut self, record: UserRecord, identity: Option<Identity>, waiter: T, now: Monotonic) {
         let hash = match record.explicit_hash_key {
             Some(key) => HashKey(key),
             // Records without a key have no order, so they use all lanes.
@@ -261,7 +261,7 @@ impl<T> Batcher<T> {
     }
 
     /// Another stream of the same name has other ranges under the same shard IDs.
-    pub fn forget_shards(&mut self, now: Duration) {
+    pub fn forget_shards(&mut self, now: Monotonic) {
         self.advance(now);
         self.shards.clear();
     }
@@ -335,7 +335,7 @@ impl<T> Batcher<T> {
     }
 
     /// Fails the records that are not in flight, and the aggregates whose shard is unknown.
-    pub fn fail_waiting(&mut self, error: &Error, now: Duration) {
+    pub fn fail_waiting(&mut self, error: &Error, now: Monotonic) {
         for index in 0..self.lanes.len() {
             if self.lanes[index].round.as_ref().is_some_and(|round| round.completed_at.is_some()) {
                 self.settle(index, error, now);
@@ -347,7 +347,7 @@ impl<T> Batcher<T> {
     }
 
     /// Settles complete rounds, expires records and changes the lanes. Call it after every event.
-    pub fn advance(&mut self, now: Duration) {
+    pub fn advance(&mut self, now: Monotonic) {
         for index in 0..self.lanes.len() {
             if let Some(round) = self.lanes[index].round.as_mut().filter(|round| round.outcomes_missing == 0) {
                 round.completed_at.get_or_insert(now);
@@ -374,7 +374,7 @@ impl<T> Batcher<T> {
     }
 
     /// Ends a lane's complete round. An aggregate in an unknown shard fails with `unresolved`.
-    fn settle(&mut self, index: usize, unresolved: &Error, now: Duration) {
+    fn settle(&mut self, index: usize, unresolved: &Error, now: Monotonic) {
         let Some(round) = self.lanes[index].round.take() else { return };
         self.rounds.remove(&round.first_number);
         let (mut records, mut has_failed) = (round.records.into_iter(), false);
@@ -449,22 +449,22 @@ impl<T> Batcher<T> {
     }
 
     /// When the lane's oldest record fails, unless the server owes its result.
-    fn expires_at(&self, lane: &Lane<T>) -> Option<Duration> {
+    fn expires_at(&self, lane: &Lane<T>) -> Option<Monotonic> {
         let Retry::For(limit) = self.config.retry else { return None };
         let since = match (&lane.round, lane.first()) {
             (Some(round), _) => round.completed_at?,
             (None, first) => {
                 // A record that has not failed may be waiting for the credits of a slow round.
                 let first = first.filter(|first| first.failing_since.is_some() || self.rounds.is_empty())?;
-                let due_at = first.put_at.saturating_add(self.config.max_buffer_time);
+                let due_at = first.put_at.plus(self.config.max_buffer_time);
                 first.failing_since.unwrap_or(due_at.max(self.stored_at))
             }
         };
-        Some(since.saturating_add(limit))
+        Some(since.plus(limit))
     }
 
     /// When the lane may start its next round.
-    fn due_at(&self, lane: &Lane<T>) -> Option<Duration> {
+    fn due_at(&self, lane: &Lane<T>) -> Option<Monotonic> {
         let first = lane.first().filter(|_| lane.round.is_none())?;
         if !lane.resends.is_empty() {
             return Some(lane.paused_until);
@@ -473,8 +473,7 @@ impl<T> Batcher<T> {
             return None;
         }
         let is_urgent = first.id < self.flush_before || lane.waiting_bytes >= self.config.max_aggregate_bytes;
-        let filled_at =
-            if is_urgent { Duration::ZERO } else { first.put_at.saturating_add(self.config.max_buffer_time) };
+        let filled_at = if is_urgent { Monotonic::ZERO } else { first.put_at.plus(self.config.max_buffer_time) };
         Some(filled_at.max(lane.paused_until))
     }
 
@@ -483,14 +482,14 @@ impl<T> Batcher<T> {
     }
 
     /// The next time at which [`Self::advance`] or [`Self::take`] has work without another event.
-    pub fn wakes_at(&self) -> Option<Duration> {
+    pub fn wakes_at(&self) -> Option<Monotonic> {
         let may_send = self.may_send() && !self.is_starved;
         let times = |lane| [self.expires_at(lane), self.due_at(lane).filter(|_| may_send)];
         self.lanes.iter().flat_map(times).flatten().min()
     }
 
     /// Starts a round in every lane that is due, as far as the credits allow.
-    pub fn take(&mut self, now: Duration) -> Option<ProduceBatch> {
+    pub fn take(&mut self, now: Monotonic) -> Option<ProduceBatch> {
         let batch = ProduceBatch { batch: self.next_number, ..ProduceBatch::default() };
         let mut outgoing = Outgoing { batch, writers: HashMap::new() };
         self.is_starved = false;
@@ -513,7 +512,7 @@ impl<T> Batcher<T> {
     }
 
     /// Returns whether the lane's first record fit.
-    fn start_round(&mut self, index: usize, outgoing: &mut Outgoing, now: Duration) -> bool {
+    fn start_round(&mut self, index: usize, outgoing: &mut Outgoing, now: Monotonic) -> bool {
         let (first_number, mut records, mut entries) = (self.next_number, Vec::new(), Vec::new());
         // The keys in the earlier entries, and whether each is in an aggregate.
         let mut earlier = HashMap::new();

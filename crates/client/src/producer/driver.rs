@@ -10,6 +10,7 @@ use anabranch_proto::latest::records_client::RecordsClient;
 use anabranch_proto::latest::{AcknowledgeFailure, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_proto::packed_batch;
 use anabranch_runtime::{OsRandom, Random};
+use anabranch_types::Monotonic;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
@@ -85,7 +86,7 @@ pub(super) async fn run(
     };
     let (mut commands, mut is_open) = (Vec::new(), true);
     while is_open || driver.batcher.metrics.records_pending > 0 {
-        let wait = driver.batcher.wakes_at().map(|at| at.saturating_sub(driver.started.elapsed()).min(SLEEP_MAX));
+        let wait = driver.batcher.wakes_at().map(|at| at.saturating_sub(driver.now()).min(SLEEP_MAX));
         tokio::select! {
             count = inbox.recv_many(&mut commands, QUEUE_LENGTH), if is_open => {
                 is_open = count > 0;
@@ -106,8 +107,12 @@ pub(super) async fn run(
 }
 
 impl Driver {
+    fn now(&self) -> Monotonic {
+        Monotonic::ZERO + self.started.elapsed()
+    }
+
     fn accept(&mut self, commands: impl Iterator<Item = Command>) {
-        let now = self.started.elapsed();
+        let now = self.now();
         for command in commands {
             match command {
                 Command::Put(record, identity, waiter) => self.batcher.push(record, identity, waiter, now),
@@ -147,7 +152,7 @@ impl Driver {
                 self.batcher.disconnect(&error);
                 if error.kind() == ErrorKind::NotFound && self.may_change_stream() && self.stream_uid.take().is_some() {
                     self.listing = None;
-                    self.batcher.forget_shards(self.started.elapsed());
+                    self.batcher.forget_shards(self.now());
                 }
                 self.fail_or_retry(error);
             }
@@ -170,7 +175,7 @@ impl Driver {
 
     fn fail_or_retry(&mut self, error: Error) {
         if !self.config.retry.applies_to(&error) {
-            self.batcher.fail_waiting(&error, self.started.elapsed());
+            self.batcher.fail_waiting(&error, self.now());
         } else if self.batcher.metrics.records_pending > 0 {
             tracing::warn!(stream = self.config.stream, %error, "writing failed; retrying");
             self.batcher.metrics.last_error = Some(error);
@@ -185,7 +190,7 @@ impl Driver {
     }
 
     fn send(&mut self) {
-        let now = self.started.elapsed();
+        let now = self.now();
         self.batcher.advance(now);
         while let Some(mut batch) = self.batcher.take(now) {
             if self.call.as_ref().is_some_and(|call| call.is_packed) {

@@ -6,7 +6,7 @@ use crate::proto::{self, ProduceBatch, PutEntry};
 use crate::{aggregation, record};
 use anabranch_proto::latest::{self, ProduceCredits, ProduceFailed, ProduceResponse, ProduceStored};
 use anabranch_runtime::{Random, SeededRandom};
-use anabranch_types::{HashKey, HashKeyRange};
+use anabranch_types::{HashKey, HashKeyRange, Monotonic};
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 const CREDITS: ProduceCredits = ProduceCredits { records: 40, bytes: 6_000 };
@@ -162,9 +162,9 @@ fn run(seed: u64, count: u32, is_lossy: bool) -> (Server, Batcher<u32>) {
     let (mut batcher, mut server) = (Batcher::new(config), Server::default());
     server.reshard(2);
     batcher.receive(grant());
-    let (mut put, mut now, mut listing) = (0, Duration::ZERO, None);
+    let (mut put, mut now, mut listing) = (0, Monotonic::ZERO, None);
     while put < count || batcher.metrics.records_pending > 0 {
-        assert!(now < Duration::from_secs(3_000), "seed {seed} makes no progress");
+        assert!(now < Monotonic::from_secs(3_000), "seed {seed} makes no progress");
         now += Duration::from_millis(below(20));
         match below(100) {
             0..10 => (put..count).take(below(30) as usize).for_each(|number| {
@@ -230,28 +230,28 @@ fn two_records() -> (Batcher<u32>, Server) {
     let (mut batcher, mut server) = (Batcher::new(ProducerConfig::new("s")), Server::default());
     server.reshard(1);
     batcher.receive(grant());
-    (0..2).for_each(|number| batcher.push(user_record(number, 1, 10), None, number, Duration::ZERO));
+    (0..2).for_each(|number| batcher.push(user_record(number, 1, 10), None, number, Monotonic::ZERO));
     (batcher, server)
 }
 
 #[test]
 fn records_wait_for_the_buffer_time_unless_they_are_flushed() {
     let (mut batcher, mut server) = two_records();
-    assert_eq!((batcher.take(Duration::ZERO), batcher.wakes_at()), (None, Some(Duration::from_millis(20))));
+    assert_eq!((batcher.take(Monotonic::ZERO), batcher.wakes_at()), (None, Some(Monotonic::from_millis(20))));
     let mark = batcher.flush();
-    server.accept(batcher.take(Duration::ZERO).expect("a batch"));
-    batcher.push(user_record(2, 1, 10), None, 2, Duration::ZERO);
+    server.accept(batcher.take(Monotonic::ZERO).expect("a batch"));
+    batcher.push(user_record(2, 1, 10), None, 2, Monotonic::ZERO);
     while let Some(response) = server.step(0, None) {
         assert!(!batcher.is_flushed(mark));
         batcher.receive(response);
-        batcher.advance(Duration::ZERO);
+        batcher.advance(Monotonic::ZERO);
     }
     assert!(batcher.is_flushed(mark) && batcher.metrics.records_pending == 1);
 }
 
 #[test]
 fn an_invalid_record_fails_alone() {
-    let ((mut batcher, mut server), now) = (two_records(), Duration::from_secs(1));
+    let ((mut batcher, mut server), now) = (two_records(), Monotonic::from_secs(1));
     for fault in [Some("ValidationException"), None] {
         server.accept(batcher.take(now).expect("a batch"));
         batcher.receive(server.step(0, fault).expect("a response"));
@@ -265,9 +265,9 @@ fn an_invalid_record_fails_alone() {
 
 #[test]
 fn a_record_whose_number_is_settled_is_sent_again_under_a_new_identity() {
-    let (mut batcher, now) = (Batcher::new(ProducerConfig::new("s")), Duration::from_secs(1));
+    let (mut batcher, now) = (Batcher::new(ProducerConfig::new("s")), Monotonic::from_secs(1));
     batcher.receive(grant());
-    batcher.push(user_record(0, 1, 10), Some(numbered(7, 900)), 0, Duration::ZERO);
+    batcher.push(user_record(0, 1, 10), Some(numbered(7, 900)), 0, Monotonic::ZERO);
     let first = batcher.take(now).expect("a batch").records.remove(0);
     assert_eq!((first.writer_index, first.writer_number), (Some(0), Some(900)));
     let failed = ProduceFailed { number: first.number, error: Some(error("NumberSettledException")), blocked_by: None };
@@ -283,11 +283,11 @@ fn a_record_does_not_expire_while_it_waits_for_the_credits_of_a_slow_round() {
     server.reshard(2);
     let mut batcher = Batcher::new(ProducerConfig { aggregate: true, ..ProducerConfig::new("s") });
     batcher.set_shards(server.listing());
-    batcher.advance(Duration::ZERO);
+    batcher.advance(Monotonic::ZERO);
     batcher.receive(grant());
-    batcher.push(user_record(0, 5, 5_000), None, 0, Duration::ZERO);
-    batcher.push(user_record(1, 60, 5_000), None, 1, Duration::ZERO);
-    for now in [1, 101].map(Duration::from_secs) {
+    batcher.push(user_record(0, 5, 5_000), None, 0, Monotonic::ZERO);
+    batcher.push(user_record(1, 60, 5_000), None, 1, Monotonic::ZERO);
+    for now in [1, 101].map(Monotonic::from_secs) {
         server.accept(batcher.take(now).expect("a batch"));
         batcher.advance(now + Duration::from_secs(99));
         batcher.receive(server.step(0, None).expect("a response"));
@@ -298,12 +298,12 @@ fn a_record_does_not_expire_while_it_waits_for_the_credits_of_a_slow_round() {
 
 #[test]
 fn records_time_out_with_the_last_error() {
-    let ((mut batcher, _), sent_at) = (two_records(), Duration::from_secs(1));
+    let ((mut batcher, _), sent_at) = (two_records(), Monotonic::from_secs(1));
     batcher.take(sent_at).expect("a batch");
     batcher.disconnect(&crate::latest::error(&error("ServiceUnavailable")));
     batcher.advance(sent_at);
-    assert_eq!((batcher.results.len(), batcher.wakes_at()), (0, Some(Duration::from_secs(31))));
-    batcher.advance(Duration::from_secs(31));
+    assert_eq!((batcher.results.len(), batcher.wakes_at()), (0, Some(Monotonic::from_secs(31))));
+    batcher.advance(Monotonic::from_secs(31));
     let errors: Vec<_> = batcher.results.iter().filter_map(|(_, result)| result.clone().err()).collect();
     assert_eq!(errors, vec![Error::new(ErrorKind::TimedOut, "the record's retries timed out: ServiceUnavailable"); 2]);
 }

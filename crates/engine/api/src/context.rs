@@ -1,10 +1,9 @@
 //! The caller and the parameters that accompany every request.
 
 use crate::{SecretKey, Session};
-use anabranch_types::{AccountId, RecordId, Region, RequestId, StreamUid, WriterId};
+use anabranch_types::{AccountId, Monotonic, RecordId, Region, RequestId, StreamUid, WriterId};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The caller, as authenticated by the API frontend. It implies no permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,8 +79,8 @@ pub struct RequestContext {
     pub account: AccountId,
     /// The region in the signature's scope. Returned ARNs contain it.
     pub region: Region,
-    /// The time since node start (`Clock::monotonic`) after which the response is useless.
-    pub deadline: Duration,
+    /// The time after which the response is useless.
+    pub deadline: Monotonic,
     /// Only PutRecord and PutRecords use it.
     pub numbering: Numbering,
     /// The stream that a Produce call is bound to. Another stream of its name is then not found.

@@ -28,7 +28,7 @@ use crate::network::commit_delay::AwaitedCommits;
 use crate::raft_types::{Command, CommittedLeader, Member, RaftTypes};
 use crate::slow_disk::{AppendSyncs, VoteSyncs};
 use crate::snapshot::{Incoming, Outgoing, clear};
-use anabranch_types::{GroupId, NodeId, ReplicaId};
+use anabranch_types::{GroupId, Monotonic, NodeId, ReplicaId};
 use anabranch_walog::{GroupLog, LogError, LogId};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -292,7 +292,7 @@ impl Group {
     ///
     /// A leader keeps its role in that case, because heartbeats need no disk. It accepts commands up to the in-flight
     /// limit and can still transfer leadership.
-    pub fn log_hangs(&self, now: Duration) -> bool {
+    pub fn log_hangs(&self, now: Monotonic) -> bool {
         self.log.hangs(now)
     }
 

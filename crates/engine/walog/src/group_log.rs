@@ -4,10 +4,9 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anabranch_runtime::fs::File;
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use bytes::Bytes;
 
 use crate::entry::{Done, Entry, GroupLogState, Hole, LogId, Quarantine};
@@ -200,10 +199,10 @@ impl GroupLog {
         state.full.is_none() && state.index_bytes() <= options.index_bytes && state.bytes_since(slot.place) <= bytes_max
     }
 
-    /// Whether the disk has had pending writes of any group for two seconds without completing or failing one. `now` is
-    /// monotonic time. Call it periodically: each call compares with earlier ones.
+    /// Whether the disk has had pending writes of any group for two seconds without completing or failing one. Call it
+    /// periodically: each call compares with earlier ones.
     #[must_use]
-    pub fn hangs(&self, now: Duration) -> bool {
+    pub fn hangs(&self, now: Monotonic) -> bool {
         self.shared.state.lock().hangs(now)
     }
 

@@ -1,5 +1,6 @@
 //! Detects a disk that neither completes nor fails its pending writes.
 
+use anabranch_types::Monotonic;
 use std::time::Duration;
 
 use crate::state::State;
@@ -13,12 +14,12 @@ pub(crate) struct Busy {
     /// Operations completed since the log was opened.
     finished: u64,
     /// When that count was first observed.
-    since: Duration,
+    since: Monotonic,
 }
 
 impl State {
     /// See [`crate::GroupLog::hangs`]. While `finished` is unchanged, the batch seen first is still pending.
-    pub(crate) fn hangs(&mut self, now: Duration) -> bool {
+    pub(crate) fn hangs(&mut self, now: Monotonic) -> bool {
         if self.synced + 1 == self.next_batch {
             self.busy = None;
             return false;

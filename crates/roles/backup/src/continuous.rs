@@ -16,7 +16,7 @@ use crate::node::Node;
 use crate::prune::{Garbage, is_pinned};
 use crate::repository::MANIFESTS;
 use crate::upload::Upload;
-use anabranch_types::StreamUid;
+use anabranch_types::{Monotonic, StreamUid};
 use futures::future::LocalBoxFuture;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -79,8 +79,8 @@ struct Previous {
 /// What outlasts a failed backup.
 #[derive(Default)]
 struct Series {
-    /// The monotonic time of the next hourly backup. Only those prune, so that failures do not push out the history.
-    prune_at: Duration,
+    /// The time of the next hourly backup. Only those prune, so that failures do not push out the history.
+    prune_at: Monotonic,
     /// How many backups in a row have found one of another command before them.
     interleaved: u32,
     inventory: Inventory,

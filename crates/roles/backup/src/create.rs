@@ -15,7 +15,7 @@ use crate::upload::Upload;
 use crate::verify::CorruptObjects;
 use anabranch_cluster::pack;
 use anabranch_coordination::Snapshot;
-use anabranch_types::{Counter, Timestamp};
+use anabranch_types::{Counter, Monotonic, Timestamp};
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use serde::Serialize;
@@ -91,7 +91,7 @@ impl Job<'_> {
             } else if !has_pinned && options.keep != Keep::default() {
                 let (deleted, mut garbage) =
                     self.prune_own(lock, &mut Inventory::default(), manifest.cluster, options.keep).await?;
-                self.delete_objects(lock, &mut garbage, Duration::MAX).await?;
+                self.delete_objects(lock, &mut garbage, Monotonic::MAX).await?;
                 created.deleted = deleted;
             }
             Ok(created)

@@ -2,6 +2,7 @@
 
 use crate::repository::Repository;
 use anabranch_runtime::Env;
+use anabranch_types::Monotonic;
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -17,8 +18,7 @@ pub struct Job<'a> {
     pub(crate) segment_bytes: u64,
     /// Names the objects of the lock that this job holds or is acquiring.
     pub(crate) lock_token: Cell<Option<u128>>,
-    /// Monotonic time.
-    next_report: Cell<Duration>,
+    next_report: Cell<Monotonic>,
 }
 
 impl<'a> Job<'a> {

@@ -7,7 +7,7 @@ use crate::lock::Lock;
 use crate::manifest::uploader_of;
 use crate::repository::{CORRUPT, MANIFESTS, OBJECTS, PIN, SKIPPED};
 use anabranch_runtime::PROVEN_AFTER;
-use anabranch_types::{ClusterId, Timestamp};
+use anabranch_types::{ClusterId, Monotonic, Timestamp};
 use futures::future::LocalBoxFuture;
 use futures::future::try_join_all;
 use serde::Serialize;
@@ -67,7 +67,7 @@ impl Job<'_> {
             let cluster = self.choose_cluster(&inventory.owners, options)?;
             let (deleted, mut garbage) = self.delete_backups(lock, &mut inventory, cluster, options).await?;
             let (deleted_objects, deleted_bytes) = (garbage.len() as u64, garbage.values().sum());
-            self.delete_objects(lock, &mut garbage, Duration::MAX).await?;
+            self.delete_objects(lock, &mut garbage, Monotonic::MAX).await?;
             Ok(Pruned { deleted, deleted_objects, deleted_bytes })
         }))
     }
@@ -214,14 +214,14 @@ impl Job<'_> {
         Ok(unused)
     }
 
-    /// Deletes objects and removes them from `garbage`, until the monotonic time `until`. Always deletes some.
+    /// Deletes objects and removes them from `garbage`, until the time `until`. Always deletes some.
     pub(crate) async fn delete_objects(
         &self,
         lock: &Lock<'_>,
         garbage: &mut Garbage,
-        until: Duration,
+        until: Monotonic,
     ) -> Result<(), BackupError> {
-        let (mut deleted, mut confirmed) = (0, Duration::ZERO);
+        let (mut deleted, mut confirmed) = (0, Monotonic::ZERO);
         while !garbage.is_empty() && (deleted < DELETES_PER_CONFIRMATION || self.env.clock.monotonic() < until) {
             if deleted % DELETES_PER_CONFIRMATION == 0 || self.env.clock.monotonic() > confirmed + CONFIRMATION_TIME {
                 confirmed = self.env.clock.monotonic();

@@ -11,7 +11,7 @@ use anabranch_cluster::{BackupCall, MetadataNode, MetadataRouter, NodeError, Rou
 use anabranch_gateway::AuthorizedGateway;
 use anabranch_kms::Kms;
 use anabranch_runtime::Env;
-use anabranch_types::{AccountId, ClusterId, GroupId};
+use anabranch_types::{AccountId, ClusterId, GroupId, Monotonic};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -130,7 +130,7 @@ impl BackupService {
         Ok(look(&map))
     }
 
-    fn deadline(&self) -> Duration {
+    fn deadline(&self) -> Monotonic {
         self.env.clock.monotonic() + GROUP_TIMEOUT
     }
 

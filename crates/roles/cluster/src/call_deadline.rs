@@ -4,6 +4,7 @@
 //! sent the deadline so that it stops too.
 
 use anabranch_runtime::Env;
+use anabranch_types::Monotonic;
 use parking_lot::Mutex;
 use std::future::Future;
 use std::pin::pin;
@@ -14,16 +15,16 @@ tokio::task_local! {
     static DEADLINE: Deadline;
 }
 
-/// A monotonic time since node start, which the call can postpone. Clones share it.
+/// A time that the call can postpone. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Deadline(Arc<Mutex<Duration>>);
+pub(crate) struct Deadline(Arc<Mutex<Monotonic>>);
 
 impl Deadline {
-    pub fn new(at: Duration) -> Self {
+    pub fn new(at: Monotonic) -> Self {
         Deadline(Arc::new(Mutex::new(at)))
     }
 
-    pub fn at(&self) -> Duration {
+    pub fn at(&self) -> Monotonic {
         *self.0.lock()
     }
 
@@ -48,12 +49,12 @@ pub async fn call_within<T>(env: &Env, within: Duration, call: impl Future<Outpu
 }
 
 /// The time left for the current call, or `None` outside a call.
-pub(crate) fn left(now: Duration) -> Option<Duration> {
+pub(crate) fn left(now: Monotonic) -> Option<Duration> {
     DEADLINE.try_with(|deadline| deadline.at().saturating_sub(now)).ok()
 }
 
 /// Lets the current call, if any, run at least until `at`, because its response may be arriving.
-pub(crate) fn postpone(at: Duration) {
+pub(crate) fn postpone(at: Monotonic) {
     let _ = DEADLINE.try_with(|deadline| {
         let mut current = deadline.0.lock();
         *current = at.max(*current);
@@ -68,19 +69,19 @@ mod tests {
     async fn a_call_ends_at_its_postponed_deadline() {
         let env = Env::simulated(anabranch_types::Timestamp::EPOCH, 1);
         let call = async {
-            postpone(Duration::from_secs(9));
+            postpone(Monotonic::from_secs(9));
             std::future::pending::<()>().await;
         };
         assert_eq!(call_within(&env, Duration::from_secs(3), call).await, None);
-        assert_eq!(env.clock.monotonic().as_secs(), 9);
+        assert_eq!(env.clock.monotonic().since_start().as_secs(), 9);
     }
 
     #[tokio::test]
     async fn the_time_left_is_known_only_inside_a_call() {
-        assert_eq!(left(Duration::ZERO), None);
-        let inside = Deadline::new(Duration::from_secs(5)).scope(async { left(Duration::from_secs(2)) }).await;
+        assert_eq!(left(Monotonic::ZERO), None);
+        let inside = Deadline::new(Monotonic::from_secs(5)).scope(async { left(Monotonic::from_secs(2)) }).await;
         assert_eq!(inside, Some(Duration::from_secs(3)));
-        let late = Deadline::new(Duration::from_secs(5)).scope(async { left(Duration::from_secs(7)) }).await;
+        let late = Deadline::new(Monotonic::from_secs(5)).scope(async { left(Monotonic::from_secs(7)) }).await;
         assert_eq!(late, Some(Duration::ZERO));
     }
 }

@@ -17,7 +17,7 @@ use crate::view::ViewWatch;
 use anabranch_catalog::{Group as GroupRow, ReplicaJoined, ReplicaLeft, ReplicaState};
 use anabranch_consensus::{Group, GroupStatus, MembersError, Progress, Role, TransferError};
 use anabranch_runtime::Env;
-use anabranch_types::{GroupId, MapVersion, NodeId, ReplicaId, is_majority};
+use anabranch_types::{GroupId, MapVersion, Monotonic, NodeId, ReplicaId, is_majority};
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -76,13 +76,13 @@ enum StepFailed {
 /// The applied index at the last two samples, which are [`CAUGHT_UP_WITHIN`] apart.
 #[derive(Default)]
 struct RecentIndexes {
-    sampled_at: Duration,
+    sampled_at: Monotonic,
     older: Option<u64>,
     newer: Option<u64>,
 }
 
 impl RecentIndexes {
-    fn sample(&mut self, now: Duration, applied: impl FnOnce() -> Option<u64>) {
+    fn sample(&mut self, now: Monotonic, applied: impl FnOnce() -> Option<u64>) {
         if now >= self.sampled_at + CAUGHT_UP_WITHIN {
             *self = RecentIndexes { sampled_at: now, older: self.newer, newer: applied() };
         }

@@ -13,7 +13,7 @@ use crate::view::{ClusterView, ViewWatch};
 use crate::wire::PeerLinks;
 use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteStreamByUidError, Command, NodeState, ZONE_READS_LEVEL};
 use anabranch_runtime::Env;
-use anabranch_types::{AccountId, GroupId, MapVersion, NodeId, RequestId, StreamName, StreamUid};
+use anabranch_types::{AccountId, GroupId, MapVersion, Monotonic, NodeId, RequestId, StreamName, StreamUid};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -174,8 +174,8 @@ impl MetadataRouter {
         self.leaders.call(GroupId::METADATA, self.deadline(), operation).await
     }
 
-    /// The deadline of the current call, in monotonic time since node start.
-    fn deadline(&self) -> Duration {
+    /// The deadline of the current call.
+    fn deadline(&self) -> Monotonic {
         let now = self.env.clock.monotonic();
         now + call_deadline::left(now).unwrap_or(METADATA_TIMEOUT)
     }
@@ -190,7 +190,7 @@ impl MetadataRouter {
     }
 
     /// Queries the leader's catalog version until `deadline`. Also returns whether this node's view has reached it.
-    async fn newest(&self, deadline: Duration) -> Result<(MapVersion, bool), NodeError> {
+    async fn newest(&self, deadline: Monotonic) -> Result<(MapVersion, bool), NodeError> {
         let query = |node: Arc<dyn MetadataNode>| async move { node.version().await };
         let version = self.leaders.call(GroupId::METADATA, deadline, query).await?;
         Ok((version, self.wait_for_view(|view| view.map.version() >= version).await))
@@ -198,7 +198,7 @@ impl MetadataRouter {
 
     /// Deletes the stream `uid`, and returns whether it existed. `is_newest` is whether the uid comes from a view that
     /// was current when the call began.
-    async fn delete_by_uid(&self, uid: StreamUid, is_newest: bool, deadline: Duration) -> Result<bool, NodeError> {
+    async fn delete_by_uid(&self, uid: StreamUid, is_newest: bool, deadline: Monotonic) -> Result<bool, NodeError> {
         let delete = |node: Arc<dyn MetadataNode>, attempt: Attempt| async move {
             Ok((propose(&*node, &BeginDeleteStreamByUid { uid }).await?, attempt))
         };

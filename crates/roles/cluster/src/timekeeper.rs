@@ -7,6 +7,7 @@ pub use file::ClockFile;
 use crate::collect::clocks::reached_by_majority;
 use crate::{Router, ViewWatch, WallTimes, metrics};
 use anabranch_runtime::{Env, JUMP_TOLERATED, blocking};
+use anabranch_types::Monotonic;
 use std::time::Duration;
 
 /// The remedy for a delay of deletion.
@@ -47,7 +48,7 @@ pub async fn keep_time(file: ClockFile, router: Router, view: ViewWatch, env: En
 
 async fn watch(file: &ClockFile, router: &Router, view: &ViewWatch, env: &Env) {
     let mut known = Doubt::None;
-    let mut save_at = Duration::ZERO;
+    let mut save_at = Monotonic::ZERO;
     loop {
         if Doubt::of(WallTimes::of(env)) == Doubt::None {
             env.wall.set_hiding_time(None);

@@ -3,7 +3,7 @@
 //! Each node evaluates only itself, and the probes of `wire/client/probes.rs` spread the results. All nodes that reach
 //! each other therefore report the same faults.
 
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, Monotonic, NodeId};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -95,12 +95,12 @@ pub struct NodeVitals {
     pub survey: Option<SurveySummary>,
 }
 
-/// The latest vitals of this node and its peers. All times are monotonic.
+/// The latest vitals of this node and its peers.
 #[derive(Debug, Default)]
 pub struct Vitals {
     own: Mutex<NodeCondition>,
     /// With the time at which it expires.
-    survey: Mutex<Option<(SurveySummary, Duration)>>,
+    survey: Mutex<Option<(SurveySummary, Monotonic)>>,
     peers: Mutex<BTreeMap<NodeId, Probed>>,
 }
 
@@ -120,7 +120,7 @@ struct Probed {
     /// `None` if it failed.
     last: Option<Probe>,
     /// When the first probe with the same outcome began.
-    since: Duration,
+    since: Monotonic,
     round_trips: VecDeque<Duration>,
 }
 
@@ -129,7 +129,7 @@ impl Probed {
         self.last.as_ref().filter(|probe| probe.relay.is_none())
     }
 
-    fn path(&self, now: Duration) -> PeerPath {
+    fn path(&self, now: Monotonic) -> PeerPath {
         let mut sorted = Vec::from(self.round_trips.clone());
         sorted.sort_unstable();
         PeerPath {
@@ -147,18 +147,18 @@ impl Vitals {
     }
 
     /// Offers the result of this node's survey to its peers, or withdraws it.
-    pub fn publish_survey(&self, summary: Option<SurveySummary>, now: Duration) {
+    pub fn publish_survey(&self, summary: Option<SurveySummary>, now: Monotonic) {
         *self.survey.lock() = summary.map(|summary| (summary, now + SUMMARY_VALID));
     }
 
-    pub fn own(&self, now: Duration) -> NodeVitals {
+    pub fn own(&self, now: Monotonic) -> NodeVitals {
         let paths = self.peers.lock().iter().map(|(node, probed)| (*node, probed.path(now))).collect();
         let survey = self.survey.lock().clone().filter(|(_, expires)| now < *expires).map(|(summary, _)| summary);
         NodeVitals { condition: self.own.lock().clone(), paths, survey }
     }
 
     /// The vitals of `this` node, and of the peers that responded to their last probe.
-    pub fn all(&self, this: NodeId, now: Duration) -> BTreeMap<NodeId, NodeVitals> {
+    pub fn all(&self, this: NodeId, now: Monotonic) -> BTreeMap<NodeId, NodeVitals> {
         let own = self.own(now);
         let peers = self.peers.lock();
         let others = peers.iter().filter_map(|(node, probed)| Some((*node, probed.last.as_ref()?.vitals.clone())));
@@ -166,7 +166,7 @@ impl Vitals {
     }
 
     /// Records the outcome of the probe of `node` that started at `began`.
-    pub(crate) fn record(&self, node: NodeId, began: Duration, probe: Option<Probe>) {
+    pub(crate) fn record(&self, node: NodeId, began: Monotonic, probe: Option<Probe>) {
         let mut peers = self.peers.lock();
         let continued = peers.remove(&node).filter(|probed| probed.last.is_some() == probe.is_some());
         let since = continued.as_ref().map_or(began, |probed| probed.since);
@@ -210,23 +210,26 @@ mod tests {
     #[test]
     fn one_late_probe_does_not_move_the_round_trip_and_a_failed_one_clears_it() {
         let vitals = Vitals::default();
-        let at = Duration::from_secs;
+        let at = Monotonic::from_secs;
         for (second, millis) in (0..).zip([10, 12, 900]) {
             vitals.record(TARGET, at(second), Some(probe(millis, None, None)));
         }
         assert_eq!(vitals.own(at(3)).paths[&TARGET].round_trip, Some(Duration::from_millis(12)));
         vitals.record(TARGET, at(3), None);
         vitals.record(TARGET, at(5), None);
-        assert_eq!(vitals.own(at(7)).paths[&TARGET], PeerPath { round_trip: None, lasted: at(4), relay: None });
+        assert_eq!(
+            vitals.own(at(7)).paths[&TARGET],
+            PeerPath { round_trip: None, lasted: Duration::from_secs(4), relay: None }
+        );
         assert!(!vitals.all(NodeId(1), at(7)).contains_key(&TARGET));
     }
 
     #[test]
     fn a_survey_that_is_not_repeated_is_no_longer_offered() {
         let vitals = Vitals::default();
-        vitals.publish_survey(Some(SurveySummary::default()), Duration::ZERO);
-        assert!(vitals.own(SUMMARY_VALID / 2).survey.is_some());
-        assert_eq!(vitals.own(SUMMARY_VALID).survey, None);
+        vitals.publish_survey(Some(SurveySummary::default()), Monotonic::ZERO);
+        assert!(vitals.own(Monotonic::ZERO + SUMMARY_VALID / 2).survey.is_some());
+        assert_eq!(vitals.own(Monotonic::ZERO + SUMMARY_VALID).survey, None);
     }
 
     #[test]
@@ -241,7 +244,7 @@ mod tests {
             probe(1, None, None),
         ];
         for (node, probe) in (2..).zip(probes) {
-            vitals.record(NodeId(node), Duration::ZERO, Some(probe));
+            vitals.record(NodeId(node), Monotonic::ZERO, Some(probe));
         }
         assert_eq!(vitals.relays_to(TARGET), [NodeId(2)]);
         assert_eq!(vitals.direct_socket(NodeId(3)), None);

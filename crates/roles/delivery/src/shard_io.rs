@@ -11,12 +11,11 @@ use anabranch_cluster::ReadGrant;
 use anabranch_gateway::{ChannelHandle, ChannelRead};
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_runtime::blocking;
-use anabranch_types::{Counter, ShardId, StorageClass};
+use anabranch_types::{Counter, Monotonic, ShardId, StorageClass};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::OnceCell;
 
 /// The name of the empty object that tests the store. Some readers fail on a data file without records, but skip this
@@ -31,14 +30,14 @@ pub(crate) type Buckets = [OnceCell<Box<dyn BucketClient>>; 2];
 pub(crate) struct History {
     failed_read: Option<(Shard, Counter)>,
     /// The first failed read since the store last failed. Until then, no other gateway could take over.
-    first_failed_read: Option<Duration>,
+    first_failed_read: Option<Monotonic>,
     /// For each [`Object`], unless one was stored since.
     failed_writes: [Option<(Shard, Counter, Range)>; 2],
     /// For each [`Object`], the error of a call that took long to fail. Steps get it at once, and so hold no slots.
     stalls: [Option<Stop>; 2],
     /// The token and size of each stored object of an unfinished range. The store may not permit a check for it.
     uploads: BTreeMap<(ShardId, Object), (u64, u64)>,
-    next_warning: Duration,
+    next_warning: Monotonic,
 }
 
 impl History {

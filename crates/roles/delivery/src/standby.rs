@@ -3,9 +3,8 @@
 use crate::Delivery;
 use crate::limits::STANDBY_INTERVAL;
 use anabranch_channel::{ChannelKey, Stage};
-use anabranch_types::ShardId;
+use anabranch_types::{Monotonic, ShardId};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 #[derive(Default)]
 pub(crate) struct Standby {
@@ -13,7 +12,7 @@ pub(crate) struct Standby {
     pub adopted: BTreeSet<ShardId>,
     /// The versions of the cursors at the last check.
     versions: BTreeMap<ShardId, u64>,
-    next_check: Duration,
+    next_check: Monotonic,
 }
 
 impl Standby {

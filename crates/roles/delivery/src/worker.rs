@@ -11,7 +11,7 @@ use anabranch_api::ApiError;
 use anabranch_catalog::{NodeRole, NodeState, Shard, ShardMap};
 use anabranch_channel::{ChannelKey, Command, Cursor, Object, Stage};
 use anabranch_gateway::ChannelHandle;
-use anabranch_types::{NodeId, ShardEpoch, ShardId};
+use anabranch_types::{Monotonic, NodeId, ShardEpoch, ShardId};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
@@ -26,7 +26,7 @@ struct LastStep {
     /// Sorts such shards last, because their next failure ends the pass.
     store_failed: bool,
     /// When it began, or when it failed.
-    at: Duration,
+    at: Monotonic,
     /// The time until the next step. `None` stands for the channel's freshness.
     pause: Option<Duration>,
     /// If another gateway is changing the cursor, the version that this one saw last.
@@ -39,7 +39,7 @@ impl LastStep {
         matches!(cursor.stage, Stage::Uploading(_)) && self.contested.is_some_and(|seen| seen != cursor.version)
     }
 
-    fn contested(at: Duration, cursor: Option<Cursor>) -> Self {
+    fn contested(at: Monotonic, cursor: Option<Cursor>) -> Self {
         let contested = cursor.map(|cursor| cursor.version);
         LastStep { store_failed: false, at, pause: Some(STANDBY_INTERVAL), contested }
     }

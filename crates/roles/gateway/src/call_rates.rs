@@ -5,7 +5,7 @@
 
 use anabranch_api::Operation;
 use anabranch_limiter::{RateExceeded, TokenBucket};
-use anabranch_types::StreamUid;
+use anabranch_types::{Monotonic, StreamUid};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroU64};
@@ -60,14 +60,14 @@ pub(crate) struct CallRates {
 struct Buckets {
     rate: NonZeroU64,
     /// Each bucket with the time of its last use. The key `None` is the account.
-    by_stream: BTreeMap<Option<StreamUid>, (TokenBucket, Duration)>,
+    by_stream: BTreeMap<Option<StreamUid>, (TokenBucket, Monotonic)>,
     /// When idle buckets were last dropped.
-    swept: Duration,
+    swept: Monotonic,
 }
 
 impl CallRates {
-    /// Starts with full buckets at `now` (monotonic time). If not enabled, admits every call.
-    pub fn new(is_enabled: bool, per_second: &CallsPerSecond, now: Duration) -> Self {
+    /// Starts with full buckets at `now`. If not enabled, admits every call.
+    pub fn new(is_enabled: bool, per_second: &CallsPerSecond, now: Monotonic) -> Self {
         let buckets =
             |rate: NonZeroU32| Mutex::new(Buckets { rate: rate.into(), by_stream: BTreeMap::new(), swept: now });
         CallRates { operations: per_second.rates.iter().map(|rate| rate.filter(|_| is_enabled).map(buckets)).collect() }
@@ -77,7 +77,7 @@ impl CallRates {
     ///
     /// # Errors
     /// [`RateExceeded`] if that bucket is empty.
-    pub fn admit(&self, operation: Operation, stream: Option<StreamUid>, now: Duration) -> Result<(), RateExceeded> {
+    pub fn admit(&self, operation: Operation, stream: Option<StreamUid>, now: Monotonic) -> Result<(), RateExceeded> {
         let Some(buckets) = &self.operations[operation as usize] else { return Ok(()) };
         let Buckets { rate, by_stream, swept } = &mut *buckets.lock();
         if now >= *swept + IDLE_MAX {
@@ -96,14 +96,14 @@ mod tests {
 
     #[test]
     fn each_operation_has_its_own_rate() {
-        let rates = CallRates::new(true, &CallsPerSecond::default(), Duration::ZERO);
+        let rates = CallRates::new(true, &CallsPerSecond::default(), Monotonic::ZERO);
         for _ in 0..5 {
-            assert_eq!(rates.admit(Operation::CreateStream, None, Duration::ZERO), Ok(()));
+            assert_eq!(rates.admit(Operation::CreateStream, None, Monotonic::ZERO), Ok(()));
         }
-        let rejection = rates.admit(Operation::CreateStream, None, Duration::ZERO).expect_err("the sixth at once");
-        assert_eq!(rates.admit(Operation::DeleteStream, None, Duration::ZERO), Ok(()));
-        assert_eq!(rates.admit(Operation::CreateStream, None, rejection.retry_after), Ok(()));
-        assert!(rates.admit(Operation::CreateStream, None, rejection.retry_after).is_err());
+        let rejection = rates.admit(Operation::CreateStream, None, Monotonic::ZERO).expect_err("the sixth at once");
+        assert_eq!(rates.admit(Operation::DeleteStream, None, Monotonic::ZERO), Ok(()));
+        assert_eq!(rates.admit(Operation::CreateStream, None, Monotonic::ZERO + rejection.retry_after), Ok(()));
+        assert!(rates.admit(Operation::CreateStream, None, Monotonic::ZERO + rejection.retry_after).is_err());
     }
 
     #[test]
@@ -112,25 +112,25 @@ mod tests {
         per_second.set("DescribeLimits", NonZeroU32::MIN.saturating_add(1)).expect("counted");
         let operation = "PutRecord".to_owned();
         assert_eq!(per_second.set("PutRecord", NonZeroU32::MIN), Err(NoCallRate { operation }));
-        let rates = CallRates::new(true, &per_second, Duration::ZERO);
-        let taken = (0..5).filter(|_| rates.admit(Operation::DescribeLimits, None, Duration::ZERO).is_ok()).count();
+        let rates = CallRates::new(true, &per_second, Monotonic::ZERO);
+        let taken = (0..5).filter(|_| rates.admit(Operation::DescribeLimits, None, Monotonic::ZERO).is_ok()).count();
         assert_eq!(taken, 2);
     }
 
     #[test]
     fn every_call_is_admitted_when_rates_are_disabled() {
-        let rates = CallRates::new(false, &CallsPerSecond::default(), Duration::ZERO);
-        assert!((0..1_000).all(|_| rates.admit(Operation::DescribeLimits, None, Duration::ZERO).is_ok()));
+        let rates = CallRates::new(false, &CallsPerSecond::default(), Monotonic::ZERO);
+        assert!((0..1_000).all(|_| rates.admit(Operation::DescribeLimits, None, Monotonic::ZERO).is_ok()));
     }
 
     #[test]
     fn the_buckets_of_idle_streams_are_dropped() {
         let (rates, operation) =
-            (CallRates::new(true, &CallsPerSecond::default(), Duration::ZERO), Operation::ListStreamConsumers);
+            (CallRates::new(true, &CallsPerSecond::default(), Monotonic::ZERO), Operation::ListStreamConsumers);
         for uid in 1..=100 {
-            assert_eq!(rates.admit(operation, Some(StreamUid(uid)), Duration::ZERO), Ok(()));
+            assert_eq!(rates.admit(operation, Some(StreamUid(uid)), Monotonic::ZERO), Ok(()));
         }
-        assert_eq!(rates.admit(operation, Some(StreamUid(1)), IDLE_MAX), Ok(()));
+        assert_eq!(rates.admit(operation, Some(StreamUid(1)), Monotonic::ZERO + IDLE_MAX), Ok(()));
         assert_eq!(
             rates.operations[operation as usize].as_ref().map(|buckets| buckets.lock().by_stream.len()),
             Some(1)

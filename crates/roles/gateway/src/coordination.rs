@@ -7,7 +7,7 @@ use anabranch_api::{ApiError, ErrorCode, RequestContext, messages};
 use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeRole};
 use anabranch_cluster::{Attempt, Cause, ClusterView, NodeError};
 use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, decode, encode};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, Monotonic, NodeId};
 use bytes::Bytes;
 use futures::future::select_ok;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -71,7 +71,7 @@ pub(crate) async fn execute(gateway: &Gateway, context: &RequestContext, command
     }
 }
 
-async fn admit(gateway: &Gateway, group: GroupId, bytes: usize, deadline: Duration) -> Result<Option<Slot>, ApiError> {
+async fn admit(gateway: &Gateway, group: GroupId, bytes: usize, deadline: Monotonic) -> Result<Option<Slot>, ApiError> {
     if bytes < PACED_BYTES_MIN {
         return Ok(None);
     }

@@ -14,7 +14,9 @@ use anabranch_channel::{ChannelKey, Cursor, Destination, Progress, Stage};
 use anabranch_cluster::{Attempt, NodeError, ReadGrant, ReadRequest, ShardKey, ViewWatch};
 use anabranch_coordination::{Command, Query, Reply};
 use anabranch_metric_store::{KinesisMetric, Minute, Scope};
-use anabranch_types::{AccountId, AttachmentId, ChannelSettings, Chunks, Counter, Region, RequestId, limits};
+use anabranch_types::{
+    AccountId, AttachmentId, ChannelSettings, Chunks, Counter, Monotonic, Region, RequestId, limits,
+};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -199,7 +201,7 @@ impl ChannelHandle {
         }
     }
 
-    fn deadline(&self) -> Duration {
+    fn deadline(&self) -> Monotonic {
         self.gateway.env.clock.monotonic() + self.gateway.options.read_timeout
     }
 }
@@ -211,7 +213,7 @@ fn context() -> RequestContext {
         principal: Principal::of_access_key(""),
         account: AccountId::DEFAULT,
         region: Region::parse("us-east-1").expect("a valid region"),
-        deadline: Duration::MAX,
+        deadline: Monotonic::MAX,
         numbering: Numbering::None,
         stream_uid: None,
     }

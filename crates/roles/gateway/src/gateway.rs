@@ -18,7 +18,7 @@ use anabranch_cluster::{ClusterView, MetadataNode, PeerLinks, Router, ViewWatch}
 use anabranch_kms::{Kms, NoKeys};
 use anabranch_metric_store::{MetricStore, Minute};
 use anabranch_runtime::{Env, MemoryBudget};
-use anabranch_types::{AccountId, MapVersion, Region, StreamName, Timestamp, limits};
+use anabranch_types::{AccountId, MapVersion, Monotonic, Region, StreamName, Timestamp, limits};
 use futures::future::{Either, select};
 use std::num::NonZeroU64;
 use std::ops::Deref;
@@ -281,12 +281,12 @@ impl Gateway {
         if self.has_level(&self.view.load(), command) { Ok(()) } else { Err(messages::cluster_below_level()) }
     }
 
-    /// The earlier of the request's deadline and `timeout` from now, in monotonic time.
-    pub(crate) fn deadline(&self, context: &RequestContext, timeout: Duration) -> Duration {
+    /// The earlier of the request's deadline and `timeout` from now.
+    pub(crate) fn deadline(&self, context: &RequestContext, timeout: Duration) -> Monotonic {
         context.deadline.min(self.env.clock.monotonic() + timeout)
     }
 
-    pub(crate) fn time_left(&self, deadline: Duration) -> Duration {
+    pub(crate) fn time_left(&self, deadline: Monotonic) -> Duration {
         deadline.saturating_sub(self.env.clock.monotonic())
     }
 }

@@ -20,7 +20,7 @@ use anabranch_catalog::{Attachment, StreamMap};
 use anabranch_cluster::NodeError;
 use anabranch_metric_store::{KinesisMetric, Minute};
 use anabranch_queue::{Call, Malformed, QueueKey, decode};
-use anabranch_types::{AttachmentArn, GroupId};
+use anabranch_types::{AttachmentArn, GroupId, Monotonic};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -58,7 +58,7 @@ impl Queue {
         gateway: &Gateway,
         group: GroupId,
         call: Call,
-        deadline: Duration,
+        deadline: Monotonic,
     ) -> Result<T, NodeError> {
         let message = call.encode(self.key());
         let reply = gateway.router.call(group, deadline, move |node| {

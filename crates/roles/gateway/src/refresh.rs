@@ -4,12 +4,12 @@
 
 use anabranch_cluster::{MetadataNode, NodeError};
 use anabranch_runtime::Clock;
+use anabranch_types::Monotonic;
 use futures::lock::Mutex;
-use std::time::Duration;
 
-/// The monotonic start time and the result of the last query.
+/// The start time and the result of the last query.
 #[derive(Default)]
-pub(crate) struct Refresh(Mutex<Option<(Duration, Result<(), NodeError>)>>);
+pub(crate) struct Refresh(Mutex<Option<(Monotonic, Result<(), NodeError>)>>);
 
 impl Refresh {
     /// Waits until this node's view includes every change acknowledged before this call. Concurrent callers share one

@@ -3,15 +3,15 @@
 use crate::gateway::Gateway;
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, StorageNode};
+use anabranch_types::Monotonic;
 use std::sync::Arc;
-use std::time::Duration;
 
 impl Gateway {
     /// Passes `read` to `operation` with the shard's current group. The leader may hold it for `read.wait_max`.
     pub(crate) async fn call_shard<T, F, Fut>(
         &self,
         read: ReadRequest,
-        deadline: Duration,
+        deadline: Monotonic,
         operation: F,
     ) -> Result<T, NodeError>
     where
@@ -29,7 +29,7 @@ impl Gateway {
     }
 
     /// Reads without the help of this node's follower.
-    pub(crate) async fn read_on_leader(&self, read: ReadRequest, deadline: Duration) -> Result<ReadReply, NodeError> {
+    pub(crate) async fn read_on_leader(&self, read: ReadRequest, deadline: Monotonic) -> Result<ReadReply, NodeError> {
         self.call_shard(read, deadline, |node, read| async move { node.read(read).await }).await
     }
 

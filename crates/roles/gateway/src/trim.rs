@@ -7,7 +7,7 @@ use anabranch_api::{
 };
 use anabranch_catalog::{CommandKind, Shard, StreamMap, TrimStreamError};
 use anabranch_cluster::{NodeError, ShardKey, TrimCall, TrimStep, call_within};
-use anabranch_types::{NodeId, RecordMark, SequenceNumber, StreamUid};
+use anabranch_types::{Monotonic, NodeId, RecordMark, SequenceNumber, StreamUid};
 use futures::future::{join_all, try_join_all};
 use std::time::Duration;
 
@@ -105,7 +105,7 @@ async fn search_for(
 struct Leaders<'a> {
     gateway: &'a Gateway,
     stream: StreamUid,
-    deadline: Duration,
+    deadline: Monotonic,
 }
 
 impl Leaders<'_> {

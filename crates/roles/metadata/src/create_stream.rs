@@ -10,7 +10,7 @@ use anabranch_catalog::{
     StreamCreated, StreamMap, StreamStatus,
 };
 use anabranch_cluster::{Cause, ClusterView, CreateStreamReply, MetadataNode, NewShards, NodeError};
-use anabranch_types::{AccountId, GroupId, RequestId, StreamName, StreamUid};
+use anabranch_types::{AccountId, GroupId, Monotonic, RequestId, StreamName, StreamUid};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -129,7 +129,7 @@ pub(crate) async fn create_in_groups(
     service: &MetadataService,
     stream: &Stream,
     shards: &[Shard],
-    deadline: Duration,
+    deadline: Monotonic,
 ) -> Result<(), NodeError> {
     let mut by_group: BTreeMap<GroupId, Vec<Shard>> = BTreeMap::new();
     for shard in shards {

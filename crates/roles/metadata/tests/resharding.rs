@@ -124,7 +124,7 @@ async fn a_round_gets_its_full_timeout_however_old_its_wall_time_is() {
     assert!(world.stream(uid).round().is_some(), "its groups may still elect their leaders");
     let aborted = world.until(uid, is_active).await;
     assert_eq!((aborted.open_count(), aborted.stream.next_shard.0), (4, 6));
-    assert!(world.env.clock.monotonic() < 60 * SECOND);
+    assert!(world.env.clock.monotonic().since_start() < 60 * SECOND);
 }
 
 #[tokio::test(start_paused = true)]

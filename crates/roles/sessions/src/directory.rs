@@ -5,10 +5,10 @@ use crate::jwt;
 use crate::token::{Claims, SessionKey};
 use anabranch_api::{AssumeError, AssumeRole, Grant, RequestContext};
 use anabranch_policy::{Assumption, Details, Policy, Request, Resource, Session, Source, decide_trust};
+use anabranch_types::Monotonic;
 use futures::future::join_all;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 const NO_POLICIES: &[Policy] = &[];
 
@@ -121,8 +121,8 @@ impl Directory {
         }
     }
 
-    /// Loads the key sets that are due at the monotonic time `now`. Returns how many issuers' last load failed.
-    pub async fn refresh_keys(&self, now: Duration) -> usize {
+    /// Loads the key sets that are due at `now`. Returns how many issuers' last load failed.
+    pub async fn refresh_keys(&self, now: Monotonic) -> usize {
         let mut loads = Vec::new();
         for issuer in &self.issuers {
             loads.push(issuer.refresh(now));

@@ -2,6 +2,7 @@
 
 use crate::key_set::KeySet;
 use crate::key_source::{self, Reader};
+use anabranch_types::Monotonic;
 use arc_swap::ArcSwapOption;
 use http::Uri;
 use parking_lot::Mutex;
@@ -41,8 +42,8 @@ impl IssuerConfig {
 pub struct Issuer {
     pub(crate) config: IssuerConfig,
     pub(crate) keys: Arc<ArcSwapOption<KeySet>>,
-    /// The monotonic time of the next load, and whether the last one failed.
-    schedule: Mutex<(Duration, bool)>,
+    /// The time of the next load, and whether the last one failed.
+    schedule: Mutex<(Monotonic, bool)>,
     reader: Reader,
 }
 
@@ -88,7 +89,7 @@ impl Issuer {
     }
 
     /// Loads the key set if it is due. Returns whether the last load succeeded. Only changes of that are logged.
-    pub(crate) async fn refresh(&self, now: Duration) -> bool {
+    pub(crate) async fn refresh(&self, now: Monotonic) -> bool {
         let (due, had_failed) = *self.schedule.lock();
         if now < due {
             return !had_failed;

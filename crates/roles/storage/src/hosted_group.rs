@@ -20,7 +20,7 @@ use anabranch_consensus::{Group, GroupOptions};
 use anabranch_runtime::Env;
 use anabranch_shard::{Init, Outcome};
 use anabranch_store::{Store, StoreProvider};
-use anabranch_types::{GroupId, NodeId, ReplicaId};
+use anabranch_types::{GroupId, Monotonic, NodeId, ReplicaId};
 use anabranch_walog::GroupLog;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -184,7 +184,7 @@ impl HostedGroup {
         self.coordination.get_or_init(|| coordination);
     }
 
-    pub(crate) fn check_log(&self, now: Duration) {
+    pub(crate) fn check_log(&self, now: Monotonic) {
         self.log_hangs.store(self.group().log_hangs(now), Ordering::Relaxed);
     }
 

@@ -14,7 +14,7 @@ use anabranch_cluster::{NodeError, Router, ViewWatch, Writable};
 use anabranch_consensus::{BarrierError, Group, ProposeError, TransferError};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_shard::Outcome;
-use anabranch_types::{Counter, GroupId, ReplicaId, StreamUid};
+use anabranch_types::{Counter, GroupId, Monotonic, ReplicaId, StreamUid};
 use bytes::Bytes;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -116,7 +116,7 @@ impl LocalReplica {
         self.view().is_some_and(|view| view.load().feature_level >= level)
     }
 
-    pub(crate) fn monotonic(&self) -> Duration {
+    pub(crate) fn monotonic(&self) -> Monotonic {
         self.env.clock.monotonic()
     }
 

@@ -17,7 +17,7 @@ use anabranch_catalog::FUTURE_RECORDS_LEVEL;
 use anabranch_cluster::{NodeError, Router};
 use anabranch_runtime::{GAP_TOLERATED, JUMP_TOLERATED};
 use anabranch_shard::{BucketId, Outcome, Tick};
-use anabranch_types::Timestamp;
+use anabranch_types::{Monotonic, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -165,9 +165,9 @@ pub(crate) fn is_misdated(host: &HostedGroup, time: Timestamp, now: Timestamp) -
 ///
 /// `agreed` holds the last agreed time and the monotonic time of that reading. It is extrapolated while too few nodes
 /// respond. Followers refresh it too, because most nodes may be down by the time they lead.
-async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timestamp, Duration)>) {
+async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timestamp, Monotonic)>) {
     let is_due = |now: Timestamp| trimming::is_due(&host.shared().state.read(), now);
-    let since = |at: Duration| host.monotonic().saturating_sub(at);
+    let since = |at: Monotonic| host.monotonic().saturating_sub(at);
     let own = host.env().now();
     let is_wanted = host.is_leader() && is_due(own);
     if !is_wanted && agreed.is_some_and(|(_, at)| since(at) < AGREED_TIME_AGE_MAX) {

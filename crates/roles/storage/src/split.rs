@@ -15,7 +15,7 @@ use crate::local_replica::LocalReplica;
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{NodeError, ShardKey, SplitCall, SplitVerdict};
 use anabranch_shard::{Command, Split, SplitStage};
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -43,8 +43,8 @@ pub(crate) struct Splits {
     seed: watch::Sender<Option<(GroupId, SeedProgress)>>,
     /// Held by the leader's task.
     leading: Arc<tokio::sync::Mutex<()>>,
-    /// The monotonic time of the latest [`SplitCall::Run`].
-    requested_at: Mutex<Duration>,
+    /// The time of the latest [`SplitCall::Run`].
+    requested_at: Mutex<Monotonic>,
     /// The child that this leader cancelled last, and why.
     cancelled: Mutex<Option<(GroupId, String)>>,
 }

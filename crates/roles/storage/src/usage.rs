@@ -4,7 +4,7 @@ use crate::hosted_group::HostedGroup;
 use crate::local_replica::LocalReplica;
 use anabranch_catalog::{GroupUsage, ShardUsage};
 use anabranch_cluster::{PutRequest, ReplicaUsage, ShardKey, StoredShards};
-use anabranch_types::StreamUid;
+use anabranch_types::{Monotonic, StreamUid};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,8 +28,8 @@ const BARRIER_TIMEOUT: Duration = Duration::from_millis(250);
 pub(crate) struct Traffic {
     /// The bytes that are not in the average yet.
     pending: AtomicU64,
-    /// The average, and the monotonic time of its last update.
-    average: Mutex<(u64, Duration)>,
+    /// The average, and the time of its last update.
+    average: Mutex<(u64, Monotonic)>,
 }
 
 impl Traffic {
@@ -37,8 +37,8 @@ impl Traffic {
         self.pending.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Updates the average to the monotonic time `now`, and returns it. Call it regularly.
-    pub fn update(&self, now: Duration) -> u64 {
+    /// Updates the average to `now`, and returns it. Call it regularly.
+    pub fn update(&self, now: Monotonic) -> u64 {
         let mut average = self.average.lock();
         let (rate, updated) = *average;
         let bytes = self.pending.swap(0, Ordering::Relaxed);
@@ -60,8 +60,8 @@ fn averaged(rate: u64, bytes: u64, elapsed: Duration) -> u64 {
 pub struct ShardTraffic {
     /// The bytes that are not in the averages yet.
     pending: Mutex<BTreeMap<ShardKey, u64>>,
-    /// The averages above zero, and the monotonic time of their last update.
-    averages: Mutex<(BTreeMap<ShardKey, u64>, Duration)>,
+    /// The averages above zero, and the time of their last update.
+    averages: Mutex<(BTreeMap<ShardKey, u64>, Monotonic)>,
 }
 
 impl ShardTraffic {
@@ -69,8 +69,8 @@ impl ShardTraffic {
         *self.pending.lock().entry(shard).or_default() += bytes;
     }
 
-    /// Updates the averages to the monotonic time `now`, and returns them.
-    fn update(&self, now: Duration) -> BTreeMap<ShardKey, u64> {
+    /// Updates the averages to `now`, and returns them.
+    fn update(&self, now: Monotonic) -> BTreeMap<ShardKey, u64> {
         let (rates, updated) = &mut *self.averages.lock();
         let pending = std::mem::take(&mut *self.pending.lock());
         for shard in pending.keys() {
@@ -85,7 +85,7 @@ impl ShardTraffic {
     }
 
     /// The traffic of each shard, and its bytes in `hosts`.
-    pub(crate) fn measure(&self, hosts: &[Arc<HostedGroup>], now: Duration) -> Vec<ShardUsage> {
+    pub(crate) fn measure(&self, hosts: &[Arc<HostedGroup>], now: Monotonic) -> Vec<ShardUsage> {
         let rates = self.update(now).into_iter();
         let mut shards: BTreeMap<_, _> = rates.map(|(key, traffic)| (key, GroupUsage { bytes: 0, traffic })).collect();
         for host in hosts {
@@ -143,7 +143,7 @@ mod tests {
         let shard = ShardKey { stream: StreamUid(1), shard: ShardId(2) };
         let rates = (1..=600).map(|second| {
             traffic.add(shard, if second <= 200 { 1_000_000 } else { 0 });
-            traffic.update(Duration::from_secs(second)).get(&shard).copied()
+            traffic.update(Monotonic::from_secs(second)).get(&shard).copied()
         });
         let rates: Vec<Option<u64>> = rates.collect();
         assert!(matches!(rates[199], Some(990_000..=1_000_000)), "{:?}", rates[199]);
@@ -156,10 +156,10 @@ mod tests {
         for second in 1..=400 {
             let leader = if second <= 200 { &old } else { &new };
             leader.add(1_000_000);
-            let now = Duration::from_secs(second);
+            let now = Monotonic::from_secs(second);
             let sum = old.update(now) + new.update(now);
             assert!(second < 150 || (990_000..=1_000_000).contains(&sum), "{sum} after {second} s");
         }
-        assert!(old.update(Duration::from_secs(400)) < 10_000);
+        assert!(old.update(Monotonic::from_secs(400)) < 10_000);
     }
 }

@@ -1,6 +1,7 @@
 //! Bounds the cost of an expensive endpoint. Its response is rendered on a blocking thread, one at a time, and cached.
 
 use anabranch_runtime::Clock;
+use anabranch_types::Monotonic;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,9 +22,9 @@ pub(super) struct RenderCache {
 }
 
 struct Rendered {
-    /// The monotonic times at which rendering began and ended.
-    begun: Duration,
-    ended: Duration,
+    /// When rendering began and ended.
+    begun: Monotonic,
+    ended: Monotonic,
     text: Bytes,
 }
 

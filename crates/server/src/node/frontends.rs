@@ -182,7 +182,7 @@ impl Frontends {
         let is_gateway = config.roles.has(NodeRole::Gateway);
         Box::new(move |now| match &callers {
             Some(callers) => Some(callers.file_state(now)),
-            None => is_gateway.then_some(UsersFileState { digest: 0, age: now, is_rejected: false }),
+            None => is_gateway.then_some(UsersFileState { digest: 0, age: now.since_start(), is_rejected: false }),
         })
     }
 

@@ -20,7 +20,7 @@ use anabranch_catalog::{Lasting, ShardMap};
 use anabranch_cluster::{KnownPeers, Vitals};
 use anabranch_metadata::MetadataService;
 use anabranch_runtime::{Env, OnFailure};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, Monotonic, NodeId};
 use parking_lot::Mutex;
 pub(super) use readiness::Readiness;
 use std::collections::BTreeSet;
@@ -148,7 +148,7 @@ impl Monitor {
     }
 
     /// Publishes this node's readiness, and returns whether it is ready.
-    fn assess(&mut self, survey: &Survey, now: Duration) -> bool {
+    fn assess(&mut self, survey: &Survey, now: Monotonic) -> bool {
         let waiting = self.readiness.waiting_for(survey, &self.peers.callers(), now);
         match &waiting {
             Some(reason) => self.health.unready(PART, reason),
@@ -180,7 +180,7 @@ impl<K: Ord + Copy> Faults<K> {
     }
 
     /// Records the `faults` at `now`. Returns those that are newly reported (true) or no longer reported (false).
-    fn update(&mut self, faults: BTreeSet<K>, now: Duration) -> Vec<(K, bool)> {
+    fn update(&mut self, faults: BTreeSet<K>, now: Monotonic) -> Vec<(K, bool)> {
         let lasting = self.lasting.observe(faults, REPORT_AFTER, now);
         let before = std::mem::replace(&mut self.reported, lasting.into_iter().collect());
         before.symmetric_difference(&self.reported).map(|key| (*key, self.reported.contains(key))).collect()

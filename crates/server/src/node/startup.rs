@@ -152,7 +152,7 @@ impl Startup<'_> {
                 reason = metadata.group().stopped() => return Err(StartError::CatalogStopped { reason }),
                 () = self.node.env.sleep(WAITING_LOG_INTERVAL) => {}
             }
-            let waited = self.node.env.clock.monotonic();
+            let waited = self.node.env.clock.monotonic().since_start();
             tracing::info!(%node, ?waited, "waiting for the catalog: its leader must be able to reach this node's peer address");
         }
     }

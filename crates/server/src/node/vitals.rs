@@ -13,7 +13,7 @@ use anabranch_cluster::{NodeCondition, UsersFileState};
 use anabranch_metadata::Metadata;
 use anabranch_runtime::{Env, MemoryBudget, OnFailure};
 use anabranch_storage::Storage;
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, Monotonic, NodeId};
 use anabranch_walog::Walog;
 use disk_speed::DiskSpeed;
 use exhaustion::Exhaustion;
@@ -28,7 +28,7 @@ const PART: &str = "network";
 const CUT_OFF: &str = "this node is cut off: it reaches a majority of no group. Check the other nodes and the network";
 
 /// Returns the state of the users file at a monotonic time.
-pub(super) type UsersFileProbe = Box<dyn Fn(Duration) -> Option<UsersFileState> + Send + Sync>;
+pub(super) type UsersFileProbe = Box<dyn Fn(Monotonic) -> Option<UsersFileState> + Send + Sync>;
 
 pub(super) struct VitalsWatch {
     this: NodeId,

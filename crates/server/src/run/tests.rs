@@ -46,7 +46,7 @@ async fn a_slow_group_uses_up_the_next_groups_time_and_both_are_named() {
     spawn_worker(&env, &storage, "log", DEADLINE, &ended);
     let left = shut_down_in_order(&*env.clock, &[frontends, storage], DEADLINE).await;
     assert_eq!(left, Err(Stragglers(vec!["listener".to_owned(), "log".to_owned()])));
-    assert_eq!(env.clock.monotonic().as_secs(), DEADLINE.as_secs());
+    assert_eq!(env.clock.monotonic().since_start().as_secs(), DEADLINE.as_secs());
 }
 
 #[tokio::test(start_paused = true)]

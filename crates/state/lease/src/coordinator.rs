@@ -5,9 +5,8 @@ use crate::command::{Change, Command};
 use crate::group::{Epoch, Group, GroupKey, WorkerId};
 use crate::leases::Leases;
 use crate::lineage::ShardInfo;
-use anabranch_types::{MapVersion, ShardId, StreamUid};
+use anabranch_types::{MapVersion, Monotonic, ShardId, StreamUid};
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 /// Valid for one Raft term. A new leader starts empty, which gives every worker and handover a full lease time.
 ///
@@ -19,15 +18,15 @@ pub struct Coordinator {
 
 #[derive(Debug, Default)]
 struct Deadlines {
-    workers: BTreeMap<WorkerId, Duration>,
-    handovers: BTreeMap<(ShardId, Epoch), Duration>,
+    workers: BTreeMap<WorkerId, Monotonic>,
+    handovers: BTreeMap<(ShardId, Epoch), Monotonic>,
     /// The group revision and stream version that were last found to need no plan.
     settled: Option<(u64, MapVersion)>,
 }
 
 impl Coordinator {
     /// Extends all leases of a worker by the group's lease time. Does nothing if it is not a member.
-    pub fn renew(&mut self, leases: &Leases, key: &GroupKey, worker: WorkerId, now: Duration) {
+    pub fn renew(&mut self, leases: &Leases, key: &GroupKey, worker: WorkerId, now: Monotonic) {
         if let Ok(group) = leases.group_with(key, worker) {
             self.groups.entry(group.id).or_default().workers.insert(worker, now + group.lease_time);
         }
@@ -41,7 +40,7 @@ impl Coordinator {
         map_version: MapVersion,
         changed_at: impl Fn(StreamUid) -> MapVersion,
         shards: impl Fn(StreamUid) -> Option<Vec<ShardInfo>>,
-        now: Duration,
+        now: Monotonic,
     ) -> Vec<(GroupKey, Command)> {
         let mut earlier = std::mem::take(&mut self.groups);
         let mut commands = Vec::new();
@@ -72,14 +71,14 @@ impl Coordinator {
 
 impl Deadlines {
     /// Starts deadlines for new workers and handovers, and drops those that are over.
-    fn track(&mut self, group: &Group, now: Duration) {
-        let deadline = |known: Option<&Duration>| known.copied().unwrap_or(now + group.lease_time);
+    fn track(&mut self, group: &Group, now: Monotonic) {
+        let deadline = |known: Option<&Monotonic>| known.copied().unwrap_or(now + group.lease_time);
         self.workers = group.workers.keys().map(|worker| (*worker, deadline(self.workers.get(worker)))).collect();
         let revoked = group.leases().filter(|(_, lease)| lease.is_revoked).map(|(shard, lease)| (shard, lease.epoch));
         self.handovers = revoked.map(|lease| (lease, deadline(self.handovers.get(&lease)))).collect();
     }
 
-    fn overdue(&self, now: Duration) -> Vec<Change> {
+    fn overdue(&self, now: Monotonic) -> Vec<Change> {
         let workers = self.workers.iter().filter(|(_, deadline)| **deadline <= now);
         let handovers = self.handovers.iter().filter(|(_, deadline)| **deadline <= now);
         let seized = handovers.map(|((shard, epoch), _)| Change::Seize(*shard, *epoch));

@@ -1,7 +1,7 @@
 //! The state machine and the coordinator together, on one stream.
 
 use crate::*;
-use anabranch_types::{Counter, MapVersion, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp};
+use anabranch_types::{Counter, MapVersion, Monotonic, SequenceNumber, ShardEpoch, ShardId, StreamUid, Timestamp};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ struct World {
     stored: BTreeMap<Vec<u8>, Vec<u8>>,
     shards: Vec<ShardInfo>,
     version: u64,
-    now: Duration,
+    now: Monotonic,
 }
 
 fn key() -> GroupKey {

@@ -8,7 +8,7 @@
 //! al., 2009). Each record draws a rank, and the lowest ranks are kept.
 
 use crate::shard_load::{Cut, HeaviestKey};
-use anabranch_types::HashKey;
+use anabranch_types::{HashKey, Monotonic};
 use std::time::Duration;
 
 /// The size of a full sample, which takes 4 KiB.
@@ -43,8 +43,8 @@ impl KeySample {
 
     /// Offers a record of `weight` (at least 1) that arrived at `now`. A `now` that goes backwards makes the record
     /// count as older.
-    pub fn add(&mut self, key: HashKey, weight: u64, now: Duration) {
-        let fresh = now.as_secs_f64() / DECAY_TIME.as_secs_f64();
+    pub fn add(&mut self, key: HashKey, weight: u64, now: Monotonic) {
+        let fresh = now.since_start().as_secs_f64() / DECAY_TIME.as_secs_f64();
         let rank = (-self.draw().ln()).ln() - (weight.max(1) as f64).ln() - fresh;
         if self.kept.len() == KEYS_MAX {
             if self.kept[KEYS_MAX - 1].rank <= rank {
@@ -118,7 +118,7 @@ mod tests {
         let mut sample = KeySample::new(7);
         for nth in 0..KEYS_MIN as u64 {
             assert_eq!(sample.shape(), (None, None), "after {nth} records");
-            sample.add(HashKey(5), 100, Duration::from_millis(nth));
+            sample.add(HashKey(5), 100, Monotonic::from_millis(nth));
         }
         assert_eq!(sample.shape(), (None, Some(HeaviestKey { key: HashKey(5), per_mille: 1_000 })));
     }
@@ -128,7 +128,7 @@ mod tests {
         let mut sample = KeySample::new(7);
         for nth in 0..20_000 {
             let key = if nth % 5 < 3 { HashKey(1 << 100) } else { hashed(nth) };
-            sample.add(key, 100, Duration::from_micros(nth * 500));
+            sample.add(key, 100, Monotonic::from_micros(nth * 500));
         }
         let heaviest = sample.shape().1.expect("full");
         assert_eq!(heaviest.key, HashKey(1 << 100));
@@ -140,7 +140,7 @@ mod tests {
         let mut sample = KeySample::new(7);
         for nth in 0..10_000 {
             let (key, weight) = if nth % 100 == 0 { (HashKey(9), 99_000) } else { (hashed(nth), 1_000) };
-            sample.add(key, weight, Duration::from_millis(nth));
+            sample.add(key, weight, Monotonic::from_millis(nth));
         }
         // The key has half of the load in 1 % of the records.
         let heaviest = sample.shape().1.expect("full");
@@ -150,8 +150,8 @@ mod tests {
     #[test]
     fn records_from_a_minute_ago_are_forgotten() {
         let mut sample = KeySample::new(7);
-        (0..5_000).for_each(|nth| sample.add(HashKey(3), 1, Duration::from_millis(nth)));
-        (60_000..70_000).for_each(|nth| sample.add(HashKey(4), 1, Duration::from_millis(nth)));
+        (0..5_000).for_each(|nth| sample.add(HashKey(3), 1, Monotonic::from_millis(nth)));
+        (60_000..70_000).for_each(|nth| sample.add(HashKey(4), 1, Monotonic::from_millis(nth)));
         assert_eq!(sample.shape().1, Some(HeaviestKey { key: HashKey(4), per_mille: 1_000 }));
     }
 
@@ -170,7 +170,7 @@ mod tests {
                 let offset = (even.powi(skew as i32) * (1u128 << width_bits) as f64) as u128;
                 let key = HashKey(start.min(u128::MAX - (1 << width_bits)) + offset);
                 keys.push(key);
-                sample.add(key, 1_000, Duration::from_millis(nth));
+                sample.add(key, 1_000, Monotonic::from_millis(nth));
             }
             let cut = sample.shape().0.expect("many keys");
             let below = keys.iter().filter(|key| **key < cut.at).count() * 1_000 / keys.len();
@@ -185,7 +185,7 @@ mod tests {
         ) {
             let mut sample = KeySample::new(seed);
             for (key, weight, millis) in records {
-                sample.add(HashKey(key), weight, Duration::from_millis(millis));
+                sample.add(HashKey(key), weight, Monotonic::from_millis(millis));
             }
             prop_assert!(sample.kept.len() <= KEYS_MAX);
             prop_assert!(sample.kept.is_sorted_by_key(|kept| kept.rank));

@@ -2,7 +2,7 @@
 
 use crate::key_sample::KeySample;
 use crate::shard_load::{LoadRate, ShardLoad};
-use anabranch_types::{HashKey, ShardLimits};
+use anabranch_types::{HashKey, Monotonic, ShardLimits};
 use std::time::Duration;
 
 /// The window of [`ShardLoad::short`].
@@ -51,16 +51,16 @@ impl DecayingSum {
     }
 }
 
-/// The load of one shard. `now` is time since node start.
+/// The load of one shard.
 #[derive(Debug, Clone)]
 pub struct LoadMeter {
-    began: Duration,
+    began: Monotonic,
     /// The time up to which the sums have decayed. Never before `began`.
-    decayed_to: Duration,
+    decayed_to: Monotonic,
     /// When the last record arrived.
-    written: Duration,
+    written: Monotonic,
     /// When the shard was last not quiet.
-    busy: Duration,
+    busy: Monotonic,
     short: DecayingSum,
     long: DecayingSum,
     /// Counts only records, not bytes.
@@ -73,7 +73,7 @@ pub struct LoadMeter {
 
 impl LoadMeter {
     /// Creates a meter for a shard that is first written at `now`. `seed` drives the key sample.
-    pub fn new(seed: u64, limits: ShardLimits, now: Duration) -> Self {
+    pub fn new(seed: u64, limits: ShardLimits, now: Monotonic) -> Self {
         LoadMeter {
             began: now,
             decayed_to: now,
@@ -89,12 +89,12 @@ impl LoadMeter {
     }
 
     /// Marks the shard as quiet since `since`.
-    pub fn quiet_since(self, since: Duration) -> Self {
+    pub fn quiet_since(self, since: Monotonic) -> Self {
         LoadMeter { busy: self.busy.min(since), ..self }
     }
 
     /// Counts a record of `bytes` data and key bytes, whether or not the shard's limits throttled it.
-    pub fn note(&mut self, key: HashKey, bytes: u64, is_throttled: bool, now: Duration) {
+    pub fn note(&mut self, key: HashKey, bytes: u64, is_throttled: bool, now: Monotonic) {
         if now.saturating_sub(self.decayed_to) >= STEP {
             self.decay_to(now);
         }
@@ -108,7 +108,7 @@ impl LoadMeter {
     }
 
     /// The shard's current demand and key distribution.
-    pub fn load(&mut self, now: Duration) -> ShardLoad {
+    pub fn load(&mut self, now: Monotonic) -> ShardLoad {
         self.decay_to(now);
         let age = self.decayed_to - self.began;
         let (cut, heaviest) = self.keys.shape();
@@ -124,7 +124,7 @@ impl LoadMeter {
     }
 
     /// Decays the sums up to `now`. An earlier `now` decays nothing.
-    fn decay_to(&mut self, now: Duration) {
+    fn decay_to(&mut self, now: Monotonic) {
         // Check before decaying, because the latest records have not been evaluated yet. Use the full window even for a
         // young meter, so that an occasional batch counts as quiet.
         if self.short.rate(Duration::MAX).per_mille(&self.limits) >= QUIET_BELOW_PER_MILLE {
@@ -146,17 +146,17 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const START: Duration = Duration::from_secs(1_000);
+    const START: Monotonic = Monotonic::from_secs(1_000);
 
     /// Writes at a steady rate, with `throttled` of every thousand records throttled. Returns the end time.
     fn write(
         meter: &mut LoadMeter,
-        from: Duration,
+        from: Monotonic,
         seconds: u64,
         per_second: u64,
         bytes: u64,
         throttled: u64,
-    ) -> Duration {
+    ) -> Monotonic {
         for nth in 0..seconds * per_second {
             let now = from + Duration::from_micros(nth * 1_000_000 / per_second);
             meter.note(HashKey(u128::from(nth) << 90), bytes, nth % 1_000 < throttled, now);
@@ -222,12 +222,12 @@ mod tests {
 
     #[test]
     fn an_occasional_batch_leaves_a_shard_quiet() {
-        let mut meter = LoadMeter::new(1, ShardLimits::default(), START).quiet_since(Duration::ZERO);
+        let mut meter = LoadMeter::new(1, ShardLimits::default(), START).quiet_since(Monotonic::ZERO);
         for nth in 0..500 {
             meter.note(HashKey(nth), 100, false, START);
         }
         let now = START + Duration::from_secs(1);
-        assert_eq!(meter.load(now).quiet_for, now);
+        assert_eq!(meter.load(now).quiet_for, now.since_start());
     }
 
     #[test]
@@ -247,9 +247,9 @@ mod tests {
         ) {
             let mut meter = LoadMeter::new(3, ShardLimits::default(), START);
             for (millis, bytes, throttled, key) in records {
-                meter.note(HashKey(key), bytes, throttled, Duration::from_millis(millis));
+                meter.note(HashKey(key), bytes, throttled, Monotonic::from_millis(millis));
             }
-            let load = meter.load(Duration::from_millis(queried_at));
+            let load = meter.load(Monotonic::from_millis(queried_at));
             prop_assert!(load.quiet_for <= load.measured_for);
             prop_assert!(load.refused_per_second <= load.short.records_per_second);
         }

@@ -1,7 +1,7 @@
 //! The four token buckets of one shard.
 
 use crate::token_bucket::{RateExceeded, TokenBucket};
-use anabranch_types::ShardLimits;
+use anabranch_types::{Monotonic, ShardLimits};
 use std::fmt;
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -68,7 +68,7 @@ pub struct ShardBudget {
 
 impl ShardBudget {
     /// Creates a full budget.
-    pub fn new(limits: &ShardLimits, now: Duration) -> Self {
+    pub fn new(limits: &ShardLimits, now: Monotonic) -> Self {
         ShardBudget::of(limits, |rate| TokenBucket::new(rate, now))
     }
 
@@ -81,7 +81,7 @@ impl ShardBudget {
     /// The buckets start empty, because the earlier balance is unknown. A shard at its limit therefore gets no new
     /// burst from each leader (I8). A shard that was idle for a second in that time gets the same balance as with the
     /// old leader. Older debt is forgiven.
-    pub fn rebuilt(limits: &ShardLimits, consumed: impl IntoIterator<Item = Consumed>, now: Duration) -> Self {
+    pub fn rebuilt(limits: &ShardLimits, consumed: impl IntoIterator<Item = Consumed>, now: Monotonic) -> Self {
         let mut budget = ShardBudget::of(limits, |rate| TokenBucket::empty(rate, now));
         let mut ago = ShardBudget::LOOKBACK;
         for event in consumed {
@@ -117,7 +117,7 @@ impl ShardBudget {
     ///
     /// # Errors
     /// [`Exceeded`] if a write limit is exceeded. Nothing is charged then.
-    pub fn admit_write(&mut self, bytes: u64, records: u64, now: Duration) -> Result<(), Exceeded> {
+    pub fn admit_write(&mut self, bytes: u64, records: u64, now: Monotonic) -> Result<(), Exceeded> {
         let ready =
             [(Bucket::WriteBytes, self.write_bytes.ready(now)), (Bucket::WriteRecords, self.write_records.ready(now))];
         longest_wait(ready)?;
@@ -127,7 +127,7 @@ impl ShardBudget {
     }
 
     /// Charges a write unconditionally, which may put the buckets into debt.
-    pub fn charge_write(&mut self, bytes: u64, records: u64, now: Duration) {
+    pub fn charge_write(&mut self, bytes: u64, records: u64, now: Monotonic) {
         self.write_bytes.charge(bytes, now);
         self.write_records.charge(records, now);
     }
@@ -142,7 +142,7 @@ impl ShardBudget {
     ///
     /// # Errors
     /// [`Exceeded`] if a read limit is exceeded. Nothing is charged then.
-    pub fn admit_read_call(&mut self, now: Duration) -> Result<(), Exceeded> {
+    pub fn admit_read_call(&mut self, now: Monotonic) -> Result<(), Exceeded> {
         let ready = [(Bucket::ReadBytes, self.read_bytes.ready(now)), (Bucket::ReadCalls, self.read_calls.ready(now))];
         longest_wait(ready)?;
         self.read_calls.charge(1, now);
@@ -153,13 +153,13 @@ impl ShardBudget {
     ///
     /// # Errors
     /// [`Exceeded`] if the byte limit is exceeded.
-    pub fn admit_following_read(&mut self, now: Duration) -> Result<(), Exceeded> {
+    pub fn admit_following_read(&mut self, now: Monotonic) -> Result<(), Exceeded> {
         let exceeded = |RateExceeded { retry_after }| Exceeded { bucket: Bucket::ReadBytes, retry_after };
         self.read_bytes.ready(now).map_err(exceeded)
     }
 
     /// Charges the bytes of an admitted call's response, which may put the bucket into debt.
-    pub fn charge_read_bytes(&mut self, bytes: u64, now: Duration) {
+    pub fn charge_read_bytes(&mut self, bytes: u64, now: Monotonic) {
         self.read_bytes.charge(bytes, now);
     }
 
@@ -182,7 +182,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const START: Duration = Duration::from_secs(100);
+    const START: Monotonic = Monotonic::from_secs(100);
 
     #[test]
     fn a_write_that_one_bucket_rejects_charges_neither() {

@@ -4,6 +4,7 @@
 //! request is admitted while the balance is positive and may take it far below zero. A 10 MiB record passes a 1 MiB/s
 //! bucket, which then admits nothing until the debt is paid off (D6).
 
+use anabranch_types::Monotonic;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
@@ -32,15 +33,15 @@ pub struct RateExceeded {
 
 impl TokenBucket {
     /// A full bucket.
-    pub fn new(units_per_second: NonZeroU64, now: Duration) -> Self {
+    pub fn new(units_per_second: NonZeroU64, now: Monotonic) -> Self {
         let mut bucket = TokenBucket::empty(units_per_second, now);
         bucket.balance = bucket.capacity();
         bucket
     }
 
     /// An empty bucket without debt.
-    pub(crate) fn empty(units_per_second: NonZeroU64, now: Duration) -> Self {
-        TokenBucket { units_per_second, balance: 0, credited_until_us: micros(now) }
+    pub(crate) fn empty(units_per_second: NonZeroU64, now: Monotonic) -> Self {
+        TokenBucket { units_per_second, balance: 0, credited_until_us: micros(now.since_start()) }
     }
 
     /// The units that it earns per second.
@@ -52,7 +53,7 @@ impl TokenBucket {
     ///
     /// # Errors
     /// [`RateExceeded`] if the balance is zero or negative at `now`. Nothing is charged then.
-    pub fn admit(&mut self, units: u64, now: Duration) -> Result<(), RateExceeded> {
+    pub fn admit(&mut self, units: u64, now: Monotonic) -> Result<(), RateExceeded> {
         self.ready(now)?;
         self.charge(units, now);
         Ok(())
@@ -62,13 +63,13 @@ impl TokenBucket {
     ///
     /// # Errors
     /// [`RateExceeded`] if it would not.
-    pub fn ready(&mut self, now: Duration) -> Result<(), RateExceeded> {
+    pub fn ready(&mut self, now: Monotonic) -> Result<(), RateExceeded> {
         self.refill(now);
         if self.balance > 0 { Ok(()) } else { Err(RateExceeded { retry_after: self.time_until_positive() }) }
     }
 
     /// Charges `units` regardless of the balance, for work that is already done.
-    pub fn charge(&mut self, units: u64, now: Duration) {
+    pub fn charge(&mut self, units: u64, now: Monotonic) {
         self.refill(now);
         self.balance = clamped(i128::from(self.balance) - i128::from(units) * MICRO);
     }
@@ -84,8 +85,8 @@ impl TokenBucket {
         self.credit(micros(elapsed));
     }
 
-    fn refill(&mut self, now: Duration) {
-        let now_us = micros(now);
+    fn refill(&mut self, now: Monotonic) {
+        let now_us = micros(now.since_start());
         if now_us > self.credited_until_us {
             self.credit(now_us - self.credited_until_us);
             self.credited_until_us = now_us;
@@ -123,27 +124,27 @@ mod tests {
     use proptest::prelude::*;
 
     fn bucket(rate: u64) -> TokenBucket {
-        TokenBucket::new(NonZeroU64::new(rate).expect("above 0"), Duration::ZERO)
+        TokenBucket::new(NonZeroU64::new(rate).expect("above 0"), Monotonic::ZERO)
     }
 
     #[test]
     fn a_full_bucket_admits_more_than_it_holds_and_then_pays_off() {
         let mut bucket = bucket(1_000);
-        assert_eq!(bucket.admit(10_000, Duration::ZERO), Ok(()));
-        let error = bucket.admit(1, Duration::ZERO).expect_err("in debt");
+        assert_eq!(bucket.admit(10_000, Monotonic::ZERO), Ok(()));
+        let error = bucket.admit(1, Monotonic::ZERO).expect_err("in debt");
         assert_eq!(error.retry_after, Duration::from_micros(9_000_001));
-        assert!(bucket.admit(1, Duration::from_secs(9)).is_err());
-        assert_eq!(bucket.admit(1, error.retry_after), Ok(()));
+        assert!(bucket.admit(1, Monotonic::from_secs(9)).is_err());
+        assert_eq!(bucket.admit(1, Monotonic::ZERO + error.retry_after), Ok(()));
     }
 
     #[test]
     fn a_bucket_never_holds_more_than_one_second() {
         let mut bucket = bucket(10);
-        bucket.charge(0, Duration::from_secs(1_000));
+        bucket.charge(0, Monotonic::from_secs(1_000));
         for _ in 0..10 {
-            assert_eq!(bucket.admit(1, Duration::from_secs(1_000)), Ok(()));
+            assert_eq!(bucket.admit(1, Monotonic::from_secs(1_000)), Ok(()));
         }
-        assert!(bucket.admit(1, Duration::from_secs(1_000)).is_err());
+        assert!(bucket.admit(1, Monotonic::from_secs(1_000)).is_err());
     }
 
     #[test]
@@ -151,7 +152,7 @@ mod tests {
         let mut full = bucket(10);
         full.refund(1_000);
         assert_eq!(full, bucket(10));
-        full.charge(30, Duration::ZERO);
+        full.charge(30, Monotonic::ZERO);
         full.refund(30);
         assert_eq!(full, bucket(10));
     }
@@ -159,18 +160,18 @@ mod tests {
     #[test]
     fn time_that_goes_backwards_refills_nothing() {
         let mut bucket = bucket(10);
-        bucket.charge(20, Duration::from_secs(5));
-        bucket.charge(0, Duration::from_secs(1));
-        assert!(bucket.ready(Duration::from_secs(6)).is_err());
-        assert!(bucket.ready(Duration::from_micros(6_000_001)).is_ok());
+        bucket.charge(20, Monotonic::from_secs(5));
+        bucket.charge(0, Monotonic::from_secs(1));
+        assert!(bucket.ready(Monotonic::from_secs(6)).is_err());
+        assert!(bucket.ready(Monotonic::from_micros(6_000_001)).is_ok());
     }
 
     #[test]
     fn the_largest_rates_and_charges_neither_wrap_nor_panic() {
         let mut bucket = bucket(u64::MAX);
-        bucket.charge(u64::MAX, Duration::MAX);
-        bucket.charge(u64::MAX, Duration::MAX);
-        assert!(bucket.ready(Duration::MAX).is_err());
+        bucket.charge(u64::MAX, Monotonic::MAX);
+        bucket.charge(u64::MAX, Monotonic::MAX);
+        assert!(bucket.ready(Monotonic::MAX).is_err());
         bucket.refund(u64::MAX);
     }
 
@@ -180,9 +181,9 @@ mod tests {
             rate in 1u64..5_000_000, debt in 0u64..50_000_000, steps in prop::collection::vec(0u64..2_000_000_000, 1..50),
         ) {
             let (mut small, mut big) = (bucket(rate), bucket(rate));
-            small.charge(debt, Duration::ZERO);
-            big.charge(debt, Duration::ZERO);
-            let mut now = Duration::ZERO;
+            small.charge(debt, Monotonic::ZERO);
+            big.charge(debt, Monotonic::ZERO);
+            let mut now = Monotonic::ZERO;
             for step in steps {
                 now += Duration::from_nanos(step);
                 small.charge(0, now);
@@ -201,7 +202,7 @@ mod tests {
             let mut accepted = Vec::new();
             for (pause_us, units) in requests {
                 now_us += pause_us;
-                if bucket.admit(units, Duration::from_micros(now_us)).is_ok() {
+                if bucket.admit(units, Monotonic::from_micros(now_us)).is_ok() {
                     accepted.push((now_us, units));
                 }
             }
@@ -219,10 +220,10 @@ mod tests {
         #[test]
         fn the_error_states_when_the_next_request_is_admitted(rate in 1u64..1_000_000, debt in 1u64..100_000_000) {
             let mut bucket = bucket(rate);
-            bucket.charge(rate + debt, Duration::ZERO);
-            let RateExceeded { retry_after } = bucket.ready(Duration::ZERO).expect_err("in debt");
-            prop_assert!(bucket.clone().ready(retry_after - Duration::from_micros(1)).is_err());
-            prop_assert!(bucket.ready(retry_after).is_ok());
+            bucket.charge(rate + debt, Monotonic::ZERO);
+            let RateExceeded { retry_after } = bucket.ready(Monotonic::ZERO).expect_err("in debt");
+            prop_assert!(bucket.clone().ready(Monotonic::ZERO + (retry_after - Duration::from_micros(1))).is_err());
+            prop_assert!(bucket.ready(Monotonic::ZERO + retry_after).is_ok());
         }
     }
 }

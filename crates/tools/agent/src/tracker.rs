@@ -19,6 +19,7 @@ use crate::convert::Problem;
 use crate::descriptors::Descriptors;
 use crate::pattern::FilePattern;
 use crate::splitter::{End, Splitter, State};
+use anabranch_types::Monotonic;
 use file::{Presence, TrackedFile};
 use read::READ_BYTES;
 use saved::Position;
@@ -105,7 +106,7 @@ pub(crate) struct Tracker {
     /// The errors of the last scan. Each is logged once while it lasts.
     errors: HashSet<String>,
     /// The time of the last scan and the directory's stamp before it. `None` forces a scan.
-    scanned: Option<(Duration, Option<Stamp>)>,
+    scanned: Option<(Monotonic, Option<Stamp>)>,
     /// The source of keys and turns.
     counter: u64,
     /// The number of the last checkpoint.
@@ -116,7 +117,7 @@ pub(crate) struct Tracker {
 
 impl Tracker {
     /// `stored` is `None` on the flow's very first start. Only then does the initial position apply.
-    pub fn new(settings: Settings, stored: Option<Vec<FileCheckpoint>>, now: Duration) -> Self {
+    pub fn new(settings: Settings, stored: Option<Vec<FileCheckpoint>>, now: Monotonic) -> Self {
         let initial = stored.is_none().then_some(settings.initial_position);
         let files = stored.into_iter().flatten().zip(0..);
         let files: Vec<_> = files.map(|(saved, key)| TrackedFile::stored(key, saved, &settings, now)).collect();
@@ -138,7 +139,7 @@ impl Tracker {
     }
 
     /// Scans the directory if it changed or a scan is due.
-    pub fn watch(&mut self, now: Duration) {
+    pub fn watch(&mut self, now: Monotonic) {
         let stamp = std::fs::metadata(&self.settings.pattern.directory).ok().map(|metadata| Stamp::of(&metadata));
         if self.scanned.is_none_or(|(at, seen)| seen != stamp || now >= at + SCAN_INTERVAL) {
             self.scanned = Some((now, stamp));
@@ -152,7 +153,7 @@ impl Tracker {
     }
 
     /// Reads about [`READ_BYTES`] of records. Rotated files come first, oldest first. Live files take turns.
-    pub fn next_batches(&mut self, now: Duration) -> Vec<Batch> {
+    pub fn next_batches(&mut self, now: Monotonic) -> Vec<Batch> {
         let mut order: Vec<_> = (0..self.files.len()).filter(|index| self.is_readable(&self.files[*index])).collect();
         order.sort_by_key(|index| {
             let file = &self.files[*index];
@@ -191,7 +192,7 @@ impl Tracker {
         file.is_reachable() && !drained && !waits && file.read.cursor.state != State::Finished
     }
 
-    fn next_batch(&mut self, index: usize, now: Duration) -> Option<Batch> {
+    fn next_batch(&mut self, index: usize, now: Monotonic) -> Option<Batch> {
         let file = &mut self.files[index];
         let (had_cr_line_ends, was_in_first_line) = (file.read.cr_line_ends, file.read.cursor.lines == 0);
         let entries = file.read_records(&self.settings, now).unwrap_or_else(|error| {

@@ -5,8 +5,9 @@ use anabranch_api::testing::{FakeKinesis, Handler, subscription};
 use anabranch_api::*;
 use anabranch_http::Backend;
 use anabranch_types::{
-    AccountId, ConsumerArn, ConsumerName, Counter, HashKey, HashKeyRange, KmsKeyId, Region, RequestId, SequenceNumber,
-    ShardEpoch, ShardId, ShardMetrics, StreamArn, StreamMode, StreamName, TagKey, TagValue, Tags, Timestamp,
+    AccountId, ConsumerArn, ConsumerName, Counter, HashKey, HashKeyRange, KmsKeyId, Monotonic, Region, RequestId,
+    SequenceNumber, ShardEpoch, ShardId, ShardMetrics, StreamArn, StreamMode, StreamName, TagKey, TagValue, Tags,
+    Timestamp,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -100,7 +101,7 @@ pub fn context() -> RequestContext {
         principal: Principal::of_access_key("key"),
         account: account(),
         region: Region::parse("eu-west-1").expect("a region"),
-        deadline: Duration::MAX,
+        deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
     }

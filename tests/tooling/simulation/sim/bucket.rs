@@ -33,7 +33,7 @@ pub fn start_delivery(serving: &Serving) {
         gateway: serving.gateway.clone(),
         open_bucket: Arc::new(move |_, _| Ok(Box::new(Client(env.clone())))),
         // For a third of the time, a node takes all shards. It then races with their gateways, or replaces dead ones.
-        is_down: Box::new(move |other| other != node && clock.monotonic().as_secs() % 6 < 2),
+        is_down: Box::new(move |other| other != node && clock.monotonic().since_start().as_secs() % 6 < 2),
         leads: Box::new(move |group| storage.hosted(group).is_some_and(|host| host.group().is_leader())),
         env: serving.env.clone(),
     };

@@ -152,7 +152,7 @@ async fn a_good_call_reaches_the_service_with_its_identity() {
     assert_eq!(request_id.replace('-', ""), context.request_id.to_string());
     assert_eq!((&*context.principal.access_key, context.region.as_str()), (ACCESS_KEY, "us-east-1"));
     assert_eq!(context.account.to_string(), ACCOUNT);
-    assert!(context.deadline >= HttpTimeouts::default().request);
+    assert!(context.deadline.since_start() >= HttpTimeouts::default().request);
 }
 
 #[tokio::test]

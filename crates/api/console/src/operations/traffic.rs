@@ -62,7 +62,7 @@ pub(crate) async fn get(
     let now = call.env.now();
     let end = Minute(Minute::of(now).0 + 1);
     let start = Minute(end.0.saturating_sub(request.minutes));
-    let started = now.minus(call.env.clock.monotonic()).as_millis();
+    let started = now.minus(call.env.clock.monotonic().since_start()).as_millis();
     let mut traffic = Traffic { now: now.as_millis(), started, total: Series::new(), streams: BTreeMap::new() };
     for sources in sources.chunks(SELECTIONS_MAX) {
         let (unit, splits_units, period_minutes) = (None, false, NonZeroU32::MIN);

@@ -2,8 +2,7 @@
 
 use crate::errors::CallError;
 use anabranch_api::{PutEntry, PutRecordOutput};
-use anabranch_types::{HashKey, RecordId, WriterId};
-use std::time::Duration;
+use anabranch_types::{HashKey, Monotonic, RecordId, WriterId};
 
 /// The charge for a record in its queue, besides its data and key.
 pub(crate) const PENDING_RECORD_BYTES: usize = 256;
@@ -20,14 +19,14 @@ pub(super) struct QueuedRecord {
     pub route: HashKey,
     /// The record, or the reason that it can never be written.
     pub entry: Result<PutEntry, Box<CallError>>,
-    /// When retries stop, on the monotonic clock.
-    pub deadline: Duration,
+    /// When retries stop.
+    pub deadline: Monotonic,
     /// Set on all records of a call that has a writer.
     pub id: Option<RecordId>,
 }
 
 impl QueuedRecord {
-    pub fn new(number: u64, batch: u64, key: HashKey, entry: Result<PutEntry, CallError>, deadline: Duration) -> Self {
+    pub fn new(number: u64, batch: u64, key: HashKey, entry: Result<PutEntry, CallError>, deadline: Monotonic) -> Self {
         let route = entry.as_ref().ok().and_then(|entry| entry.explicit_hash_key).unwrap_or(key);
         // The backend then need not hash the key again.
         let entry = entry.map(|entry| PutEntry { explicit_hash_key: Some(route), ..entry }).map_err(Box::new);

@@ -16,7 +16,7 @@
 use super::keys::{Keys, NoSuchFailure};
 use super::record::{Outcome, QueuedRecord, RecordResult};
 use anabranch_api::{ApiError, ErrorCode, PutResult, Route, Routes};
-use anabranch_types::{GroupId, HashKey, HashKeyRange};
+use anabranch_types::{GroupId, HashKey, HashKeyRange, Monotonic};
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +62,7 @@ struct Queue {
     /// The most records in its next call.
     records_max: usize,
     /// No call before this time.
-    paused_until: Duration,
+    paused_until: Monotonic,
     last_error: Option<ApiError>,
 }
 
@@ -124,13 +124,13 @@ impl Sequencer {
             range,
             records: VecDeque::new(),
             records_max: CALL_RECORDS_MAX,
-            paused_until: Duration::ZERO,
+            paused_until: Monotonic::ZERO,
             last_error: None,
         })
     }
 
     /// Starts the call of a lane that is ready, and returns the lane. [`Sequencer::call`] has its records.
-    pub fn take(&mut self, now: Duration) -> Option<GroupId> {
+    pub fn take(&mut self, now: Monotonic) -> Option<GroupId> {
         let failures = self.keys.failures();
         let mut idle = self.lanes.iter_mut().filter(|(_, lane)| lane.call.is_empty() && !lane.queues.is_empty());
         let group = idle.find_map(|(group, lane)| lane.fill(&mut self.keys, &self.outdated, now).then_some(*group));
@@ -144,7 +144,7 @@ impl Sequencer {
     }
 
     /// Applies the outcome of a lane's call: one result per record, or one error for all.
-    pub fn settle(&mut self, group: GroupId, outcome: Result<Vec<PutResult>, ApiError>, now: Duration) {
+    pub fn settle(&mut self, group: GroupId, outcome: Result<Vec<PutResult>, ApiError>, now: Monotonic) {
         let lane = self.lanes.get_mut(&group).expect("a lane stays once it exists");
         let records = std::mem::take(&mut lane.call);
         lane.ranges.clear();
@@ -226,7 +226,7 @@ impl Sequencer {
     }
 
     /// The earliest time at which a lane without a call may send.
-    pub fn wakes_at(&self) -> Option<Duration> {
+    pub fn wakes_at(&self) -> Option<Monotonic> {
         let queues = self.lanes.values().filter(|lane| lane.call.is_empty()).flat_map(|lane| lane.queues.values());
         queues.filter(|queue| !queue.overlaps(&self.outdated)).map(|queue| queue.paused_until).min()
     }
@@ -234,7 +234,7 @@ impl Sequencer {
 
 impl Lane {
     /// Moves sendable records into the call until it is full. Returns whether it has any.
-    fn fill(&mut self, keys: &mut Keys, outdated: &[(GroupId, Vec<HashKeyRange>)], now: Duration) -> bool {
+    fn fill(&mut self, keys: &mut Keys, outdated: &[(GroupId, Vec<HashKeyRange>)], now: Monotonic) -> bool {
         let is_ready = |queue: &&mut Queue| queue.paused_until <= now && !queue.overlaps(outdated);
         let mut ready: Vec<&mut Queue> = self.queues.values_mut().filter(is_ready).collect();
         let first = self.first.take().unwrap_or(HashKey::MIN);
@@ -262,7 +262,7 @@ impl Lane {
 
 impl Queue {
     /// Moves its first records into `call`, and fails those that cannot be sent. Returns whether the call is full.
-    fn send(&mut self, call: &mut Vec<QueuedRecord>, bytes: &mut u64, keys: &mut Keys, now: Duration) -> bool {
+    fn send(&mut self, call: &mut Vec<QueuedRecord>, bytes: &mut u64, keys: &mut Keys, now: Monotonic) -> bool {
         let before = call.len();
         let records_max = self.records_max;
         self.records_max = CALL_RECORDS_MAX.min(2 * records_max);

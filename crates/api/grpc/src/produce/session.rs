@@ -18,7 +18,7 @@ use anabranch_proto::latest::produce_request::Step;
 use anabranch_proto::latest::{ProduceBatch, ProduceOpen, ProduceRequest, ProduceResponse};
 use anabranch_runtime::Charge;
 use anabranch_types::limits::RECORD_BYTES_MAX;
-use anabranch_types::{GroupId, RecordDistribution, StreamUid};
+use anabranch_types::{GroupId, Monotonic, RecordDistribution, StreamUid};
 use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::sync::Arc;
@@ -189,7 +189,7 @@ impl Session {
         let stopping = self.call.env.tasks.stopping();
         let drain = self.call.shared.options.timeouts.produce_drain;
         // Set when the server stops reading: the deadline for pending results, and the final status.
-        let mut closing: Option<(Duration, Status)> = None;
+        let mut closing: Option<(Monotonic, Status)> = None;
         // Set while results wait for a client that does not read. It makes the request's bytes evictable.
         let mut client_wait = None;
         loop {
@@ -202,9 +202,9 @@ impl Session {
             }
 
             let now = clock.monotonic();
-            let closes_at = closing.as_ref().map_or(Duration::MAX, |(at, _)| *at);
-            let ends_at = self.call.ends_at.unwrap_or(Duration::MAX).min(closes_at);
-            let wakes_at = self.sequencer.wakes_at().unwrap_or(Duration::MAX).min(ends_at);
+            let closes_at = closing.as_ref().map_or(Monotonic::MAX, |(at, _)| *at);
+            let ends_at = self.call.ends_at.unwrap_or(Monotonic::MAX).min(closes_at);
+            let wakes_at = self.sequencer.wakes_at().unwrap_or(Monotonic::MAX).min(ends_at);
 
             if self.sequencer.has_results() && responses.capacity() == 0 {
                 let charged = self.call.bytes.charged();
@@ -232,7 +232,7 @@ impl Session {
                     Err(_) => return Ok(()),
                 },
                 () = responses.closed(), if !has_output => return Ok(()),
-                () = self.call.env.sleep(wakes_at - now.min(wakes_at)), if wakes_at < Duration::MAX => {
+                () = self.call.env.sleep(wakes_at - now.min(wakes_at)), if wakes_at < Monotonic::MAX => {
                     if clock.monotonic() >= ends_at {
                         return Err(End::Status(closing.map_or_else(deadline_reached, |(_, status)| status)));
                     }
@@ -246,7 +246,7 @@ impl Session {
 
     /// Stops processing the client's messages. The accepted records are no longer evictable, because a client that
     /// loses their results would resend all of them. Returns their deadline, and `status`.
-    fn close(&mut self, grace: Duration, status: Status) -> (Duration, Status) {
+    fn close(&mut self, grace: Duration, status: Status) -> (Monotonic, Status) {
         self.is_reading = false;
         self.call.bytes.complete();
         (self.call.env.clock.monotonic() + grace, status)

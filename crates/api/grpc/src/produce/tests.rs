@@ -6,8 +6,8 @@ use super::sequencer::Sequencer;
 use crate::errors::CallError;
 use anabranch_api::{ApiError, ErrorCode, PutEntry, PutRecordOutput, PutResult, Route, Routes};
 use anabranch_types::{
-    Counter, GroupId, HashKey, HashKeyRange, MapVersion, PartitionKey, SequenceNumber, ShardEpoch, ShardId, StreamUid,
-    Timestamp,
+    Counter, GroupId, HashKey, HashKeyRange, MapVersion, Monotonic, PartitionKey, SequenceNumber, ShardEpoch, ShardId,
+    StreamUid, Timestamp,
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -17,8 +17,9 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-const DEADLINE: Duration = Duration::from_secs(30);
-const START: Duration = Duration::ZERO;
+const TIMEOUT: Duration = Duration::from_secs(30);
+const DEADLINE: Monotonic = START.plus(TIMEOUT);
+const START: Monotonic = Monotonic::ZERO;
 
 fn stored() -> PutRecordOutput {
     let epoch = ShardEpoch { created_s: 1, shard: ShardId(0) };
@@ -86,7 +87,7 @@ fn push_all(sequencer: &mut Sequencer, records: &[(u64, u8)]) {
 }
 
 /// Starts the next call, and returns its group and record numbers.
-fn take(sequencer: &mut Sequencer, now: Duration) -> Option<(u32, Vec<u64>)> {
+fn take(sequencer: &mut Sequencer, now: Monotonic) -> Option<(u32, Vec<u64>)> {
     let group = sequencer.take(now)?;
     Some((group.0, sequencer.call(group).iter().map(|record| record.number).collect()))
 }
@@ -122,8 +123,8 @@ fn a_throttled_shard_pauses_without_its_lane_and_resumes_with_few_records() {
     sequencer.settle(GroupId(1), Ok(results.collect()), START);
     assert_eq!(take(&mut sequencer, START), Some((1, vec![302])));
     all_stored(&mut sequencer, 1);
-    let resumed = Duration::from_millis(250);
-    assert_eq!((take(&mut sequencer, resumed / 2), sequencer.wakes_at()), (None, Some(resumed)));
+    let resumed = Monotonic::from_millis(250);
+    assert_eq!((take(&mut sequencer, Monotonic::from_millis(125)), sequencer.wakes_at()), (None, Some(resumed)));
     for numbers in [2..=65, 66..=193, 194..=301] {
         assert_eq!(take(&mut sequencer, resumed), Some((1, numbers.collect())));
         all_stored(&mut sequencer, 1);
@@ -193,7 +194,7 @@ fn an_unavailable_call_is_retried() {
     take(&mut sequencer, START).expect("a call");
     sequencer.settle(GroupId(1), Err(ApiError::new(ErrorCode::ServiceUnavailable, "the disk is full")), START);
     assert!(!sequencer.has_results());
-    assert_eq!(take(&mut sequencer, DEADLINE / 2), Some((1, vec![1, 2])));
+    assert_eq!(take(&mut sequencer, START + TIMEOUT / 2), Some((1, vec![1, 2])));
 }
 
 #[test]
@@ -205,7 +206,7 @@ fn a_record_that_times_out_fails_with_the_last_error_of_its_shard() {
     assert_eq!(take(&mut sequencer, DEADLINE), None);
     assert_eq!(outcomes(&mut sequencer), [(1, failed(throttled(10))), (2, Outcome::Blocked(1))]);
     sequencer.acknowledge(1).expect("it failed");
-    sequencer.push(QueuedRecord { deadline: DEADLINE * 2, ..record(3, 0) });
+    sequencer.push(QueuedRecord { deadline: DEADLINE + TIMEOUT, ..record(3, 0) });
     take(&mut sequencer, DEADLINE).expect("a call");
     sequencer.settle(GroupId(1), Err(throttled(60_000)), DEADLINE);
     assert_eq!(outcomes(&mut sequencer), [(3, failed(throttled(60_000)))], "the hint is beyond its time");
@@ -309,7 +310,7 @@ fn step(irregular: f64) -> impl Strategy<Value = Step> {
 #[derive(Default)]
 struct Model {
     sequencer: Sequencer,
-    now: Duration,
+    now: Monotonic,
     pushed: u64,
     reshards: u32,
     /// The key of each record without a result.
@@ -325,7 +326,7 @@ impl Model {
                 self.pushed += 1;
                 let record = if odd { malformed(self.pushed, key) } else { routed(self.pushed, key, route) };
                 self.pending.insert(record.number, record.key);
-                self.sequencer.push(QueuedRecord { deadline: self.now + DEADLINE, ..record });
+                self.sequencer.push(QueuedRecord { deadline: self.now + TIMEOUT, ..record });
             }
             Step::Take => self.take(),
             Step::Settle { which, stored, pause_ms } => {

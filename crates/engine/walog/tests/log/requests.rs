@@ -1,10 +1,9 @@
 //! Appends, purges, votes and reads, and what survives reopening.
 
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
 
 use anabranch_runtime::fs::StdFs;
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use anabranch_walog::{Entry, GroupLog, LogError, LogId, OpenError, Options, Step, Walog};
 use bytes::Bytes;
 
@@ -206,7 +205,7 @@ fn a_disk_without_progress_for_two_seconds_hangs_but_a_slow_one_does_not() {
     let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("the log opens");
     let log = walog.group(GroupId(1));
     let begin = |index| log.append(vec![entry(index)], Box::new(|written| written.expect("the disk works")));
-    let hangs_at = |now_s| log.hangs(Duration::from_secs(now_s));
+    let hangs_at = |now_s| log.hangs(Monotonic::from_secs(now_s));
     assert!(!hangs_at(0) && !hangs_at(60), "nothing is pending");
     for index in 0..10 {
         begin(index);

@@ -4,7 +4,7 @@ use crate::roles::reports::StreamLoad;
 use crate::router::Router;
 use anabranch_catalog::StreamMap;
 use anabranch_limiter::{OpenShard, ShardLoad};
-use anabranch_types::{GroupId, ShardId, StreamUid, Timestamp};
+use anabranch_types::{GroupId, Monotonic, ShardId, StreamUid, Timestamp};
 use futures::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub type Loads = BTreeMap<(StreamUid, ShardId), ShardLoad>;
 pub fn collect_loads<'a>(
     router: &'a Router,
     streams: &'a [Arc<StreamMap>],
-    deadline: Duration,
+    deadline: Monotonic,
 ) -> BoxFuture<'a, Loads> {
     Box::pin(async move {
         let mut by_group: BTreeMap<GroupId, BTreeSet<StreamUid>> = BTreeMap::new();

@@ -73,7 +73,7 @@ fn a_replica_that_is_seconds_behind_gets_no_vote_however_few_entries_it_lacks() 
     let row = row(&[(1, Member), (2, Joining)]);
     let mut recent = RecentIndexes::default();
     for (millis, applied) in [(1_000, 990), (1_500, 995), (2_000, 1000)] {
-        recent.sample(Duration::from_millis(millis), || Some(applied));
+        recent.sample(Monotonic::from_millis(millis), || Some(applied));
     }
     let step = |lag| next_step(&row, &recent.without_late_learners(status(&[1], &[2], lag)));
     assert_eq!(step(11), None);

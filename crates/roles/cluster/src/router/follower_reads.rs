@@ -8,7 +8,7 @@ use crate::metrics;
 use crate::roles::referral::{GrantedRead, LeaderRead, ReadOutline, Referral, trusts_zone_replica};
 use crate::roles::storage::{Attempt, ReadReply, ReadRequest, StorageNode};
 use anabranch_runtime::{Env, OnFailure};
-use anabranch_types::{Chunks, GroupId, NodeId};
+use anabranch_types::{Chunks, GroupId, Monotonic, NodeId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,8 +45,8 @@ impl Follower {
 /// The follower reads of one gateway. Clones share the state.
 #[derive(Clone)]
 pub struct FollowerReads {
-    /// The groups whose follower has failed, and the monotonic time of its next probe.
-    avoided: Arc<Mutex<BTreeMap<GroupId, Duration>>>,
+    /// The groups whose follower has failed, and the time of its next probe.
+    avoided: Arc<Mutex<BTreeMap<GroupId, Monotonic>>>,
     env: Env,
 }
 

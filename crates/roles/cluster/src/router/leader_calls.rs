@@ -6,7 +6,7 @@ use crate::error::NodeError;
 use crate::roles::storage::Attempt;
 use crate::router::follower_reads::FollowerReads;
 use anabranch_runtime::Env;
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, Monotonic, NodeId};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared, ready};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -80,7 +80,7 @@ enum AttemptLimit {
 
 /// A query to the other voters about a leader that is slow to respond.
 struct Inquiry {
-    begun: Duration,
+    begun: Monotonic,
     leader: Shared<BoxFuture<'static, Option<NodeId>>>,
 }
 
@@ -155,7 +155,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     ///
     /// # Errors
     /// As [`LeaderCalls::call_with_attempt`].
-    pub async fn call<T, F, Fut>(&self, group: GroupId, deadline: Duration, operation: F) -> Result<T, NodeError>
+    pub async fn call<T, F, Fut>(&self, group: GroupId, deadline: Monotonic, operation: F) -> Result<T, NodeError>
     where
         F: Fn(Arc<N>) -> Fut,
         Fut: Future<Output = Result<T, NodeError>>,
@@ -170,7 +170,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     pub async fn call_long_poll<T, F, Fut>(
         &self,
         group: GroupId,
-        deadline: Duration,
+        deadline: Monotonic,
         hold: Duration,
         operation: F,
     ) -> Result<T, NodeError>
@@ -191,7 +191,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     pub async fn call_write<T, F, Fut>(
         &self,
         group: GroupId,
-        deadline: Duration,
+        deadline: Monotonic,
         bytes: usize,
         operation: F,
     ) -> Result<T, NodeError>
@@ -207,7 +207,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         Ok(written)
     }
 
-    /// Calls `operation` on the leader of `group`, until `deadline` in monotonic time since node start.
+    /// Calls `operation` on the leader of `group`, until `deadline`.
     ///
     /// After `NotLeader` it tries the named leader or the next candidate. It abandons a silent node as soon as another
     /// is known to lead. An unknown outcome is retried, so `operation` must be safe to repeat (I12). Once an attempt's
@@ -218,7 +218,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     pub async fn call_with_attempt<T, F, Fut>(
         &self,
         group: GroupId,
-        deadline: Duration,
+        deadline: Monotonic,
         operation: F,
     ) -> Result<T, NodeError>
     where
@@ -231,7 +231,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     async fn search<T, F, Fut>(
         &self,
         group: GroupId,
-        deadline: Duration,
+        deadline: Monotonic,
         limit: AttemptLimit,
         operation: F,
     ) -> Result<T, NodeError>
@@ -294,7 +294,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         &self,
         group: GroupId,
         node: NodeId,
-        deadline: Duration,
+        deadline: Monotonic,
         limit: AttemptLimit,
         operation: impl Future<Output = Result<T, NodeError>>,
         search: &mut Search,
@@ -302,10 +302,10 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
         let begun = self.env.clock.monotonic();
         let (until, interval, mut inquire_after) = match limit {
             AttemptLimit::Hold(hold) => {
-                let until = deadline.min((begun + ATTEMPT_TIMEOUT).saturating_add(hold));
+                let until = deadline.min((begun + ATTEMPT_TIMEOUT).plus(hold));
                 (until, hold.clamp(POLL_INTERVAL, LONG_POLL_INTERVAL), Duration::MAX)
             }
-            AttemptLimit::Transfer(transfer) => (deadline.saturating_add(transfer), POLL_INTERVAL, ATTEMPT_TIMEOUT),
+            AttemptLimit::Transfer(transfer) => (deadline.plus(transfer), POLL_INTERVAL, ATTEMPT_TIMEOUT),
         };
         let until = Deadline::new(until);
         let mut operation = pin!(until.scope(operation));

@@ -144,7 +144,7 @@ async fn a_deletion_waits_for_a_leader_until_its_deadline() {
     let view = leader.view.clone();
     let router = leader.behind(view);
     assert!(router.delete_stream(AccountId::DEFAULT, named("orders")).await.expect("it is deleted"));
-    assert!(router.env.clock.monotonic() > VERSION_TIMEOUT * 2);
+    assert!(router.env.clock.monotonic().since_start() > VERSION_TIMEOUT * 2);
 }
 
 #[tokio::test(start_paused = true)]

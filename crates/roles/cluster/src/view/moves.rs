@@ -4,7 +4,7 @@ use super::ViewWatch;
 use crate::error::NodeError;
 use crate::roles::storage::ShardKey;
 use anabranch_runtime::Env;
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use std::time::Duration;
 
 /// The longest wait for a newer view. The view that lags may be the leader's.
@@ -15,11 +15,11 @@ impl ViewWatch {
     /// from the newest view each time.
     ///
     /// # Errors
-    /// Those of `call`. `Moved` only near `deadline`, which is in monotonic time.
+    /// Those of `call`. `Moved` only near `deadline`.
     pub async fn follow_moves<T, Fut>(
         &self,
         env: &Env,
-        deadline: Duration,
+        deadline: Monotonic,
         call: impl Fn() -> Fut,
     ) -> Result<T, NodeError>
     where
@@ -44,7 +44,7 @@ impl ViewWatch {
         env: &Env,
         shard: ShardKey,
         known: GroupId,
-        deadline: Duration,
+        deadline: Monotonic,
         call: impl Fn(GroupId) -> Fut,
     ) -> Result<T, NodeError>
     where

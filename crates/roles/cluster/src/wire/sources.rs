@@ -5,6 +5,7 @@
 //! proxy may have replaced it. The greeting decides whether the right node listens there.
 
 use anabranch_proto::peer::v1 as proto;
+use anabranch_types::Monotonic;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -25,13 +26,12 @@ pub struct SourceAddresses(watch::Sender<BTreeMap<String, Source>>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Source {
     ip: IpAddr,
-    /// Monotonic time.
-    expires_at: Duration,
+    expires_at: Monotonic,
 }
 
 impl Source {
     /// The socket address to try for the advertised `address`. There is none if `address` needs no name lookup.
-    pub fn candidate(self, address: &str, now: Duration) -> Option<SocketAddr> {
+    pub fn candidate(self, address: &str, now: Monotonic) -> Option<SocketAddr> {
         let port = address.rsplit_once(':')?.1.parse().ok()?;
         (now < self.expires_at && address.parse::<SocketAddr>().is_err()).then_some(SocketAddr::new(self.ip, port))
     }
@@ -39,7 +39,7 @@ impl Source {
 
 impl SourceAddresses {
     /// Records that the authenticated node which advertises `address` has connected from `ip`.
-    pub(super) fn record(&self, address: String, ip: IpAddr, now: Duration) {
+    pub(super) fn record(&self, address: String, ip: IpAddr, now: Monotonic) {
         self.insert(address, Source { ip: ip.to_canonical(), expires_at: now + LIFETIME });
     }
 
@@ -53,7 +53,7 @@ impl SourceAddresses {
     }
 
     /// The unexpired entries, for another node.
-    pub(super) fn export(&self, now: Duration) -> Vec<proto::SourceAddress> {
+    pub(super) fn export(&self, now: Monotonic) -> Vec<proto::SourceAddress> {
         let sources = self.0.borrow();
         let current = sources.iter().filter(|(_, source)| now < source.expires_at);
         let entry = |(address, source): (&String, &Source)| proto::SourceAddress {
@@ -65,7 +65,7 @@ impl SourceAddresses {
     }
 
     /// Adds another node's entries, unless this node has later ones. Skips malformed entries.
-    pub(super) fn import(&self, entries: Vec<proto::SourceAddress>, now: Duration) {
+    pub(super) fn import(&self, entries: Vec<proto::SourceAddress>, now: Monotonic) {
         for entry in entries.into_iter().take(SOURCES_MAX) {
             let Ok(ip) = entry.ip.parse() else { continue };
             let expires_at = now + Duration::from_millis(entry.valid_for_ms).min(LIFETIME);
@@ -102,14 +102,14 @@ mod tests {
     }
 
     fn candidate(sources: &SourceAddresses, address: &str, seconds: u64) -> Option<SocketAddr> {
-        sources.get(address)?.candidate(address, Duration::from_secs(seconds))
+        sources.get(address)?.candidate(address, Monotonic::from_secs(seconds))
     }
 
     #[test]
     fn a_source_is_a_candidate_for_a_host_name_until_it_expires() {
         let sources = SourceAddresses::default();
         for address in ["pod-1:4569", "10.9.9.9:4569", "[::1]:4569"] {
-            sources.record(address.to_owned(), ip(1), Duration::ZERO);
+            sources.record(address.to_owned(), ip(1), Monotonic::ZERO);
         }
         assert_eq!(candidate(&sources, "pod-1:4569", 299), Some(SocketAddr::new(ip(1), 4569)));
         assert_eq!(candidate(&sources, "pod-1:4569", 300), None);
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn the_later_source_wins_although_the_clocks_of_two_nodes_differ() {
-        let (own, other, at) = (SourceAddresses::default(), SourceAddresses::default(), Duration::from_secs);
+        let (own, other, at) = (SourceAddresses::default(), SourceAddresses::default(), Monotonic::from_secs);
         own.record("a:1".to_owned(), ip(1), at(1));
         own.record("b:1".to_owned(), ip(1), at(9));
         for address in ["a:1", "b:1"] {
@@ -135,10 +135,10 @@ mod tests {
         let sources = SourceAddresses::default();
         let address = |number: u64| format!("{number:0>255}:65535");
         for number in 0..1_000 {
-            sources.record(address(number), IpAddr::from([0xffff_u16; 8]), Duration::from_millis(number));
+            sources.record(address(number), IpAddr::from([0xffff_u16; 8]), Monotonic::from_millis(number));
         }
         assert!(sources.get(&address(0)).is_none() && sources.get(&address(999)).is_some());
-        let reply = proto::IntroduceReply { sources: sources.export(Duration::from_secs(1)) };
+        let reply = proto::IntroduceReply { sources: sources.export(Monotonic::from_secs(1)) };
         assert_eq!(reply.sources.len(), SOURCES_MAX);
         assert!(prost::Message::encoded_len(&reply) < crate::PeerOptions::default().message_bytes_max);
     }

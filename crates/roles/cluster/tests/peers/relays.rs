@@ -5,7 +5,7 @@ use crate::net::{Book, Node, TIMEOUT, soon};
 use anabranch_cluster::{PeerNetwork, PeerOptions, PeerStream, Peers, SharedSecret, TcpNetwork};
 use anabranch_consensus::{MessageKind, Transport};
 use anabranch_runtime::OnFailure;
-use anabranch_types::NodeId;
+use anabranch_types::{Monotonic, NodeId};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
@@ -55,7 +55,7 @@ async fn start(number: u64, book: &Arc<Book>, options: PeerOptions, probed: &[u6
 /// Waits until the target responds through another relay than `old`, calls it, and returns that relay.
 async fn next_relay(caller: &Node, options: &PeerOptions, old: Option<NodeId>) -> Option<NodeId> {
     loop {
-        let path = options.vitals.own(Duration::ZERO).paths.remove(&TARGET);
+        let path = options.vitals.own(Monotonic::ZERO).paths.remove(&TARGET);
         if let Some(path) = path.filter(|path| path.round_trip.is_some() && path.relay != old) {
             caller.links.request(peer(7), MessageKind::Vote, Bytes::from_static(b"vote"), TIMEOUT).await.unwrap();
             return path.relay;

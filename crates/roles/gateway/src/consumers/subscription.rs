@@ -16,7 +16,9 @@ use anabranch_api::{
 };
 use anabranch_catalog::{CONTINUATION_LEVEL, Shard};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadReply, ReadRequest, ShardKey, SubscriptionRead};
-use anabranch_types::{ConsumerArn, Counter, MapVersion, RequestId, SequenceNumber, StreamUid, Timestamp, limits};
+use anabranch_types::{
+    ConsumerArn, Counter, MapVersion, Monotonic, RequestId, SequenceNumber, StreamUid, Timestamp, limits,
+};
 use futures::future::{Either, select};
 use std::error::Error;
 use std::future::Future;
@@ -48,8 +50,7 @@ pub(crate) struct ShardSubscription {
     id: RequestId,
     /// The leader orders competing subscriptions by this time.
     started: Timestamp,
-    /// Monotonic time.
-    ends_at: Duration,
+    ends_at: Monotonic,
     /// The first undelivered counter.
     next: Counter,
     /// The sequence number just before `next`.
@@ -60,10 +61,9 @@ pub(crate) struct ShardSubscription {
     millis_behind_latest: u64,
     /// The result of the read that established the subscription.
     first: Option<ReadReply>,
-    /// Monotonic time.
-    last_event_at: Duration,
+    last_event_at: Monotonic,
     /// When the current run of failures began.
-    failing_since: Option<Duration>,
+    failing_since: Option<Monotonic>,
     is_over: bool,
 }
 
@@ -111,7 +111,7 @@ impl ShardSubscription {
     /// # Errors
     /// Those of [`anabranch_cluster::StorageNode::read`]. The claim has succeeded if the error is `Throttled`. After
     /// [`NodeError::fetching`], the next read makes it.
-    pub(crate) async fn begin(&mut self, deadline: Duration) -> Result<(), NodeError> {
+    pub(crate) async fn begin(&mut self, deadline: Monotonic) -> Result<(), NodeError> {
         self.first = Some(self.read(deadline, WAIT_MIN, true).await?);
         Ok(())
     }
@@ -179,7 +179,7 @@ impl ShardSubscription {
         }
     }
 
-    async fn read(&self, deadline: Duration, wait: Duration, begins: bool) -> Result<ReadReply, NodeError> {
+    async fn read(&self, deadline: Monotonic, wait: Duration, begins: bool) -> Result<ReadReply, NodeError> {
         let SubscriptionTarget { consumer, stream, shard, .. } = &self.target;
         let waits_until = self.gateway.env.clock.monotonic() + wait;
         let subscription = SubscriptionRead { consumer: *consumer, subscription: self.id, begun: self.started, begins };
@@ -293,7 +293,7 @@ impl ShardSubscription {
 
     /// The time until the next heartbeat or the end of the subscription.
     fn until_heartbeat(&self) -> Duration {
-        let due = self.last_event_at.saturating_add(self.gateway.options.subscription_idle).min(self.ends_at);
+        let due = self.last_event_at.plus(self.gateway.options.subscription_idle).min(self.ends_at);
         self.gateway.time_left(due)
     }
 

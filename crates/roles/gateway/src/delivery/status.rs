@@ -5,8 +5,8 @@ use anabranch_api::ChannelDelivery;
 use anabranch_catalog::Shard;
 use anabranch_channel::{Cursor, Progress, Stage, utc};
 use anabranch_cluster::ReadRequest;
-use anabranch_types::Timestamp;
 use anabranch_types::limits::RETENTION_MIN;
+use anabranch_types::{Monotonic, Timestamp};
 use std::time::Duration;
 
 /// Shards that are read at the same time.
@@ -86,7 +86,7 @@ impl ChannelHandle {
     }
 
     /// When the shard's first undelivered record arrived, or the earliest possible time if the shard cannot be read.
-    async fn oldest_waiting(&self, shard: &Shard, cursor: &Cursor, deadline: Duration) -> Option<Timestamp> {
+    async fn oldest_waiting(&self, shard: &Shard, cursor: &Cursor, deadline: Monotonic) -> Option<Timestamp> {
         match cursor.stage {
             Stage::Finished => None,
             Stage::Uploading(range) => Some(range.arrival),

@@ -8,7 +8,7 @@ use super::record_format::{Encryptor, RECORDS_MAX};
 use anabranch_catalog::StreamKey;
 use anabranch_kms::{DataKey, Kms, KmsError};
 use anabranch_runtime::{Env, Random};
-use anabranch_types::{DataKeyId, StreamUid, Timestamp};
+use anabranch_types::{DataKeyId, Monotonic, StreamUid, Timestamp};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -41,8 +41,7 @@ struct Cache {
 
 struct CacheEntry {
     key: Result<Arc<PlaintextKey>, KmsError>,
-    /// Monotonic time.
-    until: Duration,
+    until: Monotonic,
 }
 
 /// An unwrapped data key and its current encryptor.
@@ -112,7 +111,7 @@ enum Lookup {
 impl Cache {
     /// One caller refreshes an expired key while the others keep using it. With no cached key, which is rare, every
     /// caller queries the key service.
-    fn lookup(&mut self, cache_key: CacheKey, now: Duration) -> Lookup {
+    fn lookup(&mut self, cache_key: CacheKey, now: Monotonic) -> Lookup {
         let Some(entry) = self.entries.get_mut(&cache_key) else { return Lookup::Miss(None) };
         if now < entry.until {
             return Lookup::Hit(entry.key.clone());
@@ -129,7 +128,7 @@ impl Cache {
         self.entries.get(&cache_key)?.key.as_ref().ok().map(Arc::clone)
     }
 
-    fn insert(&mut self, cache_key: CacheKey, entry: CacheEntry, now: Duration) {
+    fn insert(&mut self, cache_key: CacheKey, entry: CacheEntry, now: Monotonic) {
         if self.entries.len() > self.sweep_at.max(SWEEP_THRESHOLD_MIN) {
             self.entries.retain(|_, entry| now < entry.until);
             self.sweep_at = 2 * self.entries.len();

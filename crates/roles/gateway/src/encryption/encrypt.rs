@@ -10,12 +10,11 @@ use anabranch_api::{ApiError, ErrorCode, messages};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::PutRecordIn;
 use anabranch_runtime::{BudgetExhausted, Charge, blocking};
-use anabranch_types::ENCRYPTION_OVERHEAD_BYTES;
+use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, Monotonic};
 use bytes::Bytes;
 use futures::future::{Either, select};
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// The most bytes to encrypt or decrypt on an async task, about 0.1 ms of work. Larger batches go to a blocking thread.
 pub(super) const IN_PLACE_BYTES_MAX: usize = 256 << 10;
@@ -29,7 +28,7 @@ pub(crate) async fn encrypt_records(
     gateway: &Gateway,
     map: &StreamMap,
     records: Vec<IndexedRecord>,
-    deadline: Duration,
+    deadline: Monotonic,
 ) -> Result<Vec<IndexedRecord>, ApiError> {
     let Some(active_key) = map.active_key() else { return Ok(records) };
     let stored = map.data_key(active_key.key).expect("check(): the active data key exists");
@@ -54,7 +53,7 @@ pub(crate) async fn encrypt_records(
 }
 
 /// Waits for memory. This cannot deadlock: holders need no more, and release theirs when their groups respond.
-async fn charge(gateway: &Gateway, bytes: usize, deadline: Duration) -> Result<Charge, BudgetExhausted> {
+async fn charge(gateway: &Gateway, bytes: usize, deadline: Monotonic) -> Result<Charge, BudgetExhausted> {
     let left = gateway.time_left(deadline);
     let charged = pin!(gateway.options.encryption_memory.charge_when_free(bytes));
     let timeout = pin!(gateway.env.sleep(left));

@@ -5,7 +5,7 @@ use crate::coordination;
 use crate::gateway::Gateway;
 use anabranch_api::{GroupSelector, GroupSummary, Principal, RequestContext, StreamSelector};
 use anabranch_coordination::{Query, Reply};
-use anabranch_types::{AccountId, ConsumerName, GroupId, Region, RequestId};
+use anabranch_types::{AccountId, ConsumerName, GroupId, Monotonic, Region, RequestId};
 use parking_lot::Mutex;
 use std::fmt::Write;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ async fn measure(gateway: &Gateway) -> Option<String> {
         principal: Principal::of_access_key(""),
         account: AccountId::DEFAULT,
         region: Region::parse("us-east-1")?,
-        deadline: Duration::MAX,
+        deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
     };

@@ -14,7 +14,7 @@ use anabranch_coordination::{Query, Reply};
 use anabranch_lease::limits::LEASE_TIME_DEFAULT;
 use anabranch_lease::{Assignment, Position};
 use anabranch_runtime::OnFailure;
-use anabranch_types::Counter;
+use anabranch_types::{Counter, Monotonic};
 use futures::channel::mpsc;
 use futures::future::{Either, select};
 use futures::{SinkExt, StreamExt};
@@ -62,11 +62,11 @@ struct Session {
     pending: VecDeque<GroupEvent>,
     /// Unknown until the first assignment.
     lease_time: Option<Duration>,
-    heartbeat_at: Duration,
+    heartbeat_at: Monotonic,
 }
 
 pub(super) fn start(gateway: &Gateway, context: &RequestContext, group: Resolved, worker: WorkerId) -> GroupEvents {
-    let context = RequestContext { deadline: Duration::MAX, ..context.clone() };
+    let context = RequestContext { deadline: Monotonic::MAX, ..context.clone() };
     let shared = Arc::new(Shared {
         gateway: gateway.clone(),
         context,
@@ -85,7 +85,7 @@ pub(super) fn start(gateway: &Gateway, context: &RequestContext, group: Resolved
         leases: BTreeMap::new(),
         pending: VecDeque::new(),
         lease_time: None,
-        heartbeat_at: Duration::ZERO,
+        heartbeat_at: Monotonic::ZERO,
     };
     let events =
         futures::stream::try_unfold(session, |mut session| async { Ok(Some((session.next().await?, session))) });
@@ -171,7 +171,7 @@ impl Session {
     /// Turns the difference from the previous assignment into events, and starts and stops readers.
     fn assign(&mut self, assignment: &Assignment) {
         if self.lease_time.replace(assignment.lease_time) != Some(assignment.lease_time) {
-            self.heartbeat_at = Duration::ZERO;
+            self.heartbeat_at = Monotonic::ZERO;
         }
         let share = (BATCHES_BYTES_MAX / assignment.leases.len().max(1) as u64).max(BATCH_BYTES_MIN);
         self.shared.batch_bytes_max.store(share.min(self.shared.gateway.options.event_bytes_max), Ordering::Relaxed);

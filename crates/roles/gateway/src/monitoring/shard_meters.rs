@@ -4,13 +4,12 @@
 //! and its metric is enabled. Each node counts its own clients' traffic, so a shard's total is the sum over all nodes.
 
 use anabranch_catalog::{ShardMap, StreamMap};
-use anabranch_types::{ShardId, ShardMetric, ShardMetrics, StreamUid};
+use anabranch_types::{Monotonic, ShardId, ShardMetric, ShardMetrics, StreamUid};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 /// The counts of this node. Clones share them.
 #[derive(Clone, Default)]
@@ -35,13 +34,13 @@ impl Counts {
         *self.sums.entry(metric).or_insert(0) += more;
     }
 
-    fn observe_age(&mut self, age_ms: u64, now: Duration) {
+    fn observe_age(&mut self, age_ms: u64, now: Monotonic) {
         self.expire_ages(now);
         let largest = self.ages_ms.entry(minute(now)).or_insert(0);
         *largest = age_ms.max(*largest);
     }
 
-    fn expire_ages(&mut self, now: Duration) {
+    fn expire_ages(&mut self, now: Monotonic) {
         self.ages_ms.retain(|then, _| then + 1 >= minute(now));
     }
 
@@ -65,18 +64,18 @@ impl Counts {
     }
 }
 
-fn minute(now: Duration) -> u64 {
-    now.as_secs() / 60
+fn minute(now: Monotonic) -> u64 {
+    now.since_start().as_secs() / 60
 }
 
 impl ShardMeters {
-    /// Counts samples of enabled metrics. `now` is monotonic time.
+    /// Counts samples of enabled metrics.
     pub fn count(
         &self,
         map: &StreamMap,
         shard: ShardId,
         samples: impl Iterator<Item = (ShardMetric, u64)>,
-        now: Duration,
+        now: Monotonic,
     ) {
         let mut streams = self.streams.lock();
         let counts = streams.entry(map.stream.uid).or_default().entry(shard).or_default();
@@ -90,15 +89,15 @@ impl ShardMeters {
     }
 
     /// Drops the counts of deleted streams and expired shards once a minute, because a node may never be scraped.
-    pub fn sweep(&self, map: &ShardMap, now: Duration) {
+    pub fn sweep(&self, map: &ShardMap, now: Monotonic) {
         if self.swept_minute.fetch_max(minute(now), Ordering::Relaxed) < minute(now) {
             self.collect_series(map, now);
         }
     }
 
     /// Renders the enabled metrics of existing shards as Prometheus text. All other counts are dropped, so a metric
-    /// restarts at zero when it is enabled again. `now` is monotonic time.
-    pub fn render(&self, map: &ShardMap, now: Duration) -> String {
+    /// restarts at zero when it is enabled again.
+    pub fn render(&self, map: &ShardMap, now: Monotonic) -> String {
         let series = self.collect_series(map, now);
         let mut text = String::new();
         for metric in ShardMetric::ALL {
@@ -121,7 +120,7 @@ impl ShardMeters {
     }
 
     /// Copies the series to export, and drops the rest. Only this step holds the lock that puts and reads need.
-    fn collect_series(&self, map: &ShardMap, now: Duration) -> Vec<(String, Counts)> {
+    fn collect_series(&self, map: &ShardMap, now: Monotonic) -> Vec<(String, Counts)> {
         let mut series = Vec::new();
         self.streams.lock().retain(|uid, shards| {
             let Some(stream) = map.stream(*uid) else { return false };
@@ -193,7 +192,7 @@ mod tests {
         counts.add(ShardMetric::IncomingBytes, 1);
         meters.streams.lock().insert(StreamUid(1), Shards::from([(ShardId(0), counts)]));
         let kept = [59, 60].map(|second| {
-            meters.sweep(&ShardMap::default(), Duration::from_secs(second));
+            meters.sweep(&ShardMap::default(), Monotonic::from_secs(second));
             meters.streams.lock().len()
         });
         assert_eq!(kept, [1, 0]);

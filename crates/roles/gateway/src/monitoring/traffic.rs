@@ -5,13 +5,11 @@ use anabranch_api::{Operation, SubscribeToShardEvent};
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{NodeError, PutReply, PutRequest, ReadReply, RecordResult};
 use anabranch_metric_store::{KinesisMetric as Metric, Minute, Scope};
-use anabranch_types::{ConsumerArn, ShardId, ShardMetric};
-use std::time::Duration;
+use anabranch_types::{ConsumerArn, Monotonic, ShardId, ShardMetric};
 
 /// The counts of one PutRecord or PutRecords call.
 pub(crate) struct PutMeter {
-    /// Monotonic time.
-    started: Duration,
+    started: Monotonic,
     total: u64,
     bytes: u64,
     stored: u64,
@@ -104,14 +102,14 @@ impl PutMeter {
     }
 }
 
-/// Records a read of GetRecords or of a consumer group. `started` is monotonic time, and `None` for a long poll, whose
+/// Records a read of GetRecords or of a consumer group. `started` is `None` for a long poll, whose
 /// duration is not a latency.
 pub(crate) fn record_read(
     gateway: &Gateway,
     map: &StreamMap,
     shard: ShardId,
     reply: &Result<ReadReply, NodeError>,
-    started: Option<Duration>,
+    started: Option<Monotonic>,
 ) {
     let throttled = matches!(reply, Err(NodeError::Throttled { .. }));
     record_shard(gateway, map, shard, &[(ShardMetric::ReadProvisionedThroughputExceeded, throttled.into())]);
@@ -176,6 +174,6 @@ fn record_shard(gateway: &Gateway, map: &StreamMap, shard: ShardId, samples: &[(
     gateway.options.metrics.record(&map.stream.name, Scope::Shard(shard), samples, Minute::of(gateway.now()));
 }
 
-fn millis_since(gateway: &Gateway, started: Duration) -> f64 {
+fn millis_since(gateway: &Gateway, started: Monotonic) -> f64 {
     gateway.env.clock.monotonic().saturating_sub(started).as_secs_f64() * 1e3
 }

@@ -8,7 +8,7 @@ use anabranch_cluster::NodeError;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::limits::COUNTED_MAX;
 use anabranch_queue::{Call, Counts};
-use anabranch_types::{AttachmentKind, GroupId};
+use anabranch_types::{AttachmentKind, GroupId, Monotonic};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub(crate) async fn count_queue_records(
     counts.map_err(|error| resolve::read_failed(&error))
 }
 
-async fn count(gateway: &Gateway, queue: &Queue, deadline: Duration) -> Result<QueueCounts, NodeError> {
+async fn count(gateway: &Gateway, queue: &Queue, deadline: Monotonic) -> Result<QueueCounts, NodeError> {
     let attempt = || async {
         let counted = queue.current(gateway);
         let sum = sum_of_groups(gateway, &counted, deadline).await?;
@@ -41,7 +41,7 @@ async fn count(gateway: &Gateway, queue: &Queue, deadline: Duration) -> Result<Q
     gateway.view.follow_moves(&gateway.env, deadline, attempt).await
 }
 
-async fn sum_of_groups(gateway: &Gateway, queue: &Queue, deadline: Duration) -> Result<QueueCounts, NodeError> {
+async fn sum_of_groups(gateway: &Gateway, queue: &Queue, deadline: Monotonic) -> Result<QueueCounts, NodeError> {
     let calls = queue.groups().into_iter().map(|group| queue.call::<Counts>(gateway, group, Call::Count, deadline));
     let calls: Vec<_> = calls.collect();
     let mut sum = QueueCounts::default();

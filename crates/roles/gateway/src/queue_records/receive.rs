@@ -48,7 +48,7 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
     let clock = &gateway.env.clock;
     let records_max = request.limit.unwrap_or(LIMIT_DEFAULT);
     let until = clock.monotonic() + request.wait.unwrap_or(WAIT_DEFAULT);
-    let until = until.min(context.deadline.saturating_sub(DEADLINE_MARGIN));
+    let until = until.min(context.deadline.minus(DEADLINE_MARGIN));
     // Reported only if the wait ends without a readable record.
     let mut unreadable = None;
     loop {

@@ -10,7 +10,7 @@ use anabranch_api::{
 use anabranch_cluster::NodeError;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::{Action, Call, Kind, Settled, Settlement};
-use anabranch_types::{AttachmentArn, GroupId};
+use anabranch_types::{AttachmentArn, GroupId, Monotonic};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -100,7 +100,7 @@ pub(super) async fn send(
     gateway: &Gateway,
     queue: &Queue,
     settlements: &[Settlement],
-    deadline: Duration,
+    deadline: Monotonic,
 ) -> Vec<Result<(), ApiError>> {
     let results = Mutex::new(vec![None; settlements.len()]);
     let send_part = async |group: GroupId, places: Vec<usize>| {

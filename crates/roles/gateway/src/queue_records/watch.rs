@@ -9,7 +9,7 @@ use anabranch_catalog::StreamMap;
 use anabranch_cluster::{NodeError, StorageNode};
 use anabranch_queue::{Call, Kind, QueueKey, decode};
 use anabranch_runtime::OnFailure;
-use anabranch_types::{AttachmentId, GroupId};
+use anabranch_types::{AttachmentId, GroupId, Monotonic};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -50,15 +50,14 @@ struct Slot {
     is_waiting: bool,
     /// The error of the latest wait.
     failure: Option<NodeError>,
-    /// The monotonic time at which the latest wait ended, if it found no records.
-    empty_at: Option<Duration>,
+    /// When the latest wait ended, if it found no records.
+    empty_at: Option<Monotonic>,
 }
 
 struct Estimate {
     leader: Leader,
     records: usize,
-    /// Monotonic time.
-    renew_at: Duration,
+    renew_at: Monotonic,
 }
 
 impl Watch {

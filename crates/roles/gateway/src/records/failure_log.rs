@@ -1,6 +1,6 @@
 //! Logs failed puts in summary. An unavailable group fails many puts per second, so each line covers an interval.
 
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::Duration;
@@ -18,13 +18,13 @@ pub(crate) struct FailureLog {
 struct Unlogged {
     /// Failed records since the last line.
     records: usize,
-    /// The monotonic time of the last line.
-    logged_at: Option<Duration>,
+    /// The time of the last line.
+    logged_at: Option<Monotonic>,
 }
 
 impl FailureLog {
-    /// Counts `records` that `group` did not acknowledge, and logs the total if a line is due. `now` is monotonic time.
-    pub fn record(&self, group: GroupId, records: usize, error: &str, now: Duration) {
+    /// Counts `records` that `group` did not acknowledge, and logs the total if a line is due.
+    pub fn record(&self, group: GroupId, records: usize, error: &str, now: Monotonic) {
         if let Some((records, within)) = self.count(group, records, now) {
             let within_s = within.as_secs();
             tracing::warn!(%group, records, within_s, last_error = %error, "records not acknowledged");
@@ -32,7 +32,7 @@ impl FailureLog {
     }
 
     /// If a line is due, returns the number of records and the time since the last line, which may be weeks.
-    fn count(&self, group: GroupId, records: usize, now: Duration) -> Option<(usize, Duration)> {
+    fn count(&self, group: GroupId, records: usize, now: Monotonic) -> Option<(usize, Duration)> {
         let mut groups = self.groups.lock();
         let unlogged = groups.entry(group).or_default();
         unlogged.records += records;
@@ -53,7 +53,7 @@ mod tests {
     fn failures_are_logged_once_per_ten_seconds_with_their_total_and_interval() {
         let (failures, one, other) = (FailureLog::default(), GroupId(1), GroupId(2));
         let count = |group, records, seconds| {
-            let logged_at = failures.count(group, records, Duration::from_secs(seconds));
+            let logged_at = failures.count(group, records, Monotonic::from_secs(seconds));
             logged_at.map(|(records, within)| (records, within.as_secs()))
         };
         assert_eq!(count(one, 5, 3), Some((5, 0)), "at once");

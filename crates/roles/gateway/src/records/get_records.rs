@@ -15,7 +15,7 @@ use anabranch_api::{
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
 use anabranch_limiter::Bucket;
-use anabranch_types::{GroupId, ShardId, StreamArn, limits};
+use anabranch_types::{GroupId, Monotonic, ShardId, StreamArn, limits};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ pub(crate) async fn read(
     })?;
 
     let records = encryption::decrypt_records(gateway, position.stream, shard, &mut reply).await?;
-    let waits_until = started.saturating_add(request.wait_max);
+    let waits_until = started.plus(request.wait_max);
     let is_over = reply.ended && is_over(gateway, &position, &records, waits_until).await;
     output(gateway, &map, shard, position, reply, records, is_over)
 }
@@ -107,7 +107,7 @@ async fn read_shard(
 
 /// Whether readers should see the shard as ended. A shard is sealed before its children open, and until then it reads
 /// like an idle open shard. A long poll spends its remaining time waiting for the children.
-async fn is_over(gateway: &Gateway, position: &Position, records: &ReadRecords, waits_until: Duration) -> bool {
+async fn is_over(gateway: &Gateway, position: &Position, records: &ReadRecords, waits_until: Monotonic) -> bool {
     let left = gateway.time_left(waits_until);
     let timeout = if records.last().is_none() { left } else { Duration::ZERO };
     let is_closed = |map: &StreamMap| !map.shard(position.shard).is_some_and(|shard| shard.is_open());

@@ -14,10 +14,11 @@ use anabranch_catalog::{IDEMPOTENCE_LEVEL, Shard, StreamMap};
 use anabranch_cluster::{
     Attempt, NodeError, PutChunks, PutItem, PutRequest, RecordResult, RoutedBy, ShardKey, StorageNode, ViewWatch,
 };
-use anabranch_types::{GroupId, HashKey, IDEMPOTENCE_WINDOW_MAX, RecordId, RequestId, ShardId, Timestamp, WriterId};
+use anabranch_types::{
+    GroupId, HashKey, IDEMPOTENCE_WINDOW_MAX, Monotonic, RecordId, RequestId, ShardId, Timestamp, WriterId,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// A lookup that has this many records takes no further shard.
 const LOOKUP_RECORDS: usize = 16_384;
@@ -57,7 +58,7 @@ pub(super) async fn find_stored(
     records: &[IndexedRecord],
     former: &[HashKey],
     with_open: bool,
-    deadline: Duration,
+    deadline: Monotonic,
 ) -> Result<Vec<Found>, NodeError> {
     #[cfg(feature = "planted-bugs")]
     if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::SkipsAncestors) {

@@ -5,6 +5,7 @@
 use crate::encryption;
 use crate::gateway::Gateway;
 use anabranch_cluster::{PutRecordIn, PutRequest};
+use anabranch_types::Monotonic;
 use futures::future::{Either, select};
 use std::pin::pin;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(500);
 pub(super) async fn next_attempt(
     gateway: &Gateway,
     rejected: &Arc<PutRequest>,
-    deadline: Duration,
+    deadline: Monotonic,
 ) -> Option<Arc<PutRequest>> {
     let left = deadline.checked_sub(gateway.env.clock.monotonic() + ATTEMPT_TIME_MIN)?;
     match select(pin!(prepare(gateway, rejected, deadline)), pin!(gateway.env.sleep(left))).await {
@@ -30,7 +31,7 @@ pub(super) async fn next_attempt(
     }
 }
 
-async fn prepare(gateway: &Gateway, rejected: &Arc<PutRequest>, deadline: Duration) -> Option<Arc<PutRequest>> {
+async fn prepare(gateway: &Gateway, rejected: &Arc<PutRequest>, deadline: Monotonic) -> Option<Arc<PutRequest>> {
     gateway.refresh().await.ok()?;
     let map = gateway.view.load().map.stream(rejected.items.first()?.shard.stream).cloned()?;
     if map.active_key().is_none() {

@@ -16,7 +16,9 @@ use anabranch_api::{
 };
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
-use anabranch_types::{AccountId, GroupId, HashKey, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits};
+use anabranch_types::{
+    AccountId, GroupId, HashKey, Monotonic, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits,
+};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -114,7 +116,7 @@ pub(crate) async fn put(
 struct Put<'a> {
     gateway: &'a Gateway,
     context: &'a RequestContext,
-    deadline: Duration,
+    deadline: Monotonic,
     map: Arc<StreamMap>,
     request_id: RequestId,
     keys: Vec<distribution::Keys>,
@@ -231,7 +233,7 @@ struct PartResult {
     parked: Option<BacklogPermit>,
 }
 
-async fn send(gateway: &Gateway, part: &mut Part, deadline: Duration) -> PartResult {
+async fn send(gateway: &Gateway, part: &mut Part, deadline: Monotonic) -> PartResult {
     let mut sent = try_send(gateway, part, deadline).await;
     while sent.reply.as_ref().is_err_and(NodeError::is_plaintext_rejected)
         && let Some(request) = Box::pin(plaintext::next_attempt(gateway, &part.request, deadline)).await
@@ -252,7 +254,7 @@ async fn send(gateway: &Gateway, part: &mut Part, deadline: Duration) -> PartRes
     sent
 }
 
-async fn try_send(gateway: &Gateway, part: &Part, deadline: Duration) -> PartResult {
+async fn try_send(gateway: &Gateway, part: &Part, deadline: Monotonic) -> PartResult {
     let permit = match gateway.pacing.enter(part.request.group, part.plain_bytes()) {
         Ok(permit) => permit,
         Err(error) => return PartResult { reply: Err(error), parked: None },
@@ -266,7 +268,7 @@ async fn try_send(gateway: &Gateway, part: &Part, deadline: Duration) -> PartRes
     PartResult { reply, parked: is_parked.then_some(permit) }
 }
 
-async fn paced_write(gateway: &Gateway, part: &Part, deadline: Duration) -> Result<PutReply, NodeError> {
+async fn paced_write(gateway: &Gateway, part: &Part, deadline: Monotonic) -> Result<PutReply, NodeError> {
     let left = gateway.time_left(deadline);
     let slot = gateway.pacing.admit(part.request.group, part.bytes(), left / 2).await?;
     let reply = write(gateway, &part.request, deadline, slot.queued_bytes).await;
@@ -280,7 +282,7 @@ async fn paced_write(gateway: &Gateway, part: &Part, deadline: Duration) -> Resu
 async fn write(
     gateway: &Gateway,
     request: &Arc<PutRequest>,
-    deadline: Duration,
+    deadline: Monotonic,
     queued_bytes: usize,
 ) -> Result<PutReply, NodeError> {
     let (reply, attempt) = put_by_leader(gateway, request, deadline, queued_bytes).await?;
@@ -308,7 +310,7 @@ async fn write(
 async fn put_by_leader(
     gateway: &Gateway,
     request: &Arc<PutRequest>,
-    deadline: Duration,
+    deadline: Monotonic,
     queued_bytes: usize,
 ) -> Result<(PutReply, Attempt), NodeError> {
     let call = gateway.router.call_write(request.group, deadline, queued_bytes, |node, attempt| {

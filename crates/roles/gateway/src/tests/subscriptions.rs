@@ -54,7 +54,7 @@ impl Subscribed {
     }
 
     fn elapsed(&self) -> Duration {
-        self.world.gateway.env.clock.monotonic()
+        self.world.gateway.env.clock.monotonic().since_start()
     }
 }
 

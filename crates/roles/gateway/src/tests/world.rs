@@ -17,6 +17,7 @@ use anabranch_cluster::{
 use anabranch_limiter::Bucket;
 use anabranch_queue::{Call, Counts, QueueKey, Settled, decode, encode};
 use anabranch_runtime::Env;
+use anabranch_types::Monotonic;
 use anabranch_types::*;
 use bytes::Bytes;
 use futures::future::{BoxFuture, pending, ready};
@@ -44,7 +45,7 @@ pub fn context() -> RequestContext {
         principal: Principal::of_access_key("key"),
         account: AccountId::DEFAULT,
         region: Region::parse("eu-west-1").expect("a region"),
-        deadline: Duration::MAX,
+        deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
     }

@@ -11,7 +11,7 @@ use anabranch_catalog::{BeginReshard, BeginReshardError, CommandKind, ReshardSte
 use anabranch_cluster::{collect_loads, shards_with_loads};
 use anabranch_limiter::{HotKey, ShardBounds, ShardChange, plan};
 use anabranch_types::limits::ON_DEMAND_SHARDS_MAX;
-use anabranch_types::{HashKey, RequestId, StreamUid};
+use anabranch_types::{HashKey, Monotonic, RequestId, StreamUid};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,14 +25,14 @@ const COOLDOWN: Duration = Duration::from_secs(60);
 /// A hot key is logged again if it was not hot for this long.
 const HOT_KEY_LOG_EXPIRY: Duration = Duration::from_secs(600);
 
-/// Recent activity. Times are monotonic.
+/// Recent activity.
 #[derive(Default)]
 struct History {
     /// The open shard count that each started reshard should reach.
     begun: BTreeMap<StreamUid, u32>,
-    cooldown_until: BTreeMap<StreamUid, Duration>,
+    cooldown_until: BTreeMap<StreamUid, Monotonic>,
     /// When keys were last hot.
-    hot_keys: BTreeMap<(StreamUid, HashKey), Duration>,
+    hot_keys: BTreeMap<(StreamUid, HashKey), Monotonic>,
 }
 
 /// Scales on-demand streams while this replica leads, until the node stops.
@@ -82,7 +82,7 @@ async fn poll(service: &MetadataService, history: &mut History) {
 
 impl History {
     /// Logs each key that has become hot.
-    fn log_hot_keys(&mut self, map: &StreamMap, hot_keys: &[HotKey], now: Duration) {
+    fn log_hot_keys(&mut self, map: &StreamMap, hot_keys: &[HotKey], now: Monotonic) {
         for HotKey { shard, key, per_mille } in hot_keys {
             if self.hot_keys.insert((map.stream.uid, *key), now).is_none() {
                 let (stream, percent) = (&map.stream.name, per_mille / 10);
@@ -92,7 +92,7 @@ impl History {
     }
 
     /// Whether an active stream may be resharded now. A failed reshard starts a cooldown.
-    fn may_begin(&mut self, map: &StreamMap, now: Duration) -> bool {
+    fn may_begin(&mut self, map: &StreamMap, now: Monotonic) -> bool {
         let uid = map.stream.uid;
         if self.begun.remove(&uid).is_some_and(|expected| expected != map.open_count()) {
             self.cooldown_until.insert(uid, now + COOLDOWN);

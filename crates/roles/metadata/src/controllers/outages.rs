@@ -7,7 +7,7 @@ use crate::metadata::MetadataService;
 use crate::propose::propose;
 use anabranch_catalog::{CommandKind, FinishDrop, MarkAgedGroup, SetUnavailableGroups};
 use anabranch_cluster::{MetadataNode, NodeError};
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use futures::future::join_all;
 use std::time::Duration;
 
@@ -72,7 +72,7 @@ async fn drop_deleted(service: &MetadataService) {
     join_all(drops).await;
 }
 
-async fn drop_from(service: &MetadataService, group: GroupId, deadline: Duration) -> Result<(), NodeError> {
+async fn drop_from(service: &MetadataService, group: GroupId, deadline: Monotonic) -> Result<(), NodeError> {
     let metadata = &service.metadata;
     // A new leader may not have applied the restore that has brought a uid back.
     service.version().await?;

@@ -14,7 +14,7 @@ use anabranch_catalog::{
 };
 use anabranch_cluster::{ClusterView, NodeError};
 use anabranch_consensus::{GroupStatus, Progress};
-use anabranch_types::{GroupId, NodeId};
+use anabranch_types::{GroupId, Monotonic, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -28,13 +28,13 @@ const STEADY_AFTER: Duration = Duration::from_secs(60);
 const LEAVE_NOTICE: Duration = Duration::from_secs(8);
 
 /// The first and the last time that each node was seen down.
-pub(crate) type Downtimes = BTreeMap<NodeId, (Duration, Duration)>;
+pub(crate) type Downtimes = BTreeMap<NodeId, (Monotonic, Monotonic)>;
 
 /// Places replicas while this replica leads, until the node stops.
 pub(crate) async fn run(service: MetadataService) {
     let metadata = &service.metadata;
     let mut seen = map_of(&service);
-    let mut led_since: Option<Duration> = None;
+    let mut led_since: Option<Monotonic> = None;
     let (mut seen_down, mut seen_leaving) = (BTreeMap::new(), BTreeMap::new());
     let mut outages = Outages::default();
     let mut balancer = Balancer::new(metadata.placement);
@@ -132,7 +132,7 @@ fn silent_nodes(catalog: &GroupStatus, map: &ShardMap, seen: &Downtimes) -> BTre
 /// How long this leader has seen each node in `down` as down.
 ///
 /// `seen` holds the first and last time that each was down, so that a node in a crash loop counts as down throughout.
-pub(crate) fn down_for(seen: &mut Downtimes, down: &BTreeSet<NodeId>, now: Duration) -> BTreeMap<NodeId, Duration> {
+pub(crate) fn down_for(seen: &mut Downtimes, down: &BTreeSet<NodeId>, now: Monotonic) -> BTreeMap<NodeId, Duration> {
     seen.retain(|_, (_, last)| now < *last + STEADY_AFTER);
     let down_since = |node: &NodeId| {
         let (first, last) = seen.entry(*node).or_insert((now, now));
@@ -190,7 +190,7 @@ mod tests {
         let mut seen = BTreeMap::new();
         let mut observe = |down: &[u64], now_s: u64| -> Vec<(u64, u64)> {
             let down = down.iter().copied().map(NodeId).collect();
-            let silent = down_for(&mut seen, &down, Duration::from_secs(now_s));
+            let silent = down_for(&mut seen, &down, Monotonic::from_secs(now_s));
             silent.into_iter().map(|(node, silent)| (node.0, silent.as_secs())).collect()
         };
         assert_eq!(observe(&[2], 100), [(2, 0)]);

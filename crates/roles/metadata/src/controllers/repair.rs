@@ -10,7 +10,7 @@ use anabranch_catalog::{
     AGED_LOG_INDEX, Diagnosis, Group, NodeState, REPAIR_LEVEL, Replica, ReplicaCondition, ShardMap, Step,
 };
 use anabranch_cluster::{ClusterView, GroupReport, confirmed_leader, leaders_of};
-use anabranch_types::{GroupId, NodeId, ReplicaId, is_majority};
+use anabranch_types::{GroupId, Monotonic, NodeId, ReplicaId, is_majority};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -87,13 +87,13 @@ pub(crate) struct Outages {
 }
 
 impl Outages {
-    /// The faults to repair at the monotonic time `now`. `down` has the nodes whose catalog replica is silent.
+    /// The faults to repair at `now`. `down` has the nodes whose catalog replica is silent.
     pub fn diagnose(
         &mut self,
         metadata: &Metadata,
         view: &ClusterView,
         down: &BTreeMap<NodeId, Duration>,
-        now: Duration,
+        now: Monotonic,
     ) -> Diagnosis {
         if view.feature_level < REPAIR_LEVEL {
             return Diagnosis::default();
@@ -111,7 +111,7 @@ impl Outages {
     ///
     /// The silence of half of them suggests a partition or a restart of the cluster. That time does not count, so nodes
     /// that return one by one afterwards keep their replicas.
-    fn update(&mut self, voting: &BTreeSet<NodeId>, silent: &BTreeSet<NodeId>, after: Duration, now: Duration) {
+    fn update(&mut self, voting: &BTreeSet<NodeId>, silent: &BTreeSet<NodeId>, after: Duration, now: Monotonic) {
         let silent: BTreeSet<NodeId> = silent.intersection(voting).copied().collect();
         if !is_majority(voting, |node| !silent.contains(node)) {
             *self = Outages::default();
@@ -160,7 +160,7 @@ mod tests {
         let mut dead = Vec::new();
         for (second, silent) in polls {
             let silent = silent.iter().copied().map(NodeId).collect();
-            outages.update(&voting, &silent, Duration::from_secs(30), Duration::from_secs(*second));
+            outages.update(&voting, &silent, Duration::from_secs(30), Monotonic::from_secs(*second));
             dead.push(outages.dead.iter().map(|node| node.0).collect());
         }
         dead

@@ -19,7 +19,7 @@ use anabranch_catalog::{
     StreamMap, StreamStatus, scaling_steps,
 };
 use anabranch_cluster::{MetadataNode, NodeError, ReadStart, ShardKey};
-use anabranch_types::{GroupId, MapVersion, RequestId, ShardId, StreamMode, StreamName, StreamUid};
+use anabranch_types::{GroupId, MapVersion, Monotonic, RequestId, ShardId, StreamMode, StreamName, StreamUid};
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -83,12 +83,12 @@ fn is_resharding(map: &StreamMap) -> bool {
 #[derive(Default)]
 struct StageTimer {
     stage: Option<(MapVersion, RoundStage)>,
-    begun: Duration,
+    begun: Monotonic,
 }
 
 impl StageTimer {
     /// The time at which this controller first saw the stream's current stage.
-    fn entered_at(&mut self, map: &StreamMap, now: Duration) -> Duration {
+    fn entered_at(&mut self, map: &StreamMap, now: Monotonic) -> Monotonic {
         let stage = map.round().map(|round| (round.id, round.stage));
         if self.stage != stage {
             *self = StageTimer { stage, begun: now };
@@ -103,7 +103,7 @@ async fn reshard_stream(service: &MetadataService, uid: StreamUid, name: &Stream
     let env = &service.metadata.env;
     let mut timer = StageTimer::default();
     let mut is_stalled = false;
-    let mut next_log = Duration::ZERO;
+    let mut next_log = Monotonic::ZERO;
     loop {
         let permit = if is_stalled || waits_for_majority(service, uid) { None } else { permits.acquire().await.ok() };
         let Err(error) = run_steps(service, uid, &mut timer).await else { return };
@@ -157,7 +157,7 @@ async fn run_steps(service: &MetadataService, uid: StreamUid, timer: &mut StageT
 
 /// Creates the children in their groups, then records that the parents may be sealed. `begun` is the time of this
 /// controller's first attempt.
-async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begun: Duration) -> Result<(), NodeError> {
+async fn prepare(service: &MetadataService, map: &StreamMap, round: &Round, begun: Monotonic) -> Result<(), NodeError> {
     let clock = &service.metadata.env.clock;
     let deadline = clock.monotonic() + STEP_TIMEOUT;
     let created = create_in_groups(service, &map.stream, &round.children, deadline);
@@ -187,7 +187,7 @@ async fn check_parent_groups(
     service: &MetadataService,
     map: &StreamMap,
     round: &Round,
-    deadline: Duration,
+    deadline: Monotonic,
 ) -> Result<(), NodeError> {
     let reached = by_group(map, round).into_iter().filter_map(|(group, shards)| {
         let shard = ShardKey { stream: map.stream.uid, shard: *shards.first()? };
@@ -215,7 +215,7 @@ async fn seal_and_commit(
     service: &MetadataService,
     map: &StreamMap,
     round: &Round,
-    begun: Duration,
+    begun: Monotonic,
 ) -> Result<(), NodeError> {
     let (env, uid) = (&service.metadata.env, map.stream.uid);
     let endings = seal(service, map, round, env.clock.monotonic() + STEP_TIMEOUT).await?;
@@ -245,7 +245,7 @@ async fn seal(
     service: &MetadataService,
     map: &StreamMap,
     round: &Round,
-    deadline: Duration,
+    deadline: Monotonic,
 ) -> Result<Vec<Ending>, NodeError> {
     let uid = map.stream.uid;
     #[cfg(feature = "planted-bugs")]

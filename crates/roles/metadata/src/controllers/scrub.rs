@@ -5,6 +5,7 @@ use crate::machine::CatalogStore;
 use crate::metadata::Metadata;
 use anabranch_runtime::blocking;
 use anabranch_store::{Family, StoreError};
+use anabranch_types::Monotonic;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reads the store at intervals of `every`, until the future is dropped. A catalog is small, so it is read at once.
 pub(crate) async fn run(metadata: Metadata, current: CatalogStore, every: Duration) {
-    let mut due = Duration::ZERO;
+    let mut due = Monotonic::ZERO;
     loop {
         metadata.env.sleep(POLL_INTERVAL).await;
         let (now, Some(store)) = (metadata.env.clock.monotonic(), current.get()) else { return };

@@ -6,7 +6,7 @@ use crate::metadata::MetadataService;
 use crate::propose::propose;
 use anabranch_catalog::{CancelSplit, CommitSplit, GroupSplit};
 use anabranch_cluster::{NodeError, SplitCall, SplitVerdict};
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use futures::stream::{FuturesUnordered, StreamExt};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -51,7 +51,7 @@ async fn settle(service: &MetadataService, parent: GroupId, child: GroupId) -> G
     let metadata = &service.metadata;
     let clock = &metadata.env.clock;
     let cancel_at = clock.monotonic() + SPLIT_TIMEOUT;
-    let mut next_log = Duration::ZERO;
+    let mut next_log = Monotonic::ZERO;
     while metadata.group.is_leader() {
         // A verdict from a halted group may not survive its recovery.
         let view = metadata.view.wait(|view| !view.map.is_halted(parent)).await;

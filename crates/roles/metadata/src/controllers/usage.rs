@@ -7,7 +7,7 @@ use crate::metadata::MetadataService;
 use crate::propose::propose;
 use anabranch_catalog::{CommandKind, SPLITS_LEVEL, SetBusyGroups, ShardMap, busy_groups};
 use anabranch_cluster::{NodeUsage, UsageDetail, collect_usage, combine_usage};
-use anabranch_types::NodeId;
+use anabranch_types::{Monotonic, NodeId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,17 +25,17 @@ const REPORT_AGE_MAX: Duration = Duration::from_secs(30);
 /// The least time between two changes of the busy groups. Each is an entry in the catalog's log.
 const BUSY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// What the controller keeps between polls. All times are monotonic.
+/// What the controller keeps between polls.
 #[derive(Default)]
 struct History {
     reports: BTreeMap<NodeId, NodeUsage>,
-    reported_at: BTreeMap<NodeId, Duration>,
-    polled_at: Duration,
-    next_busy_change: Duration,
+    reported_at: BTreeMap<NodeId, Monotonic>,
+    polled_at: Monotonic,
+    next_busy_change: Monotonic,
 }
 
 impl History {
-    fn record(&mut self, map: &ShardMap, reports: BTreeMap<NodeId, NodeUsage>, now: Duration) {
+    fn record(&mut self, map: &ShardMap, reports: BTreeMap<NodeId, NodeUsage>, now: Monotonic) {
         self.polled_at = now;
         self.reported_at.extend(reports.keys().map(|node| (*node, now)));
         self.reported_at.retain(|node, at| now < *at + REPORT_AGE_MAX && map.node(*node).is_some());

@@ -7,6 +7,7 @@ use crate::backup::PAGE_BYTES;
 use crate::error::unknown;
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, pack};
+use anabranch_types::Monotonic;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::time::Duration;
@@ -14,8 +15,8 @@ use std::time::Duration;
 /// How long a snapshot is kept for its next page.
 const KEPT_FOR: Duration = Duration::from_secs(30);
 
-/// The newest snapshot that has pages left: its id, its bytes, and the monotonic time until which it is kept.
-pub(super) type HeldSnapshot = Mutex<Option<(u128, Bytes, Duration)>>;
+/// The newest snapshot that has pages left: its id, its bytes, and the time until which it is kept.
+pub(super) type HeldSnapshot = Mutex<Option<(u128, Bytes, Monotonic)>>;
 
 /// Serves [`anabranch_cluster::BackupCall::ExportCoordination`].
 pub(crate) async fn export(host: &HostedGroup, id: u128, offset: u64) -> Result<Bytes, NodeError> {

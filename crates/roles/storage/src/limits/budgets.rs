@@ -2,13 +2,13 @@
 
 use anabranch_limiter::{Consumed, Exceeded, ShardBudget, ShardLimits};
 use anabranch_shard::ShardNo;
+use anabranch_types::Monotonic;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
 
-/// Budgets of the shards used in this term. `now` is monotonic time since node start.
+/// Budgets of the shards used in this term.
 #[derive(Default)]
 pub(crate) struct Budgets {
     term_state: Mutex<TermState>,
@@ -46,7 +46,7 @@ impl Budgets {
         &self,
         term: u64,
         shards: Vec<(ShardNo, Option<ShardLimits>)>,
-        now: impl Fn() -> Duration,
+        now: impl Fn() -> Monotonic,
     ) -> Vec<(ShardNo, ShardLimits)> {
         let mut term_state = self.term_state(term);
         let mut missing = Vec::new();
@@ -70,7 +70,7 @@ impl Budgets {
     }
 
     /// Creates a shard's budget from its recent writes, unless it already has one.
-    pub fn init(&self, term: u64, shard: ShardNo, limits: &ShardLimits, consumed: Vec<Consumed>, now: Duration) {
+    pub fn init(&self, term: u64, shard: ShardNo, limits: &ShardLimits, consumed: Vec<Consumed>, now: Monotonic) {
         let rebuilt = || Some(ShardBudget::rebuilt(limits, consumed, now));
         self.term_state(term).by_shard.entry(shard).or_insert_with(rebuilt);
     }
@@ -81,7 +81,7 @@ impl Budgets {
         &self,
         shard: ShardNo,
         sizes: impl Iterator<Item = u64>,
-        now: Duration,
+        now: Monotonic,
     ) -> Option<(usize, Exceeded)> {
         let mut term_state = self.term_state.lock();
         let budget = term_state.budget(shard)?;
@@ -89,7 +89,7 @@ impl Budgets {
     }
 
     /// Charges a retried write unconditionally. The budget may go into debt.
-    pub fn charge_writes(&self, shard: ShardNo, bytes: u64, records: u64, now: Duration) {
+    pub fn charge_writes(&self, shard: ShardNo, bytes: u64, records: u64, now: Monotonic) {
         if let Some(budget) = self.term_state.lock().budget(shard) {
             budget.charge_write(bytes, records, now);
         }
@@ -102,17 +102,17 @@ impl Budgets {
         }
     }
 
-    pub fn admit_read(&self, shard: ShardNo, now: Duration) -> Result<(), Exceeded> {
+    pub fn admit_read(&self, shard: ShardNo, now: Monotonic) -> Result<(), Exceeded> {
         self.term_state.lock().budget(shard).map_or(Ok(()), |budget| budget.admit_read_call(now))
     }
 
     /// Admits one long-poll read, which does not count as a read call.
-    pub fn admit_following_read(&self, shard: ShardNo, now: Duration) -> Result<(), Exceeded> {
+    pub fn admit_following_read(&self, shard: ShardNo, now: Monotonic) -> Result<(), Exceeded> {
         self.term_state.lock().budget(shard).map_or(Ok(()), |budget| budget.admit_following_read(now))
     }
 
     /// Charges the bytes that a read returned. The budget may go into debt.
-    pub fn charge_read(&self, shard: ShardNo, bytes: u64, now: Duration) {
+    pub fn charge_read(&self, shard: ShardNo, bytes: u64, now: Monotonic) {
         if let Some(budget) = self.term_state.lock().budget(shard) {
             budget.charge_read_bytes(bytes, now);
         }
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn a_shard_gets_one_full_budget_whenever_its_limits_change() {
-        let (budgets, shard, now) = (Budgets::default(), ShardNo(1), Duration::from_secs(9));
+        let (budgets, shard, now) = (Budgets::default(), ShardNo(1), Monotonic::from_secs(9));
         let admitted = |limit: u64| {
             let limits = NonZeroU64::new(limit)
                 .map(|rate| ShardLimits { write_records_per_second: rate, ..ShardLimits::default() });

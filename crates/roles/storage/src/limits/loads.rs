@@ -7,7 +7,7 @@ use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, PutItem, RecordResult, ShardKey, StreamLoad};
 use anabranch_limiter::LoadMeter;
 use anabranch_shard::ShardState;
-use anabranch_types::{ShardId, ShardLimits, StreamUid};
+use anabranch_types::{Monotonic, ShardId, ShardLimits, StreamUid};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use std::time::Duration;
 /// How long a stream stays measured after the last query. A new catalog leader resumes querying within seconds.
 const WATCH_EXPIRY: Duration = Duration::from_secs(60);
 
-/// The load of one group's shards. `now` is monotonic time since node start.
+/// The load of one group's shards.
 #[derive(Default)]
 pub(crate) struct Loads {
     /// Whether any stream is measured. Lets puts skip the lock.
@@ -34,8 +34,8 @@ struct TermState {
 
 struct Watched {
     limits: ShardLimits,
-    since: Duration,
-    last_query: Duration,
+    since: Monotonic,
+    last_query: Monotonic,
     shards: HashMap<ShardId, Meter>,
 }
 
@@ -51,7 +51,7 @@ struct WatchSnapshot {
 
 impl Loads {
     /// Counts the admitted and the throttled records of a first attempt. Other records are not this shard's load.
-    pub fn record(&self, item: &PutItem, results: &[Option<RecordResult>], now: Duration) {
+    pub fn record(&self, item: &PutItem, results: &[Option<RecordResult>], now: Monotonic) {
         if !self.any.load(Ordering::Relaxed) {
             return;
         }
@@ -68,7 +68,7 @@ impl Loads {
     }
 
     /// The shard's meter, or `None` if its stream is not measured.
-    fn meter(&self, shard: ShardKey, now: Duration) -> Option<Meter> {
+    fn meter(&self, shard: ShardKey, now: Monotonic) -> Option<Meter> {
         let mut term_state = self.term_state.lock();
         let watched = term_state.streams.get_mut(&shard.stream)?;
         if now.saturating_sub(watched.last_query) > WATCH_EXPIRY {
@@ -89,7 +89,7 @@ impl Loads {
         term: u64,
         streams: &[(StreamUid, ShardLimits)],
         is_open: impl Fn(StreamUid, ShardId) -> bool,
-        now: Duration,
+        now: Monotonic,
     ) -> Vec<StreamLoad> {
         let snapshots = self.watch(term, streams, now);
         let reported = snapshots.into_iter().map(|WatchSnapshot { stream, watched_for, shards: meters }| {
@@ -110,7 +110,7 @@ impl Loads {
     }
 
     /// Starts or renews the measurement of `streams`, and returns their meters.
-    fn watch(&self, term: u64, streams: &[(StreamUid, ShardLimits)], now: Duration) -> Vec<WatchSnapshot> {
+    fn watch(&self, term: u64, streams: &[(StreamUid, ShardLimits)], now: Monotonic) -> Vec<WatchSnapshot> {
         let mut term_state = self.term_state.lock();
         if term_state.term != term {
             *term_state = TermState { term, streams: HashMap::new() };
@@ -172,7 +172,7 @@ mod tests {
     use anabranch_types::{HashKey, PartitionKey};
     use bytes::Bytes;
 
-    const START: Duration = Duration::from_secs(50);
+    const START: Monotonic = Monotonic::from_secs(50);
     const STREAM: StreamUid = StreamUid(3);
 
     fn item(stream: StreamUid, shard: u32, records: usize) -> PutItem {
@@ -188,7 +188,7 @@ mod tests {
         }
     }
 
-    fn reported(loads: &Loads, term: u64, now: Duration) -> StreamLoad {
+    fn reported(loads: &Loads, term: u64, now: Monotonic) -> StreamLoad {
         loads.report(term, &[(STREAM, ShardLimits::default())], |_, shard| shard != ShardId(9), now).remove(0)
     }
 

@@ -7,7 +7,7 @@ use anabranch_cluster::{NodeError, SubscriptionRead};
 use anabranch_limiter::{Bucket, ShardLimits, TokenBucket};
 use anabranch_shard::ShardNo;
 use anabranch_types::limits::SUBSCRIPTION_TAKEOVER_AFTER;
-use anabranch_types::{MapVersion, RequestId, Timestamp};
+use anabranch_types::{MapVersion, Monotonic, RequestId, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use std::time::Duration;
 /// An unused slot is dropped after twice the lifetime of a subscription.
 const IDLE_EXPIRY: Duration = Duration::from_secs(600);
 
-/// One slot per consumer and shard. `now` is monotonic time since node start.
+/// One slot per consumer and shard.
 #[derive(Default)]
 pub(crate) struct Subscriptions {
     term_state: Mutex<TermState>,
@@ -34,20 +34,20 @@ struct Slot {
     /// When it began, by its gateway's clock.
     begun_at: Timestamp,
     /// When another subscription may take over. An estimate if this one began under another leader.
-    free_at: Duration,
+    free_at: Monotonic,
     /// Whether it began under this leader.
     began_here: bool,
     bytes: Option<TokenBucket>,
-    used: Duration,
+    used: Monotonic,
 }
 
 impl Slot {
-    fn of(read: &SubscriptionRead, bytes: Option<TokenBucket>, now: Duration, wall: Timestamp) -> Self {
+    fn of(read: &SubscriptionRead, bytes: Option<TokenBucket>, now: Monotonic, wall: Timestamp) -> Self {
         let age = if read.begins { Duration::ZERO } else { Duration::from_millis(wall.millis_since(read.begun)) };
         Slot {
             subscription: read.subscription,
             begun_at: read.begun,
-            free_at: now.saturating_add(SUBSCRIPTION_TAKEOVER_AFTER).saturating_sub(age),
+            free_at: now.plus(SUBSCRIPTION_TAKEOVER_AFTER).minus(age),
             began_here: read.begins,
             bytes,
             used: now,
@@ -55,7 +55,7 @@ impl Slot {
     }
 
     /// Checks that `read` holds this slot or may take it over.
-    fn check(&self, read: &SubscriptionRead, now: Duration) -> Result<(), NodeError> {
+    fn check(&self, read: &SubscriptionRead, now: Monotonic) -> Result<(), NodeError> {
         if self.subscription == read.subscription {
             return Ok(());
         }
@@ -81,7 +81,7 @@ impl Subscriptions {
     ///
     /// # Errors
     /// Those of [`Subscriptions::claim`].
-    pub fn check(&self, term: u64, shard: ShardNo, read: &SubscriptionRead, now: Duration) -> Result<(), NodeError> {
+    pub fn check(&self, term: u64, shard: ShardNo, read: &SubscriptionRead, now: Monotonic) -> Result<(), NodeError> {
         let term_state = self.in_term(term);
         term_state.slots.get(&(shard, read.consumer)).map_or(Ok(()), |slot| slot.check(read, now))
     }
@@ -103,7 +103,7 @@ impl Subscriptions {
         term: u64,
         shard: ShardNo,
         read: &SubscriptionRead,
-        now: Duration,
+        now: Monotonic,
         wall: Timestamp,
         limits: Option<ShardLimits>,
     ) -> Result<(), NodeError> {
@@ -131,7 +131,7 @@ impl Subscriptions {
     ///
     /// # Errors
     /// [`NodeError::Throttled`] if it is.
-    pub fn admit(&self, shard: ShardNo, consumer: MapVersion, now: Duration) -> Result<(), NodeError> {
+    pub fn admit(&self, shard: ShardNo, consumer: MapVersion, now: Monotonic) -> Result<(), NodeError> {
         let mut term_state = self.term_state.lock();
         let bytes = term_state.slots.get_mut(&(shard, consumer)).and_then(|slot| slot.bytes.as_mut());
         bytes
@@ -140,7 +140,7 @@ impl Subscriptions {
     }
 
     /// Charges the bytes that a read returned. The budget may go into debt.
-    pub fn charge(&self, shard: ShardNo, consumer: MapVersion, bytes: u64, now: Duration) {
+    pub fn charge(&self, shard: ShardNo, consumer: MapVersion, bytes: u64, now: Monotonic) {
         let mut term_state = self.term_state.lock();
         if let Some(bucket) = term_state.slots.get_mut(&(shard, consumer)).and_then(|slot| slot.bytes.as_mut()) {
             bucket.charge(bytes, now);
@@ -160,8 +160,8 @@ mod tests {
     const SHARD: ShardNo = ShardNo(1);
     const WALL: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
-    fn at(seconds: u64) -> Duration {
-        Duration::from_secs(1_000 + seconds)
+    fn at(seconds: u64) -> Monotonic {
+        Monotonic::from_secs(1_000 + seconds)
     }
 
     /// A read of subscription `id`, which began `begun_s` seconds into the test.

@@ -14,7 +14,7 @@ use anabranch_catalog::ReplicaCondition;
 use anabranch_cluster::{StorageNode, call_within};
 use anabranch_shard::{BucketId, ChunkReader};
 use anabranch_store::{Family, Rewrite, Store, StoreError};
-use anabranch_types::{ShardId, StreamUid};
+use anabranch_types::{Monotonic, ShardId, StreamUid};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -51,8 +51,7 @@ enum RepairError {
 #[derive(Default)]
 pub(super) struct Repairs {
     pause: Duration,
-    /// A monotonic time.
-    not_before: Duration,
+    not_before: Monotonic,
 }
 
 impl Repairs {

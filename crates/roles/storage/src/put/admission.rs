@@ -8,11 +8,10 @@ use crate::maintenance::is_misdated;
 use anabranch_cluster::{Attempt, NodeError, PutItem, PutRequest, RecordResult};
 use anabranch_limiter::Exceeded;
 use anabranch_shard::{GroupState, PutBuilder, Shard, ShardNo, ShardState};
-use anabranch_types::HashKeyRange;
+use anabranch_types::{HashKeyRange, Monotonic};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 /// A put after admission. Dropping it refunds its budget, unless it may have been written.
 pub(crate) struct AdmittedPut {
@@ -143,7 +142,7 @@ fn admit_item(
     shard: OpenShard,
     results: &mut [Option<RecordResult>],
     attempt: Attempt,
-    now: Duration,
+    now: Monotonic,
 ) -> Option<ShardNo> {
     let rejection = match shard {
         Ok((no, range)) if item.records.infos().iter().all(|record| range.contains(record.hash_key)) => {

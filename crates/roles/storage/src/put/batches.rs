@@ -17,7 +17,7 @@ use anabranch_cluster::{Attempt, NodeError};
 use anabranch_consensus::{Admission, Pipeline};
 use anabranch_runtime::OnFailure;
 use anabranch_shard::{FROZEN_OUTCOME, PUT_RECORDS_MAX, RequestOutcome, decode_put_outcome};
-use anabranch_types::RequestId;
+use anabranch_types::{Monotonic, RequestId};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -61,8 +61,8 @@ struct State {
     in_flight: Pipeline,
     /// The round trip to a majority, read once per batch.
     round_trip: Duration,
-    /// Monotonic time at which an entry last completed, or the group stopped being idle.
-    last_progress: Duration,
+    /// When an entry last completed, or the group stopped being idle.
+    last_progress: Monotonic,
     lag: ReplicationLag,
 }
 

@@ -4,6 +4,7 @@
 //! only the leader can bound that backlog.
 
 use anabranch_consensus::{GroupStatus, Progress};
+use anabranch_types::Monotonic;
 use std::time::Duration;
 
 /// Limits the cost of reading the group's status.
@@ -14,13 +15,13 @@ pub(super) struct ReplicationLag {
     /// The last index of the log at `sampled_at`.
     index: Option<u64>,
     term: u64,
-    sampled_at: Duration,
+    sampled_at: Monotonic,
 }
 
 impl ReplicationLag {
     /// A lower bound of the age of the oldest entry that a majority lacks. It is zero if no majority responds, because
     /// this replica may no longer lead.
-    pub fn at(&mut self, now: Duration, status: impl FnOnce() -> GroupStatus) -> Duration {
+    pub fn at(&mut self, now: Monotonic, status: impl FnOnce() -> GroupStatus) -> Duration {
         let age = now.saturating_sub(self.sampled_at);
         if age < SAMPLE_EVERY {
             return Duration::ZERO;

@@ -13,6 +13,7 @@ use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_queue::limits::{DEAD_LETTERS_MAX, ENTRY_RECORDS_MAX, RESERVED_RECORDS, UNACKNOWLEDGED_MAX};
 use anabranch_queue::{Batch, Call, Entry, Kind, Outcome, Queue, QueueKey, RecordKey, decode, encode};
 use anabranch_shard::FROZEN_OUTCOME;
+use anabranch_types::Monotonic;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use std::collections::BTreeSet;
@@ -39,10 +40,10 @@ pub(super) struct Dispatcher<'h> {
     applied: u64,
     /// The queue's clock and the monotonic time at the start. The time between two leaders is not counted, so the
     /// clock never runs fast, whatever their wall clocks show (I14).
-    origin: (u64, Duration),
-    /// Each with its end in monotonic time. A wait ends only after a search. Otherwise a slow group would seem empty to
+    origin: (u64, Monotonic),
+    /// Each with its end. A wait ends only after a search. Otherwise a slow group would seem empty to
     /// every short wait, and a periodic worker would never get its records.
-    waits: Vec<(Kind, Duration, Reply)>,
+    waits: Vec<(Kind, Monotonic, Reply)>,
     /// Alternates, so that neither a backlog nor failing records starve the other.
     prefers_new: bool,
     has_logged_limit: bool,
@@ -167,7 +168,7 @@ impl<'h> Dispatcher<'h> {
         let mut round = Round::new(self.new_max(), hidden_pending(self.replica, self.key));
         for (call, reply) in calls {
             match call {
-                Call::Wait(kind, wait) => self.waits.push((kind, now.saturating_add(wait), reply)),
+                Call::Wait(kind, wait) => self.waits.push((kind, now.plus(wait), reply)),
                 Call::Settle(settlements) => {
                     settlements.iter().for_each(|settlement| self.reader.unreadable.settle(settlement, now));
                     round.settle(settlements, reply);

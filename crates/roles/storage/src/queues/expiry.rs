@@ -11,7 +11,7 @@ use anabranch_cluster::NodeError;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::QueueKey;
 use anabranch_shard::{GroupState, Shard, Stream};
-use anabranch_types::{AttachmentId, AttachmentKind, Counter, RecordMark, ShardId, StreamUid, Timestamp};
+use anabranch_types::{AttachmentId, AttachmentKind, Counter, Monotonic, RecordMark, ShardId, StreamUid, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,7 +108,7 @@ impl Undelivered {
         &mut self,
         replica: &LocalReplica,
         of: &Endangered,
-        hurry_at: Duration,
+        hurry_at: Monotonic,
     ) -> Result<(), NodeError> {
         let cursor_from = |from: Counter| of.queues.iter().map(|queue| queue.1).filter(|at| *at >= from).min();
         let mut next = cursor_from(Counter::ZERO);

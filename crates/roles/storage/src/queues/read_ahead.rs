@@ -1,6 +1,7 @@
 //! Decides how far a queue reads ahead. Those records are request memory, and the other shards wait behind them.
 
 use anabranch_runtime::MemoryUse;
+use anabranch_types::Monotonic;
 use std::time::Duration;
 
 /// Records are kept for at most one period.
@@ -16,14 +17,14 @@ const RECORDS_MIN: usize = 32;
 pub(super) struct ReadAhead {
     /// The records that receives took in the previous period and in this one.
     taken: [usize; 2],
-    period_end: Duration,
+    period_end: Monotonic,
     rejected: u64,
-    short_until: Duration,
+    short_until: Monotonic,
     is_short: bool,
 }
 
 impl ReadAhead {
-    pub fn new(memory: MemoryUse, now: Duration) -> Self {
+    pub fn new(memory: MemoryUse, now: Monotonic) -> Self {
         ReadAhead { rejected: memory.rejected, period_end: now + PERIOD, ..ReadAhead::default() }
     }
 
@@ -36,8 +37,8 @@ impl ReadAhead {
         if self.is_short { wanted } else { self.taken.into_iter().fold(wanted.max(RECORDS_MIN), usize::max) }
     }
 
-    /// Whether the records that were read ahead may stay. `now` is monotonic.
-    pub fn may_keep(&mut self, memory: MemoryUse, now: Duration) -> bool {
+    /// Whether the records that were read ahead may stay.
+    pub fn may_keep(&mut self, memory: MemoryUse, now: Monotonic) -> bool {
         if std::mem::replace(&mut self.rejected, memory.rejected) != memory.rejected {
             self.short_until = now + SHORTAGE;
         }
@@ -59,23 +60,23 @@ mod tests {
 
     #[test]
     fn scans_grow_and_shrink_with_the_pace_of_the_workers() {
-        let mut ahead = ReadAhead::new(FREE, Duration::ZERO);
+        let mut ahead = ReadAhead::new(FREE, Monotonic::ZERO);
         (0..900).for_each(|_| ahead.count_taken());
         for (period, records) in [(1, 900), (2, RECORDS_MIN)] {
-            assert!(!ahead.may_keep(FREE, period * PERIOD));
+            assert!(!ahead.may_keep(FREE, Monotonic::ZERO + period * PERIOD));
             assert_eq!(ahead.scan_records(1), records);
         }
     }
 
     #[test]
     fn nothing_is_kept_while_memory_is_short_or_soon_after_a_rejection() {
-        let mut ahead = ReadAhead::new(FREE, Duration::ZERO);
+        let mut ahead = ReadAhead::new(FREE, Monotonic::ZERO);
         let used = MemoryUse { taken_bytes: 26, ..FREE };
         let rejected = MemoryUse { rejected: 8, ..FREE };
-        let kept = [FREE, used, FREE, rejected, rejected].map(|memory| ahead.may_keep(memory, Duration::ZERO));
+        let kept = [FREE, used, FREE, rejected, rejected].map(|memory| ahead.may_keep(memory, Monotonic::ZERO));
         assert_eq!(kept, [true, false, true, false, false]);
         assert_eq!(ahead.scan_records(1), 1);
-        ahead.may_keep(rejected, SHORTAGE);
-        assert!(ahead.may_keep(rejected, SHORTAGE));
+        ahead.may_keep(rejected, Monotonic::ZERO + SHORTAGE);
+        assert!(ahead.may_keep(rejected, Monotonic::ZERO + SHORTAGE));
     }
 }

@@ -13,7 +13,7 @@ use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ReadStart, S
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
 use anabranch_queue::{Kind, Queue, QueueKey, RecordKey};
 use anabranch_shard::ShardNo;
-use anabranch_types::{AttachmentId, Chunks, Counter, RecordOut, ShardId, StreamUid, Timestamp};
+use anabranch_types::{AttachmentId, Chunks, Counter, Monotonic, RecordOut, ShardId, StreamUid, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
@@ -100,7 +100,7 @@ pub(super) struct Reader<'h> {
     /// Where the next scan of each shard starts.
     positions: BTreeMap<ShardId, Counter>,
     /// The counters that are left out, each until a monotonic time.
-    paused: BTreeMap<ShardId, Vec<(Range<Counter>, Duration)>>,
+    paused: BTreeMap<ShardId, Vec<(Range<Counter>, Monotonic)>>,
     /// The shard of the latest scan.
     pub shard: ShardId,
     /// The next new records of that shard.
@@ -168,8 +168,8 @@ impl<'h> Reader<'h> {
         !pauses.any(|(counters, until)| counters.contains(&counter) && self.replica.monotonic() < *until)
     }
 
-    /// The monotonic time at which the next pause ends.
-    pub fn resumes_at(&self) -> Option<Duration> {
+    /// When the next pause ends.
+    pub fn resumes_at(&self) -> Option<Monotonic> {
         let now = self.replica.monotonic();
         self.paused.values().flatten().map(|(_, until)| *until).filter(|until| now < *until).min()
     }

@@ -4,6 +4,7 @@
 //! receives get the other records and do not spin.
 
 use anabranch_queue::{Action, Kind, Queue, RecordKey, Settlement};
+use anabranch_types::Monotonic;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -13,14 +14,13 @@ const PAUSE: Duration = Duration::from_millis(500);
 #[derive(Default)]
 pub(super) struct Unreadable {
     records: BTreeSet<RecordKey>,
-    /// Monotonic time.
-    pub paused_until: Option<Duration>,
+    pub paused_until: Option<Monotonic>,
     /// By kind, on the queue's clock. The records that became visible earlier are all unreadable, and are not searched.
     search_from_ms: [u64; 2],
 }
 
 impl Unreadable {
-    pub fn settle(&mut self, settlement: &Settlement, now: Duration) {
+    pub fn settle(&mut self, settlement: &Settlement, now: Monotonic) {
         if settlement.action == Action::Undo {
             self.records.insert(settlement.record);
             self.paused_until.get_or_insert(now + PAUSE);
@@ -35,7 +35,7 @@ impl Unreadable {
     }
 
     /// Call it before each round.
-    pub fn update(&mut self, queue: &Queue, now: Duration) {
+    pub fn update(&mut self, queue: &Queue, now: Monotonic) {
         self.paused_until.take_if(|until| *until <= now);
         for (kind, from_ms) in Kind::ALL.into_iter().zip(&mut self.search_from_ms) {
             let first = queue.visible_since(kind, *from_ms).find(|(_, key)| !self.records.contains(key));

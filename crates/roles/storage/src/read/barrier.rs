@@ -6,24 +6,25 @@
 
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, ReadRequest};
+use anabranch_types::Monotonic;
 use parking_lot::Mutex;
 use std::time::Duration;
 
 /// How long after its start a barrier is shared. A deposed leader accepts continued reads for at most this long.
 const SHARED_FOR: Duration = Duration::from_millis(250);
 
-/// The term and the monotonic start time of the newest barrier that a read has passed.
+/// The term and the start time of the newest barrier that a read has passed.
 #[derive(Default)]
-pub(crate) struct LastBarrier(Mutex<Option<(u64, Duration)>>);
+pub(crate) struct LastBarrier(Mutex<Option<(u64, Monotonic)>>);
 
 impl LastBarrier {
-    fn record(&self, term: u64, started: Duration) {
+    fn record(&self, term: u64, started: Monotonic) {
         let mut last = self.0.lock();
         *last = Some((term, started)).max(*last);
     }
 
     /// A barrier of an earlier term does not count, because a new leader may not have applied all committed entries.
-    fn is_recent(&self, term: u64, now: Duration) -> bool {
+    fn is_recent(&self, term: u64, now: Monotonic) -> bool {
         let last = *self.0.lock();
         last.is_some_and(|(passed_in, started)| passed_in == term && now < started + SHARED_FOR)
     }
@@ -58,10 +59,10 @@ mod tests {
 
     #[test]
     fn a_barrier_is_shared_briefly_and_only_in_its_term() {
-        let (last, started) = (LastBarrier::default(), Duration::from_secs(9));
-        assert!(!last.is_recent(0, Duration::ZERO));
+        let (last, started) = (LastBarrier::default(), Monotonic::from_secs(9));
+        assert!(!last.is_recent(0, Monotonic::ZERO));
         last.record(3, started);
-        last.record(3, started - SHARED_FOR);
+        last.record(3, started.minus(SHARED_FOR));
         assert!(last.is_recent(3, started + SHARED_FOR / 2), "an older barrier that ends later does not replace it");
         assert!(!last.is_recent(3, started + SHARED_FOR));
         assert!(!last.is_recent(4, started));

@@ -8,7 +8,7 @@ use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
 use anabranch_runtime::{BudgetExhausted, Clock, MemoryBudget};
 use anabranch_shard::{ChunkError, ChunkKey, ReadPlan, ReadStep, ShardNo, TimeSearch};
 use anabranch_store::{Direction, Family, Store, StoreError};
-use anabranch_types::{CheckedChunk, Counter, Timestamp};
+use anabranch_types::{CheckedChunk, Counter, Monotonic, Timestamp};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -19,8 +19,7 @@ const SCAN_MAX: Duration = Duration::from_millis(500);
 /// The conditions that end a scan early.
 pub(super) struct ScanLimit {
     clock: Arc<dyn Clock>,
-    /// Monotonic deadline.
-    until: Duration,
+    until: Monotonic,
     /// Dead once the caller is cancelled.
     caller: Weak<()>,
 }

@@ -1,6 +1,6 @@
 //! Tracks where the tip of a group's shards begins. Reads at the tip do not queue behind lagging readers.
 
-use anabranch_types::Counter;
+use anabranch_types::{Counter, Monotonic};
 use parking_lot::Mutex;
 use std::time::Duration;
 
@@ -16,17 +16,16 @@ struct Marks {
     begins: Counter,
     /// The next value of `begins`: above every record that existed at `marked`.
     next: Counter,
-    /// Monotonic time since node start.
-    marked: Duration,
+    marked: Monotonic,
 }
 
 impl Tip {
     pub fn new(published: Counter) -> Self {
-        Tip { marks: Mutex::new(Marks { begins: published, next: published, marked: Duration::ZERO }) }
+        Tip { marks: Mutex::new(Marks { begins: published, next: published, marked: Monotonic::ZERO }) }
     }
 
-    /// Advances the tip. Call it more often than every [`SPAN`], with the published counter at monotonic time `now`.
-    pub fn advance(&self, published: Counter, now: Duration) {
+    /// Advances the tip. Call it more often than every [`SPAN`], with the published counter at `now`.
+    pub fn advance(&self, published: Counter, now: Monotonic) {
         let mut marks = self.marks.lock();
         if now >= marks.marked + SPAN {
             *marks = Marks { begins: marks.next, next: published, marked: now };

@@ -5,7 +5,7 @@ use super::reader::read_on;
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::NodeError;
 use anabranch_runtime::OnFailure;
-use anabranch_types::ReplicaId;
+use anabranch_types::{Monotonic, ReplicaId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ const VALID_FOR: Duration = Duration::from_secs(120);
 #[derive(Default)]
 pub(crate) struct Verifications {
     /// When each result expires. `None` until its verification has finished.
-    expiries: Mutex<BTreeMap<ReplicaId, Option<Duration>>>,
+    expiries: Mutex<BTreeMap<ReplicaId, Option<Monotonic>>>,
     /// Held while reading, so that the node verifies one replica at a time.
     turn: tokio::sync::Mutex<()>,
 }
 
 impl Verifications {
-    /// Whether `replica` counts as verified at the monotonic time `now`.
-    pub fn is_verified(&self, replica: ReplicaId, now: Duration) -> bool {
+    /// Whether `replica` counts as verified at `now`.
+    pub fn is_verified(&self, replica: ReplicaId, now: Monotonic) -> bool {
         self.expiries.lock().get(&replica).copied().flatten().is_some_and(|expiry| now < expiry)
     }
 

@@ -5,6 +5,7 @@ use crate::metrics;
 use anabranch_cluster::NodeError;
 use anabranch_consensus::{ProposeError, Proposed, Role};
 use anabranch_shard::FROZEN_OUTCOME;
+use anabranch_types::Monotonic;
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::sync::{RwLock, RwLockWriteGuard};
@@ -19,7 +20,7 @@ pub(crate) struct WriteGate(RwLock<()>);
 /// The group's writes wait until this is dropped.
 pub(super) struct Hold<'a> {
     replica: &'a LocalReplica,
-    since: Duration,
+    since: Monotonic,
     _gate: RwLockWriteGuard<'a, ()>,
 }
 

@@ -9,7 +9,7 @@ use super::{Tier, TierObjects};
 use crate::hosting::Hosting;
 use anabranch_catalog::{ShardMap, TierSettings};
 use anabranch_cluster::Adoption;
-use anabranch_types::{ClusterId, Timestamp};
+use anabranch_types::{ClusterId, Monotonic, Timestamp};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -66,8 +66,8 @@ impl Note {
 pub(super) struct Adoptions {
     /// The clusters that named this one as their heir at the last check, with the time of each note.
     adopted: Mutex<BTreeMap<ClusterId, Timestamp>>,
-    /// The monotonic time of each claim that this node has written.
-    claims: Mutex<BTreeMap<ClusterId, Duration>>,
+    /// The time of each claim that this node has written.
+    claims: Mutex<BTreeMap<ClusterId, Monotonic>>,
 }
 
 fn lenders(map: &ShardMap) -> BTreeSet<ClusterId> {

@@ -11,7 +11,7 @@ use super::objects::{Fault, TierObjects};
 use anabranch_cluster::ShardKey;
 use anabranch_runtime::{Charge, Env, MemoryBudget, OnFailure};
 use anabranch_shard::{ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, Target};
-use anabranch_types::{Counter, RecordMark, StreamUid};
+use anabranch_types::{Counter, Monotonic, RecordMark, StreamUid};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -122,15 +122,14 @@ enum FetchKey {
 
 struct Cached {
     fetched: Arc<FetchedPage>,
-    /// Monotonic time.
-    used_at: Duration,
+    used_at: Monotonic,
     is_read: bool,
     /// No call needed it when it was fetched.
     is_ahead: bool,
 }
 
 impl Cached {
-    fn is_reserved(&self, now: Duration) -> bool {
+    fn is_reserved(&self, now: Monotonic) -> bool {
         !self.is_read && !self.is_ahead && now < self.used_at + RESERVED_FOR
     }
 }
@@ -141,7 +140,7 @@ struct Excerpt {
     target: Target,
     last: RecordMark,
     fetched: Arc<FetchedPage>,
-    used_at: Duration,
+    used_at: Monotonic,
 }
 
 impl Excerpt {
@@ -152,8 +151,8 @@ impl Excerpt {
 
 #[derive(Default)]
 struct Contents {
-    /// With the monotonic time of their last use.
-    headers: BTreeMap<ObjectName, (Arc<ObjectHeader>, Duration)>,
+    /// With the time of their last use.
+    headers: BTreeMap<ObjectName, (Arc<ObjectHeader>, Monotonic)>,
     pages: BTreeMap<PageKey, Cached>,
     excerpts: BTreeMap<PageKey, Excerpt>,
     fetches: BTreeMap<FetchKey, Outcome>,
@@ -204,7 +203,7 @@ impl Contents {
     }
 
     /// The page at which a reader has stopped goes last, because its next call needs it.
-    fn evict_to(&mut self, bytes_max: usize, now: Duration) {
+    fn evict_to(&mut self, bytes_max: usize, now: Monotonic) {
         let mut bytes = self.bytes_of(|_| true);
         while bytes > bytes_max {
             // In reverse, so that a run loses its last page first.
@@ -216,7 +215,7 @@ impl Contents {
         }
     }
 
-    fn evict_idle(&mut self, now: Duration) {
+    fn evict_idle(&mut self, now: Monotonic) {
         self.excerpts.retain(|_, excerpt| now < excerpt.used_at + PAGE_IDLE_MAX);
         let recent = self.pages.iter().filter(|(_, cached)| now < cached.used_at + PAGE_IDLE_MAX);
         let streams = BTreeSet::from_iter(recent.map(|((name, ..), _)| name.stream));
@@ -226,7 +225,7 @@ impl Contents {
         });
     }
 
-    fn add_header(&mut self, header: ObjectHeader, now: Duration) {
+    fn add_header(&mut self, header: ObjectHeader, now: Monotonic) {
         if self.headers.len() >= HEADERS_MAX
             && let Some(oldest) = self.headers.iter().min_by_key(|(_, (_, used_at))| *used_at).map(|(name, _)| *name)
         {

@@ -13,7 +13,7 @@ use crate::queues::expiry::Undelivered;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap, TakeGeneration, Tiering};
 use anabranch_cluster::{NodeError, PutRequest, ShardKey};
 use anabranch_shard::{Extension, Shard, ShardSet, Tick, TierRow, TierStep};
-use anabranch_types::{Counter, StreamUid};
+use anabranch_types::{Counter, Monotonic, StreamUid};
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use std::sync::Weak;
@@ -28,8 +28,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 #[derive(Default)]
 pub(crate) struct Unlisted {
     shards: Mutex<ShardSet>,
-    /// Their puts and reads wait until this monotonic time, or until the store fails.
-    held_until: Mutex<Duration>,
+    /// Their puts and reads wait until this time, or until the store fails.
+    held_until: Mutex<Monotonic>,
 }
 
 impl Unlisted {
@@ -80,7 +80,7 @@ pub(super) fn note_conflict(replica: &LocalReplica, key: ShardKey) {
 
 fn is_holding(replica: &LocalReplica) -> bool {
     let until = *replica.unlisted().held_until.lock();
-    !until.is_zero() && replica.monotonic() < until
+    until != Monotonic::ZERO && replica.monotonic() < until
 }
 
 /// Whether a read from `from` could pass over records that are about to return.
@@ -122,7 +122,7 @@ pub(super) async fn run(leader: Leader<'_>) {
         let may_work = leader.may_use_store() && tier.surveyed.initialized();
         let listed = if may_work { list_folders(leader).await } else { Ok(()) };
         if may_work || tier.status.probe_failure().is_some() {
-            *replica.unlisted().held_until.lock() = Duration::ZERO;
+            *replica.unlisted().held_until.lock() = Monotonic::ZERO;
         }
         let extended = if may_work { extend_stale_rows(leader).await } else { Ok(()) };
 

@@ -6,6 +6,7 @@
 use super::status::Activity;
 use super::{Tier, TierObjects};
 use crate::hosting::Hosting;
+use anabranch_types::Monotonic;
 use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -72,8 +73,8 @@ struct Notes {
     is_written: bool,
     /// The changes by others that this process has undone since its note last stayed.
     changes: u32,
-    /// The monotonic time of the last attempt to undo one.
-    undone_at: Option<Duration>,
+    /// The time of the last attempt to undo one.
+    undone_at: Option<Monotonic>,
     presence: Presence,
 }
 
@@ -84,7 +85,7 @@ impl Notes {
         }
     }
 
-    async fn check(&mut self, objects: &TierObjects, now: impl Fn() -> Duration) -> Result<(), String> {
+    async fn check(&mut self, objects: &TierObjects, now: impl Fn() -> Monotonic) -> Result<(), String> {
         self.doubt();
         let has_waited = self.undone_at.is_none_or(|at| now() >= at + PROOF_TIME);
         let found = objects.get(&self.key, 0..self.own.len() as u64).await?;

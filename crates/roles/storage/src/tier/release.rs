@@ -11,7 +11,7 @@ use crate::metrics;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap};
 use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_shard::{Checked, GroupState, TierStep, counter_after};
-use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
+use anabranch_types::{Counter, Monotonic, ShardId, StreamUid, Timestamp};
 use futures::{StreamExt, stream};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,15 +22,15 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// A stream's check starts over if it has made no progress for this long, because the store may have changed meanwhile.
 const STALE_AFTER: Duration = Duration::from_secs(15);
 
-/// The check of the records that a stream releases next. The times are monotonic.
+/// The check of the records that a stream releases next.
 #[derive(Default)]
 struct StreamCheck {
     /// The tier had each shard's records below this counter.
     intact_below: BTreeMap<ShardId, Counter>,
-    advanced_at: Duration,
+    advanced_at: Monotonic,
     /// The other shards wait for this one, because they release together.
     failure: Option<(ShardId, String)>,
-    retry_at: Duration,
+    retry_at: Monotonic,
 }
 
 type Checks = BTreeMap<StreamUid, StreamCheck>;

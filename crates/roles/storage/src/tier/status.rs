@@ -5,7 +5,7 @@ use crate::metrics;
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{NodeVitals, ShardKey, TierAccess};
 use anabranch_runtime::Env;
-use anabranch_types::{Counter, GroupId, NodeId};
+use anabranch_types::{Counter, GroupId, Monotonic, NodeId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -33,15 +33,14 @@ pub(super) enum Activity {
     Adoption,
 }
 
-/// The times are monotonic.
 struct Failure {
     text: String,
-    since: Duration,
-    latest: Duration,
+    since: Monotonic,
+    latest: Monotonic,
 }
 
 impl Failure {
-    fn new(text: String, now: Duration) -> Self {
+    fn new(text: String, now: Monotonic) -> Self {
         Failure { text, since: now, latest: now }
     }
 
@@ -69,7 +68,7 @@ impl Status {
         Status { is_confirmed, presence, suspects, failures, unreadable, stalled, env }
     }
 
-    fn now(&self) -> Duration {
+    fn now(&self) -> Monotonic {
         self.env.clock.monotonic()
     }
 

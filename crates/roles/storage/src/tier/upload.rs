@@ -18,7 +18,7 @@ use anabranch_shard::{
     BuiltObject, GroupState, ObjectBuilder, ObjectName, ObjectStep, Shard, StoredChunk, TierStep, counter_after,
     is_older,
 };
-use anabranch_types::{Counter, RecordMark, Timestamp};
+use anabranch_types::{Counter, Monotonic, RecordMark, Timestamp};
 use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,8 +29,8 @@ const BATCH_OBJECTS_MAX: usize = 32;
 const MEMORY_WAIT: Duration = Duration::from_secs(1);
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The shards whose last attempt has failed, each with the monotonic time of the next one and the cause.
-type Failures = BTreeMap<ShardKey, (Duration, UploadError)>;
+/// The shards whose last attempt has failed, each with the time of the next one and the cause.
+type Failures = BTreeMap<ShardKey, (Monotonic, UploadError)>;
 
 /// The next object of a shard.
 struct Upload {

@@ -5,7 +5,7 @@ use anabranch_catalog::{ShardMap, StreamMap};
 use anabranch_cluster::{Attempt, ReadRequest, ReadStart, Router, ShardKey, collect_loads, shards_with_loads};
 use anabranch_limiter::OpenShard;
 use anabranch_runtime::Env;
-use anabranch_types::{HashKey, PartitionKey, ShardId, StreamLimits};
+use anabranch_types::{HashKey, Monotonic, PartitionKey, ShardId, StreamLimits};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ async fn partition_key(
     wanted: HashKey,
     router: &Router,
     env: &Env,
-    deadline: Duration,
+    deadline: Monotonic,
 ) -> Option<String> {
     let group = map.shard(shard)?.group;
     let key = ShardKey { stream: map.stream.uid, shard };

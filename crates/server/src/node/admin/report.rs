@@ -93,7 +93,7 @@ impl Reporter {
             node: self.identity.node.0,
             ready: readiness.ok,
             reasons: readiness.reasons,
-            uptime_seconds: self.env.clock.monotonic().as_secs(),
+            uptime_seconds: self.env.clock.monotonic().since_start().as_secs(),
             nodes: view.map.nodes().map(entry).collect(),
             groups,
             repairs: self.repairs.lock().clone(),

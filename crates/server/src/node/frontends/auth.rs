@@ -10,7 +10,7 @@ use anabranch_gateway::{AllowAll, Identities, Identity};
 use anabranch_http::{Credentials, SecretKey, Verification};
 use anabranch_runtime::Env;
 use anabranch_sessions::{AnyRole, Directory};
-use anabranch_types::AccountId;
+use anabranch_types::{AccountId, Monotonic};
 use arc_swap::ArcSwap;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -41,15 +41,15 @@ struct Users {
     keys: HashMap<String, (SecretKey, Identity)>,
     directory: Directory,
     digest: u64,
-    /// When this version took effect, on the monotonic clock.
-    applied: Duration,
+    /// When this version took effect.
+    applied: Monotonic,
 }
 
 impl Users {
     fn new(
         UsersAndRoles { users, directory, digest }: UsersAndRoles,
         own: &HashMap<String, SecretKey>,
-        now: Duration,
+        now: Monotonic,
     ) -> Self {
         let mut known = Users { has_file: true, directory, digest, applied: now, ..Users::default() };
         for User { name, policies, keys } in users {
@@ -93,7 +93,8 @@ impl AuthConfig {
         let account = config.account;
         let users = file.as_mut().and_then(|file| poll_and_warn(file, account)).transpose()?;
         let own = own.iter().map(|one| (one.access_key.clone(), SecretKey::new(one.secret_key.expose()))).collect();
-        let users = ArcSwap::from_pointee(users.map(|file| Users::new(file, &own, Duration::ZERO)).unwrap_or_default());
+        let users =
+            ArcSwap::from_pointee(users.map(|file| Users::new(file, &own, Monotonic::ZERO)).unwrap_or_default());
         let accepts_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_authority.is_some());
         let callers =
             Arc::new(Callers { own, users, is_file_rejected: AtomicBool::new(false), account, accepts_certificates });
@@ -135,13 +136,13 @@ impl Callers {
     }
 
     /// The version of the users file that is in effect.
-    pub fn file_state(&self, now: Duration) -> UsersFileState {
+    pub fn file_state(&self, now: Monotonic) -> UsersFileState {
         let users = self.users.load();
         let is_rejected = self.is_file_rejected.load(Ordering::Relaxed);
         UsersFileState { digest: users.digest, age: now.saturating_sub(users.applied), is_rejected }
     }
 
-    fn apply(&self, users: Result<UsersAndRoles, ConfigError>, now: Duration) {
+    fn apply(&self, users: Result<UsersAndRoles, ConfigError>, now: Monotonic) {
         self.is_file_rejected.store(users.is_err(), Ordering::Relaxed);
         metrics::users_file_rejected().set(u8::from(users.is_err()));
         match users {
@@ -266,7 +267,7 @@ mod tests {
         let path = scratch.path().join("users.toml");
         std::fs::write(&path, USERS).expect("written");
         let (callers, mut file) = auth_config(Some(&path)).watched_users.expect("a file");
-        let mut poll = || (0..2).filter_map(|_| file.poll()).for_each(|users| callers.apply(users, Duration::ZERO));
+        let mut poll = || (0..2).filter_map(|_| file.poll()).for_each(|users| callers.apply(users, Monotonic::ZERO));
         std::fs::write(&path, "users = [").expect("written");
         poll();
         assert!(callers.secret("A1").is_some());

@@ -4,7 +4,7 @@ use super::survey::{Survey, describe_group};
 use anabranch_admin_api::ClusterHealth;
 use anabranch_catalog::{Group, ShardMap};
 use anabranch_cluster::{NodeVitals, PeerPath, Vitals};
-use anabranch_types::{GroupId, NodeId, is_majority};
+use anabranch_types::{GroupId, Monotonic, NodeId, is_majority};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ pub(in crate::node) struct Diagnosis<'a> {
 }
 
 impl<'a> Diagnosis<'a> {
-    pub fn new(this: NodeId, map: &'a ShardMap, vitals: &Vitals, now: Duration) -> Self {
+    pub fn new(this: NodeId, map: &'a ShardMap, vitals: &Vitals, now: Monotonic) -> Self {
         Diagnosis { this, map, nodes: vitals.all(this, now) }
     }
 

@@ -2,7 +2,7 @@
 
 use super::survey::{Survey, describe_group, describe_node};
 use anabranch_catalog::{Group, Node, NodeRole, PlacementOptions, members_wanted, plan};
-use anabranch_types::{GroupId, NodeId, is_majority};
+use anabranch_types::{GroupId, Monotonic, NodeId, is_majority};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ pub(in crate::node) struct Readiness {
     /// The peer addresses of the configured node list.
     listed: Vec<String>,
     /// The index that each replica must apply, and when its leader reported it.
-    targets: BTreeMap<GroupId, (Option<u64>, Duration)>,
+    targets: BTreeMap<GroupId, (Option<u64>, Monotonic)>,
 }
 
 impl Readiness {
@@ -24,7 +24,12 @@ impl Readiness {
     }
 
     /// Why the node is not ready, or `None` if it is. `callers` have reached it since it started.
-    pub(super) fn waiting_for(&mut self, survey: &Survey, callers: &BTreeSet<NodeId>, now: Duration) -> Option<String> {
+    pub(super) fn waiting_for(
+        &mut self,
+        survey: &Survey,
+        callers: &BTreeSet<NodeId>,
+        now: Monotonic,
+    ) -> Option<String> {
         let map = &*survey.map;
         // Nobody can repair a group whose majority is lost, so waiting for it would only keep clients away.
         let can_recover = |group: &&Group| is_majority(group.members(), |member| !survey.is_lost(member.node));
@@ -38,7 +43,7 @@ impl Readiness {
     }
 
     /// What `group` still needs from this node.
-    fn replica_fault(&mut self, survey: &Survey, group: &Group, now: Duration) -> Option<String> {
+    fn replica_fault(&mut self, survey: &Survey, group: &Group, now: Monotonic) -> Option<String> {
         let map = &*survey.map;
         let name = describe_group(group.id);
         let is_member = group.members().any(|member| member.node == self.this);

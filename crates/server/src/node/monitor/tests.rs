@@ -11,7 +11,7 @@ use anabranch_types::{AccountId, ClusterId, Incarnation, ReplicaId, RequestId, S
 use std::num::NonZeroU32;
 
 const GROUP: GroupId = GroupId(1);
-const NOW: Duration = Duration::ZERO;
+const NOW: Monotonic = Monotonic::ZERO;
 
 /// Three nodes with a stream. The catalog and one data group have voters on the first `voters` of them.
 fn catalog(voters: u64) -> Catalog {
@@ -171,7 +171,7 @@ fn a_node_is_ready_once_it_is_reached_and_has_what_its_leader_recently_had() {
     let (catalog, mut readiness) = (catalog(3), Readiness::new(NodeId(3), Vec::new()));
     let mut waiting = |applied, callers: &[u64], seconds| {
         let callers = callers.iter().copied().map(NodeId).collect();
-        readiness.waiting_for(&survey(&catalog, applied), &callers, Duration::from_secs(seconds))
+        readiness.waiting_for(&survey(&catalog, applied), &callers, Monotonic::from_secs(seconds))
     };
     let behind = Some("the replica of group 1 is catching up".to_owned());
     assert_eq!(waiting([None, None, Some(9)], &[], 0).as_deref(), Some("the catalog has no leader"));
@@ -192,7 +192,7 @@ fn a_node_is_not_ready_while_a_group_lacks_the_replica_that_it_could_hold() {
 fn a_fault_is_reported_once_it_lasts_and_again_when_it_ends() {
     let mut lasting = Faults::new();
     let mut at =
-        |faults: &[u8], seconds| lasting.update(faults.iter().copied().collect(), Duration::from_secs(seconds));
+        |faults: &[u8], seconds| lasting.update(faults.iter().copied().collect(), Monotonic::from_secs(seconds));
     assert_eq!((at(&[1, 2], 0), at(&[1], 1)), (vec![], vec![]));
     assert_eq!((at(&[1, 2], 2), at(&[1, 2], 3)), (vec![(1, true)], vec![]));
     assert_eq!(at(&[2], 4), [(1, false), (2, true)]);

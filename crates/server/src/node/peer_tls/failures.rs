@@ -1,6 +1,7 @@
 //! Logs the cause and the remedy of a failed handshake once. Nodes retry several times a second.
 
 use anabranch_runtime::Clock;
+use anabranch_types::Monotonic;
 use parking_lot::Mutex;
 use rustls::{AlertDescription, CertificateError, Error};
 use std::collections::VecDeque;
@@ -32,7 +33,7 @@ struct Logged {
     peer: (Direction, SocketAddr),
     /// Identifies the kind of failure. An error's own text may contain the current time.
     remedy: &'static str,
-    at: Duration,
+    at: Monotonic,
 }
 
 /// Each incoming connection has another source port, so the port is ignored.

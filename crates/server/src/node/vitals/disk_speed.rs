@@ -1,5 +1,6 @@
 //! Decides whether this node's disk is so much slower than the others that the node should not lead.
 
+use anabranch_types::Monotonic;
 use anabranch_walog::Counters;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,10 +22,10 @@ const PROBATION_MAX: Duration = Duration::from_secs(960);
 pub(super) struct DiskSpeed {
     counters: Counters,
     /// The time and the mean latency of each observation with syncs, newest first.
-    samples: VecDeque<(Duration, Duration)>,
+    samples: VecDeque<(Monotonic, Duration)>,
     is_slow: bool,
     /// When the disk was last seen to be slow.
-    slow_at: Duration,
+    slow_at: Monotonic,
     probation: Duration,
 }
 
@@ -39,8 +40,8 @@ impl DiskSpeed {
         median(latencies.collect()).filter(|_| self.samples.len() > SAMPLES / 2)
     }
 
-    /// Records the log's `counters` and the latencies of the `others` at the monotonic time `now`. Logs each change.
-    pub fn observe(&mut self, counters: Counters, others: Vec<Duration>, now: Duration) {
+    /// Records the log's `counters` and the latencies of the `others` at `now`. Logs each change.
+    pub fn observe(&mut self, counters: Counters, others: Vec<Duration>, now: Monotonic) {
         let before = std::mem::replace(&mut self.counters, counters);
         let syncs = u32::try_from(counters.syncs - before.syncs).unwrap_or(u32::MAX);
         if let Some(mean) = (counters.sync_time - before.sync_time).checked_div(syncs) {
@@ -92,7 +93,7 @@ mod tests {
                 counters.syncs += millis.min(1);
                 counters.sync_time += Duration::from_millis(millis);
                 let others = [1, 2].into_iter().filter_map(|step| reported[(index + step) % 3]).collect();
-                disks[index].observe(counters, others, Duration::from_secs(*second));
+                disks[index].observe(counters, others, Monotonic::from_secs(*second));
             }
             disks[0].is_slow() != was_slow
         };

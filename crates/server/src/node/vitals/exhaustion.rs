@@ -1,6 +1,7 @@
 //! Distinguishes memory that stays exhausted from a burst that is throttled.
 
 use anabranch_runtime::MemoryUse;
+use anabranch_types::Monotonic;
 use std::time::Duration;
 
 /// Memory is short while less than this share of the budget is free.
@@ -10,13 +11,13 @@ const EXHAUSTED_AFTER: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct Exhaustion {
     /// The time and the count of failed requests at the last observation without a shortage.
-    free_at: Duration,
+    free_at: Monotonic,
     failed: u64,
 }
 
 impl Exhaustion {
-    /// Records the `usage` at the monotonic time `now`. Returns whether a shortage has lasted and has cost a request.
-    pub fn observe(&mut self, usage: MemoryUse, now: Duration) -> bool {
+    /// Records the `usage` at `now`. Returns whether a shortage has lasted and has cost a request.
+    pub fn observe(&mut self, usage: MemoryUse, now: Monotonic) -> bool {
         let failed = usage.rejected + usage.reclaimed;
         if usage.bytes_max - usage.taken_bytes >= usage.bytes_max / FREE_DIVISOR {
             *self = Exhaustion { free_at: now, failed };
@@ -35,7 +36,7 @@ mod tests {
         let is_exhausted = |second: &u64| {
             let (taken_bytes, rejected) = at(*second);
             let usage = MemoryUse { bytes_max: 100, taken_bytes, rejected, reclaimed: 0 };
-            exhaustion.observe(usage, Duration::from_secs(*second))
+            exhaustion.observe(usage, Monotonic::from_secs(*second))
         };
         (0..30).filter(is_exhausted).collect()
     }

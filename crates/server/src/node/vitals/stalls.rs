@@ -2,7 +2,7 @@
 
 use anabranch_catalog::Lasting;
 use anabranch_consensus::GroupStatus;
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -29,8 +29,8 @@ impl From<GroupStatus> for Position {
 pub(super) struct Stalls(Lasting<(GroupId, Option<u64>)>);
 
 impl Stalls {
-    /// Records all replicas at the monotonic time `now`, and returns the stalled groups that this node leads.
-    pub fn observe(&mut self, replicas: impl Iterator<Item = Position>, now: Duration) -> BTreeSet<GroupId> {
+    /// Records all replicas at `now`, and returns the stalled groups that this node leads.
+    pub fn observe(&mut self, replicas: impl Iterator<Item = Position>, now: Monotonic) -> BTreeSet<GroupId> {
         let waiting: Vec<_> = replicas.filter(|replica| replica.last > replica.applied).collect();
         let key = |replica: &Position| (replica.group, replica.applied);
         let stalled = self.0.observe(waiting.iter().map(key), STALLED_AFTER, now);
@@ -48,7 +48,7 @@ mod tests {
         (0..60).find(|second| {
             let (leads, last, applied) = at(*second);
             let position = Position { group: GroupId(1), leads, last: Some(last), applied: Some(applied) };
-            !stalls.observe([position].into_iter(), Duration::from_secs(*second)).is_empty()
+            !stalls.observe([position].into_iter(), Monotonic::from_secs(*second)).is_empty()
         })
     }
 

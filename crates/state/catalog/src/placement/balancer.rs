@@ -13,7 +13,7 @@ use super::{Diagnosis, PlacementOptions, Step, Usage};
 use crate::cluster::group::Group;
 use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
-use anabranch_types::{GroupId, NodeId, Timestamp};
+use anabranch_types::{GroupId, Monotonic, NodeId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ enum Phase {
     #[default]
     Resting,
     /// More nodes may join until this time.
-    Waiting(Duration),
+    Waiting(Monotonic),
     Splitting,
     /// The moves that have not begun.
     Moving(Vec<Shift>),
@@ -52,7 +52,7 @@ enum Phase {
 /// The time of a plan.
 #[derive(Debug, Clone, Copy)]
 pub struct PlanTime {
-    pub monotonic: Duration,
+    pub monotonic: Monotonic,
     /// For the wait after a cancelled split, which the catalog records.
     pub wall: Timestamp,
 }

@@ -5,7 +5,7 @@ use super::lasting::Lasting;
 use super::leaders::{LeaderAssignment, LeaderMove, ReplicaFault};
 use super::usage::{Thresholds, Usage};
 use crate::shard_map::ShardMap;
-use anabranch_types::{GroupId, NodeId, ReplicaId};
+use anabranch_types::{GroupId, Monotonic, NodeId, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ pub struct LeaderBalancer {
     uneven: Lasting<NodeId>,
     /// The replicas that could lead at the previous call.
     candidates: Option<BTreeSet<ReplicaId>>,
-    balances_until: Duration,
+    balances_until: Monotonic,
     /// The groups that the previous call transferred for their traffic, each with its leader at the time.
     requested: Vec<(GroupId, NodeId)>,
 }
@@ -31,12 +31,12 @@ impl LeaderBalancer {
             lasting,
             uneven: Lasting::default(),
             candidates: None,
-            balances_until: Duration::ZERO,
+            balances_until: Monotonic::ZERO,
             requested: Vec::new(),
         }
     }
 
-    /// Returns the transfers to start at the monotonic time `now`, at most one per group. Each goes to a member on an
+    /// Returns the transfers to start at `now`, at most one per group. Each goes to a member on an
     /// active node that is not `ineligible`.
     ///
     /// `leaders` gives the current leaders. A group without one is skipped. Leadership moves off ineligible nodes and
@@ -49,7 +49,7 @@ impl LeaderBalancer {
         ineligible: &BTreeSet<NodeId>,
         faults: &BTreeMap<ReplicaId, ReplicaFault>,
         usage: Option<&Usage>,
-        now: Duration,
+        now: Monotonic,
     ) -> Vec<LeaderMove> {
         let mut assignment =
             LeaderAssignment::new(map, leaders, ineligible, faults, usage.unwrap_or(&Usage::default()));

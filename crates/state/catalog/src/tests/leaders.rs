@@ -2,10 +2,10 @@
 
 use super::world::*;
 use crate::*;
+use anabranch_types::Monotonic;
 use anabranch_types::*;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 type Leaders = BTreeMap<GroupId, NodeId>;
 
@@ -15,7 +15,7 @@ fn moves_with(
     down: &BTreeSet<NodeId>,
     faults: &BTreeMap<ReplicaId, ReplicaFault>,
 ) -> Vec<LeaderMove> {
-    LeaderBalancer::new(&Thresholds::DEFAULT).plan(map, leaders, down, faults, Some(&Usage::default()), Duration::ZERO)
+    LeaderBalancer::new(&Thresholds::DEFAULT).plan(map, leaders, down, faults, Some(&Usage::default()), Monotonic::ZERO)
 }
 
 /// Plans transfers with no replica faults.
@@ -265,8 +265,8 @@ fn traffic(rates: impl IntoIterator<Item = u64>) -> Usage {
 fn traffic_moves(map: &ShardMap, leaders: &Leaders, usage: &Usage) -> Vec<LeaderMove> {
     let mut balancer = LeaderBalancer::new(&Thresholds::DEFAULT);
     let mut plan = |now| balancer.plan(map, leaders, &BTreeSet::new(), &BTreeMap::new(), Some(usage), now);
-    plan(Duration::ZERO);
-    plan(Thresholds::DEFAULT.lasting)
+    plan(Monotonic::ZERO);
+    plan(Monotonic::ZERO + Thresholds::DEFAULT.lasting)
 }
 
 #[test]
@@ -277,7 +277,7 @@ fn a_node_that_returns_gets_traffic_at_once_and_a_failed_transfer_is_repeated() 
     let mut balancer = LeaderBalancer::new(&Thresholds::DEFAULT);
     let mut transfers = |down: &[u64], usage, second| {
         let down = down.iter().copied().map(NodeId).collect();
-        balancer.plan(&map, &leaders, &down, &BTreeMap::new(), usage, Duration::from_secs(second)).len()
+        balancer.plan(&map, &leaders, &down, &BTreeMap::new(), usage, Monotonic::from_secs(second)).len()
     };
     assert_eq!(transfers(&[], None, 0), 0, "the traffic is unknown");
     assert_eq!(transfers(&[2, 3], Some(&usage), 0), 0);

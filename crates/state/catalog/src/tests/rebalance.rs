@@ -3,10 +3,10 @@
 use super::resharding::*;
 use super::world::*;
 use crate::*;
+use anabranch_types::Monotonic;
 use anabranch_types::*;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 fn add_groups(world: &mut World, count: u32) {
     for _ in 0..count {
@@ -273,7 +273,7 @@ fn a_single_node_replaces_an_aged_group_and_retires_it_once_it_is_empty() {
         let map = world.catalog.shard_map();
         let mut balancer = Balancer::new(PlacementOptions::default());
         let [_, later] = [0, 600].map(|second| {
-            let now = PlanTime { monotonic: Duration::from_secs(second), wall: START };
+            let now = PlanTime { monotonic: Monotonic::from_secs(second), wall: START };
             balancer.plan(&map, &BTreeMap::new(), &Usage::default(), &Diagnosis::default(), &BTreeMap::new(), now)
         });
         later

@@ -7,6 +7,7 @@ use crate::descriptors::Descriptors;
 use crate::listing::Listed;
 use crate::pattern::Selection;
 use crate::splitter::{End, State};
+use anabranch_types::Monotonic;
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
@@ -51,7 +52,7 @@ pub(super) struct TrackedFile {
     pub selected: bool,
     pub stamp: Stamp,
     /// When the size, modification time, name or presence last changed.
-    pub changed_at: Duration,
+    pub changed_at: Monotonic,
     /// Set after a read with this kind of end found no record. A change of the file clears it.
     pub exhausted: Option<End>,
     /// When the file was last polled, in turns of the tracker.
@@ -59,14 +60,14 @@ pub(super) struct TrackedFile {
     /// Records up to this offset may be sent once the checkpoint with this number is saved.
     pub covered: Option<(u64, u64)>,
     /// The time of the last scan that found it live, and its head then.
-    pub last_scan: Option<(Duration, Fingerprint)>,
+    pub last_scan: Option<(Monotonic, Fingerprint)>,
     /// Whether its loss or read error has been logged.
     pub reported: bool,
     pub reported_unfinished: bool,
 }
 
 impl TrackedFile {
-    pub fn stored(key: u64, mut saved: FileCheckpoint, settings: &Settings, now: Duration) -> Self {
+    pub fn stored(key: u64, mut saved: FileCheckpoint, settings: &Settings, now: Monotonic) -> Self {
         saved.resume(settings.options);
         TrackedFile {
             key,
@@ -94,7 +95,7 @@ impl TrackedFile {
         listed: &Listed,
         mut content: Content,
         settings: &Settings,
-        now: Duration,
+        now: Monotonic,
     ) -> io::Result<Self> {
         let first_name = listed.origin.as_ref().unwrap_or(&listed.name).clone();
         let head = Fingerprint::of(&content.head()?);
@@ -106,7 +107,7 @@ impl TrackedFile {
     }
 
     /// Continues in `content`, at the same positions.
-    pub fn attach(&mut self, listed: &Listed, content: Content, now: Duration) -> io::Result<()> {
+    pub fn attach(&mut self, listed: &Listed, content: Content, now: Monotonic) -> io::Result<()> {
         (self.saved.gzip_trailer, self.saved.id, self.saved.size) = (content.gzip_trailer()?, listed.id, 0);
         (self.content, self.stamp, self.covered) = (Some(content), Stamp::default(), None);
         (self.changed_at, self.exhausted, self.reported) = (now, None, false);
@@ -115,7 +116,7 @@ impl TrackedFile {
     }
 
     /// Records where a scan found a reachable file.
-    pub fn locate(&mut self, listed: Option<&Listed>, now: Duration) {
+    pub fn locate(&mut self, listed: Option<&Listed>, now: Monotonic) {
         let before = (self.presence, self.saved.rotated);
         match listed {
             Some(listed) => {
@@ -200,7 +201,7 @@ impl TrackedFile {
 
     /// Notices growth and truncation. Timestamps are coarse, so `thorough` checks the content of a recently changed
     /// file even if its metadata is the same.
-    pub fn refresh(&mut self, now: Duration, thorough: bool) -> io::Result<()> {
+    pub fn refresh(&mut self, now: Monotonic, thorough: bool) -> io::Result<()> {
         let stamp = match (&self.content, self.presence) {
             (Some(content), _) => content.stamp()?,
             (None, Presence::Listed) => match fs::metadata(&self.path) {
@@ -249,12 +250,12 @@ impl TrackedFile {
         Ok(intact)
     }
 
-    pub fn lose_content(&mut self, now: Duration) {
+    pub fn lose_content(&mut self, now: Monotonic) {
         self.close();
         (self.presence, self.changed_at, self.reported) = (Presence::Truncated, now, false);
     }
 
-    pub fn unchanged_for(&self, now: Duration) -> Duration {
+    pub fn unchanged_for(&self, now: Monotonic) -> Duration {
         now.saturating_sub(self.changed_at)
     }
 

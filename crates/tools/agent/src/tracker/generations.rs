@@ -9,8 +9,8 @@ use crate::content::{Content, FINGERPRINT_BYTES, Fingerprint};
 use crate::listing::{Listed, Listing};
 use crate::names::{self, Addition, Form, addition};
 use crate::pattern::Selection;
+use anabranch_types::Monotonic;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// A writer can use the old file for a moment after the next one was created.
 const OVERLAP_NANOS: i64 = 2 * SCAN_INTERVAL.as_nanos() as i64;
@@ -56,7 +56,7 @@ impl TrackedFile {
     }
 
     /// Records that a scan has found all generations before the file's current content.
-    pub(super) fn finish_scan(&mut self, settings: &Settings, now: Duration) {
+    pub(super) fn finish_scan(&mut self, settings: &Settings, now: Monotonic) {
         if self.presence == Presence::Listed && !self.saved.rotated {
             let has_only_header = (1..=settings.splitter.header_lines).contains(&self.read.cursor.lines.max(1));
             self.saved.almost_empty = self.saved.head.len < FINGERPRINT_BYTES || has_only_header;
@@ -93,7 +93,7 @@ impl Rotation {
     }
 
     /// The rotation that a live file may have had without the agent noticing.
-    pub fn assumed_for(file: &TrackedFile, now: Duration) -> Option<Self> {
+    pub fn assumed_for(file: &TrackedFile, now: Monotonic) -> Option<Self> {
         let hides = file.may_hide_rotation();
         let saved = Some(&file.saved).filter(|saved| hides || (file.presence == Presence::Stored && !saved.rotated))?;
         let watched = file.last_scan.filter(|_| hides).map(|(at, head)| {

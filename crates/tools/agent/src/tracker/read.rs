@@ -7,8 +7,8 @@ use super::{PAUSE, QUIET, Settings};
 use crate::content::{FINGERPRINT_BYTES, Fingerprint};
 use crate::convert::Problem;
 use crate::splitter::{End, State, count_lines};
+use anabranch_types::Monotonic;
 use std::io;
-use std::time::Duration;
 
 /// The size of a read. It doubles until a record fits.
 pub(super) const READ_BYTES: usize = 64 * 1024;
@@ -48,7 +48,7 @@ impl TrackedFile {
     }
 
     /// How the current end of the file is treated.
-    fn end(&self, settings: &Settings, now: Duration) -> End {
+    fn end(&self, settings: &Settings, now: Monotonic) -> End {
         match self.unchanged_for(now) {
             unchanged if settings.unfinished_line_timeout.is_some_and(|timeout| unchanged >= timeout) => End::Final,
             unchanged if self.saved.rotated && unchanged >= QUIET => End::Final,
@@ -59,7 +59,7 @@ impl TrackedFile {
     }
 
     /// Reads the next records. Returns `None` if the read position did not advance.
-    pub fn read_records(&mut self, settings: &Settings, now: Duration) -> io::Result<Option<Vec<Entry>>> {
+    pub fn read_records(&mut self, settings: &Settings, now: Monotonic) -> io::Result<Option<Vec<Entry>>> {
         // Only the scans watch a closed file for growth.
         if self.content.is_some() {
             self.refresh(now, false)?;

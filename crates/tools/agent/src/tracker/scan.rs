@@ -10,10 +10,10 @@ use crate::listing::{Listed, Listing, Scope, list};
 use crate::names::{self, Addition};
 use crate::pattern::Selection;
 use crate::splitter::{End, State};
+use anabranch_types::Monotonic;
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::io;
-use std::time::Duration;
 
 /// A file that keeps growing is deferred for at most this many times its usual wait.
 const DEFERRAL_FACTOR_MAX: u32 = 10;
@@ -24,13 +24,13 @@ pub(super) struct Deferred {
     pub listed: Listed,
     /// Whether its name and content show it to be a copy of a live file.
     redundant: bool,
-    first_seen: Duration,
-    last_seen: Duration,
-    changed: (Stamp, Duration),
+    first_seen: Monotonic,
+    last_seen: Monotonic,
+    changed: (Stamp, Monotonic),
 }
 
 impl Tracker {
-    pub(super) fn scan(&mut self, now: Duration) {
+    pub(super) fn scan(&mut self, now: Monotonic) {
         let last_key = self.counter;
         self.scan_once(now);
         let Some(saved_at) = self.saved_at else { return };
@@ -47,7 +47,7 @@ impl Tracker {
         }
     }
 
-    fn scan_once(&mut self, now: Duration) {
+    fn scan_once(&mut self, now: Monotonic) {
         let mut errors = HashSet::new();
         // Truncations are detected before listing, so that the listing includes their copies.
         for file in &mut self.files {
@@ -120,7 +120,7 @@ impl Tracker {
         list(&self.settings.pattern, Some(scope))
     }
 
-    fn reconcile(&mut self, listing: &Listing, now: Duration, errors: &mut HashSet<String>) {
+    fn reconcile(&mut self, listing: &Listing, now: Monotonic, errors: &mut HashSet<String>) {
         let mut by_id: HashMap<_, _> = listing.files.iter().map(|listed| (listed.id, listed)).collect();
         for file in self.files.iter_mut().filter(|file| file.is_reachable()) {
             let has_moved = by_id.get(&file.saved.id).is_some_and(|listed| listed.path != file.path);
@@ -208,7 +208,7 @@ impl Tracker {
 
     /// Starts to track a new file, unless a compressor may still write it, or it is a copy whose original is about to
     /// be truncated. The very first scan defers nothing, because the initial position applies only then.
-    fn adopt(&mut self, listed: &Listed, now: Duration) -> io::Result<()> {
+    fn adopt(&mut self, listed: &Listed, now: Monotonic) -> io::Result<()> {
         let mut content = Content::open(&listed.path, listed.id)?;
         let copy = if self.initial.is_none() { self.copies_live_file(listed, &mut content)? } else { None };
         if copy.is_some() || (self.initial.is_none() && content.is_compressed() && !listed.fleeting) {
@@ -261,7 +261,7 @@ impl Tracker {
     }
 
     /// Logs and counts the files that are gone and may have had unread lines, and those with an unfinished line.
-    fn report(&mut self, listing: &Listing, now: Duration) {
+    fn report(&mut self, listing: &Listing, now: Monotonic) {
         self.unfinished_files = 0;
         for file in &mut self.files {
             let (unchanged, known_unread_bytes) = (file.unchanged_for(now), file.bytes_after(file.read));
@@ -306,7 +306,7 @@ impl Tracker {
     }
 
     /// Forgets the drained files that have been out of the flow's reach, or of no further interest, for [`GRACE`].
-    fn forget_departed(&mut self, now: Duration) {
+    fn forget_departed(&mut self, now: Monotonic) {
         self.files.retain(|file| {
             let name = names::plain(&file.saved.name);
             // A later scan could select such a file as an unseen generation, and would then send it again.

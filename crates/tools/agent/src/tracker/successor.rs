@@ -8,8 +8,8 @@ use crate::listing::{Listed, Listing};
 use crate::names::{self, Addition, addition};
 use crate::pattern::Selection;
 use crate::splitter::{Cursor, State};
+use anabranch_types::Monotonic;
 use std::io;
-use std::time::Duration;
 
 /// How much of a gzip file is compared with a file that may be its input.
 pub(super) const COMPARED_BYTES: usize = 64 * 1024;
@@ -34,7 +34,7 @@ impl Tracker {
         kind: Successor,
         departed: &[usize],
         listing: &Listing,
-        now: Duration,
+        now: Monotonic,
     ) -> io::Result<bool> {
         let mut opened = None;
         for index in departed {

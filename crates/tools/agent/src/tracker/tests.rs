@@ -21,7 +21,7 @@ struct World {
     header: String,
     tracker: Tracker,
     saved: Option<(u64, Vec<FileCheckpoint>)>,
-    now: Duration,
+    now: Monotonic,
     written: Vec<String>,
     /// The batches that the stream has stored, and those of them that the tracker knows to be stored.
     read_batches: u64,
@@ -40,7 +40,7 @@ impl World {
     }
 
     fn with_files(glob: &str, header: &str, files: &[(&str, &str)]) -> Self {
-        let (directory, now) = (tempfile::tempdir().unwrap(), Duration::ZERO);
+        let (directory, now) = (tempfile::tempdir().unwrap(), Monotonic::ZERO);
         let logs = directory.path().join("logs");
         fs::create_dir_all(logs.join("old")).unwrap();
         fs::create_dir(directory.path().join("elsewhere")).unwrap();

@@ -132,7 +132,7 @@ mod tests {
         let env = Env::simulated(Timestamp::EPOCH, 1);
         let waited = wait_at_most(Some(3), &env, async || std::future::pending().await).await;
         assert!(matches!(waited, Err(CallError::TimedOut(3))));
-        assert_eq!(env.clock.monotonic().as_secs(), 3);
+        assert_eq!(env.clock.monotonic().since_start().as_secs(), 3);
         wait_at_most(Some(0), &env, async || Ok(Progress::Finished)).await.expect("0 allows one poll");
     }
 

@@ -9,11 +9,10 @@ use anabranch_cloudwatch_api::{CloudWatchService, StsService};
 use anabranch_http::{Backend, Call, Service};
 use anabranch_metric_store::{Datum, MetricStore, Minute, Query, Reply, decode, encode};
 use anabranch_runtime::{Env, MemoryBudget};
-use anabranch_types::{AccountId, Region, RequestId, Timestamp};
+use anabranch_types::{AccountId, Monotonic, Region, RequestId, Timestamp};
 use bytes::Bytes;
 use futures::future::{BoxFuture, ready};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// 2030-01-01T00:00:00Z.
 const NOW: Timestamp = Timestamp::from_millis(1_893_456_000_000);
@@ -74,7 +73,7 @@ pub fn requests(bytes: &[u8]) {
         principal: Principal::of_access_key("a"),
         account: AccountId::DEFAULT,
         region: Region::parse("us-east-1").expect("the region is valid"),
-        deadline: Duration::MAX,
+        deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
     };

@@ -6,8 +6,8 @@ use crate::kinesis::{Operation, Output, dispatch};
 use anabranch_api::testing::{Events, FakeKinesis};
 use anabranch_api::*;
 use anabranch_types::{
-    AccountId, ConsumerArn, Counter, HashKeyRange, KmsKeyId, Region, RequestId, SequenceNumber, ShardEpoch, ShardId,
-    ShardMetric, ShardMetrics, StreamArn, StreamMode, TagKey, TagValue, Tags, Timestamp,
+    AccountId, ConsumerArn, Counter, HashKeyRange, KmsKeyId, Monotonic, Region, RequestId, SequenceNumber, ShardEpoch,
+    ShardId, ShardMetric, ShardMetrics, StreamArn, StreamMode, TagKey, TagValue, Tags, Timestamp,
 };
 use bytes::Bytes;
 use serde_json::Value;
@@ -32,7 +32,7 @@ pub fn context() -> RequestContext {
         principal: Principal::of_access_key("key"),
         account: AccountId::parse("000000000042").expect("12 digits"),
         region: Region::parse("eu-west-1").expect("a region"),
-        deadline: Duration::from_secs(1),
+        deadline: Monotonic::from_secs(1),
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
     }

@@ -52,7 +52,7 @@ fn unknown() -> Result<(), NodeError> {
 #[tokio::test(start_paused = true)]
 async fn a_silent_node_costs_no_more_than_the_deadline() {
     let (calls, env) = calls(&[1]);
-    let deadline = Duration::from_secs(5);
+    let deadline = Monotonic::from_secs(5);
     let call = calls.call(GROUP, deadline, |_| pending::<Result<(), _>>());
     assert!(matches!(call.await, Err(NodeError::Unknown { .. })));
     assert!(env.clock.monotonic() <= deadline);
@@ -61,21 +61,21 @@ async fn a_silent_node_costs_no_more_than_the_deadline() {
 #[tokio::test(start_paused = true)]
 async fn a_hung_node_is_abandoned_for_the_leader() {
     let (calls, env) = calls(&[1, 2]);
-    let call = calls.call_with_attempt(GROUP, Duration::from_secs(10), |node, attempt| async move {
+    let call = calls.call_with_attempt(GROUP, Monotonic::from_secs(10), |node, attempt| async move {
         match (node.0, attempt) {
             (1, _) => pending().await,
             (_, attempt) => Ok(attempt),
         }
     });
     assert_eq!(call.await.expect("node 2 leads"), Attempt::Retry);
-    assert!(env.clock.monotonic() < ATTEMPT_TIMEOUT + PAUSE_MAX);
+    assert!(env.clock.monotonic().since_start() < ATTEMPT_TIMEOUT + PAUSE_MAX);
 }
 
 /// Nodes as seen by a caller whose local replica learns of leaders at given times.
 struct Hosting {
     nodes: BTreeMap<NodeId, Arc<Numbered>>,
     env: Env,
-    knows: Vec<(Duration, NodeId)>,
+    knows: Vec<(Monotonic, NodeId)>,
 }
 
 impl Nodes<Numbered> for Hosting {
@@ -117,7 +117,7 @@ impl Nodes<Numbered> for Remote {
     }
 
     fn leader_at(&self, _: NodeId, _: GroupId) -> BoxFuture<'static, Option<(u64, NodeId)>> {
-        let leader = if self.env.clock.monotonic().as_secs() < 5 { Some(1) } else { self.later };
+        let leader = if self.env.clock.monotonic().since_start().as_secs() < 5 { Some(1) } else { self.later };
         Box::pin(ready(leader.map(|leader| (1, NodeId(leader)))))
     }
 }
@@ -133,14 +133,14 @@ async fn a_slow_write_is_sent_again_only_when_the_voters_stop_following_its_node
     for (later, bytes, served, seconds) in cases {
         let env = &Env::simulated(Timestamp::EPOCH, 1);
         let calls = LeaderCalls::new(Remote { env: env.clone(), later }, env.clone());
-        let call = calls.call_write(GROUP, Duration::from_secs(10), bytes, |node, attempt| async move {
+        let call = calls.call_write(GROUP, Monotonic::from_secs(10), bytes, |node, attempt| async move {
             if node.0 == 1 {
                 env.sleep(Duration::from_secs(30)).await;
             }
             Ok((node.0, attempt))
         });
         assert_eq!(call.await.ok(), served);
-        assert_eq!(env.clock.monotonic().as_secs(), seconds);
+        assert_eq!(env.clock.monotonic().since_start().as_secs(), seconds);
     }
 }
 
@@ -148,15 +148,15 @@ async fn a_slow_write_is_sent_again_only_when_the_voters_stop_following_its_node
 async fn a_write_below_the_minimum_rate_has_an_unknown_outcome() {
     let env = Env::simulated(Timestamp::EPOCH, 1);
     let calls = LeaderCalls::new(Remote { env: env.clone(), later: Some(1) }, env.clone());
-    let call = calls.call_write(GROUP, Duration::from_secs(5), 1 << 20, |_, _| pending::<Result<(), _>>());
+    let call = calls.call_write(GROUP, Monotonic::from_secs(5), 1 << 20, |_, _| pending::<Result<(), _>>());
     assert!(matches!(call.await, Err(NodeError::Unknown { .. })));
-    assert_eq!(env.clock.monotonic().as_secs(), 5 + 8);
+    assert_eq!(env.clock.monotonic().since_start().as_secs(), 5 + 8);
 }
 
 fn hosting(nodes: &[u64], knows: &[(u64, u64)]) -> (LeaderCalls<Numbered>, Env) {
     let env = Env::simulated(Timestamp::EPOCH, 1);
     let nodes = nodes.iter().map(|node| (NodeId(*node), Arc::new(NodeId(*node)))).collect();
-    let knows = knows.iter().map(|(from, leader)| (Duration::from_millis(*from), NodeId(*leader))).collect();
+    let knows = knows.iter().map(|(from, leader)| (Monotonic::from_millis(*from), NodeId(*leader))).collect();
     (LeaderCalls::new(Hosting { nodes, env: env.clone(), knows }, env.clone()), env)
 }
 
@@ -165,23 +165,23 @@ async fn a_silent_node_is_abandoned_once_another_is_known_to_lead() {
     let (calls, env) = hosting(&[1, 2, 3], &[(0, 1), (650, 3)]);
     for expected in [vec![(1, Attempt::First), (3, Attempt::Retry)], vec![(3, Attempt::First)]] {
         let log = Mutex::new(Vec::new());
-        let call = calls.call_with_attempt(GROUP, Duration::from_secs(10), |node, attempt| {
+        let call = calls.call_with_attempt(GROUP, Monotonic::from_secs(10), |node, attempt| {
             log.lock().push((node.0, attempt));
             async move { if node.0 == 3 { Ok(()) } else { pending().await } }
         });
         call.await.expect("node 3 leads");
         assert_eq!(*log.lock(), expected);
     }
-    assert!(env.clock.monotonic() <= Duration::from_millis(650) + POLL_INTERVAL + PAUSE_FIRST);
+    assert!(env.clock.monotonic() <= Monotonic::from_millis(650) + POLL_INTERVAL + PAUSE_FIRST);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_long_poll_checks_for_a_new_leader_once_a_second() {
     let (calls, env) = hosting(&[1, 2], &[(0, 1), (1_050, 2)]);
-    let (deadline, hold) = (Duration::from_secs(10), Duration::from_secs(5));
+    let (deadline, hold) = (Monotonic::from_secs(10), Duration::from_secs(5));
     let read = |node: Arc<Numbered>, _: Attempt| async move { if node.0 == 2 { Ok(()) } else { pending().await } };
     calls.call_long_poll(GROUP, deadline, hold, read).await.expect("node 2 leads");
-    assert_eq!(env.clock.monotonic().as_secs(), 2);
+    assert_eq!(env.clock.monotonic().since_start().as_secs(), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,7 +189,7 @@ async fn a_stale_hint_interrupts_a_slow_leader_only_once() {
     // The local hint is stale: node 2 leads and takes a second to respond.
     let (calls, env) = hosting(&[1, 2], &[(0, 1)]);
     let log = Mutex::new(Vec::new());
-    let call = calls.call_with_attempt(GROUP, Duration::from_secs(10), |node, _| {
+    let call = calls.call_with_attempt(GROUP, Monotonic::from_secs(10), |node, _| {
         log.lock().push(node.0);
         let env = env.clone();
         async move {
@@ -209,32 +209,32 @@ async fn the_named_leader_is_tried_at_once_and_cached() {
     let (calls, env) = calls(&[1, 2, 3]);
     for expected in [vec![1, 3], vec![3]] {
         let log = CallLog::new();
-        let call = calls.call_with_attempt(GROUP, Duration::from_secs(5), |node, attempt| {
+        let call = calls.call_with_attempt(GROUP, Monotonic::from_secs(5), |node, attempt| {
             log.respond(&node, attempt, |_, node| if node == 3 { Ok(()) } else { not_leader(Some(3)) })
         });
         call.await.expect("node 3 leads");
         assert_eq!(log.nodes(), expected);
     }
-    assert_eq!(env.clock.monotonic(), Duration::ZERO, "there was no pause");
+    assert_eq!(env.clock.monotonic(), Monotonic::ZERO, "there was no pause");
 }
 
 #[tokio::test(start_paused = true)]
 async fn every_candidate_is_tried_before_the_first_pause() {
     let (calls, env) = calls(&[1, 2, 3]);
     let log = CallLog::new();
-    let call = calls.call_with_attempt(GROUP, Duration::from_secs(5), |node, attempt| {
+    let call = calls.call_with_attempt(GROUP, Monotonic::from_secs(5), |node, attempt| {
         log.respond(&node, attempt, |nth, _| if nth == 5 { Ok(()) } else { not_leader(None) })
     });
     call.await.expect("the fifth attempt is served");
     assert_eq!(log.nodes(), [1, 2, 3, 1, 2]);
-    assert_eq!(env.clock.monotonic(), PAUSE_FIRST);
+    assert_eq!(env.clock.monotonic().since_start(), PAUSE_FIRST);
 }
 
 #[tokio::test(start_paused = true)]
 async fn two_nodes_that_name_each_other_do_not_spin() {
     let (calls, env) = calls(&[1, 2]);
     let log = CallLog::new();
-    let call = calls.call_with_attempt(GROUP, Duration::from_secs(5), |node, attempt| {
+    let call = calls.call_with_attempt(GROUP, Monotonic::from_secs(5), |node, attempt| {
         log.respond(&node, attempt, |_, node| not_leader(Some(3 - node)))
     });
     assert!(matches!(call.await, Err(NodeError::NotLeader { .. })));
@@ -245,7 +245,7 @@ async fn two_nodes_that_name_each_other_do_not_spin() {
 async fn a_node_that_others_name_as_leader_is_not_retried_without_a_pause() {
     let (calls, env) = calls(&[1, 2, 3]);
     let log = Mutex::new(BTreeSet::new());
-    let call = calls.call(GROUP, Duration::from_secs(5), |node| {
+    let call = calls.call(GROUP, Monotonic::from_secs(5), |node| {
         let is_first = log.lock().insert((env.clock.monotonic(), node.0));
         assert!(is_first, "node {node} was called twice without a pause");
         ready(not_leader((node.0 != 1).then_some(1)))
@@ -259,7 +259,7 @@ async fn a_node_that_others_name_as_leader_is_not_retried_without_a_pause() {
 async fn an_unknown_outcome_is_retried_and_stays_unknown_after_later_errors() {
     let (calls, _env) = calls(&[1]);
     let log = CallLog::new();
-    let call = calls.call_with_attempt(GROUP, Duration::from_secs(5), |node, attempt| {
+    let call = calls.call_with_attempt(GROUP, Monotonic::from_secs(5), |node, attempt| {
         log.respond(&node, attempt, |nth, _| match nth {
             1 | 3 => not_leader(Some(1)),
             2 => unknown(),
@@ -274,7 +274,7 @@ async fn an_unknown_outcome_is_retried_and_stays_unknown_after_later_errors() {
 async fn unavailable_on_the_first_attempt_is_final() {
     let (calls, _env) = calls(&[1, 2]);
     let log = CallLog::new();
-    let call = calls.call_with_attempt(GROUP, Duration::from_secs(5), |node, attempt| {
+    let call = calls.call_with_attempt(GROUP, Monotonic::from_secs(5), |node, attempt| {
         log.respond(&node, attempt, |_, _| Err(NodeError::unavailable("the disk is full")))
     });
     assert!(matches!(call.await, Err(NodeError::Unavailable { .. })));
@@ -284,7 +284,7 @@ async fn unavailable_on_the_first_attempt_is_final() {
 #[tokio::test(start_paused = true)]
 async fn a_cluster_without_candidates_is_waited_for() {
     let (calls, env) = calls(&[]);
-    let call = calls.call(GROUP, Duration::from_secs(1), |_| ready(Ok(())));
+    let call = calls.call(GROUP, Monotonic::from_secs(1), |_| ready(Ok(())));
     assert!(matches!(call.await, Err(NodeError::NotLeader { leader: None, .. })));
-    assert!(env.clock.monotonic() > Duration::from_millis(800));
+    assert!(env.clock.monotonic() > Monotonic::from_millis(800));
 }

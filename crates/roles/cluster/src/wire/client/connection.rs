@@ -14,7 +14,7 @@ use crate::wire::rejection::{RejectedField, Rejection};
 use crate::wire::secret::Nonce;
 use crate::wire::watched::watched;
 use anabranch_runtime::response_cost;
-use anabranch_types::{Incarnation, NodeId};
+use anabranch_types::{Incarnation, Monotonic, NodeId};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http::uri::Authority;
@@ -27,7 +27,6 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
-use std::time::Duration;
 use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
@@ -59,7 +58,7 @@ struct Session {
     is_outdated: AtomicBool,
     received: Arc<AtomicU64>,
     puts: PutStream,
-    link_failed_at: Mutex<Option<Duration>>,
+    link_failed_at: Mutex<Option<Monotonic>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -264,8 +263,8 @@ impl Connection {
         &self.greeted.route
     }
 
-    /// The monotonic time at which a link to this connection's listener last failed to open.
-    pub fn link_failed_at(&self) -> &Mutex<Option<Duration>> {
+    /// When a link to this connection's listener last failed to open.
+    pub fn link_failed_at(&self) -> &Mutex<Option<Monotonic>> {
         &self.greeted.link_failed_at
     }
 

@@ -5,11 +5,10 @@ use super::connection::Connection;
 use super::dial::dial;
 use crate::wire::sources::{Source, SourceAddresses};
 use anabranch_runtime::{Backoff, OnFailure};
-use anabranch_types::NodeId;
+use anabranch_types::{Monotonic, NodeId};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 use tokio::sync::watch;
 
 /// No connection is available, so nothing was sent.
@@ -39,11 +38,11 @@ enum State {
         attempt: u64,
         connection: Connection,
     },
-    /// Backing off until the monotonic time `until`, unless the address changes or the node connects to this one.
+    /// Backing off until the time `until`, unless the address changes or the node connects to this one.
     Waiting {
         attempt: u64,
         address: String,
-        until: Duration,
+        until: Monotonic,
         reason: String,
         /// The node's latest connection to this one when the attempt began.
         source: Option<Source>,
@@ -68,7 +67,7 @@ impl State {
         }
     }
 
-    fn step(&self, address: &str, sources: &SourceAddresses, now: Duration) -> Step {
+    fn step(&self, address: &str, sources: &SourceAddresses, now: Monotonic) -> Step {
         match self {
             State::Ready { connection, .. } if connection.leads_to(address) => Step::Use(connection.clone()),
             State::Connecting { address: connecting, .. } if connecting == address => Step::Wait,

@@ -17,7 +17,7 @@ use anabranch_proto::peer::v1::storage_puts_client::StoragePutsClient;
 use anabranch_proto::peer::v1::{ForwardedPut, ForwardedPutReply, PutReply as ReplyMessage};
 use anabranch_runtime::{Clock, OnFailure};
 use anabranch_telemetry::is_in_trace;
-use anabranch_types::GroupId;
+use anabranch_types::{GroupId, Monotonic};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
@@ -46,8 +46,8 @@ pub(super) struct PutStream(Mutex<State>);
 struct State {
     /// Set once a stream is open. It is closed when that stream has ended.
     queue: Option<mpsc::Sender<Queued>>,
-    /// The monotonic time of the next attempt to open a stream.
-    opens_at: Duration,
+    /// The time of the next attempt to open a stream.
+    opens_at: Monotonic,
 }
 
 struct Queued {
@@ -55,8 +55,7 @@ struct Queued {
     request: Weak<PutRequest>,
     attempt: Attempt,
     is_packed: bool,
-    /// Monotonic time.
-    deadline: Duration,
+    deadline: Monotonic,
     reply: oneshot::Sender<ReplyMessage>,
 }
 
@@ -113,7 +112,7 @@ pub(super) fn encoded_bytes_max(request: &PutRequest) -> usize {
 }
 
 /// Queues `put` if the stream is open and has space. Starts to open a missing stream.
-fn enqueue(lane: &Lane, put: Queued, now: Duration) -> Option<()> {
+fn enqueue(lane: &Lane, put: Queued, now: Monotonic) -> Option<()> {
     let connection = lane.connected()?;
     let mut state = connection.puts().0.lock();
     if let Some(queue) = state.queue.as_ref().filter(|queue| !queue.is_closed()) {

@@ -8,6 +8,7 @@ use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupStart, StreamSelector}
 use anabranch_catalog::{Shard, ShardFilter, StreamMap};
 use anabranch_table::kcl::{self, Lease};
 use anabranch_table::{Command, TableError, Write, WriteAction};
+use anabranch_types::Monotonic;
 use futures::{StreamExt, TryStreamExt};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -73,7 +74,7 @@ impl Caller<'_> {
     }
 
     /// Watches the leases of all streams, because a worker can take a lease of any of them.
-    async fn check_stopped(&self, table: &str, old: &LeasesByKey, until: Duration) -> Result<(), ApiError> {
+    async fn check_stopped(&self, table: &str, old: &LeasesByKey, until: Monotonic) -> Result<(), ApiError> {
         loop {
             let left = self.gateway.time_left(until);
             let leases = read_leases(self.gateway, self.context, table).await?;

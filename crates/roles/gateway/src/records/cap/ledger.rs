@@ -1,5 +1,6 @@
 //! Decides when a gateway must measure a capped stream again.
 
+use anabranch_types::Monotonic;
 use std::time::Duration;
 
 /// An allowance is one part in this many of the cap, within the next two bounds.
@@ -28,8 +29,8 @@ pub(super) struct Measurement {
     pub accuracy: Accuracy,
     /// [`Ledger::sent_bytes`] when it began.
     pub sent_before: u64,
-    /// The monotonic time of its end.
-    pub at: Duration,
+    /// The time of its end.
+    pub at: Monotonic,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -54,7 +55,7 @@ fn allowance(cap: u64) -> u64 {
 }
 
 impl Ledger {
-    pub fn need(&self, cap: u64, now: Duration) -> Need {
+    pub fn need(&self, cap: u64, now: Monotonic) -> Need {
         let Some(last) = self.last else { return Need::Measurement };
         let age = now.saturating_sub(last.at);
         if last.bytes >= cap {
@@ -85,7 +86,7 @@ impl Ledger {
         self.last.map_or(0, |last| last.bytes)
     }
 
-    pub fn recent_bytes(&self, now: Duration) -> Option<u64> {
+    pub fn recent_bytes(&self, now: Monotonic) -> Option<u64> {
         self.last.filter(|last| now.saturating_sub(last.at) < METRIC_LIFE).map(|last| last.bytes)
     }
 }
@@ -100,7 +101,7 @@ mod tests {
 
     /// The worst case: no time passes, and no early refresh finishes.
     fn put(ledger: &mut Ledger, cap: u64, measured: u64, accuracy: Accuracy, bytes: u64) -> bool {
-        let at = Duration::ZERO;
+        let at = Monotonic::ZERO;
         if ledger.need(cap, at) == Need::Measurement {
             ledger.record(Measurement { bytes: measured, accuracy, sent_before: ledger.sent_bytes, at });
         }
@@ -138,6 +139,6 @@ mod tests {
         let mut ledger = Ledger::default();
         let admitted = (0..100).filter(|_| put(&mut ledger, 10 << 20, 0, Accuracy::Incomplete, 1 << 20)).count();
         assert_eq!(admitted, 10);
-        assert_eq!(ledger.need(10 << 20, RECHECK_INTERVAL), Need::Measurement);
+        assert_eq!(ledger.need(10 << 20, Monotonic::ZERO + RECHECK_INTERVAL), Need::Measurement);
     }
 }

@@ -5,7 +5,7 @@
 
 use anabranch_catalog::{Group, ReplicaFault};
 use anabranch_cluster::{GroupReport, NodeVitals};
-use anabranch_types::{NodeId, ReplicaId, is_majority};
+use anabranch_types::{Monotonic, NodeId, ReplicaId, is_majority};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -19,14 +19,14 @@ pub(crate) struct StuckDisks {
     /// The nodes that responded to the last poll and accepted writes.
     writable: BTreeSet<NodeId>,
     /// When each node last rejected writes. The entry is removed after [`COOLDOWN`].
-    stuck: BTreeMap<NodeId, Duration>,
+    stuck: BTreeMap<NodeId, Monotonic>,
     /// The nodes whose last vitals showed a slow disk.
     slow: BTreeSet<NodeId>,
 }
 
 impl StuckDisks {
-    /// Records the reports at monotonic time `now`, and logs each change.
-    pub fn observe(&mut self, reports: &BTreeMap<NodeId, Vec<GroupReport>>, now: Duration) {
+    /// Records the reports at `now`, and logs each change.
+    pub fn observe(&mut self, reports: &BTreeMap<NodeId, Vec<GroupReport>>, now: Monotonic) {
         self.writable.clear();
         for (node, replicas) in reports {
             if !replicas.iter().any(|replica| replica.refuses_writes) {

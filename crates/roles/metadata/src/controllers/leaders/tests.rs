@@ -6,7 +6,7 @@ use anabranch_catalog::{
 };
 use anabranch_cluster::GroupReport;
 use anabranch_consensus::{Progress, Role};
-use anabranch_types::{ClusterId, Incarnation, Timestamp};
+use anabranch_types::{ClusterId, Incarnation, Monotonic, Timestamp};
 
 /// Replica 1 leads the catalog and replica 4 has no vote. Each replica is on the node with its number.
 fn status(lags: &[(u64, u64)]) -> GroupStatus {
@@ -92,7 +92,7 @@ fn observe(disks: &mut StuckDisks, states: [Disk; 3], now_s: u64) {
         Disk::Full => Some((node, vec![report(true)])),
         Disk::Silent => None,
     });
-    disks.observe(&reports.collect(), Duration::from_secs(now_s));
+    disks.observe(&reports.collect(), Monotonic::from_secs(now_s));
 }
 
 /// The disk faults of a group on nodes 1 to 3 that `leader` leads.
@@ -237,7 +237,7 @@ fn fitness_with(symptoms: &[Symptom]) -> (bool, [Option<ReplicaFault>; 2]) {
     let mut vitals = anabranch_cluster::NodeVitals::default();
     vitals.condition.is_disk_slow = has(Symptom::Slow);
     let mut disks = StuckDisks::default();
-    disks.observe(&reports, Duration::ZERO);
+    disks.observe(&reports, Monotonic::ZERO);
     disks.observe_speeds(&[(node, vitals)].into());
 
     let evidence = Evidence {

@@ -3,7 +3,7 @@
 //! Only a leader uploads and releases records, and reads them from the tier.
 
 use anabranch_cluster::{NodeVitals, TierAccess};
-use anabranch_types::NodeId;
+use anabranch_types::{Monotonic, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(crate) struct FailingTiers {
-    /// The monotonic time since which each node has failed while another has not.
-    since: BTreeMap<NodeId, Duration>,
+    /// The time since which each node has failed while another has not.
+    since: BTreeMap<NodeId, Monotonic>,
     /// The nodes that have failed for [`PATIENCE`]. They stay here until they report full access, also across a restart.
     pub unfit: BTreeSet<NodeId>,
 }
 
 impl FailingTiers {
-    /// Records the `vitals` of the nodes that respond at monotonic time `now`, and logs each change.
-    pub fn observe(&mut self, vitals: &BTreeMap<NodeId, NodeVitals>, now: Duration) {
+    /// Records the `vitals` of the nodes that respond at `now`, and logs each change.
+    pub fn observe(&mut self, vitals: &BTreeMap<NodeId, NodeVitals>, now: Monotonic) {
         let is_store_up = vitals.values().any(|vitals| vitals.condition.tier_access == Some(TierAccess::Full));
         if !is_store_up {
             self.since.clear();
@@ -57,7 +57,7 @@ mod tests {
             vitals.condition.tier_access = Some(*access);
             vitals
         });
-        tiers.observe(&(1..).map(NodeId).zip(vitals).collect(), Duration::from_secs(now_s));
+        tiers.observe(&(1..).map(NodeId).zip(vitals).collect(), Monotonic::from_secs(now_s));
         tiers.unfit.iter().map(|node| node.0).collect()
     }
 

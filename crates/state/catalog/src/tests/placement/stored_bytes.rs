@@ -1,6 +1,7 @@
 //! Plans even out stored bytes and respect disks, and converge although every measurement is noisy.
 
 use super::*;
+use anabranch_types::Monotonic;
 
 const GIB: u64 = 1 << 30;
 
@@ -45,7 +46,7 @@ impl Cluster {
         self.added = 0;
         for round in 0..120 {
             self.one_in(2);
-            let time = PlanTime { monotonic: Duration::from_secs(300 * round), wall: START };
+            let time = PlanTime { monotonic: Monotonic::from_secs(300 * round), wall: START };
             let steps =
                 balancer.plan(&self.map(), &BTreeMap::new(), &self.measured(), &Diagnosis::default(), &leaders, time);
             steps.into_iter().for_each(|step| self.propose(step));

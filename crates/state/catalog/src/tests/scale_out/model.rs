@@ -2,6 +2,7 @@
 
 use crate::tests::world::*;
 use crate::*;
+use anabranch_types::Monotonic;
 use anabranch_types::*;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +28,7 @@ pub struct Model {
     index: u64,
     zones: u64,
     chance: u64,
-    now: Duration,
+    now: Monotonic,
     balancer: Balancer,
     leader_balancer: LeaderBalancer,
     leaders: BTreeMap<GroupId, NodeId>,
@@ -53,7 +54,7 @@ impl Model {
             index: 0,
             zones,
             chance: seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1,
-            now: Duration::ZERO,
+            now: Monotonic::ZERO,
             balancer: Balancer::new(options),
             leader_balancer: LeaderBalancer::new(&options.thresholds),
             leaders: BTreeMap::new(),
@@ -173,7 +174,7 @@ impl Model {
     }
 
     fn wall(&self) -> Timestamp {
-        Timestamp::from_millis(START.as_millis() + self.now.as_secs() * 1_000)
+        Timestamp::from_millis(START.as_millis() + self.now.since_start().as_secs() * 1_000)
     }
 
     fn tick(&mut self) {

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::{LoadMeter, ShardBudget, ShardLimits};
+use anabranch_types::Monotonic;
 
 /// The number of keys. The nth has 1/n of the first key's load.
 const KEYS: usize = 1_000;
@@ -15,13 +16,13 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 struct Shard {
     id: ShardId,
     range: HashKeyRange,
-    opened: Duration,
+    opened: Monotonic,
     budget: ShardBudget,
     meter: LoadMeter,
 }
 
 impl Shard {
-    fn open(id: u32, range: HashKeyRange, now: Duration) -> Self {
+    fn open(id: u32, range: HashKeyRange, now: Monotonic) -> Self {
         let (budget, meter) =
             (ShardBudget::new(&ShardLimits::default(), now), LoadMeter::new(id.into(), ShardLimits::default(), now));
         Shard { id: ShardId(id), range, opened: now, budget, meter }
@@ -53,11 +54,11 @@ fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
     let all: f64 = (1..=KEYS).map(|nth| 1.0 / nth as f64).sum();
     let mut due = vec![0.0f64; KEYS];
     let tiles = HashKeyRange::tiles(NonZeroU32::new(4).expect("4 > 0"));
-    let mut shards: Vec<Shard> = (0..).zip(tiles).map(|(id, range)| Shard::open(id, range, Duration::ZERO)).collect();
-    let (mut next, mut now, mut last_throttled) = (4, Duration::ZERO, Duration::ZERO);
+    let mut shards: Vec<Shard> = (0..).zip(tiles).map(|(id, range)| Shard::open(id, range, Monotonic::ZERO)).collect();
+    let (mut next, mut now, mut last_throttled) = (4, Monotonic::ZERO, Monotonic::ZERO);
     let mut growth = Growth { seconds: 0, rounds: 0, shards: 4, throttled: 0, throttled_by_second: Vec::new() };
     while now - last_throttled < CALM {
-        assert!(now < TIMEOUT, "throttling never ends: {growth:?}");
+        assert!(now.since_start() < TIMEOUT, "throttling never ends: {growth:?}");
         for (nth, due) in due.iter_mut().enumerate() {
             *due += RECORDS_PER_SECOND / all / (nth + 1) as f64 * TICK.as_secs_f64();
             let key = hash_of(nth);
@@ -68,7 +69,7 @@ fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
                 if throttled {
                     growth.throttled += 1;
                     last_throttled = now;
-                    growth.seconds = now.as_secs();
+                    growth.seconds = now.since_start().as_secs();
                     growth.throttled_by_second.resize(growth.seconds as usize + 1, 0);
                     growth.throttled_by_second[growth.seconds as usize] += 1;
                 }
@@ -76,7 +77,7 @@ fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
             *due = due.fract();
         }
         now += TICK;
-        if now.subsec_millis() == 0 {
+        if now.since_start().subsec_millis() == 0 {
             let open: Vec<OpenShard> = shards.iter_mut().map(|shard| seen(shard, now)).collect();
             let steps = plan(&open, BOUNDS).steps;
             growth.rounds += u32::from(!steps.is_empty());
@@ -100,7 +101,7 @@ fn grow(choose: fn(HashKeyRange, HashKey) -> HashKey) -> Growth {
     growth
 }
 
-fn seen(shard: &mut Shard, now: Duration) -> OpenShard {
+fn seen(shard: &mut Shard, now: Monotonic) -> OpenShard {
     let (id, range, open_for) = (shard.id, shard.range, now - shard.opened);
     OpenShard { id, range, open_for, limits: ShardLimits::default(), load: Some(shard.meter.load(now)) }
 }
