@@ -1,5 +1,6 @@
 //! Exports a shard's chunks for a backup, and imports them for a restore. Neither counts against the shard's limits.
 
+pub(crate) mod any_copy;
 pub(crate) mod contents;
 mod export;
 
@@ -59,14 +60,16 @@ pub(crate) async fn serve(host: &HostedGroup, message: &Bytes) -> Result<Bytes, 
         BackupCall::ExportTier(stream, shard) => {
             host.read_barrier().await?;
             let key = ShardKey { stream, shard };
-            crate::tier::extension::before_read(host, key, Counter::ZERO).await?;
+            crate::tier::extension::before_read(host.for_tier(), key, Counter::ZERO).await?;
             let reply = references::export(&host.shared().state.read(), key);
             host.unless_moved(key, reply.ok_or(NodeError::NoSuchShard { group: host.id() }))
         }
-        BackupCall::CheckTier(shard) => references::check(host, shard, &payload).await,
-        BackupCall::ImportTier(stream, shard) => references::import(host, ShardKey { stream, shard }, &payload).await,
-        BackupCall::ReadTier(shard, read) => references::read(host, shard, read, &payload).await,
-        BackupCall::AdoptTier => references::adopt(host).await,
+        BackupCall::CheckTier(shard) => references::check(host.for_tier(), shard, &payload).await,
+        BackupCall::ImportTier(stream, shard) => {
+            references::import(host.for_tier(), ShardKey { stream, shard }, &payload).await
+        }
+        BackupCall::ReadTier(shard, read) => references::read(host.for_tier(), shard, read, &payload).await,
+        BackupCall::AdoptTier => references::adopt(host.for_tier()).await,
     }
 }
 
@@ -76,18 +79,14 @@ async fn export_released(
     key: ShardKey,
     from: Counter,
 ) -> Result<Option<(ReadablePage, Vec<u8>)>, NodeError> {
-    crate::tier::extension::before_read(replica, key, from).await?;
+    crate::tier::extension::before_read(replica.for_tier(), key, from).await?;
     let shared = replica.shared();
     let Some(lookup) = Lookup::released(&shared, key, from, Timestamp::EPOCH) else { return Ok(None) };
-    lookup.export(replica, shared.published()).await.map(Some)
+    lookup.export(replica.for_tier(), shared.published()).await.map(Some)
 }
 
 /// A page of this replica's own chunks, and their list.
-pub(crate) async fn export_local(
-    replica: &LocalReplica,
-    key: ShardKey,
-    from: Counter,
-) -> Result<(ChunkPage, Bytes), NodeError> {
+async fn export_local(replica: &LocalReplica, key: ShardKey, from: Counter) -> Result<(ChunkPage, Bytes), NodeError> {
     unpack(&Export::run(replica, (key.stream, key.shard, from), Export::copied).await?)
 }
 

@@ -102,7 +102,7 @@ impl HostedGroup {
 
         let host = HostedGroup::new(LocalReplica::new(group, current, tip_from, writable, router, env, options));
         host.init().await?;
-        suspect_restore(&host);
+        suspect_restore(host.for_tier());
         Ok(host)
     }
 

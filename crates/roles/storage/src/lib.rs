@@ -4,8 +4,8 @@
 //! catalog does).
 //!
 //! Start with [`Storage`], which dispatches each call to a [`HostedGroup`]. `put.rs` and `read.rs` hold the two main
-//! paths. [`Hosting`] starts and deletes replicas as the catalog changes. The tier and the queues get only a group's
-//! [`LocalReplica`].
+//! paths. [`Hosting`] starts and deletes replicas as the catalog changes. The tier and the queues use a group through
+//! `tier/replica.rs` and `queues/replica.rs`.
 
 mod backup;
 mod codec;

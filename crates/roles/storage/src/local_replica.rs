@@ -1,4 +1,4 @@
-//! The base of a hosted group, and the only part of it that the tier and the queues can use.
+//! The base of a hosted group. The tier and the queues each get a narrower interface to it.
 //!
 //! It proposes entries, passes barriers and reads the applied state. The state of puts, limits, splits, erasure and
 //! coordination is out of its reach.

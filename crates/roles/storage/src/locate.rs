@@ -30,7 +30,7 @@ pub(crate) async fn locate_within(
         let ReadStart::AtTimestamp(at) = start else { return Ok(local) };
         match Lookup::released(&replica.shared(), shard, Counter::ZERO, at) {
             // A result at the cut of a trim is lower, and lets the reader see that gap.
-            Some(lookup) if !is_cut(replica, shard, local) => lookup.counter(replica, fetch_wait).await,
+            Some(lookup) if !is_cut(replica, shard, local) => lookup.counter(replica.for_tier(), fetch_wait).await,
             Some(_) | None => Ok(local),
         }
     };
@@ -46,7 +46,7 @@ async fn find(replica: &LocalReplica, shard: ShardKey, start: ReadStart) -> Resu
     // LATEST must lie after everything acknowledged before this call.
     replica.read_barrier().await?;
     let from = if matches!(start, ReadStart::Latest) { Counter::END } else { Counter::ZERO };
-    crate::tier::extension::before_read(replica, shard, from).await?;
+    crate::tier::extension::before_read(replica.for_tier(), shard, from).await?;
     let shared = replica.shared();
     let published = shared.published();
     let (no, search) = {

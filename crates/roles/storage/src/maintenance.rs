@@ -188,11 +188,11 @@ async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timest
     if !is_due(now) {
         return;
     }
-    let undelivered = Undelivered::count(host, |stream| stream.visible_from(now), COUNT_TIME).await;
+    let undelivered = Undelivered::count(host.for_queues(), |stream| stream.visible_from(now), COUNT_TIME).await;
     let newest = host.shared().state.read().buckets().map(|bucket| bucket.last_arrival).max().unwrap_or_default();
     let tick = Tick { now };
     let command = if is_misdated(host, newest, own) { tick.encode_despite_future() } else { tick.encode() };
-    match host.propose(command).await.inspect(|_| undelivered.report(host)) {
+    match host.propose(command).await.inspect(|_| undelivered.report(host.for_queues())) {
         Ok(Outcome::Ticked { dropped_buckets, .. }) if dropped_buckets > 0 => {
             tracing::info!(group = %host.id(), dropped_buckets, "expired buckets dropped");
         }

@@ -43,7 +43,7 @@ pub(crate) async fn put(
     request: Arc<PutRequest>,
     attempt: Attempt,
 ) -> Result<PutReply, NodeError> {
-    crate::tier::extension::before_put(host, &request).await?;
+    crate::tier::extension::before_put(host.for_tier(), &request).await?;
 
     let is_lookup = request.is_lookup();
     let results = if is_lookup {

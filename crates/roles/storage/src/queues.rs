@@ -8,6 +8,7 @@ pub(crate) mod expiry;
 pub(crate) mod memory;
 mod read_ahead;
 mod reader;
+mod replica;
 mod round;
 mod state;
 mod unreadable;
@@ -25,6 +26,7 @@ use backlog::Backlog;
 use bytes::Bytes;
 use dispatcher::Dispatcher;
 use parking_lot::Mutex;
+use replica::QueueReplica;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
@@ -47,6 +49,10 @@ impl LedQueues {
     pub fn new(replica: Arc<LocalReplica>) -> Self {
         LedQueues { replica, dispatchers: Mutex::default(), backlogs: Mutex::default(), turns: Mutex::default() }
     }
+
+    fn replica(&self) -> QueueReplica<'_> {
+        self.replica.for_queues()
+    }
 }
 
 /// A queue in this node's view of the catalog.
@@ -58,7 +64,7 @@ struct Definition {
 
 impl Definition {
     /// The error makes the caller retry, because the view may be behind.
-    fn find(replica: &LocalReplica, key: QueueKey) -> Result<Self, NodeError> {
+    fn find(replica: QueueReplica<'_>, key: QueueKey) -> Result<Self, NodeError> {
         let found = replica.view().and_then(|view| {
             let view = view.load();
             let stream = Arc::clone(view.map.stream(key.stream)?);
@@ -69,7 +75,7 @@ impl Definition {
     }
 
     /// The queue's shards in this group, each with the counter of its next new record.
-    fn cursors(&self, replica: &LocalReplica, queue: &Queue) -> Vec<(ShardId, Counter)> {
+    fn cursors(&self, replica: QueueReplica<'_>, queue: &Queue) -> Vec<(ShardId, Counter)> {
         let own = self.stream.shards().iter().filter(|shard| shard.group == replica.id());
         #[cfg(feature = "planted-bugs")]
         let own = own.filter(|shard| {
@@ -83,7 +89,7 @@ impl Definition {
 
 /// Serves an encoded [`Call`].
 pub(crate) async fn serve(led: &Arc<LedQueues>, message: &[u8]) -> Result<Bytes, NodeError> {
-    let replica = &led.replica;
+    let replica = led.replica();
     replica.check_leader()?;
     let (key, call): (QueueKey, Call) = decode(message).map_err(malformed)?;
     if let Call::Settle(settlements) = &call {
@@ -101,8 +107,7 @@ pub(crate) async fn serve(led: &Arc<LedQueues>, message: &[u8]) -> Result<Bytes,
         }
         Call::Import(version, shard, progress) => {
             replica.check_writable()?;
-            let entry = Entry::Import(version, shard, progress).encode(key);
-            replica.propose_unreserved(entry).await?;
+            replica.propose(key, Entry::Import(version, shard, progress)).await?;
             check_not_moved(replica, key, [shard])?;
             encode(&())
         }
@@ -111,11 +116,11 @@ pub(crate) async fn serve(led: &Arc<LedQueues>, message: &[u8]) -> Result<Bytes,
 }
 
 async fn dispatch(led: &Arc<LedQueues>, key: QueueKey, call: Call) -> Result<Bytes, NodeError> {
-    led.replica.check_writable()?;
+    led.replica().check_writable()?;
     let (reply, result) = oneshot::channel();
     // A failed send drops `reply`, as a dispatcher does when it ends.
     drop(dispatcher_of(led, key).send((call, reply)).await);
-    result.await.unwrap_or_else(|_| Err(retry(&led.replica)))
+    result.await.unwrap_or_else(|_| Err(retry(led.replica())))
 }
 
 /// Starts the queue's task, unless it is running. The task of a deleted queue drops its state.
@@ -127,19 +132,19 @@ fn dispatcher_of(led: &Arc<LedQueues>, key: QueueKey) -> mpsc::Sender<(Call, Rep
     let (sender, mut calls) = mpsc::channel(CALLS_MAX);
     let own = Arc::clone(led);
     dispatchers.insert(key, sender.clone());
-    led.replica.env().tasks.spawn_until_stopped("queue", OnFailure::ShutDown, async move {
+    led.replica().env().tasks.spawn_until_stopped("queue", OnFailure::ShutDown, async move {
         if let Err(error) = run(&own, key, &mut calls).await {
-            tracing::debug!(group = %own.replica.id(), queue = %AttachmentId(key.id), %error, "queue dispatcher ended");
+            tracing::debug!(group = %own.replica().id(), queue = %AttachmentId(key.id), %error, "queue dispatcher ended");
         }
     });
     sender
 }
 
 async fn run(led: &LedQueues, key: QueueKey, calls: &mut mpsc::Receiver<(Call, Reply)>) -> Result<(), NodeError> {
-    let replica = &led.replica;
+    let replica = led.replica();
     let view = replica.view().ok_or_else(|| retry(replica))?;
     if with_queue(replica, key, |queue| is_deleted(&view.load().map, key, queue)) {
-        return replica.when_thawed(|| replica.group().propose_freeing(Entry::Drop.encode(key))).await.map(drop);
+        return replica.propose(key, Entry::Drop).await.map(drop);
     }
     Dispatcher::start(led, key).await?.run(calls, view).await
 }
@@ -147,7 +152,7 @@ async fn run(led: &LedQueues, key: QueueKey, calls: &mut mpsc::Receiver<(Call, R
 /// Starts the tasks of the queues that have work without any call, and forgets those that have ended. Call it
 /// periodically.
 pub(crate) fn maintain(led: &Arc<LedQueues>) {
-    let replica = &led.replica;
+    let replica = led.replica();
     let is_leader = replica.is_leader();
     replica.options().queues.report(replica.id(), replica.shared().queues.read().pending_count());
     led.dispatchers.lock().retain(|_, sender| !sender.is_closed());
@@ -175,16 +180,16 @@ fn not_before(queue: &Attachment) -> Timestamp {
     settings.map(|settings| settings.start).filter(|start| *start > queue.created).unwrap_or(Timestamp::EPOCH)
 }
 
-fn record_metric(replica: &LocalReplica, queue: &Attachment, metric: KinesisMetric, value: f64) {
+fn record_metric(replica: QueueReplica<'_>, queue: &Attachment, metric: KinesisMetric, value: f64) {
     replica.options().metrics.record_queue(queue.id, &queue.name, [(metric, value)], Minute::of(replica.env().now()));
 }
 
-fn with_queue<T>(replica: &LocalReplica, key: QueueKey, read: impl FnOnce(&Queue) -> T) -> T {
+fn with_queue<T>(replica: QueueReplica<'_>, key: QueueKey, read: impl FnOnce(&Queue) -> T) -> T {
     read(replica.shared().queues.read().get(key))
 }
 
 fn check_not_moved(
-    replica: &LocalReplica,
+    replica: QueueReplica<'_>,
     key: QueueKey,
     shards: impl IntoIterator<Item = ShardId>,
 ) -> Result<(), NodeError> {
@@ -194,7 +199,7 @@ fn check_not_moved(
     if has_moved { Err(NodeError::Moved { group: replica.id() }) } else { Ok(()) }
 }
 
-fn retry(replica: &LocalReplica) -> NodeError {
+fn retry(replica: QueueReplica<'_>) -> NodeError {
     NodeError::NotLeader { group: replica.id(), leader: None }
 }
 

@@ -76,7 +76,7 @@ impl ClientRead {
         if !skips_barrier {
             barrier::pass(host, &request).await?;
         }
-        crate::tier::extension::before_read(host, request.shard, request.from).await?;
+        crate::tier::extension::before_read(host.for_tier(), request.shard, request.from).await?;
 
         let shared = host.shared();
         let no = shard_no(host, &shared, &request)?;

@@ -18,10 +18,10 @@ pub(crate) async fn set_retention(replica: &LocalReplica, new: NewRetention) -> 
     let hidden_before = replica.shared().state.read().trim_clock().minus(retention);
     let is_changed = |own: &Stream| own.uid == stream && own.retention_change < change.0;
     let horizon = |own: &Stream| if is_changed(own) { hidden_before } else { Timestamp::EPOCH };
-    let undelivered = Undelivered::count(replica, horizon, COUNT_TIME).await;
+    let undelivered = Undelivered::count(replica.for_queues(), horizon, COUNT_TIME).await;
     match replica.propose(SetRetention { stream, retention, change: change.0 }.encode()).await? {
         Outcome::RetentionSet { .. } | Outcome::Rejected(Rejection::NotFound) => {
-            undelivered.report(replica);
+            undelivered.report(replica.for_queues());
             Ok(())
         }
         other => Err(NodeError::unavailable(format!("failed to set retention: {other:?}"))),

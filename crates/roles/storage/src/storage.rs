@@ -351,7 +351,7 @@ impl StorageNode for Storage {
     }
 
     fn tier(&self, group: GroupId, call: TierCall) -> BoxFuture<'_, Result<TierReply, NodeError>> {
-        Box::pin(async move { crate::tier::serve(&*self.host_of(group)?, call).await })
+        Box::pin(async move { crate::tier::serve(self.host_of(group)?.for_tier(), call).await })
     }
 
     fn query_metrics(&self, query: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {

@@ -19,6 +19,7 @@ pub(crate) mod references;
 mod release;
 mod removal;
 mod repair;
+mod replica;
 mod status;
 mod survey;
 mod sweep;
@@ -28,15 +29,15 @@ mod verify;
 pub(crate) use cache::{FetchedPage, Need};
 pub(crate) use lookup::Lookup;
 pub use objects::TierObjects;
+pub(crate) use replica::TierReplica;
 pub(crate) use verify::serve;
 
 use crate::hosting::Hosting;
 use crate::local_replica::LocalReplica;
 use adoption::Adoptions;
 use anabranch_catalog::{ShardMap, StreamMap, StreamStatus};
-use anabranch_cluster::{MetadataNode, NodeError, NodeVitals, TierAccess, ViewWatch};
+use anabranch_cluster::{MetadataNode, NodeVitals, TierAccess, ViewWatch};
 use anabranch_runtime::{Env, MemoryBudget, OnFailure};
-use anabranch_shard::{Outcome, TierStep};
 use anabranch_types::{NodeId, StreamUid};
 use cache::Cache;
 use status::Status;
@@ -163,8 +164,9 @@ pub(crate) fn start(hosting: &Hosting) {
 
 /// Works whenever this replica leads, until it stops.
 pub(crate) async fn run(replica: Arc<LocalReplica>) {
-    let Some((tier, view)) = replica.options().tier.as_deref().zip(replica.view()) else { return };
-    let leader = Leader { replica: &replica, tier, view };
+    let replica = replica.for_tier();
+    let Some((tier, view)) = replica.tier().zip(replica.view()) else { return };
+    let leader = Leader { replica, tier, view };
     let work =
         futures::future::join4(upload::run(leader), release::run(leader), removal::run(leader), extension::run(leader));
     replica.env().tasks.until_stopped(work).await;
@@ -175,7 +177,7 @@ pub(crate) async fn run(replica: Arc<LocalReplica>) {
 /// What the tasks of a group share.
 #[derive(Clone, Copy)]
 struct Leader<'a> {
-    replica: &'a LocalReplica,
+    replica: TierReplica<'a>,
     tier: &'a Tier,
     view: &'a ViewWatch,
 }
@@ -183,17 +185,6 @@ struct Leader<'a> {
 impl Leader<'_> {
     fn may_use_store(self) -> bool {
         self.replica.is_leader() && self.tier.status.may_write()
-    }
-}
-
-/// Also works on a full disk, where a release is the way to free space.
-async fn propose(replica: &LocalReplica, steps: Vec<TierStep>) -> Result<(), NodeError> {
-    if steps.is_empty() {
-        return Ok(());
-    }
-    match replica.propose(anabranch_shard::Tier { steps }.encode()).await? {
-        Outcome::Tiered => Ok(()),
-        other => Err(NodeError::unavailable(format!("group {} cannot tier yet: {other:?}", replica.id()))),
     }
 }
 

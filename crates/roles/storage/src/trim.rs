@@ -40,7 +40,7 @@ async fn find_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result
     // This follows the local search, which takes a bucket for empty if it is released meanwhile.
     let released = shard_of(host, key)?.released();
     if let Some(lookup) = Lookup::released(&host.shared(), key, below, Timestamp::EPOCH) {
-        return lookup.record_below(host, below, FETCH_WAIT).await;
+        return lookup.record_below(host.for_tier(), below, FETCH_WAIT).await;
     }
     let candidates = local.into_iter().chain(released).filter(|last| last.counter < below);
     Ok(candidates.max_by_key(|last| last.counter))
@@ -48,7 +48,7 @@ async fn find_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result
 
 async fn find_local_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result<Option<RecordMark>, NodeError> {
     host.read_barrier().await?;
-    crate::tier::extension::before_read(host, key, Counter::ZERO).await?;
+    crate::tier::extension::before_read(host.for_tier(), key, Counter::ZERO).await?;
     let shared = host.shared();
     if shared.state.read().unindexed_buckets().next().is_some() {
         return Err(NodeError::unavailable(format!("group {} is still indexing its records", host.id())));
@@ -139,9 +139,9 @@ pub(crate) async fn catch_up(host: &HostedGroup) -> Result<(), NodeError> {
         Ok(cuts.collect())
     };
     let trim = Trim { number: view.map.erasure().last_trim, cuts: host.read_store(&shared, measure).await? };
-    let undelivered = Undelivered::count_trimmed(host, new_cut, COUNT_TIME).await;
+    let undelivered = Undelivered::count_trimmed(host.for_queues(), new_cut, COUNT_TIME).await;
     host.propose(trim.encode()).await?;
-    undelivered.report(host);
+    undelivered.report(host.for_queues());
     Ok(())
 }
 

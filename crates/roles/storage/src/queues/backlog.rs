@@ -1,8 +1,7 @@
 //! Counts a queue's records. Counters have gaps, so those that were never delivered must be read to be counted.
 
 use super::reader::{SCAN_RECORDS_MAX, kept_from, scan_since, visible_from};
-use super::{Definition, LedQueues, check_not_moved, not_before, record_metric, with_queue};
-use crate::local_replica::LocalReplica;
+use super::{Definition, LedQueues, QueueReplica, check_not_moved, not_before, record_metric, with_queue};
 use crate::tier::Lookup;
 use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_metric_store::KinesisMetric;
@@ -32,7 +31,7 @@ struct Span {
 }
 
 pub(super) async fn count(led: &LedQueues, key: QueueKey) -> Result<Counts, NodeError> {
-    let replica = &led.replica;
+    let replica = led.replica();
     let definition = Definition::find(replica, key)?;
     replica.read_barrier().await?;
     let until = replica.monotonic() + SCAN_TIME;
@@ -52,7 +51,7 @@ pub(super) async fn count(led: &LedQueues, key: QueueKey) -> Result<Counts, Node
         let shard_key = ShardKey { stream: key.stream, shard };
         // Counting the records in the tier would download them all. A count of 0 would let an autoscaler stop every worker.
         if let Some(lookup) = Lookup::released(&replica.shared(), shard_key, at, not_before(&definition.attachment)) {
-            let arrival = lookup.arrival(replica, until.saturating_sub(replica.monotonic())).await;
+            let arrival = lookup.arrival(replica.for_tier(), until.saturating_sub(replica.monotonic())).await;
             counts.oldest_arrival = Some(counts.oldest_arrival.map_or(arrival, |oldest| oldest.min(arrival)));
             counts.visible += 1;
             counts.has_more_visible = true;
@@ -85,7 +84,7 @@ pub(super) async fn count(led: &LedQueues, key: QueueKey) -> Result<Counts, Node
     Ok(counts)
 }
 
-fn has_records(replica: &LocalReplica, stream: StreamUid, (shard, from): RecordKey) -> bool {
+fn has_records(replica: QueueReplica<'_>, stream: StreamUid, (shard, from): RecordKey) -> bool {
     let newest = replica.shared().state.read().shard(stream, shard).and_then(|shard| shard.newest);
     newest.is_some_and(|newest| newest.last >= from)
 }
@@ -96,7 +95,7 @@ impl Backlog {
         let (shard, from) = start;
         let known = self.0.range(start..=(shard, Counter::END)).next().map_or(Counter::END, |(key, _)| key.1);
         let scanned =
-            scan_since(&led.replica, queue.stream.stream.uid, start, not_before(&queue.attachment), SCAN_RECORDS_MAX);
+            scan_since(led.replica(), queue.stream.stream.uid, start, not_before(&queue.attachment), SCAN_RECORDS_MAX);
         let (records, next) = match scanned.await {
             Ok(reply) => (reply.records.to_vec(), reply.next),
             Err(NodeError::CorruptRecords { next, .. }) => (Vec::new(), next),

@@ -6,8 +6,7 @@
 use super::expiry::Expired;
 use super::reader::{Reader, hidden_pending};
 use super::round::Round;
-use super::{CALLS_MAX, Definition, LedQueues, Reply, malformed, not_before, retry, with_queue};
-use crate::local_replica::LocalReplica;
+use super::{CALLS_MAX, Definition, LedQueues, QueueReplica, Reply, malformed, not_before, retry, with_queue};
 use crate::read::waiters::Signal;
 use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_queue::limits::{DEAD_LETTERS_MAX, ENTRY_RECORDS_MAX, RESERVED_RECORDS, UNACKNOWLEDGED_MAX};
@@ -29,7 +28,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const IDLE: Duration = Duration::from_secs(3);
 
 pub(super) struct Dispatcher<'h> {
-    replica: &'h LocalReplica,
+    replica: QueueReplica<'h>,
     key: QueueKey,
     term: u64,
     definition: Definition,
@@ -51,8 +50,8 @@ pub(super) struct Dispatcher<'h> {
 
 impl<'h> Dispatcher<'h> {
     pub async fn start(led: &'h LedQueues, key: QueueKey) -> Result<Self, NodeError> {
-        let replica = &led.replica;
-        let term = replica.group().term();
+        let replica = led.replica();
+        let term = replica.term();
         let definition = Definition::find(replica, key)?;
         replica.read_barrier().await?;
         let (applied, clock_ms) = with_queue(replica, key, |queue| (queue.applied(), queue.clock_ms()));
@@ -122,7 +121,7 @@ impl<'h> Dispatcher<'h> {
 
     fn refresh(&mut self) -> Result<(), NodeError> {
         self.replica.check_leader()?;
-        if self.replica.group().term() != self.term || self.queue(Queue::applied) != self.applied {
+        if self.replica.term() != self.term || self.queue(Queue::applied) != self.applied {
             return Err(retry(self.replica));
         }
         let earlier = std::mem::replace(&mut self.definition, Definition::find(self.replica, self.key)?);
@@ -221,8 +220,7 @@ impl<'h> Dispatcher<'h> {
             dead_letters_max: dead_letters_max.div_ceil(self.groups),
             ..batch
         };
-        let entry = Entry::Batch(self.definition.version, batch).encode(self.key);
-        let proposed = replica.group().propose(entry).await.map_err(|error| replica.propose_failed(error))?;
+        let proposed = replica.propose(self.key, Entry::Batch(self.definition.version, batch)).await?;
         if proposed.outcome == FROZEN_OUTCOME {
             return Err(retry(replica));
         }

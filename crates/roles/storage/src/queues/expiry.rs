@@ -3,8 +3,7 @@
 //! A queue's state lists the delivered ones. The others must be read before the entry that hides them.
 
 use super::reader::{SCAN_RECORDS_MAX, scan};
-use super::{not_before, record_metric, with_queue};
-use crate::local_replica::LocalReplica;
+use super::{QueueReplica, not_before, record_metric, with_queue};
 use crate::tier::FETCH_WAIT;
 use anabranch_catalog::Attachment;
 use anabranch_cluster::NodeError;
@@ -27,7 +26,7 @@ pub(super) struct Expired {
 }
 
 impl Expired {
-    pub fn report(&self, replica: &LocalReplica, queue: &Attachment) {
+    pub fn report(&self, replica: QueueReplica<'_>, queue: &Attachment) {
         let Expired { undelivered, unacknowledged, dead_letters, is_lower_bound } = *self;
         if undelivered + unacknowledged + dead_letters == 0 {
             return;
@@ -58,7 +57,11 @@ pub(crate) struct Undelivered(BTreeMap<AttachmentId, (Arc<Attachment>, Expired)>
 impl Undelivered {
     /// `horizon` returns a stream's oldest visible arrival after the entry. It returns within `time`, because expiry
     /// must free the disk whatever the queues hold.
-    pub async fn count(replica: &LocalReplica, horizon: impl Fn(&Stream) -> Timestamp + Sync, time: Duration) -> Self {
+    pub async fn count(
+        replica: QueueReplica<'_>,
+        horizon: impl Fn(&Stream) -> Timestamp + Sync,
+        time: Duration,
+    ) -> Self {
         let of_shard = |state: &GroupState, shard: &Shard| {
             Some(RecordMark { counter: Counter::END, arrival: horizon(state.stream(shard.stream)?) })
         };
@@ -67,7 +70,7 @@ impl Undelivered {
 
     /// Like [`Self::count`]. `cut` returns the last record that a shard loses.
     pub async fn count_trimmed(
-        replica: &LocalReplica,
+        replica: QueueReplica<'_>,
         cut: impl Fn(&Shard) -> Option<RecordMark> + Sync,
         time: Duration,
     ) -> Self {
@@ -79,7 +82,7 @@ impl Undelivered {
     }
 
     async fn count_before(
-        replica: &LocalReplica,
+        replica: QueueReplica<'_>,
         horizon: impl Fn(&GroupState, &Shard) -> Option<RecordMark> + Sync,
         time: Duration,
     ) -> Self {
@@ -106,7 +109,7 @@ impl Undelivered {
     /// All queues share the scans. From `hurry_at`, it scans only once from each cursor.
     async fn count_shard(
         &mut self,
-        replica: &LocalReplica,
+        replica: QueueReplica<'_>,
         of: &Endangered,
         hurry_at: Monotonic,
     ) -> Result<(), NodeError> {
@@ -138,7 +141,7 @@ impl Undelivered {
     }
 
     /// Call it once the entry is applied.
-    pub fn report(self, replica: &LocalReplica) {
+    pub fn report(self, replica: QueueReplica<'_>) {
         for (queue, expired) in self.0.values() {
             expired.report(replica, queue);
         }
@@ -146,7 +149,10 @@ impl Undelivered {
 }
 
 /// Takes the shards from the group, because the catalog may already have removed a closed one.
-fn endangered(replica: &LocalReplica, horizon: &impl Fn(&GroupState, &Shard) -> Option<RecordMark>) -> Vec<Endangered> {
+fn endangered(
+    replica: QueueReplica<'_>,
+    horizon: &impl Fn(&GroupState, &Shard) -> Option<RecordMark>,
+) -> Vec<Endangered> {
     let Some(view) = replica.view() else { return Vec::new() };
     let view = view.load();
     let shared = replica.shared();

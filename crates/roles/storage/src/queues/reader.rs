@@ -1,13 +1,11 @@
 //! Reads a queue's records. New records are read ahead, so that many receives share one scan.
 
-use super::LedQueues;
 use super::read_ahead::ReadAhead;
 use super::unreadable::Unreadable;
-use crate::local_replica::LocalReplica;
-use crate::locate::locate_within;
+use super::{LedQueues, QueueReplica};
 use crate::metrics;
+use crate::read::empty_reply;
 use crate::read::waiters::Signal;
-use crate::read::{empty_reply, read_any_copy};
 use crate::tier::Lookup;
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ReadStart, ShardKey};
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
@@ -27,7 +25,7 @@ const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
 /// Returns expanded chunks. Uses none of the shard's read limits.
 pub(super) async fn scan(
-    replica: &LocalReplica,
+    replica: QueueReplica<'_>,
     stream: StreamUid,
     (shard, from): RecordKey,
     records_max: usize,
@@ -40,14 +38,14 @@ pub(super) async fn scan(
     let subscription = None;
     let attempt = Attempt::First;
     let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
-    let reply = read_any_copy(replica, request, fetch_wait).await?;
+    let reply = replica.read(request, fetch_wait).await?;
     Ok(ReadReply { records: reply.records.expand()?, ..reply })
 }
 
 /// Like [`scan`], but passes over the records that arrived before `since`. It never waits for the tier, because
 /// acknowledgements wait for it.
 pub(super) async fn scan_since(
-    replica: &LocalReplica,
+    replica: QueueReplica<'_>,
     stream: StreamUid,
     start: RecordKey,
     since: Timestamp,
@@ -57,7 +55,7 @@ pub(super) async fn scan_since(
     let Some(early) = reply.records.first().filter(|first| first.arrival < since) else { return Ok(reply) };
     drop(reply);
     let key = ShardKey { stream, shard: start.0 };
-    let found = locate_within(replica, key, ReadStart::AtTimestamp(since), Duration::ZERO).await?;
+    let found = replica.locate(key, ReadStart::AtTimestamp(since)).await?;
     Ok(skipped_to(found.max(early.counter.next())))
 }
 
@@ -66,19 +64,19 @@ fn skipped_to(next: Counter) -> ReadReply {
 }
 
 /// The stream's records that arrived earlier have expired (I11).
-pub(super) fn visible_from(replica: &LocalReplica, stream: StreamUid) -> Timestamp {
+pub(super) fn visible_from(replica: QueueReplica<'_>, stream: StreamUid) -> Timestamp {
     let shared = replica.shared();
     let state = shared.state.read();
     state.stream(stream).map_or(Timestamp::EPOCH, |stream| stream.visible_from(state.trim_clock()))
 }
 
 /// The records of the shard below this counter are trimmed.
-pub(super) fn kept_from(replica: &LocalReplica, stream: StreamUid, shard: ShardId) -> Counter {
+pub(super) fn kept_from(replica: QueueReplica<'_>, stream: StreamUid, shard: ShardId) -> Counter {
     replica.shared().state.read().shard(stream, shard).map_or(Counter::ZERO, |shard| shard.kept_from())
 }
 
 /// The pending records that have expired or are trimmed, as many as fit in an entry.
-pub(super) fn hidden_pending(replica: &LocalReplica, key: QueueKey) -> Vec<RecordKey> {
+pub(super) fn hidden_pending(replica: QueueReplica<'_>, key: QueueKey) -> Vec<RecordKey> {
     let horizon = visible_from(replica, key.stream);
     let cuts: Vec<_> = replica.shared().state.read().cuts_of(key.stream).collect();
     let hidden: BTreeSet<RecordKey> = super::with_queue(replica, key, |queue| {
@@ -90,7 +88,7 @@ pub(super) fn hidden_pending(replica: &LocalReplica, key: QueueKey) -> Vec<Recor
 
 pub(super) struct Reader<'h> {
     led: &'h LedQueues,
-    pub replica: &'h LocalReplica,
+    pub replica: QueueReplica<'h>,
     pub key: QueueKey,
     pub unreadable: Unreadable,
     not_before: Timestamp,
@@ -117,7 +115,7 @@ impl Drop for Reader<'_> {
 
 impl<'h> Reader<'h> {
     pub fn new(led: &'h LedQueues, key: QueueKey, not_before: Timestamp) -> Self {
-        let replica = &led.replica;
+        let replica = led.replica();
         let turn = led.turns.lock().get(&key).copied().unwrap_or(ShardId(0));
         Reader {
             led,
@@ -178,8 +176,8 @@ impl<'h> Reader<'h> {
     fn pause(&mut self, (shard, from): RecordKey, error: &NodeError) {
         let key = ShardKey { stream: self.key.stream, shard };
         let lookup = Lookup::released(&self.replica.shared(), key, from, Timestamp::EPOCH);
-        let counters =
-            lookup.map_or(Counter::ZERO..Counter::END, |lookup| from..lookup.blocked_until(self.replica, error));
+        let counters = lookup
+            .map_or(Counter::ZERO..Counter::END, |lookup| from..lookup.blocked_until(self.replica.for_tier(), error));
         let now = self.replica.monotonic();
         let pauses = self.paused.entry(shard).or_default();
         pauses.retain(|(_, until)| now < *until);
@@ -204,8 +202,11 @@ impl<'h> Reader<'h> {
         let mut unread = Vec::new();
         for (shard, no) in self.numbers() {
             let from = self.positions[&shard];
-            let waits =
-                crate::tier::extension::must_wait(self.replica, ShardKey { stream: self.key.stream, shard }, from);
+            let waits = crate::tier::extension::must_wait(
+                self.replica.for_tier(),
+                ShardKey { stream: self.key.stream, shard },
+                from,
+            );
             match empty_reply(&shared, no, from).filter(|_| !waits) {
                 Some(reply) => _ = self.positions.insert(shard, reply.next),
                 None => unread.extend(self.is_readable((shard, from)).then_some(shard)),

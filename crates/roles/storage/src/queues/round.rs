@@ -1,8 +1,7 @@
 //! Turns the waiting calls of a queue into one batch, and its outcome into their replies.
 
 use super::reader::Reader;
-use super::{Reply, with_queue};
-use crate::local_replica::LocalReplica;
+use super::{QueueReplica, Reply, with_queue};
 use crate::metrics;
 use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
@@ -130,7 +129,7 @@ impl Round {
 
     /// Returns the settlements that undo the deliveries whose callers have gone. Otherwise a slow disk would turn records
     /// into dead letters.
-    pub fn reply(self, replica: &LocalReplica, stream: StreamUid, outcome: Outcome) -> Vec<Settlement> {
+    pub fn reply(self, replica: QueueReplica<'_>, stream: StreamUid, outcome: Outcome) -> Vec<Settlement> {
         let mut undone = Vec::new();
         let mut settled = outcome.settled.into_iter();
         let mut deliveries = outcome.deliveries.into_iter();

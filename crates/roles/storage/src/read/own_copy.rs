@@ -20,7 +20,7 @@ pub(super) const MEMORY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Reads what this replica has applied, without a barrier or a budget.
 pub(crate) async fn read_replica(replica: &LocalReplica, request: ReadRequest) -> Result<ReadReply, NodeError> {
-    crate::tier::extension::before_read(replica, request.shard, request.from).await?;
+    crate::tier::extension::before_read(replica.for_tier(), request.shard, request.from).await?;
     let shared = replica.shared();
     let no = shard_no(replica, &shared, &request)?;
     let reply = read_own_copy(replica, &shared, no, request).await.inspect_err(count_throttled);

@@ -29,7 +29,7 @@ pub(crate) async fn read_any_copy(
     request: ReadRequest,
     fetch_wait: Duration,
 ) -> Result<ReadReply, NodeError> {
-    if crate::tier::extension::must_wait(replica, request.shard, request.from) {
+    if crate::tier::extension::must_wait(replica.for_tier(), request.shard, request.from) {
         return Err(NodeError::fetching());
     }
     let shared = replica.shared();
@@ -89,7 +89,8 @@ async fn read(
     let Some(first) = lookup(request.from) else { return Ok(None) };
     let ends_at = now() + wait;
     if request.is_for_lag()
-        && let Some(age) = estimate_age(&first.page(replica, Need::Bounds, wait).await?.page, replica.env().now())
+        && let Some(age) =
+            estimate_age(&first.page(replica.for_tier(), Need::Bounds, wait).await?.page, replica.env().now())
     {
         let records = Default::default();
         return Ok(Some(ReadReply {
@@ -102,7 +103,8 @@ async fn read(
     }
 
     let mut copied = Copied { found: Found::new(&replica.options().memory, request.from), is_whole: true };
-    let mut fetched = first.page(replica, need(&request, &copied.found, wait), ends_at.saturating_sub(now())).await?;
+    let mut fetched =
+        first.page(replica.for_tier(), need(&request, &copied.found, wait), ends_at.saturating_sub(now())).await?;
     let ends_at = ends_at.min(now() + FILL_TIME);
     loop {
         copied = copied.add(replica, shared, no, request, fetched).await?;
@@ -111,7 +113,7 @@ async fn read(
         let Some(more) = lookup(found.passed).filter(|_| has_room) else { break };
         let wait = ends_at.saturating_sub(now());
         // The next read reports a failure.
-        let Ok(page) = more.page(replica, need(&request, found, wait), wait).await else { break };
+        let Ok(page) = more.page(replica.for_tier(), need(&request, found, wait), wait).await else { break };
         fetched = page;
     }
 

@@ -35,7 +35,7 @@ pub(super) async fn resend(host: &HostedGroup, map: &ShardMap, generation: u8) -
     for streams in by_stream.chunks(STREAMS_AT_ONCE) {
         try_join_all(streams.iter().map(|commands| propose_each(host, commands))).await?;
     }
-    crate::tier::extension::mark_stale(host, map, generation).await?;
+    crate::tier::extension::mark_stale(host.for_tier(), map, generation).await?;
     crate::trim::catch_up(host).await
 }
 

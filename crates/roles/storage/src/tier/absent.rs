@@ -1,9 +1,8 @@
 //! The duties of a node that has no tier in its configuration, in a cluster that has had one.
 
 use super::release::changed_settings;
-use super::{ROUND, live_stream};
+use super::{ROUND, TierReplica, live_stream};
 use crate::hosting::Hosting;
-use crate::local_replica::LocalReplica;
 use crate::storage::Storage;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, LeaveTier, ShardMap};
 use anabranch_cluster::propose;
@@ -21,11 +20,12 @@ pub(super) async fn run(hosting: &Hosting) {
             tracing::debug!(%error, "failed to record that this node has no tier; will retry");
         }
         // A group that missed the end of a stream's tiering would keep sizing its buckets by the local retention.
-        let replicas = Vec::from_iter(view.map.data_groups().filter_map(|group| hosting.storage.hosted(group.id)));
-        for replica in replicas {
+        let hosts = Vec::from_iter(view.map.data_groups().filter_map(|group| hosting.storage.hosted(group.id)));
+        for host in hosts {
+            let replica = host.for_tier();
             if replica.is_leader() {
                 let steps = changed_settings(&replica.shared().state.read(), &view.map);
-                let _retried = super::propose(&replica, steps).await;
+                let _retried = replica.propose(steps).await;
             }
         }
         hosting.env.tick(ROUND).await;
@@ -41,11 +41,11 @@ impl Storage {
         map.is_tier_used()
             && (streams.any(|of| of.stream.tiering.local_retention().is_some())
                 || (map.active_tier().is_some() && !map.tier_garbage().is_empty())
-                || replicas.any(|replica| has_objects(&replica, map)))
+                || replicas.any(|replica| has_objects(replica.for_tier(), map)))
     }
 }
 
-fn has_objects(replica: &LocalReplica, map: &ShardMap) -> bool {
+fn has_objects(replica: TierReplica<'_>, map: &ShardMap) -> bool {
     let shared = replica.shared();
     let state = shared.state.read();
     let counts = |shard: &Shard| match map.active_tier() {

@@ -7,12 +7,10 @@ use super::candidate::Candidate;
 use super::chain::Listed;
 use super::status::Activity;
 use super::verify::confirmed_tier;
-use super::{FETCH_WAIT, Leader, RETRY_AFTER, ROUND, propose};
-use crate::local_replica::LocalReplica;
-use crate::queues::expiry::Undelivered;
+use super::{FETCH_WAIT, Leader, RETRY_AFTER, ROUND, TierReplica};
 use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap, TakeGeneration, Tiering};
 use anabranch_cluster::{NodeError, PutRequest, ShardKey};
-use anabranch_shard::{Extension, Shard, ShardSet, Tick, TierRow, TierStep};
+use anabranch_shard::{Extension, Shard, ShardSet, TierRow, TierStep};
 use anabranch_types::{Counter, Monotonic, StreamUid};
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
@@ -46,8 +44,12 @@ fn is_tiered(map: &ShardMap, stream: StreamUid) -> bool {
     map.stream(stream).is_some_and(|own| own.stream.tiering != Tiering::Never)
 }
 
-fn extensible_shards(replica: &LocalReplica, map: &ShardMap) -> ShardSet {
-    if !replica.has_level(CHECKED_TIER_LEVEL) || map.active_tier().is_none() {
+fn can_extend(replica: TierReplica<'_>) -> bool {
+    replica.view().is_some_and(|view| view.load().feature_level >= CHECKED_TIER_LEVEL)
+}
+
+fn extensible_shards(replica: TierReplica<'_>, map: &ShardMap) -> ShardSet {
+    if !can_extend(replica) || map.active_tier().is_none() {
         return ShardSet::new();
     }
     replica.shared().state.read().shards().map(|shard| (shard.stream, shard.epoch.shard)).collect()
@@ -55,36 +57,36 @@ fn extensible_shards(replica: &LocalReplica, map: &ShardMap) -> ShardSet {
 
 /// Has the leaders of a group extend all its rows. Call it before the group serves in a new `generation`, which the
 /// catalog must have. It does not use the store.
-pub(crate) async fn mark_stale(replica: &LocalReplica, map: &ShardMap, generation: u8) -> Result<(), NodeError> {
+pub(crate) async fn mark_stale(replica: TierReplica<'_>, map: &ShardMap, generation: u8) -> Result<(), NodeError> {
     let mut shards = extensible_shards(replica, map);
     shards.retain(|(stream, _)| is_tiered(map, *stream));
-    if shards.is_empty() { Ok(()) } else { propose(replica, vec![TierStep::MarkStale { generation, shards }]).await }
+    if shards.is_empty() { Ok(()) } else { replica.propose(vec![TierStep::MarkStale { generation, shards }]).await }
 }
 
 /// Call it before a replica serves. In a larger cluster, the peers shut out a restored node.
-pub(crate) fn suspect_restore(replica: &LocalReplica) {
+pub(crate) fn suspect_restore(replica: TierReplica<'_>) {
     let Some(view) = replica.view().map(|view| view.load()) else { return };
-    if replica.options().tier.is_some() && view.map.nodes().count() == 1 {
+    if replica.tier().is_some() && view.map.nodes().count() == 1 {
         // A stream may have been tiered after the copy.
         let shards = extensible_shards(replica, &view.map);
         *replica.unlisted().shards.lock() = shards;
-        *replica.unlisted().held_until.lock() = replica.monotonic() + HOLD_MAX;
+        *replica.unlisted().held_until.lock() = replica.env().clock.monotonic() + HOLD_MAX;
     }
 }
 
-pub(super) fn note_conflict(replica: &LocalReplica, key: ShardKey) {
-    if replica.has_level(CHECKED_TIER_LEVEL) {
+pub(super) fn note_conflict(replica: TierReplica<'_>, key: ShardKey) {
+    if can_extend(replica) {
         replica.unlisted().shards.lock().insert((key.stream, key.shard));
     }
 }
 
-fn is_holding(replica: &LocalReplica) -> bool {
+fn is_holding(replica: TierReplica<'_>) -> bool {
     let until = *replica.unlisted().held_until.lock();
-    until != Monotonic::ZERO && replica.monotonic() < until
+    until != Monotonic::ZERO && replica.env().clock.monotonic() < until
 }
 
 /// Whether a read from `from` could pass over records that are about to return.
-pub(crate) fn must_wait(replica: &LocalReplica, key: ShardKey, from: Counter) -> bool {
+pub(crate) fn must_wait(replica: TierReplica<'_>, key: ShardKey, from: Counter) -> bool {
     // A shard is marked before it leaves the list, so this order misses neither.
     if is_holding(replica) && replica.unlisted().contains(key) {
         return true;
@@ -94,18 +96,18 @@ pub(crate) fn must_wait(replica: &LocalReplica, key: ShardKey, from: Counter) ->
     state.shard(key.stream, key.shard).is_some_and(|shard| state.awaits_extension(shard, from))
 }
 
-pub(crate) async fn before_read(replica: &LocalReplica, key: ShardKey, from: Counter) -> Result<(), NodeError> {
+pub(crate) async fn before_read(replica: TierReplica<'_>, key: ShardKey, from: Counter) -> Result<(), NodeError> {
     wait_while(replica, || must_wait(replica, key, from)).await
 }
 
-pub(crate) async fn before_put(replica: &LocalReplica, request: &PutRequest) -> Result<(), NodeError> {
+pub(crate) async fn before_put(replica: TierReplica<'_>, request: &PutRequest) -> Result<(), NodeError> {
     wait_while(replica, || {
         is_holding(replica) && request.items.iter().any(|item| replica.unlisted().contains(item.shard))
     })
     .await
 }
 
-async fn wait_while(replica: &LocalReplica, is_waiting: impl Fn() -> bool) -> Result<(), NodeError> {
+async fn wait_while(replica: TierReplica<'_>, is_waiting: impl Fn() -> bool) -> Result<(), NodeError> {
     for _ in 0..FETCH_WAIT.as_millis() / PAUSE.as_millis() {
         if !is_waiting() {
             return Ok(());
@@ -143,7 +145,7 @@ fn text(error: impl ToString) -> String {
 }
 
 /// The shard's row, and the group's generation.
-fn row_of(replica: &LocalReplica, key: ShardKey) -> (TierRow, u8) {
+fn row_of(replica: TierReplica<'_>, key: ShardKey) -> (TierRow, u8) {
     let shared = replica.shared();
     let state = shared.state.read();
     let row = state.shard(key.stream, key.shard).and_then(|shard| shard.tier.as_deref().cloned());
@@ -200,7 +202,7 @@ async fn raise_above(leader: Leader<'_>, used: u8, shards: ShardSet) -> Result<(
             "the tier is newer than the disks, so a new generation begins"
         );
     }
-    propose(leader.replica, vec![TierStep::MarkStale { generation, shards }]).await.map_err(text)
+    leader.replica.propose(vec![TierStep::MarkStale { generation, shards }]).await.map_err(text)
 }
 
 async fn extend_stale_rows(leader: Leader<'_>) -> Result<(), String> {
@@ -212,9 +214,7 @@ async fn extend_stale_rows(leader: Leader<'_>) -> Result<(), String> {
     // The group's clock is as old as its rows, and expired records must not return (I11).
     let router = replica.router().ok_or("the replica is stopping")?;
     let now = router.agreed_time(replica.id()).await.ok_or("too few nodes report their time")?.min(replica.env().now());
-    let undelivered = Undelivered::count(replica, |stream| stream.visible_from(now), FETCH_WAIT).await;
-    replica.propose(Tick { now }.encode()).await.map_err(text)?;
-    undelivered.report(replica);
+    replica.tick(now).await.map_err(text)?;
 
     let mut result = Ok(());
     for some in stale.chunks(REQUESTS_AT_ONCE) {
@@ -256,7 +256,7 @@ async fn extend_row(leader: Leader<'_>, key: ShardKey) -> Result<(), String> {
 
     // An emptied or wrong store lists nothing.
     confirmed_tier(replica).await.map_err(text)?;
-    propose(replica, vec![TierStep::Extend(key.stream, key.shard, found.clone().map(Box::new))]).await.map_err(text)?;
+    replica.propose(vec![TierStep::Extend(key.stream, key.shard, found.clone().map(Box::new))]).await.map_err(text)?;
     let (stream, shard) = (stream.stream.name.as_str(), key.shard);
     if let Some(Extension { runs, next, uploaded, .. }) = &found {
         let newest_arrival = uploaded.arrival.to_rfc3339();

@@ -1,11 +1,10 @@
 //! A reader's request for a record that only the tier has.
 
-use super::Tier;
 use super::cache::{FetchedPage, Need};
 use super::objects::{Fault, TierObjects};
+use super::{Tier, TierReplica};
 use crate::backup::PAGE_BYTES;
 use crate::error::corrupt;
-use crate::local_replica::LocalReplica;
 use crate::shared_state::SharedState;
 use anabranch_cluster::{ChunkPage, NodeError, ReadablePage, ShardKey};
 use anabranch_shard::{
@@ -56,15 +55,15 @@ impl Lookup {
     }
 
     /// The end of the records that a failed read holds up: the unreadable range that it has met, or else all released ones.
-    pub fn blocked_until(&self, replica: &LocalReplica, error: &NodeError) -> Counter {
-        let tier = replica.options().tier.as_ref().filter(|_| error.is_unreadable_object());
+    pub fn blocked_until(&self, replica: TierReplica<'_>, error: &NodeError) -> Counter {
+        let tier = replica.tier().filter(|_| error.is_unreadable_object());
         let known = tier.and_then(|tier| tier.status.unreadable_range(self.key));
         let end = self.last_released().counter.next();
         known.filter(|range| range.end > self.target.from).map_or(end, |range| range.end.min(end))
     }
 
-    async fn fetch(&self, replica: &LocalReplica, need: Need, wait: Duration) -> Result<Arc<FetchedPage>, Miss> {
-        let Some(tier) = &replica.options().tier else {
+    async fn fetch(&self, replica: TierReplica<'_>, need: Need, wait: Duration) -> Result<Arc<FetchedPage>, Miss> {
+        let Some(tier) = replica.tier() else {
             let cause = "the shard's leader has no tier in its configuration";
             return Err(Miss::Fault(Fault::Unreachable(cause.to_owned())));
         };
@@ -103,7 +102,7 @@ impl Lookup {
     /// [`NodeError::fetching`] if the page has not arrived within `wait`.
     pub async fn page(
         &self,
-        replica: &LocalReplica,
+        replica: TierReplica<'_>,
         need: Need,
         wait: Duration,
     ) -> Result<Arc<FetchedPage>, NodeError> {
@@ -115,7 +114,7 @@ impl Lookup {
     }
 
     /// About when the record arrived, by the headers. If they do not arrive within `wait`, it is the earliest possible time.
-    pub async fn arrival(&self, replica: &LocalReplica, wait: Duration) -> Timestamp {
+    pub async fn arrival(&self, replica: TierReplica<'_>, wait: Duration) -> Timestamp {
         match self.fetch(replica, Need::Bounds, wait).await {
             Ok(fetched) => fetched.page.last().arrival,
             Err(_) => self.row.earliest_arrival(self.target.from).max(self.target.at),
@@ -123,7 +122,7 @@ impl Lookup {
     }
 
     /// The counter of the record. If it may be among unreadable ones, that is the first of those, so that the read fails.
-    pub async fn counter(&self, replica: &LocalReplica, wait: Duration) -> Result<Counter, NodeError> {
+    pub async fn counter(&self, replica: TierReplica<'_>, wait: Duration) -> Result<Counter, NodeError> {
         let found = match self.fetch(replica, Need::Chunks, wait).await {
             Ok(fetched) => {
                 let first = fetched.chunks.iter().find(|chunk| self.is_reached_by(chunk));
@@ -142,7 +141,7 @@ impl Lookup {
     /// The last record below `below`, which must be the counter of this lookup.
     pub async fn record_below(
         &self,
-        replica: &LocalReplica,
+        replica: TierReplica<'_>,
         below: Counter,
         wait: Duration,
     ) -> Result<Option<RecordMark>, NodeError> {
@@ -163,7 +162,7 @@ impl Lookup {
 
     /// A page for a backup, from the chunk with the record. A missing or corrupt object is a gap, and so is a lasting outage.
     /// Neither must stop the backup of other records.
-    pub async fn export(&self, replica: &LocalReplica, tip: Counter) -> Result<(ReadablePage, Vec<u8>), NodeError> {
+    pub async fn export(&self, replica: TierReplica<'_>, tip: Counter) -> Result<(ReadablePage, Vec<u8>), NodeError> {
         match self.fetch(replica, Need::Replay(PAGE_BYTES), super::FETCH_WAIT).await {
             Ok(fetched) => self.export_cached(replica, fetched, tip).await,
             Err(Miss::Fault(Fault::Unreadable { counters, .. })) => Ok(self.gap(counters.end, tip)),
@@ -175,7 +174,7 @@ impl Lookup {
     /// Exports `fetched`, and the next pages that are in memory.
     async fn export_cached(
         &self,
-        replica: &LocalReplica,
+        replica: TierReplica<'_>,
         mut fetched: Arc<FetchedPage>,
         tip: Counter,
     ) -> Result<(ReadablePage, Vec<u8>), NodeError> {
@@ -196,8 +195,8 @@ impl Lookup {
     }
 
     /// A store that is only slow delivers in the end.
-    fn is_outage(&self, replica: &LocalReplica, miss: &Miss) -> bool {
-        replica.options().tier.as_ref().is_none_or(|tier| {
+    fn is_outage(&self, replica: TierReplica<'_>, miss: &Miss) -> bool {
+        replica.tier().is_none_or(|tier| {
             tier.status.is_store_down() || (!matches!(miss, Miss::Late) && tier.status.is_stalled(self.key))
         })
     }

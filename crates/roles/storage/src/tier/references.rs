@@ -1,11 +1,10 @@
 //! Serves the calls of backups that refer to the tier, and of their restores.
 
+use super::TierReplica;
 use super::lookup::unreachable_error;
-use super::propose;
 use super::verify::confirmed_tier;
 use crate::backup::PAGE_BYTES;
 use crate::error::corrupt;
-use crate::local_replica::LocalReplica;
 use anabranch_cluster::{NodeError, ShardKey, TierRead, pack, unpack};
 use anabranch_shard::{GroupState, ImportRow, TierRow, TierStep};
 use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
@@ -21,13 +20,13 @@ pub(crate) fn export(state: &GroupState, key: ShardKey) -> Option<Bytes> {
     Some(pack(&state.visible_from(shard), &shard.tier.as_ref().map(|row| row.encode()).unwrap_or_default()))
 }
 
-pub(crate) async fn check(replica: &LocalReplica, shard: ShardId, row: &[u8]) -> Result<Bytes, NodeError> {
+pub(crate) async fn check(replica: TierReplica<'_>, shard: ShardId, row: &[u8]) -> Result<Bytes, NodeError> {
     let surviving = confirmed_tier(replica).await?.objects.surviving(shard, decode(row)?).await;
     Ok(surviving.map_err(|cause| unreachable_error(&cause))?.encode().into())
 }
 
 pub(crate) async fn read(
-    replica: &LocalReplica,
+    replica: TierReplica<'_>,
     shard: ShardId,
     read: TierRead,
     row: &[u8],
@@ -37,13 +36,13 @@ pub(crate) async fn read(
     tier.objects.read_referenced(shard, &decode(row)?, read).await.map_err(|cause| unreachable_error(&cause))
 }
 
-pub(crate) async fn import(replica: &LocalReplica, key: ShardKey, payload: &Bytes) -> Result<Bytes, NodeError> {
+pub(crate) async fn import(replica: TierReplica<'_>, key: ShardKey, payload: &Bytes) -> Result<Bytes, NodeError> {
     let ((visible_from, cut), row) = unpack::<(Timestamp, Option<(Counter, Timestamp)>)>(payload)?;
     let row = decode(&row)?;
     let next = row.next;
     let cut = cut.map(|(counter, arrival)| RecordMark { counter, arrival });
     let import = ImportRow { stream: key.stream, shard: key.shard, row, visible_from, cut };
-    propose(replica, vec![TierStep::Import(Box::new(import))]).await?;
+    replica.propose(vec![TierStep::Import(Box::new(import))]).await?;
     let shared = replica.shared();
     let state = shared.state.read();
     let shard = state.shard(key.stream, key.shard).ok_or(NodeError::NoSuchShard { group: replica.id() })?;
@@ -54,7 +53,7 @@ pub(crate) async fn import(replica: &LocalReplica, key: ShardKey, payload: &Byte
     Err(NodeError::Corrupt { reason })
 }
 
-pub(crate) async fn adopt(replica: &LocalReplica) -> Result<Bytes, NodeError> {
+pub(crate) async fn adopt(replica: TierReplica<'_>) -> Result<Bytes, NodeError> {
     let tier = confirmed_tier(replica).await?;
     let map = replica.view().map(|view| view.load().map.clone()).unwrap_or_default();
     Ok(pack(&tier.adopt(&map).await.map_err(|cause| unreachable_error(&cause))?, &[]))

@@ -6,7 +6,7 @@ use super::lookup::Lookup;
 use super::status::Activity;
 use super::upload::backlog_bytes;
 use super::verify::{Check, check};
-use super::{Leader, RETRY_AFTER, ROUND, live_stream, propose};
+use super::{Leader, RETRY_AFTER, ROUND, live_stream};
 use crate::metrics;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap};
 use anabranch_cluster::{NodeError, ShardKey};
@@ -43,7 +43,7 @@ async fn copy_settings(leader: Leader<'_>) {
     let replica = leader.replica;
     loop {
         replica.env().tick(ROUND).await;
-        if let Err(error) = propose(replica, observe(leader)).await {
+        if let Err(error) = replica.propose(observe(leader)).await {
             tracing::debug!(group = %replica.id(), %error, "failed to copy a local retention; will retry");
         }
     }
@@ -85,7 +85,7 @@ async fn release(leader: Leader<'_>) {
         if leader.may_use_store() {
             let now = replica.env().now();
             has_progress = advance(leader, now, &mut checks).await;
-            if let Err(error) = propose(replica, Vec::from_iter(step(leader, now, &checks))).await {
+            if let Err(error) = replica.propose(Vec::from_iter(step(leader, now, &checks))).await {
                 tracing::debug!(group = %replica.id(), %error, "failed to release records; will retry");
             }
         } else if !replica.is_leader() {
@@ -108,7 +108,7 @@ async fn advance(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> boo
     let work = Vec::from_iter(unchecked(leader, now, checks).into_iter().map(|(of, end)| check_shard(leader, of, end)));
     let results: Vec<_> = stream::iter(work).buffer_unordered(SHARDS_AT_ONCE).collect().await;
 
-    let ended_at = replica.monotonic();
+    let ended_at = replica.env().clock.monotonic();
     let mut has_progress = false;
     for (lookup, result) in results {
         let ShardKey { stream, shard } = lookup.key;
@@ -134,7 +134,7 @@ fn unchecked(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> Vec<(Lo
     let view = leader.view.load();
     let shared = leader.replica.shared();
     let state = shared.state.read();
-    let clock = leader.replica.monotonic();
+    let clock = leader.replica.env().clock.monotonic();
     let mut ends = state.release_plan(now, None).ends(&state);
     // A repair must add nothing to a folder that the catalog is about to delete.
     ends.retain(|(stream, _), _| live_stream(&view.map, *stream).is_some());

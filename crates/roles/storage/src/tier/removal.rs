@@ -6,7 +6,7 @@ use super::chain::Listed;
 use super::lookup::Lookup;
 use super::objects::{Fault, TierObjects};
 use super::status::Activity;
-use super::{Leader, RETRY_AFTER, ROUND, Tier, live_stream, propose};
+use super::{Leader, RETRY_AFTER, ROUND, Tier, live_stream};
 use anabranch_catalog::TierSettings;
 use anabranch_shard::{ObjectBuilder, ObjectName, ObjectSearch, ObjectStep, Removal, TierRow, TierStep, is_older};
 use anabranch_types::{Counter, Timestamp};
@@ -84,7 +84,7 @@ async fn round(leader: Leader<'_>) -> Result<(), String> {
                 }
             }
         }
-        if propose(replica, steps).await.is_err() || !leader.may_use_store() {
+        if replica.propose(steps).await.is_err() || !leader.may_use_store() {
             break;
         }
     }

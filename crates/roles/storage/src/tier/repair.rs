@@ -5,8 +5,7 @@
 use super::lookup::Lookup;
 use super::objects::{Fault, READ_BACK_BYTES};
 use super::upload::add_local_records;
-use super::{OBJECT_BYTES_MAX, Tier};
-use crate::local_replica::LocalReplica;
+use super::{OBJECT_BYTES_MAX, Tier, TierReplica};
 use crate::metrics;
 use anabranch_shard::{ObjectBuilder, ObjectHeader, ObjectSearch, Target, counter_after};
 use anabranch_types::{Counter, RecordMark, Timestamp};
@@ -31,7 +30,7 @@ struct BadObjects {
 /// # Errors
 /// [`Fault::Unreadable`] has the released records that must be restored or given up first.
 pub(super) async fn repair(
-    replica: &LocalReplica,
+    replica: TierReplica<'_>,
     tier: &Tier,
     lookup: &Lookup,
     reason: &str,
@@ -101,7 +100,7 @@ async fn find(tier: &Tier, Lookup { key, row, target, .. }: &Lookup) -> Result<B
 }
 
 /// Uses the present state, because a release or a trim may have followed `lookup`.
-fn first_visible(replica: &LocalReplica, lookup: &Lookup, bad: &BadObjects) -> Option<Lookup> {
+fn first_visible(replica: TierReplica<'_>, lookup: &Lookup, bad: &BadObjects) -> Option<Lookup> {
     let shared = replica.shared();
     let state = shared.state.read();
     let shard = state.shard(lookup.key.stream, lookup.key.shard)?;

@@ -5,18 +5,14 @@
 use super::extension::note_conflict;
 use super::objects::{READ_BACK_BYTES, UploadError};
 use super::status::Activity;
-use super::{Leader, RETRY_AFTER, ROUND, live_stream, propose};
-use crate::backup::{PAGE_BYTES, export_local};
+use super::{Leader, RETRY_AFTER, ROUND, TierReplica, live_stream};
+use crate::backup::PAGE_BYTES;
 use crate::error::corrupt;
-use crate::local_replica::LocalReplica;
 use crate::read::backlog::bytes_from;
-use anabranch_cluster::{
-    Attempt, BackupCall, ChunkPage, NodeError, ReadRequest, ReadablePage, ShardKey, call_within, pack, unpack,
-};
+use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_runtime::blocking;
 use anabranch_shard::{
-    BuiltObject, GroupState, ObjectBuilder, ObjectName, ObjectStep, Shard, StoredChunk, TierStep, counter_after,
-    is_older,
+    BuiltObject, GroupState, ObjectBuilder, ObjectName, ObjectStep, Shard, TierStep, counter_after, is_older,
 };
 use anabranch_types::{Counter, Monotonic, RecordMark, Timestamp};
 use futures::future::join_all;
@@ -27,7 +23,6 @@ use std::time::Duration;
 const BATCH_OBJECTS_MAX: usize = 32;
 /// How long a batch waits for memory. New requests cannot take it meanwhile.
 const MEMORY_WAIT: Duration = Duration::from_secs(1);
-const REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The shards whose last attempt has failed, each with the time of the next one and the cause.
 type Failures = BTreeMap<ShardKey, (Monotonic, UploadError)>;
@@ -60,7 +55,7 @@ pub(super) async fn run(leader: Leader<'_>) {
         let mut due = if leader.may_use_store() { due(leader) } else { Vec::new() };
         let mut earlier = std::mem::take(&mut failures);
         failures.extend(due.iter().filter_map(|upload| earlier.remove_entry(&upload.key())));
-        let now = replica.monotonic();
+        let now = replica.env().clock.monotonic();
         due.retain(|upload| failures.get(&upload.key()).is_none_or(|(retry_at, _)| *retry_at <= now));
         let batches = batches(due, tier.object_bytes, tier.uploads_max);
         let results = join_all(Vec::from_iter(batches.into_iter().map(|batch| upload_batch(leader, batch)))).await;
@@ -72,7 +67,7 @@ pub(super) async fn run(leader: Leader<'_>) {
             }
             match result {
                 Ok(()) => failures.remove(&key),
-                Err(cause) => failures.insert(key, (replica.monotonic() + RETRY_AFTER, cause)),
+                Err(cause) => failures.insert(key, (replica.env().clock.monotonic() + RETRY_AFTER, cause)),
             };
         }
         let failure = failures.values().next().map(|(_, cause)| format!("cannot upload records: {cause}"));
@@ -176,12 +171,12 @@ async fn try_batch(
         }
     }
     let new = built.iter().filter(|(upload, _)| !upload.is_logged);
-    propose(replica, new.map(|(upload, object)| upload.begin(object)).collect()).await?;
+    replica.propose(new.map(|(upload, object)| upload.begin(object)).collect()).await?;
     // This check follows the scans. After a pause, another leader may have finished the range and released its records.
     built.retain(|(upload, object)| upload.is_pending(replica, object));
     let puts = join_all(Vec::from_iter(built.iter().map(|(_, object)| tier.objects.upload(object)))).await;
     let stored = built.iter().zip(&puts).filter(|(_, put)| put.is_ok());
-    propose(replica, stored.map(|((upload, object), _)| upload.finish(object)).collect()).await?;
+    replica.propose(stored.map(|((upload, object), _)| upload.finish(object)).collect()).await?;
     results.extend(built.iter().map(|(upload, _)| upload.key()).zip(puts));
     Ok(())
 }
@@ -202,7 +197,7 @@ impl Upload {
         TierStep::Shard(stream, shard, step)
     }
 
-    fn is_pending(&self, replica: &LocalReplica, object: &BuiltObject) -> bool {
+    fn is_pending(&self, replica: TierReplica<'_>, object: &BuiltObject) -> bool {
         let shared = replica.shared();
         let state = shared.state.read();
         let row = state.shard(self.name.stream, self.name.shard).and_then(|shard| shard.tier.as_deref());
@@ -212,7 +207,7 @@ impl Upload {
     }
 
     /// Reads the logged range, or else about `bytes_max`.
-    async fn build(&self, replica: &LocalReplica, bytes_max: u64) -> Result<BuiltObject, NodeError> {
+    async fn build(&self, replica: TierReplica<'_>, bytes_max: u64) -> Result<BuiltObject, NodeError> {
         let builder = ObjectBuilder::new(self.name, self.previous, self.earlier_bytes);
         let range = (counter_after(self.previous), self.until);
         add_local_records(replica, self.key(), builder, range, (!self.is_logged).then_some(bytes_max)).await
@@ -221,7 +216,7 @@ impl Upload {
 
 /// Completes an object with the records from `from` through `until`. With `bytes_max`, it ends early at about that size.
 pub(super) async fn add_local_records(
-    replica: &LocalReplica,
+    replica: TierReplica<'_>,
     key: ShardKey,
     mut builder: ObjectBuilder,
     (mut from, until): (Counter, RecordMark),
@@ -233,7 +228,7 @@ pub(super) async fn add_local_records(
             last = end;
             break;
         }
-        let (read, mut chunks) = read_page(replica, key, from).await?;
+        let (read, mut chunks) = replica.read_page(key, from).await?;
         if read.page.next <= from {
             return Err(NodeError::unavailable("the records are not stored yet"));
         }
@@ -251,62 +246,4 @@ pub(super) async fn add_local_records(
         builder = blocking(add).await.map_err(corrupt)?;
     }
     builder.finish(last).ok_or_else(|| corrupt("a range has too many corrupt parts for one object"))
-}
-
-async fn read_page(
-    replica: &LocalReplica,
-    key: ShardKey,
-    from: Counter,
-) -> Result<(ReadablePage, Vec<StoredChunk>), NodeError> {
-    match export_local(replica, key, from).await {
-        Ok((page, list)) => Ok((page.into(), StoredChunk::read_list(&list).map_err(corrupt)?)),
-        Err(NodeError::Corrupt { reason }) => export_any_copy(replica, key, from, &reason).await,
-        Err(error) => Err(error),
-    }
-}
-
-/// A range is a gap only if every voter has found it corrupt. One that is silent or lags may still have a good copy.
-async fn export_any_copy(
-    replica: &LocalReplica,
-    key: ShardKey,
-    from: Counter,
-    reason: &str,
-) -> Result<(ReadablePage, Vec<StoredChunk>), NodeError> {
-    let router = replica.router().ok_or_else(|| NodeError::unavailable("the replica is stopping"))?;
-    let status = replica.group().status();
-    let call = pack(&BackupCall::ExportReadable(key.stream, key.shard, from), &[]);
-    for voter in &status.voters {
-        let Some(node) = status.node_of(*voter).and_then(|node| router.node(node)) else { continue };
-        let reply = call_within(replica.env(), REPLICA_TIMEOUT, node.backup(replica.id(), call.clone())).await;
-        let Some(Ok((mut read, list))) = reply.map(|reply| unpack::<ReadablePage>(&reply?)) else { continue };
-        let chunks = StoredChunk::read_list(&list).map_err(corrupt)?;
-        if let Some(last) = chunks.last() {
-            // A follower's position says nothing about the imported records that it has yet to apply.
-            read.page.next = last.last().next();
-            return Ok((read, chunks));
-        }
-        if !read.is_gap && *voter == status.replica {
-            // Only expired records were in the way.
-            return Ok((read, chunks));
-        }
-    }
-    // An export also reports a gap after an error that may pass. A read tells corruption from that.
-    let request = ReadRequest {
-        group: replica.id(),
-        shard: key,
-        from,
-        records_max: 1,
-        bytes_max: 1,
-        wait_max: Duration::ZERO,
-        subscription: None,
-        attempt: Attempt::First,
-    };
-    match crate::read::read_any_copy(replica, request, Duration::ZERO).await {
-        Err(NodeError::CorruptRecords { next, .. }) => {
-            let page = ChunkPage { next, tip: next, visible_from: Timestamp::EPOCH };
-            Ok((ReadablePage { page, is_gap: true }, Vec::new()))
-        }
-        Err(error) => Err(error),
-        Ok(_) => Err(corrupt(reason)),
-    }
 }

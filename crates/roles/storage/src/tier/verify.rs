@@ -6,8 +6,7 @@ use super::lookup::{GAP_REASON, Lookup, unreachable_error};
 use super::objects::{Fault, PageChunks, READ_BACK_BYTES};
 use super::repair::repair;
 use super::upload::backlog_bytes;
-use super::{Tier, propose};
-use crate::local_replica::LocalReplica;
+use super::{Tier, TierReplica};
 use anabranch_cluster::{NodeError, ShardKey, TierCall, TierReply, UnreadableRange};
 use anabranch_shard::{
     LOST_RANGES_MAX, ObjectHeader, ObjectSearch, ObjectStep, Page, Source, Target, TierStep, counter_after,
@@ -37,7 +36,7 @@ pub(super) enum Check {
     },
 }
 
-pub(crate) async fn serve(replica: &LocalReplica, call: TierCall) -> Result<TierReply, NodeError> {
+pub(crate) async fn serve(replica: TierReplica<'_>, call: TierCall) -> Result<TierReply, NodeError> {
     replica.read_barrier().await?;
     match call {
         TierCall::Measure(stream) => Ok(measure(replica, stream)),
@@ -52,14 +51,13 @@ pub(crate) async fn serve(replica: &LocalReplica, call: TierCall) -> Result<Tier
     }
 }
 
-fn measure(replica: &LocalReplica, stream: StreamUid) -> TierReply {
+fn measure(replica: TierReplica<'_>, stream: StreamUid) -> TierReply {
     let shared = replica.shared();
     let state = shared.state.read();
     let shards = || state.shards().filter(|shard| shard.stream == stream);
     let rows = shards().filter_map(|shard| shard.tier.as_deref());
     let mut runs = rows.flat_map(|row| row.runs().filter(|(_, numbers)| numbers.end > row.deleted));
-    let is_foreign =
-        |(cluster, _): Source| replica.options().tier.as_ref().is_none_or(|tier| tier.owned_from(cluster).is_none());
+    let is_foreign = |(cluster, _): Source| replica.tier().is_none_or(|tier| tier.owned_from(cluster).is_none());
     TierReply {
         has_borrowed: runs.any(|(run, _)| run.source.is_some_and(is_foreign)),
         bytes: shards().filter_map(|shard| Some(shard.tier.as_ref()?.bytes())).sum(),
@@ -69,9 +67,9 @@ fn measure(replica: &LocalReplica, stream: StreamUid) -> TierReply {
 }
 
 /// In a wrong or emptied store every object is missing, and none of them must be given up.
-pub(super) async fn confirmed_tier(replica: &LocalReplica) -> Result<&Tier, NodeError> {
+pub(super) async fn confirmed_tier(replica: TierReplica<'_>) -> Result<&Tier, NodeError> {
     let marker = replica.view().and_then(|view| view.load().map.tier().map(|tier| tier.marker));
-    let Some((tier, marker)) = replica.options().tier.as_deref().zip(marker) else {
+    let Some((tier, marker)) = replica.tier().zip(marker) else {
         return Err(unreachable_error("the shard's leader has no tier in its configuration"));
     };
     let late = |_| Err(format!("no response within {MARKER_TIMEOUT:?}"));
@@ -83,7 +81,7 @@ pub(super) async fn confirmed_tier(replica: &LocalReplica) -> Result<&Tier, Node
 }
 
 /// Bypasses the cache, and includes the records that still have a local copy.
-async fn verify(replica: &LocalReplica, key: ShardKey, from: Counter, kind: Check) -> Result<TierReply, NodeError> {
+async fn verify(replica: TierReplica<'_>, key: ShardKey, from: Counter, kind: Check) -> Result<TierReply, NodeError> {
     let lookup = {
         let shared = replica.shared();
         let state = shared.state.read();
@@ -98,7 +96,7 @@ async fn verify(replica: &LocalReplica, key: ShardKey, from: Counter, kind: Chec
 /// Reads from the record of `lookup` on, for a few seconds or up to the first bad object. It repairs that object if it can.
 /// An unreadable range in the reply has no local copy.
 pub(super) async fn check(
-    replica: &LocalReplica,
+    replica: TierReplica<'_>,
     tier: &Tier,
     lookup: &mut Lookup,
     kind: Check,
@@ -198,7 +196,7 @@ async fn read_run(tier: &Tier, header: &ObjectHeader, first: Page) -> Result<Vec
 }
 
 /// The reply has no range if the record can be read, from the tier or from disk.
-async fn give_up(replica: &LocalReplica, key: ShardKey, through: Counter) -> Result<TierReply, NodeError> {
+async fn give_up(replica: TierReplica<'_>, key: ShardKey, through: Counter) -> Result<TierReply, NodeError> {
     let has_record = |range: &UnreadableRange| range.counters.contains(&through);
     let Some(earlier) = verify(replica, key, through, Check::GiveUp).await?.unreadable.filter(has_record) else {
         return Ok(TierReply::default());
@@ -210,7 +208,7 @@ async fn give_up(replica: &LocalReplica, key: ShardKey, through: Counter) -> Res
     range.counters.start = range.counters.start.max(earlier.counters.start);
     // The operator has seen no later record.
     range.counters.end = through.next();
-    propose(replica, vec![TierStep::Shard(key.stream, key.shard, ObjectStep::GiveUp(range.counters.clone()))]).await?;
+    replica.propose(vec![TierStep::Shard(key.stream, key.shard, ObjectStep::GiveUp(range.counters.clone()))]).await?;
     let shared = replica.shared();
     let lost = shared.state.read().shard(key.stream, key.shard).and_then(|shard| shard.tier.as_ref()?.lost_at(through));
     if lost.is_none() {
@@ -218,7 +216,7 @@ async fn give_up(replica: &LocalReplica, key: ShardKey, through: Counter) -> Res
             format!("{LOST_RANGES_MAX} separate ranges of the shard are given up already; trim the oldest ones");
         return Err(NodeError::unavailable(reason));
     }
-    replica.options().tier.iter().for_each(|tier| tier.status.note_passed(key, through));
+    replica.tier().iter().for_each(|tier| tier.status.note_passed(key, through));
     let (from, until) = (range.counters.start.bits(), range.counters.end.bits());
     tracing::warn!(stream_uid = %key.stream, shard = %key.shard, from, until, "an operator gave up records in the tier");
     Ok(TierReply { unreadable: Some(UnreadableRange { is_given_up: true, ..range }), ..TierReply::default() })
