@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 24;
+pub const FEATURE_LEVEL: u16 = 25;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -123,3 +123,6 @@ pub(crate) const BOUNDED_FLOORS_LEVEL: u16 = 23;
 
 /// Allows releases that name the checked records, and rows that are extended from the objects.
 pub const CHECKED_TIER_LEVEL: u16 = 24;
+
+/// The catalog can be recovered, and has five voters from five nodes on.
+pub const CATALOG_RECOVERY_LEVEL: u16 = 25;
