@@ -52,6 +52,21 @@ tests:
               summary: "Replication groups that commit nothing in anabranch: 2."
               runbook: docs/operations/runbook.md#anabranchgroupstalled
 
+  - name: replicas that differ are reported at once
+    interval: 1m
+    input_series:
+      - series: anabranch_cluster_groups_diverged{job="anabranch", instance="a"}
+        values: 0x4 1x9
+    alert_rule_test:
+      - {alertname: AnabranchReplicasDiffer, eval_time: 4m}
+      - alertname: AnabranchReplicasDiffer
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: critical}
+            exp_annotations:
+              summary: "Replication groups whose replicas differ in anabranch: 1."
+              runbook: docs/operations/runbook.md#anabranchreplicasdiffer
+
   - name: broken paths between nodes are reported once they last
     interval: 1m
     input_series:
@@ -527,6 +542,24 @@ tests:
               runbook: docs/operations/runbook.md#anabranchbackuptooold
       - {alertname: AnabranchBackupTooOld, eval_time: 15m}
 
+  - name: a continuous backup is reported minutes after it stalls, and single backups are not
+    interval: 1m
+    input_series:
+      - series: anabranch_backup_last_success_timestamp_seconds{job="anabranch", instance="a"}
+        values: 0+60x10 600x8 1200x20
+      - series: anabranch_backup_interval_seconds{job="anabranch", instance="a"}
+        values: 5x19 0x20
+    alert_rule_test:
+      - {alertname: AnabranchBackupStalled, eval_time: 14m}
+      - alertname: AnabranchBackupStalled
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: anabranch, severity: warning}
+            exp_annotations:
+              summary: The continuous backup of anabranch has had no complete backup for 6m 0s.
+              runbook: docs/operations/runbook.md#anabranchbackupstalled
+      - {alertname: AnabranchBackupStalled, eval_time: 39m}
+
   - name: a cluster that has never had a backup is not reported
     interval: 5m
     input_series:
@@ -534,3 +567,20 @@ tests:
         values: 1x6
     alert_rule_test:
       - {alertname: AnabranchBackupTooOld, eval_time: 30m}
+
+  - name: a certificate is reported from 14 days before its expiry until it is renewed
+    interval: 1m
+    input_series:
+      # 14 days and 5 minutes after the test starts.
+      - series: anabranch_tls_certificate_expiry_timestamp_seconds{job="anabranch", instance="a", port="peer"}
+        values: 1209900x14 7776000x5
+    alert_rule_test:
+      - {alertname: AnabranchCertificateExpiring, eval_time: 10m}
+      - alertname: AnabranchCertificateExpiring
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, port: peer, severity: warning}
+            exp_annotations:
+              summary: The peer port of a has a certificate with less than 14 days left.
+              runbook: docs/operations/runbook.md#anabranchcertificateexpiring
+      - {alertname: AnabranchCertificateExpiring, eval_time: 15m}

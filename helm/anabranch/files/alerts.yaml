@@ -26,6 +26,13 @@ groups:
           summary: "Replication groups that commit nothing in {{ $labels.job }}: {{ $value }}."
           runbook: docs/operations/runbook.md#anabranchgroupstalled
 
+      - alert: AnabranchReplicasDiffer
+        expr: max by (job, namespace) (anabranch_cluster_groups_diverged{job="anabranch"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Replication groups whose replicas differ in {{ $labels.job }}: {{ $value }}."
+          runbook: docs/operations/runbook.md#anabranchreplicasdiffer
+
       - alert: AnabranchPathBroken
         expr: max by (job, namespace) (anabranch_cluster_paths_broken{job="anabranch"}) > 0
         for: 2m
@@ -145,6 +152,14 @@ groups:
         annotations:
           summary: The users file of {{ $labels.instance }} is invalid.
           runbook: docs/operations/runbook.md#anabranchusersfileinvalid
+
+      - alert: AnabranchCertificateExpiring
+        expr: anabranch_tls_certificate_expiry_timestamp_seconds{job="anabranch"} < time() + 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.port }} port of {{ $labels.instance }} has a certificate with less than 14 days left.
+          runbook: docs/operations/runbook.md#anabranchcertificateexpiring
 
       - alert: AnabranchHotKey
         expr: max by (job, namespace) (anabranch_metadata_hot_keys{job="anabranch"}) > 0
@@ -276,3 +291,14 @@ groups:
         annotations:
           summary: The last backup of {{ $labels.job }} without gaps began {{ $value | humanizeDuration }} ago.
           runbook: docs/operations/runbook.md#anabranchbackuptooold
+
+      # The recorded time is up to a minute older than the last backup.
+      - alert: AnabranchBackupStalled
+        expr: >-
+          time() - max by (job, namespace) (anabranch_backup_last_success_timestamp_seconds{job="anabranch"})
+          > 120 + 2 * max by (job, namespace) (anabranch_backup_interval_seconds{job="anabranch"} > 0)
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: The continuous backup of {{ $labels.job }} has had no complete backup for {{ $value | humanizeDuration }}.
+          runbook: docs/operations/runbook.md#anabranchbackupstalled

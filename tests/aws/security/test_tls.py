@@ -171,6 +171,32 @@ def a_node_that_cannot_connect_logs_the_remedy_once(cluster, authority, tmp_path
     assert bool(_logged(callee, "will reject this node's certificate")) == (fault == "name")
 
 
+def the_expiry_metric_follows_the_earliest_date_of_the_chain_in_use(cluster, authority, tmp_path):
+    [member] = _members(cluster, 1)
+    _configure(member, authority, [authority])
+    certificate, key = member.data.with_suffix(".crt"), member.data.with_suffix(".key")
+    file = Path(member.start_command[-1])
+    file.write_text(f'tls_listen = "127.0.0.1:0"\n{file.read_text()}[tls]\ncertificate = "{certificate}"\nkey = "{key}"\n')
+    servers.start(cluster, [member])
+    leaf, sooner = tmp_path / "leaf.crt", tmp_path / "sooner.crt"
+    leaf.write_text(certificate.read_text())
+    Authority._request(sooner, tmp_path / "sooner.key", "-subj", "/CN=intermediate", "-days", "2")
+
+    def reports(path):
+        date = subprocess.check_output(["openssl", "x509", "-noout", "-enddate", "-in", path], text=True)
+        seconds = ssl.cert_time_to_seconds(date.strip().removeprefix("notAfter="))
+        name = "anabranch_tls_certificate_expiry_timestamp_seconds"
+        return all(member.metric(f'{name}{{port="{port}"}}') == seconds for port in ("client", "peer"))
+
+    clusters.wait_until(lambda: reports(leaf), "the date of the leaf")
+    # This certificate does not match the key.
+    certificate.write_text(sooner.read_text())
+    clusters.wait_until(lambda: len(_logged(member, "invalid; keeping the previous")) == 2, "both rejections")
+    assert reports(leaf)
+    certificate.write_text(leaf.read_text() + sooner.read_text())
+    clusters.wait_until(lambda: reports(sooner), "the date of the intermediate")
+
+
 def a_node_does_not_start_with_a_missing_file(cluster, authority):
     [member] = _members(cluster, 1)
     _configure(member, authority, [authority])

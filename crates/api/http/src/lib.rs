@@ -55,5 +55,7 @@ pub use server::HttpServer;
 pub use service::{Call, OperationInfo, Rejection, Reply, ReplyFuture, Service, transfer_grace};
 pub use sigv4::{Credentials, SecretKey, Signer, Verification, Verifier};
 pub use text::shortened;
-pub use tls::{InvalidTlsName, TlsError, TlsIdentity, TlsName, read_authorities, read_certificates, read_key};
+pub use tls::{
+    InvalidTlsName, TlsError, TlsIdentity, TlsName, read_authorities, read_certificates, read_key, report_expiry,
+};
 pub use writer_id::writer_id;

@@ -9,4 +9,6 @@ anabranch_telemetry::declare_metrics! {
     counter connections_rejected = "anabranch_aws_connections_refused_total",
         "connections closed at the connection limit";
     counter handshakes_failed = "anabranch_aws_tls_handshakes_failed_total", "TLS handshakes that failed or timed out";
+    gauge certificate_expiry(port) = "anabranch_tls_certificate_expiry_timestamp_seconds",
+        "earliest expiry in the certificate chain that a port presents";
 }

@@ -1,15 +1,18 @@
 //! The server's certificate and key, either configured or generated on first start.
 //!
-//! This is for client connections only. Peer traffic has its own listener, which shares only `pem.rs`.
+//! This is for client connections only. Peer traffic has its own listener, which shares only `pem.rs` and
+//! `expiry.rs`.
 
 mod client_name;
 mod error;
+mod expiry;
 mod name;
 mod pem;
 mod self_signed;
 
 pub(crate) use client_name::client_name;
 pub use error::TlsError;
+pub use expiry::report_expiry;
 pub use name::{InvalidTlsName, TlsName};
 pub use pem::{read_authorities, read_certificates, read_key};
 
@@ -117,7 +120,8 @@ fn load(
             builder.with_client_cert_verifier(verifier.allow_unauthenticated().build()?)
         }
     };
-    let mut config = builder.with_single_cert(chain, key)?;
+    let mut config = builder.with_single_cert(chain.clone(), key)?;
+    report_expiry("client", &chain);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     if client_authority.is_some() {
         // A resumed session would accept a client certificate that has expired in the meantime.

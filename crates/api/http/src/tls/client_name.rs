@@ -41,7 +41,7 @@ fn common_name(subject: &[u8]) -> Option<&str> {
 }
 
 /// The tags and contents of the DER values in `der`, up to the first truncated one.
-fn elements(mut der: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
+pub(super) fn elements(mut der: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     std::iter::from_fn(move || {
         let (tag, length, rest) = match der {
             [tag, 0x81, length, rest @ ..] => (*tag, usize::from(*length), rest),

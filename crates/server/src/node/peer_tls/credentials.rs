@@ -2,7 +2,7 @@
 
 use super::failures::certificate_remedy;
 use crate::config::PeerTlsConfig;
-use anabranch_http::{TlsError, read_authorities, read_certificates, read_key};
+use anabranch_http::{TlsError, read_authorities, read_certificates, read_key, report_expiry};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::aws_lc_rs::default_provider;
@@ -47,7 +47,8 @@ impl Credentials {
             .with_protocol_versions(&[&TLS13])?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(servers))
-            .with_client_auth_cert(chain, key)?;
+            .with_client_auth_cert(chain.clone(), key)?;
+        report_expiry("peer", &chain);
         (server.alpn_protocols, client.alpn_protocols) = (vec![b"h2".to_vec()], vec![b"h2".to_vec()]);
         // A resumed session would accept a certificate that has expired in the meantime.
         (server.send_tls13_tickets, client.resumption) = (0, Resumption::disabled());
