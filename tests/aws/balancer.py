@@ -16,9 +16,13 @@ READY_SECONDS_MAX = 2
 
 
 class Balancer:
-    """Listens at `endpoint` from entering to leaving it; `apis` are its nodes, the one it likes best first."""
+    """Listens at `endpoint` from entering to leaving it; `apis` are its nodes, the one it likes best first.
 
-    def __init__(self, apis):
+    `targets` maps a node's API to another of its ports, which then gets the connections.
+    """
+
+    def __init__(self, apis, targets=None):
+        self.targets = targets or {}
         self.apis = apis
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=128)
         self.endpoint = "http://127.0.0.1:%d" % self.listener.getsockname()[1]
@@ -58,7 +62,7 @@ class Balancer:
         for api in self.apis:
             if clusters.page(api, "/health/ready", READY_SECONDS_MAX) is None:
                 continue
-            address = urlsplit(api)
+            address = urlsplit(self.targets.get(api, api))
             try:
                 return socket.create_connection((address.hostname, address.port))
             except OSError:

@@ -1,5 +1,7 @@
 //! Chooses an endpoint, and retries calls.
 
+mod renewal;
+
 use crate::connection::{self, Connection};
 use crate::read_metrics::{ReadMetrics, ReadMonitor};
 use crate::{ClientConfig, Error, ErrorKind, verify};
@@ -15,7 +17,8 @@ use tonic::{Response, Status};
 
 /// A client of one cluster. Clones share one connection.
 ///
-/// It connects to the first endpoint that works, and moves to the next when that node fails or shuts down.
+/// It connects to the first endpoint that works, and moves to the next when that node fails or shuts down. In a
+/// cluster it also renews its connection to that endpoint, so that a load balancer can choose another node.
 #[derive(Debug, Clone)]
 pub struct Client {
     config: Arc<ClientConfig>,
@@ -218,7 +221,7 @@ impl Client {
         loop {
             let error = match self.connect().await {
                 Ok(connection) => match send(connection.clone(), request.clone()).await {
-                    Ok(response) => return Ok(response.into_inner()),
+                    Ok(response) => return Ok(self.succeeded(&connection, response)),
                     Err(status) => self.failed(&connection, status),
                 },
                 Err(error) => error,

@@ -20,9 +20,10 @@ use socket::{Connector, PING_INTERVAL};
 use std::convert::Infallible;
 use std::io::Read;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::transport::channel::ResponseFuture;
@@ -53,11 +54,20 @@ pub struct Connection {
 #[derive(Debug)]
 pub(crate) struct Identity {
     /// The position in `config.endpoints`.
-    index: usize,
+    pub index: usize,
     host: String,
     config: Arc<ClientConfig>,
     /// The socket sends its probes through this. It must not own the channel, or it would never close.
     _probes: Arc<OnceLock<Channel>>,
+    pub renewal: Once,
+    /// Cancelled once long calls should move to a newer connection, or when this one is dropped.
+    pub replaced: CancellationToken,
+}
+
+impl Drop for Identity {
+    fn drop(&mut self) {
+        self.replaced.cancel();
+    }
 }
 
 impl Connection {
@@ -69,7 +79,14 @@ impl Connection {
         let channel = connected.map_err(|error| root_cause(&error))?;
         let host = endpoint.uri().authority().map(ToString::to_string).unwrap_or_default();
         probes.get_or_init(|| channel.clone());
-        let identity = Identity { index, host, config: Arc::clone(config), _probes: probes };
+        let identity = Identity {
+            index,
+            host,
+            config: Arc::clone(config),
+            _probes: probes,
+            renewal: Once::new(),
+            replaced: CancellationToken::new(),
+        };
         Ok(Connection { channel, identity: Arc::new(identity) })
     }
 

@@ -1,4 +1,4 @@
-//! Follows one shard across failures of nodes.
+//! Follows one shard across failures of nodes and renewals of the connection.
 
 use crate::client::Pauses;
 use crate::expiry::CachedRetention;
@@ -59,12 +59,22 @@ impl Followers {
             poller,
             is_estimate: false,
             call: None,
+            has_moved: false,
             waits_for_keys: true,
             key_wait: None,
             trimmed: None,
             pauses: Pauses::default(),
         }
     }
+}
+
+#[derive(Debug)]
+struct Call {
+    connection: Connection,
+    messages: Streaming<latest::FollowResponse>,
+    /// Whether the call may end while it waits for a message. Behind the tip, that would discard a part of one, and a
+    /// slow link might never deliver it.
+    can_move: bool,
 }
 
 #[derive(Debug)]
@@ -76,7 +86,9 @@ pub(crate) struct Follower {
     position: At,
     /// Whether `position` is a time from our clock that replaces "latest".
     is_estimate: bool,
-    call: Option<Box<(Connection, Streaming<latest::FollowResponse>)>>,
+    call: Option<Box<Call>>,
+    /// Whether the next message is the first after a move at the tip.
+    has_moved: bool,
     poller: Poller,
     pauses: Pauses,
     /// If not, an unavailable master key is an error.
@@ -91,18 +103,22 @@ impl Follower {
     pub async fn next(&mut self) -> Result<Option<FollowResponse>, Error> {
         loop {
             let started = SystemTime::now();
-            match self.receive().await {
+            // Records can expire during a failure, so the message after one is always delivered.
+            match self.receive().await.inspect_err(|_| self.has_moved = false) {
                 Ok(message) => {
                     self.pauses.reset();
                     self.key_wait = None;
-                    if let Some(last) = message.as_ref().and_then(|message| message.records.last()) {
+                    let Some(message) = message else { return Ok(None) };
+                    if let Some(last) = message.records.last() {
                         self.position = At::AfterSequenceNumber(last.sequence_number.clone());
                         self.is_estimate = false;
                     } else if matches!(self.position, At::Latest(_)) {
                         // A second call from "latest" would skip the records that arrive between the calls.
                         (self.position, self.is_estimate) = (At::AtTimestamp(started.into()), true);
                     }
-                    return Ok(message);
+                    if self.track(&message) {
+                        return Ok(Some(message));
+                    }
                 }
                 // The node has reached its limit of streaming calls.
                 Err(error) if error.kind() == ErrorKind::Throttled && error.code().is_none() => {
@@ -125,9 +141,24 @@ impl Follower {
         }
     }
 
+    /// Lets the call move if a new one would continue exactly after `message`. Returns false if the message only
+    /// confirms a move. A reader would take that for an interruption, and warn that records may have expired.
+    fn track(&mut self, message: &FollowResponse) -> bool {
+        let has_records = !message.records.is_empty();
+        // `position` cannot pass a gap or the end of the shard.
+        let would_repeat = !message.child_shards.is_empty() || (self.trimmed.is_some() && !has_records);
+        let is_exact = !self.is_estimate && !would_repeat;
+        self.call.take_if(|call| is_exact && has_records && call.connection.identity.replaced.is_cancelled());
+        if let Some(call) = &mut self.call {
+            call.can_move = is_exact && message.millis_behind_latest == 0;
+        }
+        !std::mem::take(&mut self.has_moved) || has_records || would_repeat
+    }
+
     /// Ends the current call, so that the next message is read from the shard and not from a buffer.
     pub fn restart(&mut self) {
         self.call = None;
+        self.has_moved = false;
     }
 
     async fn receive(&mut self) -> Result<Option<FollowResponse>, Error> {
@@ -142,20 +173,35 @@ impl Follower {
             let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
             return self.poller.receive(&self.client, &GetShardIteratorRequest { stream, shard_id, position }).await;
         }
-        let call = match &mut self.call {
-            Some(call) => call,
-            None => {
-                let position = Some(StartingPosition { start: Some(self.position.clone()) });
-                let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
-                let connection = self.client.connect().await?;
-                let request =
-                    chunks::request::<latest::FollowRequest>(convert(&FollowRequest { stream, shard_id, position }));
-                let opened = connection.latest_records().follow(request).await;
-                let messages = opened.map_err(|status| self.client.failed(&connection, status))?.into_inner();
-                self.call.insert(Box::new((connection, messages)))
-            }
-        };
-        let received = call.1.message().await.map_err(|status| self.client.failed(&call.0, status));
-        received.inspect_err(|_| self.call = None)
+        loop {
+            let call = match &mut self.call {
+                Some(call) => call,
+                None => {
+                    let position = Some(StartingPosition { start: Some(self.position.clone()) });
+                    let (stream, shard_id) = (stream_ref(&self.stream), self.shard_id.to_string());
+                    let connection = self.client.connect().await?;
+                    let request = chunks::request::<latest::FollowRequest>(convert(&FollowRequest {
+                        stream,
+                        shard_id,
+                        position,
+                    }));
+                    let opened = connection.latest_records().follow(request).await;
+                    let opened = opened.map_err(|status| self.client.failed(&connection, status))?;
+                    let messages = self.client.succeeded(&connection, opened);
+                    self.call.insert(Box::new(Call { connection, messages, can_move: false }))
+                }
+            };
+            let received = tokio::select! {
+                biased;
+                received = call.messages.message() => received,
+                () = call.connection.identity.replaced.cancelled(), if call.can_move => {
+                    self.call = None;
+                    self.has_moved = true;
+                    continue;
+                }
+            };
+            let received = received.map_err(|status| self.client.failed(&call.connection, status));
+            return received.inspect_err(|_| self.call = None);
+        }
     }
 }

@@ -121,5 +121,6 @@ async fn read(
         }
     };
     let request = GetRecordsRequest { shard_iterator, limit: None, max_bytes: Some(POLL_BYTES_MAX) };
-    Ok(connection.latest_records().get_records(chunks::request(request)).await.map_err(failed)?.into_inner())
+    let response = connection.latest_records().get_records(chunks::request(request)).await.map_err(failed)?;
+    Ok(client.succeeded(&connection, response))
 }

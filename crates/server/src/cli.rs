@@ -242,6 +242,7 @@ impl DevArgs {
             users_file: None,
             feature_level: self.feature_level.unwrap_or(FEATURE_LEVEL),
             upgrade_wait: std::time::Duration::ZERO,
+            connection_lifetime: self.cluster.peer_listen.and(Some(crate::config::CONNECTION_LIFETIME_DEFAULT)),
             file: None,
             groups: self.groups,
             streams: self.streams,

@@ -76,6 +76,8 @@ pub const SNAPSHOT_BYTES_PER_SECOND_DEFAULT: u64 = 64 * MIB;
 pub const REPLACE_DOWN_AFTER_DEFAULT: Duration = Duration::from_secs(900);
 /// The default for [`NodeConfig::upgrade_wait`]. The new build sees one whole day of traffic.
 pub const UPGRADE_WAIT_DEFAULT: Duration = Duration::from_hours(24);
+/// The default for [`NodeConfig::connection_lifetime`] on a node with a peer port.
+pub const CONNECTION_LIFETIME_DEFAULT: Duration = Duration::from_secs(120);
 pub const LOG_FILTER_DEFAULT: &str = "info,openraft=error";
 
 const MIB: u64 = 1024 * 1024;
@@ -154,6 +156,8 @@ pub struct NodeConfig {
     pub feature_level: u16,
     /// How long all nodes must run a newer build before the cluster raises its feature level.
     pub upgrade_wait: Duration,
+    /// The longest time before a client is made to reconnect. `None` sets no limit.
+    pub connection_lifetime: Option<Duration>,
     /// The number of data groups at bootstrap, from 1 to [`GROUPS_MAX`]. Empty groups retire down to this number.
     pub groups: u32,
     /// Streams that are created at start where they do not exist.

@@ -1,8 +1,9 @@
 //! Serves one connection. Its first bytes select HTTP/1.1 or HTTP/2 with prior knowledge.
 //!
-//! A connection ends when the client closes it, when it is idle or evicted, or when the node stops.
+//! A connection ends when the client closes it, when it is idle, old or evicted, or when the node stops.
 
 mod activity;
+mod lifetime;
 mod listener;
 mod malformed;
 mod slots;
@@ -19,12 +20,15 @@ use crate::server::HttpServer;
 use activity::{Activity, OpenRequest, Status, TrackedBody, TrackedIo};
 use anabranch_runtime::TaskGroup;
 use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::OptionFuture;
 use http::{Request, Response, Version};
 use http_body_util::{BodyExt, Either, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use lifetime::Lifetime;
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
@@ -69,18 +73,28 @@ impl HttpServer {
         let activity = Activity::new();
         let malformed = self.malformed_heads.of_client(state.origin.address);
         let io = TokioIo::new(TrackedIo { io, activity: activity.clone(), malformed });
+        let timeouts = &self.options.timeouts;
+        let lifetime = timeouts.lifetime_max.map(|max| Arc::new(Lifetime::random(max, &*self.env.random)));
         let service = service_fn(|request: Request<Incoming>| {
-            let open = activity.begin_request(request.version() == Version::HTTP_2);
+            let version = request.version();
+            let open = activity.begin_request(version == Version::HTTP_2);
+            let lifetime = lifetime.clone().inspect(|lifetime| lifetime.begin_request(&request));
             let server = Arc::clone(&self);
             let state = state.clone();
             let client_name = client_name.clone();
-            async move { Ok::<_, Infallible>(server.dispatch(request, state, client_name, open).await) }
+            async move {
+                let mut response = server.dispatch(request, state, client_name, open).await;
+                if let Some(lifetime) = lifetime {
+                    lifetime.mark_response(version, response.headers_mut());
+                }
+                Ok::<_, Infallible>(response)
+            }
         });
-        let builder = builder(&self.options.limits, &self.options.timeouts);
+        let builder = builder(&self.options.limits, timeouts);
         let mut connection = pin!(builder.serve_connection(io, service));
 
         let stopping = self.tasks_of(&state).stopping();
-        let timeouts = &self.options.timeouts;
+        let mut goaway_due = pin!(OptionFuture::from(lifetime.as_ref().map(|it| it.goaway_due(&activity).fuse())));
         let mut check_at = Instant::now() + timeouts.header_read;
         // The deadline of a graceful shutdown, once one has begun.
         let mut close_at = None;
@@ -95,6 +109,11 @@ impl HttpServer {
                 () = state.evicted() => {
                     debug!("connection closed: other clients need its memory or slot");
                     return;
+                }
+                // This sets no deadline, because a streaming call may stay open for as long as it needs.
+                Some(()) = &mut goaway_due => {
+                    activity.linger();
+                    connection.as_mut().graceful_shutdown();
                 }
                 () = stopping.cancelled(), if close_at.is_none() => {
                     connection.as_mut().graceful_shutdown();

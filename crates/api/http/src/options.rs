@@ -95,6 +95,8 @@ pub struct HttpTimeouts {
     /// A connection with no open request and nothing to write is closed after this time. The default exceeds the 60 s
     /// for which AWS SDKs pool a connection.
     pub idle: Duration,
+    /// The longest time before a client is made to reconnect. Its open requests finish first. `None` sets no limit.
+    pub lifetime_max: Option<Duration>,
     /// The time that a body gets before [`HttpTimeouts::body_bytes_per_second_min`] applies.
     pub body_grace: Duration,
     /// A body that arrives more slowly is rejected.
@@ -116,6 +118,7 @@ impl Default for HttpTimeouts {
             handshake: Duration::from_secs(5),
             header_read: Duration::from_secs(10),
             idle: Duration::from_secs(90),
+            lifetime_max: None,
             body_grace: Duration::from_secs(10),
             body_bytes_per_second_min: TRANSFER_BYTES_PER_SECOND_MIN,
             request: Duration::from_secs(30),

@@ -5,6 +5,7 @@ mod admin;
 mod compression;
 mod connections;
 mod fake_service;
+mod lifetimes;
 mod pages;
 mod responses;
 mod routing;

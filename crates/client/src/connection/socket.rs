@@ -22,6 +22,9 @@ pub(super) const PING_INTERVAL: Duration = Duration::from_secs(5);
 const PROBE_AFTER: Duration = Duration::from_secs(6);
 /// The further silence after which the connection fails.
 const PROBE_TIME: Duration = Duration::from_secs(4);
+/// Replaces [`PROBE_TIME`] for a call that has outlived its `Connection`. No probe can be sent then, but a node pings
+/// every 30 seconds.
+const NODE_PING_TIME: Duration = Duration::from_secs(34);
 /// A write that succeeds after waiting this long shows a slow link, whose buffers then get the time to drain.
 const SLOW_WRITE: Duration = Duration::from_millis(500);
 
@@ -91,8 +94,9 @@ impl SilencePolicy for NodeSilence {
     }
 
     fn check(&mut self, _: Instant) -> Result<Instant, String> {
+        let wait = if self.probes.strong_count() == 0 { NODE_PING_TIME } else { PROBE_TIME };
         if self.is_probing {
-            return Err(format!("timed out after {:?} without a response", PROBE_AFTER + PROBE_TIME));
+            return Err(format!("timed out after {:?} without a response", PROBE_AFTER + wait));
         }
         let probe_at = self.silent_from + PROBE_AFTER;
         if probe_at > Instant::now() {
@@ -100,7 +104,7 @@ impl SilencePolicy for NodeSilence {
         }
         self.probe();
         // Counted from now, because this process may have been paused.
-        Ok(Instant::now() + PROBE_TIME)
+        Ok(Instant::now() + wait)
     }
 }
 
@@ -108,6 +112,7 @@ impl SilencePolicy for NodeSilence {
 mod tests {
     use super::*;
     use std::io;
+    use std::sync::Arc;
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
     use tokio::time::sleep;
 
@@ -115,7 +120,8 @@ mod tests {
     async fn an_upload_fails_only_after_the_node_has_stopped_reading() {
         for (pause_ms, expected) in [(0, 10), (100, 10 + 10), (8_000, 800 + 64 + 10)] {
             let (near, mut far) = duplex(1);
-            let mut socket = watched(near, Weak::new());
+            let probes = Arc::default();
+            let mut socket = watched(near, Arc::downgrade(&probes));
             let begun = Instant::now();
             let node = async {
                 for _ in 0..100 {
@@ -131,7 +137,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_byte_from_the_node_is_a_sign_of_life_but_a_buffered_write_is_not() {
         let (near, mut far) = duplex(100);
-        let mut socket = watched(near, Weak::new());
+        let probes = Arc::default();
+        let mut socket = watched(near, Arc::downgrade(&probes));
         for _ in 0..10 {
             assert!(timeout(Duration::from_secs(9), socket.read_u8()).await.is_err());
             far.write_u8(0).await.unwrap();
@@ -142,5 +149,13 @@ mod tests {
         socket.write_u8(0).await.unwrap();
         assert!(socket.read_u8().await.is_err());
         assert_eq!(heard.elapsed().as_secs(), 10);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_socket_that_cannot_probe_waits_for_the_ping_of_the_node() {
+        let (near, _far) = duplex(1);
+        let begun = Instant::now();
+        assert!(watched(near, Weak::new()).read_u8().await.is_err());
+        assert_eq!(begun.elapsed().as_secs(), 40);
     }
 }

@@ -323,6 +323,18 @@ impl<T> Batcher<T> {
         }
     }
 
+    /// Later rounds go to a new call, which grants its own credits. Returns the mark for [`Self::awaits_before`].
+    pub fn switch_call(&mut self) -> u64 {
+        self.credits = Credits::default();
+        self.next_number
+    }
+
+    /// Whether an entry that was sent before `mark` has no outcome.
+    pub fn awaits_before(&self, mark: u64) -> bool {
+        let mut rounds = self.lanes.iter().filter_map(|lane| lane.round.as_ref());
+        rounds.any(|round| round.first_number < mark && round.outcomes_missing > 0)
+    }
+
     /// The Produce call has ended or could not start. Entries without an outcome may have been written.
     pub fn disconnect(&mut self, error: &Error) {
         self.credits = Credits::default();

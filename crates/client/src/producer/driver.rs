@@ -1,4 +1,7 @@
 //! The producer's task. It connects the batcher to a Produce call, and reopens the call after a failure.
+//!
+//! After a renewal of the connection, a new call takes over while the old one returns its last results. A lane has only
+//! one round in flight, so no record can overtake another, and none is sent again.
 
 use super::batcher::{Batcher, Identity};
 use super::{ProducerConfig, ProducerMetrics, QUEUE_LENGTH, Retry, Stored, UserRecord};
@@ -16,9 +19,11 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryFutureExt, TryStreamExt};
 use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// How long the server retries a record before it returns the error to us.
@@ -27,6 +32,8 @@ const SERVER_RETRY: Duration = Duration::from_secs(10);
 const REQUESTS_MAX: usize = 1 << 20;
 /// The longest sleep. It keeps far deadlines out of the timer.
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
+/// The pause after a call could not move to a new connection.
+const MOVE_PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) enum Command {
     Put(UserRecord, Option<Identity>, Waiter),
@@ -43,7 +50,26 @@ struct Call {
     requests: mpsc::Sender<ProduceRequest>,
     /// Whether the server accepts packed batches. The response with the first credits shows it.
     is_packed: bool,
-    responses: BoxStream<'static, Result<ProduceResponse, Error>>,
+    responses: Responses,
+    /// The token of its connection, once it has one.
+    replaced: Arc<OnceLock<CancellationToken>>,
+}
+
+type Responses = BoxStream<'static, Result<ProduceResponse, Error>>;
+
+/// The second call of a move to a new connection.
+enum Move {
+    /// It starts when the connection is replaced, and takes over with its first credits.
+    Next(Call),
+    /// It owes the results of the entries before `mark`.
+    Previous { responses: Responses, mark: u64 },
+}
+
+impl Move {
+    fn responses(&mut self) -> &mut Responses {
+        let (Move::Next(Call { responses, .. }) | Move::Previous { responses, .. }) = self;
+        responses
+    }
 }
 
 struct Driver {
@@ -57,6 +83,7 @@ struct Driver {
     batcher: Batcher<Waiter>,
     started: Instant,
     call: Option<Call>,
+    moving: Option<Move>,
     listing: Option<BoxFuture<'static, Result<Vec<proto::Shard>, Error>>>,
     /// The pauses before the next call and the next listing. `None` before a first attempt.
     call_pauses: Option<Pauses>,
@@ -79,6 +106,7 @@ pub(super) async fn run(
         config,
         started: Instant::now(),
         call: None,
+        moving: None,
         listing: None,
         call_pauses: None,
         listing_pauses: None,
@@ -96,6 +124,7 @@ pub(super) async fn run(
                 }
             }
             Some(response) = async { driver.call.as_mut()?.responses.next().await } => driver.receive(response),
+            Some(response) = async { driver.moving.as_mut()?.responses().next().await } => driver.move_on(response),
             Some(shards) = async { Some(driver.listing.as_mut()?.await) } => driver.receive_shards(shards),
             () = sleep(wait.unwrap_or_default()), if wait.is_some() => {}
         }
@@ -145,9 +174,11 @@ impl Driver {
                 for number in self.batcher.receive(response) {
                     self.request(Step::AcknowledgeFailure(AcknowledgeFailure { number }));
                 }
+                self.prepare_move();
             }
             Err(error) => {
                 self.call = None;
+                self.moving = None;
                 self.call_pauses.get_or_insert_default();
                 self.batcher.disconnect(&error);
                 if error.kind() == ErrorKind::NotFound && self.may_change_stream() && self.stream_uid.take().is_some() {
@@ -156,6 +187,36 @@ impl Driver {
                 }
                 self.fail_or_retry(error);
             }
+        }
+    }
+
+    fn prepare_move(&mut self) {
+        if self.moving.is_none()
+            && let Some(replaced) = self.call.as_ref().and_then(|call| call.replaced.get())
+        {
+            self.moving = Some(Move::Next(self.open(replaced.clone().cancelled_owned().boxed())));
+        }
+    }
+
+    /// Handles a response of the second call.
+    fn move_on(&mut self, response: Result<ProduceResponse, Error>) {
+        let Some(moving) = self.moving.take() else { return };
+        match (moving, response) {
+            (Move::Next(next), Ok(response)) => {
+                let mark = self.batcher.switch_call();
+                // Dropping the sender lets the server end the old call after its last result.
+                self.moving = self.call.replace(next).map(|old| Move::Previous { responses: old.responses, mark });
+                self.receive(Ok(response));
+            }
+            (Move::Next(_), Err(_)) => self.moving = Some(Move::Next(self.open(sleep(MOVE_PAUSE).boxed()))),
+            (previous @ Move::Previous { .. }, Ok(response)) => {
+                self.has_stored |= !response.stored.is_empty() || !response.stored_ranges.is_empty();
+                // Its credits and its blocked keys end with it.
+                self.batcher.receive(ProduceResponse { credits: None, ..response });
+                self.moving = Some(previous);
+            }
+            (Move::Previous { mark, .. }, Err(error)) if self.batcher.awaits_before(mark) => self.receive(Err(error)),
+            (Move::Previous { .. }, Err(_)) => self.prepare_move(),
         }
     }
 
@@ -202,7 +263,8 @@ impl Driver {
             return;
         }
         if self.call.is_none() {
-            self.open();
+            let pause = self.call_pauses.as_mut().map(Pauses::next).unwrap_or_default();
+            self.call = Some(self.open(sleep(pause).boxed()));
         }
         if !self.batcher.needs_shards() {
             self.listing_pauses = None;
@@ -213,19 +275,23 @@ impl Driver {
         }
     }
 
-    fn open(&mut self) {
+    /// A call that connects after `start`.
+    fn open(&self, start: BoxFuture<'static, ()>) -> Call {
         let (requests, mut outbox) = mpsc::channel(REQUESTS_MAX);
-        let (client, pause) = (self.client.clone(), self.call_pauses.as_mut().map(Pauses::next).unwrap_or_default());
+        let client = self.client.clone();
+        let replaced = Arc::new(OnceLock::new());
+        let token = Arc::clone(&replaced);
         let opening = async move {
-            sleep(pause).await;
+            start.await;
             let connection = client.connect().await?;
+            token.get_or_init(|| connection.identity.replaced.clone());
             let mut records = RecordsClient::new(connection.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
             let opened = records.produce(stream::poll_fn(move |context| outbox.poll_recv(context))).await;
+            let opened = opened.map(|response| client.succeeded(&connection, response));
             let failed = move |status| client.failed(&connection, status);
             let ended = stream::once(async { Err(Status::unavailable("the server ended the call")) });
-            Ok::<_, Error>(opened.map_err(&failed)?.into_inner().chain(ended).map_err(failed))
+            Ok::<_, Error>(opened.map_err(&failed)?.chain(ended).map_err(failed))
         };
-        self.call = Some(Call { requests, is_packed: false, responses: opening.try_flatten_stream().boxed() });
         let record_timeout = match self.config.retry {
             Retry::For(limit) => limit.clamp(Duration::from_secs(1), SERVER_RETRY),
             Retry::Forever => SERVER_RETRY,
@@ -238,7 +304,8 @@ impl Driver {
             packed: true,
             unique_numbers: true,
         };
-        self.request(Step::Open(open));
+        requests.try_send(ProduceRequest { step: Some(Step::Open(open)) }).expect("the channel is open and empty");
+        Call { requests, is_packed: false, responses: opening.try_flatten_stream().boxed(), replaced }
     }
 
     fn deliver(&mut self) {

@@ -317,3 +317,27 @@ async fn a_full_buffer_makes_put_wait() {
     let accepted = [0, 1, 2].map(|number| producer.put(user_record(number, 1, 1_000)).now_or_never().is_some());
     assert_eq!(accepted, [true, true, false]);
 }
+
+#[test]
+fn a_new_call_gets_other_keys_at_once_and_the_same_key_after_the_old_call_has_responded() {
+    let (mut batcher, mut old) = two_records();
+    let keys = |batch: Option<ProduceBatch>| -> Vec<_> {
+        batch.expect("a batch").records.into_iter().filter_map(|it| Some(it.entry?.partition_key)).collect()
+    };
+    let now = Monotonic::from_secs(1);
+    old.accept(batcher.take(now).expect("a batch"));
+    let mark = batcher.switch_call();
+    batcher.push(user_record(2, 1, 10), None, 2, Monotonic::ZERO);
+    batcher.push(user_record(3, 60, 10), None, 3, Monotonic::ZERO);
+    assert_eq!(batcher.take(now), None, "the old credits are void");
+
+    batcher.receive(grant());
+    assert_eq!(keys(batcher.take(now)), ["key-60"]);
+    while let Some(response) = old.step(0, None) {
+        assert!(batcher.awaits_before(mark));
+        batcher.receive(ProduceResponse { credits: None, ..response });
+    }
+    batcher.advance(now);
+    assert_eq!(keys(batcher.take(now)), ["key-1"]);
+    assert!(!batcher.awaits_before(mark) && batcher.metrics.records_retried == 0);
+}

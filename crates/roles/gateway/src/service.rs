@@ -115,7 +115,13 @@ impl Kinesis for Gateway {
     }
 
     fn open_puts<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, StreamUid> {
-        Box::pin(async move { Ok(self.describe_stream_summary(context, DescribeStreamSummary { stream }).await?.uid) })
+        Box::pin(async move {
+            // A producer reopens its call with each new connection. Thousands of them would use up the call rate.
+            if context.stream_uid.is_some() {
+                return Ok(crate::resolve::stream(self, context, &stream).await?.stream.uid);
+            }
+            Ok(self.describe_stream_summary(context, DescribeStreamSummary { stream }).await?.uid)
+        })
     }
 
     fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {

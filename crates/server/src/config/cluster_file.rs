@@ -29,6 +29,7 @@ pub(super) struct ClusterFile {
     pub(super) snapshot_bytes_per_second: Option<u64>,
     replace_down_after_seconds: Option<u32>,
     upgrade_wait_seconds: Option<u32>,
+    connection_lifetime_seconds: Option<u32>,
     bootstrap: bool,
     join: Vec<HostPort>,
     node_id: Option<u64>,
@@ -146,6 +147,12 @@ impl ClusterFile {
     /// `upgrade_wait_seconds`, or its default.
     pub(super) fn upgrade_wait(&self) -> Duration {
         self.upgrade_wait_seconds.map_or(super::UPGRADE_WAIT_DEFAULT, |seconds| Duration::from_secs(seconds.into()))
+    }
+
+    /// `connection_lifetime_seconds`, or its default. `None` for 0.
+    pub(super) fn connection_lifetime(&self) -> Option<Duration> {
+        let set = self.connection_lifetime_seconds.map(|seconds| Duration::from_secs(seconds.into()));
+        set.or(self.peer_listen.and(Some(super::CONNECTION_LIFETIME_DEFAULT))).filter(|lifetime| !lifetime.is_zero())
     }
 
     /// Reads `secret_file` if it is set.

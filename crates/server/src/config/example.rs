@@ -85,7 +85,7 @@ secret_key = "replace-this-secret"
 # zone = "rack-1"
 # What `anabranch node ls` calls this node. Defaults to the host name.
 # name = "node-1"
-# If the cluster has removed this node and it holds no records, join as a new node at the next start.
+# If the cluster has removed this node, join as a new node at the next start. Old records are set aside.
 # rejoin_when_removed = false
 # Replace the replicas of a node that has been down for this long, where another node is free. 0 never
 # does. Use the same value on every node.
@@ -93,6 +93,9 @@ replace_down_after_seconds = 900
 # After the last node is upgraded, keep the old feature level for this much uptime, so that you can
 # roll back. `anabranch upgrade finish` ends the wait. Versions before 0.3.0 reject this key.
 # upgrade_wait_seconds = 86400
+# Make each client reconnect within this time, so that a load balancer gives added nodes their share.
+# 0 never does. Versions before 0.4.0 reject this key.
+# connection_lifetime_seconds = 120
 # The Raft election timeout, from 200 to 5000. A failover takes about twice as long. Use the same
 # value on every node.
 election_timeout_ms = 400

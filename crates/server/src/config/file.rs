@@ -193,6 +193,7 @@ impl FileConfig {
             cluster: overrides.start.map_or_else(|| self.cluster.start(&overrides.environment.host_name), Ok)?,
             replace_down_after: self.cluster.replace_down_after(),
             upgrade_wait: self.cluster.upgrade_wait(),
+            connection_lifetime: self.cluster.connection_lifetime(),
             secret: self.cluster.secret()?.or(overrides.secret),
             election_timeout: self.cluster.election_timeout(),
             snapshot_bytes_per_second: self

@@ -300,6 +300,14 @@ fn the_replacement_of_down_nodes_has_a_default_and_is_turned_off_by_zero() {
 }
 
 #[test]
+fn connections_have_a_lifetime_in_a_cluster_unless_it_is_zero() {
+    let seconds = |keys: &str| parse(&with_cluster(keys)).expect("valid").connection_lifetime.map(|it| it.as_secs());
+    let peer = "peer_listen = '127.0.0.1:2'";
+    let set = |value: u32| seconds(&format!("{peer}\nconnection_lifetime_seconds = {value}"));
+    assert_eq!([seconds(""), seconds(peer), set(3), set(0)], [None, Some(120), Some(3), None]);
+}
+
+#[test]
 fn the_keys_of_a_cluster_reach_the_configuration() {
     let scratch = tempfile::tempdir().expect("a temporary directory");
     let secret = scratch.path().join("secret");

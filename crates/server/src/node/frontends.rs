@@ -268,6 +268,7 @@ fn http_options(
     options.admin_routes = endpoints.calls();
     options.limits.connections_max = OpenFiles::of(config).connections_max(1, 0);
     options.memory = memory;
+    options.timeouts.lifetime_max = config.connection_lifetime;
     options.timeouts.drain = config.drain_timeout - DRAIN_RESERVE_MAX.min(config.drain_timeout / 4);
     options
 }

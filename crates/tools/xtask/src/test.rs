@@ -56,7 +56,7 @@ pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Re
     if selected(Part::Rust) {
         steps.run("rust", "repeat this part: cargo xtask test rust", || rust(workspace, &dev));
     }
-    if full && selected(Part::Aws) {
+    if full && (selected(Part::Aws) || selected(Part::Clients)) {
         steps.run("last release", "repeat this step: cargo xtask build --last-release", || suites.add_last_release());
     }
     if selected(Part::Aws) {

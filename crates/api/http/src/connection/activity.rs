@@ -10,7 +10,7 @@ use hyper::body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
@@ -36,6 +36,8 @@ struct State {
     multiplexed: Option<bool>,
     /// The last time that a request began or ended, or bytes were written.
     active_at: Instant,
+    /// See [`Activity::linger`].
+    lingers: bool,
 }
 
 /// The result of checking a connection.
@@ -56,7 +58,8 @@ pub(super) struct OpenRequest(Activity);
 impl Activity {
     pub(super) fn new() -> Self {
         let now = Instant::now();
-        let state = State { open_requests: 0, head_since: Some(now), multiplexed: None, active_at: now };
+        let state =
+            State { open_requests: 0, head_since: Some(now), multiplexed: None, active_at: now, lingers: false };
         Activity { state: Arc::new(Mutex::new(state)) }
     }
 
@@ -68,6 +71,16 @@ impl Activity {
         state.multiplexed = Some(multiplexed);
         state.active_at = Instant::now();
         OpenRequest(self.clone())
+    }
+
+    pub(super) fn has_open_request(&self) -> bool {
+        self.state.lock().open_requests > 0
+    }
+
+    /// Lets the client close first, within the idle timeout. If its window update reached a closed socket, the kernel
+    /// would reset the connection and discard the end of the last response.
+    pub(super) fn linger(&self) {
+        self.state.lock().lingers = true;
     }
 
     pub(super) fn status(&self, now: Instant, head_read: Duration, idle: Duration) -> Status {
@@ -139,7 +152,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for TrackedIo<T> {
     }
 }
 
-impl<T: AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
+impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<std::io::Result<usize>> {
         let result = Pin::new(&mut self.io).poll_write(cx, bytes);
         if let Poll::Ready(Ok(written)) = result {
@@ -169,6 +182,13 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        let mut is_reading = self.activity.state.lock().lingers;
+        while is_reading {
+            let mut bytes = [0; 1024];
+            let mut discarded = ReadBuf::new(&mut bytes);
+            ready!(Pin::new(&mut self.io).poll_read(cx, &mut discarded))?;
+            is_reading = !discarded.filled().is_empty();
+        }
         Pin::new(&mut self.io).poll_shutdown(cx)
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 /// The HTTP/1.1 head of `request`, with `more` as extra header lines.
-fn head_of(request: &Request<Full<Bytes>>, length: usize, more: &str) -> String {
+pub(super) fn head_of(request: &Request<Full<Bytes>>, length: usize, more: &str) -> String {
     let headers: String = request
         .headers()
         .iter()
@@ -26,7 +26,7 @@ fn head_of(request: &Request<Full<Bytes>>, length: usize, more: &str) -> String 
     format!("POST / HTTP/1.1\r\n{headers}content-length: {length}\r\n{more}\r\n")
 }
 
-async fn read_until(io: &mut DuplexStream, end: &str) -> String {
+pub(super) async fn read_until(io: &mut DuplexStream, end: &str) -> String {
     let mut text = Vec::new();
     while !text.ends_with(end.as_bytes()) {
         text.push(io.read_u8().await.expect("more bytes"));
@@ -35,7 +35,7 @@ async fn read_until(io: &mut DuplexStream, end: &str) -> String {
 }
 
 /// Returns the seconds until the server closes the connection.
-async fn closed_after(io: &mut DuplexStream) -> u64 {
+pub(super) async fn closed_after(io: &mut DuplexStream) -> u64 {
     let started = Instant::now();
     let mut rest = Vec::new();
     let _ = io.read_to_end(&mut rest).await;
