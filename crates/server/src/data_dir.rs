@@ -5,7 +5,7 @@
 //! identity.toml   written once, before any data
 //! joining.toml    the incarnation of a node that is joining; removed once it has an identity
 //! bootstrapped    an empty marker: the node has had the catalog, so a missing catalog means data loss
-//! restored-ID/    the files of a gateway that was restored from an old copy and has joined again
+//! restored-ID/    the old files of a restored gateway or a removed node, which has joined again
 //! ```
 //! The other files in the directory belong to other crates. `anabranch backup salvage` reads the lock and the identity too.
 
@@ -201,9 +201,18 @@ impl DataDir {
         Ok(EmptyDir(self.locked))
     }
 
+    fn aside(&self) -> PathBuf {
+        self.path().join(format!("{ASIDE_PREFIX}{}", self.identity.node))
+    }
+
+    /// Whether a crash has interrupted [`DataDir::set_aside`].
+    pub fn is_partly_set_aside(&self) -> bool {
+        self.aside().join("log").exists() && !self.path().join("log").exists()
+    }
+
     /// Moves the entries that [`DataDir::reset`] would delete into a subdirectory.
     pub fn set_aside(self) -> Result<EmptyDir, DataDirError> {
-        let aside = self.path().join(format!("{ASIDE_PREFIX}{}", self.identity.node));
+        let aside = self.aside();
         durable::create_dir(&aside).map_err(|source| DataDirError::io("create", &aside, source))?;
         for name in OF_IDENTITY {
             let path = self.path().join(name);

@@ -186,3 +186,23 @@ fn a_directory_that_set_its_files_aside_is_empty_and_keeps_them() {
     assert_eq!(fs::read_to_string(scratch.path().join("restored-1/log/segment")).expect("kept"), "entries");
     assert!(DataDir::has_identity(&scratch.path().join("restored-1")));
 }
+
+#[test]
+fn setting_files_aside_continues_after_a_crash_at_any_step() {
+    for moved in 0..OF_IDENTITY.len() {
+        let scratch = scratch();
+        let directory = open(scratch.path(), 1).expect("created");
+        let aside = scratch.path().join("restored-1");
+        for name in ["log", "groups/00001", "restored-1"] {
+            fs::create_dir_all(scratch.path().join(name)).expect("created");
+        }
+        directory.mark_bootstrapped().expect("marked");
+        for name in &OF_IDENTITY[..moved] {
+            fs::rename(scratch.path().join(name), aside.join(name)).expect("moved");
+        }
+
+        assert_eq!(directory.is_partly_set_aside(), moved > 0);
+        drop(directory.set_aside().expect("moved"));
+        assert!(DataDir::has_identity(&aside) && aside.join("groups/00001").exists());
+    }
+}
