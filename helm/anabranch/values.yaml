@@ -46,7 +46,7 @@ gateway:
 # {quotas: {stream_stored_bytes: 10737418240}} caps each stream at 10 GiB, unless it has its own cap.
 # {tier: {location: "s3://records/production", instance_credentials: true}} lets streams move older records there.
 config: {}
-# Check the configuration in a Job before an upgrade replaces a pod.
+# Before an upgrade replaces a pod, check the configuration, and wait for the pods that a quorum needs.
 configCheck: true
 # How long an upgrade to a higher feature level can be rolled back, in seconds of uptime. null is 24 hours.
 upgradeWaitSeconds: null

@@ -7,7 +7,7 @@ import time
 
 import programs
 
-# Only ends a hung test.
+# Only ends a hung test. It is also Helm's default.
 WAIT_SECONDS_MAX = 300
 TIMEOUT = f"--timeout={WAIT_SECONDS_MAX}s"
 
@@ -45,10 +45,10 @@ class Release:
         self.kubectl("create", "namespace", self.name)
         self.kubectl("label", "namespace", self.name, "pod-security.kubernetes.io/enforce=restricted")
 
-    def apply(self, check=True, waits=True, **changes):
+    def apply(self, *options, check=True, waits=True, chart=programs.CHART, **changes):
         """Installs or upgrades with changed values, which later calls keep if this one succeeds."""
         values = self.values | changes
-        command = ["upgrade", "--install", self.name, programs.CHART, "--values=-", TIMEOUT]
+        command = ["upgrade", "--install", self.name, chart, "--values=-", TIMEOUT, *options]
         command += ["--wait"] if waits else []
         done = self.helm(*command, input=json.dumps(values), check=check)
         if done.returncode == 0:

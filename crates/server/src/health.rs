@@ -23,6 +23,8 @@ pub enum Phase {
 #[derive(Debug, Clone, Default)]
 pub struct Health {
     state: Arc<Mutex<State>>,
+    /// Notified when the deployment wants this node back after its removal.
+    pub(crate) rejoin_requests: Arc<tokio::sync::Notify>,
 }
 
 #[derive(Debug, Default)]

@@ -24,7 +24,7 @@ pub struct ReplicaMove {
 }
 
 /// An operation failed. Nothing changed, except that the outcome of [`OperationError::Unavailable`] is unknown.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum OperationError {
     /// There is no such node or group.
     #[error("there is no {0}")]
@@ -48,6 +48,9 @@ pub trait Operations: Send + Sync {
 
     /// Sets a node's state in the catalog. Returns once the change is committed.
     fn set_node_state(&self, node: NodeId, state: NodeState) -> OperationFuture<'_, ()>;
+
+    /// Decommissions a node, and records that a scale-in did. Has no effect on a node that is already leaving.
+    fn scale_in(&self, node: NodeId) -> OperationFuture<'_, ()>;
 
     /// Lists the groups by ID, with the leader and each replica's role and lag where known.
     fn groups(&self) -> OperationFuture<'_, Vec<GroupStatus>>;

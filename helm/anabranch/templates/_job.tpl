@@ -19,6 +19,9 @@ metadata:
   annotations:
     helm.sh/hook: {{ .helm }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    {{- if eq .name "scale-in" }}
+    helm.sh/hook-output-log-policy: hook-failed
+    {{- end }}
     {{- /* No node is decommissioned for an upgrade that the check then rejects. */}}
     helm.sh/hook-weight: {{ ternary "-1" "0" (eq .name "config-check") | quote }}
     argocd.argoproj.io/hook: {{ .argo }}

@@ -4,6 +4,17 @@
 app.kubernetes.io/component: {{ .component }}
 {{- end -}}
 
+{{/* The StatefulSets as JSON, each with `name`, `replicas`, `component` and `values`. */}}
+{{- define "anabranch.statefulSets" -}}
+{{- $isSeparate := eq .Values.topology "separate" -}}
+{{- $storage := dict "name" (include "anabranch.storageName" .) "replicas" .Values.replicas "values" (pick .Values "resources" "volume") -}}
+{{- $sets := list (set $storage "component" (ternary "storage" "node" $isSeparate)) -}}
+{{- if $isSeparate -}}
+{{- $sets = append $sets (dict "name" (printf "%s-metadata" (include "anabranch.name" .)) "replicas" 3 "values" .Values.metadata "component" "metadata") -}}
+{{- end -}}
+{{- toJson $sets -}}
+{{- end -}}
+
 {{/* The pod template of a node. Takes `root`, `component` (node, gateway, metadata or storage) and `values`. */}}
 {{- define "anabranch.nodeTemplate" -}}
 {{ include "anabranch.withPodTemplate" (list .root (include "anabranch.nodeBase" .)) }}

@@ -10,27 +10,36 @@
 {{- end }}
 {{- $endpoints = append $endpoints (printf "http://%s:4567" (include "anabranch.plaintextHost" .)) }}
 {{- /* Version 0.1 accepts only one endpoint. */}}
-{{- if regexMatch `^v?0\.1\.` (toString .Values.image.tag) }}
+{{- $isFirstVersion := regexMatch `^v?0\.1\.` (toString .Values.image.tag) }}
+{{- if $isFirstVersion }}
 {{- $endpoints = slice $endpoints 0 1 }}
 {{- end }}
 {{- $command := dict "root" . "args" $args "endpoint" (join "," $endpoints) }}
 {{- $job := dict "root" . "seconds" (add $timeout 300) }}
 {{- $count := dict "name" "ANABRANCH_POD_COUNT" "valueFrom" (dict "configMapKeyRef" (dict "name" (printf "%s-scale-in" $name) "key" "replicas")) }}
 
-{{- /*
-The command needs a running cluster. An upgrade that removes no pod skips it, so that it can repair a broken release.
-`kubectl apply` always runs it, with retries for a cluster that is still starting.
-*/}}
+{{- /* The hook gets its inputs as variables, because an older image would reject the options. */}}
+{{- $urls := list }}
+{{- range until $keep }}
+{{- $urls = append $urls (printf (ternary "http://%s-%d.%s:4567" "https://%s-%d.%s:4568" (not $.Values.config.require_tls)) $set . $domain) }}
+{{- end }}
+{{- $pods := dict "name" "ANABRANCH_POD_URLS" "value" (join "," $urls) }}
+
+{{- $templates := list }}
+{{- range include "anabranch.statefulSets" . | fromJsonArray }}
+{{- $template := include "anabranch.nodeTemplate" (set . "root" $) | fromYaml | toJson }}
+{{- $templates = append $templates (printf "%s=%s" .name (sha256sum $template | trunc 16)) }}
+{{- end }}
+
+{{- /* `kubectl apply` runs a Job of its own, which needs the cluster and has retries for one that is still starting. */}}
 {{- $isOffline := include "anabranch.isOffline" . | empty | not }}
-{{- /* Pods can outlive their StatefulSet, as they do while the volumes are enlarged. */}}
-{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $set }}
 {{- $isGuarded := and $isOffline .Values.scaleInGuard }}
 {{- if $isGuarded }}
 {{- /*
 The guard cannot see how an expired Job ended, so this one retries until it succeeds. Each attempt reads the count of the
 latest apply, so it never removes a pod that is wanted again. The annotation gives each count its own Job.
 */}}
-{{- $spec := dict "restartPolicy" "OnFailure" "containers" (list (dict "name" "anabranch" "env" (list $count))) }}
+{{- $spec := dict "restartPolicy" "OnFailure" "containers" (list (dict "name" "anabranch" "env" (list $count $pods))) }}
 {{- $patch := dict "metadata" (dict "annotations" (dict "anabranch/replicas" (toString $keep))) "spec" $spec }}
 {{- $args := list "node" "scale-in" $set "--keep=$(ANABRANCH_POD_COUNT)" (last $args) }}
 {{- $pod := include "anabranch.commandPod" (merge (dict "args" $args "patch" (toYaml $patch)) $command) | fromYaml }}
@@ -38,22 +47,34 @@ latest apply, so it never removes a pod that is wanted again. The annotation giv
 ---
 {{ $text }}
 {{- include "anabranch.guard" (dict "root" . "job" (fromYaml $text).metadata.name) }}
-{{- else if or (not $live) (gt (int $live.spec.replicas) $keep) }}
-{{- $pod := include "anabranch.commandPod" $command | fromYaml }}
+{{- else if $isOffline }}
+{{- $patch := dict "spec" (dict "containers" (list (dict "name" "anabranch" "env" (list $pods)))) }}
+{{- $pod := include "anabranch.commandPod" (set $command "patch" (toYaml $patch)) | fromYaml }}
 ---
-{{ include "anabranch.hookJob" (merge (dict "name" "scale-in" "pod" $pod "retries" (ternary 3 0 $isOffline) "helm" "pre-upgrade" "argo" "Skip") $job) }}
+{{ include "anabranch.hookJob" (merge (dict "name" "scale-in" "pod" $pod "retries" 3 "helm" "pre-upgrade" "argo" "Skip") $job) }}
 {{- end }}
 
 {{- /*
-A rollback and Argo CD run a Job that was rendered without the current number of pods. If no node responds, it
-uses DNS and the installed release's count, which includes unscheduled pods. These are variables, because an older
-image would reject the options. The final dot keeps the resolver from trying its search domains.
+The hook of Helm and Argo CD. Helm deletes the Job of the same name first, which ends an earlier scale-in.
+
+A rollback runs it as it was rendered, so it reads the installed release from the ConfigMap. If no node responds, it uses
+DNS and that count, which includes unscheduled pods. The final dot keeps the resolver from trying its search domains.
 */}}
-{{- $env := list (dict "name" "ANABRANCH_POD_DOMAIN" "value" (printf "%s." (trimSuffix "." $domain))) $count }}
+{{- $env := list (dict "name" "ANABRANCH_POD_DOMAIN" "value" (printf "%s." (trimSuffix "." $domain))) $count $pods }}
+{{- if ne (toString .Values.configCheck) "false" }}
+{{- $installed := dict "configMapKeyRef" (dict "name" (printf "%s-scale-in" $name) "key" "templates") }}
+{{- $env = append $env (dict "name" "ANABRANCH_POD_TEMPLATES" "value" (join "," $templates)) }}
+{{- $env = append $env (dict "name" "ANABRANCH_INSTALLED_TEMPLATES" "valueFrom" $installed) }}
+{{- end }}
+{{- $events := ternary "pre-rollback" "pre-upgrade,pre-rollback" $isOffline }}
+{{- /* Version 0.1 always needs a running cluster, so an upgrade that may be a repair skips it. */}}
+{{- with and $isFirstVersion (lookup "apps/v1" "StatefulSet" .Release.Namespace $set) }}
+{{- $events = ternary $events "pre-rollback" (gt (int .spec.replicas) $keep) }}
+{{- end }}
 {{- $patch := dict "spec" (dict "containers" (list (dict "name" "anabranch" "env" $env))) }}
 {{- $pod := include "anabranch.commandPod" (set $command "patch" (toYaml $patch)) | fromYaml }}
 ---
-{{ include "anabranch.hookJob" (merge (dict "name" "scale-check" "pod" $pod "retries" 0 "helm" "pre-rollback" "argo" "PreSync") $job) }}
+{{ include "anabranch.hookJob" (merge (dict "name" (ternary "scale-check" "scale-in" $isOffline) "pod" $pod "retries" 0 "helm" $events "argo" "PreSync") $job) }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -68,3 +89,4 @@ metadata:
     {{- end }}
 data:
   replicas: {{ quote $keep }}
+  templates: {{ join "," $templates | quote }}

@@ -11,13 +11,7 @@
 {{- end }}
 {{- end }}
 
-{{- $storage := dict "name" (include "anabranch.storageName" .) "replicas" .Values.replicas "values" .Values }}
-{{- $sets := list (set $storage "component" (ternary "storage" "node" $isSeparate)) }}
-{{- if $isSeparate }}
-{{- $sets = append $sets (dict "name" (printf "%s-metadata" $name) "replicas" 3 "values" .Values.metadata "component" "metadata") }}
-{{- end }}
-
-{{- range $sets }}
+{{- range include "anabranch.statefulSets" . | fromJsonArray }}
 {{- $_ := set . "root" $ }}
 ---
 apiVersion: apps/v1

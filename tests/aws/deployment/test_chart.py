@@ -143,6 +143,8 @@ def _run(job, files, root, endpoint=None):
     for container in pod["spec"].get("initContainers", []) + pod["spec"]["containers"]:
         variables = _variables(container, files, "job") | {"ANABRANCH_ENDPOINT": endpoint}
         arguments = [_expand(each, variables).replace("=/", f"={root}/") for each in container["args"]]
+        if "ANABRANCH_POD_URLS" in variables:
+            variables["ANABRANCH_POD_URLS"] = endpoint
         if "ANABRANCH_POD_DOMAIN" in variables:
             # The resolver finds no name with an empty label, and sends no query for it.
             variables["ANABRANCH_POD_DOMAIN"] = ".invalid."
@@ -214,7 +216,7 @@ def the_network_policy_opens_the_peer_port_to_nodes_and_the_api_to_the_hooks():
         peers = [peer for rule in policy["ingress"] if {"port": port} in rule["ports"] for peer in rule["from"]]
         return set().union(*(_selected(objects, peer["podSelector"]["matchLabels"]) for peer in peers))
 
-    commands = {f"Job/anabranch-{name}" for name in ("config-check", "scale-in", "scale-check", "streams")}
+    commands = {f"Job/anabranch-{name}" for name in ("config-check", "scale-in", "streams")}
     commands |= {"Pod/anabranch-test", "CronJob/anabranch-backup"}
     assert allowed(4567) == allowed(4568) == set(_pods(objects)) > commands
     assert allowed(4569) == set(_pods(objects)) - commands
@@ -235,22 +237,22 @@ def every_pod_meets_the_restricted_standard():
 def the_scale_in_hook_keeps_the_new_count_and_calls_a_pod_that_stays():
     job = _render(EVERYTHING)["Job/anabranch-scale-in"]
     [container] = job["spec"]["template"]["spec"]["containers"]
-    assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade"
+    assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade,pre-rollback"
     assert container["args"][:4] == ["node", "scale-in", "anabranch-storage", "--keep=5"]
     assert container["env"][0]["value"].startswith("http://anabranch-storage-0.anabranch-nodes.ns.svc.")
 
 
-def only_an_upgrade_that_removes_pods_runs_the_scale_in():
+def an_upgrade_that_removes_no_pod_skips_the_hook_only_with_an_image_of_0_1():
     live = [_render(OWN_SECRETS | {"replicas": 5})["StatefulSet/anabranch"]]
-    runs = ["Job/anabranch-scale-in" in _render(OWN_SECRETS | {"replicas": count}, live=live) for count in (4, 5)]
-    assert runs == [True, False]
+    for tag, count, runs in [("", 5, True), ("0.1.0", 5, False), ("0.1.0", 4, True)]:
+        job = _job(_render(OWN_SECRETS | {"replicas": count, "image": {"tag": tag}}, live=live), "scale-")
+        assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-upgrade," * runs + "pre-rollback"
 
 
 def a_rollback_needs_the_cluster_only_if_it_removes_pods(node, tmp_path):
     def roll_back(installed, target, **options):
         files = _config_maps(_render(OWN_SECRETS | installed))
-        job = _job(_render(OWN_SECRETS | target), "scale-check")
-        assert job["metadata"]["annotations"]["helm.sh/hook"] == "pre-rollback"
+        job = _job(_render(OWN_SECRETS | target), "scale-in")
         return _run(job, files, tmp_path, **options)
 
     five = {"replicas": 5}
@@ -368,7 +370,7 @@ def the_common_settings_reach_every_pod():
     }
     objects = _render(EVERYTHING | values)
     assert {each["metadata"]["labels"]["team"] for each in objects.values()} == {"a"}
-    assert len(_selected(objects, {"team": "a", "tier": "b", "app.kubernetes.io/instance": "anabranch"})) == 9
+    assert len(_selected(objects, {"team": "a", "tier": "b", "app.kubernetes.io/instance": "anabranch"})) == 8
     for key, pod in _pods(_render(EVERYTHING)).items():
         spec, [expected] = pod["spec"], pod["spec"]["containers"]
         spec |= {"priorityClassName": "high", "serviceAccountName": "backups"}
@@ -407,9 +409,8 @@ def peers_and_the_hooks_before_a_change_reach_unready_nodes():
     objects = _render(EVERYTHING | OWN_SECRETS)
     assert objects["Service/anabranch-nodes"]["spec"]["publishNotReadyAddresses"]
     assert "publishNotReadyAddresses" not in objects["Service/anabranch"]["spec"]
-    for key in ("Job/anabranch-scale-in", "Job/anabranch-scale-check"):
-        [container] = _pods(objects)[key]["spec"]["containers"]
-        assert container["env"][0]["value"].count(".anabranch-nodes.ns.svc.cluster.local:4567") == 3
+    [container] = _pods(objects)["Job/anabranch-scale-in"]["spec"]["containers"]
+    assert container["env"][0]["value"].count(".anabranch-nodes.ns.svc.cluster.local:4567") == 3
 
 
 def with_require_tls_every_container_reaches_the_tls_port_and_has_its_authority():

@@ -7,6 +7,8 @@ use std::time::Duration;
 pub const CLUSTER_HEALTH: &str = "/admin/v1/health";
 pub const NODE_LIST: &str = "/admin/v1/node/list";
 pub const NODE_STATE: &str = "/admin/v1/node/state";
+pub const NODE_SCALE_IN: &str = "/admin/v1/node/scale-in";
+pub const NODE_REJOIN: &str = "/admin/v1/node/rejoin";
 pub const NODE_CONFIRM_CLOCK: &str = "/admin/v1/node/confirm-clock";
 pub const GROUP_LIST: &str = "/admin/v1/group/list";
 pub const GROUP_VERIFY: &str = "/admin/v1/group/verify";
@@ -33,6 +35,12 @@ pub struct ConfirmClock {
 pub struct SetNodeState {
     pub node: u64,
     pub state: NodeState,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ScaleInNode {
+    pub node: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -159,4 +167,7 @@ pub struct ClusterHealth {
     /// One sentence for each group that has open shards and has used half of its log indexes. These are warnings too.
     #[serde(default)]
     pub aged_groups: Vec<String>,
+    /// Warnings that the cluster has too few copies or zones to survive one failure.
+    #[serde(default)]
+    pub missing_redundancy: Vec<String>,
 }

@@ -7,6 +7,8 @@
 //! POST /admin/v1/health       {}                                    {"nodes": 3, …, "problems": []}
 //! POST /admin/v1/node/list    {}                                    {"nodes": [node, …], …}
 //! POST /admin/v1/node/state   {"node": 3, "state": "draining"}      {}
+//! POST /admin/v1/node/scale-in {"node": 3}                          {}
+//! POST /admin/v1/node/rejoin  {}                                    {}
 //! POST /admin/v1/node/confirm-clock {"now_ms": 1742000000000}       {}
 //! POST /admin/v1/group/list   {}                                    {"groups": [group, …]}
 //! POST /admin/v1/group/verify {}                                    {"groups": [comparison, …]}

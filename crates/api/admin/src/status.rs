@@ -27,6 +27,8 @@ pub struct NodeStatus {
     pub nodes: Vec<NodeEntry>,
     /// The groups with a replica on the reporting node, ordered by ID.
     pub groups: Vec<GroupStatus>,
+    /// The ID of the group that holds tables and consumer groups. Nodes before version 0.4.0 do not report it.
+    pub coordination_group: Option<u32>,
     /// What the cluster is repairing, or needs to, in one sentence per group.
     #[serde(default)]
     pub repairs: Vec<String>,
@@ -81,6 +83,9 @@ pub struct NodeEntry {
     /// Where clients reach it.
     pub addresses: Vec<String>,
     pub state: NodeState,
+    /// Set while a scale-in, and not an operator, decommissions it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state_before_scale_in: Option<NodeState>,
     /// Its failure domain. Empty if not set.
     pub zone: String,
     /// Its replica count if known, including the catalog and replicas that await deletion.

@@ -15,10 +15,10 @@ pub use hyper::body::Incoming;
 pub use hyper_util::client::legacy::{Error as SendError, ResponseFuture};
 pub use pieces::Pieces;
 pub use proxy::Proxies;
-pub use rustls::RootCertStore;
+pub use rustls::{RootCertStore, pki_types::ServerName};
 
 use http::{Request, header::PROXY_AUTHORIZATION};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::{Client, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use proxy::Connector;
@@ -26,10 +26,12 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct HttpsOptions {
     /// Rejects `http://` URLs.
     pub requires_tls: bool,
+    /// The name that certificates must have, instead of the URL's host.
+    pub server_name: Option<ServerName<'static>>,
     /// Covers TCP's handshake, but not that of TLS. Unlimited by default.
     pub connect_timeout: Option<Duration>,
     /// How long an unused connection is kept. The default is 90 s.
@@ -62,7 +64,10 @@ impl HttpsClient {
         tcp.set_nodelay(true);
         tcp.set_connect_timeout(options.connect_timeout);
         let connector = HttpsConnectorBuilder::new().with_tls_config(tls);
-        let connector = if options.requires_tls { connector.https_only() } else { connector.https_or_http() };
+        let mut connector = if options.requires_tls { connector.https_only() } else { connector.https_or_http() };
+        if let Some(name) = options.server_name {
+            connector = connector.with_server_name_resolver(FixedServerNameResolver::new(name));
+        }
         let mut client = Client::builder(TokioExecutor::new());
         client.pool_timer(TokioTimer::new());
         if let Some(time) = options.idle_time {

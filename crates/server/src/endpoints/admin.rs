@@ -4,8 +4,8 @@ use super::Endpoints;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
     BALANCE_STATE, CLUSTER_HEALTH, Comparisons, ConfirmClock, Empty, GROUP_LIST, GROUP_MOVE, GROUP_RECOVER,
-    GROUP_SPLIT, GROUP_SPLIT_STATE, GROUP_VERIFY, GroupList, MoveReplica, NODE_CONFIRM_CLOCK, NODE_LIST, NODE_STATE,
-    SHARD_HOT, SetBalancing, SetNodeState, UPGRADE_FINISH,
+    GROUP_SPLIT, GROUP_SPLIT_STATE, GROUP_VERIFY, GroupList, MoveReplica, NODE_CONFIRM_CLOCK, NODE_LIST, NODE_REJOIN,
+    NODE_SCALE_IN, NODE_STATE, SHARD_HOT, ScaleInNode, SetBalancing, SetNodeState, UPGRADE_FINISH,
 };
 use anabranch_backup::CallFailed;
 use anabranch_http::{AdminHandler, BACKUP_PATH, EndpointFuture, EndpointResponse, admin_error};
@@ -25,6 +25,17 @@ pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
         NODE_STATE => Some(call(endpoints, |request: SetNodeState, operations| async move {
             done(operations.set_node_state(NodeId(request.node), request.state)).await
         })),
+        NODE_SCALE_IN => Some(call(endpoints, |request: ScaleInNode, operations| async move {
+            done(operations.scale_in(NodeId(request.node))).await
+        })),
+        // A removed node serves no other operation.
+        NODE_REJOIN => {
+            let health = endpoints.health.clone();
+            Some(Box::new(move |_: Bytes| -> EndpointFuture {
+                health.rejoin_requests.notify_waiters();
+                Box::pin(ready(to_response(Ok(Empty {}))))
+            }))
+        }
         NODE_CONFIRM_CLOCK => Some(call(endpoints, |request: ConfirmClock, operations| async move {
             operations.confirm_clock(Timestamp::from_millis(request.now_ms)).map(|()| Empty {})
         })),

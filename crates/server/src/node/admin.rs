@@ -4,9 +4,11 @@ mod balancing;
 mod hot_shards;
 mod recovery;
 mod report;
+mod survivors;
 mod usage;
 
 pub(super) use report::Reporter;
+pub(super) use survivors::RecoveryParts;
 
 use super::monitor::{Diagnosis, Survey, Surveyor};
 use super::upgrade::Upgrade;
@@ -16,6 +18,7 @@ use anabranch_admin_api::{
     RecoverGroups, RecoveryStatus, ReplicaEntry, ReplicaState, Split, SplitGroup, SplitState, UpgradeFinished,
 };
 use anabranch_catalog::{Command, Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
+use anabranch_catalog::{SCALE_IN_LEVEL, UPGRADE_ADVICE};
 use anabranch_cluster::{
     MetadataNode, MetadataRouter, NodeError, Router, StateHash, UsageDetail, ViewWatch, collect_reports, collect_usage,
     leaders_of, propose,
@@ -52,6 +55,7 @@ pub(super) struct NodeOperations {
     pub metadata: MetadataRouter,
     pub own_metadata: Metadata,
     pub upgrade: Arc<Upgrade>,
+    pub recovery: RecoveryParts,
     pub env: Env,
 }
 
@@ -63,7 +67,12 @@ impl Operations for NodeOperations {
             let mut health = Diagnosis::new(self.this, &survey.map, self.own_metadata.vitals(), now).health(&survey);
             health.problems.extend(survey.stalled_reshards(self.env.now()));
             survey.add_aged_groups(&mut health);
+            health.missing_redundancy = survey.missing_redundancy();
             health.cancelled_splits = balancing::cancelled_splits(&survey.map, self.env.now());
+            if self.awaited_mark().is_some() {
+                // The other problems follow from the hold, and their remedies do not apply.
+                health.problems = vec![anabranch_cluster::Hold::REASON.to_owned()];
+            }
             Ok(health)
         })
     }
@@ -106,6 +115,23 @@ impl Operations for NodeOperations {
             let known = self.view.load().map.node(node).map(|node| node.incarnation);
             let incarnation = known.ok_or_else(|| OperationError::NotFound(format!("node {node}")))?;
             self.change(&SetNodeState { node, incarnation, state }).await.map(drop)
+        })
+    }
+
+    fn scale_in(&self, node: NodeId) -> OperationFuture<'_, ()> {
+        Box::pin(async move {
+            let view = self.view.load();
+            if view.feature_level < SCALE_IN_LEVEL {
+                let reason = format!("recording a scale-in needs feature level {SCALE_IN_LEVEL}: {UPGRADE_ADVICE}");
+                return Err(OperationError::Rejected(reason));
+            }
+            let known = view.map.node(node).ok_or_else(|| OperationError::NotFound(format!("node {node}")))?;
+            if known.state.keeps_replicas() {
+                let was_draining = known.state == anabranch_catalog::NodeState::Draining;
+                let state = anabranch_catalog::NodeState::ScalingIn { was_draining };
+                self.change(&SetNodeState { node, incarnation: known.incarnation, state }).await?;
+            }
+            Ok(())
         })
     }
 
@@ -159,7 +185,7 @@ impl Operations for NodeOperations {
     }
 
     fn recover_groups(&self, request: RecoverGroups) -> OperationFuture<'_, RecoveryStatus> {
-        Box::pin(self.recover(request))
+        Box::pin(self.recover(request, true))
     }
 
     fn split_group(&self, request: SplitGroup) -> OperationFuture<'_, Split> {

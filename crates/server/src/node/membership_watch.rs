@@ -5,6 +5,7 @@ use super::peers::PeerNet;
 use super::roles::Roles;
 use crate::config::NodeConfig;
 use crate::health::Health;
+use anabranch_catalog::{NodeState, SCALE_IN_LEVEL};
 use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks, ViewWatch};
 use anabranch_runtime::{Env, OnFailure, TaskGroup};
 use anabranch_types::NodeId;
@@ -19,13 +20,17 @@ const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// connections.
 ///
 /// It also exits if its supervisor should start it as a new node: a gateway always, and a node that may rejoin if it was
-/// removed before this start. One that was decommissioned just now must not come back.
+/// removed before this start. One that was decommissioned just now comes back only on request.
 pub(super) fn watch(roles: &Roles, config: &NodeConfig, health: &Health, calls: TaskGroup) {
     let Roles { identity, view, net, metadata, env, .. } = roles.clone();
     let PeerNet { links, options, .. } = net;
     let health = health.clone();
     let is_gateway = config.roles.is_gateway_only();
     let may_rejoin = config.rejoin_when_removed;
+    if may_rejoin {
+        let exit = exit_on_request(identity.node, view.clone(), health.clone());
+        env.tasks.spawn_until_stopped("rejoin", OnFailure::ShutDown, exit);
+    }
 
     roles.env.tasks.spawn_until_stopped("membership-watch", OnFailure::ShutDown, async move {
         let mut was_member = false;
@@ -47,6 +52,24 @@ pub(super) fn watch(roles: &Roles, config: &NodeConfig, health: &Health, calls: 
         }
         Ok(())
     });
+}
+
+/// Fails once a cancelled scale-in wants this node back. The next start checks that the cluster has removed it.
+async fn exit_on_request(node: NodeId, view: ViewWatch, health: Health) -> Result<(), StartError> {
+    loop {
+        health.rejoin_requests.notified().await;
+        // The view of a removed node keeps its last state.
+        let view = view.load();
+        let restarts = match view.map.node(node).map(|own| own.state) {
+            Some(NodeState::ScalingIn { .. }) => true,
+            // From that level on, this is an operator's decommission.
+            Some(NodeState::Decommissioning) => view.feature_level < SCALE_IN_LEVEL,
+            _ => health.is_removed(),
+        };
+        if restarts {
+            return Err(StartError::Rejected { reason: format!("node {node} was removed: start it again to rejoin") });
+        }
+    }
 }
 
 /// Turns load balancers away shortly before the removal, while the node can still serve.

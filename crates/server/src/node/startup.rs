@@ -1,20 +1,21 @@
 //! The steps of a node's start.
 
-use super::admin::Reporter;
+use super::admin::{RecoveryParts, Reporter};
 use super::clock::StoredClock;
 use super::groups::{self, NodeFiles, Stores};
 use super::peers::PeerNet;
 use super::roles::Roles;
 use super::upgrade::{Upgrade, Wait};
 use super::vitals::VitalsWatch;
-use super::{Listeners, Node, StartError, disk_watch, join, keys, log, membership_watch, streams, tier};
+use super::{Listeners, Node, StartError, disk_watch, join, keys, log, membership_watch, restored, streams, tier};
 use crate::config::{CallLimits, NodeConfig, ShardLimits};
 use crate::data_dir::DataDir;
 use crate::listeners::Bound;
+use anabranch_backup::RestoredMark;
 use anabranch_catalog::PlacementOptions;
 use anabranch_cluster::ViewWatch;
 use anabranch_gateway::{Gateway, GatewayOptions};
-use anabranch_metadata::{CatalogMachine, FirstNode, Metadata};
+use anabranch_metadata::{CatalogMachine, FirstNode, ListedPeers, Metadata};
 use anabranch_metric_store::MetricStore;
 use anabranch_storage::{Storage, StorageOptions, Tier};
 use anabranch_walog::Walog;
@@ -42,11 +43,14 @@ impl Startup<'_> {
             self.node.frontends.open_tls(config, directory, listener)?;
         }
 
+        let mark = RestoredMark::read(directory.path()).map_err(StartError::Mark)?;
+        self.node.transport.options().hold.set(mark.is_some());
+
         let clock = StoredClock::read(directory, &work);
         let wait = Wait::open(config, directory).await;
         let mut files = self.open_files().await?;
         let catalog = groups::open_catalog(&files.stores, &files.log, config.feature_level).await?;
-        self.node.catalog_store = Some(catalog.store());
+        let catalog_store = self.node.catalog_store.insert(catalog.store()).clone();
         self.node.frontends.limit_connections(config, identity.node, catalog.view());
 
         let net = self.connect_to_peers(listeners.peer, catalog.view(), &mut files);
@@ -58,6 +62,7 @@ impl Startup<'_> {
         join::advertise_addresses(config, &identity, bound, &metadata.view(), &net.options, &work)?;
         self.wait_for_catalog(&metadata, &net).await?;
         directory.mark_bootstrapped()?;
+        super::rejoin::warn_of_old_replicas(directory);
 
         let options = self.storage_options(&files.stores, metadata.view(), tier);
         let metrics = Arc::clone(&options.metrics);
@@ -75,9 +80,15 @@ impl Startup<'_> {
 
         streams::wait_for_own_account(config.account, &roles.view, &self.node.health).await;
         tier::wait_for_default(config, identity.node, &roles.storage, &roles.view).await;
-        streams::create_configured(config, &roles.metadata, &work).await?;
+        match mark {
+            Some(mark) => {
+                restored::release_when_recovered(mark, directory.path().to_owned(), &roles, &self.node.health)
+            }
+            None => streams::create_configured(config, &roles.metadata, &roles.view, &work).await?,
+        }
 
-        let reporter = self.watch_cluster(&roles, upgrade, &log).await;
+        let recovery = RecoveryParts::new(&roles, catalog_store, mark, config.feature_level);
+        let reporter = self.watch_cluster(&roles, upgrade, recovery, &log).await;
         self.serve_clients(&roles, reporter, metrics);
         membership_watch::check_secret_at_start(&roles.net, &roles.metadata, &self.node.health).await;
         Ok(())
@@ -115,10 +126,12 @@ impl Startup<'_> {
         net.links.check_epochs(&view).await?;
         net.served.replicas.insert(Arc::new(group.clone()));
 
+        let listed = self.config.listed_peers.iter().map(|peer| peer.as_str().to_owned()).collect();
         let metadata = Metadata::new(group, view, files.writable.clone(), self.node.work.clone())
             .with_shards_max(self.config.quotas.shards)
             .with_replace_down_after(self.config.replace_down_after)
             .with_placement(PlacementOptions { groups_min: self.config.groups, ..Default::default() })
+            .with_listed_peers(ListedPeers(listed))
             .with_vitals(Arc::clone(&net.options.vitals));
         Ok(self.node.metadata.insert(metadata).clone())
     }
@@ -189,7 +202,13 @@ impl Startup<'_> {
     }
 
     /// Starts to watch the other nodes and this one, and enables the admin API.
-    async fn watch_cluster(&self, roles: &Roles, upgrade: Arc<Upgrade>, log: &Walog) -> Reporter {
+    async fn watch_cluster(
+        &self,
+        roles: &Roles,
+        upgrade: Arc<Upgrade>,
+        recovery: RecoveryParts,
+        log: &Walog,
+    ) -> Reporter {
         let Node { frontends, memory, health, .. } = &*self.node;
         let reporter = Reporter {
             identity: roles.identity,
@@ -205,7 +224,9 @@ impl Startup<'_> {
         };
 
         roles.monitor(self.config, &reporter).start(&roles.env).await;
-        frontends.set_operations(roles.operations(&reporter.upgrade));
+        let operations = roles.operations(&reporter.upgrade, recovery);
+        roles.net.served.recovery.started(Arc::new(operations.clone()));
+        frontends.set_operations(operations);
         VitalsWatch::start(&reporter, log, &memory.requests, frontends.users_file(self.config));
         reporter
     }

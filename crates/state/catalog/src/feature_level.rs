@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 25;
+pub const FEATURE_LEVEL: u16 = 26;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -126,3 +126,13 @@ pub const CHECKED_TIER_LEVEL: u16 = 24;
 
 /// The catalog can be recovered, and has five voters from five nodes on.
 pub const CATALOG_RECOVERY_LEVEL: u16 = 25;
+/// The catalog records the interval of a continuous backup.
+pub(crate) const BACKUP_INTERVAL_LEVEL: u16 = 25;
+/// A restore replaces the streams of its backup that the cluster has without records.
+pub(crate) const DECLARED_STREAMS_LEVEL: u16 = 25;
+
+/// A new group that has lost its majority is discarded, so the cluster can create the coordination group early.
+pub(crate) const DISCARD_LEVEL: u16 = 26;
+
+/// The catalog records which decommissions belong to a scale-in.
+pub const SCALE_IN_LEVEL: u16 = 26;

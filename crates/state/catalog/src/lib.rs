@@ -52,8 +52,9 @@ pub use erasure::{Erasure, PendingErasure};
 pub use feature_level::{
     BACKUP_LEVEL, CATALOG_RECOVERY_LEVEL, CHANNELS_LEVEL, CHECKED_TIER_LEVEL, COMPRESSION_LEVEL, CONTINUATION_LEVEL,
     DISTRIBUTION_LEVEL, EXTENTS_LEVEL, FEATURE_LEVEL, FORGET_SHARDS_LEVEL, FUTURE_RECORDS_LEVEL, IDEMPOTENCE_LEVEL,
-    POLICY_LANGUAGE_LEVEL, QUEUES_LEVEL, REPAIR_LEVEL, SPLITS_LEVEL, STORAGE_LIMITS_LEVEL, STREAM_RESTORE_LEVEL,
-    TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL, TIERING_LEVEL, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL, ZONE_READS_LEVEL,
+    POLICY_LANGUAGE_LEVEL, QUEUES_LEVEL, REPAIR_LEVEL, SCALE_IN_LEVEL, SPLITS_LEVEL, STORAGE_LIMITS_LEVEL,
+    STREAM_RESTORE_LEVEL, TABLE_MEMORY_LEVEL, TABLE_WORK_LEVEL, TIERING_LEVEL, UPGRADE_ADVICE, UPGRADE_WAIT_LEVEL,
+    ZONE_READS_LEVEL,
 };
 pub use group_changes::{CancelledSplits, GroupSplit};
 pub use image::Image;
@@ -61,13 +62,13 @@ pub use placement::{Balancer, Lasting, LeaderBalancer, REPLICAS_PER_NODE_MAX, Sh
 pub use placement::{Diagnosis, ReplicaCondition, avoidable_zone_majorities};
 pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves};
 pub use placement::{LeaderMove, PlacementOptions, ReplicaFault, Step, members_wanted, plan};
-pub use placement::{PlanTime, remaining_moves, shards_to_split};
+pub use placement::{PlanTime, coordination_step, remaining_moves, shards_to_split};
 pub use recorded::Recorded;
-pub use recovery::{GroupRecovery, LogEnd, RecoveryStage};
+pub use recovery::{CatalogRecovery, GroupRecovery, IssuedIds, LogEnd, RecoveryStage};
 pub use restore::{RESTORE_REMEDY, Restore, RestoreStage};
 pub use rows::RowMutation;
 pub use rows::load::LoadError;
-pub use shard_map::{ShardMap, StreamPage};
+pub use shard_map::{COPIES, ShardMap, StreamPage};
 pub use stream::attachment::{Attachment, AttachmentSettings};
 pub use stream::capacity::Distribution;
 pub use stream::consumer::{Consumer, ConsumerChanged};

@@ -24,6 +24,9 @@ use anabranch_types::{AccountId, GroupId, HashKey, MapVersion, NodeId, RequestId
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The members of a fully replicated group.
+pub const COPIES: usize = 3;
+
 /// Streams, groups, nodes and accounts at one version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardMap {
@@ -35,6 +38,8 @@ pub struct ShardMap {
     pub(crate) groups: Arc<BTreeMap<GroupId, Group>>,
     pub(crate) group_changes: Arc<GroupChanges>,
     pub(crate) coordination_group: Option<GroupId>,
+    /// The coordination group, until it [`ShardMap::is_replicated`] for the first time. No gateway has written to it.
+    pub(crate) unwritten_group: Option<GroupId>,
     pub(crate) aged_groups: BTreeSet<GroupId>,
     pub(crate) busy_groups: BTreeSet<GroupId>,
     pub(crate) unavailable_groups: BTreeSet<GroupId>,
@@ -51,6 +56,7 @@ pub struct ShardMap {
     pub(crate) tier_garbage: Arc<TierGarbage>,
     pub(crate) tier_sources: Arc<TierSources>,
     pub(crate) last_backup: Option<Timestamp>,
+    pub(crate) backup_interval: Option<std::time::Duration>,
     /// The streams that [`crate::Catalog::published_map`] hides during a restore. Empty in the catalog's own map.
     pub(crate) hidden: Arc<BTreeMap<StreamUid, Arc<StreamMap>>>,
 }
@@ -73,6 +79,7 @@ impl Default for ShardMap {
             groups: Arc::default(),
             group_changes: Arc::default(),
             coordination_group: None,
+            unwritten_group: None,
             aged_groups: BTreeSet::new(),
             busy_groups: BTreeSet::new(),
             unavailable_groups: BTreeSet::new(),
@@ -87,6 +94,7 @@ impl Default for ShardMap {
             tier_garbage: Arc::default(),
             tier_sources: Arc::default(),
             last_backup: None,
+            backup_interval: None,
             hidden: Arc::default(),
         }
     }
@@ -179,9 +187,25 @@ impl ShardMap {
         id != GroupId::METADATA && Some(id) != self.coordination_group
     }
 
-    /// The group that holds tables and consumer groups, once one of them has been used.
+    /// The group that holds tables and consumer groups. A cluster with one copy creates it on first use.
     pub fn coordination_group(&self) -> Option<GroupId> {
         self.coordination_group
+    }
+
+    /// Whether the coordination group exists and will never be discarded.
+    pub fn has_final_coordination_group(&self) -> bool {
+        self.coordination_group.is_some() && self.unwritten_group.is_none()
+    }
+
+    /// Whether `group` has as many members as the best data group. The coordination group's first write must wait for
+    /// that, because the catalog may discard the group until then.
+    pub fn is_replicated(&self, group: GroupId) -> bool {
+        self.group(group).is_some_and(|group| group.members().count() >= self.copies())
+    }
+
+    /// The members of the best data group, up to [`COPIES`].
+    pub fn copies(&self) -> usize {
+        self.data_groups().map(|group| group.members().count()).max().unwrap_or(1).min(COPIES)
     }
 
     /// The data groups that new shards avoid, because of their traffic, their size or their nodes' disks.
@@ -232,7 +256,7 @@ impl ShardMap {
 
     /// Whether `node` is decommissioning and at most observes the catalog, so that no group needs it.
     pub fn is_about_to_leave(&self, node: NodeId) -> bool {
-        self.node(node).is_some_and(|node| node.state == NodeState::Decommissioning)
+        self.node(node).is_some_and(|node| node.state.is_decommissioning())
             && self.groups().all(|group| group.voters().all(|voter| voter.node != node))
     }
 

@@ -244,6 +244,7 @@ fn https_client(config: &ClientConfig, proxies: Proxies) -> anyhow::Result<Https
     }
     let options = HttpsOptions {
         requires_tls: false,
+        server_name: None,
         connect_timeout: Some(config.connect_timeout),
         idle_time: Some(IDLE_TIME),
         buffer_bytes_max: Some(CONNECTION_BUFFER_BYTES),

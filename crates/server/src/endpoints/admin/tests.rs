@@ -27,6 +27,10 @@ impl Operations for RecordingCluster {
         Box::pin(ready(if unknown { Err(OperationError::NotFound("node 9".to_owned())) } else { Ok(()) }))
     }
 
+    fn scale_in(&self, node: NodeId) -> OperationFuture<'_, ()> {
+        self.set_node_state(node, NodeState::Decommissioning)
+    }
+
     fn groups(&self) -> OperationFuture<'_, Vec<GroupStatus>> {
         Box::pin(ready(Err(OperationError::Unavailable("no leader".to_owned()))))
     }
@@ -98,6 +102,19 @@ async fn requests_reach_the_cluster() {
     assert_eq!(post(&endpoints, GROUP_SPLIT_STATE, split).await.1, r#"{"state":"cancelled","reason":"no group 7"}"#);
     post(&endpoints, BALANCE_STATE, r#"{"paused":true}"#).await;
     assert_eq!(*request.0.lock(), ["node 3 draining", "group 4 from 1 to 3", "paused true"]);
+}
+
+#[tokio::test]
+async fn a_removed_node_accepts_only_the_request_to_rejoin() {
+    let (endpoints, health) = endpoints();
+    endpoints.set_operations(Arc::new(RecordingCluster::default()));
+    assert_eq!(post(&endpoints, NODE_SCALE_IN, r#"{"node":3}"#).await.0, 200);
+
+    health.set_removed();
+    let requested = health.rejoin_requests.notified();
+    assert_eq!(post(&endpoints, NODE_SCALE_IN, r#"{"node":3}"#).await.0, 503);
+    assert_eq!(post(&endpoints, NODE_REJOIN, "{}").await.0, 200);
+    assert!(futures::FutureExt::now_or_never(requested).is_some());
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use crate::listeners::Bound;
 use crate::node::monitor::{Diagnosis, DownNodes, Repairs};
 use crate::node::upgrade::Upgrade;
 use anabranch_admin_api::{GroupStatus, NodeEntry, NodeState, NodeStatus, ReplicaEntry, ReplicaState, ShardEntry};
-use anabranch_catalog::ShardMap;
+use anabranch_catalog::{NodeState::ScalingIn, ShardMap};
 use anabranch_cluster::{GroupReport, MemberReport, NodeUsage, Router, UsageDetail, collect_usage};
 use anabranch_metadata::Metadata;
 use anabranch_runtime::Env;
@@ -96,6 +96,7 @@ impl Reporter {
             uptime_seconds: self.env.clock.monotonic().since_start().as_secs(),
             nodes: view.map.nodes().map(entry).collect(),
             groups,
+            coordination_group: view.map.coordination_group().map(|group| group.0),
             repairs: self.repairs.lock().clone(),
             balancing: balancing(&view.map, &usage, self.env.now()),
             faults: diagnosis.faults(),
@@ -152,8 +153,12 @@ pub(super) fn node_entry(
         state: match node.state {
             anabranch_catalog::NodeState::Active => NodeState::Active,
             anabranch_catalog::NodeState::Draining => NodeState::Draining,
-            anabranch_catalog::NodeState::Decommissioning => NodeState::Decommissioning,
+            anabranch_catalog::NodeState::Decommissioning | ScalingIn { .. } => NodeState::Decommissioning,
             anabranch_catalog::NodeState::Lost => NodeState::Lost,
+        },
+        state_before_scale_in: match node.state {
+            ScalingIn { was_draining } => Some(if was_draining { NodeState::Draining } else { NodeState::Active }),
+            _ => None,
         },
         zone: node.zone.as_str().to_owned(),
         replicas: u32::try_from(replicas.count()).ok(),

@@ -141,6 +141,8 @@ pub enum NodeState {
     /// Its data directory is permanently gone, so its replicas are replaced without waiting for it. Only an
     /// `UpdateNode` from that directory reverses this.
     Lost,
+    /// Decommissioning for a scale-in, which a later one may cancel. Never propose it below [`crate::SCALE_IN_LEVEL`].
+    ScalingIn { was_draining: bool },
 }
 
 variants!(NodeState {
@@ -148,14 +150,19 @@ variants!(NodeState {
     2 => Draining {},
     3 => Decommissioning {},
     4 => Lost {},
+    5 => ScalingIn { was_draining },
 });
 
 impl NodeState {
     pub fn keeps_replicas(self) -> bool {
         match self {
             NodeState::Active | NodeState::Draining => true,
-            NodeState::Decommissioning | NodeState::Lost => false,
+            NodeState::Decommissioning | NodeState::ScalingIn { .. } | NodeState::Lost => false,
         }
+    }
+
+    pub fn is_decommissioning(self) -> bool {
+        matches!(self, NodeState::Decommissioning | NodeState::ScalingIn { .. })
     }
 }
 

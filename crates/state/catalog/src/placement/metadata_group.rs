@@ -26,7 +26,7 @@ impl Step {
             && let Some(own) = map.group(GroupId::METADATA).and_then(|group| group.replica(replica))
             && own.state == ReplicaState::Member
             && !down.contains_key(&own.node)
-            && map.node(own.node).is_some_and(|node| node.state == NodeState::Decommissioning)
+            && map.node(own.node).is_some_and(|node| node.state.is_decommissioning())
         {
             return Step::DemoteReplica { replica };
         }

@@ -203,6 +203,7 @@ fn node_state() -> impl Strategy<Value = NodeState> {
         1 => Just(NodeState::Draining),
         1 => Just(NodeState::Decommissioning),
         1 => Just(NodeState::Lost),
+        1 => any::<bool>().prop_map(|was_draining| NodeState::ScalingIn { was_draining }),
     ]
 }
 
@@ -326,7 +327,7 @@ proptest! {
                     RowKey::Group(GroupId(number as u32)), RowKey::Stream(uid), RowKey::Shard(uid, shard),
                     RowKey::ReshardHistory(uid), RowKey::Round(uid), RowKey::Tagging(uid), RowKey::Monitoring(uid),
                     RowKey::Account(account), RowKey::Capacity(uid), RowKey::Encryption(uid), RowKey::BusyGroups,
-                    RowKey::AgedGroups,
+                    RowKey::AgedGroups, RowKey::UnwrittenGroup,
                     RowKey::DataKey(uid, DataKeyId(number as u32)), RowKey::LimitedNodes] {
             let bytes = key.encode();
             prop_assert_eq!(RowKey::decode(&bytes), Ok(key));

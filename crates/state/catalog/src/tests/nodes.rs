@@ -35,6 +35,19 @@ fn a_node_is_drained_and_reactivated() {
 }
 
 #[test]
+fn a_scale_in_removes_a_node_as_a_decommission_does() {
+    let mut world = World::of_nodes(2);
+    let scaling_in = NodeState::ScalingIn { was_draining: true };
+    for state in [scaling_in, NodeState::Draining, scaling_in] {
+        world.set_state(2, state).expect("allowed");
+        assert_eq!(world.catalog.shard_map().is_about_to_leave(NodeId(2)), state == scaling_in);
+    }
+    leave_metadata(&mut world, 2);
+    assert_eq!(world.set_state(2, NodeState::Draining), Err(SetNodeStateError::TooLate { node: NodeId(2) }));
+    world.apply(RemoveNode { node: NodeId(2) }).expect("it holds nothing");
+}
+
+#[test]
 fn a_state_change_applies_to_one_incarnation() {
     let mut world = World::of_nodes(2);
     let (node, state, registered) = (NodeId(2), NodeState::Lost, Incarnation(12));

@@ -8,7 +8,7 @@ use anabranch_admin_api::{
 };
 use anabranch_client::{Client, ClientConfig, Connection, ErrorKind};
 use anabranch_http::BACKUP_PATH;
-use anabranch_https::{Pieces, counted};
+use anabranch_https::{HttpsOptions, Pieces, ServerName, counted};
 use anabranch_runtime::Progress;
 use anabranch_sigv4::sha256_hex;
 use bytes::Bytes;
@@ -126,6 +126,16 @@ impl AdminClient {
         Ok(AdminClient { client: Client::new(config.clone())?, config, http1: OnceLock::new(), expected })
     }
 
+    /// A client of the one node at `url`. Its certificate must name the first endpoint, which may be a load balancer.
+    pub fn of_node(&self, url: &str) -> Result<Self, CallError> {
+        let first = self.config.endpoints.first().and_then(|first| first.parse::<http::Uri>().ok());
+        let server_name = first.and_then(|first| ServerName::try_from(first.host()?.to_owned()).ok());
+        let mut config = self.config.clone();
+        config.endpoints = vec![url.to_owned()];
+        let http1 = Http1::new(&config, HttpsOptions { server_name, ..HttpsOptions::default() })?;
+        Ok(AdminClient { http1: http1.into(), ..AdminClient::new(config)? })
+    }
+
     pub async fn status(&self) -> Result<NodeStatus, CallError> {
         let request = Request::get("/status").body(Bytes::new()).expect("a constant request is valid");
         self.send(request, |endpoint, body| parse(endpoint, &body)).await
@@ -165,7 +175,9 @@ impl AdminClient {
         let mut attempts = 0;
         loop {
             let (endpoint, connection, response) = match self.attempt(attempts, request.clone()).await {
-                Err(CallError::NoHttp2(_)) if self.http1.set(Http1::new(&self.config)?).is_ok() => {
+                Err(CallError::NoHttp2(_))
+                    if self.http1.set(Http1::new(&self.config, HttpsOptions::default())?).is_ok() =>
+                {
                     attempts = 0;
                     continue;
                 }

@@ -1,4 +1,4 @@
-//! Decides whether a StatefulSet would lose a pod, when the cluster cannot list its nodes.
+//! The pods of the Helm chart's StatefulSets, as the chart and DNS describe them.
 
 use clap::Args;
 use std::io;
@@ -8,7 +8,7 @@ const ORDINALS_CHECKED: u32 = 16;
 /// How glibc and musl report that a name has no address. The standard library has the resolver's errors only as text.
 const NO_SUCH_NAME: [&str; 3] = ["Name or service not known", "No address associated", "Name does not resolve"];
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub(super) struct Pods {
     /// Succeed without a reachable cluster if DNS reports that no pod to remove exists as PREFIX-N.DOMAIN.
     #[arg(long, env = "ANABRANCH_POD_DOMAIN", value_name = "DOMAIN")]
@@ -16,9 +16,29 @@ pub(super) struct Pods {
     /// Number of pods that are known to exist, with or without a name in --pod-domain.
     #[arg(long, env = "ANABRANCH_POD_COUNT", value_name = "COUNT")]
     pub pod_count: Option<u32>,
+    /// URLs of the pods to keep, by ordinal. Restores those that an earlier run with this option decommissioned.
+    #[arg(long, env = "ANABRANCH_POD_URLS", value_name = "URL", value_delimiter = ',')]
+    pub pod_urls: Vec<String>,
+    /// New pod templates. Waits until a rolling update of their pods would keep every quorum.
+    #[arg(long, env = "ANABRANCH_POD_TEMPLATES", value_name = "PREFIX=HASH", value_delimiter = ',')]
+    pod_templates: Vec<String>,
+    /// Pod templates that are already installed, and so cause no rolling update.
+    #[arg(long, env = "ANABRANCH_INSTALLED_TEMPLATES", value_name = "PREFIX=HASH", value_delimiter = ',')]
+    installed_templates: Vec<String>,
+}
+
+/// The N of a name `prefix-N`.
+pub(super) fn ordinal(name: &str, prefix: &str) -> Option<u32> {
+    name.strip_prefix(prefix)?.strip_prefix('-')?.parse().ok()
 }
 
 impl Pods {
+    /// The StatefulSets whose pods will be replaced.
+    pub fn changed_sets(&self) -> Vec<&str> {
+        let changed = self.pod_templates.iter().filter(|template| !self.installed_templates.contains(template));
+        changed.filter_map(|template| template.split('=').next()).collect()
+    }
+
     /// Checks that no pod has an ordinal of `keep` or more. The error is the reason why one may have.
     pub async fn check_all_stay<F: Future<Output = io::Result<()>>>(
         &self,
@@ -52,7 +72,7 @@ mod tests {
 
     /// Keeps three pods. Every name but `existing` fails to resolve with `failure`.
     async fn check(pod_count: Option<u32>, existing: &str, failure: &str) -> Result<(), String> {
-        let pods = Pods { pod_domain: Some("ns".to_owned()), pod_count };
+        let pods = Pods { pod_domain: Some("ns".to_owned()), pod_count, ..Pods::default() };
         let lookup = |host: String| {
             std::future::ready(if host == existing { Ok(()) } else { Err(io::Error::other(failure.to_owned())) })
         };

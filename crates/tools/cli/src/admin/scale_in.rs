@@ -1,18 +1,27 @@
 //! `anabranch node scale-in`: decommissions the nodes that a smaller StatefulSet will not have.
+//!
+//! As the Helm chart's hook, it first restores the nodes that are wanted again, and finally waits until pods may stop.
+
+mod restore;
+mod rollout;
 
 use super::ClientArgs;
 use super::client::{AdminClient, CallError};
 use super::node::warn_if_crowded;
-use super::pods::{Pods, resolve};
+use super::pods::{Pods, ordinal, resolve};
 use super::waiting::{Progress, wait_at_most};
 use crate::output::note;
-use anabranch_admin_api::{Empty, NODE_LIST, NODE_STATE, NodeEntry, NodeList, NodeState, SetNodeState};
-use anabranch_catalog::{NodeRole, PlacementOptions};
+use anabranch_admin_api::{
+    Empty, NODE_LIST, NODE_SCALE_IN, NODE_STATE, NodeEntry, NodeList, NodeState, ScaleInNode, SetNodeState,
+};
+use anabranch_catalog::{NodeRole, PlacementOptions, SCALE_IN_LEVEL};
 use anabranch_runtime::Env;
 use clap::Args;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+/// How often a node may be listed as in service after its decommission began. An endpoint's catalog can lag.
+const STALE_LISTS_MAX: u32 = 10;
 /// How often the cluster must fail to list its nodes before DNS decides. A new pod's network can take a moment.
 const LIST_ATTEMPTS: u32 = 3;
 const LIST_PAUSE: Duration = Duration::from_secs(1);
@@ -33,47 +42,119 @@ pub struct ScaleInArgs {
     client: ClientArgs,
 }
 
-pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
-    let client = args.client.client();
-    // Before the first install, the chart's hook has no CA file.
-    if client.is_err() && args.pods.check_all_stay(&args.prefix, 0, resolve).await.is_ok() {
-        return args.client.print(&serde_json::json!({ "removed": [] }), "no pod exists yet");
+impl ScaleInArgs {
+    /// Whether a later run may cancel this one's decommissions.
+    fn is_reversible(&self) -> bool {
+        !self.pods.pod_urls.is_empty()
     }
-    let client = client?;
-    let mut removed = BTreeSet::new();
-    let mut may_skip = args.pods.pod_domain.is_some();
-    let poll = async || {
-        // Only at the start: once the cluster has named a node, nothing but that node's removal ends the wait.
-        if std::mem::take(&mut may_skip) && can_skip(args, &client).await {
-            return Ok(Progress::Finished);
-        }
-        let read = |NodeList { nodes, .. }| Ok(select(&nodes, &args.prefix, args.keep)?.into_iter().cloned().collect());
-        let leaving: Vec<NodeEntry> = client.call_and(NODE_LIST, &Empty {}, read).await?;
-        let known = removed.len();
-        for node in &leaving {
-            removed.insert(node.id);
-            if matches!(node.state, NodeState::Active | NodeState::Draining) {
-                let Empty {} =
-                    client.call(NODE_STATE, &SetNodeState { node: node.id, state: NodeState::Decommissioning }).await?;
-            }
-        }
-        if removed.len() > known {
-            warn_if_crowded(&client, &Vec::from_iter(removed.iter().copied())).await;
-        }
-        let left = leaving.iter().map(|node| format!("{} has {} replicas left", node.name, node.replicas.unwrap_or(0)));
-        let left = left.collect::<Vec<_>>().join(", ");
-        Ok(if leaving.is_empty() { Progress::Finished } else { Progress::At(left) })
-    };
-    wait_at_most(args.timeout, &Env::system(), poll).await?;
-    let text = format!("{} nodes have left the cluster", removed.len());
-    args.client.print(&serde_json::json!({ "removed": removed }), &text)
 }
 
-/// Whether the cluster cannot list its nodes, and no pod would go.
+/// The decommissions of one run.
+#[derive(Default)]
+struct Removal {
+    removed: BTreeSet<u64>,
+    /// The nodes whose decommission for a scale-in has begun.
+    begun: BTreeSet<u64>,
+    stale_lists: u32,
+    /// Cancels the decommissions that the catalog cannot tell from an operator's, so that no later run could.
+    undo: Vec<SetNodeState>,
+}
+
+pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
+    let stop = if args.is_reversible() { crate::stop_on_signal()? } else { Default::default() };
+    let client = args.client.client();
+    // The chart's hook has no CA file until the release has created its Secret.
+    if client.is_err() {
+        let keep = if args.is_reversible() && args.pods.pod_count.is_some() { args.keep } else { 0 };
+        if args.pods.check_all_stay(&args.prefix, keep, resolve).await.is_ok() {
+            let text = if keep == 0 { "no pod exists yet" } else { "no pod would be removed" };
+            return args.client.print(&serde_json::json!({ "removed": [] }), text);
+        }
+    }
+    let client = client?;
+
+    let mut removal = Removal::default();
+    let steps = async {
+        // Only at the start: once the cluster has named a node, nothing but that node's removal ends the wait.
+        let skips = args.pods.pod_domain.is_some() && can_skip(args, &client).await;
+        if !skips {
+            if args.is_reversible() {
+                restore::restore(args, &client).await;
+            }
+            wait_at_most(args.timeout, &Env::system(), async || removal.poll(args, &client).await).await?;
+            removal.undo.clear();
+        }
+        rollout::wait_until_safe(args, &client, skips).await
+    };
+    let result = stop.run_until_cancelled(Box::pin(steps)).await;
+    for request in &removal.undo {
+        if let Err(error) = client.call::<Empty>(NODE_STATE, request).await {
+            note(&format!("WARNING: cannot cancel the decommission of node {}: {error}", request.node));
+        }
+    }
+    result.ok_or_else(|| anyhow::anyhow!("stopped by a signal"))??;
+
+    let text = format!("{} nodes have left the cluster", removal.removed.len());
+    args.client.print(&serde_json::json!({ "removed": removal.removed }), &text)
+}
+
+impl Removal {
+    async fn poll(&mut self, args: &ScaleInArgs, client: &AdminClient) -> Result<Progress, CallError> {
+        let read = |list: NodeList| Ok((select(&list.nodes, &args.prefix, args.keep)?, list));
+        let (leaving, list) = client.call_and(NODE_LIST, &Empty {}, read).await?;
+        let known = self.removed.len();
+        let mut cancelled = None;
+        for node in &leaving {
+            self.removed.insert(node.id);
+            if node.state_before_scale_in.is_some() {
+                self.begun.insert(node.id);
+            } else if is_in_service(node) && args.is_reversible() && self.begun.contains(&node.id) {
+                cancelled = Some(&node.name);
+            } else if is_in_service(node) {
+                if args.is_reversible() && list.cluster_feature_level >= Some(SCALE_IN_LEVEL) {
+                    let Empty {} = client.call(NODE_SCALE_IN, &ScaleInNode { node: node.id }).await?;
+                } else {
+                    self.undo.extend(args.is_reversible().then_some(SetNodeState { node: node.id, state: node.state }));
+                    let request = SetNodeState { node: node.id, state: NodeState::Decommissioning };
+                    let Empty {} = client.call(NODE_STATE, &request).await?;
+                }
+                self.begun.insert(node.id);
+            }
+        }
+        self.stale_lists = cancelled.map_or(0, |_| self.stale_lists + 1);
+        if let Some(name) = cancelled.filter(|_| self.stale_lists > STALE_LISTS_MAX) {
+            return Err(CallError::Aborted(format!("the decommission of {name} was cancelled: it must keep running")));
+        }
+        if self.removed.len() > known {
+            warn_if_crowded(client, &Vec::from_iter(self.removed.iter().copied())).await;
+        }
+
+        let left = leaving.iter().map(|node| format!("{} has {} replicas left", node.name, node.replicas.unwrap_or(0)));
+        let down = list.nodes.iter().filter(|node| node.down).map(|node| format!("{} is down", node.name));
+        let text = left.chain(down).collect::<Vec<_>>().join(", ");
+        Ok(if leaving.is_empty() { Progress::Finished } else { Progress::At(text) })
+    }
+}
+
+fn is_in_service(node: &NodeEntry) -> bool {
+    matches!(node.state, NodeState::Active | NodeState::Draining)
+}
+
+/// Whether the nodes to remove have all stopped, and their decommission would wait for another one that is down.
+fn needs_repair_first(nodes: &[NodeEntry], prefix: &str, keep: u32) -> bool {
+    let (leaving, staying): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| ordinal(&node.name, prefix) >= Some(keep));
+    let is_broken = staying.iter().any(|node| node.down && node.roles != [NodeRole::Gateway.name()]);
+    is_broken && !leaving.is_empty() && leaving.iter().all(|node| node.down)
+}
+
+/// Whether the cluster cannot decommission nodes, and no pod would go.
 async fn can_skip(args: &ScaleInArgs, client: &AdminClient) -> bool {
     let env = Env::system();
     for attempt in 1..=LIST_ATTEMPTS {
         match client.call::<NodeList>(NODE_LIST, &Empty {}).await {
+            Ok(list) if args.is_reversible() && needs_repair_first(&list.nodes, &args.prefix, args.keep) => {
+                return args.pods.check_all_stay(&args.prefix, args.keep, resolve).await.is_ok();
+            }
             Ok(_) => return false,
             // A running cluster rejects the keys of a release that changes them. DNS alone is not enough then.
             Err(error) if !error.is_retryable() && args.pods.pod_count.is_none() => return false,
@@ -93,9 +174,8 @@ async fn can_skip(args: &ScaleInArgs, client: &AdminClient) -> bool {
 ///
 /// # Errors
 /// One of them gave the list, or groups would be left with fewer replicas than they should have.
-fn select<'a>(nodes: &'a [NodeEntry], prefix: &str, keep: u32) -> Result<Vec<&'a NodeEntry>, CallError> {
-    let ordinal = |node: &NodeEntry| node.name.strip_prefix(prefix)?.strip_prefix('-')?.parse::<u32>().ok();
-    let (leaving, staying): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| ordinal(node) >= Some(keep));
+fn select(nodes: &[NodeEntry], prefix: &str, keep: u32) -> Result<Vec<NodeEntry>, CallError> {
+    let (leaving, staying): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| ordinal(&node.name, prefix) >= Some(keep));
     if let Some(node) = leaving.iter().find(|node| node.pid.is_some()) {
         return Err(CallError::EndpointLeaving(node.id));
     }
@@ -104,7 +184,7 @@ fn select<'a>(nodes: &'a [NodeEntry], prefix: &str, keep: u32) -> Result<Vec<&'a
         [(NodeRole::Storage, options.replication_factor), (NodeRole::Metadata, options.metadata_voters)]
     {
         let count = |nodes: &[&NodeEntry]| {
-            let kept = nodes.iter().filter(|node| matches!(node.state, NodeState::Active | NodeState::Draining));
+            let kept = nodes.iter().filter(|node| is_in_service(node));
             kept.filter(|node| node.roles.iter().any(|own| own == role.name())).count()
         };
         let (after, before, needed) = (count(&staying), count(&staying) + count(&leaving), needed as usize);
@@ -115,12 +195,22 @@ fn select<'a>(nodes: &'a [NodeEntry], prefix: &str, keep: u32) -> Result<Vec<&'a
             )));
         }
     }
-    Ok(leaving)
+    Ok(leaving.into_iter().cloned().collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_stopped_nodes_may_outlast_the_repair_of_another() {
+        let check = |keep, down: &[u32]| {
+            let node = |n| NodeEntry { name: format!("a-{n}"), down: down.contains(&n), ..NodeEntry::default() };
+            needs_repair_first(&[0, 1, 2, 3, 4].map(node), "a", keep)
+        };
+        assert!(check(3, &[2, 3, 4]));
+        assert!(!check(3, &[3, 4]) && !check(3, &[2, 3]) && !check(5, &[2]));
+    }
 
     #[test]
     fn nodes_are_selected_by_ordinal_unless_too_few_would_remain() {

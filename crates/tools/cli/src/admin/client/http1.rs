@@ -13,7 +13,7 @@ pub(super) struct Http1 {
 }
 
 impl Http1 {
-    pub fn new(config: &ClientConfig) -> Result<Self, CallError> {
+    pub fn new(config: &ClientConfig, options: HttpsOptions) -> Result<Self, CallError> {
         let mut roots = RootCertStore::empty();
         if config.endpoints.iter().any(|url| url.starts_with("https://")) {
             if let Some(path) = &config.ca_file {
@@ -22,7 +22,7 @@ impl Http1 {
             }
             add_system_roots(&mut roots);
         }
-        Ok(Http1 { client: HttpsClient::new(roots, HttpsOptions::default()), config: config.clone() })
+        Ok(Http1 { client: HttpsClient::new(roots, options), config: config.clone() })
     }
 
     async fn call_sts(
