@@ -6,9 +6,11 @@ use anabranch_walog::Counters;
 
 anabranch_telemetry::declare_metrics! {
     gauge last_backup = "anabranch_backup_last_success_timestamp_seconds", "when the last backup without gaps began";
+    gauge backup_interval = "anabranch_backup_interval_seconds", "the interval of the continuous backup, or 0";
     gauge cluster_feature_level = "anabranch_cluster_feature_level", "feature level that the cluster uses";
     gauge groups_aged = "anabranch_cluster_groups_aged",
         "groups with open shards that have used half of their log indexes";
+    gauge groups_diverged = "anabranch_cluster_groups_diverged", "groups whose replicas differ at the same log index";
     gauge groups_stalled = "anabranch_cluster_groups_stalled", "groups that have entries and commit none";
     gauge groups_under_replicated = "anabranch_cluster_groups_under_replicated", "groups with too few healthy replicas";
     gauge groups_without_leader = "anabranch_cluster_groups_without_leader", "groups that cannot commit";

@@ -48,6 +48,7 @@ pub(crate) enum Call {
     /// Undoes the restore of this generation. The reply is a `u64`: how many of its streams are still being deleted.
     CancelRestore(u8),
     /// Reports a backup without gaps that began so long ago. The node dates it, because the command's clock may be off.
+    /// The payload is the interval of its series in seconds, as a `u32`, if it has one.
     RecordBackup(Duration),
     /// Like `ExportChunks`, but corruption is not an error. The reply is a [`ReadablePage`], and is a gap only if no
     /// replica can read that range.
@@ -70,6 +71,14 @@ pub(crate) enum Call {
     AdoptTier,
     /// As [`anabranch_cluster::BackupCall::ReadTier`].
     ReadTier(ShardId, TierRead),
+    /// Serves the export in the payload, but does not wait for a group without a majority. The reply is whether it was
+    /// served, with its reply as the payload. `ExportStream` has that payload in either case.
+    UnlessDown,
+    /// The part of `AdoptStream` that assigns the uid.
+    ReserveStream { retention_min: Duration },
+    /// Fails unless streams have no records, and have the names of a backup's streams. Then deletes them, unless
+    /// `is_check`. The payload is their uids and those names.
+    RemoveEmptyStreams { is_check: bool },
 }
 
 /// Chooses among the replicas' pages from one counter: the first with chunks, or else the shortest gap.

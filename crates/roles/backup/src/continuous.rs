@@ -13,11 +13,13 @@ use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{Records, Streams, uploader_of};
 use crate::node::Node;
+use crate::outage::Exports;
 use crate::prune::{Garbage, is_pinned};
 use crate::repository::MANIFESTS;
 use crate::upload::Upload;
 use anabranch_types::{Monotonic, StreamUid};
 use futures::future::LocalBoxFuture;
+use std::cell::RefCell;
 use std::convert::Infallible;
 use std::time::Duration;
 use succession::{Backup, New, Old};
@@ -28,41 +30,49 @@ const KEPT_INTERVAL: Duration = Duration::from_secs(3_600);
 /// After so many interleaved backups, a series ends. The other one then finds none, and continues.
 const INTERLEAVED_MAX: u32 = 3;
 
+/// So many small segments of a stream are merged early, because each one slows down every manifest, listing and restore.
+const EARLY_MERGE_SEGMENTS: u64 = 32;
+/// An early merge uploads at most this much again for each segment that it replaces.
+const EARLY_MERGE_BYTES_PER_SEGMENT: u64 = 32 << 10;
+
 /// The segments that each stream has got since its last merge.
 #[derive(Default)]
 pub(crate) struct Merges {
     /// Each stream's records after that merge.
-    settled: Streams,
+    settled: RefCell<Streams>,
     /// Whether to merge them whatever their size.
     is_forced: bool,
 }
 
 impl Merges {
     /// Notes the records that an upload starts from. After a repair, the earlier ones name a corrupt segment.
-    pub fn begin(&mut self, uid: StreamUid, records: &Records, is_repaired: bool) {
-        if is_repaired || !self.settled.contains_key(&uid) {
+    pub fn begin(&self, uid: StreamUid, records: &Records, is_repaired: bool) {
+        if is_repaired || !self.settled.borrow().contains_key(&uid) {
             self.settle(uid, records);
         }
     }
 
-    pub fn settle(&mut self, uid: StreamUid, records: &Records) {
-        self.settled.insert(uid, records.clone());
+    pub fn settle(&self, uid: StreamUid, records: &Records) {
+        self.settled.borrow_mut().insert(uid, records.clone());
     }
 
-    /// If the stream's new segments should be merged, returns its records without them.
-    pub fn due(&mut self, uid: StreamUid, records: &Records, segment_bytes: u64) -> Option<Records> {
-        let settled = self.settled.get(&uid)?;
+    /// If the stream's new segments should be merged, returns its records without them, and whether the merge is
+    /// final. The result of an early merge is merged again, so that it does not add to the objects that stay.
+    pub fn due(&self, uid: StreamUid, records: &Records, segment_bytes: u64) -> Option<(Records, bool)> {
+        let mut all = self.settled.borrow_mut();
+        let settled = all.get_mut(&uid)?;
         let newest = settled.segments.iter().filter_map(|segment| uploader_of(&segment.object.name)).max();
         let new = records.segments.iter().rev().take_while(|segment| uploader_of(&segment.object.name) > newest);
         let count = new.clone().count() as u64;
         let bytes: u64 = new.map(|segment| segment.object.bytes).sum();
         if bytes < segment_bytes && !self.is_forced {
-            return None;
+            let is_due = count >= EARLY_MERGE_SEGMENTS.max(bytes / EARLY_MERGE_BYTES_PER_SEGMENT);
+            return is_due.then(|| (settled.clone(), false));
         }
         if count > (bytes / segment_bytes).max(1) {
-            return Some(settled.clone());
+            return Some((settled.clone(), true));
         }
-        self.settle(uid, records);
+        settled.clone_from(records);
         None
     }
 }
@@ -79,6 +89,7 @@ struct Previous {
 /// What outlasts a failed backup.
 #[derive(Default)]
 struct Series {
+    interval: Duration,
     /// The time of the next hourly backup. Only those prune, so that failures do not push out the history.
     prune_at: Monotonic,
     /// How many backups in a row have found one of another command before them.
@@ -102,7 +113,7 @@ impl Job<'_> {
         Box::pin(async move {
             let mut previous = None;
             let mut has_succeeded = false;
-            let mut series = Series::default();
+            let mut series = Series { interval, ..Series::default() };
             loop {
                 let started = self.env.clock.monotonic();
                 self.postpone_progress();
@@ -139,7 +150,8 @@ impl Job<'_> {
         options: CreateOptions,
     ) -> Result<(Created, Previous), BackupError> {
         let now = self.env.clock.monotonic();
-        let start = self.start(node, lock).await?;
+        let exports = Exports::new(self, node, Duration::ZERO);
+        let start = self.start(&exports, lock).await?;
         let is_interleaved =
             previous.as_ref().is_some_and(|previous| start.ids.last() > Some(&previous.backup.manifest.id));
         series.interleaved = if is_interleaved { series.interleaved + 1 } else { 0 };
@@ -161,18 +173,19 @@ impl Job<'_> {
         };
         let settled = previous.as_mut().map(|previous| std::mem::take(&mut previous.merges.settled));
         let mut merges = Merges { settled: settled.unwrap_or_default(), is_forced: is_kept };
-        let mut upload = Upload::new(self, node, &start, base);
-        upload.merges = Some(&mut merges);
+        let mut upload = Upload::new(self, &exports, &start, base);
+        upload.merges = Some(&merges);
         upload.refers_to_tier = options.refers_to_tier;
-        let manifest = upload.all().await?;
+        let manifest = upload.all(&exports).await?;
         if is_kept {
             self.repository.check_objects(&manifest).await?;
         }
-        self.commit(lock, &manifest, previous.is_none() || upload.saved_at > 0).await?;
-        self.record_backup(node, &manifest).await;
+        self.commit(lock, &manifest, previous.is_none() || upload.shared.saved_at.get() > 0).await?;
+        self.record_backup(node, &manifest, series.interval).await;
 
         let mut created = upload.created(&manifest);
-        let Upload { objects, retentions, has_diverged, .. } = upload;
+        let objects = upload.shared.objects.take();
+        let Upload { retentions, has_diverged, .. } = upload;
         if has_diverged {
             self.pin_lost_records(&start).await?;
         }
@@ -192,7 +205,7 @@ impl Job<'_> {
             created.deleted = deleted;
             series.prune_at = now + KEPT_INTERVAL;
         }
-        merges.settled.retain(|uid, _| backup.manifest.streams.contains_key(uid));
+        merges.settled.get_mut().retain(|uid, _| backup.manifest.streams.contains_key(uid));
         Ok((created, Previous { backup, merges, kept: succession.kept, garbage }))
     }
 }

@@ -1,16 +1,17 @@
 //! Creates a backup: the tables and checkpoints first, then each stream's catalog rows, then its records. In this order
-//! no checkpoint is ahead of the shards or the records.
+//! no checkpoint of a complete backup is ahead of the shards or the records.
 
 use crate::call::{Call, ClusterInfo};
 use crate::error::BackupError;
 use crate::inventory::Inventory;
 use crate::job::Job;
 use crate::lock::Lock;
-use crate::manifest::{Manifest, State, Streams, Summary, id_at, time_of};
+use crate::manifest::{Manifest, State, Streams, Summary, id_at, stream_of, time_of};
 use crate::node::Node;
+use crate::outage::{Exports, available};
 use crate::prune::{Keep, pin_name};
 use crate::repository::{CORRUPT, MANIFESTS, OBJECTS, OWNER, UNFINISHED};
-use crate::salvage::Origin;
+use crate::salvage::{Origin, checkpoints};
 use crate::upload::Upload;
 use crate::verify::CorruptObjects;
 use anabranch_cluster::pack;
@@ -23,6 +24,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3_600);
+/// How long a single backup waits for groups without a majority. The catalog learns late that one has returned.
+const OUTAGE_WAIT: Duration = Duration::from_secs(10);
 
 /// The choices of `backup create`.
 #[derive(Debug, Clone, Copy, Default)]
@@ -57,6 +60,8 @@ pub(crate) struct Start {
     pub cluster: ClusterInfo,
     pub corrupt: CorruptObjects,
     coordination: Snapshot,
+    /// Set if `coordination` is from an earlier backup: its time, or the epoch if no backup had it.
+    outdated_tables: Option<Timestamp>,
     accounts: Bytes,
 }
 
@@ -71,20 +76,18 @@ impl Job<'_> {
         options: CreateOptions,
     ) -> LocalBoxFuture<'a, Result<Created, BackupError>> {
         Box::pin(self.locked(async move |lock| {
-            let start = self.start(node, lock).await?;
+            let exports = Exports::new(self, node, OUTAGE_WAIT);
+            let start = self.start(&exports, lock).await?;
             let has_pinned = self.pin_before_recovery(&start).await?;
             let base = self.base(&start, options).await?;
-            let mut upload = Upload::new(self, node, &start, base);
+            let mut upload = Upload::new(self, &exports, &start, base);
             upload.refers_to_tier = options.refers_to_tier;
-            let manifest = upload.all().await?;
+            let manifest = upload.all(&exports).await?;
             self.repository.check_objects(&manifest).await?;
             self.commit(lock, &manifest, true).await?;
-            self.record_backup(node, &manifest).await;
-            (self.report)(&format!(
-                "backup {} {}",
-                manifest.id,
-                if manifest.has_gaps() { "has gaps" } else { "is complete" }
-            ));
+            self.record_backup(node, &manifest, Duration::ZERO).await;
+            let result = if manifest.is_complete() { "complete" } else { "incomplete" };
+            (self.report)(&format!("backup {} is {result}", manifest.id));
             let mut created = upload.created(&manifest);
             if upload.has_diverged {
                 self.pin_lost_records(&start).await?;
@@ -127,11 +130,16 @@ impl Job<'_> {
         Ok(false)
     }
 
-    pub(crate) async fn start(&self, node: &dyn Node, lock: &Lock<'_>) -> Result<Start, BackupError> {
+    pub(crate) async fn start(&self, exports: &Exports<'_>, lock: &Lock<'_>) -> Result<Start, BackupError> {
         let start = self.begin(lock).await?;
-        let coordination = node.coordination(self.env).await?;
-        let (cluster, accounts) = node.query::<ClusterInfo>(Call::Describe, &[]).await?;
-        Ok(Start { cluster, coordination, accounts, ..start })
+        let coordination = available((exports as &dyn Node).coordination(self.env).await)?;
+        let (cluster, accounts) = exports.node.query::<ClusterInfo>(Call::Describe, &[]).await?;
+        let start = Start { cluster, accounts, ..start };
+        if let Some(coordination) = coordination {
+            return Ok(Start { coordination, ..start });
+        }
+        let (previous, time) = self.previous_state(&start).await?;
+        Ok(Start { coordination: previous.coordination, outdated_tables: Some(time), ..start })
     }
 
     /// The part of a [`Start`] that comes from the location.
@@ -142,7 +150,7 @@ impl Job<'_> {
         let created = now.max(newest.plus(Duration::from_millis(1)));
         let corrupt = if lock.top.contains_key(CORRUPT) { self.corrupt_objects().await? } else { BTreeMap::new() };
         let (cluster, coordination, accounts) = Default::default();
-        Ok(Start { id: id_at(created), created, ids, cluster, corrupt, coordination, accounts })
+        Ok(Start { id: id_at(created), created, ids, cluster, corrupt, coordination, outdated_tables: None, accounts })
     }
 
     /// Admits the cluster. Returns its newest backup, and its records that the repository already has.
@@ -211,18 +219,32 @@ impl Job<'_> {
 
 impl Upload<'_> {
     /// Uploads all objects of the backup, and returns its manifest.
-    pub(crate) async fn all(&mut self) -> Result<Manifest, BackupError> {
-        let Start { cluster, coordination, accounts, .. } = self.start;
-        let mut images = BTreeMap::new();
-        for (nth, uid) in cluster.streams.iter().enumerate() {
-            if let Some(image) = self.stream(*uid, nth).await? {
-                images.insert(*uid, image.encode());
-            }
+    pub(crate) async fn all(&mut self, exports: &Exports<'_>) -> Result<Manifest, BackupError> {
+        let Start { created, coordination, outdated_tables, accounts, .. } = self.start;
+        let images = self.all_streams().await?;
+        let mut coordination = coordination.clone();
+        if exports.has_stalled_reshard.get() {
+            let streams = images.iter().map(|(uid, image)| Ok((*uid, stream_of(*uid, image)?)));
+            checkpoints::reset(&mut coordination, &streams.collect::<Result<_, BackupError>>()?, &self.streams);
         }
-        self.streams.retain(|uid, _| images.contains_key(uid));
-        let (coordination, queues) = (coordination.clone(), std::mem::take(&mut self.queues));
+
+        let mut problems = Vec::new();
+        if let Some(time) = *outdated_tables {
+            let age =
+                if time == Timestamp::EPOCH { "missing".to_owned() } else { format!("as of {}", time.to_rfc3339()) };
+            problems.push(format!("the tables and consumer groups had no majority, and are {age}"));
+        }
+        let mut queues = std::mem::take(&mut self.queues);
+        if !self.unread_queues.is_empty() {
+            let (mut previous, _) = self.job.previous_state(self.start).await?;
+            queues.extend(self.unread_queues.iter().filter_map(|key| previous.queues.remove_entry(key)));
+            problems.push("shards of queues had no majority, so their latest acknowledgements are missing".to_owned());
+        }
+        problems.iter().for_each(|problem| self.job.warn(problem));
+
         let state = State { accounts: accounts.to_vec(), streams: images, coordination, queues };
-        self.manifest(&state, &Origin::ordinary(self.start.created)).await
+        let manifest = self.manifest(&state, &Origin::ordinary(outdated_tables.unwrap_or(*created))).await?;
+        Ok(Manifest { problems, ..manifest })
     }
 
     /// Uploads `state` and its origin.
@@ -243,7 +265,8 @@ impl Upload<'_> {
     }
 
     pub(crate) fn created(&self, manifest: &Manifest) -> Created {
-        let (uploaded_records, uploaded_bytes) = (self.records, self.bytes);
+        let uploaded_records = self.shared.records.get();
+        let uploaded_bytes = self.shared.bytes.get();
         Created { backup: manifest.summary(), uploaded_records, uploaded_bytes, deleted: Vec::new() }
     }
 }

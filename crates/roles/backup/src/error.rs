@@ -22,6 +22,9 @@ pub enum BackupError {
     /// The restore of the call is no longer pending.
     #[error("{0}")]
     RestoreEnded(String),
+    /// The call needs a replication group that has no majority. A backup continues without that part.
+    #[error("a replication group has no majority: see `anabranch health`")]
+    NoMajority,
     /// The cluster failed or rejected a call, or the cluster and the repository do not fit together.
     #[error("{0}")]
     Failed(String),

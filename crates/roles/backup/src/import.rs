@@ -11,10 +11,54 @@ use anabranch_catalog::StreamMap;
 use anabranch_cluster::pack;
 use anabranch_shard::StoredChunk;
 use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
-use futures::{StreamExt, TryStreamExt};
+use bytes::Bytes;
+use futures::channel::mpsc;
+use futures::future::try_join;
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
-pub(crate) struct Import<'a> {
+/// A restore holds the size of so many full segments. Two of the larger ones of a continuous backup fit.
+const HELD_SEGMENTS: u64 = 6;
+/// The bytes of records in flight to the cluster, which may be serving other streams.
+const SENT_BYTES: u64 = 12 << 20;
+/// The most objects, or calls, that a [`Budget`] admits at once.
+const SHARES: usize = 64;
+
+/// Bounds both the size and the number of the items that all streams hold.
+struct Budget {
+    shares: Semaphore,
+    share_bytes: u64,
+}
+
+impl Budget {
+    fn new(bytes: u64) -> Self {
+        Budget { shares: Semaphore::new(SHARES), share_bytes: bytes.div_ceil(SHARES as u64) }
+    }
+
+    /// An item that exceeds the budget gets all of it.
+    async fn take(&self, bytes: u64) -> SemaphorePermit<'_> {
+        let shares = bytes.div_ceil(self.share_bytes).clamp(1, SHARES as u64);
+        self.shares.acquire_many(shares as u32).await.expect("the semaphore is never closed")
+    }
+}
+
+/// The state that the imports of all streams share.
+pub(crate) struct Imports<'s> {
+    held: Budget,
+    sent: Budget,
+    /// `None` unless gaps are allowed.
+    skipped: Option<Mutex<&'s mut Skipped>>,
+}
+
+impl<'s> Imports<'s> {
+    pub fn new(job: &Job<'_>, skipped: Option<&'s mut Skipped>) -> Self {
+        let held = Budget::new(HELD_SEGMENTS * job.segment_bytes);
+        Imports { held, sent: Budget::new(SENT_BYTES), skipped: skipped.map(Mutex::new) }
+    }
+}
+
+pub(crate) struct Import<'a, 's> {
     pub job: &'a Job<'a>,
     pub node: &'a dyn Node,
     /// As it is in the backup.
@@ -24,8 +68,7 @@ pub(crate) struct Import<'a> {
     pub records: &'a Records,
     /// Records that arrived earlier are past the stream's retention period.
     pub horizon: Timestamp,
-    /// `None` unless gaps are allowed.
-    pub skipped: Option<&'a mut Skipped>,
+    pub shared: &'a Imports<'s>,
 }
 
 /// The segments and the objects of the tier that the runs of one restore have skipped. The cluster accepts none of them
@@ -52,40 +95,33 @@ pub(crate) struct Imported {
     pub gaps: Vec<Gap>,
 }
 
-impl Import<'_> {
+impl Import<'_, '_> {
     /// Imports the segments in order, and passes the size of each to `progress`.
-    pub async fn run(mut self, mut progress: impl FnMut(u64)) -> Result<Imported, BackupError> {
+    pub async fn run(self, progress: impl Fn(u64)) -> Result<Imported, BackupError> {
         // Only a run that reads every segment can list all gaps.
-        let start = if self.skipped.is_some() { 0 } else { self.imported_segments().await? };
+        let start = if self.shared.skipped.is_some() { 0 } else { self.imported_segments().await? };
         let (done, left) = self.records.segments.split_at(start);
         progress(done.iter().map(|segment| segment.object.bytes).sum());
         let expired = done.iter().filter(|segment| segment.last_arrival < self.horizon);
         let mut imported = Imported { expiring: expired.map(|segment| segment.records).sum(), gaps: Vec::new() };
+
+        // Only the budget pauses the reads, because a full channel would also stall the downloads in progress. A stream
+        // reserves in order, so its later segments never hold the memory that its next one needs.
+        let (sender, mut fetched) = mpsc::channel(left.len());
+        let reserved = futures::stream::iter(left)
+            .then(|segment| self.shared.held.take(segment.object.bytes).map(move |memory| (segment, memory)));
+        let reads = reserved.map(|(segment, memory)| self.read(segment).map(move |read| Ok((segment, read, memory))));
+        let fetch = reads.buffered(SHARES).forward(sender).map(Ok::<_, BackupError>);
         let mut results = Vec::new();
-        for segment in left {
-            let object = self.job.repository.path_of(&segment.object.name);
-            let read = match &self.skipped {
-                Some(skipped) if skipped.segments.contains(&segment.object.name) => {
-                    Err(Fault::Corrupt("an earlier run of this restore has skipped it".to_owned()))
-                }
-                _ => survivable(self.job.repository.read(&segment.object).await)?,
-            };
-            results.push(match read {
-                Ok(body) => {
-                    let pages = pages(body)?;
-                    let spans = if self.skipped.is_some() { spans(&pages) } else { Spans::new() };
-                    imported.expiring += self.send(pages).await?;
-                    Ok(spans)
-                }
-                Err(fault) if let Some(skipped) = &mut self.skipped => {
-                    self.job.warn(format!("skipping {} records: {object} {fault}", segment.records));
-                    skipped.add(self.job, segment.object.name.clone()).await;
-                    Err(fault)
-                }
-                Err(fault) => return Err(crate::restore::with_remedy(BackupError::Object { object, fault })),
-            });
-            progress(segment.object.bytes);
-        }
+        let import = async {
+            while let Some((segment, read, _memory)) = fetched.next().await {
+                results.push(self.import(segment, read?, &mut imported).await?);
+                progress(segment.object.bytes);
+            }
+            Ok(())
+        };
+        try_join(fetch, import).await?.0.expect("the receiver outlives the reads");
+
         let spans: Vec<_> = results.iter().map(|result| result.as_ref().ok()).collect();
         for (place, (Segment { object, records, .. }, result)) in left.iter().zip(&results).enumerate() {
             let Err(fault) = result else { continue };
@@ -99,6 +135,39 @@ impl Import<'_> {
             });
         }
         Ok(imported)
+    }
+
+    async fn read(&self, segment: &Segment) -> Result<Result<Bytes, Fault>, BackupError> {
+        if let Some(skipped) = &self.shared.skipped
+            && skipped.lock().await.segments.contains(&segment.object.name)
+        {
+            return Ok(Err(Fault::Corrupt("an earlier run of this restore has skipped it".to_owned())));
+        }
+        survivable(self.job.repository.read(&segment.object).await)
+    }
+
+    /// The inner error is the fault of a segment that was skipped.
+    async fn import(
+        &self,
+        segment: &Segment,
+        read: Result<Bytes, Fault>,
+        imported: &mut Imported,
+    ) -> Result<Result<Spans, Fault>, BackupError> {
+        let object = self.job.repository.path_of(&segment.object.name);
+        match read {
+            Ok(body) => {
+                let pages = pages(body)?;
+                let spans = if self.shared.skipped.is_some() { spans(&pages) } else { Spans::new() };
+                imported.expiring += self.send(pages).await?;
+                Ok(Ok(spans))
+            }
+            Err(fault) if let Some(skipped) = &self.shared.skipped => {
+                self.job.warn(format!("skipping {} records: {object} {fault}", segment.records));
+                skipped.lock().await.add(self.job, segment.object.name.clone()).await;
+                Ok(Err(fault))
+            }
+            Err(fault) => Err(crate::restore::with_remedy(BackupError::Object { object, fault })),
+        }
     }
 
     /// Returns how many of the records expire at once. Leaves out those that had expired at the backup, which a longer
@@ -123,6 +192,7 @@ impl Import<'_> {
         let shards = futures::stream::iter(lists).map(Ok::<_, BackupError>);
         let imports = shards.try_for_each_concurrent(SHARDS_AT_ONCE, |(shard, lists)| async move {
             for list in lists {
+                let _in_flight = self.shared.sent.take(list.len() as u64).await;
                 self.node.run(Call::ImportChunks(self.uid, shard), &list).await?;
             }
             Ok(())

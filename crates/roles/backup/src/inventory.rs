@@ -21,7 +21,7 @@ pub(crate) struct Backup {
     pub created: Timestamp,
     /// As far as `backup verify` has found.
     pub is_corrupt: bool,
-    /// Or it is a salvage with problems.
+    /// Or it has problems.
     pub has_gaps: bool,
     pub refers_to_tier: bool,
 }
@@ -64,7 +64,7 @@ impl Inventory {
             cluster: manifest.cluster,
             created: manifest.created,
             is_corrupt: manifest.objects().any(|object| self.corrupt.contains(&object.name)),
-            has_gaps: manifest.has_gaps() || !manifest.problems.is_empty(),
+            has_gaps: !manifest.is_complete(),
             refers_to_tier: manifest.references().next().is_some(),
         }
     }

@@ -5,14 +5,16 @@ use crate::error::BackupError;
 use crate::job::Job;
 use crate::manifest::Manifest;
 use crate::node::Node;
+use anabranch_cluster::pack;
 use std::time::Duration;
 
 impl Job<'_> {
-    /// Call it for a committed backup. One with gaps is not reported. A failure does not fail that backup.
-    pub(crate) async fn record_backup(&self, node: &dyn Node, manifest: &Manifest) {
+    /// Call it for a committed backup. An incomplete one is not reported. A failure does not fail that backup.
+    pub(crate) async fn record_backup(&self, node: &dyn Node, manifest: &Manifest, interval: Duration) {
         let age = Duration::from_millis(self.env.now().millis_since(manifest.created));
-        if !manifest.has_gaps()
-            && let Err(error) = node.run(Call::RecordBackup(age), &[]).await
+        let seconds = u32::try_from(interval.as_secs()).unwrap_or(u32::MAX);
+        if manifest.is_complete()
+            && let Err(error) = node.run(Call::RecordBackup(age), &pack(&seconds, &[])).await
             && !matches!(error, BackupError::UnknownCall(_))
         {
             self.warn(format!("the cluster's metric of its last backup was not updated: {error}"));

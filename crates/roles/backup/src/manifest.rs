@@ -29,7 +29,7 @@ pub(crate) struct Manifest {
     /// Holds a [`State`].
     pub state: ObjectRef,
     pub streams: Streams,
-    /// What a salvage knew to be missing. Stored after the gaps, and only in format version 2.
+    /// What is missing or outdated, apart from the gaps. Stored after the gaps, and only in format version 2.
     #[serde(skip)]
     pub problems: Vec<String>,
 }
@@ -46,7 +46,7 @@ pub(crate) struct ObjectRef {
 }
 
 /// Everything but the records. Each backup has its own.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct State {
     /// An encoded [`anabranch_catalog::Image`].
     pub accounts: Vec<u8>,
@@ -162,7 +162,7 @@ pub struct Summary {
     pub bytes: u64,
     /// The records that could not be read from the cluster.
     pub missing: Vec<MissingRange>,
-    /// What a salvage knew to be missing. Empty in any other backup.
+    /// What is missing or outdated, apart from those records.
     pub problems: Vec<String>,
     /// `None` if the backup is self-contained.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -170,6 +170,10 @@ pub struct Summary {
 }
 
 impl Manifest {
+    pub fn is_complete(&self) -> bool {
+        !self.has_gaps() && self.problems.is_empty()
+    }
+
     pub fn has_gaps(&self) -> bool {
         self.streams.values().any(|records| !records.unread.is_empty())
     }
@@ -201,6 +205,12 @@ impl Manifest {
             problems: self.problems.clone(),
             tier: TierReferences::of(self.references()),
         }
+    }
+}
+
+impl Summary {
+    pub fn is_complete(&self) -> bool {
+        self.missing.is_empty() && self.problems.is_empty()
     }
 }
 

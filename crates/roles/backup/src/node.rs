@@ -9,8 +9,10 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use serde::de::DeserializeOwned;
 
-/// How many shards are exported or imported at once.
+/// How many shards of a stream are exported or imported at once.
 pub(crate) const SHARDS_AT_ONCE: usize = 4;
+/// How many streams are backed up or restored at once. One with few records mostly waits for the store.
+pub(crate) const STREAMS_AT_ONCE: usize = 32;
 /// How often a snapshot of the coordination group is started. A change of its leader loses the snapshot.
 const SNAPSHOT_ATTEMPTS: u32 = 5;
 

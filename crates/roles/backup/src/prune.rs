@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-const DELETES_AT_ONCE: usize = 16;
+const DELETES_AT_ONCE: usize = 64;
 /// The lock is confirmed before this many deletes, and also if time has passed.
 const DELETES_PER_CONFIRMATION: usize = 16 * DELETES_AT_ONCE;
 const CONFIRMATION_TIME: Duration = Duration::from_secs(2);

@@ -3,6 +3,8 @@
 use crate::call::Call;
 use crate::error::{BackupError, unreadable};
 use crate::node::Node;
+use crate::outage::available;
+use crate::upload::Upload;
 use anabranch_catalog::StreamMap;
 use anabranch_queue::{QueueKey, ShardProgress, decode, encode};
 use anabranch_types::{AttachmentKind, ShardId, StreamUid};
@@ -22,15 +24,25 @@ pub(crate) fn keys(stream: &StreamMap) -> impl Iterator<Item = (u128, ShardId)> 
     queues.flat_map(move |queue| stream.shards().iter().map(move |shard| (queue.id.0, shard.id)))
 }
 
-/// Call it before exporting the stream's records, so that the backup has every unacknowledged one.
-pub(crate) async fn export(node: &dyn Node, stream: &StreamMap) -> Result<QueueProgress, BackupError> {
-    let exports = futures::stream::iter(keys(stream)).map(|(id, shard)| async move {
-        let call = Call::ExportQueue(QueueKey { stream: stream.stream.uid, id }, shard);
-        let progress: Option<ShardProgress> = decode(&node.query::<()>(call, &[]).await?.1).map_err(unreadable)?;
-        Ok::<_, BackupError>(progress.map(|progress| ((id, shard), progress)))
-    });
-    let exported: Vec<_> = exports.buffer_unordered(EXPORTS_AT_ONCE).try_collect().await?;
-    Ok(exported.into_iter().flatten().collect())
+impl Upload<'_> {
+    /// Call it before exporting the stream's records, so that the backup has every unacknowledged one.
+    pub async fn export_queues(&mut self, stream: &StreamMap) -> Result<(), BackupError> {
+        let node = self.node;
+        let exports = futures::stream::iter(keys(stream)).map(|(id, shard)| async move {
+            let call = Call::ExportQueue(QueueKey { stream: stream.stream.uid, id }, shard);
+            available(node.query::<()>(call, &[]).await).map(|reply| ((id, shard), reply))
+        });
+        let mut exports = exports.buffer_unordered(EXPORTS_AT_ONCE);
+        while let Some((key, reply)) = exports.try_next().await? {
+            if let Some(((), reply)) = reply {
+                let progress: Option<ShardProgress> = decode(&reply).map_err(unreadable)?;
+                self.queues.extend(progress.map(|progress| (key, progress)));
+            } else {
+                self.unread_queues.push(key);
+            }
+        }
+        Ok(())
+    }
 }
 
 /// `uid` is the stream's uid in the cluster.

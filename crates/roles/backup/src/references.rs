@@ -12,6 +12,7 @@ pub(crate) use objects::TierReader;
 use crate::call::Call;
 use crate::error::{BackupError, unreadable};
 use crate::manifest::{Position, Records};
+use crate::outage::available;
 use crate::upload::Upload;
 use anabranch_catalog::{ShardMap, TierSettings};
 use anabranch_cluster::{NodeError, pack, unpack};
@@ -84,8 +85,8 @@ impl Upload<'_> {
         shard: ShardId,
     ) -> Result<Option<(Reference, Timestamp)>, BackupError> {
         let asked = self.job.env.clock.wall();
-        let (times, row) = self.node.query::<Option<(Timestamp, Duration)>>(Call::ExportTier(uid, shard), &[]).await?;
-        let Some((visible_from, grace)) = times else { return Ok(None) };
+        let reply = self.node.query::<Option<(Timestamp, Duration)>>(Call::ExportTier(uid, shard), &[]).await;
+        let Some((Some((visible_from, grace)), row)) = available(reply)? else { return Ok(None) };
         let row = TierRow::decode(&row).map_err(unreadable)?.referenced((ClusterId(self.start.cluster.id), uid));
         Ok(row.map(|row| (Reference { row, kept_until: asked.plus(grace) }, visible_from)))
     }

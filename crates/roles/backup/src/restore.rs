@@ -9,18 +9,21 @@ pub use target::{Cancelled, cancel_restore};
 use crate::call::Call;
 use crate::error::{BackupError, failed, survivable, unreadable};
 use crate::gap::Gap;
-use crate::import::{Import, Skipped};
+use crate::import::{Import, Imports, Skipped};
 use crate::job::{Job, mebibytes};
 use crate::manifest::{Manifest, State, Summary, stream_of};
-use crate::node::Node;
+use crate::node::{Node, STREAMS_AT_ONCE};
 use crate::prune::pin_name;
 use crate::references::{ReferenceImport, TierReader};
 use crate::repository::{PIN, SKIPPED};
 use anabranch_catalog::{Image, RESTORE_REMEDY};
+use anabranch_cluster::pack;
 use anabranch_coordination::encode;
 use anabranch_types::{StreamMode, StreamUid};
 use futures::future::LocalBoxFuture;
+use futures::{StreamExt, TryStreamExt};
 use serde::Serialize;
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use target::{During, Target};
@@ -161,7 +164,7 @@ impl Job<'_> {
         Ok(Skipped { name, segments })
     }
 
-    /// Makes every check that does not change the cluster, and chooses the generation.
+    /// Makes every check and chooses the generation. Only then does it delete the empty streams that the backup replaces.
     async fn prepare(
         &self,
         node: &dyn Node,
@@ -182,7 +185,7 @@ impl Job<'_> {
         }
         match target.pending() {
             Some(_) => {}
-            None if options.streams.is_empty() => self.check_empty(node, target, id).await?,
+            None if options.streams.is_empty() => self.check_empty(node, target, &manifest, &state).await?,
             None => check_streams(node, &state, &options.streams).await.or_else(|error| {
                 let is_repeated = target.has_restored(id, &options.streams);
                 if is_repeated { failed(format!("backup {id} is already restored: {error}")) } else { Err(error) }
@@ -204,6 +207,10 @@ impl Job<'_> {
         }
         self.check_references(tier, (&manifest, &state), options).await?;
         let generation = self.generation(target, &manifest, options).await?;
+        if target.pending().is_none() && options.streams.is_empty() && !target.cluster.streams.is_empty() {
+            (self.report)(&format!("replacing {} streams that have no records", target.cluster.streams.len()));
+            remove_empty_streams(node, target, &state, false).await?;
+        }
         let (backup, (expired_streams, expired_records, gaps)) = (manifest.summary(), Default::default());
         let restored = Restored {
             backup,
@@ -252,26 +259,29 @@ impl Job<'_> {
         restored.backup.consumer_groups = state.coordination.groups;
         self.import_coordination(node, &state.coordination.rows).await?;
 
-        let (total, mut done) = (manifest.segments().map(|segment| segment.object.bytes).sum::<u64>(), 0);
-        for (nth, (source, image)) in state.streams.iter().enumerate() {
+        let shared = Imports::new(self, options.allow_gaps.then_some(skipped));
+        let total: u64 = manifest.segments().map(|segment| segment.object.bytes).sum();
+        let done = Cell::new(0);
+        let progress = |bytes: u64| {
+            done.set(done.get() + bytes);
+            self.progress(|| format!("records: {} of {}", mebibytes(done.get()), mebibytes(total)));
+        };
+        let import = async |(source, image): (&StreamUid, &Vec<u8>)| {
             let records = manifest.streams.get(source).ok_or_else(|| unreadable("the manifest lacks a stream"))?;
-            let progress = |bytes: u64| {
-                done += bytes;
-                let streams = state.streams.len();
-                self.progress(|| {
-                    format!("stream {} of {streams}: {} of {}", nth + 1, mebibytes(done), mebibytes(total))
-                });
-            };
-            let (stream, uid) = (stream_of(*source, image)?, uids[source]);
+            let stream = stream_of(*source, image)?;
+            let uid = uids[source];
             let horizon = self.env.clock.wall().minus(stream.stream.retention.max(options.retention_min));
-            let skipped = options.allow_gaps.then_some(&mut *skipped);
-            let import = Import { job: self, node, stream: &stream, uid, records, horizon, skipped };
-            let (imported, name) = (import.run(progress).await?, stream.stream.name.to_string());
+            let import = Import { job: self, node, stream: &stream, uid, records, horizon, shared: &shared };
+            let imported = import.run(&progress).await?;
             crate::queues::import(node, &stream, uid, &state.queues).await?;
             node.run(Call::SealShards(uid), &[]).await?;
-            if records.shards.values().map(|position| position.arrival).max().is_some_and(|last| last < horizon) {
-                restored.expired_streams.push(name.clone());
-            }
+            let last = records.shards.values().map(|position| position.arrival).max();
+            let has_expired = last.is_some_and(|last| last < horizon);
+            Ok::<_, BackupError>((*source, (stream.stream.name.to_string(), imported, has_expired)))
+        };
+        let imports = futures::stream::iter(&state.streams).map(&import).buffer_unordered(STREAMS_AT_ONCE);
+        for (name, imported, has_expired) in imports.try_collect::<BTreeMap<_, _>>().await?.into_values() {
+            restored.expired_streams.extend(has_expired.then(|| name.clone()));
             restored.expired_records.extend((imported.expiring > 0).then_some((name, imported.expiring)));
             restored.gaps.extend(imported.gaps);
         }
@@ -286,26 +296,47 @@ impl Job<'_> {
         state: &State,
         retention_min: Duration,
     ) -> Result<BTreeMap<StreamUid, StreamUid>, BackupError> {
-        let mut uids = BTreeMap::new();
-        for (source, image) in &state.streams {
-            self.progress(|| format!("creating stream {} of {}", uids.len() + 1, state.streams.len()));
+        // A stream keeps its uid only if the catalog gets the streams in order. Their shards can be created in any.
+        let mut at_once = STREAMS_AT_ONCE;
+        for (nth, image) in state.streams.values().enumerate().filter(|_| target.restores_streams) {
+            self.progress(|| format!("adding stream {} of {}", nth + 1, state.streams.len()));
+            match node.run(Call::ReserveStream { retention_min }, image).await {
+                Err(BackupError::UnknownCall(_)) => {
+                    at_once = 1;
+                    break;
+                }
+                reserved => reserved?,
+            }
+        }
+
+        let added = state.streams.iter().enumerate().map(|(nth, (source, image))| async move {
+            self.progress(|| format!("creating the shards of stream {} of {}", nth + 1, state.streams.len()));
             let uid = if target.restores_streams {
                 node.query(Call::AdoptStream { retention_min }, image).await?.0
             } else {
                 node.run(Call::RestoreStream { stream: *source, retention_min }, image).await.map(|()| *source)?
             };
-            uids.insert(*source, uid);
-        }
-        Ok(uids)
+            Ok((*source, uid))
+        });
+        futures::stream::iter(added).buffer_unordered(at_once).try_collect().await
     }
 
-    async fn check_empty(&self, node: &dyn Node, target: &Target, id: &str) -> Result<(), BackupError> {
+    async fn check_empty(
+        &self,
+        node: &dyn Node,
+        target: &Target,
+        manifest: &Manifest,
+        state: &State,
+    ) -> Result<(), BackupError> {
+        let id = &manifest.id;
         let (streams, tables) = (target.cluster.streams.len(), node.coordination(self.env).await?.tables);
         if streams == 0 && tables == 0 {
             return Ok(());
         }
         let remedy = if target.has_restored(id, &BTreeSet::new()) {
             format!("backup {id} is already restored")
+        } else if tables == 0 && manifest.cluster != target.cluster.id {
+            return remove_empty_streams(node, target, state, true).await;
         } else {
             "restore into a new cluster, or choose streams with --stream".to_owned()
         };
@@ -356,6 +387,25 @@ impl Job<'_> {
         }
         Ok(())
     }
+}
+
+/// As [`Call::RemoveEmptyStreams`], for the streams that the cluster had when the command began.
+async fn remove_empty_streams(
+    node: &dyn Node,
+    target: &Target,
+    state: &State,
+    is_check: bool,
+) -> Result<(), BackupError> {
+    let names = state.streams.iter().map(|(uid, image)| Ok(stream_of(*uid, image)?.stream.name.to_string()));
+    let names = names.collect::<Result<Vec<_>, BackupError>>()?;
+    let uids = &target.cluster.streams;
+    let reason = match node.run(Call::RemoveEmptyStreams { is_check }, &pack(&(uids, names), &[])).await {
+        Err(BackupError::UnknownCall(_)) => "its version does not replace empty streams".to_owned(),
+        Err(error) => error.to_string(),
+        Ok(()) => return Ok(()),
+    };
+    let remedy = "Restore into a new cluster, delete the streams that you do not need, or choose streams with --stream";
+    failed(format!("the cluster is not empty (streams: {}, tables: 0): {reason}. {remedy}", uids.len()))
 }
 
 /// Checks that the names are free, and that the streams fit the account's quotas.

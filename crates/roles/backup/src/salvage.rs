@@ -3,7 +3,7 @@
 //! The result is the union of the survivors and the location's newest backup, which may be ahead of them. So survivors
 //! on different machines can be added one after the other.
 
-mod checkpoints;
+pub(crate) mod checkpoints;
 mod holes;
 mod lost_files;
 mod ranking;
@@ -40,7 +40,7 @@ pub(crate) struct Origin {
     /// `None` in an ordinary backup.
     catalog: Option<MapVersion>,
     /// The time of the tables and consumer groups.
-    coordination: Timestamp,
+    pub coordination: Timestamp,
     /// The newest replica that had each shard's last record. That record may be uncommitted.
     replicas: BTreeMap<(StreamUid, ShardId), LogEnd>,
 }
@@ -173,7 +173,7 @@ impl Upload<'_> {
                 (coordination, origin.coordination) = (replica.contents.coordination(), replica.changed);
                 tables_from = Some(replica.dir.clone());
             }
-            None if tables_from.is_none() && survivors.catalog.coordination_group().is_some() => {
+            None if tables_from.is_none() && survivors.lack_coordination() => {
                 problems.push("no survivor has the tables and consumer groups".to_owned());
             }
             None => {}

@@ -1,5 +1,6 @@
 //! Serves the calls of the backup commands on a node, through the leaders of the groups concerned.
 
+mod empty_streams;
 mod export;
 mod last_backup;
 mod restore;
@@ -81,6 +82,7 @@ impl BackupService {
             | Call::ExportQueue(..)
             | Call::ExportReadable(..)
             | Call::ExportStream(_)
+            | Call::UnlessDown
             | Call::ImportChunks(..)
             | Call::ImportCoordination
             | Call::CheckTier(_)
@@ -108,7 +110,9 @@ impl BackupService {
             Call::ExportQueue(key, shard) => self.export_queue(key, shard).await,
             Call::ExportTier(uid, shard) => self.export_tier(uid, shard).await,
             Call::AdoptTier => self.adopt_tier().await,
-            Call::RecordBackup(age) => self.record_backup(age).await,
+            Call::RecordBackup(age) => self.record_backup(age, &payload).await,
+            Call::UnlessDown => self.export_unless_down(&payload).await,
+            Call::RemoveEmptyStreams { is_check } => self.remove_empty_streams(is_check, &payload).await,
             Call::During(generation) => self.serve_during(generation, &payload).await,
             call => self.serve_restore(call, &payload).await,
         }

@@ -1,11 +1,13 @@
 //! Backups and restores between a directory and clusters in memory.
 
 mod chosen_streams;
+mod concurrency;
 mod continuous;
 mod corruption;
 mod gaps;
 mod last_backup;
 mod lock;
+mod outage;
 mod ownership;
 mod references;
 mod round_trip;
@@ -54,6 +56,10 @@ fn image(created: Timestamp) -> Vec<u8> {
 
 /// The stream, if it is created after `commands`.
 fn image_after(commands: &[Bytes], created: Timestamp) -> Vec<u8> {
+    Image::of_stream(map_after(commands, created).stream(UID).expect("created")).encode()
+}
+
+fn map_after(commands: &[Bytes], created: Timestamp) -> std::sync::Arc<ShardMap> {
     let bootstrap = Bootstrap {
         cluster: ClusterId(7),
         node: NodeId(1),
@@ -64,20 +70,18 @@ fn image_after(commands: &[Bytes], created: Timestamp) -> Vec<u8> {
         token_secret: TokenSecret::new([1; 32]),
         now: START,
     };
-    let (name, shard_count) = (StreamName::new("orders").expect("valid"), NonZeroU32::new(3).expect("from 1"));
-    let create = CreateStream {
-        account: AccountId::DEFAULT,
-        name,
-        shard_count,
-        now: created,
-        shard_limit: 9,
-        request: RequestId(1),
-    };
+    let create = creation("orders", 1, created);
     let mut catalog = Catalog::default();
     for (index, command) in (1..).zip([&[bootstrap.encode()], commands, &[create.encode()]].concat()) {
         catalog.apply(index, &command, &mut Vec::new()).expect("a known command");
     }
-    Image::of_stream(catalog.shard_map().stream(UID).expect("created")).encode()
+    catalog.shard_map()
+}
+
+fn creation(name: &str, request: u128, now: Timestamp) -> CreateStream {
+    let name = StreamName::new(name).expect("valid");
+    let shard_count = NonZeroU32::new(3).expect("from 1");
+    CreateStream { account: AccountId::DEFAULT, name, shard_count, now, shard_limit: 999, request: RequestId(request) }
 }
 
 impl Cluster {
@@ -181,7 +185,8 @@ impl State {
 impl crate::Node for Cluster {
     fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
         let (mut state, (call, payload)) = (self.0.borrow_mut(), unpack::<Call>(&message).expect("a call"));
-        if matches!(call, Call::DescribeRestore | Call::RecordBackup(_)) {
+        if matches!(call, Call::DescribeRestore | Call::RecordBackup(_) | Call::UnlessDown | Call::ReserveStream { .. })
+        {
             return Box::pin(std::future::ready(Err(BackupError::UnknownCall("malformed or too new".to_owned()))));
         }
         state.calls += 1;

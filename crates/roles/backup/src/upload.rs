@@ -6,44 +6,69 @@ use crate::create::Start;
 use crate::error::{BackupError, unreadable};
 use crate::job::{Job, mebibytes};
 use crate::manifest::{ObjectRef, Position, Records, Segment, Streams, Unread};
-use crate::node::{Node, SHARDS_AT_ONCE};
-use crate::queues::{self, QueueProgress};
+use crate::node::{Node, SHARDS_AT_ONCE, STREAMS_AT_ONCE};
+use crate::outage::available;
+use crate::queues::QueueProgress;
 use crate::repository::{OBJECTS, UNFINISHED};
 use crate::segment::OpenSegment;
 use anabranch_catalog::{Image, StreamMap, Tiering};
 use anabranch_cluster::{ChunkPage, ReadablePage};
 use anabranch_shard::StoredChunk;
-use anabranch_types::{Counter, RecordMark, ShardId, StreamUid};
+use anabranch_types::{Counter, RecordMark, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::future::try_join_all;
-use std::cell::Cell;
+use futures::{StreamExt, TryStreamExt};
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Progress is saved after the size of so many segments, so that an interrupted backup does not upload them again.
 const SAVE_AFTER_SEGMENTS: u64 = 8;
+/// How many streams may read pages or hold a large segment at once. This bounds the memory, and the load on the cluster.
+const READERS_MAX: usize = 4;
+/// A segment is large from this fraction of the full size on.
+const LARGE_SEGMENT_DIVISOR: u64 = 16;
 
-/// The objects of one backup.
+/// The objects of one backup, or of one of its streams.
+#[derive(Clone)]
 pub(crate) struct Upload<'a> {
     pub job: &'a Job<'a>,
     pub node: &'a dyn Node,
-    /// Whether the node lacks [`Call::ExportReadable`].
-    is_old: Cell<bool>,
     pub start: &'a Start,
     pub streams: Streams,
     /// Whether it leaves out the records that the tier has.
     pub refers_to_tier: bool,
     pub queues: QueueProgress,
+    /// The keys that `queues` lacks because their groups have no majority.
+    pub unread_queues: Vec<(u128, ShardId)>,
     /// `Some` in a continuous backup.
-    pub merges: Option<&'a mut Merges>,
+    pub merges: Option<&'a Merges>,
     pub retentions: BTreeMap<StreamUid, Duration>,
     /// Whether the cluster lacked records of the base.
     pub has_diverged: bool,
-    pub objects: Vec<ObjectRef>,
-    pub records: u64,
-    pub bytes: u64,
+    pub shared: Rc<Shared>,
+}
+
+/// The state that the uploads of all streams share.
+pub(crate) struct Shared {
+    /// Whether the node lacks [`Call::ExportReadable`].
+    is_old: Cell<bool>,
+    readers: Semaphore,
+    /// Unlike [`Upload::streams`], it has only positions whose segments are stored.
+    stored: RefCell<Streams>,
+    pub objects: RefCell<Vec<ObjectRef>>,
+    pub records: Cell<u64>,
+    pub bytes: Cell<u64>,
     /// The value of `bytes` when progress was last saved.
-    pub saved_at: u64,
+    pub saved_at: Cell<u64>,
+}
+
+impl Shared {
+    async fn reader(&self) -> SemaphorePermit<'_> {
+        self.readers.acquire().await.expect("the semaphore is never closed")
+    }
 }
 
 /// A shard that has more to export.
@@ -60,23 +85,47 @@ struct Cursor {
 impl<'a> Upload<'a> {
     /// `streams` are the records that the location has.
     pub fn new(job: &'a Job<'a>, node: &'a dyn Node, start: &'a Start, streams: Streams) -> Self {
-        let (is_old, merges, retentions, has_diverged, objects, records, bytes, saved_at) = Default::default();
+        let (is_old, objects, records, bytes, saved_at) = Default::default();
+        let readers = Semaphore::new(READERS_MAX);
+        let stored = RefCell::new(streams.clone());
+        let shared = Rc::new(Shared { is_old, readers, stored, objects, records, bytes, saved_at });
+        let (refers_to_tier, queues, unread_queues, merges, retentions, has_diverged) = Default::default();
         Upload {
             job,
             node,
-            is_old,
             start,
             streams,
-            refers_to_tier: false,
-            queues: QueueProgress::new(),
+            refers_to_tier,
+            queues,
+            unread_queues,
             merges,
             retentions,
             has_diverged,
-            objects,
-            records,
-            bytes,
-            saved_at,
+            shared,
         }
+    }
+
+    /// Uploads the new records of the cluster's streams concurrently. Returns their encoded images.
+    pub async fn all_streams(&mut self) -> Result<BTreeMap<StreamUid, Vec<u8>>, BackupError> {
+        let mut base = std::mem::take(&mut self.streams);
+        let empty = self.clone();
+        let parts = self.start.cluster.streams.iter().enumerate().map(|(nth, &uid)| {
+            let mut part = Upload { streams: base.remove_entry(&uid).into_iter().collect(), ..empty.clone() };
+            async move { part.stream(uid, nth).await.map(|image| (uid, image, part)) }
+        });
+        let mut parts = futures::stream::iter(parts).buffer_unordered(STREAMS_AT_ONCE);
+
+        let mut images = BTreeMap::new();
+        while let Some((uid, image, part)) = parts.try_next().await? {
+            self.has_diverged |= part.has_diverged;
+            let Some(image) = image else { continue };
+            images.insert(uid, image.encode());
+            self.streams.extend(part.streams);
+            self.queues.extend(part.queues);
+            self.unread_queues.extend(part.unread_queues);
+            self.retentions.extend(part.retentions);
+        }
+        Ok(images)
     }
 
     pub async fn object(&mut self, body: Bytes) -> Result<ObjectRef, BackupError> {
@@ -84,8 +133,8 @@ impl<'a> Upload<'a> {
         let object = self.job.repository.write(name, body).await.map_err(|error| {
             BackupError::Failed(format!("{error}; if the location is full, `anabranch backup prune` frees space"))
         })?;
-        self.bytes += object.bytes;
-        self.objects.push(object.clone());
+        self.shared.bytes.update(|bytes| bytes + object.bytes);
+        self.shared.objects.borrow_mut().push(object.clone());
         Ok(object)
     }
 
@@ -95,34 +144,43 @@ impl<'a> Upload<'a> {
     }
 
     /// Uploads the new records of the cluster's `nth` stream. Returns its image, or `None` if it was deleted.
-    pub async fn stream(&mut self, uid: StreamUid, nth: usize) -> Result<Option<Image>, BackupError> {
+    async fn stream(&mut self, uid: StreamUid, nth: usize) -> Result<Option<Image>, BackupError> {
         let Some(image) = self.image(uid).await? else { return Ok(None) };
         let map = image.load().map_err(unreadable)?;
         let stream = map.stream(uid).ok_or_else(|| unreadable("an image lacks its stream"))?;
         let label = format!("stream {} of {} ({})", nth + 1, self.start.cluster.streams.len(), stream.stream.name);
         self.retentions.insert(uid, stream.stream.retention);
-        self.queues.extend(queues::export(self.node, stream).await?);
+
+        let shared = Rc::clone(&self.shared);
+        let reader = shared.reader().await;
+        self.export_queues(stream).await?;
         let repaired = self.repair(stream, &label).await?;
         if repaired.is_none() {
             (self.job.report)(&format!("{label} has many corrupt objects; uploading it again"));
             self.streams.remove(&uid);
         }
         let is_repaired = self.fill_gaps(stream).await? || repaired != Some(false);
-        if let Some(merges) = &mut self.merges {
+        drop(reader);
+
+        if let Some(merges) = self.merges {
             merges.begin(uid, self.streams.entry(uid).or_default(), is_repaired);
         }
         self.extend_or_replace(stream, &label).await?;
         let segment_bytes = self.job.segment_bytes;
-        let earlier = self.merges.as_mut().and_then(|merges| merges.due(uid, &self.streams[&uid], segment_bytes));
-        if let Some(mut earlier) = earlier {
+        let earlier = self.merges.and_then(|merges| merges.due(uid, &self.streams[&uid], segment_bytes));
+        if let Some((mut earlier, is_final)) = earlier {
             earlier.keep_only_from(&self.streams[&uid]);
             let unmerged = self.streams.insert(uid, earlier).unwrap_or_default();
             self.extend_or_replace(stream, &label).await?;
             // The small segments may have the only intact copy of some records.
-            if self.streams[&uid].unread != unmerged.unread {
+            let has_failed = self.streams[&uid].unread != unmerged.unread;
+            if has_failed {
+                shared.stored.borrow_mut().insert(uid, unmerged.clone());
                 self.streams.insert(uid, unmerged);
             }
-            self.merges.iter_mut().for_each(|merges| merges.settle(uid, &self.streams[&uid]));
+            if let Some(merges) = self.merges.filter(|_| is_final || has_failed) {
+                merges.settle(uid, &self.streams[&uid]);
+            }
         }
         // The newest records may be encrypted with a data key that was created after the image.
         Ok(self.image(uid).await?.map(|later| image.with_keys_of(later)))
@@ -135,11 +193,12 @@ impl<'a> Upload<'a> {
             self.has_diverged = true;
             self.streams.remove(&uid);
             self.extend(stream, |_| true, label).await?;
-            self.merges.iter_mut().for_each(|merges| merges.settle(uid, &self.streams[&uid]));
+            self.merges.iter().for_each(|merges| merges.settle(uid, &self.streams[&uid]));
         }
         Ok(())
     }
 
+    /// The rest of a shard is a gap while its group has no majority.
     pub async fn export(
         &self,
         uid: StreamUid,
@@ -147,10 +206,14 @@ impl<'a> Upload<'a> {
         from: Counter,
     ) -> Result<(ReadablePage, Vec<StoredChunk>), BackupError> {
         let chunks = |list: Bytes| StoredChunk::read_list(&list).map_err(unreadable);
-        if !self.is_old.get() {
-            match self.node.query(Call::ExportReadable(uid, shard, from), &[]).await {
-                Ok((read, list)) => return Ok((read, chunks(list)?)),
-                Err(BackupError::UnknownCall(_)) => self.is_old.set(true),
+        if !self.shared.is_old.get() {
+            match available(self.node.query(Call::ExportReadable(uid, shard, from), &[]).await) {
+                Ok(Some((read, list))) => return Ok((read, chunks(list)?)),
+                Ok(None) => {
+                    let page = ChunkPage { next: Counter::END, tip: Counter::END, visible_from: Timestamp::EPOCH };
+                    return Ok((ReadablePage { page, is_gap: true }, Vec::new()));
+                }
+                Err(BackupError::UnknownCall(_)) => self.shared.is_old.set(true),
                 Err(error) => return Err(error),
             }
         }
@@ -208,10 +271,16 @@ impl<'a> Upload<'a> {
         for some in wanted.chunks(SHARDS_AT_ONCE) {
             pending.extend(self.cursors(stream, some).await?);
         }
+
+        let shared = Rc::clone(&self.shared);
+        let mut reader = None;
         let mut segment = OpenSegment::default();
         while !pending.is_empty() {
+            if reader.is_none() {
+                reader = Some(shared.reader().await);
+            }
             let left = pending.len();
-            self.job.progress(|| format!("{label}: {left} shards left, {} uploaded", mebibytes(self.bytes)));
+            self.job.progress(|| format!("{label}: {left} shards left, {} uploaded", mebibytes(shared.bytes.get())));
             let cursors: Vec<Cursor> = pending.drain(..left.min(SHARDS_AT_ONCE)).collect();
             let pages = try_join_all(cursors.iter().map(|cursor| self.export(uid, cursor.shard, cursor.from))).await?;
             for (cursor, (ReadablePage { page, is_gap }, chunks)) in cursors.into_iter().zip(pages) {
@@ -230,10 +299,12 @@ impl<'a> Upload<'a> {
                 }
             }
             if self.is_full(&segment) || pending.is_empty() {
+                let is_large = segment.body.len() as u64 >= self.job.segment_bytes / LARGE_SEGMENT_DIVISOR;
+                let _held_until_stored = reader.take().filter(|_| is_large);
                 let stored = self.store(std::mem::take(&mut segment)).await?;
                 self.streams.entry(uid).or_default().segments.extend(stored);
                 // Only now do the positions in `streams` match its segments.
-                self.save_progress().await?;
+                self.save_progress(uid).await?;
             }
         }
         let records = self.streams.entry(uid).or_default();
@@ -247,15 +318,18 @@ impl<'a> Upload<'a> {
         let OpenSegment { body, records, first, last_arrival } = segment;
         let Some(first) = first else { return Ok(None) };
         let object = self.object(body.into()).await?;
-        self.records += records;
+        self.shared.records.update(|sum| sum + records);
         Ok(Some(Segment { object, records, first, last_arrival }))
     }
 
-    async fn save_progress(&mut self) -> Result<(), BackupError> {
-        if self.bytes - self.saved_at >= SAVE_AFTER_SEGMENTS * self.job.segment_bytes {
-            self.saved_at = self.bytes;
-            let progress = (self.start.cluster.id, &self.streams);
-            self.job.repository.write_with_gaps(UNFINISHED.to_owned(), &progress, &self.streams, &[]).await?;
+    async fn save_progress(&self, uid: StreamUid) -> Result<(), BackupError> {
+        let Shared { stored, bytes, saved_at, .. } = &*self.shared;
+        stored.borrow_mut().insert(uid, self.streams[&uid].clone());
+        if bytes.get() - saved_at.get() >= SAVE_AFTER_SEGMENTS * self.job.segment_bytes {
+            saved_at.set(bytes.get());
+            let streams = stored.borrow().clone();
+            let progress = (self.start.cluster.id, &streams);
+            self.job.repository.write_with_gaps(UNFINISHED.to_owned(), &progress, &streams, &[]).await?;
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ pub struct Verified {
     pub corrupt: Vec<CorruptObject>,
     /// The gaps of each backup that has any, by its id.
     pub missing: BTreeMap<String, Vec<MissingRange>>,
-    /// The problems of each salvaged backup that has any, by its id.
+    /// The problems of each backup that has any, by its id.
     pub problems: BTreeMap<String, Vec<String>>,
     /// The ids of the backups that refer to the tier, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -6,6 +6,7 @@
 mod diagnosis;
 mod outage;
 mod readiness;
+mod redundancy;
 mod repairs;
 mod summary;
 mod survey;
@@ -99,6 +100,7 @@ impl Monitor {
             metrics::groups_aged().set(map.aged_groups_in_use().count() as f64);
             if let Some(began) = map.last_backup() {
                 metrics::last_backup().set(began.as_secs() as f64);
+                metrics::backup_interval().set(map.backup_interval());
             }
 
             let pause = match is_ready {

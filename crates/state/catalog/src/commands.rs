@@ -37,6 +37,7 @@ mod promote_replica;
 mod rebalance_stream;
 mod record_backup;
 mod recover;
+mod recover_catalog;
 mod register_consumer;
 mod register_node;
 mod register_node_with_roles;
@@ -112,6 +113,7 @@ pub use promote_replica::*;
 pub use rebalance_stream::*;
 pub use record_backup::*;
 pub use recover::*;
+pub use recover_catalog::*;
 pub use register_consumer::*;
 pub use register_node::*;
 pub use register_node_with_roles::*;
@@ -156,11 +158,11 @@ pub use update_stream_mode::*;
 pub use update_warm_throughput::*;
 
 use crate::feature_level::{
-    AGED_GROUPS_LEVEL, BACKUP_LEVEL, CHECKED_TIER_LEVEL, CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL,
-    DELETED_STREAMS_LEVEL, DISTRIBUTION_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL,
-    PLACEMENT_LEVEL, QUEUES_LEVEL, REBALANCE_LEVEL, RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL,
-    SPLITS_LEVEL, STORAGE_LIMITS_LEVEL, STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL, TIERING_LEVEL,
-    WHOLE_CALLS_LEVEL,
+    AGED_GROUPS_LEVEL, BACKUP_INTERVAL_LEVEL, BACKUP_LEVEL, CATALOG_RECOVERY_LEVEL, CHECKED_TIER_LEVEL,
+    CONSUMERS_LEVEL, CONTROL_PLANE_LEVEL, COORDINATION_LEVEL, DECLARED_STREAMS_LEVEL, DELETED_STREAMS_LEVEL,
+    DISTRIBUTION_LEVEL, GROUPS_LEVEL, MEMBERSHIP_LEVEL, NODE_LIMITS_LEVEL, OUTAGE_LEVEL, PLACEMENT_LEVEL, QUEUES_LEVEL,
+    REBALANCE_LEVEL, RECOVERY_LEVEL, RESHARD_LEVEL, ROLES_LEVEL, SETTINGS_LEVEL, SPLITS_LEVEL, STORAGE_LIMITS_LEVEL,
+    STREAM_LIMITS_LEVEL, STREAM_RESTORE_LEVEL, TAGS_LEVEL, TIERING_LEVEL, WHOLE_CALLS_LEVEL,
 };
 
 /// How a command is treated when a node runs out of space.
@@ -306,6 +308,9 @@ commands! {
     LeaveTier = 136, CHECKED_TIER_LEVEL, Normal;
     TakeGeneration = 137, CHECKED_TIER_LEVEL, Normal;
     NoteTierFolders = 138, CHECKED_TIER_LEVEL, Normal;
+    RecoverCatalog = 139, CATALOG_RECOVERY_LEVEL, High;
+    SetBackupInterval = 147, BACKUP_INTERVAL_LEVEL, Normal;
+    BeginDeleteUnchangedStream = 148, DECLARED_STREAMS_LEVEL, High;
 }
 
 impl CommandKind {

@@ -90,6 +90,16 @@ impl<'a> Edit<'a> {
         uid
     }
 
+    /// Passes over the ids and versions that lost entries may have assigned. Call it before any other change.
+    pub fn skip_ids(&mut self) {
+        let counters = &mut self.catalog.counters;
+        counters.next_node.0 += 100;
+        counters.next_group.0 += 100;
+        counters.next_replica.0 += 100_000;
+        counters.next_stream.0 += 1_000_000;
+        counters.map_version.0 += 10_000_000;
+    }
+
     pub fn put_cluster(&mut self, cluster: Cluster) {
         self.put(RowKey::Cluster, &cluster);
         self.catalog.cluster = Some(cluster);
@@ -125,6 +135,7 @@ impl<'a> Edit<'a> {
             self.require_erasure_of_new_replicas(&group);
         }
         Arc::make_mut(&mut self.map().groups).insert(group.id, group);
+        self.update_unwritten_group();
     }
 
     fn require_erasure_of_new_replicas(&mut self, group: &Group) {
@@ -149,6 +160,24 @@ impl<'a> Edit<'a> {
         self.delete(RowKey::Group(group));
         self.catalog.shard_counts.open_by_group.remove(&group);
         Arc::make_mut(&mut self.map().groups).remove(&group);
+        if self.map().coordination_group.take_if(|id| *id == group).is_some() {
+            self.delete(RowKey::CoordinationGroup);
+        }
+        self.update_unwritten_group();
+    }
+
+    pub fn put_unwritten_group(&mut self, group: GroupId) {
+        self.put(RowKey::UnwrittenGroup, &group);
+        self.map().unwritten_group = Some(group);
+    }
+
+    /// A change of any group can permit the first write, because the data groups may shrink.
+    fn update_unwritten_group(&mut self) {
+        let map = &self.catalog.map;
+        if map.unwritten_group.is_some_and(|id| map.group(id).is_none() || map.is_replicated(id)) {
+            self.delete(RowKey::UnwrittenGroup);
+            self.map().unwritten_group = None;
+        }
     }
 
     /// Writes nothing if `change` has no effect, so that commands of lower feature levels can call it.
@@ -353,6 +382,11 @@ impl<'a> Edit<'a> {
             self.delete(RowKey::TierGarbage(folder));
             Arc::make_mut(&mut self.map().tier_garbage).remove(&folder);
         }
+    }
+
+    pub fn put_backup_interval(&mut self, interval: std::time::Duration) {
+        self.put(RowKey::BackupInterval, &interval);
+        self.map().backup_interval = Some(interval);
     }
 
     pub fn put_last_backup(&mut self, began: Timestamp) {

@@ -48,7 +48,7 @@ impl ShardMap {
         let groups = groups.map(|groups| (RowKey::UnavailableGroups, groups));
         let drops = self.pending_drops.iter().map(|(uid, groups)| (RowKey::PendingDrop(*uid), groups));
         let sets = groups.into_iter().chain(drops).map(|(key, groups)| (key.encode(), encode_value(groups)));
-        self.recovery_row().into_iter().chain(sets)
+        self.recovery_row().into_iter().chain(self.backup_interval_row()).chain(sets)
     }
 }
 

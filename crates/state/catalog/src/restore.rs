@@ -13,6 +13,7 @@ use anabranch_types::{AccountId, StreamName, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The ways out of a restore whose command has stopped.
 pub const RESTORE_REMEDY: &str =
@@ -132,6 +133,15 @@ impl ShardMap {
     /// When the last backup without gaps began, if one was recorded.
     pub fn last_backup(&self) -> Option<Timestamp> {
         self.last_backup
+    }
+
+    /// The interval of the series that wrote that backup. Zero if it was a single one.
+    pub fn backup_interval(&self) -> Duration {
+        self.backup_interval.unwrap_or_default()
+    }
+
+    pub(crate) fn backup_interval_row(&self) -> Option<(Bytes, Bytes)> {
+        self.backup_interval.as_ref().map(|row| (RowKey::BackupInterval.encode(), encode_value(row)))
     }
 
     pub(crate) fn is_reserved(&self, account: AccountId, name: &StreamName) -> bool {

@@ -12,7 +12,6 @@ use crate::cluster::{Cluster, Counters};
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields};
 use crate::erasure::Erasure;
 use crate::group_changes::GroupChanges;
-use crate::recovery::Recovery;
 use crate::stream::attachment::Attachment;
 use crate::stream::consumer::ConsumerCalls;
 use crate::stream::deleted::DeletedStream;
@@ -66,10 +65,12 @@ pub(crate) enum RowKey {
     Encryption(StreamUid),
     DataKey(StreamUid, DataKeyId),
     CoordinationGroup,
+    UnwrittenGroup,
     BusyGroups,
     DeletedStream(StreamUid),
     Restore,
     LastBackup,
+    BackupInterval,
     Recovery,
     UnavailableGroups,
     PendingDrop(StreamUid),
@@ -107,11 +108,13 @@ impl RowKey {
             RowKey::Monitoring(uid) => key_of(47, uid),
             RowKey::Account(account) => key_of(48, account),
             RowKey::CoordinationGroup => vec![53],
+            RowKey::UnwrittenGroup => vec![54],
             RowKey::DeletedStream(uid) => key_of(96, uid),
             RowKey::BusyGroups => vec![98],
             RowKey::Restore => vec![99],
             RowKey::LastBackup => vec![100],
             RowKey::Recovery => vec![101],
+            RowKey::BackupInterval => vec![107],
             RowKey::UnavailableGroups => vec![110],
             RowKey::PendingDrop(uid) => key_of(111, uid),
             RowKey::LimitedNodes => vec![112],
@@ -161,11 +164,13 @@ impl RowKey {
             47 => RowKey::Monitoring(StreamUid::read(&mut input)?),
             48 => RowKey::Account(AccountId::read(&mut input)?),
             53 => RowKey::CoordinationGroup,
+            54 => RowKey::UnwrittenGroup,
             96 => RowKey::DeletedStream(StreamUid::read(&mut input)?),
             98 => RowKey::BusyGroups,
             99 => RowKey::Restore,
             100 => RowKey::LastBackup,
             101 => RowKey::Recovery,
+            107 => RowKey::BackupInterval,
             110 => RowKey::UnavailableGroups,
             111 => RowKey::PendingDrop(StreamUid::read(&mut input)?),
             112 => RowKey::LimitedNodes,
@@ -233,8 +238,8 @@ row_values! {
     TierSettings = "tier row";
     Option<Timestamp> = "tier garbage row";
     std::collections::BTreeSet<TierFolder> = "tier sources row";
-    Recovery = "recovery row";
     Timestamp = "last backup row";
+    std::time::Duration = "backup interval row";
 }
 
 pub(crate) fn encode_value<V: RowValue>(value: &V) -> Bytes {

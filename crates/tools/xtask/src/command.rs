@@ -18,6 +18,7 @@ usage: cargo xtask <command>
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
   bench catalog         compare the CPU time of CreateStream at 100 and 10,000 streams (up to 5 minutes)
+  bench backup          measure the lag of a continuous backup, and two restores
   bench mirror          measure the rate, memory and lag of a mirror (2 minutes)
   bench scale           measure a stream on 3, 6 and 12 nodes (12 minutes); takes --server and --megabits
   bench tier            measure uploads to object storage and reads from it (12 minutes); takes --server and --client
@@ -59,6 +60,7 @@ pub enum Command {
     BenchClients,
     BenchAgent,
     BenchCatalog,
+    BenchBackup,
     BenchMirror,
     BenchScale { options: bench::Options },
     BenchTier { options: bench::Options },
@@ -102,6 +104,7 @@ impl Command {
             ["dist", "--server", path] => Ok(Command::Dist { server: Some((*path).to_owned()) }),
             ["bench", "agent"] => Ok(Command::BenchAgent),
             ["bench", "catalog"] => Ok(Command::BenchCatalog),
+            ["bench", "backup"] => Ok(Command::BenchBackup),
             ["bench", "mirror"] => Ok(Command::BenchMirror),
             ["bench", "consumers"] => Ok(Command::BenchConsumers),
             ["bench", "clients"] => Ok(Command::BenchClients),
@@ -140,6 +143,9 @@ impl Command {
             }
             Command::BenchCatalog => {
                 python::pytest(workspace, build::Profile::Release, &["tests/aws/capacity/bench_catalog.py", "-s"], &[])
+            }
+            Command::BenchBackup => {
+                python::pytest(workspace, build::Profile::Release, &["tests/aws/backup/bench_backup.py", "-s"], &[])
             }
             Command::BenchMirror => {
                 python::pytest(workspace, build::Profile::Release, &["tests/aws/mirror/bench_mirror.py", "-s"], &[])

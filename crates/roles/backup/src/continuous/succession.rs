@@ -70,12 +70,12 @@ impl Old<'_> {
 
 impl Backup {
     /// Whether a stream, table or consumer group was deleted, or a retention period shortened. That may be a mistake,
-    /// and this backup is then the way back. The last backup without gaps stays too.
+    /// and this backup is then the way back. The last complete backup stays too.
     fn has_more_than(&self, next: &Backup) -> bool {
         let is_reduced =
             |uid| !next.manifest.streams.contains_key(uid) || next.retentions.get(uid) < self.retentions.get(uid);
         self.manifest.streams.keys().any(is_reduced)
-            || next.manifest.has_gaps() && !self.manifest.has_gaps()
+            || self.manifest.is_complete() && !next.manifest.is_complete()
             || next.manifest.tables < self.manifest.tables
             || next.manifest.consumer_groups < self.manifest.consumer_groups
     }

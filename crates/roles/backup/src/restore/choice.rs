@@ -108,7 +108,7 @@ impl Job<'_> {
         let used = cluster.generation.max(highest_generation(manifest));
         let checked = |generation: u8| match generation {
             ..=IN_USE_GENERATION_MAX => Ok(generation),
-            _ if cluster.streams.is_empty() => Ok(generation),
+            _ if cluster.streams.is_empty() || options.streams.is_empty() => Ok(generation),
             _ => failed(format!(
                 "recovery generation {generation} is above {IN_USE_GENERATION_MAX}, the limit for a cluster that is in \
                  use: restore into an empty cluster"

@@ -26,7 +26,7 @@ enum Fault {
 }
 
 /// Returns a description of each change.
-pub(super) fn reset(snapshot: &mut Snapshot, streams: &StreamMaps, records: &Streams) -> Vec<String> {
+pub(crate) fn reset(snapshot: &mut Snapshot, streams: &StreamMaps, records: &Streams) -> Vec<String> {
     let last = |stream: &StreamMap, shard| records.get(&stream.stream.uid)?.shards.get(&shard).copied();
     let (mut changes, mut removed) = (Vec::new(), BTreeSet::new());
     // By table, and by stream if the table has several.

@@ -1,7 +1,7 @@
 //! Serves the calls that read the cluster for a backup.
 
 use super::{BackupService, CallFailed, rejected};
-use crate::call::best_page;
+use crate::call::{Call, best_page};
 use anabranch_catalog::{Image, RESTORE_REMEDY, RoundStage, ShardMap, StreamMap, StreamStatus};
 use anabranch_cluster::{
     BackupCall, ChunkPage, ClusterView, MetadataNode, NodeError, ReadablePage, ShardKey, pack, unpack,
@@ -22,6 +22,20 @@ const SEALING_TIMEOUT: Duration = Duration::from_secs(10);
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl BackupService {
+    pub(super) async fn export_unless_down(&self, message: &Bytes) -> Result<Bytes, CallFailed> {
+        let (call, _) = unpack::<Call>(message)?;
+        if is_blocked(&call, &self.view.load().map).is_none() {
+            return Err(rejected("the call is not an export"));
+        }
+        let blocked = pin!(self.view.wait(|view| is_blocked(&call, &view.map) == Some(true)));
+        if let Either::Right((reply, _)) = select(blocked, self.serve(message)).await {
+            return Ok(pack(&true, &reply?));
+        }
+        let Call::ExportStream(uid) = call else { return Ok(pack(&false, &[])) };
+        let map = self.newest_map().await?;
+        Ok(pack(&false, &image_reply(&map, uid)))
+    }
+
     pub(super) async fn export_coordination(&self, snapshot: u128, offset: u64) -> Result<Bytes, CallFailed> {
         let map = self.newest_map().await?;
         if map.is_restoring() {
@@ -44,8 +58,7 @@ impl BackupService {
         };
         let view = self.view.wait_within(SEALING_TIMEOUT, is_settled).await;
         let view = view.ok_or_else(|| CallFailed::Unavailable(format!("stream {uid} is being resharded")))?;
-        let image = served(&view.map, uid).map(|stream| Image::of_stream(stream).encode());
-        Ok(pack(&image.is_some(), &image.unwrap_or_default()))
+        Ok(image_reply(&view.map, uid))
     }
 
     /// The inner result is that of the shard's leader.
@@ -128,6 +141,28 @@ impl BackupService {
             _ => Ok(None),
         }
     }
+}
+
+/// Whether `call` waits for a group without a majority. `None` if it is not an export.
+fn is_blocked(call: &Call, map: &ShardMap) -> Option<bool> {
+    let is_down = |group| !map.is_available(group);
+    Some(match *call {
+        Call::ExportCoordination { .. } => !map.is_restoring() && map.coordination_group().is_some_and(is_down),
+        Call::ExportReadable(uid, shard, _)
+        | Call::ExportChunks(uid, shard, _)
+        | Call::ExportTier(uid, shard)
+        | Call::ExportQueue(QueueKey { stream: uid, .. }, shard) => group_of(map, uid, shard).is_some_and(is_down),
+        Call::ExportStream(uid) => served(map, uid).is_some_and(|stream| {
+            stream.round().is_some_and(|round| round.stage == RoundStage::Sealing)
+                && stream.shards().iter().any(|shard| is_down(shard.group))
+        }),
+        _ => return None,
+    })
+}
+
+fn image_reply(map: &ShardMap, uid: StreamUid) -> Bytes {
+    let image = served(map, uid).map(|stream| Image::of_stream(stream).encode());
+    pack(&image.is_some(), &image.unwrap_or_default())
 }
 
 /// A backup has no compressed chunks, so that older builds can write, verify and restore it.

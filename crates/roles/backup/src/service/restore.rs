@@ -62,6 +62,10 @@ impl BackupService {
                 self.change_catalog(&BeginStreamRestore { backup: backup.clone(), generation, streams }).await?;
                 tracing::info!(backup, streams = names.len(), "restore of chosen streams has begun");
             }
+            Call::ReserveStream { retention_min } => {
+                let adopt = AdoptStream { image: image()?, retention_min: retention_min.min(RETENTION_MAX) };
+                propose(&self.metadata, &adopt).await?.map_err(rejected)?;
+            }
             Call::ImportCoordination => self.import_coordination(payload).await?,
             Call::RestoreStream { stream, retention_min } => {
                 let retention_min = retention_min.min(RETENTION_MAX);
@@ -149,7 +153,10 @@ impl BackupService {
     }
 
     /// Returns this node's map, once it has the change.
-    async fn change_catalog<C: Command<Error = RestoreError>>(&self, command: &C) -> Result<Arc<ShardMap>, CallFailed> {
+    pub(super) async fn change_catalog<C: Command<Error = RestoreError>>(
+        &self,
+        command: &C,
+    ) -> Result<Arc<ShardMap>, CallFailed> {
         propose(&self.metadata, command).await?.map_err(rejected)?;
         self.newest_map().await
     }
@@ -278,14 +285,16 @@ impl BackupService {
 
     async fn seal_shards(&self, uid: StreamUid) -> Result<(), CallFailed> {
         let (map, _) = self.hidden_stream(uid).await?;
-        for (group, shards) in by_group(map.shards()) {
-            let closed: Arc<[ShardId]> = shards.iter().filter(|shard| !shard.is_open()).map(|shard| shard.id).collect();
-            if closed.is_empty() {
-                continue;
-            }
+        let closed: Vec<Shard> = map.shards().iter().filter(|shard| !shard.is_open()).copied().collect();
+        self.seal(uid, &closed).await
+    }
+
+    pub(super) async fn seal(&self, uid: StreamUid, shards: &[Shard]) -> Result<(), CallFailed> {
+        for (group, shards) in by_group(shards) {
+            let ids: Arc<[ShardId]> = shards.iter().map(|shard| shard.id).collect();
             let sealed = self.router.call_long_poll(group, self.deadline(), PAGE_TIME, move |node, _| {
-                let closed = Arc::clone(&closed);
-                async move { node.seal(group, uid, closed).await }
+                let ids = Arc::clone(&ids);
+                async move { node.seal(group, uid, ids).await }
             });
             sealed.await?;
         }

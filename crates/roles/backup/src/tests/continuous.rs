@@ -18,8 +18,8 @@ pub(super) fn in_memory() -> Place {
 }
 
 /// Runs a continuous backup, and calls `between` after each of `rounds` successful ones.
-async fn run(
-    (place, source): (&Place, &Cluster),
+pub(super) async fn run(
+    (place, source): (&Place, &impl crate::Node),
     (segment_bytes, rounds): (u64, u64),
     mut between: impl AsyncFnMut(u64, Created),
 ) {
@@ -42,18 +42,18 @@ async fn run(
 
 /// `ANABRANCH_BACKUP_HOURS=24` simulates a day.
 #[tokio::test(start_paused = true)]
-async fn backups_every_five_seconds_leave_fewer_than_a_thousand_objects() {
+async fn backups_every_five_seconds_leave_forty_objects_and_three_more_per_hour() {
     let hours = std::env::var("ANABRANCH_BACKUP_HOURS").map_or(2, |hours| hours.parse().expect("a number"));
     let (place, source, mut most) = (in_memory(), Cluster::with_chunks(1), 0);
     run((&place, &source), (16 << 20, hours * ROUNDS_PER_HOUR + 10), async |round, created| {
         assert_eq!(created.backup.records, round + 1);
-        if round % ROUNDS_PER_HOUR == ROUNDS_PER_HOUR - 1 {
+        if round % ROUNDS_PER_HOUR >= ROUNDS_PER_HOUR - 40 {
             most = most.max(place.objects().await.len() + place.ids().await.len());
         }
         source.write(1);
     })
     .await;
-    assert!((720..1_000).contains(&most), "{most}");
+    assert!((30..40 + 3 * hours as usize).contains(&most), "{most}");
     let verified = place.job().verify(None).await.expect("readable");
     assert_eq!((verified.intact.len() as u64, verified.corrupt), (hours + 2, Vec::new()));
     assert_eq!(verified.objects, place.objects().await.len() as u64, "no object is left over");

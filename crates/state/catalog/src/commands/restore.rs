@@ -1,6 +1,7 @@
 //! Restores a backup's streams and account settings. All commands are idempotent.
 
 use crate::catalog::{Catalog, ShardCounts};
+use crate::commands::begin_delete_stream_by_uid::BeginDeleteStreamByUid;
 use crate::commands::checks::Gated;
 use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
@@ -76,6 +77,15 @@ command! {
     }
 }
 
+command! {
+    /// Starts to delete a stream whose shards are sealed and empty, unless a reshard may have added others.
+    pub struct BeginDeleteUnchangedStream -> Result<Recorded, RestoreError> {
+        pub uid: StreamUid,
+        /// The stream's version when its shards were listed.
+        pub version: MapVersion,
+    }
+}
+
 command_errors! {
     RestoreError {
         1 => NotBootstrapped,
@@ -106,6 +116,15 @@ command_errors! {
 
 pub(super) fn invalid(reason: impl ToString) -> RestoreError {
     RestoreError::Invalid { reason: reason.to_string().chars().take(REASON_CHARS_MAX).collect() }
+}
+
+impl Gated for BeginDeleteUnchangedStream {
+    fn change(self, edit: &mut Edit<'_>) -> Result<Recorded, RestoreError> {
+        if edit.catalog().map.stream(self.uid).is_some_and(|map| map.stream.version == self.version) {
+            BeginDeleteStreamByUid { uid: self.uid }.change(edit).map_err(invalid)?;
+        }
+        Ok(edit.recorded())
+    }
 }
 
 impl Gated for BeginRestore {

@@ -102,6 +102,7 @@ impl Loading {
             }
             RowKey::TokenKeys => self.catalog.token_keys.replace(read(&key, value)?).is_some(),
             RowKey::CoordinationGroup => self.map.coordination_group.replace(read(&key, value)?).is_some(),
+            RowKey::UnwrittenGroup => self.map.unwritten_group.replace(read(&key, value)?).is_some(),
             RowKey::AgedGroups => take_set(&mut self.map.aged_groups, &key, value)?,
             RowKey::BusyGroups => take_set(&mut self.map.busy_groups, &key, value)?,
             RowKey::UnavailableGroups => take_set(&mut self.map.unavailable_groups, &key, value)?,
@@ -109,6 +110,7 @@ impl Loading {
             RowKey::LimitedNodes => take_set(&mut self.map.limited_nodes, &key, value)?,
             RowKey::Restore => self.map.restore.replace(read(&key, value)?).is_some(),
             RowKey::LastBackup => self.map.last_backup.replace(read(&key, value)?).is_some(),
+            RowKey::BackupInterval => self.map.backup_interval.replace(read(&key, value)?).is_some(),
             RowKey::Recovery => self.set_recovery(read_as(&key, value, |row: &Recovery| row.generation > 0)?),
             RowKey::Erasure => self.set_erasure(read_as(&key, value, |row: &Erasure| row.last_trim > 0)?),
             RowKey::Tier => self.map.tier.replace(Arc::new(read(&key, value)?)).is_some(),
@@ -147,8 +149,7 @@ impl Loading {
             RowKey::Capacity(uid) => self.capacities.insert(*uid, read(&key, value)?).is_some(),
             RowKey::Monitoring(uid) => self.monitorings.insert(*uid, read(&key, value)?).is_some(),
             RowKey::Account(id) => {
-                let account = read_as(&key, value, |account: &crate::Account| account.id == *id)?;
-                Arc::make_mut(&mut self.map.accounts).insert(*id, account).is_some()
+                insert_shared(&mut self.map.accounts, *id, read_as(&key, value, |row: &crate::Account| row.id == *id)?)
             }
             RowKey::Policy(uid, consumer) => {
                 self.policies.entry(*uid).or_default().insert(*consumer, read(&key, value)?).is_some()

@@ -229,3 +229,33 @@ fn the_time_of_the_last_backup_is_stored_and_can_go_back() {
         assert_eq!(loaded.shard_map().last_backup(), Some(began));
     }
 }
+
+#[test]
+fn the_interval_of_backups_is_stored_and_can_be_cleared() {
+    let mut world = World::bootstrapped();
+    for interval in [0, 5, 5, 60, 0].map(Duration::from_secs) {
+        world.apply(SetBackupInterval { interval }).expect("a current cluster");
+        let loaded = Catalog::load(world.stored.clone().into_iter()).expect("valid rows");
+        assert_eq!(loaded.shard_map().backup_interval(), interval);
+    }
+}
+
+#[test]
+fn a_stream_that_is_resharded_after_it_was_found_empty_is_not_deleted() {
+    let mut world = World::bootstrapped();
+    let uid = world.active("orders", 1, START);
+    let delete = |world: &mut World, version| {
+        world.apply(BeginDeleteUnchangedStream { uid, version }).expect("an unprotected stream");
+        world.stream(uid).stream.status
+    };
+    let checked = world.stream(uid).stream.version;
+    world.begin(uid, 4, &[split(0, HashKey(5))], at(1)).expect("an open shard");
+    assert_eq!(delete(&mut world, checked), StreamStatus::Updating);
+    world.seal(uid).expect("it is preparing");
+    world.commit(uid, at(9)).expect("it is sealing");
+    assert_eq!(delete(&mut world, checked), StreamStatus::Active);
+
+    let checked = world.stream(uid).stream.version;
+    assert_eq!(delete(&mut world, checked), StreamStatus::Deleting);
+    assert_eq!(delete(&mut world, checked), StreamStatus::Deleting);
+}

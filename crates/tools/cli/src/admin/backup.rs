@@ -216,13 +216,13 @@ async fn execute(
             let Some(interval) = every else {
                 let created = job.create(&node, options).await?;
                 print(&created)?;
-                ensure!(created.backup.missing.is_empty(), "{}", text::GAPS_REMEDY);
+                ensure!(created.backup.is_complete(), "{}", text::GAPS_REMEDY);
                 return Ok(());
             };
             let done = |created: &Created| {
                 // Backups must not end because their reader has.
                 drop(print(created));
-                if !created.backup.missing.is_empty() {
+                if !created.backup.is_complete() {
                     note(&format!("ERROR: {}", text::GAPS_REMEDY));
                 }
             };
@@ -260,7 +260,7 @@ async fn execute(
             ensure!(is_whole, "the restore has finished and the cluster serves its streams, but records are missing");
             ensure!(
                 restored.backup.problems.is_empty(),
-                "the restore has finished and the cluster serves its streams, but the salvage had the problems above"
+                "the restore has finished and the cluster serves its streams, but the backup has the problems above"
             );
             Ok(())
         }

@@ -11,9 +11,9 @@ const SHARDS_MAX: usize = 10;
 pub(super) const VERIFY_REMEDY: &str = "the location has corrupt objects. If they break the newest backup, run \
     `anabranch backup create` now, which uploads their records again. Older backups stay corrupt until they are pruned";
 
-pub(super) const GAPS_REMEDY: &str = "the backup has gaps, because the cluster could not read some records. It has \
-    all others, and `anabranch backup restore --allow-gaps` restores them. Start any stopped node, and look for a failing \
-    tier in `anabranch health`: each backup tries again";
+pub(super) const GAPS_REMEDY: &str = "the backup is incomplete, because the cluster could not read some of its data. It \
+    has all the rest, which `anabranch backup restore --allow-gaps` restores. Start any stopped node, and look for a lost \
+    majority or a failing tier in `anabranch health`: each backup tries again";
 
 fn missing(ranges: &[MissingRange]) -> String {
     first_missing(ranges, SHARDS_MAX)
@@ -28,7 +28,7 @@ fn first_missing(ranges: &[MissingRange], lines_max: usize) -> String {
 }
 
 fn problems(problems: &[String]) -> String {
-    problems.iter().map(|problem| format!("problem of the salvage: {problem}\n")).collect()
+    problems.iter().map(|problem| format!("problem: {problem}\n")).collect()
 }
 
 fn references(backup: &Summary) -> String {

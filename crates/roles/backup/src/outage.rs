@@ -1,0 +1,81 @@
+//! Lets a backup continue while some replication groups have no majority.
+
+use crate::call::Call;
+use crate::create::Start;
+use crate::error::{BackupError, survivable, unreadable};
+use crate::job::Job;
+use crate::manifest::State;
+use crate::node::Node;
+use anabranch_types::{Monotonic, Timestamp};
+use bytes::Bytes;
+use futures::future::LocalBoxFuture;
+use std::cell::{Cell, OnceCell};
+use std::time::Duration;
+
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The exports of one backup. They fail with [`BackupError::NoMajority`] once `wait` has passed since the first such reply.
+pub(crate) struct Exports<'a> {
+    job: &'a Job<'a>,
+    pub node: &'a dyn Node,
+    wait: Duration,
+    waits_until: OnceCell<Monotonic>,
+    /// Whether the node lacks [`Call::UnlessDown`].
+    is_old: Cell<bool>,
+    /// Whether an image may show a shard as open that a stalled reshard has sealed.
+    pub has_stalled_reshard: Cell<bool>,
+}
+
+impl<'a> Exports<'a> {
+    pub fn new(job: &'a Job<'a>, node: &'a dyn Node, wait: Duration) -> Self {
+        let waits_until = OnceCell::new();
+        Exports { job, node, wait, waits_until, is_old: Cell::new(false), has_stalled_reshard: Cell::new(false) }
+    }
+
+    fn may_wait(&self) -> bool {
+        let now = self.job.env.clock.monotonic();
+        now < *self.waits_until.get_or_init(|| now + self.wait)
+    }
+}
+
+impl Node for Exports<'_> {
+    fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
+        Box::pin(async move {
+            while !self.is_old.get() {
+                match self.node.query::<bool>(Call::UnlessDown, &message).await {
+                    Ok((true, reply)) => return Ok(reply),
+                    Ok(_) if self.may_wait() => {
+                        self.job.progress(|| "waiting for a replication group that has no majority".to_owned());
+                        self.job.env.sleep(RETRY_INTERVAL).await;
+                    }
+                    Ok((_, reply)) if reply.is_empty() => return Err(BackupError::NoMajority),
+                    Ok((_, image)) => {
+                        self.has_stalled_reshard.set(true);
+                        return Ok(image);
+                    }
+                    Err(BackupError::UnknownCall(_)) => self.is_old.set(true),
+                    Err(error) => return Err(error),
+                }
+            }
+            self.node.call(message).await
+        })
+    }
+}
+
+/// Separates a group without a majority, which a backup survives, from other failures.
+pub(crate) fn available<T>(result: Result<T, BackupError>) -> Result<Option<T>, BackupError> {
+    match result {
+        Err(BackupError::NoMajority) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+impl Job<'_> {
+    /// The state of the cluster's previous backup and the time of its tables. Empty if there is no readable one.
+    pub(crate) async fn previous_state(&self, start: &Start) -> Result<(State, Timestamp), BackupError> {
+        let Some(manifest) = self.admit(&start.cluster, &start.ids, true).await? else { return Ok(Default::default()) };
+        let Ok(body) = survivable(self.repository.read(&manifest.state).await)? else { return Ok(Default::default()) };
+        let (state, origin) = State::decode(&body, manifest.created).map_err(unreadable)?;
+        Ok((state, origin.coordination))
+    }
+}

@@ -1,0 +1,81 @@
+//! Deletes the streams that a deployment has declared, so that a restore can replace them.
+
+use super::{BackupService, CallFailed, rejected};
+use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteUnchangedStream, CommandKind, StreamMap, StreamStatus};
+use anabranch_cluster::{ChunkPage, propose, unpack};
+use anabranch_types::{Counter, StreamUid};
+use bytes::Bytes;
+use std::collections::BTreeSet;
+
+impl BackupService {
+    pub(super) async fn remove_empty_streams(&self, is_check: bool, payload: &Bytes) -> Result<Bytes, CallFailed> {
+        let ((uids, names), _) = unpack::<(BTreeSet<StreamUid>, BTreeSet<String>)>(payload)?;
+        let map = self.newest_map().await?;
+        for uid in uids {
+            let Some(stream) = map.stream(uid) else { continue };
+            self.check_replaceable(stream, &names).await?;
+            if !is_check {
+                self.remove_empty(stream).await?;
+            }
+        }
+        Ok(Bytes::new())
+    }
+
+    async fn check_replaceable(&self, map: &StreamMap, names: &BTreeSet<String>) -> Result<(), CallFailed> {
+        let stream = &map.stream;
+        let level = self.view.load().feature_level;
+        let reason = if stream.status == StreamStatus::Deleting {
+            return Ok(());
+        } else if stream.account != self.account || !names.contains(stream.name.as_str()) {
+            "is not in the backup"
+        } else if stream.is_protected || map.all_attachments().next().is_some() {
+            "is protected, or has a queue or a channel"
+        } else if self.has_records(map).await? {
+            "has records"
+        } else if level < CommandKind::BeginDeleteUnchangedStream.level() {
+            "cannot be replaced before `anabranch upgrade finish`"
+        } else if stream.status == StreamStatus::Active {
+            return Ok(());
+        } else {
+            return Err(changing(map));
+        };
+        Err(rejected(format!("stream {} {reason}", stream.name)))
+    }
+
+    async fn remove_empty(&self, map: &StreamMap) -> Result<(), CallFailed> {
+        let uid = map.stream.uid;
+        // A put can follow the first check, but not the seal.
+        if map.stream.status != StreamStatus::Deleting {
+            self.seal(uid, map.shards()).await?;
+        }
+        if self.has_records(map).await? {
+            let name = &map.stream.name;
+            return Err(rejected(format!(
+                "stream {name} has just received records. It keeps them, but accepts no more. Stop its producers, \
+                 and save the records with `anabranch tail {name} --from start`"
+            )));
+        }
+
+        let newest = self.change_catalog(&BeginDeleteUnchangedStream { uid, version: map.stream.version }).await?;
+        if newest.stream(uid).is_some_and(|map| map.stream.status == StreamStatus::Deleting) {
+            // The catalog's leader responds to this command once it has finished the deletion.
+            let _already_gone = propose(&self.metadata, &BeginDeleteStreamByUid { uid }).await?;
+        }
+        if self.newest_map().await?.stream(uid).is_some() { Err(changing(map)) } else { Ok(()) }
+    }
+
+    async fn has_records(&self, map: &StreamMap) -> Result<bool, CallFailed> {
+        for shard in map.shards() {
+            let reply = self.export_chunks(map.stream.uid, shard.id, Counter::ZERO).await??;
+            let (page, chunks) = unpack::<ChunkPage>(&reply)?;
+            if !chunks.is_empty() || page.next < page.tip {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+fn changing(map: &StreamMap) -> CallFailed {
+    CallFailed::Unavailable(format!("stream {} is being changed", map.stream.name))
+}

@@ -1,0 +1,135 @@
+//! Many streams and a distant store. Time is simulated, so a duration counts the requests in series.
+
+use super::*;
+use crate::Node;
+use object_store::memory::InMemory;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+const LATENCY: Duration = Duration::from_millis(50);
+
+fn distant() -> Place {
+    let mut place = Place::new();
+    let slow = ThrottleConfig { wait_get_per_call: LATENCY, wait_put_per_call: LATENCY, ..ThrottleConfig::default() };
+    place.repository.store = anabranch_s3::Clients::of(Arc::new(ThrottledStore::new(InMemory::new(), slow)));
+    place
+}
+
+/// A cluster whose calls take a random time. Each stream is a [`Cluster`], and the first also serves all other calls.
+struct Many {
+    streams: Vec<Cluster>,
+    env: Env,
+    /// When each page of records was requested or sent, and of which stream.
+    pages: RefCell<Vec<(Monotonic, StreamUid)>>,
+    pages_left: Cell<usize>,
+}
+
+impl Many {
+    fn empty(count: u64, seed: u64) -> Self {
+        let streams = (0..count).map(|_| Cluster::empty(2)).collect();
+        Many { streams, env: Env::simulated(START, seed), pages: RefCell::default(), pages_left: Cell::new(usize::MAX) }
+    }
+
+    fn with_chunks(count: u64, chunks: u64, seed: u64) -> Self {
+        let others = (2..=count).map(|nth| creation(&format!("s{nth}"), nth.into(), START).encode());
+        let map = map_after(&Vec::from_iter(others), START);
+        let streams = (1..=count).map(|uid| {
+            let stream = Cluster::with_chunks(chunks + uid % 3);
+            stream.0.borrow_mut().image = Image::of_stream(map.stream(StreamUid(uid)).expect("created")).encode();
+            stream.0.borrow_mut().info.streams = (1..=count).map(StreamUid).collect();
+            stream
+        });
+        Many { streams: streams.collect(), ..Many::empty(0, seed) }
+    }
+
+    fn visible(&self) -> Vec<Vec<StoredChunk>> {
+        self.streams.iter().map(Cluster::visible).collect()
+    }
+
+    /// How many streams have moved records before the store could respond to another request.
+    fn streams_at_once(&self) -> usize {
+        let pages = self.pages.borrow();
+        let early = pages.iter().filter(|(at, _)| *at < pages[0].0 + LATENCY);
+        early.map(|(_, uid)| uid).collect::<BTreeSet<_>>().len()
+    }
+}
+
+impl Node for Many {
+    fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
+        Box::pin(async move {
+            let (uid, is_page) = match unpack::<Call>(&message).expect("a call") {
+                (Call::ExportReadable(uid, ..), _) => (uid, true),
+                (Call::ImportChunks(uid, _), chunks) => (uid, !chunks.is_empty()),
+                (Call::ExportStream(uid), _) => (uid, false),
+                _ => (UID, false),
+            };
+            if is_page {
+                self.pages.borrow_mut().push((self.env.clock.monotonic(), uid));
+                if self.pages_left.replace(self.pages_left.get().wrapping_sub(1)) == 0 {
+                    return Err(BackupError::Failed("interrupted".to_owned()));
+                }
+            }
+            self.env.sleep(Duration::from_millis(self.env.random.u64() % 3)).await;
+            self.streams[uid.0 as usize - 1].call(message).await
+        })
+    }
+}
+
+async fn in_series<T>(place: &Place, work: impl Future<Output = Result<T, BackupError>>) -> u128 {
+    let began = place.env.clock.monotonic();
+    work.await.expect("nothing fails");
+    (place.env.clock.monotonic() - began).as_millis() / LATENCY.as_millis()
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_many_streams_nor_many_small_segments_take_a_round_trip_each() {
+    for (streams, backups) in [(200, 2), (1, 100)] {
+        let place = distant();
+        let job = Job::new(&place.repository, &place.env, &|_: &str| ());
+        let source = Many::with_chunks(streams, 0, 1);
+        for _ in 0..backups {
+            source.streams.iter().for_each(|stream| stream.write(2));
+            let requests = in_series(&place, job.create(&source, CreateOptions::default())).await;
+            assert!(requests < 40, "{requests}");
+        }
+
+        let target = Many::empty(streams, 2);
+        let requests = in_series(&place, job.restore(&target, &RestoreOptions::default())).await;
+        assert!(requests < 40, "{requests}");
+        assert_eq!(target.visible(), source.visible());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_few_streams_hold_full_segments_at_once() {
+    let place = distant();
+    let source = Many::with_chunks(40, 12, 1);
+    place.job().create(&source, CreateOptions::default()).await.expect("a backup");
+    assert_eq!(source.streams_at_once(), 4);
+
+    let target = Many::empty(40, 2);
+    place.job().restore(&target, &RestoreOptions::default()).await.expect("a restore");
+    assert!(target.streams_at_once() <= 6, "{}", target.streams_at_once());
+    assert_eq!(target.visible(), source.visible());
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_streams_that_are_interrupted_anywhere_continue_without_a_hole() {
+    for seed in 0..20 {
+        let place = distant();
+        let source = Many::with_chunks(8, 40, seed);
+        source.pages_left.set(60 + 5 * seed as usize);
+        assert_eq!(message(place.job().create(&source, CreateOptions::default()).await), "interrupted");
+        let created = place.job().create(&source, CreateOptions::default()).await.expect("a backup");
+        assert!(created.uploaded_records < created.backup.records, "seed {seed}");
+
+        let target = Many::empty(8, seed);
+        target.pages_left.set(7 * seed as usize);
+        assert_eq!(message(place.job().restore(&target, &RestoreOptions::default()).await), "interrupted");
+        place.job().restore(&target, &RestoreOptions::default()).await.expect("a restore");
+        assert_eq!(target.visible(), source.visible(), "seed {seed}");
+    }
+}
