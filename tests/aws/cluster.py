@@ -35,6 +35,10 @@ STATUS_SECONDS_MAX = 5
 # Replicas of a group and votes of the catalog, where there are nodes enough; groups that are made then.
 REPLICAS = 3
 GROUPS_PER_NODE = 2
+# From this feature level on, three nodes create the coordination group by themselves.
+COORDINATION_LEVEL = 26
+# Below this feature level, the catalog has five voters only from seven nodes on.
+FIVE_VOTERS_LEVEL = 25
 # Who tells of panics in a log.
 PANICS = " anabranch_telemetry::panics: "
 # Entries that a replica may lack under load.
@@ -228,6 +232,8 @@ class Cluster:
         self.groups_per_node = GROUPS_PER_NODE
         # Set it if groups split or retire, so that their ids have gaps.
         self.splits_groups = False
+        # The id of the coordination group in the latest statuses. `groups` does not count it.
+        self.coordination = None
         self.nodes = {}
         self.parent = None
         self.logs = []
@@ -351,6 +357,9 @@ class Cluster:
     def statuses(self):
         """The statuses of the nodes that tell one, by node."""
         told = {member.id: member.status() for member in self.running()}
+        # Version 0.3.0 does not report it.
+        if reported := [own["coordination_group"] for own in told.values() if own and "coordination_group" in own]:
+            self.coordination = max(filter(None, reported), default=None)
         return {identity: status for identity, status in told.items() if status}
 
     def claims(self, statuses=None):
@@ -365,10 +374,11 @@ class Cluster:
 
     def data_groups(self, statuses=None):
         """The ids of all groups but the catalog."""
+        statuses = self.statuses() if statuses is None else statuses
         if not self.splits_groups:
-            return set(range(1, self.groups + 1))
-        groups = set()
-        for status in (self.statuses() if statuses is None else statuses).values():
+            return set(range(1, self.groups + bool(self.coordination) + 1))
+        groups = {self.coordination or 0}
+        for status in statuses.values():
             groups.update(group["id"] for group in status["groups"])
             groups.update(shard["group"] for shard in status["shards"])
             groups.update(split["child"] for split in status["balancing"]["splits"])
@@ -388,10 +398,10 @@ class Cluster:
         return {shard["shard"]: shard["group"] for shard in shards if shard["stream"] == stream}
 
     def balance(self):
-        """How many replicas of groups for data each node holds, and how many of the groups it leads."""
+        """How many replicas each node holds without the catalog's, and how many data groups it leads."""
         claims = [claim for group, claim in self.claims().items() if group != 0]
         holders = Counter(replica["node"] for claim in claims for replica in claim["replicas"])
-        leaders = Counter(claim["leader"] for claim in claims)
+        leaders = Counter(claim["leader"] for claim in claims if claim["id"] != self.coordination)
         return {identity: (holders[identity], leaders[identity]) for identity in sorted(self.nodes)}
 
     def unsettled(self, nodes=None, lag_entries_max=LAG_ENTRIES_MAX):
@@ -405,6 +415,9 @@ class Cluster:
             self.groups = max(self.groups, self.groups_per_node * len(expected))
         statuses = self.statuses()
         wrong = [f"node {identity} does not serve" for identity in expected if not statuses.get(identity, {}).get("ready")]
+        level = max((status.get("cluster_feature_level") or 0 for status in statuses.values()), default=0)
+        if wanted == REPLICAS and level >= COORDINATION_LEVEL and not self.coordination:
+            wrong.append("the coordination group is missing")
         claims = self.claims(statuses)
         for group in [0, *self.data_groups(statuses)]:
             claim = claims.get(group)
@@ -413,7 +426,7 @@ class Cluster:
                 continue
             voters = {replica["node"] for replica in claim["replicas"] if replica["state"] == "voter"}
             holders = {replica["node"] for replica in claim["replicas"]}
-            size = 5 if group == 0 and len(expected) >= 7 else wanted
+            size = 5 if group == 0 and len(expected) >= (5 if level >= FIVE_VOTERS_LEVEL else 7) else wanted
             if len(voters) != size or not holders <= expected or group != 0 and voters != holders:
                 wrong.append(f"group {group} has replicas {claim['replicas']} of which {voters} vote")
             behind = [replica for replica in claim["replicas"] if _lag(replica, claim) > lag_entries_max]

@@ -22,6 +22,7 @@ mod monitor;
 mod peer_tls;
 mod peers;
 mod rejoin;
+mod restored;
 mod roles;
 mod second_cluster;
 mod startup;
@@ -93,12 +94,14 @@ impl Node {
         let memory = MemoryShares::of(config);
         memory.export_metrics(&frontend_env);
 
+        let frontends = Frontends::open(config, frontend_env, listeners, &memory.requests, health, render_metrics)?;
+        let transport = PeerTransport::open(config, listeners.bound()?, &work)?;
         Ok(Node {
-            frontends: Frontends::open(config, frontend_env, listeners, &memory.requests, health, render_metrics)?,
-            transport: PeerTransport::open(config, listeners.bound()?, &work)?,
+            frontends,
+            writable: Writable::unless(transport.options().hold.clone()),
+            transport,
             env,
             work,
-            writable: Writable::new(),
             health: health.clone(),
             memory,
             log: None,

@@ -61,7 +61,7 @@ def _shard_groups(cluster, stream):
     return wait_until(lambda: cluster.shard_groups(stream), f"the shards of {stream}")
 
 
-def a_survivor_that_was_down_gets_the_splits_creations_and_deletions_that_it_missed(start_cluster):
+def a_survivor_that_was_down_gets_the_splits_creations_and_deletions_that_it_missed(start_cluster, tmp_path):
     cluster = start_cluster("--no-limits", nodes=5, groups=10)
     lost, dead = losses(cluster)[0]
     group, (behind,) = dead.popitem()
@@ -80,6 +80,7 @@ def a_survivor_that_was_down_gets_the_splits_creations_and_deletions_that_it_mis
     kinesis.delete_stream(StreamName="deleted")
     kinesis.create_stream(StreamName="created", ShardCount=40)
     assert group in _shard_groups(cluster, "created").values()
+    assert _run(api, "backup", "create", str(tmp_path / "backups")).returncode == 0
     for node in lost:
         cluster.nodes.pop(node).kill()
     cluster.nodes[behind].start()
@@ -88,6 +89,9 @@ def a_survivor_that_was_down_gets_the_splits_creations_and_deletions_that_it_mis
     assert {"orders", "created"} == {own["stream"] for own in planned["streams"] if own["group"] == group}
     declined = _answer(api, lost, b"no\n")
     assert declined.returncode == 1 and f"Group {group} continues from node {behind}" in declined.stderr
+    (arrival,) = (own["arrival"] for own in planned["last_records"] if own["group"] == group)
+    assert arrival < planned["last_backup"] and group in planned["behind_backup"]
+    assert all(text in declined.stderr for text in (arrival, planned["last_backup"], "WARNING: the backup is later"))
     assert f"`anabranch {' '.join(recover_command(lost))}`" in _run(api, "health").stdout
     accepted = _answer(api, lost, b"Yes \n")
     assert f"Group {group} is recovered. Its newest surviving record arrived at" in accepted.stdout, accepted.stderr
@@ -114,7 +118,7 @@ def a_group_without_a_survivor_continues_empty(start_cluster):
     early = _put_to_every_shard(kinesis, "orders", "early")
     groups = _shard_groups(cluster, "orders")
     cluster.wait_settled(lag_entries_max=0)
-    emptied = {group for group, own in voters(cluster).items() if own == lost}
+    emptied = {group for group, own in voters(cluster).items() if own == lost} - {cluster.coordination}
     assert emptied, dead
     for node in lost:
         cluster.nodes.pop(node).kill()

@@ -4,7 +4,6 @@ import itertools
 import json
 import signal
 
-import boto3
 import clients
 import cluster as clusters
 import operators
@@ -18,16 +17,6 @@ DATA_GROUPS = 10
 COORDINATION = DATA_GROUPS + 1
 
 
-def _create_table(api):
-    keys = {"aws_access_key_id": clients.ACCESS_KEY, "aws_secret_access_key": clients.SECRET_KEY}
-    boto3.client("dynamodb", endpoint_url=api, region_name=clients.REGION, **keys).create_table(
-        TableName="leases",
-        KeySchema=[{"AttributeName": "key", "KeyType": "HASH"}],
-        AttributeDefinitions=[{"AttributeName": "key", "AttributeType": "S"}],
-        BillingMode="PAY_PER_REQUEST",
-    )
-
-
 def _choose_victims(cluster, coordination_fails=True):
     """Two nodes whose loss stops data groups, but not the catalog. If possible, `coordination_fails` holds.
 
@@ -38,7 +27,7 @@ def _choose_victims(cluster, coordination_fails=True):
         for group, claim in cluster.claims().items()
     }
     pairs = (set(pair) for pair in itertools.combinations(cluster.nodes, 2))
-    losses = [(pair, {group: own for group, own in voters.items() if pair <= own}) for pair in pairs]
+    losses = [(pair, {group: own for group, own in voters.items() if pair <= own and len(own) < 5}) for pair in pairs]
     losses = [(pair, dead) for pair, dead in losses if 0 not in dead and dead.keys() - {COORDINATION}]
     return max(losses, key=lambda loss: (COORDINATION in loss[1]) == coordination_fails)
 
@@ -62,9 +51,6 @@ def _logged_drops(cluster):
 
 def streams_are_created_scaled_and_deleted_while_two_of_five_nodes_are_lost(start_cluster):
     cluster = start_cluster("--no-limits", nodes=5, groups=DATA_GROUPS)
-    _create_table(cluster.nodes[1].api)
-    cluster.groups += 1
-    cluster.wait_settled()
     victims, dead = _choose_victims(cluster)
     (survivor,) = (cluster.nodes[node] for node in dead[min(dead)] - victims)
     kinesis = clients.kinesis(survivor.api, attempts=3)
@@ -132,9 +118,6 @@ def a_scaling_that_loses_a_group_is_reported_and_finishes_unless_a_new_retention
 
 def a_group_cannot_skip_intact_records_of_a_shard_that_is_unavailable(start_cluster):
     cluster = start_cluster("--no-limits", nodes=5, groups=DATA_GROUPS)
-    _create_table(cluster.nodes[1].api)
-    cluster.groups += 1
-    cluster.wait_settled()
     victims, _ = _choose_victims(cluster, coordination_fails=False)
     api = next(member.api for node, member in cluster.nodes.items() if node not in victims)
     kinesis, anabranch = clients.kinesis(api, attempts=3), Commands(api)

@@ -60,6 +60,8 @@ def _assert_rejected(cluster, member):
     member.launch()
     assert member.wait() == 1
     assert log.read_text().count(ERROR) > before
+    advice = log.read_text().rpartition(ERROR)[2]
+    assert advice.index("group recover --restored") < advice.index("no lost majority") < advice.index("new node")
     assert any((member.data / "log").iterdir()), "it deletes nothing"
 
 

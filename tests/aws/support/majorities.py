@@ -13,10 +13,12 @@ def voters(cluster: Cluster) -> dict[int, set[int]]:
 
 
 def losses(cluster: Cluster, count: int = 2) -> list[tuple[set[int], dict[int, set[int]]]]:
-    """Each such set of nodes, with the survivors of the groups that it stops."""
-    groups = voters(cluster)
+    """Each such set of nodes, with the survivors of the data groups that it stops."""
+    groups = {group: own for group, own in voters(cluster).items() if group != cluster.coordination}
     sets = [set(nodes) for nodes in itertools.combinations(cluster.nodes, count)]
-    found = [(lost, {group: own - lost for group, own in groups.items() if len(own & lost) > 1}) for lost in sets]
+    found = [
+        (lost, {group: own - lost for group, own in groups.items() if 2 * len(own & lost) > len(own)}) for lost in sets
+    ]
     return [(lost, dead) for lost, dead in found if dead and 0 not in dead]
 
 

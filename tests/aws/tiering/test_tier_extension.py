@@ -278,7 +278,7 @@ def a_restore_gives_the_state_of_its_backup_and_names_newer_objects(node, start_
 @pytest.mark.parametrize("has_survivor", [False, True])
 def a_recovery_during_an_outage_accepts_puts_and_later_serves_the_untrimmed_objects(start_cluster, tier, has_survivor):
     cluster = start_cluster("--no-limits", f"--tier={tier}", LOCAL, "--stream=orders:1", nodes=6, groups=12)
-    kept = sorted(voters(cluster)[0])
+    kept = sorted(voters(cluster)[0])[:3]
     api = cluster.nodes[kept[0]].api
     run = Commands(api)
     lost = cluster.nodes.keys() - kept

@@ -139,7 +139,7 @@ def kcl_3_continues_on_a_cluster_that_was_salvaged_from_a_minority(tmp_path, nod
 
 def _lose_coordination(cluster, shard_groups):
     """Returns two nodes whose loss stops shards and the coordination group. It moves that group's replicas to them."""
-    coordination = max(voters(cluster))
+    coordination = cluster.coordination
     candidates = [lost for lost, dead in losses(cluster) if dead.keys() & shard_groups]
     holders = voters(cluster)[coordination]
     lost = max(candidates, key=lambda nodes: len(nodes & holders))
@@ -176,14 +176,6 @@ def five_nodes(tmp_path):
 def kcl_3_keeps_running_while_five_nodes_lose_two_and_recover_in_place(five_nodes, tmp_path):
     KCL.build()
     cluster = five_nodes
-    aws("dynamodb", cluster.nodes[1].api).create_table(
-        TableName="first",
-        KeySchema=[{"AttributeName": "key", "KeyType": "HASH"}],
-        AttributeDefinitions=[{"AttributeName": "key", "AttributeType": "S"}],
-        BillingMode="PAY_PER_REQUEST",
-    )
-    cluster.groups += 1
-    cluster.wait_settled()
     groups = cluster.shard_groups(NAME)
     lost = _lose_coordination(cluster, set(groups.values()))
     api = cluster.nodes[min(cluster.nodes.keys() - lost)].api
@@ -217,3 +209,59 @@ def kcl_3_keeps_running_while_five_nodes_lose_two_and_recover_in_place(five_node
     issued = _last(before)
     assert all(number > issued.get(shard, 0) for shard, number in later.values())
     assert operators.told(api, "health", "--wait", "--timeout", "100")["nodes"] == 3
+
+
+@pytest.fixture
+def three_nodes(tmp_path):
+    cluster = Cluster(tmp_path / "cluster")
+    try:
+        yield cluster.start_at([None] * 3, f"{NAME}:8", "--no-limits")
+    finally:
+        cluster.kill_all()
+        cluster.end()
+
+
+def kcl_3_keeps_running_while_three_nodes_lose_two_and_recover_in_place(three_nodes, tmp_path):
+    KCL.build()
+    cluster = three_nodes
+    api = cluster.nodes[3].api
+    lost = {1, 2}
+    kinesis = clients.kinesis(api, attempts=10)
+    early = _put(kinesis, "early", 100)
+    acknowledged = dict(early)
+    with Application("worker", api, tmp_path) as worker:
+        worker.start(java(KCL.folder(), "Consumer", NAME, NAME, "worker"))
+        worker.wait_for_lines(early)
+        with _load(api, acknowledged) as wait_for_more:
+            wait_for_more()
+            old = {node: cluster.nodes.pop(node) for node in lost}
+            for member in old.values():
+                member.kill()
+            wait_until(lambda: Commands(api).run(*recover_command(lost), stdin=b"").stdout, "a plan")
+            before = dict(acknowledged)
+            assert operators.told(api, *recover_command(lost), "--yes", seconds=300)["catalog"]
+            wait_for_more()
+
+            for _ in lost:
+                cluster.add("--no-limits", "--key-file", str(cluster.key_file))
+            assert operators.told(api, "health", "--wait", "--timeout", "100")["healthy"]
+            members = set(cluster.nodes)
+            cluster.nodes |= old
+            for member in old.values():
+                member.launch()
+            for member in old.values():
+                _check_removed(member.api)
+            wait_for_more()
+        later = _put(kinesis, "later", 200)
+        stored = _stored(kinesis)
+        worker.wait_for_lines(stored)
+
+    assert early.items() <= stored.items()
+    survived = _last({line: put for line, put in before.items() if line in stored})
+    for line, (shard, number) in (acknowledged | later).items() - stored.items():
+        assert line in before and number > survived.get(shard, 0)
+    issued = _last(before)
+    assert all(number > issued.get(shard, 0) for _, (shard, number) in (acknowledged | later).items() - before.items())
+    assert operators.told(api, "health", "--wait", "--timeout", "100")["nodes"] == 3
+    assert all(own == members for own in voters(cluster).values())
+    operators.told(api, "group", "verify")

@@ -12,6 +12,9 @@ pub struct RecoverGroups {
     pub discard_corrupt: bool,
     /// The plan of an earlier response. The recovery begins only if that plan still holds.
     pub confirmed: Option<RecoveryPlan>,
+    /// Replaces the generation that a recovery of the catalog would take.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub generation: Option<u8>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +29,31 @@ pub struct RecoveryStatus {
     pub silent_nodes: Vec<u64>,
     /// The groups that the latest recovery has resumed.
     pub recovered: Vec<RecoveredGroup>,
+    /// Set if the plan includes the catalog, which is group 0.
+    pub catalog: Option<PlannedCatalog>,
+    /// The survivors of the planned data groups. Those on an older build are missing.
+    #[serde(default)]
+    pub last_records: Vec<LastRecord>,
+    /// When the last backup that the catalog knows of began, in RFC 3339.
+    pub last_backup: Option<String>,
+    /// The planned groups whose survivors have no record from after that time. The backup may have more.
+    #[serde(default)]
+    pub behind_backup: Vec<u32>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlannedCatalog {
+    pub generation: u8,
+    /// Whether the nodes are marked as restored, so that all groups are recovered.
+    pub is_restored: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastRecord {
+    pub group: u32,
+    pub node: u64,
+    /// In RFC 3339. `None` if the replica has no records.
+    pub arrival: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +68,7 @@ pub struct RecoveryPlan {
 }
 
 /// Replicas are given by their nodes. A group without `survivors` and `learners` continues empty.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadGroup {
     pub group: u32,
     pub is_coordination: bool,

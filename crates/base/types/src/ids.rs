@@ -63,8 +63,8 @@ pub struct Incarnation(pub u128);
 
 /// The remedy in every message about lost data. A member of a larger cluster must not be restored from a backup: its
 /// peers rely on its latest acknowledgements and votes, which the backup lacks (I1).
-pub const DATA_LOSS_REMEDY: &str = "restore the data directory from a backup if this is a single-node cluster; otherwise join the cluster as a \
- new node with an empty directory";
+pub const DATA_LOSS_REMEDY: &str = "restore the data directory from a backup if this is a single-node cluster; otherwise keep the \
+ directory, and join as a new node with an empty one only if `anabranch health` on another node reports no lost majority";
 
 macro_rules! hex128 {
     ($($name:ident),*) => {$(

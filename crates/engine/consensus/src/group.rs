@@ -11,6 +11,7 @@ mod members;
 mod pacer;
 mod read_heartbeats;
 pub(crate) mod status;
+mod takeover;
 
 use crate::error::{LogFull, ProposeError, StartError};
 use crate::group::config::GroupOptions;

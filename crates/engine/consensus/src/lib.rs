@@ -29,7 +29,7 @@ pub use group::config::GroupOptions;
 pub use group::fork::Fork;
 pub use group::status::{GroupStatus, Progress, Role};
 pub use group::{Group, Proposed, check_log};
-pub use log::forced::{discard_overruled, force_membership};
+pub use log::forced::{discard_overruled, first_term_of, force_membership};
 pub use log::in_flight::{Admission, InFlight};
 pub use machine::applied_row::AppliedRowError;
 pub use machine::pages::{Export, Import, ImportProgress, ImportStep, Pages, ReadPage};

@@ -37,8 +37,8 @@ pub enum StateDirsError {
     /// The current directory is missing, but others exist.
     #[error(
         "state directory {current} is missing, although {other} exists. To recover, restore the data \
-         directory from a backup if this is a single-node cluster; otherwise join the cluster as a new node \
-         with an empty directory"
+         directory from a backup if this is a single-node cluster; otherwise keep the directory, and join as a new \
+         node with an empty one only if `anabranch health` on another node reports no lost majority"
     )]
     Lost {
         current: PathBuf,

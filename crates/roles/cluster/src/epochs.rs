@@ -30,9 +30,10 @@ pub enum EpochError {
     /// A peer remembers a higher epoch than the data directory has.
     #[error(
         "the data directory was restored from an old copy, or lost its file {EPOCHS_FILE:?}: node {peer} remembers a \
-         later state of this node. It may lack votes and records that the cluster relies on. Nothing was deleted. Move \
-         the directory's contents away, and join the cluster as a new node with the same peer address. If you \
-         restored all nodes on purpose, see \"Restored disks\" in docs/operations/nodes.md"
+         later state of this node. It may lack votes and records that the cluster relies on. Nothing was deleted. If \
+         several nodes were restored, keep every directory, and see `anabranch group recover --restored` under \
+         \"Restored disks\" in docs/operations/nodes.md. Only if `anabranch health` on another node reports no lost \
+         majority, move the directory's contents away, and join as a new node with the same peer address"
     )]
     Restored {
         /// The peer that objected.

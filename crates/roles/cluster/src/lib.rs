@@ -41,6 +41,7 @@ pub use rate_window::RateWindow;
 pub use roles::backup::{Adoption, BackupCall, ChunkPage, ReadablePage, TierPart, TierRead, TierSpan, pack, unpack};
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
+pub use roles::recovery::{CatalogPosition, Fact, RecoveryNode, ReplicaFacts, Survivor};
 pub use roles::referral::{GrantedRead, LeaderRead, ReadOutline, Referral};
 pub use roles::reports::{
     GroupReport, MemberReport, NodeUsage, ReplicaUsage, StoredShards, StreamLoad, UsageDetail, WallTimes,
@@ -64,4 +65,4 @@ pub use wire::{
     PeerStream, Peers, RejectedField, Rejection, RemoteMetadata, RemoteStorage, Replicas, Role, SecretTooShort,
     SharedSecret, SourceAddresses, TcpNetwork, join,
 };
-pub use writable::Writable;
+pub use writable::{Hold, Writable};

@@ -4,6 +4,7 @@ pub(crate) mod backup;
 pub(crate) mod calls;
 pub(crate) mod joining;
 pub(crate) mod metadata;
+pub(crate) mod recovery;
 pub(crate) mod referral;
 pub(crate) mod reports;
 pub(crate) mod split;

@@ -132,11 +132,13 @@ impl CatalogMachine {
     }
 }
 
-fn load(store: &dyn Store) -> Result<(Catalog, AppliedState), OpenError> {
-    let applied = match store.get(Family::Meta, AppliedState::ROW_KEY)? {
-        Some(row) => AppliedState::from_row(row)?,
-        None => AppliedState::default(),
-    };
+pub(crate) fn applied_in(store: &dyn Store) -> Result<AppliedState, OpenError> {
+    let row = store.get(Family::Meta, AppliedState::ROW_KEY)?;
+    Ok(row.map(AppliedState::from_row).transpose()?.unwrap_or_default())
+}
+
+pub(crate) fn load(store: &dyn Store) -> Result<(Catalog, AppliedState), OpenError> {
+    let applied = applied_in(store)?;
     let mut rows = Vec::new();
     store.scan(Family::Meta, ROWS_FROM, ROWS_TO, Direction::Ascending, &mut |key, value| {
         rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));

@@ -1,5 +1,8 @@
 //! Finds the groups that cannot continue without some lost nodes, and their survivors.
 
+pub(crate) mod catalog;
+mod newer;
+
 use anabranch_catalog::{
     BeginRecovery, Group, NodeRole, NodeState, RecoveryError, Replica, ReplicaCondition, ShardMap,
 };
@@ -23,6 +26,27 @@ pub enum RecoveryRejected {
     Corrupt { group: GroupId, node: NodeId },
     #[error("no node is free for an empty replica of group {0}: add a storage node")]
     NoFreeNode(GroupId),
+    #[error(
+        "the catalog does not respond: see `anabranch health`. If most of its voters are gone for ever, add them all \
+         to --lost-nodes"
+    )]
+    CatalogMayReturn,
+    #[error("node {0} runs an older build: upgrade it, or use `anabranch backup salvage`")]
+    OlderBuild(NodeId),
+    #[error("node {0} has a later catalog: run the command there, or add it to --lost-nodes if it is gone")]
+    LaterCatalog(NodeId),
+    #[error(
+        "other nodes were restored, but node {0} is not marked: stop it, and run `anabranch group recover --restored \
+         DIR` on its directory"
+    )]
+    Unmarked(NodeId),
+    #[error(
+        "the latest surviving catalog lacks {what}, which node {node} has in group {group}. A recovery could delete \
+         records, so nothing was changed. Keep every data directory, and use `anabranch backup salvage`"
+    )]
+    StaleCatalog { node: NodeId, group: GroupId, what: String },
+    #[error("{0}: run the command again")]
+    Interrupted(String),
     #[error(transparent)]
     Catalog(#[from] RecoveryError),
 }
@@ -44,6 +68,15 @@ impl RecoveryPlanner<'_> {
     /// # Errors
     /// [`RecoveryRejected`] names the next step.
     pub fn plan(&self) -> Result<BeginRecovery, RecoveryRejected> {
+        let command = self.command(self.map.generation() + 1, false)?;
+        if !command.groups.is_empty() {
+            command.check(self.map)?;
+        }
+        Ok(command)
+    }
+
+    /// On restored disks, every group may have lost its end.
+    fn command(&self, generation: u8, is_restored: bool) -> Result<BeginRecovery, RecoveryRejected> {
         if let Some(node) = self.lost_nodes.iter().find(|node| **node >= self.map.next_node()) {
             return Err(RecoveryRejected::NoNode(*node));
         }
@@ -52,13 +85,10 @@ impl RecoveryPlanner<'_> {
         if let Some(node) = lost_nodes.iter().find(|node| self.reports.contains_key(node)) {
             return Err(RecoveryRejected::Responds(*node));
         }
-        let dead = self.map.groups().filter(|group| group.id != GroupId::METADATA && self.is_dead(group));
+        let dead =
+            self.map.groups().filter(|group| group.id != GroupId::METADATA && (is_restored || self.is_dead(group)));
         let groups = dead.map(|group| Ok((group.id, self.sources(group)?))).collect::<Result<_, RecoveryRejected>>()?;
-        let command = BeginRecovery { generation: self.map.generation() + 1, lost_nodes, groups };
-        if !command.groups.is_empty() {
-            command.check(self.map)?;
-        }
-        Ok(command)
+        Ok(BeginRecovery { generation, lost_nodes, groups })
     }
 
     fn is_lost(&self, node: NodeId) -> bool {

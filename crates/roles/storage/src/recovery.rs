@@ -1,25 +1,24 @@
 //! A survivor's steps in the recovery of its group (docs/internals/adr/0028-recovery.md). Each can be repeated.
 
+pub(crate) mod facts;
 mod resend;
 
-use crate::error::HostError;
+use crate::error::{HostError, OpenError};
 use crate::hosted_group::HostParts;
 use crate::hosting::{Hosting, HostingError};
 use crate::machine::applied_in;
 use crate::split::is_overruled;
 use crate::stopped;
 use anabranch_catalog::{
-    Command, Group as GroupRow, GroupRecovery, LogEnd, RecoveryError, Replica, ResumeGroup, ShardMap, SurvivorStopped,
+    Command, EXHAUSTED_LOG_INDEX, Group as GroupRow, GroupRecovery, LogEnd, RecoveryError, Replica, ResumeGroup,
+    ShardMap, SurvivorStopped,
 };
 use anabranch_cluster::propose;
-use anabranch_consensus::{discard_overruled, force_membership};
+use anabranch_consensus::{AppliedState, discard_overruled, first_term_of, force_membership};
+use anabranch_store::{Batch, Family, Store};
 use anabranch_types::{GroupId, Timestamp};
 use anabranch_walog::LogId;
 use std::sync::Arc;
-
-/// Each generation starts at a multiple of this term. The lost replicas' terms are unknown, but two elections a second
-/// would take 15 years to reach it.
-const TERMS_PER_GENERATION: u64 = 1_000_000_000;
 
 impl Hosting {
     /// Takes this node's next step for each group that is being recovered.
@@ -90,7 +89,7 @@ impl Hosting {
     ) -> Result<Option<Timestamp>, HostError> {
         let group = parts.group;
         let GroupRecovery { generation, replica, .. } = *recovery;
-        let term = u64::from(generation) * TERMS_PER_GENERATION;
+        let term = first_term_of(generation);
         discard_overruled(&parts.log, flushed, |command| is_overruled(map, command))
             .await
             .map_err(|error| failed(group, error))?;
@@ -101,6 +100,12 @@ impl Hosting {
         let resent = resend::resend(&host, map, generation).await;
         host.stop_and_flush().await;
         resent.map_err(|error| failed(group, error))?;
+        if let Some(index) = first_index(map, group, recovery) {
+            let store = Arc::clone(&host.shared().store);
+            let skipped = anabranch_runtime::blocking(move || skip_to(&*store, index)).await;
+            skipped.map_err(|error| failed(group, error))?.map_err(|source| HostError::Open { group, source })?;
+        }
+
         let newest = host.shared().state.read().shards().filter_map(|shard| Some(shard.newest?.arrival)).max();
         let newest_arrival = newest.map(|time| time.to_rfc3339());
         tracing::warn!(%group, generation, newest_arrival, "the group continues from this replica; later records are lost");
@@ -111,6 +116,26 @@ impl Hosting {
         let outcome = propose(&*self.metadata, command).await.map_err(|error| failed(group, error))?;
         Ok(outcome.map(drop).map_err(|rejection| failed(group, rejection))?)
     }
+}
+
+/// The log index after which a data group continues on restored disks. A repeated step gets the same.
+fn first_index(map: &ShardMap, group: GroupId, recovery: &GroupRecovery) -> Option<u64> {
+    let catalog = map.catalog_recovery().filter(|own| own.generation == recovery.generation)?;
+    let end = recovery.survivors.values().flatten().max()?;
+    (map.coordination_group() != Some(group))
+        .then(|| end.index.saturating_add(catalog.skipped_entries).min(EXHAUSTED_LOG_INDEX))
+}
+
+/// Advances a stopped replica like a snapshot of entries without an effect. Its next start purges the log.
+fn skip_to(store: &dyn Store, index: u64) -> Result<(), OpenError> {
+    let mut applied = applied_in(store)?;
+    let Some(last) = applied.last.as_mut().filter(|last| last.index < index) else { return Ok(()) };
+    last.index = index;
+
+    let mut batch = Batch::new();
+    batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
+    store.write(batch)?;
+    Ok(store.flush()?)
 }
 
 enum Report {

@@ -30,7 +30,7 @@ pub enum DataDirError {
         reason: String,
     },
     /// The directory has files but no identity. Either the identity was lost or this is not a data directory.
-    #[error("directory {path} contains {found:?} but no {missing}: use an empty directory or restore the file", path = path.display())]
+    #[error("directory {path} contains {found:?} but no {missing}: restore the file, or keep this directory and use an empty one", path = path.display())]
     NoIdentity {
         path: PathBuf,
         /// The file that should be there.

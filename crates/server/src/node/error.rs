@@ -47,6 +47,8 @@ pub enum StartError {
     /// The data directory was restored from an old copy, or its epochs cannot be read.
     #[error(transparent)]
     Epochs(#[from] anabranch_cluster::EpochError),
+    #[error("cannot use the mark of the restored data directory")]
+    Mark(#[source] std::io::Error),
     /// The directory is empty, and neither bootstrap nor join is configured.
     #[error("{dir} belongs to no cluster: use --bootstrap to create a cluster, or --join to join an existing one")]
     NoCluster { dir: PathBuf },

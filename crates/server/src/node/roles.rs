@@ -1,6 +1,6 @@
 //! Connects the node's storage and metadata roles to each other and to the other nodes.
 
-use super::admin::{NodeOperations, Reporter};
+use super::admin::{NodeOperations, RecoveryParts, Reporter};
 use super::erasure::Eraser;
 use super::error::StartError;
 use super::groups::NodeFiles;
@@ -98,7 +98,7 @@ impl Roles {
     }
 
     /// Returns the implementation of the admin operations.
-    pub fn operations(&self, upgrade: &Arc<Upgrade>) -> NodeOperations {
+    pub fn operations(&self, upgrade: &Arc<Upgrade>, recovery: RecoveryParts) -> NodeOperations {
         NodeOperations {
             this: self.identity.node,
             view: self.view.clone(),
@@ -106,6 +106,7 @@ impl Roles {
             metadata: self.metadata.clone(),
             own_metadata: self.own_metadata.clone(),
             upgrade: Arc::clone(upgrade),
+            recovery,
             env: self.env.clone(),
         }
     }

@@ -34,19 +34,28 @@ fn other_account(own: AccountId, map: &ShardMap) -> Option<AccountId> {
 
 /// Whether the call failed because the catalog or the data groups need more running nodes.
 fn lacks_majority(error: &NodeError) -> bool {
-    matches!(error, NodeError::NotLeader { .. } | NodeError::Unknown { .. } | NodeError::Unavailable(Cause::NoGroup))
+    matches!(
+        error,
+        NodeError::NotLeader { .. }
+            | NodeError::Unknown { .. }
+            | NodeError::Unavailable(Cause::NoGroup | Cause::Forming)
+    )
 }
 
 pub(super) async fn create_configured(
     config: &NodeConfig,
     metadata: &dyn MetadataNode,
+    view: &ViewWatch,
     env: &Env,
 ) -> Result<(), StartError> {
     for spec in &config.streams {
         let failed = |reason: String| StartError::Stream { name: spec.name.to_string(), reason };
         let request = RequestId(env.random.u128());
+        let is_known = || view.load().map.stream_named(config.account, &spec.name).is_some();
         let reply = loop {
             match metadata.create_stream(request, config.account, spec.name.clone(), spec.shards).await {
+                // The survivor of a lost majority must start, so that it can be recovered.
+                Err(error) if lacks_majority(&error) && is_known() => break Ok(CreateStreamReply::Exists),
                 Err(error) if lacks_majority(&error) => {
                     tracing::info!(stream = %spec.name, %error, "cannot create the stream yet; retrying");
                     env.sleep(RETRY_INTERVAL).await;

@@ -1,10 +1,11 @@
 //! The state of the recovery of groups that have lost their majority (docs/internals/adr/0028-recovery.md).
 
-use crate::codec::{fields, variants};
+use crate::catalog::Catalog;
+use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
 use crate::placement::{PlacementOptions, members_wanted};
 use crate::rows::{RowKey, encode_value};
 use crate::shard_map::ShardMap;
-use anabranch_types::{GroupId, NodeId, ReplicaId, Timestamp};
+use anabranch_types::{GroupId, NodeId, ReplicaId, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,8 +15,102 @@ pub(crate) struct Recovery {
     pub generation: u8,
     pub fenced_nodes: BTreeSet<NodeId>,
     pub groups: BTreeMap<GroupId, GroupRecovery>,
+    pub catalog: Option<CatalogRecovery>,
 }
-fields!(Recovery { generation, fenced_nodes, groups });
+fields!(Recovery { generation, fenced_nodes, groups, catalog });
+
+impl RowValue for Recovery {
+    const WHAT: &'static str = "recovery row";
+    const VERSION: u8 = 2;
+
+    fn version(&self) -> u8 {
+        if self.catalog.is_none() { 1 } else { 2 }
+    }
+
+    /// Version 1 is version 2 without its last field.
+    fn write_row(&self, out: &mut Vec<u8>) {
+        self.generation.write(out);
+        self.fenced_nodes.write(out);
+        self.groups.write(out);
+        if self.version() > 1 {
+            self.catalog.write(out);
+        }
+    }
+
+    fn read_row(version: u8, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(Recovery {
+            generation: Field::read(input)?,
+            fenced_nodes: Field::read(input)?,
+            groups: Field::read(input)?,
+            catalog: if version > 1 { Field::read(input)? } else { None },
+        })
+    }
+}
+
+/// A recovery of the catalog itself (docs/internals/adr/0028-recovery.md#the-catalog).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CatalogRecovery {
+    pub generation: u8,
+    pub began: Timestamp,
+    /// The marks of the restored directories that it releases. Empty unless the disks were restored.
+    pub marks: BTreeSet<u128>,
+    /// The log indexes that each of its data groups skips.
+    pub skipped_entries: u64,
+    /// The time of the latest recovery of restored disks, or else of the bootstrap.
+    pub counted_from: Timestamp,
+}
+fields!(CatalogRecovery { generation, began, marks, skipped_entries, counted_from });
+
+/// The lost history may have taken two more. A restore of a backup skips three, and so stays above this.
+const GENERATION_STEP: u64 = 3;
+/// More than a group logs on average between two restores, which includes the time of the second.
+const ENTRIES_PER_MILLI: u64 = 32;
+/// About 99 days. A skip then takes less than half of the indexes that age a group.
+const MILLIS_PER_GENERATION: u64 = 1 << 33;
+
+/// The bounds of the ids that a catalog has assigned.
+#[derive(Debug, Clone, Copy)]
+pub struct IssuedIds {
+    pub next_group: GroupId,
+    pub next_replica: ReplicaId,
+    pub next_stream: StreamUid,
+    /// No shard has a later creation second.
+    pub created_s: u64,
+}
+
+impl Catalog {
+    /// Restored disks cannot show whether they were restored before. With `marks`, the generation and the skipped
+    /// entries therefore count time, so that a later restore issues higher sequence numbers.
+    pub fn next_recovery(&self, marks: BTreeSet<u128>, now: Timestamp) -> CatalogRecovery {
+        let earlier = self.map.catalog_recovery().map(|earlier| earlier.counted_from);
+        let since = earlier.or(self.cluster().map(|cluster| cluster.bootstrapped)).unwrap_or(now);
+        let counted_from = if marks.is_empty() { since } else { now };
+        let millis = counted_from.as_millis().saturating_sub(since.as_millis());
+        let generation = u64::from(self.map.generation()) + GENERATION_STEP + millis / MILLIS_PER_GENERATION;
+        CatalogRecovery {
+            generation: generation.try_into().unwrap_or(u8::MAX),
+            began: now,
+            marks,
+            skipped_entries: millis % MILLIS_PER_GENERATION * ENTRIES_PER_MILLI,
+            counted_from,
+        }
+    }
+
+    /// Takes time proportional to the number of shards.
+    pub fn issued_ids(&self) -> IssuedIds {
+        let children = self.map.streams().filter_map(|stream| stream.round()).flat_map(|round| &round.children);
+        let shards = self.map.streams().flat_map(|stream| stream.shards()).chain(children);
+        let deleted = self.floors.values().map(|floor| floor.created_s);
+        // The catalog was current at its last daily rotation, whatever it has forgotten since.
+        let rotated = self.token_keys().map_or(0, |keys| keys.current.created.as_secs());
+        IssuedIds {
+            next_group: self.counters.next_group,
+            next_replica: self.counters.next_replica,
+            next_stream: self.counters.next_stream,
+            created_s: shards.map(|shard| shard.epoch().created_s).chain(deleted).fold(rotated, u64::max),
+        }
+    }
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupRecovery {
@@ -71,6 +166,16 @@ impl ShardMap {
     /// The group's recovery, in any stage. A finished one is forgotten when the next begins.
     pub fn recovery(&self, group: GroupId) -> Option<&GroupRecovery> {
         self.recovery.groups.get(&group)
+    }
+
+    /// The latest one.
+    pub fn catalog_recovery(&self) -> Option<&CatalogRecovery> {
+        self.recovery.catalog.as_ref()
+    }
+
+    /// Whether a recovery has included the restored directory with this `mark`.
+    pub fn has_recovered(&self, mark: u128) -> bool {
+        self.catalog_recovery().is_some_and(|recovery| recovery.marks.contains(&mark))
     }
 
     pub fn is_halted(&self, group: GroupId) -> bool {

@@ -3,8 +3,8 @@
 use crate::message::decode;
 use crate::state::{LEASES, TABLES};
 use anabranch_lease::{GroupKey, Lease, RowKey};
-use anabranch_table::{Item, table_of_item};
-use anabranch_types::ShardId;
+use anabranch_table::{Item, kcl, table_of_item};
+use anabranch_types::{SequenceNumber, ShardId};
 
 /// A row that belongs to a stream, or may. [`encode`](crate::encode) turns its lease or item back into its value.
 #[derive(Debug)]
@@ -16,6 +16,12 @@ pub enum SnapshotRow {
 }
 
 impl SnapshotRow {
+    /// The checkpoint of a lease of KCL, if that names a record.
+    pub fn kcl_checkpoint(&self) -> Option<SequenceNumber> {
+        let SnapshotRow::Item(_, item) = self else { return None };
+        SequenceNumber::parse(&kcl::Lease::parse(item)?.checkpoint).ok()
+    }
+
     /// Returns `None` for any other row.
     pub fn decode(key: &[u8], value: &[u8]) -> Option<Self> {
         if let Some(key) = key.strip_prefix(TABLES) {

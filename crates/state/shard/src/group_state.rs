@@ -120,6 +120,11 @@ impl GroupState {
         self.applied
     }
 
+    /// A digest of every chunk ever written. Replicas that once stored different records never agree in it again.
+    pub fn history_digest(&self) -> u64 {
+        self.digest.0
+    }
+
     /// The recovery generation; 0 before `Init`.
     pub fn generation(&self) -> u8 {
         self.generation
@@ -149,6 +154,16 @@ impl GroupState {
     /// A stream that has or had shards here.
     pub fn stream(&self, uid: StreamUid) -> Option<&Stream> {
         self.streams.get(&uid)
+    }
+
+    /// The most recently dropped streams.
+    pub fn dropped_streams(&self) -> impl Iterator<Item = StreamUid> {
+        self.dropped.iter().map(|(_, stream)| *stream)
+    }
+
+    /// The highest shard of each stream that the group has forgotten.
+    pub fn highest_forgotten(&self) -> impl Iterator<Item = (StreamUid, ShardId)> {
+        self.highest_forgotten.iter().map(|(stream, shard)| (*stream, *shard))
     }
 
     /// All streams, by uid.

@@ -199,6 +199,11 @@ impl Cluster {
         self.crash_and_restart_nodes();
     }
 
+    /// Crashes the node, which then joins with an empty disk.
+    pub fn replace_disk(&mut self, number: usize) {
+        self.fail_disk(number, DiskOutcome::Lost, self.elapsed() + REPLACED_AFTER);
+    }
+
     /// Ends the periodic checks.
     pub fn end_history(&mut self) {
         self.has_history_ended = true;
@@ -214,6 +219,16 @@ impl Cluster {
 
     pub fn bring_back(&mut self, number: usize) {
         self.downtimes.insert(number, Downtime::Down { back_at: Duration::ZERO });
+    }
+
+    /// Starts a lost node again with an empty disk. It counts as staying.
+    pub fn replace(&mut self, number: usize) {
+        self.leaving.remove(&number);
+        self.nodes[number - 1].faults.lock().leaves = false;
+        let now = self.elapsed();
+        let scheduled = Downtime::Scheduled { deadline: now, back_at: now + REPLACED_AFTER, then: DiskOutcome::Lost };
+        self.downtimes.insert(number, scheduled);
+        self.crash_and_restart_nodes();
     }
 
     /// Enables or disables random link failures.

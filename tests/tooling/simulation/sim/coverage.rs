@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of each path, and the parts of the line that it logs.
-const PATHS: [(&str, &[&str]); 36] = [
+const PATHS: [(&str, &[&str]); 41] = [
     ("catch-ups from a log that was kept", &["a lagging voter caught up from the log"]),
     ("snapshots that reused data", &["reusing data that this replica has"]),
     ("replicas that corruption stopped", &["a corrupt replica has stopped"]),
@@ -17,6 +17,9 @@ const PATHS: [(&str, &[&str]); 36] = [
     ("buckets indexed after an upgrade", &["indexed a bucket of an earlier version"]),
     ("starts with wrong clocks", &["all records outlived a wrong clock"]),
     ("recoveries of a lost majority", &["a lost majority is recovered"]),
+    ("recoveries of the catalog", &["the catalog is recovered"]),
+    ("recoveries of a stale catalog", &["the catalog is recovered", "is_stale=true"]),
+    ("rejections of a stale catalog", &["a stale catalog is rejected"]),
     ("repeated uploads of a channel", &["a channel repeated an upload"]),
     ("changes of distribution", &["changed the distribution during the faults"]),
     ("returns of reads to a follower", &["reads use the nearby follower again"]),
@@ -34,6 +37,8 @@ const PATHS: [(&str, &[&str]); 36] = [
     ("majorities lost during a group split", &["a lost majority is recovered", "during_split=true"]),
     ("group splits that the cluster planned", &["placement step recorded", "SplitGroup"]),
     ("retirements that the cluster planned", &["placement step recorded", "RetireGroup"]),
+    ("discarded data groups", &["a new group was discarded", "is_coordination=false"]),
+    ("discarded coordination groups", &["a new group was discarded", "is_coordination=true"]),
     ("retirements on request", &["the client retired a group"]),
     ("reads of released records", &["a released page is read from the tier"]),
     ("repeated uploads to the tier", &["an upload to the tier was repeated"]),

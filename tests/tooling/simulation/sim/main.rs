@@ -11,6 +11,7 @@
 mod args;
 mod bandwidth;
 mod bucket;
+mod catalog_recovery;
 mod channel;
 mod client;
 mod client_port;
@@ -29,6 +30,7 @@ mod ledger;
 mod leftovers;
 mod load;
 mod network;
+mod new_group;
 mod node;
 mod observe;
 mod operator;

@@ -17,7 +17,7 @@ use anabranch_cluster::{
 use anabranch_consensus::{Group, GroupOptions, InFlight, SnapshotOptions, Snapshots};
 use anabranch_gateway::{AllowAll, AuthorizedGateway, Gateway, GatewayOptions};
 use anabranch_kms::KeyFile;
-use anabranch_metadata::{CatalogMachine, FirstNode, Joining, Metadata, announce, announce_limits};
+use anabranch_metadata::{CatalogMachine, CatalogStore, FirstNode, Joining, Metadata, announce, announce_limits};
 use anabranch_runtime::planted::{Bug, is_planted};
 use anabranch_runtime::{Env, OnFailure, SeededRandom, SimulatedClock, Timeline};
 use anabranch_shard::Policy;
@@ -97,6 +97,7 @@ pub struct Serving {
     /// A second gateway, since only an authorized one serves tables and consumer groups.
     pub coordination: AuthorizedGateway,
     pub metadata: Metadata,
+    pub catalog_store: CatalogStore,
     /// Routes to the catalog's leader.
     pub catalog: MetadataRouter,
     pub router: Router,
@@ -183,6 +184,7 @@ impl SimulatedNode {
         let (store, home) = self.directory.store(GroupId::METADATA);
         let machine = CatalogMachine::open(store, Some(home))?;
         let view = machine.view();
+        let catalog_store = machine.store();
         let (links, served) = self.start_peers(&identity, view.clone(), env).await?;
         let options = self.group_options(&links, &work);
 
@@ -234,6 +236,7 @@ impl SimulatedNode {
             gateway,
             coordination,
             metadata,
+            catalog_store,
             catalog: router_of_catalog,
             router,
             storage,
@@ -466,7 +469,8 @@ impl SimulatedNode {
         let addresses = self.addresses()?;
         let at_level = |feature_level| UpdateNode { node, incarnation, addresses: addresses.clone(), feature_level };
         let (update, first) = (at_level(FEATURE_LEVEL), at_level(self.plan.first_level));
-        let is_alone = metadata.group().is_alone().await;
+        // The survivor of a recovery is alone too, but is past the first level.
+        let is_alone = metadata.group().is_alone().await && metadata.view().load().map.catalog_recovery().is_none();
         if self.plan.reports_limits {
             let limits = SetNodeLimits { node, incarnation, limits: NodeLimits::Enforced };
             announce_limits(leader.clone(), limits, metadata.view(), is_alone, env).await;

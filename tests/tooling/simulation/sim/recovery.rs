@@ -30,7 +30,7 @@ use std::time::Duration;
 const LOST_PUTS: usize = 40;
 /// About as long as a freeze, so that some survivors have stored their seed and lack the verdict.
 const FROZEN_MS_MAX: u64 = 50;
-const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+pub const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Nodes are given by their numbers.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ pub fn recover_from_a_lost_majority(cluster: &mut Cluster, plan: &Plan) -> anyho
     let is_unaffected = |shard| stream.shard(shard).is_none_or(|shard| !is_recovered(shard.group));
     replicated.extend(acknowledged.clone().into_iter().filter(|(number, _)| is_unaffected(number.epoch.shard)));
     let later = caller.put_to_every_shard(cluster)?;
-    return_together(cluster, plan, &loss)?;
+    return_together(cluster, plan, &loss.lost, loss.shard)?;
     check(&replicated, &acknowledged, &later, &caller.read_every_shard(cluster)?)?;
     tracing::info!(
         during_split = child.is_some(),
@@ -105,8 +105,9 @@ fn choose(cluster: &Cluster, plan: &Plan, map: &ShardMap, rng: &mut StdRng) -> O
             losses.extend([pair, members.clone()].map(|lost| Loss { shard, lost, third }));
         }
     }
-    losses
-        .retain(|Loss { lost, .. }| active >= lost.len() + 3 && lost.iter().filter(|n| voters.contains(n)).count() < 2);
+    losses.retain(|Loss { lost, .. }| {
+        active >= lost.len() + 3 && lost.iter().filter(|n| voters.contains(n)).count() * 2 < voters.len()
+    });
     losses.shuffle(rng);
     if plan.splits != Splits::Never {
         losses.sort_by_key(|loss| stream.shards().iter().filter(|shard| shard.group == loss.shard.group).count() > 1);
@@ -167,7 +168,7 @@ async fn begin(serving: Arc<Serving>, lost: BTreeSet<NodeId>) -> anyhow::Result<
     Ok(())
 }
 
-fn crash_survivors(cluster: &mut Cluster, rng: &mut StdRng) -> anyhow::Result<()> {
+pub fn crash_survivors(cluster: &mut Cluster, rng: &mut StdRng) -> anyhow::Result<()> {
     let survivors: Vec<usize> = cluster.staying().map(|node| node.number).collect();
     for _ in 0..rng.random_range(0..4) {
         let node = survivors[rng.random_range(0..survivors.len())];
@@ -180,16 +181,16 @@ fn crash_survivors(cluster: &mut Cluster, rng: &mut StdRng) -> anyhow::Result<()
 }
 
 /// A simulated node keeps serving clients after its removal, so only the silence of its replicas stops this put.
-fn return_together(cluster: &mut Cluster, plan: &Plan, loss: &Loss) -> anyhow::Result<()> {
-    loss.lost.iter().for_each(|number| cluster.bring_back(*number));
-    let caller = Caller { plan, port: cluster.nodes[loss.lost[0] - 1].port.clone() };
+pub fn return_together(cluster: &mut Cluster, plan: &Plan, lost: &[usize], shard: Shard) -> anyhow::Result<()> {
+    lost.iter().for_each(|number| cluster.bring_back(*number));
+    let caller = Caller { plan, port: cluster.nodes[lost[0] - 1].port.clone() };
     let attempt = |serving, shard| async move { Ok(put(serving, shard).await.is_ok()) };
-    let is_stored = caller.call_each(cluster, "a lost node responds", vec![loss.shard], attempt)?;
+    let is_stored = caller.call_each(cluster, "a lost node responds", vec![shard], attempt)?;
     ensure!(is_stored == [false], "the lost nodes acknowledged a record after their return");
     Ok(())
 }
 
-fn check(replicated: &Ledger, acknowledged: &Ledger, later: &Ledger, found: &Ledger) -> anyhow::Result<()> {
+pub fn check(replicated: &Ledger, acknowledged: &Ledger, later: &Ledger, found: &Ledger) -> anyhow::Result<()> {
     let missing = first_missing(replicated, found).or(first_missing(later, found));
     ensure!(missing.is_none(), "a recovery has lost the record {missing:?}, which a survivor had");
     for old in acknowledged.keys() {

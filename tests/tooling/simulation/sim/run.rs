@@ -1,10 +1,12 @@
 //! The phases of a run. The cluster grows, serves clients under faults, and is healed. It must then serve within a time
 //! limit, first without one node and then with all.
 
+use crate::catalog_recovery::recover_the_catalog;
 use crate::cluster::Cluster;
 use crate::crashes::{check_nothing_is_left, crash_at_each_step};
 use crate::full_links::fill_links;
 use crate::leftovers::check_each_shard_has_one_group;
+use crate::new_group::lose_a_new_group;
 use crate::node::KEY_FILE;
 use crate::outage::serve_without_one_node;
 use crate::phases::Phase;
@@ -28,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a cluster may take to grow to its size.
-const GROWTH_MAX: Duration = Duration::from_secs(120);
+pub const GROWTH_MAX: Duration = Duration::from_secs(120);
 /// Several times as long as a new leader of the catalog needs to start a round of balancing.
 const REST: Duration = Duration::from_secs(30);
 /// How often [`until`] evaluates its condition.
@@ -83,6 +85,7 @@ pub fn run(plan: Plan, trace: &Trace, history: Option<Box<dyn Write + Send>>) ->
 }
 
 fn live(cluster: &mut Cluster, plan: &Arc<Plan>) -> anyhow::Result<()> {
+    lose_a_new_group(cluster, plan)?;
     until(cluster, "the cluster has grown", GROWTH_MAX, Cluster::is_healthy)?;
     cluster.enter(Phase::Safety);
     until(cluster, "the stream is created", GROWTH_MAX, |cluster| cluster.progress().serves)?;
@@ -160,6 +163,9 @@ fn meet_disasters(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
     }
     if plan.splits != Splits::Never {
         check_each_shard_has_one_group(cluster, plan)?;
+    }
+    if plan.loses_majority && plan.replace_down_after.is_none() {
+        recover_the_catalog(cluster, plan)?;
     }
     let findings = differences(cluster.staying().map(|node| (node.number, &node.directory)));
     ensure!(findings.is_empty(), "{}", findings.join("\n"));

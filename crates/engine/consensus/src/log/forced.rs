@@ -12,6 +12,16 @@ use std::collections::BTreeMap;
 use std::io;
 use tokio::sync::oneshot;
 
+/// The lost replicas' terms are unknown, but two elections a second would take 15 years to reach the next generation's.
+pub fn first_term_of(generation: u8) -> u64 {
+    u64::from(generation) * 1_000_000_000
+}
+
+pub(crate) fn sole_member(replica: ReplicaId, node: NodeId) -> io::Result<RaftMembership> {
+    let members = BTreeMap::from([(replica.0, Member { node })]);
+    RaftMembership::new(vec![[replica.0].into()], members).map_err(io::Error::other)
+}
+
 /// Appends an entry that makes `replica` the group's only member. When it starts, it commits every entry in the log.
 ///
 /// `term` must exceed every term of the old group. A log that has reached it is left unchanged, so the call can be
@@ -38,8 +48,7 @@ pub async fn force_membership(
     }
     let vote = encode_vote(&RaftVote::new(term, replica.0));
     durable(log, |log, done| log.save_vote(vote, done)).await?;
-    let members = BTreeMap::from([(replica.0, Member { node })]);
-    let membership = RaftMembership::new(vec![[replica.0].into()], members).map_err(io::Error::other)?;
+    let membership = sole_member(replica, node)?;
     let id = LogId { term, index: last.map_or(0, |last| last.index + 1) };
     let entry = encode_entry(RaftEntry::new(to_raft_log_id(id), EntryPayload::Membership(membership)));
     durable(log, |log, done| log.append_reserved(vec![entry], done)).await

@@ -6,6 +6,7 @@ use crate::wire::network::{PeerNetwork, TcpNetwork};
 use crate::wire::rejection::Rejection;
 use crate::wire::secret::SharedSecret;
 use crate::wire::sources::SourceAddresses;
+use crate::writable::Hold;
 use anabranch_kms::Kms;
 use anabranch_runtime::{BackoffLimits, MemoryBudget};
 use std::sync::{Arc, OnceLock};
@@ -28,6 +29,8 @@ pub struct PeerOptions {
     pub removed: Arc<SetOnce<Rejection>>,
     /// The epochs of this node's data directory. `None` while it has no identity.
     pub epochs: Option<Arc<Epochs>>,
+    /// While it is held, the node sends no Raft message.
+    pub hold: Hold,
     /// How often the epochs are raised, synced and announced.
     pub epoch_every: Duration,
     /// How long a start waits for a member that may object to its epoch.
@@ -99,6 +102,7 @@ impl Default for PeerOptions {
             listens_at: String::new(),
             removed: Arc::default(),
             epochs: None,
+            hold: Hold::default(),
             epoch_every: Duration::from_secs(2),
             epoch_check_max: Duration::from_secs(1),
             sources: Arc::default(),

@@ -24,6 +24,7 @@ pub use role::Role;
 use crate::node_identity::NodeIdentity;
 use crate::roles::joining::JoinNode;
 use crate::roles::metadata::MetadataNode;
+use crate::roles::recovery::RecoveryNode;
 use crate::roles::storage::StorageNode;
 use crate::roles::upgrade::UpgradeNode;
 use crate::wire::codec::CodecError;
@@ -73,6 +74,7 @@ pub struct PeerServices {
     /// The handler of join requests.
     pub joining: Role<dyn JoinNode>,
     pub upgrade: Role<dyn UpgradeNode>,
+    pub recovery: Role<dyn RecoveryNode>,
 }
 
 impl PeerServer {

@@ -7,10 +7,11 @@ use super::lookup::Lookup;
 use super::objects::{Fault, READ_BACK_BYTES};
 use super::repair::repair;
 use super::verify::{Check, check};
+use crate::recovery::facts::data_key_of;
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::ShardKey;
 use anabranch_shard::{Extension, ObjectHeader, ObjectName, ObjectSearch, Target, TierRow, counter_after};
-use anabranch_types::{Counter, DataKeyId, RecordMark, Timestamp};
+use anabranch_types::{Counter, RecordMark, Timestamp};
 use futures::future::try_join_all;
 
 /// A row names at most so many lost objects before its oldest intact one, because a search asks for each.
@@ -24,20 +25,20 @@ pub(super) struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    /// A recovery has kept its catalog. A restored directory can lack data keys, and reuses the ids of shards.
+    /// A restored or recovered catalog can lack data keys, and reuses the ids of shards.
     pub async fn choose(
         &self,
         row: &TierRow,
         listed: &[Listed],
-        is_recovery: bool,
+        has_whole_catalog: bool,
     ) -> Result<Option<Extension>, String> {
         let tier = self.leader.tier;
-        let opened = self.stream.shard(self.key.shard).filter(|_| !is_recovery).map(|shard| shard.opened);
+        let opened = self.stream.shard(self.key.shard).filter(|_| !has_whole_catalog).map(|shard| shard.opened);
         let own = ((tier.objects.cluster, self.key.stream), opened.unwrap_or(self.stream.stream.created));
         let slot = tier.checks.acquire_many(READ_BACK_BYTES as u32).await.expect("the semaphore is never closed");
-        let listed = if is_recovery { listed.to_vec() } else { tier.objects.without_copies(listed).await? };
+        let listed = if has_whole_catalog { listed.to_vec() } else { tier.objects.without_copies(listed).await? };
         let mut found = tier.objects.chain(own, row, &listed, u64::MAX).await?;
-        if let Some((lookup, _)) = found.as_ref().filter(|_| !is_recovery).and_then(|found| self.extended(found))
+        if let Some((lookup, _)) = found.as_ref().filter(|_| !has_whole_catalog).and_then(|found| self.extended(found))
             && let Some(end) = self.first_without_key(&lookup, row.next).await?
         {
             found = tier.objects.chain(own, row, &listed, end).await?;
@@ -186,10 +187,10 @@ impl Candidate<'_> {
             Err(Fault::Unreadable { .. }) => return Ok(false),
             Err(Fault::Unreachable(cause)) => return Err(cause),
         };
-        let records = chunks.iter().filter_map(|chunk| chunk.records().ok()?.next()?.ok());
-        let encrypted = records.filter(|record| record.partition_key.is_none());
-        // An encrypted record starts with its version and its key (docs/internals/formats/shard.md).
-        let mut keys = encrypted.filter_map(|record| record.data.get(1..5)?.try_into().ok().map(u32::from_be_bytes));
-        Ok(keys.any(|id| self.stream.data_key(DataKeyId(id)).is_none()))
+        // A recovered catalog gives the ids of lost keys to new ones.
+        let recovered = self.leader.view.load().map.catalog_recovery().map(|recovery| recovery.began);
+        let is_reused = |created| recovered.is_some_and(|began| page.last().arrival < began && began <= created);
+        let mut keys = chunks.iter().filter_map(data_key_of);
+        Ok(keys.any(|id| self.stream.data_key(id).is_none_or(|key| is_reused(key.created))))
     }
 }

@@ -252,7 +252,8 @@ async fn extend_row(leader: Leader<'_>, key: ShardKey) -> Result<(), String> {
     }
     listed.sort_by_key(|folder| folder.first.generation);
     let is_recovery = map.recovery(replica.id()).is_some_and(|recovery| recovery.generation == generation);
-    let found = Candidate { leader, key, stream }.choose(&row, &listed, is_recovery).await?;
+    let has_whole_catalog = is_recovery && map.catalog_recovery().is_none();
+    let found = Candidate { leader, key, stream }.choose(&row, &listed, has_whole_catalog).await?;
 
     // An emptied or wrong store lists nothing.
     confirmed_tier(replica).await.map_err(text)?;

@@ -6,7 +6,7 @@ use super::status::Activity;
 use super::{RETRY_AFTER, Tier};
 use crate::hosting::Hosting;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, NoteTierFolders, TierFolder, Tiering};
-use anabranch_cluster::propose;
+use anabranch_cluster::{ViewWatch, propose};
 use anabranch_shard::tier_folder;
 use anabranch_types::StreamUid;
 use std::collections::BTreeSet;
@@ -35,34 +35,44 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
 }
 
 async fn survey(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
-    let cluster = tier.objects.cluster;
-    let names = tier.objects.folders(&cluster.to_string()).await?;
-    let map = hosting.view.load().map.clone();
-    let mut streams = BTreeSet::new();
-    for stream in names.iter().filter_map(|name| name.parse::<u32>().ok()).map(|uid| StreamUid(uid.into())) {
-        let own = TierFolder { cluster: None, stream, shard: None };
-        let known = map.stream(stream).or(map.hidden_stream(stream));
-        let is_expected = known.is_some_and(|known| known.stream.tiering != Tiering::Never)
-            || map.tier_garbage().contains_key(&own)
-            || map.borrowed_folders().any(|folder| *folder == own);
-        let folder = tier_folder(cluster, stream, None);
-        // Some stores keep empty folders.
-        if is_expected || tier.objects.list(&folder).await?.is_empty() {
-            continue;
-        }
-        if known.is_none() {
-            tracing::warn!(
-                folder,
-                "the tier has a stream that the disks lack; restore it from a backup, or delete the folder"
-            );
-        }
-        streams.insert(stream);
-    }
-
+    let streams = tier.unexpected_folders(&hosting.view).await?;
     if !streams.is_empty() {
         let proposed = propose(&*hosting.metadata, &NoteTierFolders { streams }).await;
         let recorded = proposed.map_err(|error| error.to_string())?.map_err(|rejection| rejection.to_string())?;
         hosting.view.wait(|view| view.map.version() >= recorded.version).await;
     }
     Ok(())
+}
+
+impl Tier {
+    /// The streams that have objects, although the catalog expects none.
+    ///
+    /// # Errors
+    /// The store's failure.
+    pub async fn unexpected_folders(&self, view: &ViewWatch) -> Result<BTreeSet<StreamUid>, String> {
+        let cluster = self.objects.cluster;
+        let names = self.objects.folders(&cluster.to_string()).await?;
+        let map = view.load().map.clone();
+        let mut streams = BTreeSet::new();
+        for stream in names.iter().filter_map(|name| name.parse::<u32>().ok()).map(|uid| StreamUid(uid.into())) {
+            let own = TierFolder { cluster: None, stream, shard: None };
+            let known = map.stream(stream).or(map.hidden_stream(stream));
+            let is_expected = known.is_some_and(|known| known.stream.tiering != Tiering::Never)
+                || map.tier_garbage().contains_key(&own)
+                || map.borrowed_folders().any(|folder| *folder == own);
+            let folder = tier_folder(cluster, stream, None);
+            // Some stores keep empty folders.
+            if is_expected || self.objects.list(&folder).await?.is_empty() {
+                continue;
+            }
+            if known.is_none() {
+                tracing::warn!(
+                    folder,
+                    "the tier has a stream that the disks lack; restore it from a backup, or delete the folder"
+                );
+            }
+            streams.insert(stream);
+        }
+        Ok(streams)
+    }
 }

@@ -1,41 +1,113 @@
 //! Serves `anabranch group recover`.
 
 use super::NodeOperations;
+use crate::node::monitor::Survey;
 use crate::operations::OperationError;
-use anabranch_admin_api::{AffectedStream, DeadGroup, RecoverGroups, RecoveredGroup, RecoveryPlan, RecoveryStatus};
-use anabranch_catalog::{
-    BeginRecovery, CHECKED_TIER_LEVEL, CommandKind, Group, LogEnd, NodeRole, ReplicaState, ShardMap, Tiering,
+use anabranch_admin_api::{
+    AffectedStream, DeadGroup, LastRecord, PlannedCatalog, RecoverGroups, RecoveredGroup, RecoveryPlan, RecoveryStatus,
 };
-use anabranch_metadata::{RecoveryPlanner, RecoveryRejected};
+use anabranch_catalog::{
+    BeginRecovery, CATALOG_RECOVERY_LEVEL, CHECKED_TIER_LEVEL, CommandKind, Group, LogEnd, NodeRole, ReplicaState,
+    ShardMap, Tiering,
+};
+use anabranch_cluster::Survivor;
+use anabranch_metadata::{CatalogPlan, CatalogRequest, RecoveryPlanner, RecoveryRejected, latest_catalog};
 use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
-impl NodeOperations {
-    pub(super) async fn recover(&self, request: RecoverGroups) -> Result<RecoveryStatus, OperationError> {
-        let survey = self.survey().await;
-        let map = &*survey.map;
-        if survey.catalog_version.is_none_or(|version| version > map.version()) {
-            let reason = "the catalog does not respond: see `anabranch health`. If it has lost its majority for ever, \
-                          use `anabranch backup salvage`";
-            return Err(OperationError::Unavailable(reason.to_owned()));
+/// The first attempt deposes a leader that still appends entries.
+const TAKEOVER_ATTEMPTS: u32 = 3;
+
+impl From<RecoveryRejected> for OperationError {
+    fn from(rejection: RecoveryRejected) -> Self {
+        match rejection {
+            RecoveryRejected::CatalogMayReturn | RecoveryRejected::Interrupted(_) => {
+                OperationError::Unavailable(rejection.to_string())
+            }
+            _ => OperationError::Rejected(rejection.to_string()),
         }
-        let rejected = |rejection: RecoveryRejected| OperationError::Rejected(rejection.to_string());
+    }
+}
+
+impl NodeOperations {
+    pub(super) async fn recover(
+        &self,
+        request: RecoverGroups,
+        may_forward: bool,
+    ) -> Result<RecoveryStatus, OperationError> {
+        let is_held = self.awaited_mark().is_some();
+        let survey = self.survey().await;
+        if !is_held && survey.catalog_version.is_some_and(|version| version <= survey.map.version()) {
+            return self.recover_with_catalog(request, &survey).await;
+        }
+
+        let (survivors, inspected) = self.inspect(survey.reports.keys().copied().collect(), true).await;
+        inspected?;
+        match latest_catalog(&survivors).filter(|latest| may_forward && *latest != self.this) {
+            Some(latest) => self.forward(latest, request).await,
+            None => self.recover_catalog(request, survey, survivors).await,
+        }
+    }
+
+    async fn recover_catalog(
+        &self,
+        request: RecoverGroups,
+        survey: Survey,
+        mut survivors: BTreeMap<NodeId, Survivor>,
+    ) -> Result<RecoveryStatus, OperationError> {
+        let _turn = self.recovery.turn.lock().await;
+        let map = self.view.load().map.clone();
+        // A node learns of its recovery later than this one.
+        survivors.values_mut().for_each(|own| _ = own.mark.take_if(|mark| map.has_recovered(*mark)));
+        // Nodes that joined after this catalog can call it, but it cannot call them.
+        let lost_nodes: BTreeSet<NodeId> = request.lost_nodes.iter().copied().map(NodeId).collect();
+        if let Some(node) = self.recovery.peers.callers().range(map.next_node()..).find(|id| !lost_nodes.contains(id)) {
+            return Err(RecoveryRejected::LaterCatalog(*node).into());
+        }
+        let asked = CatalogRequest {
+            lost_nodes,
+            discards_corrupt: request.discard_corrupt,
+            generation: request.generation,
+            reports: survey.reports,
+            survivors,
+        };
+
+        for _ in 0..TAKEOVER_ATTEMPTS {
+            let plan = self.recovery.catalog.plan(asked.clone()).await?;
+            self.check_lost(&plan.map, &plan.command.others)?;
+            let status = describe_with_catalog(&plan, &asked.survivors);
+            let Some(confirmed) = &request.confirmed else { return Ok(status) };
+            check_unchanged(&status.plan, confirmed)?;
+            if self.recovery.catalog.begin(&plan).await? {
+                return Ok(status);
+            }
+        }
+        Err(RecoveryRejected::Interrupted("the catalog keeps changing".to_owned()).into())
+    }
+
+    async fn recover_with_catalog(
+        &self,
+        request: RecoverGroups,
+        survey: &Survey,
+    ) -> Result<RecoveryStatus, OperationError> {
+        let map = &*survey.map;
         let lost_nodes = &request.lost_nodes.iter().copied().map(NodeId).collect();
         let discards_corrupt = request.discard_corrupt;
-        let planner = RecoveryPlanner { map, reports: &survey.reports, lost_nodes, discards_corrupt };
-        let command = planner.plan().map_err(rejected)?;
-        if let Some(node) = command.lost_nodes.iter().find(|node| !map.is_fenced(**node) && self.is_probed(**node)) {
-            return Err(rejected(RecoveryRejected::Responds(*node)));
+        let command = RecoveryPlanner { map, reports: &survey.reports, lost_nodes, discards_corrupt }.plan()?;
+        self.check_lost(map, &command)?;
+        if request.generation.is_some() && !command.groups.is_empty() {
+            let reason = "the catalog is intact and knows every generation: leave out --generation";
+            return Err(OperationError::Rejected(reason.to_owned()));
         }
-        let plan = RecoveryPlan {
-            lost_nodes: command.lost_nodes.iter().filter(|node| !map.is_fenced(**node)).map(|node| node.0).collect(),
-            groups: map.groups().filter_map(|group| dead_group(map, group, &command)).collect(),
-            finishes_upgrade: self.view.load().feature_level < CommandKind::BeginRecovery.level(),
-            storage_nodes: map.active_nodes(NodeRole::Storage).filter(|node| !lost_nodes.contains(&node.id)).count(),
-        };
-        if let Some(confirmed) = request.confirmed.filter(|_| !plan.groups.is_empty()) {
-            self.begin_recovery(&command, &plan, &confirmed).await?;
+
+        let sources: BTreeSet<NodeId> = command.groups.values().flatten().copied().collect();
+        // The times are only advice, and an older build reports none.
+        let (survivors, _) = self.inspect(sources.into_iter().collect(), false).await;
+        let status = describe(map, &command, self.view.load().feature_level, &survivors);
+        if let Some(confirmed) = request.confirmed.filter(|_| !command.groups.is_empty()) {
+            self.begin_recovery(&command, &status.plan, &confirmed).await?;
         }
+
         let leaving = map.nodes().filter(|node| map.is_fenced(node.id));
         let leaving =
             leaving.map(|node| format!("node {} leaves the cluster once its other replicas are replaced", node.id));
@@ -46,13 +118,12 @@ impl NodeOperations {
         let splits = splits.map(|split| format!("the split of group {} has not ended", split.parent));
         let waiting = survey.recoveries().chain(splits).chain(avoided).chain(leaving).collect();
         let silent_nodes = survey.down.difference(lost_nodes).map(|node| node.0).collect();
-        Ok(RecoveryStatus {
-            plan,
-            silent_nodes,
-            streams: affected_streams(map, &command, self.view.load().feature_level),
-            waiting,
-            recovered: recovered(map),
-        })
+        Ok(RecoveryStatus { silent_nodes, waiting, recovered: recovered(map), ..status })
+    }
+
+    fn check_lost(&self, map: &ShardMap, command: &BeginRecovery) -> Result<(), RecoveryRejected> {
+        let running = command.lost_nodes.iter().find(|node| !map.is_fenced(**node) && self.is_probed(**node));
+        running.map_or(Ok(()), |node| Err(RecoveryRejected::Responds(*node)))
     }
 
     /// Whether any node's probes reach `node`. One that is starting or stopping responds to those, but reports nothing.
@@ -67,12 +138,8 @@ impl NodeOperations {
         plan: &RecoveryPlan,
         confirmed: &RecoveryPlan,
     ) -> Result<(), OperationError> {
-        // An earlier attempt of this request may have finished the upgrade.
-        let finishes_upgrade = plan.finishes_upgrade && confirmed.finishes_upgrade;
-        if *plan != (RecoveryPlan { finishes_upgrade, ..confirmed.clone() }) {
-            return Err(OperationError::Rejected("the plan has changed meanwhile: run the command again".to_owned()));
-        }
-        if finishes_upgrade {
+        check_unchanged(plan, confirmed)?;
+        if plan.finishes_upgrade {
             self.upgrade.finish_without(&command.lost_nodes).await?;
         }
         self.change(command).await?;
@@ -82,14 +149,62 @@ impl NodeOperations {
     }
 }
 
+fn check_unchanged(plan: &RecoveryPlan, confirmed: &RecoveryPlan) -> Result<(), OperationError> {
+    // An earlier attempt of this request may have finished the upgrade.
+    let finishes_upgrade = plan.finishes_upgrade && confirmed.finishes_upgrade;
+    if *plan != (RecoveryPlan { finishes_upgrade, ..confirmed.clone() }) {
+        return Err(OperationError::Rejected("the plan has changed meanwhile: run the command again".to_owned()));
+    }
+    Ok(())
+}
+
+fn describe(
+    map: &ShardMap,
+    command: &BeginRecovery,
+    level: u16,
+    survivors: &BTreeMap<NodeId, Survivor>,
+) -> RecoveryStatus {
+    let lost_nodes = &command.lost_nodes;
+    let plan = RecoveryPlan {
+        lost_nodes: lost_nodes.iter().filter(|node| !map.is_fenced(**node)).map(|node| node.0).collect(),
+        groups: map.groups().filter_map(|group| dead_group(map, group, command)).collect(),
+        finishes_upgrade: level < CommandKind::BeginRecovery.level(),
+        storage_nodes: map.active_nodes(NodeRole::Storage).filter(|node| !lost_nodes.contains(&node.id)).count(),
+    };
+    let streams = affected_streams(map, command, level);
+    let last_backup = map.last_backup().map(|time| time.to_rfc3339());
+    let mut status = RecoveryStatus { plan, streams, last_backup, ..RecoveryStatus::default() };
+
+    for (group, nodes) in command.groups.iter().filter(|(group, _)| map.holds_shards(**group)) {
+        let mut newest = None;
+        for node in nodes {
+            let Some(replica) = survivors.get(node).and_then(|own| own.replicas.get(group)) else { continue };
+            newest = newest.max(replica.newest_arrival);
+            let arrival = replica.newest_arrival.map(|time| time.to_rfc3339());
+            status.last_records.push(LastRecord { group: group.0, node: node.0, arrival });
+        }
+        status.behind_backup.extend((newest < map.last_backup()).then_some(group.0));
+    }
+    status
+}
+
+fn describe_with_catalog(plan: &CatalogPlan, survivors: &BTreeMap<NodeId, Survivor>) -> RecoveryStatus {
+    let mut status = describe(&plan.map, &plan.command.others, CATALOG_RECOVERY_LEVEL, survivors);
+    let catalog = DeadGroup { survivors: vec![plan.command.survivor.0], ..DeadGroup::default() };
+    status.plan.groups.insert(0, catalog);
+    status.plan.finishes_upgrade = plan.feature_level < CATALOG_RECOVERY_LEVEL;
+
+    let recovery = &plan.command.recovery;
+    status.catalog = Some(PlannedCatalog { generation: recovery.generation, is_restored: !recovery.marks.is_empty() });
+    status
+}
+
 fn dead_group(map: &ShardMap, group: &Group, command: &BeginRecovery) -> Option<DeadGroup> {
     let sources: &BTreeSet<NodeId> = command.groups.get(&group.id)?;
     let mut dead = DeadGroup {
         group: group.id.0,
         is_coordination: map.coordination_group() == Some(group.id),
-        survivors: Vec::new(),
-        learners: Vec::new(),
-        discarded: Vec::new(),
+        ..DeadGroup::default()
     };
     for replica in group.voters().filter(|replica| !command.lost_nodes.contains(&replica.node)) {
         let list = match replica.state {

@@ -31,7 +31,8 @@ impl Survey {
     }
 
     pub(super) fn outage(&self) -> Outage {
-        let groups: Vec<&Group> = self.map.groups().filter(|group| self.lacks_majority(group)).collect();
+        let needs_operator = |group: &&Group| self.lacks_majority(group) && !self.map.is_expendable(group);
+        let groups: Vec<&Group> = self.map.groups().filter(needs_operator).collect();
         if groups.is_empty() {
             return Outage::default();
         }
@@ -59,17 +60,16 @@ impl Survey {
             problems.push("streams and nodes cannot be changed: the catalog has no majority".to_owned());
         }
         let absent = groups.iter().flat_map(|group| group.members().filter(|member| self.is_absent(group, member)));
-        problems.push(self.remedy(&absent.map(|member| member.node).collect(), ids.contains(&GroupId::METADATA)));
+        problems.push(self.remedy(&absent.map(|member| member.node).collect()));
         Outage { streams: streams.into_iter().map(|(name, ..)| name).collect(), problems }
     }
 
-    fn remedy(&self, absent: &BTreeSet<NodeId>, is_catalog_lost: bool) -> String {
+    fn remedy(&self, absent: &BTreeSet<NodeId>) -> String {
         let cause = |node| if self.reports.contains_key(node) { " (it runs, but a replica is corrupt)" } else { "" };
         let nodes = absent.iter().map(|node| format!("node {node}{}", cause(node))).collect::<Vec<_>>().join(", ");
         let silent: Vec<_> =
             absent.iter().filter(|node| !self.reports.contains_key(node)).map(NodeId::to_string).collect();
         let command = match silent.join(",") {
-            _ if is_catalog_lost => "anabranch backup salvage".to_owned(),
             none if none.is_empty() => "anabranch group recover".to_owned(),
             lost => format!("anabranch group recover --lost-nodes {lost}"),
         };

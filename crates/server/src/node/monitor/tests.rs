@@ -1,4 +1,5 @@
 mod diagnosis;
+mod redundancy;
 
 use super::*;
 use anabranch_catalog::{
@@ -97,7 +98,7 @@ fn health_names_down_nodes_lagging_replicas_and_lost_quorums() {
         "stream orders has 1 of 1 shards without a majority",
         "streams and nodes cannot be changed: the catalog has no majority",
         "to regain the majority, bring back with their data: node 2, node 3. If that data is lost, keep every other \
-         data directory and use `anabranch backup salvage`: see docs/operations/disaster-recovery.md",
+         data directory and use `anabranch group recover --lost-nodes 2,3`: see docs/operations/disaster-recovery.md",
     ];
     assert_eq!(problems([Some(9), None, None]), alone);
 }
@@ -116,7 +117,7 @@ fn a_replica_that_lacks_few_entries_is_unhealthy_if_they_are_purged_or_large() {
 
 #[test]
 fn health_names_the_tables_and_no_stream_when_only_the_coordination_group_has_lost_its_majority() {
-    let mut catalog = catalog(3);
+    let mut catalog = catalog(1);
     let create = CreateCoordinationGroup { node: NodeId(3) };
     catalog.apply(100, &create.encode(), &mut Vec::new()).expect("a command of this build");
     let health = survey(&catalog, [Some(9), Some(9), None]).health();

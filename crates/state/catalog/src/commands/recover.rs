@@ -59,7 +59,7 @@ command_errors! {
     RecoveryError {
         1 => NotBootstrapped,
         2 => FeatureLevel,
-        /// The metadata group cannot be recovered.
+        /// Only [`RecoverCatalog`](crate::RecoverCatalog) recovers the metadata group.
         3 => NoGroup,
         4 => NoNode,
         /// The catalog's state forbids the step.
@@ -70,9 +70,9 @@ command_errors! {
     }
 }
 
-const OUTDATED: &str = "the cluster has changed meanwhile: run the command again";
+pub(super) const OUTDATED: &str = "the cluster has changed meanwhile: run the command again";
 
-fn require(holds: bool, reason: &str) -> Result<(), RecoveryError> {
+pub(super) fn require(holds: bool, reason: &str) -> Result<(), RecoveryError> {
     if holds { Ok(()) } else { Err(RecoveryError::Invalid { reason: reason.to_owned() }) }
 }
 
@@ -106,8 +106,12 @@ impl BeginRecovery {
         let catalog = find_group(map, GroupId::METADATA)?;
         require(
             is_majority(catalog.members(), |member| !self.lost_nodes.contains(&member.node)),
-            "the catalog has no majority without these nodes: use `anabranch backup salvage`",
+            "the catalog has no majority without these nodes: stop them, and run the command again",
         )?;
+        self.check_groups(map)
+    }
+
+    pub(super) fn check_groups(&self, map: &ShardMap) -> Result<(), RecoveryError> {
         for (&group, nodes) in &self.groups {
             let row = map.group(group).filter(|_| group != GroupId::METADATA).ok_or(NoGroup { group })?;
             require(!nodes.is_empty() && nodes.is_disjoint(&self.lost_nodes), OUTDATED)?;
@@ -117,6 +121,21 @@ impl BeginRecovery {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn begin(self, edit: &mut Edit<'_>, map: &ShardMap) {
+        for node in map.nodes().filter(|node| self.lost_nodes.contains(&node.id)) {
+            edit.put_node(Node { state: NodeState::Lost, ..node.clone() });
+        }
+        let rows = map.groups().filter_map(|group| Some((group, self.groups.get(&group.id)?)));
+        let halted: Vec<_> = rows.map(|(group, nodes)| (group.id, self.halt(edit, group, nodes))).collect();
+        edit.change_recovery(|recovery| {
+            recovery.generation = self.generation;
+            recovery.fenced_nodes.retain(|node| map.node(*node).is_some());
+            recovery.fenced_nodes.extend(self.lost_nodes);
+            recovery.groups.retain(|_, own| own.stage != RecoveryStage::Finished);
+            recovery.groups.extend(halted);
+        });
     }
 
     /// The replicas of lost nodes are forgotten and not retired, so that no node that returns deletes their records.
@@ -162,18 +181,7 @@ impl Gated for BeginRecovery {
             return Ok(edit.recorded());
         }
         self.check(&map)?;
-        for node in map.nodes().filter(|node| self.lost_nodes.contains(&node.id)) {
-            edit.put_node(Node { state: NodeState::Lost, ..node.clone() });
-        }
-        let rows = map.groups().filter_map(|group| Some((group, self.groups.get(&group.id)?)));
-        let halted: Vec<_> = rows.map(|(group, nodes)| (group.id, self.halt(edit, group, nodes))).collect();
-        edit.change_recovery(|recovery| {
-            recovery.generation = self.generation;
-            recovery.fenced_nodes.retain(|node| map.node(*node).is_some());
-            recovery.fenced_nodes.extend(self.lost_nodes);
-            recovery.groups.retain(|_, own| own.stage != RecoveryStage::Finished);
-            recovery.groups.extend(halted);
-        });
+        self.begin(edit, &map);
         Ok(edit.recorded())
     }
 }

@@ -2,20 +2,22 @@
 
 use super::{PlacementOptions, group_size, has_splits};
 use crate::cluster::roles::NodeRole;
+use crate::feature_level::CATALOG_RECOVERY_LEVEL;
 use crate::shard_map::ShardMap;
 use anabranch_types::majority;
 use std::collections::BTreeMap;
 
-/// From this many nodes on, two failures at once are likely enough to plan for. Gateways do not count.
-const LARGE_NODES_MIN: usize = 7;
+/// The nodes that five voters need below [`CATALOG_RECOVERY_LEVEL`]. Gateways do not count.
+const OLDER_NODES_MIN: usize = 7;
 const LARGE_VOTERS: usize = 5;
 
-/// Five in a large cluster, unless that would give one zone a majority that three voters avoid.
+/// Five from five nodes on, unless that would give one zone a majority that three voters avoid.
 pub(super) fn voters_wanted(map: &ShardMap, options: &PlacementOptions) -> usize {
     let least = group_size(options.metadata_voters);
     let staying = || map.nodes().filter(|node| node.state.keeps_replicas() && !node.roles.is_gateway_only());
     // An older leader would demote the added voters again.
-    if staying().count() < LARGE_NODES_MIN || !has_splits(map) {
+    let has_older = map.nodes().any(|node| node.feature_level < CATALOG_RECOVERY_LEVEL);
+    if (has_older && staying().count() < OLDER_NODES_MIN) || !has_splits(map) {
         return least;
     }
     let mut domains: BTreeMap<_, usize> = BTreeMap::new();

@@ -117,6 +117,7 @@ impl Cluster {
                 self.world.apply(CreateGroup { node, known }).expect("planned from this map");
                 self.created += 1;
             }
+            Step::CreateCoordinationGroup { .. } => panic!("{step:?} is not part of a plan"),
             Step::VerifyReplicas { .. } => panic!("{step:?} without corruption"),
             Step::SplitGroup { .. } | Step::RetireGroup { .. } => panic!("{step:?} without measured shards or a wait"),
         }
@@ -174,7 +175,7 @@ impl Cluster {
                 | Step::RemoveReplica { group, .. } => assert!(groups.insert(*group), "one step for each: {steps:?}"),
                 Step::DemoteReplica { .. } => assert!(groups.insert(GroupId::METADATA), "{steps:?}"),
                 Step::RemoveNode { .. } | Step::SetNodeState { .. } | Step::VerifyReplicas { .. } => {}
-                Step::CreateGroup { .. } => {
+                Step::CreateGroup { .. } | Step::CreateCoordinationGroup { .. } => {
                     assert!(matches!(steps[0], Step::CreateGroup { .. }), "all else comes first: {steps:?}")
                 }
             }
@@ -591,8 +592,9 @@ fn replicas_and_votes_are_spread_over_zones() {
     cluster.assert_settled();
     cluster.assert_balanced();
     for group in cluster.map().groups() {
-        let zones: Vec<usize> = cluster.zones_of(group).into_values().collect();
-        assert_eq!(zones, [1, 1, 1], "{group:?}");
+        let mut zones: Vec<usize> = cluster.zones_of(group).into_values().collect();
+        zones.sort_unstable();
+        assert_eq!(zones, if group.id == GroupId::METADATA { [1, 2, 2] } else { [1, 1, 1] }, "{group:?}");
     }
 }
 

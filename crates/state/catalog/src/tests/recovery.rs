@@ -1,8 +1,9 @@
-use super::world::{START, World};
+use super::world::{START, World, register};
 use crate::*;
 use anabranch_types::{GroupId, NodeId, ReplicaId};
 use proptest::prelude::*;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 const GROUP: GroupId = GroupId(1);
 
@@ -124,7 +125,7 @@ fn a_fenced_node_stays_lost_and_is_not_told_to_delete_its_replica() {
 #[test]
 fn the_catalogs_majority_cannot_be_given_up() {
     let rejection = world(5).apply(begin(1, &[1, 3], &[2])).unwrap_err();
-    assert!(rejection.to_string().contains("backup salvage"), "{rejection}");
+    assert!(rejection.to_string().contains("the catalog has no majority"), "{rejection}");
 }
 
 #[test]
@@ -140,4 +141,71 @@ fn restores_and_recoveries_never_share_a_generation() {
     world.apply(FinishRestore { backup: "b".into() }).unwrap();
     assert!(world.apply(begin(2, &[2], &[5])).is_err());
     world.apply(begin(3, &[2], &[5])).unwrap();
+}
+
+fn recover_catalog(world: &World) -> RecoverCatalog {
+    let recovery = world.catalog.next_recovery(BTreeSet::new(), START);
+    RecoverCatalog { survivor: NodeId(2), others: begin(recovery.generation, &[1, 3, 4], &[2]), recovery }
+}
+
+#[test]
+fn an_observer_continues_the_catalog_above_the_ids_of_the_lost_history() {
+    let mut lost = world(5);
+    let lost_stream = lost.active("lost", 1, START);
+    let lost_node = lost.apply(register(30)).unwrap().node;
+    lost.apply(TakeGeneration { generation: 2 }).unwrap();
+
+    let mut world = world(5);
+    let command = recover_catalog(&world);
+    world.apply(command.clone()).unwrap();
+    let states = [1, 2, 3, 5].map(|node| world.state_on(0, node));
+    assert_eq!(states, [None, Some(ReplicaState::Member), None, Some(ReplicaState::Observer)]);
+    let map = world.catalog.shard_map();
+    assert!(map.is_fenced(NodeId(1)) && map.is_halted(GROUP));
+    assert!(map.version() > lost.catalog.shard_map().version() && map.generation() > 2);
+    assert!(world.catalog.issued_ids().next_stream > lost_stream);
+    assert!(world.apply(register(31)).unwrap().node > lost_node);
+
+    assert!(world.apply(command).is_err(), "its generation is used");
+    assert_eq!(Catalog::load(world.stored.clone().into_iter()).unwrap(), world.catalog);
+}
+
+#[test]
+fn the_catalog_continues_neither_on_a_lost_node_nor_in_the_last_generation() {
+    let mut world = world(5);
+    let mut command = recover_catalog(&world);
+    assert!(world.apply(RecoverCatalog { survivor: NodeId(3), ..command.clone() }).is_err());
+    command.recovery.generation = 127;
+    command.others.generation = 127;
+    assert!(world.apply(command).unwrap_err().to_string().contains("--generation"));
+}
+
+#[test]
+fn the_row_of_a_recovered_catalog_keeps_its_layout() {
+    let time = anabranch_types::Timestamp::from_millis;
+    let own =
+        CatalogRecovery { generation: 3, began: time(4), marks: [5].into(), skipped_entries: 6, counted_from: time(7) };
+    let row = crate::recovery::Recovery { generation: 3, catalog: Some(own), ..Default::default() };
+    let number = |value: u8, bytes: usize| [vec![0; bytes - 1], vec![value]].concat();
+    let fields = [(2, 1), (3, 1), (0, 4), (0, 4), (1, 1), (3, 1), (4, 8), (1, 4), (5, 16), (6, 8), (7, 8)];
+    let bytes = fields.map(|(value, bytes)| number(value, bytes)).concat();
+    assert_eq!(crate::rows::encode_value(&row), bytes);
+    assert_eq!(crate::rows::decode_value(&bytes), Ok(row));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(25), ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_second_restore_starts_above_all_entries_of_the_first(
+        age_s in 0..20 * 365 * 86_400u64, between_s in prop_oneof![1..100u64, 1..365 * 86_400u64],
+    ) {
+        let catalog = World::bootstrapped().catalog;
+        let restore = |seconds| catalog.next_recovery([1].into(), START.plus(Duration::from_secs(seconds)));
+        let first = restore(age_s);
+        let second = restore(age_s + between_s);
+        let reached = (first.generation, first.skipped_entries + between_s * 30_000);
+        prop_assert!((second.generation, second.skipped_entries) > reached);
+        prop_assert!(second.generation < 100 && second.skipped_entries < AGED_LOG_INDEX);
+    }
 }

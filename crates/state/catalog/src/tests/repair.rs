@@ -216,7 +216,8 @@ proptest! {
         }
         cluster.settle();
         let (dead, alive): (Vec<_>, Vec<_>) = cluster.active_nodes().into_iter().partition(|node| cluster.is_dead(*node));
-        for group in cluster.groups().iter().filter(|group| alive.len() >= 3 && cluster.can_copy(group)) {
+        let size = |group: &Group| if group.id == GroupId::METADATA && alive.len() + dead.len() >= 5 { 5 } else { 3 };
+        for group in cluster.groups().iter().filter(|group| alive.len() >= size(group) && cluster.can_copy(group)) {
             prop_assert!(group.voters().all(|voter| !dead.contains(&voter.node)), "{group:?} votes on {dead:?}");
         }
 

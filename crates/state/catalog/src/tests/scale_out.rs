@@ -264,12 +264,12 @@ fn after_a_shrink_the_load_is_even_and_only_groups_with_shards_remain() {
 }
 
 #[test]
-fn the_catalog_has_five_voters_over_all_zones_from_seven_nodes_on() {
+fn the_catalog_has_five_voters_over_all_zones_from_five_nodes_on() {
     let voters = |model: &Model| spread(&model.map(), model.map().group(GroupId::METADATA).unwrap());
-    let mut model = Model::new(6, 3, 1);
+    let mut model = Model::new(4, 3, 1);
     assert_eq!(voters(&model), [1, 1, 1]);
-    model.grow(7);
+    model.grow(5);
     assert_eq!(voters(&model), [1, 2, 2]);
-    model.shrink(6);
+    model.shrink(4);
     assert_eq!(voters(&model), [1, 1, 1]);
 }

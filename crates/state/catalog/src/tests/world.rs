@@ -62,7 +62,8 @@ impl World {
         assert!(self.catalog.rows().eq(self.stored.clone()), "the store has the catalog's rows");
         let same_map = crate::ShardMap { version, ..(*map).clone() } == *before.shard_map();
         let grown = map.version().0 - version.0;
-        let grown = if map.pending_restore().is_some() { grown.min(1) } else { grown };
+        let skips = map.pending_restore().is_some() || kind_of(command) == Ok(CommandKind::RecoverCatalog);
+        let grown = if skips { grown.min(1) } else { grown };
         assert_eq!(grown, u64::from(!same_map), "the version grows with each change of the map");
         Ok(outcome)
     }

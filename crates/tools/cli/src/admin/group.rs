@@ -29,7 +29,7 @@ pub enum GroupCommand {
     Move(MoveArgs),
     /// Give half of a data group's shards to a new group on the same nodes. Exits with 1 if the split is cancelled.
     Split(SplitArgs),
-    /// Continue the groups that have lost their majority for ever. Prints what may be lost, and asks first.
+    /// Continue the groups that have lost their majority for ever, or whose disks were restored. Prints what may be lost, and asks first.
     Recover(RecoverArgs),
 }
 

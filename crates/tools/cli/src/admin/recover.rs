@@ -7,10 +7,12 @@ use crate::output::note;
 use anabranch_admin_api::{
     AffectedStream, DeadGroup, GROUP_RECOVER, RecoverGroups, RecoveredGroup, RecoveryPlan, RecoveryStatus,
 };
+use anabranch_backup::RestoredMark;
 use anabranch_runtime::Env;
 use anyhow::{Context, bail, ensure};
 use clap::{Args, value_parser};
 use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
 
 /// The streams of a group that the text names.
 const STREAMS_LISTED_MAX: usize = 20;
@@ -23,6 +25,13 @@ pub struct RecoverArgs {
     /// Delete a corrupt survivor that cannot start or has not been copied, even if its group must then continue empty.
     #[arg(long)]
     discard_corrupt: bool,
+    /// Mark the data directory of a stopped node as restored from a copy, and call no node. Mark every node, start them,
+    /// and run the command without this option.
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["lost_nodes", "discard_corrupt", "generation"])]
+    restored: Option<PathBuf>,
+    /// Recovery generation (1 to 126), if the catalog is recovered too. It must exceed all that the cluster has used.
+    #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u8).range(1..127))]
+    generation: Option<u8>,
     /// Do not ask.
     #[arg(long)]
     yes: bool,
@@ -31,9 +40,16 @@ pub struct RecoverArgs {
 }
 
 pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
+    if let Some(dir) = &args.restored {
+        return mark(args, dir);
+    }
     let client = args.client.client()?;
-    let query =
-        RecoverGroups { lost_nodes: args.lost_nodes.clone(), discard_corrupt: args.discard_corrupt, confirmed: None };
+    let query = RecoverGroups {
+        lost_nodes: args.lost_nodes.clone(),
+        discard_corrupt: args.discard_corrupt,
+        confirmed: None,
+        generation: args.generation,
+    };
     let planned: RecoveryStatus = client.call(GROUP_RECOVER, &query).await?;
     if !planned.plan.groups.is_empty() {
         if !args.yes && !std::io::stdin().is_terminal() {
@@ -59,6 +75,12 @@ pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
     }
     let recovered = follow(&client, &query).await?;
     let mut lines = Vec::new();
+    if let Some(catalog) = &planned.catalog {
+        lines.push(format!(
+            "The catalog is recovered in generation {}. Check each stream's retention, encryption and policy.",
+            catalog.generation
+        ));
+    }
     for group in &recovered {
         lines.push(result_line(group, keeps_tier(&planned, group.group)));
         lines.extend(stream_lines(&planned, group.group));
@@ -68,6 +90,18 @@ pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
         "Take a backup now, and keep the earlier ones: they may have records that the cluster has lost.".to_owned(),
     );
     args.client.print(&RecoveryStatus { recovered, waiting: Vec::new(), ..planned }, &lines.join("\n"))
+}
+
+fn mark(args: &RecoverArgs, dir: &Path) -> anyhow::Result<()> {
+    let name = dir.display();
+    if !args.yes {
+        note(&format!("The node of {name} will serve only with other marked nodes, and only after their recovery."));
+        ensure!(std::io::stdin().is_terminal(), "nothing was changed: if ALL nodes were restored, add --yes");
+        ensure!(ask()?, "nothing was changed");
+    }
+    RestoredMark(Env::system().random.u128()).write(dir).with_context(|| format!("cannot mark {name}"))?;
+    let text = format!("Marked {name}. Mark any other nodes, start all, and run `anabranch group recover`.");
+    args.client.print(&serde_json::json!({"marked": name.to_string()}), &text)
 }
 
 fn ask() -> anyhow::Result<bool> {
@@ -95,7 +129,9 @@ async fn follow(client: &AdminClient, query: &RecoverGroups) -> Result<Vec<Recov
 fn confirmed_command(args: &RecoverArgs) -> String {
     let ids: Vec<String> = args.lost_nodes.iter().map(u64::to_string).collect();
     let lost = if ids.is_empty() { String::new() } else { format!(" --lost-nodes {}", ids.join(",")) };
-    format!("anabranch group recover{lost}{} --yes", if args.discard_corrupt { " --discard-corrupt" } else { "" })
+    let corrupt = if args.discard_corrupt { " --discard-corrupt" } else { "" };
+    let generation = args.generation.map(|number| format!(" --generation {number}")).unwrap_or_default();
+    format!("anabranch group recover{lost}{corrupt}{generation} --yes")
 }
 
 fn nodes(ids: &[u64]) -> String {
@@ -113,14 +149,42 @@ fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
     if *finishes_upgrade {
         lines.push("The waiting upgrade is finished first. That ends the option to roll back.".to_owned());
     }
+    if let Some(catalog) = &status.catalog {
+        let restored = if catalog.is_restored { "The disks were restored, so all groups are recovered. " } else { "" };
+        lines.push(format!("{restored}New records get generation {}.", catalog.generation));
+    }
     for dead in groups {
         lines.push(group_line(dead, keeps_tier(status, dead.group)));
         if !dead.discarded.is_empty() {
             lines.push(format!("  Its corrupt data on {} is deleted.", nodes(&dead.discarded)));
         }
+        lines.extend(status.last_records.iter().filter(|own| own.group == dead.group).map(|own| match &own.arrival {
+            Some(time) => format!("  The last record on node {} arrived at {time}.", own.node),
+            None => format!("  Node {} has no records.", own.node),
+        }));
         lines.extend(stream_lines(status, dead.group));
     }
+    lines.extend(backup_lines(status));
     lines.extend(single_copy_line(&status.plan));
+    lines
+}
+
+fn backup_lines(status: &RecoveryStatus) -> Vec<String> {
+    let mut lines = vec![match &status.last_backup {
+        Some(time) => format!("The last backup that the catalog knows of began at {time}."),
+        None => "The cluster reports no backup.".to_owned(),
+    }];
+    if status.catalog.is_some() {
+        lines.push("The catalog may have missed later backups: see `anabranch backup ls LOCATION`.".to_owned());
+    }
+    if !status.behind_backup.is_empty() {
+        let groups: Vec<String> = status.behind_backup.iter().map(|group| format!("group {group}")).collect();
+        lines.push(format!(
+            "WARNING: the backup is later than the last record of {}. Unless those shards were idle, it has records \
+             that this recovery loses. `anabranch backup salvage` keeps both, in a new cluster.",
+            groups.join(", ")
+        ));
+    }
     lines
 }
 
@@ -145,6 +209,10 @@ fn keeps_tier(status: &RecoveryStatus, group: u32) -> bool {
 
 fn group_line(dead: &DeadGroup, keeps_tier: bool) -> String {
     let group = dead.group;
+    if group == 0 {
+        let source = nodes(&dead.survivors);
+        return format!("The catalog continues from {source}. Streams and settings that have not reached it are lost.");
+    }
     let contents = if dead.is_coordination {
         "tables, consumer groups and progress of channels"
     } else if keeps_tier {

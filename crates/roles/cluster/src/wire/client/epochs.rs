@@ -59,6 +59,9 @@ impl PeerLinks {
         if self.common.options.removed.initialized() {
             return Err(CallFailure::NotSent("this node was removed from the cluster".to_owned()));
         }
+        if self.common.options.hold.is_held() {
+            return Err(CallFailure::NotSent(crate::Hold::REASON.to_owned()));
+        }
         let epochs = self.common.options.epochs.as_ref();
         let Some(epochs) = epochs.filter(|epochs| !epochs.may_send_to(node)) else { return Ok(()) };
         let accepted = async {

@@ -46,6 +46,14 @@ impl RemoteMetadata {
         })
     }
 
+    /// Calls the node's [`RecoveryNode`](crate::RecoveryNode).
+    pub fn recover(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        Box::pin(async move {
+            let call = self.prepare("Recover", GroupId::METADATA, proto::ProposeRequest { command })?;
+            call.run(&self.links.link(self.node).calls, Bytes::reply_in).await
+        })
+    }
+
     fn prepare(
         &self,
         method: &'static str,

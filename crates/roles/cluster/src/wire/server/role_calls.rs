@@ -96,6 +96,7 @@ pub(super) fn storage_handler(method: &str) -> Option<Handler> {
 pub(super) fn metadata_handler(method: &str) -> Option<Handler> {
     match method {
         "Upgrade" => handler!(upgrade),
+        "Recover" => handler!(recover),
         _ => metadata_calls!(plain_handler metadata method),
     }
 }
@@ -153,6 +154,10 @@ async fn set_retention(roles: &PeerServices, request: proto::SetRetentionRequest
 async fn usage(roles: &PeerServices, request: proto::UsageRequest) -> Result<proto::UsageReply, Status> {
     let detail = codec::usage_in(request);
     Ok(Reply::reply_out(roles.storage.get()?.usage(detail).await))
+}
+
+async fn recover(roles: &PeerServices, request: proto::ProposeRequest) -> Result<proto::ProposeReply, Status> {
+    Ok(Reply::reply_out(roles.recovery.get()?.serve_recovery(request.command).await))
 }
 
 async fn upgrade(roles: &PeerServices, request: proto::UpgradeRequest) -> Result<proto::UpgradeReply, Status> {

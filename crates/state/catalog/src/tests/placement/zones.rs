@@ -9,7 +9,8 @@ impl Cluster {
     }
 
     fn with_zone_majority(&self) -> BTreeSet<GroupId> {
-        let has_majority = |group: &&Group| self.zones_of(group).values().any(|count| *count > 1);
+        let has_majority =
+            |group: &&Group| self.zones_of(group).values().any(|count| *count * 2 > group.members().count());
         self.map().groups().filter(has_majority).map(|group| group.id).collect()
     }
 
@@ -34,7 +35,7 @@ fn grown(zones: &[&str]) -> Cluster {
 
 #[test]
 fn a_vote_moves_to_a_third_zone_by_a_promotion_and_then_a_demotion() {
-    let mut cluster = grown(&["a", "a", "b", "b", "c"]);
+    let mut cluster = grown(&["a", "a", "b", "a", "c"]);
     let (group, catalog) = (GroupId::METADATA, cluster.world.group(0));
     let on = |node| catalog.replica_on(NodeId(node)).expect("each node has one").id;
     let promote = Step::PromoteReplica { group, replica: on(5) };
@@ -97,6 +98,22 @@ fn a_large_cluster_keeps_three_voters_if_five_would_have_a_majority_in_one_zone(
     }
 }
 
+#[test]
+fn five_nodes_keep_three_voters_while_an_older_leader_would_demote_the_others() {
+    let mut world = World::default();
+    world.apply(Bootstrap { feature_level: CATALOG_RECOVERY_LEVEL - 1, ..bootstrap(1) }).expect("the first bootstrap");
+    let mut cluster = Cluster::new(world, 7);
+    (0..4).for_each(|_| cluster.meet(&Event::Join { zone: 0 }, false));
+    cluster.settle();
+    assert_eq!(cluster.voters().len(), 3);
+
+    let Node { id: node, incarnation, addresses, .. } = cluster.world.node(1);
+    let feature_level = CATALOG_RECOVERY_LEVEL;
+    cluster.world.apply(UpdateNode { node, incarnation, addresses, feature_level }).expect("an upgrade");
+    cluster.settle();
+    assert_eq!(cluster.voters(), [1, 2, 3, 4, 5]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, rng_seed: prop::test_runner::RngSeed::Fixed(11), ..ProptestConfig::default() })]
 
@@ -113,24 +130,30 @@ proptest! {
             let (voters, roles) = (cluster.voters(), NodeRoles::from_bits(bits).expect("in range"));
             let registration = RegisterNodeWithRoles { node: register(u128::from(node) + 10), roles };
             cluster.world.apply(registration).expect("a new node");
+            // The fifth node adds votes, and so does more than move one.
+            let is_large = cluster.map().active_nodes(NodeRole::Metadata).count() >= 5;
             if is_zone_late {
                 cluster.settle();
-                prop_assert_eq!(&cluster.voters(), &voters, "the zone is not known yet");
+                prop_assert!(is_large || cluster.voters() == voters, "the zone is not known yet");
             }
             cluster.world.set_zone(node, ZONES[zone]);
             let (reported, before) = (cluster.reported(), cluster.with_zone_majority());
             let zones_before = cluster.zones_of(&cluster.world.group(0)).len();
             cluster.settle();
-            prop_assert_eq!(reported, &before - &cluster.with_zone_majority());
+            let resized = BTreeSet::from_iter(is_large.then_some(GroupId::METADATA));
+            prop_assert_eq!(&reported - &resized, &(&before - &cluster.with_zone_majority()) - &resized);
             prop_assert_eq!(cluster.reported(), BTreeSet::new());
             let map = cluster.map();
             for group in map.groups() {
                 let zones: BTreeSet<_> = map.active_nodes(NodeRole::of_group(group.id)).map(|node| &node.zone).collect();
-                prop_assert_eq!((group.voters().count(), cluster.kept(group)), (3, 3), "{:?}", group);
-                prop_assert_eq!(cluster.zones_of(group).len(), zones.len().min(3), "{:?}", group);
+                let size = if resized.contains(&group.id) { members_wanted(&map, &OPTIONS, group) } else { 3 };
+                prop_assert!(zones.len() < 3 || !cluster.with_zone_majority().contains(&group.id), "{:?}", group);
+                prop_assert_eq!((group.voters().count(), cluster.kept(group)), (size, size), "{:?}", group);
+                prop_assert_eq!(cluster.zones_of(group).len(), zones.len().min(size), "{:?}", group);
             }
             let moved = cluster.voters().iter().filter(|voter| !voters.contains(voter)).count();
-            prop_assert_eq!(zones_before + moved, cluster.zones_of(&cluster.world.group(0)).len(), "a move gains a zone");
+            let zones_after = cluster.zones_of(&cluster.world.group(0)).len();
+            prop_assert!(is_large || zones_before + moved == zones_after, "a move gains a zone");
         }
     }
 }

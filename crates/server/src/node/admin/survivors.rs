@@ -1,0 +1,137 @@
+//! The calls between nodes for `anabranch group recover`.
+
+use super::NodeOperations;
+use crate::node::roles::Roles;
+use crate::operations::OperationError;
+use anabranch_admin_api::{RecoverGroups, RecoveryStatus};
+use anabranch_backup::RestoredMark;
+use anabranch_cluster::{KnownPeers, NodeError, PeerLinks, RecoveryNode, Survivor};
+use anabranch_metadata::{CatalogRecoverer, CatalogStore};
+use anabranch_storage::Storage;
+use anabranch_types::NodeId;
+use bytes::Bytes;
+use futures::future::{BoxFuture, join_all};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The client waits 30 s for the whole call.
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(20);
+/// An outage of the store must not prevent a recovery.
+const TIER_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+pub(in crate::node) struct RecoveryParts {
+    pub(super) catalog: CatalogRecoverer,
+    pub(super) peers: Arc<KnownPeers>,
+    /// Held while this node plans or begins a recovery of the catalog.
+    pub(super) turn: Arc<tokio::sync::Mutex<()>>,
+    links: PeerLinks,
+    storage: Arc<Storage>,
+    mark: Option<RestoredMark>,
+    feature_level: u16,
+}
+
+impl RecoveryParts {
+    pub fn new(roles: &Roles, store: CatalogStore, mark: Option<RestoredMark>, feature_level: u16) -> Self {
+        RecoveryParts {
+            catalog: CatalogRecoverer { node: roles.identity.node, metadata: roles.own_metadata.clone(), store },
+            peers: Arc::clone(&roles.net.known),
+            turn: Arc::default(),
+            links: roles.net.links.clone(),
+            storage: Arc::clone(&roles.storage),
+            mark,
+            feature_level,
+        }
+    }
+}
+
+/// Calls and replies are JSON, like the documents that they carry.
+#[derive(Serialize, Deserialize)]
+enum Call {
+    Inspect {
+        reads_stores: bool,
+    },
+    /// For the node with the latest catalog.
+    Recover(RecoverGroups),
+}
+
+fn encode(message: &impl Serialize) -> Result<Bytes, NodeError> {
+    serde_json::to_vec(message).map(Bytes::from).map_err(NodeError::unavailable)
+}
+
+impl RecoveryNode for NodeOperations {
+    fn serve_recovery(&self, call: Bytes) -> BoxFuture<'_, Result<Bytes, NodeError>> {
+        Box::pin(async move {
+            match serde_json::from_slice(&call).map_err(NodeError::unavailable)? {
+                Call::Inspect { reads_stores } => encode(&self.inspect_own(reads_stores).await?),
+                Call::Recover(request) => encode(&self.recover(request, false).await),
+            }
+        })
+    }
+}
+
+impl NodeOperations {
+    pub(super) fn awaited_mark(&self) -> Option<u128> {
+        self.recovery.mark.map(|mark| mark.0).filter(|mark| !self.view.load().map.has_recovered(*mark))
+    }
+
+    async fn inspect_own(&self, reads_stores: bool) -> Result<Survivor, NodeError> {
+        let RecoveryParts { catalog, storage, feature_level, .. } = &self.recovery;
+        let mut survivor = Survivor {
+            feature_level: *feature_level,
+            mark: self.awaited_mark(),
+            catalog: catalog.position().await.map_err(NodeError::unavailable)?,
+            replicas: storage.replica_facts(reads_stores).await?,
+            ..Survivor::default()
+        };
+        if let Some(tier) = storage.own_tier().filter(|_| reads_stores) {
+            match tokio::time::timeout(TIER_TIMEOUT, tier.unexpected_folders(&self.view)).await {
+                Ok(Ok(folders)) => survivor.tier_folders = folders,
+                cause => tracing::warn!(?cause, "cannot look for streams that were tiered after the surviving catalog"),
+            }
+        }
+        Ok(survivor)
+    }
+
+    async fn call<T: DeserializeOwned>(&self, node: NodeId, call: Call) -> Result<T, NodeError> {
+        let call = encode(&call)?;
+        let remote = self.recovery.links.metadata(node);
+        let reply = if node == self.this { self.serve_recovery(call) } else { remote.recover(call) };
+        serde_json::from_slice(&reply.await?).map_err(NodeError::unavailable)
+    }
+
+    /// Returns the reports of `nodes`, and one failure if there is any.
+    pub(super) async fn inspect(
+        &self,
+        nodes: Vec<NodeId>,
+        reads_stores: bool,
+    ) -> (BTreeMap<NodeId, Survivor>, Result<(), OperationError>) {
+        let inspect = |node| tokio::time::timeout(INSPECT_TIMEOUT, self.call(node, Call::Inspect { reads_stores }));
+        let calls: Vec<_> = nodes.iter().copied().map(inspect).collect();
+        let replies = join_all(calls).await;
+
+        let mut survivors = BTreeMap::new();
+        let mut outcome = Ok(());
+        for (node, reply) in nodes.into_iter().zip(replies) {
+            match reply.map_err(NodeError::unavailable).flatten() {
+                Ok(survivor) => drop(survivors.insert(node, survivor)),
+                Err(error) => {
+                    outcome = Err(OperationError::Unavailable(format!(
+                        "cannot inspect node {node}: {error}. Wait until it has started, upgrade it if its build is \
+                         older, or use `anabranch backup salvage`"
+                    )));
+                }
+            }
+        }
+        (survivors, outcome)
+    }
+
+    pub(super) async fn forward(&self, node: NodeId, request: RecoverGroups) -> Result<RecoveryStatus, OperationError> {
+        let failed =
+            |error| OperationError::Unavailable(format!("node {node} has the latest catalog, and fails: {error}"));
+        self.call(node, Call::Recover(request)).await.map_err(failed)?
+    }
+}

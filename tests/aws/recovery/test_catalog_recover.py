@@ -1,0 +1,223 @@
+"""`anabranch group recover` continues a cluster whose catalog has lost its majority, or whose disks were restored."""
+
+import json
+import shutil
+import signal
+from pathlib import Path
+
+import clients
+import pytest
+import reading
+import servers
+import tiered
+import upgrading
+from botocore.exceptions import ClientError
+from cluster import page, wait_until
+from data_commands import Commands
+from majorities import recover_command, voters
+from tiered import payloads, put, read
+
+STREAM = "orders"
+SHARD = "shardId-000000000000"
+
+
+def _start(make_cluster, nodes, *options):
+    return make_cluster(groups=1).start_at([None] * nodes, f"{STREAM}:1", "--no-limits", *options)
+
+
+def _commands(member):
+    return Commands(member.api, **tiered.KEYS)
+
+
+def _plan(member, *command):
+    """Waits until the nodes have noticed a loss, or found each other."""
+    run = _commands(member).run
+    return json.loads(wait_until(lambda: run(*command, "--output", "json").stdout, lambda: run(*command).stderr))
+
+
+def _recover(member, lost=None):
+    command = recover_command(lost) if lost else ["group", "recover"]
+    _plan(member, *command)
+    recovered = _commands(member).json(*command, "--yes")
+    _commands(member).output("health", "--wait", "--timeout", 100)
+    return recovered
+
+
+def _lose(cluster, lost):
+    for node in lost:
+        cluster.nodes.pop(node).kill()
+
+
+def _take_image(member):
+    member.signal(signal.SIGSTOP)
+    try:
+        stat = Path(f"/proc/{member.pid}/stat")
+        wait_until(lambda: stat.read_text().rpartition(") ")[2].startswith("T"), "the pause")
+        return Path(shutil.copytree(member.data, f"{member.data}-image"))
+    finally:
+        member.signal(signal.SIGCONT)
+
+
+def _restore_images(cluster):
+    cluster.kill_all()
+    for member in cluster.nodes.values():
+        shutil.rmtree(member.data)
+        shutil.copytree(f"{member.data}-image", member.data)
+        _commands(member).output("group", "recover", "--restored", member.data, "--yes")
+    cluster.start_all()
+
+
+def _after(api, number):
+    client = clients.kinesis(api, attempts=10)
+    iterator = reading.iterator(client, STREAM, SHARD, "AFTER_SEQUENCE_NUMBER", StartingSequenceNumber=number)
+    return payloads(client.get_records(ShardIterator=iterator)["Records"])
+
+
+def three_nodes_continue_from_a_survivor_that_has_missed_a_stream(make_cluster, tmp_path):
+    cluster = _start(make_cluster, 3)
+    survivor, other, _ = cluster.nodes.values()
+    _commands(other).output("backup", "create", tmp_path / "backups")
+    kept = put(other.api, STREAM)
+    _commands(other).output("group", "verify")
+    survivor.kill()
+    missed = put(other.api, STREAM)
+    clients.kinesis(other.api, attempts=10).create_stream(StreamName="missed", ShardCount=1)
+    _lose(cluster, {2, 3})
+    survivor.start()
+
+    planned = _plan(survivor, *recover_command({2, 3}))
+    assert planned["plan"]["groups"][0].items() >= {"group": 0, "survivors": [1]}.items()
+    assert planned["last_records"][0]["arrival"] > planned["last_backup"] and not planned["behind_backup"]
+    assert "add them all to --lost-nodes" in _commands(survivor).error(*recover_command({2}), "--yes")
+    assert b"group recover --lost-nodes 2,3" in _commands(survivor).run("health").stdout
+    _recover(survivor, {2, 3})
+
+    later = put(survivor.api, STREAM)
+    assert min(later.values()) > max(missed.values())
+    survivor.kill()
+    survivor.start()
+    joined = [cluster.add("--no-limits", "--key-file", str(cluster.key_file)) for _ in range(2)]
+    _commands(survivor).output("health", "--wait", "--timeout", 100)
+    assert all(own == cluster.nodes.keys() for own in voters(cluster).values())
+    assert read(joined[0].api, STREAM) == kept | later
+    assert clients.kinesis(joined[1].api).list_streams()["StreamNames"] == [STREAM]
+
+
+def five_nodes_that_lose_three_continue_from_the_latest_catalog(make_cluster):
+    cluster = _start(make_cluster, 5)
+    assert voters(cluster)[0] == cluster.nodes.keys()
+    behind, latest = cluster.nodes[1], cluster.nodes[2]
+    behind.stop()
+    client = clients.kinesis(latest.api, attempts=10)
+    client.add_tags_to_stream(StreamName=STREAM, Tags={"late": "yes"})
+    tags = wait_until(lambda: client.list_tags_for_stream(StreamName=STREAM)["Tags"], "the tag")
+    _lose(cluster, {3, 4, 5})
+    # As a leader, it would update the other survivor.
+    latest.stop()
+    latest.start()
+    assert "node 1 has a replica of group 0" in _commands(latest).error(*recover_command({3, 4, 5}), "--yes")
+
+    behind.start()
+    assert _recover(behind, {3, 4, 5})["plan"]["groups"][0]["survivors"] == [latest.id]
+    assert clients.kinesis(behind.api, attempts=10).list_tags_for_stream(StreamName=STREAM)["Tags"] == tags
+    assert put(behind.api, STREAM) == read(latest.api, STREAM)
+
+
+def a_recovery_of_the_catalog_finishes_a_waiting_upgrade(make_cluster):
+    cluster = make_cluster()
+    members = upgrading.configure(cluster, 3)
+    upgrading.run_older_build(cluster, members[0], 22)
+    servers.start(cluster, members)
+    cluster.wait_settled()
+    _lose(cluster, {2, 3})
+    assert _recover(cluster.nodes[1], {2, 3})["plan"]["finishes_upgrade"]
+    assert upgrading.cluster_level(cluster.nodes[1]) >= 25
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cluster, nodes):
+    cluster = _start(make_cluster, nodes)
+    first = cluster.nodes[1]
+    kept = {}
+    for member in cluster.nodes.values():
+        kept |= put(first.api, STREAM)
+        wait_until(lambda: _commands(first).run("group", "verify").returncode == 0, "equal replicas")
+        _take_image(member)
+
+    for _ in range(2):
+        checkpoint = max(number for _ in range(50) for number in put(first.api, STREAM, count=1).values())
+        _restore_images(cluster)
+        assert page(first.api, "/health/ready") is None
+        with pytest.raises(ClientError):
+            clients.kinesis(first.api).put_record(StreamName=STREAM, PartitionKey="k", Data=b"too early")
+        assert _recover(first)["catalog"]["is_restored"]
+
+        later = put(first.api, STREAM)
+        assert min(later.values()) > checkpoint
+        assert _after(first.api, checkpoint) == later
+        assert read(first.api, STREAM) == kept | later
+
+    cluster.kill_all()
+    cluster.start_all()
+    _commands(first).output("health", "--wait", "--timeout", 100)
+    assert min(put(first.api, STREAM).values()) > max(later.values())
+
+
+@pytest.mark.parametrize(
+    ("operation", "arguments", "lacking"),
+    [
+        ("create_stream", {"StreamName": "newer", "ShardCount": 1}, "lacks a stream,"),
+        ("increase_stream_retention_period", {"RetentionPeriodHours": 48}, "lacks a stream's setting"),
+        ("split_shard", {"ShardToSplit": SHARD, "NewStartingHashKey": "9"}, "lacks a shard of stream orders"),
+    ],
+)
+def a_catalog_that_is_older_than_a_data_group_is_rejected(make_cluster, operation, arguments, lacking):
+    cluster = _start(make_cluster, 1)
+    member = cluster.nodes[1]
+    image = _take_image(member)
+    records = put(member.api, STREAM)
+    client = clients.kinesis(member.api)
+    getattr(client, operation)(**({"StreamName": STREAM} | arguments))
+    client.get_waiter("stream_exists").wait(StreamName=STREAM, WaiterConfig={"Delay": 0.05, "MaxAttempts": 2000})
+    member.stop()
+    # The data group is then ahead of its log, as after a snapshot from its leader.
+    for store in (path for path in member.data.glob("groups/00001*") if path.is_dir()):
+        shutil.rmtree(image / "groups" / store.name)
+        shutil.copytree(store, image / "groups" / store.name)
+    _restore_images(cluster)
+
+    error = _commands(member).error("group", "recover", "--yes")
+    assert lacking in error and "anabranch backup salvage" in error
+    assert operation == "split_shard" or read(member.api, STREAM) == records
+
+
+def a_stale_catalog_keeps_the_objects_of_streams_that_were_tiered_or_created_later(make_cluster, tmp_path):
+    tier = tmp_path / "tier"
+    cluster = _start(make_cluster, 3, f"--tier={tier}")
+    survivor, other, _ = cluster.nodes.values()
+    _commands(other).output("health", "--wait")
+    survivor.stop()
+    clients.kinesis(other.api, attempts=10).create_stream(StreamName="lost", ShardCount=1)
+    for stream in (STREAM, "lost"):
+        _commands(other).output("stream", "retention", stream, "--local", "1s")
+    records = tiered.put_object(other.api, STREAM)
+    lost_records = tiered.put_object(other.api, "lost")
+    _lose(cluster, {2, 3})
+    survivor.start()
+
+    _recover(survivor, {2, 3})
+    assert read(survivor.api, STREAM) == records
+    clients.kinesis(survivor.api).create_stream(StreamName="new", ShardCount=1)
+    _commands(survivor).output("stream", "retention", "new", "--local", "1s")
+    assert tiered.put_object(survivor.api, "new") == read(survivor.api, "new")
+    assert tiered.in_tier(tier, lost_records) == lost_records
+
+
+def only_the_directory_of_a_stopped_node_is_marked_and_only_after_a_confirmation(start_node, tmp_path):
+    node = start_node()
+    mark = ("group", "recover", "--restored")
+    assert "a node is running on it" in _commands(node).error(*mark, node.data_dir, "--yes")
+    assert "no identity.toml" in _commands(node).error(*mark, tmp_path / "missing", "--yes")
+    node.stop()
+    assert "nothing was changed" in _commands(node).error(*mark, node.data_dir)
+    _commands(node.restart()).output("health", "--wait", "--timeout", 100)
