@@ -1,5 +1,7 @@
 """Whether replicas that have applied the same are the same (I9), by the hashes that nodes keep of it."""
 
+from pathlib import Path
+
 import cluster as clusters
 import operators
 
@@ -24,11 +26,13 @@ def verify(cluster):
     def unknown():
         compared = _compared(asked)
         missing = list(compared.keys() ^ cluster.data_groups())
-        # A group may have retired in between.
-        assert cluster.splits_groups or not missing, compared
+        # A group may have retired in between, and the end of an upgrade creates the coordination group.
+        assert cluster.splits_groups or set(missing) <= {cluster.groups + 1}, compared
         return missing + [group for group in compared.values() if not _agrees(group)]
 
     clusters.wait_until(lambda: not unknown(), lambda: f"all replicas of a group at the same entry: {unknown()}")
+    for log in cluster.logs:
+        assert b"another node's replica differs" not in Path(log.name).read_bytes(), f"an alarm in {log.name}"
 
 
 def _agrees(group):

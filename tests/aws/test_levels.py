@@ -10,7 +10,7 @@ import reading
 
 STREAM = "used"
 # The level of this build, and one from before groups were made as nodes join.
-LEVEL, OLDER = 24, 2
+LEVEL, OLDER = 26, 2
 GROUPS_BEFORE = 4
 # Two for each node, from the newer level on.
 GROUPS_AFTER = 6
@@ -50,7 +50,7 @@ def a_node_one_level_behind_keeps_working_and_holds_new_commands_back(make_clust
     first.start_command = [word for word in first.start_command if word not in OLDER_BUILD]
     first.start()
     cluster.groups_per_node = clusters.GROUPS_PER_NODE
-    clusters.wait_until(lambda: len(cluster.claims()) == GROUPS_AFTER + 1, "groups for three nodes")
+    clusters.wait_until(lambda: len(cluster.claims()) == GROUPS_AFTER + 2, "groups for three nodes")
     cluster.wait_settled()
     _writes_and_reads(cluster, b"of one build")
     agreement.verify(cluster)

@@ -154,9 +154,8 @@ def table_writes_beyond_the_links_are_throttled_and_fail_no_other_call(cluster, 
         AttributeDefinitions=[{"AttributeName": "k", "AttributeType": "S"}],
         BillingMode="PAY_PER_REQUEST",
     )
-    cluster.groups += 1
     cluster.wait_settled()
-    api = next(api for api in cluster.apis() if api != cluster.leader(cluster.groups).api)
+    api = next(api for api in cluster.apis() if api != cluster.leader(cluster.coordination).api)
     tables = tables_at(api)
     proxy.shape(mbit_per_second=10)
     with ThreadPoolExecutor(30) as pool:

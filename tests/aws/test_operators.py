@@ -70,8 +70,8 @@ def _move(cluster, to):
 
 
 def a_replica_moves_where_it_is_told_and_a_move_to_a_node_that_is_down_ends(make_cluster):
-    # Nine groups have 27 replicas: a node that has one less than the others may get one more.
-    cluster = _cluster(make_cluster, groups=9)
+    # With the coordination group, there are 27 replicas: a node that has one less than the others may get one more.
+    cluster = _cluster(make_cluster, groups=8)
     clusters.wait_until(
         lambda: sorted(replicas for replicas, _ in cluster.balance().values()) == [6, 7, 7, 7],
         lambda: f"an even balance: {cluster.balance()}",

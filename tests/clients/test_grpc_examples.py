@@ -103,8 +103,6 @@ def records_are_stored_once_and_processed_in_order_through_a_freeze_a_split_and_
     stored = [f"{record['PartitionKey']} {record['Data'].decode()}" for shard in shards for record in shard]
     assert by_key(stored) == by_key(lines)
     nodes[killed].start()
-    # The workers have created the coordination group.
-    cluster.groups += 1
 
 
 def a_record_whose_response_is_lost_is_stored_once(commands, node, tmp_path):

@@ -274,8 +274,6 @@ def a_cluster_under_load_is_restored_from_s3_although_both_commands_are_killed_o
     stall = Stall(api, 32 * MIB)
     _kill_during_upload(anabranch, stall, "backup", "restore", location, "--endpoint", stall.endpoint)
     anabranch.output("backup", "restore", location)
-    # The restored consumer group has created the coordination group.
-    new.groups += 1
 
     client = clients.kinesis(new.apis()[-1], attempts=5)
     bulk.check(new.apis()[-1])

@@ -65,8 +65,6 @@ class _Life:
         ledger.update("start_stream_encryption", EncryptionType="KMS", KeyId="alias/aws/kinesis")
         self.queue = Queue(self.api).create()
         archive.create_channel(self.api, "jobs")
-        # The channel creates the coordination group.
-        self.cluster.groups += 1
         self.cluster.wait_settled()
 
     def put(self, name: str, count: int, **more: str) -> list[bytes]:

@@ -74,9 +74,6 @@ def zoned(proxied, cluster, monkeypatch):
     cluster.wait_settled()
     writing, unread, follower = cluster.running()
     clients.kinesis(writing.api, attempts=5).create_stream(StreamName=STREAM, ShardCount=1)
-    # The first join creates the coordination group, which a drained node would not take.
-    with contextlib.closing(_consume(writing.api, "first")) as events:
-        next(events)
     # It keeps its replicas, and passes on any leadership that an election gives it.
     operators.told(writing.api, "node", "drain", str(follower.id), "--wait")
     proxy = proxied[0].proxy

@@ -82,7 +82,6 @@ def a_gateway_delivers_the_shards_of_those_that_cannot_write(make_cluster):
         api = cluster.running()[0].api
         create_stream(api, "orders")
         arn = create_channel(api, "orders")
-        cluster.groups += 1  # The coordination group.
         Commands(api).output("put", "orders", "--key-field", "k", stdin=numbered(range(200)))
         wait_for_delivery(api, arn, lambda own: own.delivered_records == 200)
         assert store.numbers("/kinesis-channel/") == list(range(200))
@@ -97,7 +96,6 @@ def the_failure_of_one_gateway_shows_until_that_gateway_can_write(make_cluster):
         api, culprit = cluster.running()[0].api, cluster.running()[2].id
         create_stream(api, "orders")
         arn = create_channel(api, "orders")
-        cluster.groups += 1  # The coordination group.
         Commands(api).output("put", "orders", "--key-field", "k", stdin=numbered(range(200)))
         wait_for_delivery(api, arn, lambda own: own.delivered_records == 200)
         attempts.clear()
@@ -146,7 +144,6 @@ def a_gateway_without_the_key_leaves_expiring_records_to_the_others(make_cluster
         client = clients.kinesis(api)
         create_stream(api, "orders")
         arn = create_channel(api, "orders")
-        cluster.groups += 1  # The coordination group.
         client.start_stream_encryption(StreamName="orders", EncryptionType="KMS", KeyId="alias/aws/kinesis")
         wait_active(client, "orders")
         Commands(api).output("put", "orders", "--key-field", "k", stdin=numbered(range(200)))

@@ -82,7 +82,6 @@ def duckdb_finds_each_record_once_after_kills_a_pause_a_split_and_an_outage(make
         api = third.api
         create_stream(api, "orders")
         arn = create_channel(api, "orders", BUCKET, CompressionType="ZSTD", OutputKeyTemplate=TEMPLATE)
-        cluster.groups += 1  # The coordination group.
 
         def deliver_more():
             wanted = writer.count + 100

@@ -101,8 +101,6 @@ class _Run(ExitStack):
             create_channel(self.api, name, errors=f"errors/{name}/")
             stream.call("put_record", **_plain(OLD))
             self.acknowledged[name].add(OLD)
-        # They create the coordination group.
-        self.cluster.groups += 1
         self.cluster.wait_settled()
 
     def start_programs(self, target):

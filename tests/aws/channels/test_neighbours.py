@@ -36,7 +36,6 @@ def _three_gateways(make_cluster, store):
     cluster = make_cluster().start_at([place] * 3, "other:1")
     api = cluster.running()[0].api
     arn = _archive(api)
-    cluster.groups += 1  # The coordination group.
     return api, arn
 
 

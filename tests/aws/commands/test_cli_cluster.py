@@ -54,6 +54,4 @@ def no_line_is_lost_or_overtaken_when_the_node_in_use_is_killed(cluster, flags):
             assert is_in_order_per_key(lines)
             reader.terminate()
             assert reader.wait(SECONDS_MAX) == 0
-    # The consumer group has created the coordination group.
-    cluster.groups += 1
     members[0].start()

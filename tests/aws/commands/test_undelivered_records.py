@@ -162,8 +162,9 @@ def queue_commands_report_a_disabled_key_and_a_follower_waits_for_it(start_node,
         follower.logged("receiving failed; retrying")
 
 
-def workers_wait_at_their_start_until_the_cluster_can_create_their_groups(start_cluster, tmp_path):
-    cluster = start_cluster()
+def workers_wait_at_their_start_until_the_cluster_can_create_their_groups(make_cluster, tmp_path):
+    # At the level of 0.3.0, the first use creates the coordination group.
+    cluster = make_cluster().start_at([None] * 3, "other:1", "--feature-level=22")
     first, _, absent = cluster.running()
     with Endpoint() as endpoint, Triggers(first.api, "late", tmp_path) as triggers:
         triggers.commands.output("stream", "create", "late", "--shards=1")
@@ -174,7 +175,6 @@ def workers_wait_at_their_start_until_the_cluster_can_create_their_groups(start_
         for worker in [*readers, trigger]:
             worker.logged("cannot start yet")
         absent.start()
-        cluster.groups += 1  # The coordination group.
         assert endpoint.next().respond() == ["waiting"]
         for reader in readers:
             reader.printed("waiting")

@@ -75,7 +75,6 @@ def an_operator_works_through_a_split_and_the_death_of_a_node(make_cluster, new_
     viewer.press_disabled("Delete orders")
     viewer.sees("not authorized to perform: kinesis:DeleteStream")
 
-    cluster.groups += 1  # The coordination group.
     cluster.start_all()
     cluster.wait_settled()
     tab.sees("3 of 3 nodes up")

@@ -133,7 +133,7 @@ async def _measure(apis):
         print(f"{what}: median {statistics.median(seconds):.3f} s, worst {max(seconds):.3f} s", flush=True)
 
     rounds = [await _join_hand_over_and_crash(apis, f"group-{nth}") for nth in range(ROUNDS + 1)]
-    print(f"\nfirst join in the cluster, which creates the coordination group: {rounds[0][0]:.3f} s")
+    print(f"\nfirst join in the cluster: {rounds[0][0]:.3f} s")
     names = ["join to first record", "cooperative handover", f"takeover after a crash (lease time {LEASE_SECONDS} s)"]
     for what, seconds in zip(names, zip(*rounds[1:], strict=True), strict=True):
         report(what, seconds)
@@ -163,4 +163,3 @@ def coordination_on_three_nodes(start_cluster):
             StreamName="pair", PartitionKey="k", ExplicitHashKey=str(hash_key), Data=b"x"
         )
     asyncio.run(_measure(apis))
-    cluster.groups += 1

@@ -170,12 +170,8 @@ def checkpoints_survive_kill_9_and_a_worker_takes_its_shard_back_by_name(own_nod
 def a_worker_keeps_its_lease_and_checkpoint_when_the_coordination_leader_is_killed(start_cluster):
     cluster = start_cluster("--stream", "orders:1")
     processed = _put(clients.kinesis(cluster.apis()[0], attempts=10), "orders", b"processed")
-    data_groups = set(cluster.leaders())
     _Worker(cluster.apis()[0], "orders", "a", lease_time={"seconds": 3600}).events.cancel()
-    [coordination] = clusters.wait_until(
-        lambda: set(cluster.leaders()) - data_groups, "the coordination group in a status"
-    )
-    cluster.groups += 1
+    coordination = cluster.coordination
     leader = cluster.leader(coordination)
     survivor = next(member for member in cluster.running() if member is not leader)
     worker = _Worker(survivor.api, "orders", "a")

@@ -91,7 +91,7 @@ def test_each_role_does_its_own_job_and_a_gateway_can_be_replaced(make_fleet):
     gateway = fleet.configure("gateway", "gateway")
     fleet.start("gateway")
     fleet.wait_ready()
-    assert fleet.voters("gateway") == [metadata] + [storage] * 6
+    assert fleet.voters("gateway") == [metadata] + [storage] * 7
 
     clients.kinesis(gateway.api).create_stream(StreamName=STREAM, ShardCount=1)
     put = [_put(gateway.api)]
@@ -140,12 +140,12 @@ def test_a_lost_quorum_shows_in_health_and_turns_the_last_node_unready(make_flee
     fleet = make_fleet({f"pod-{n}": "gateway,metadata,storage" for n in range(3)})
     fleet.wait_ready()
     survivor = fleet.nodes["pod-0"]
-    assert [len(voters) for voters in fleet.voters("pod-0")] == [3] * 7
-    assert operators.told(survivor.api, "health", "--wait", "--round-trip")["groups"] == 7
+    assert [len(voters) for voters in fleet.voters("pod-0")] == [3] * 8
+    assert operators.told(survivor.api, "health", "--wait", "--round-trip")["groups"] == 8
 
     fleet.nodes["pod-1"].kill()
     fleet.nodes["pod-2"].kill()
-    gauges = {"nodes_down": 2, "groups_without_leader": 7, "groups_under_replicated": 7}
+    gauges = {"nodes_down": 2, "groups_without_leader": 8, "groups_under_replicated": 8}
     wait_until(lambda: {name: survivor.metric(f"anabranch_cluster_{name}") for name in gauges} == gauges, "the gauges")
     unhealthy = operators.ask(survivor.api, "health")
     assert unhealthy.returncode == 1 and "the catalog has no leader" in json.loads(unhealthy.stdout)["problems"]

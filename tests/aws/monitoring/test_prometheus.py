@@ -86,8 +86,6 @@ def every_dashboard_query_returns_data(cluster, query, tmp_path):
     with traffic.Writers(api, KEYS, STREAM) as writers, traffic.ConsumerGroup(api, KEYS, STREAM, tmp_path) as group:
         assert not writers.take_errors()
         group.wait_for(writers.acknowledged)
-        # The consumer group has created the coordination group.
-        cluster.groups += 1
         clusters.wait_until(all_have_data, lambda: f"data of {empty}")
 
 

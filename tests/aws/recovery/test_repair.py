@@ -32,8 +32,8 @@ def _largest_table(data, group):
 def _wait_balanced(cluster):
     """Waits until no replica is missing and none is about to move."""
     cluster.wait_settled()
-    share = 3 * cluster.groups // len(cluster.nodes)
-    wait_until(lambda: all(held == share for held, _ in cluster.balance().values()), cluster.balance)
+    share = 3 * len(cluster.data_groups()) / len(cluster.nodes)
+    wait_until(lambda: all(abs(held - share) < 1 for held, _ in cluster.balance().values()), cluster.balance)
     cluster.wait_settled()
 
 
@@ -77,7 +77,7 @@ def _wait_replaced(cluster, is_old):
     def is_replaced():
         claims = cluster.claims().values()
         voters = [[replica for replica in claim["replicas"] if replica["state"] == "voter"] for claim in claims]
-        return len(voters) == cluster.groups + 1 and all(len(own) == 3 and not any(map(is_old, own)) for own in voters)
+        return len(voters) == cluster.groups + 2 and all(len(own) == 3 and not any(map(is_old, own)) for own in voters)
 
     wait_until(is_replaced, lambda: f"the replacement of a replica: {cluster.claims()}")
 

@@ -34,9 +34,7 @@ def the_catalog_and_the_tables_survive_the_loss_of_the_zone_that_joined_first(ma
         AttributeDefinitions=[{"AttributeName": "key", "AttributeType": "S"}],
         BillingMode="PAY_PER_REQUEST",
     )
-    # The table has created the coordination group.
-    cluster.groups += 1
-    groups = range(cluster.groups + 1)
+    groups = [0, *cluster.data_groups()]
     cluster.wait_settled()
     # Two zones allow no better spread.
     _wait_healthy(api)

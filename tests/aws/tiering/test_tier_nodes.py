@@ -24,7 +24,7 @@ def cluster(start_cluster, tier):
 
 
 def _leads(cluster, node):
-    return any(group != 0 and leader == node for group, leader in cluster.leaders().items())
+    return any(group not in (0, cluster.coordination) and leader == node for group, leader in cluster.leaders().items())
 
 
 def _with_tier(command, location):

@@ -140,8 +140,6 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(mak
         roll(new, last)
         wait_for_upgrade(first, feature_level=level_of(new), older_nodes=[], down_nodes=[], warnings=[])
         tokens = _write(first, "waiting")
-        # The table has created the coordination group.
-        cluster.groups += 1
         operator(first).output("backup", "create", tmp_path / "backups")
         wait_until(lambda: wait_for_upgrade(first)["remaining_seconds"] < DAY, "the count")
 

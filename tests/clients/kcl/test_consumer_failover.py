@@ -23,17 +23,6 @@ def _describe(application):
     return consumer_groups(application.endpoint).DescribeConsumerGroup(request, timeout=clients.CALL_SECONDS_MAX)
 
 
-def _create_coordination_group(cluster):
-    """The id of the coordination group, which the first use of a consumer group creates."""
-    data_groups = set(range(cluster.groups + 1))
-    events = consumer_groups(cluster.apis()[0]).Consume(pb.ConsumeRequest(group=_group("first-use")))
-    next(events)
-    events.cancel()
-    [group] = wait_until(lambda: set(cluster.leaders()) - data_groups, "the coordination group in a status")
-    cluster.groups += 1
-    return group
-
-
 def _start_workers(kcl, native, name):
     example = grpc_stubs.ROOT / "examples/grpc-consumer/consumer.py"
     address = native.endpoint.removeprefix("http://")
@@ -58,7 +47,7 @@ def _catch_up(load, *applications):
 def kcl_3_and_a_consumer_group_process_every_record_in_order_through_a_split_and_kills(start_cluster, tmp_path):
     KCL.build()
     cluster = start_cluster("--stream", f"{STREAM}:2")
-    coordination = _create_coordination_group(cluster)
+    coordination = cluster.coordination
     # The workers connect to the node that will be killed.
     leader = cluster.leader(coordination)
     with (

@@ -81,6 +81,8 @@ pub enum Cause {
     /// No data group can accept the shards of a new stream.
     #[error("{}", CreateStreamError::NoGroup)]
     NoGroup,
+    #[error("the new cluster has not replicated its groups yet, which needs the nodes of `cluster.nodes` to run")]
+    Forming,
     #[error("{}", BudgetExhausted)]
     NoMemory,
     /// A cause that callers only report.

@@ -4,7 +4,7 @@ pub(crate) mod follower_reads;
 pub(crate) mod leader_calls;
 
 use crate::call_deadline;
-use crate::error::NodeError;
+use crate::error::{Cause, NodeError};
 use crate::roles::metadata::{CreateStreamReply, MetadataNode, propose};
 use crate::roles::storage::{Attempt, ReadReply, ReadRequest, StorageNode};
 use crate::router::follower_reads::Follower;
@@ -31,6 +31,9 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
 const VIEW_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a metadata call without a deadline. Long, because creating a stream waits for its groups.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a call waits for a new cluster's replicas. The retries of an SDK would end too soon.
+const FORMING_TIMEOUT: Duration = Duration::from_secs(20);
+const FORMING_PAUSE: Duration = Duration::from_millis(250);
 
 impl Router {
     /// Creates the router of node `this`, with `local` as its own storage role and `links` to the others. Each attempt
@@ -171,7 +174,15 @@ impl MetadataRouter {
     where
         F: Fn(Arc<dyn MetadataNode>) -> BoxFuture<'static, Result<T, NodeError>>,
     {
-        self.leaders.call(GroupId::METADATA, self.deadline(), operation).await
+        let deadline = self.deadline();
+        let held_until = deadline.min(self.env.clock.monotonic() + FORMING_TIMEOUT);
+        loop {
+            match self.leaders.call(GroupId::METADATA, deadline, &operation).await {
+                Err(NodeError::Unavailable(Cause::Forming)) if self.env.clock.monotonic() < held_until => {}
+                reply => return reply,
+            }
+            self.env.sleep(FORMING_PAUSE).await;
+        }
     }
 
     /// The deadline of the current call.

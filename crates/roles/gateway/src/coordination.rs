@@ -1,4 +1,4 @@
-//! Sends commands and queries to the leader of the coordination group, and creates that group on first use.
+//! Sends commands and queries to the leader of the coordination group, and creates that group if it is missing.
 
 use crate::gateway::Gateway;
 use crate::records::pacing::Slot;
@@ -135,7 +135,7 @@ async fn decoded<T: serde::de::DeserializeOwned + Send + 'static>(
 }
 
 async fn find_group(gateway: &Gateway) -> Result<Option<GroupId>, ApiError> {
-    if gateway.view.load().map.coordination_group().is_none() {
+    if !gateway.view.load().map.has_final_coordination_group() {
         gateway.refresh().await?;
     }
     Ok(gateway.view.load().map.coordination_group())
@@ -148,10 +148,7 @@ async fn writable_group(gateway: &Gateway, context: &RequestContext) -> Result<G
         Some(group) => group,
         None => create_group(gateway).await?,
     };
-    let is_replicated = |view: &ClusterView| {
-        let wanted = view.map.data_groups().map(|group| group.members().count()).max().unwrap_or(1).min(3);
-        view.map.group(group).is_some_and(|group| group.members().count() >= wanted)
-    };
+    let is_replicated = |view: &ClusterView| view.map.is_replicated(group);
     if gateway.coordination.sequence.load(Ordering::Relaxed) > 0
         || is_replicated(&gateway.view.load())
         || query(gateway, context, Query::IsUsed).await? == Reply::IsUsed(true)

@@ -39,6 +39,7 @@ pub(crate) async fn create_stream(
             return Ok(CreateStreamReply::Exists);
         }
     }
+    metadata.check_formed(CommandKind::CreateStream)?;
     let was_own = is_own();
     // Check before recording the stream. Otherwise its shards would be rejected and leave it CREATING.
     metadata.writable.check()?;

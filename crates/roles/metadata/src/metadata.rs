@@ -5,6 +5,7 @@ use crate::controllers::{
     expired_shards, flush, leaders, on_demand, outages, placement, reconcile, reshard, scrub, splits, token_keys, usage,
 };
 use crate::error::GroupStopped;
+use crate::forming::ListedPeers;
 use crate::machine::CatalogStore;
 use crate::propose::{check_gate, check_leader, not_leader, propose_encoded};
 use crate::{create_stream, delete_stream, set_retention};
@@ -35,6 +36,7 @@ pub struct Metadata {
     /// The latest measurements. `None` until this replica leads and has collected them.
     pub(crate) usage: watch::Sender<Option<Arc<Usage>>>,
     pub(crate) placement: PlacementOptions,
+    pub(crate) listed: ListedPeers,
     /// What the nodes have reported about their replicas.
     pub(crate) observations: watch::Sender<Observations>,
     /// The polls of the leader controller, as they start.
@@ -58,6 +60,7 @@ impl Metadata {
             shards_max,
             usage,
             placement: PlacementOptions::default(),
+            listed: ListedPeers::default(),
             observations,
             polls: broadcast::Sender::new(1),
             replace_down_after: None,
@@ -79,6 +82,11 @@ impl Metadata {
     /// Sets the targets and thresholds of placement.
     pub fn with_placement(self, placement: PlacementOptions) -> Self {
         Metadata { placement, ..self }
+    }
+
+    /// Sets the nodes from which the cluster forms. Its first stream waits for their replicas.
+    pub fn with_listed_peers(self, listed: ListedPeers) -> Self {
+        Metadata { listed, ..self }
     }
 
     /// Sets where the leader controller learns of slow disks.
@@ -201,6 +209,7 @@ impl MetadataNode for MetadataService {
             let metadata = &self.metadata;
             check_leader(&metadata.group)?;
             let kind = check_gate(&command, metadata.view.load().feature_level, &metadata.writable)?;
+            metadata.check_formed(kind)?;
             let outcome = propose_encoded(&metadata.group, kind, command).await?;
             if kind == CommandKind::CreateOnDemandStream {
                 create_stream::finish_proposed::<CreateOnDemandStream>(self, &outcome).await?;

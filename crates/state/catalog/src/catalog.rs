@@ -171,18 +171,22 @@ impl Catalog {
             stream.data_keys().map(move |row| (RowKey::DataKey(uid, row.id).encode(), encode_value(row)))
         });
         let accounts = self.map.accounts().map(|row| (RowKey::Account(row.id).encode(), encode_value(row)));
-        let coordination =
-            self.map.coordination_group.map(|id| (RowKey::CoordinationGroup.encode(), encode_value(&id)));
         let deleted =
             self.map.deleted.iter().map(|(uid, row)| (RowKey::DeletedStream(*uid).encode(), encode_value(row)));
         let before = cluster.chain(counters).chain(keys).chain(nodes).chain(groups).chain(floors);
         let before = before.chain(streams).chain(shards).chain(histories).chain(rounds).chain(tags);
         let before = before.chain(consumers).chain(calls).chain(policies).chain(settings).chain(data_keys);
-        let before = before.chain(capacities).chain(monitorings).chain(accounts).chain(coordination);
+        let before = before.chain(capacities).chain(monitorings).chain(accounts).chain(self.coordination_rows());
         let before = before.chain(deleted).chain(self.busy_groups_row()).chain(self.restore_row());
         let before = before.chain(self.last_backup_row()).chain(self.map.outage_rows()).chain(self.limited_nodes_row());
         let before = before.chain(self.map.attachment_rows()).chain(self.map.group_changes_row());
         before.chain(self.map.erasure_row()).chain(self.aged_groups_row()).chain(self.map.tier_rows())
+    }
+
+    fn coordination_rows(&self) -> impl Iterator<Item = (Bytes, Bytes)> {
+        let group = self.map.coordination_group.map(|id| (RowKey::CoordinationGroup.encode(), encode_value(&id)));
+        let unwritten = self.map.unwritten_group.map(|id| (RowKey::UnwrittenGroup.encode(), encode_value(&id)));
+        group.into_iter().chain(unwritten)
     }
 
     fn limited_nodes_row(&self) -> Option<(Bytes, Bytes)> {

@@ -33,7 +33,7 @@ pub use cut::shards_to_split;
 pub use lasting::Lasting;
 pub use leader_balancer::LeaderBalancer;
 pub use leaders::{LeaderMove, ReplicaFault};
-pub use new_group::pending_groups;
+pub use new_group::{coordination_step, pending_groups};
 pub use rebalance::rebalance_moves;
 pub use repair::{Diagnosis, ReplicaCondition};
 pub(crate) use shards::{place_children, place_stream};
@@ -97,6 +97,7 @@ pub enum Step {
     SetNodeState { node: NodeId, incarnation: Incarnation, state: NodeState },
     RemoveNode { node: NodeId },
     CreateGroup { node: NodeId, known: u32 },
+    CreateCoordinationGroup { node: NodeId },
     SplitGroup { group: GroupId },
     RetireGroup { group: GroupId },
     VerifyReplicas { group: GroupId },
@@ -116,7 +117,7 @@ pub(crate) const GATEWAY_DOWN_MAX: Duration = Duration::from_secs(15);
 ///
 /// `down` gives the unresponsive nodes that are expected back, and for how long each has been down. They receive
 /// nothing new, and their replicas are not replaced. A group without a healthy majority gets no step, because it could
-/// not execute one.
+/// not execute one, but it is discarded if it is new.
 ///
 /// The cost is proportional to replicas times nodes.
 pub fn plan(map: &ShardMap, options: &PlacementOptions, down: &BTreeMap<NodeId, Duration>) -> Vec<Step> {
@@ -144,7 +145,7 @@ impl Survey<'_> {
         let mut steps: Vec<Step> = self.metadata_step().into_iter().collect();
         let is_fixed = |group: GroupId| map.is_halted(group) || map.split_of(group).is_some();
         for group in map.groups().filter(|group| group.id != GroupId::METADATA && !is_fixed(group.id)) {
-            if let Some(step) = self.repair_step(group) {
+            if let Some(step) = self.discard_step(group).or_else(|| self.repair_step(group)) {
                 self.planned.insert(group.id);
                 steps.push(step);
             }

@@ -17,6 +17,7 @@ mod lineages;
 mod listing;
 mod membership;
 mod monitoring;
+mod new_groups;
 mod nodes;
 mod on_demand;
 mod one_group;

@@ -81,7 +81,7 @@ impl Fault {
     /// Draws the faults for `span` as overlapping sequences: crashes, network faults, and disk or clock faults.
     pub fn draw_all(rng: &mut StdRng, nodes: usize, span: Duration) -> Vec<Fault> {
         let mut all = Fault::draw_sequence(rng, span, |rng| of_process(rng, nodes));
-        // Not both: a group that is created when a node joins briefly has a single replica.
+        // Not both: a disk that is lost during a decommission can stall a group.
         match rng.random_range(0..10) {
             0..4 => fail_a_disk(rng, nodes, &mut all),
             4..8 => all.extend(of_membership(rng, nodes, span, 0)),

@@ -8,7 +8,7 @@ use crate::node::{Serving, SimulatedNode};
 use crate::operator::member_at;
 use crate::plan::Splits;
 use crate::tier_store::STORE;
-use anabranch_catalog::{PlacementOptions, ShardMap, Step, StreamMap, plan};
+use anabranch_catalog::{PlacementOptions, ShardMap, Step, StreamMap, Usage, coordination_step, plan};
 use anabranch_checker::Event;
 use anabranch_cluster::{GroupReport, StateHash, StorageNode, leaders_of};
 use anabranch_types::{AccountId, GroupId, HashKey, NodeId, ReplicaId};
@@ -146,6 +146,7 @@ impl Cluster {
             serving.iter().map(|node| Arc::clone(&node.metadata.view().load().map)).collect();
         let is_healthy = |map: &Arc<ShardMap>| {
             let mut steps = plan(map, &PlacementOptions::default(), &BTreeMap::new());
+            steps.extend(coordination_step(map, &BTreeMap::new(), &Usage::default()));
             // These moves even out the counts, which a cluster that balances by load leaves uneven.
             // `check_balancer_rests` covers the moves that it does plan.
             steps.retain(|step| self.plan.splits != Splits::ByLoad || !matches!(step, Step::MoveReplica { .. }));

@@ -125,8 +125,7 @@ pub async fn play(
 
 async fn set_up(world: &World) {
     world.create_stream().await;
-    // This gives the coordination group its replicas. A disk that is lost while it has two would stop it for ever.
-    if world.plan.coordinates || world.plan.has_channel() {
+    if world.plan.coordinates {
         world.create_table().await;
     }
     if world.plan.has_queue {

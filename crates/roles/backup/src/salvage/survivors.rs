@@ -215,6 +215,12 @@ impl Survivors {
         groups.fold(self.catalog.generation(), u8::max)
     }
 
+    /// Whether the coordination group has no readable replica. An empty one is normal in a cluster without tables.
+    pub(super) fn lack_coordination(&self) -> bool {
+        let group = self.catalog.coordination_group();
+        group.is_some_and(|group| !self.replicas.iter().any(|own| own.group == group && own.end > REBUILT_END))
+    }
+
     /// The newest replica of the coordination group.
     pub(super) fn coordination(&self) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.contents.is_coordination())

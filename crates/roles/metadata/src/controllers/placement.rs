@@ -8,9 +8,9 @@ use crate::metadata::MetadataService;
 use crate::metrics;
 use crate::propose::propose;
 use anabranch_catalog::{
-    AddReplica, Balancer, BeginSplit, CommandKind, CreateGroup, DemoteReplica, MoveReplica, PlanTime, PromoteReplica,
-    RemoveNode, RemoveReplica, ReplicaState, RetireGroup, SPLITS_LEVEL, SetNodeState, ShardMap, Step, Usage,
-    shards_to_split,
+    AddReplica, Balancer, BeginSplit, CommandKind, CreateCoordinationGroup, CreateGroup, DemoteReplica, MoveReplica,
+    PlanTime, PromoteReplica, RemoveNode, RemoveReplica, ReplicaState, RetireGroup, SPLITS_LEVEL, SetNodeState,
+    ShardMap, Step, Usage, coordination_step, shards_to_split,
 };
 use anabranch_cluster::{ClusterView, NodeError};
 use anabranch_consensus::{GroupStatus, Progress};
@@ -73,7 +73,8 @@ pub(crate) async fn run(service: MetadataService) {
         };
         let leaders = metadata.observations.borrow().leaders.clone();
         let time = PlanTime { monotonic: now, wall: metadata.env.now() };
-        for step in balancer.plan(&view.map, &down, &usage, &diagnosis, &leaders, time) {
+        let steps = balancer.plan(&view.map, &down, &usage, &diagnosis, &leaders, time);
+        for step in coordination_step(&view.map, &down, &usage).into_iter().chain(steps) {
             let Some(step) = at_level(step, &view, &down) else { continue };
             if let Step::RemoveReplica { group: GroupId::METADATA, replica } = step
                 && let Some(own) = view.map.group(GroupId::METADATA).and_then(|group| group.replica(replica))
@@ -165,6 +166,7 @@ async fn record(service: &MetadataService, step: &Step, usage: &Usage) -> Result
         }
         Step::RemoveNode { node } => rejection(propose(group, &RemoveNode { node }).await?),
         Step::CreateGroup { node, known } => rejection(propose(group, &CreateGroup { node, known }).await?),
+        Step::CreateCoordinationGroup { node } => rejection(propose(group, &CreateCoordinationGroup { node }).await?),
         Step::SplitGroup { group: parent } => {
             let shards = shards_to_split(&map_of(service), usage, parent).into_iter().collect();
             rejection(propose(group, &BeginSplit { parent, shards }).await?)

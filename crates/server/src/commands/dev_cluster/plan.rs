@@ -7,7 +7,8 @@ use super::ports::PortPlan;
 use super::ports_file;
 use super::start_command::{SharedArgs, StartCommand};
 use crate::cli::DevArgs;
-use crate::config::{KEY_FILE_DEFAULT, StreamSpec};
+use crate::config::{GROUPS_DEFAULT, KEY_FILE_DEFAULT, StreamSpec};
+use anabranch_catalog::{COPIES, PlacementOptions};
 use anabranch_runtime::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +22,8 @@ pub(super) struct ClusterPlan {
     pub(super) uses_ports_file: bool,
     /// Streams to create at startup if they do not exist.
     streams: Vec<StreamSpec>,
+    /// Replaces the default number of groups, so that the cluster creates none after its ready line.
+    first_groups: Option<u32>,
     program: String,
     variables: Vec<String>,
     shared_args: SharedArgs,
@@ -41,11 +44,13 @@ impl ClusterPlan {
         };
         let key_file = args.cluster.key_file.clone().unwrap_or_else(|| directory.path().join(KEY_FILE_DEFAULT));
         let shared_args = SharedArgs::of(args, &key_file)?;
+        let adds_groups = args.groups == GROUPS_DEFAULT && usize::from(nodes) >= COPIES;
         Ok(ClusterPlan {
             nodes: plan_nodes(args, nodes, &ports, &directory, random)?,
             directory,
             uses_ports_file: ports.has_free(),
             streams: args.streams.clone(),
+            first_groups: adds_groups.then(|| u32::from(nodes) * PlacementOptions::default().groups_per_node),
             program,
             variables: own_variables(),
             shared_args,
@@ -70,7 +75,11 @@ impl ClusterPlan {
 
     /// The command for this launch. It may also bootstrap the cluster and create streams.
     pub(super) fn launch_command(&self, number: u8, bootstraps: bool, creates_streams: bool) -> StartCommand {
-        let command = if bootstraps { self.command(number) } else { self.start_command(number) };
+        let command = match (bootstraps, self.first_groups) {
+            (true, Some(groups)) => self.command(number).with("--groups", groups.to_string()),
+            (true, None) => self.command(number),
+            (false, _) => self.start_command(number),
+        };
         let streams = self.streams();
         match creates_streams && !streams.is_empty() {
             true => command.with("--stream", streams),

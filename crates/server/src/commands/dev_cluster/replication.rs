@@ -33,7 +33,10 @@ fn is_replicated(status: &NodeStatus, voters: usize) -> bool {
     let has = |replicas: &[anabranch_admin_api::ReplicaEntry]| {
         replicas.iter().filter(|replica| replica.state == ReplicaState::Voter).count() >= voters
     };
-    !status.groups.is_empty() && status.groups.iter().all(|group| has(&group.replicas))
+    // It starts on this node, and only a larger cluster can move it away.
+    let has_started = |id| status.nodes.len() > VOTERS || status.groups.iter().any(|group| group.id == id);
+    let has_all_groups = voters < VOTERS || status.coordination_group.is_some_and(has_started);
+    has_all_groups && !status.groups.is_empty() && status.groups.iter().all(|group| has(&group.replicas))
 }
 
 #[cfg(test)]
@@ -53,7 +56,7 @@ mod tests {
             flushed: None,
             failure: None,
         };
-        NodeStatus { groups: groups.iter().map(group).collect(), ..NodeStatus::default() }
+        NodeStatus { groups: groups.iter().map(group).collect(), coordination_group: Some(1), ..NodeStatus::default() }
     }
 
     #[test]
@@ -63,5 +66,13 @@ mod tests {
         assert!(is_replicated(&status(&[&[Voter], &[Voter, Learner]]), 1));
         assert!(!is_replicated(&status(&[&[Voter, Voter, Voter], &[Voter, Voter, Learner]]), 3));
         assert!(is_replicated(&status(&[&[Voter, Voter, Voter], &[Voter, Voter, Voter, Learner]]), 3));
+    }
+
+    #[test]
+    fn three_nodes_also_wait_for_the_coordination_group() {
+        for coordination_group in [None, Some(2)] {
+            let status = NodeStatus { coordination_group, ..status(&[&[ReplicaState::Voter; 3]]) };
+            assert!(is_replicated(&status, 1) && !is_replicated(&status, 3));
+        }
     }
 }

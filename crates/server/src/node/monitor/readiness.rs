@@ -1,7 +1,8 @@
 //! Decides when a node that has started is ready: when it is safe to stop the next one.
 
 use super::survey::{Survey, describe_group, describe_node};
-use anabranch_catalog::{Group, Node, NodeRole, PlacementOptions, members_wanted, plan};
+use anabranch_catalog::{Group, NodeRole, PlacementOptions, Usage, coordination_step, members_wanted, plan};
+use anabranch_metadata::ListedPeers;
 use anabranch_types::{GroupId, Monotonic, NodeId, is_majority};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,15 +13,14 @@ const BEHIND_MAX: Duration = Duration::from_secs(3);
 /// The readiness check of one start.
 pub(in crate::node) struct Readiness {
     this: NodeId,
-    /// The peer addresses of the configured node list.
-    listed: Vec<String>,
+    listed: ListedPeers,
     /// The index that each replica must apply, and when its leader reported it.
     targets: BTreeMap<GroupId, (Option<u64>, Monotonic)>,
 }
 
 impl Readiness {
     pub fn new(this: NodeId, listed: Vec<String>) -> Self {
-        Readiness { this, listed, targets: BTreeMap::new() }
+        Readiness { this, listed: ListedPeers(listed.into()), targets: BTreeMap::new() }
     }
 
     /// Why the node is not ready, or `None` if it is. `callers` have reached it since it started.
@@ -79,22 +79,22 @@ impl Readiness {
         if map.streams().next().is_some() {
             return None;
         }
-        let is_listed = |node: &Node| self.listed.iter().any(|peer| peer.eq_ignore_ascii_case(node.addresses.peer()));
-        let unlisted: Vec<NodeId> = map.nodes().filter(|node| !is_listed(node)).map(|node| node.id).collect();
-        // A listed node that has left again still counts.
-        let joined = (map.next_node().0 - 1).saturating_sub(unlisted.len() as u64);
-        if joined < self.listed.len() as u64 {
-            return Some(format!("{joined} of the {} listed nodes have joined", self.listed.len()));
+        let missing = self.listed.missing(map);
+        if missing > 0 {
+            let all = self.listed.0.len();
+            return Some(format!("{} of the {all} listed nodes have joined", all - missing));
         }
         // The replicas of a group without a majority cannot be placed.
         if map.groups().any(|group| is_stopped(survey, group)) {
             return None;
         }
         // Only listed nodes are worth waiting for.
-        let down = unlisted.into_iter().filter(|node| survey.down.contains(node));
-        let down: BTreeMap<_, _> = down.map(|node| (node, Duration::ZERO)).collect();
+        let down = map.nodes().filter(|node| !self.listed.contains(node) && survey.down.contains(&node.id));
+        let down: BTreeMap<_, _> = down.map(|node| (node.id, Duration::ZERO)).collect();
         let is_changing = map.groups().filter_map(Group::changing).any(|replica| !down.contains_key(&replica.node));
-        let is_placing = is_changing || !plan(map, &PlacementOptions::default(), &down).is_empty();
+        let is_placing = is_changing
+            || !plan(map, &PlacementOptions::default(), &down).is_empty()
+            || coordination_step(map, &down, &Usage::default()).is_some();
         is_placing.then(|| "the new cluster is placing its replicas".to_owned())
     }
 }

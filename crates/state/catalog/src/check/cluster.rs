@@ -94,6 +94,10 @@ fn groups(catalog: &Catalog) -> Result<(), Violation> {
         let exists = id != GroupId::METADATA && catalog.map.group(id).is_some();
         ensure(exists, "the coordination group is a group of its own", || format!("group {id}"))?;
     }
+    if let Some(id) = catalog.map.unwritten_group {
+        let is_new = catalog.map.coordination_group == Some(id) && !catalog.map.is_replicated(id);
+        ensure(is_new, "only a coordination group that lacks replicas is unwritten", || format!("group {id}"))?;
+    }
     let has_both = catalog.map.group(GroupId::METADATA).is_some() && catalog.map.data_groups().next().is_some();
     ensure(has_both, "a cluster has the metadata group and a data group", || {
         format!("{} groups", catalog.map.groups().count())

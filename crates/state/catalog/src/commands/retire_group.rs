@@ -1,11 +1,12 @@
-//! Removes a data group that holds no shards.
+//! Removes a data group that holds no shards, or a coordination group that failed before its first write.
 
 use crate::cluster::group::Group;
 use crate::commands::checks::{Gated, check_not_splitting, check_settled, find_group};
 use crate::commands::declare::{command, command_errors};
 use crate::edit::Edit;
+use crate::feature_level::DISCARD_LEVEL;
 use crate::recorded::Recorded;
-use crate::shard_map::ShardMap;
+use crate::shard_map::{COPIES, ShardMap};
 use anabranch_types::GroupId;
 use std::collections::BTreeSet;
 
@@ -39,17 +40,39 @@ impl ShardMap {
         self.unused(group).is_ok()
     }
 
+    /// Whether `group` lacks both replicas and a majority, and holds nothing. It may retire during a membership change,
+    /// which it cannot finish. The groups of a fenced node are left to the operator's recovery.
+    pub fn may_discard(&self, group: &Group) -> bool {
+        !self.is_available(group.id) && self.is_expendable(group)
+    }
+
+    /// Whether [`ShardMap::may_discard`] holds once the catalog records `group` as unavailable.
+    pub fn is_expendable(&self, group: &Group) -> bool {
+        group.members().count() < COPIES
+            && self.nodes().all(|node| node.feature_level >= DISCARD_LEVEL)
+            && group.voters().all(|voter| !self.is_fenced(voter.node))
+            && self.split_of(group.id).is_none()
+            && !self.is_recovering(group.id)
+            && (self.unwritten_group == Some(group.id) || !self.is_needed(group.id))
+    }
+
     fn unused(&self, id: GroupId) -> Result<&Group, RetireGroupError> {
         let group = find_group(self, id)?;
+        if self.may_discard(group) {
+            return Ok(group);
+        }
         check_not_splitting(self, id)?;
         check_settled(group)?;
-        let is_needed = !self.is_data_group(id)
+        if self.is_needed(id) { Err(RetireGroupError::Needed { group: id }) } else { Ok(group) }
+    }
+
+    fn is_needed(&self, id: GroupId) -> bool {
+        !self.is_data_group(id)
             || self.holds_shards(id)
             || self.hidden_streams().any(|stream| stream.groups().contains(&id))
             || self.changing_streams().any(|stream| stream.moves().iter().any(|(_, target)| *target == id))
             || self.is_recovering(id)
-            || !self.data_groups().any(|other| other.id != id && self.is_available(other.id));
-        if is_needed { Err(RetireGroupError::Needed { group: id }) } else { Ok(group) }
+            || !self.data_groups().any(|other| other.id != id && self.is_available(other.id))
     }
 }
 

@@ -110,6 +110,8 @@ pub(super) struct LeaderAssignment<'a> {
     nodes: BTreeMap<NodeId, Led>,
     groups: BTreeMap<GroupId, Leadership<'a>>,
     traffic_mean: u64,
+    /// It is not counted, because its leader would then lead fewer shards than the other nodes.
+    coordination_group: Option<GroupId>,
 }
 
 impl<'a> LeaderAssignment<'a> {
@@ -127,6 +129,7 @@ impl<'a> LeaderAssignment<'a> {
             nodes: may_lead().map(|node| (node.id, Led::default())).collect(),
             groups: BTreeMap::new(),
             traffic_mean: usage.total_weight().traffic / storing.max(1) as u64,
+            coordination_group: map.coordination_group(),
         };
         for (&id, &leader) in leaders {
             let Some(group) = map.group(id) else { continue };
@@ -163,7 +166,7 @@ impl<'a> LeaderAssignment<'a> {
             let group = &self.groups[&id];
             let rank = |node: &NodeId| {
                 let led = &self.nodes[node];
-                (if self.is_idle(group) { 0 } else { led.traffic }, led.groups.len(), *node)
+                (if self.is_idle(group) { 0 } else { led.traffic }, self.count(led), *node)
             };
             if let Some(node) = group.successors.iter().map(|member| member.node).min_by_key(rank) {
                 self.assign(id, node);
@@ -269,21 +272,26 @@ impl<'a> LeaderAssignment<'a> {
                 let gain = (self.traffic_mean * tolerance.gain / 100).max(1);
                 (load > self.traffic_mean * tolerance.load / 100).then(|| load - gain)
             }
-            Measure::Groups => self.nodes.values().any(|led| led.groups.len() as u64 + 2 <= load).then(|| load - 1),
+            Measure::Groups => self.nodes.values().any(|led| self.count(led) + 2 <= load).then(|| load - 1),
         }
     }
 
     fn load(&self, node: NodeId, measure: Measure) -> u64 {
         match measure {
             Measure::Traffic(_) => self.nodes[&node].traffic,
-            Measure::Groups => self.nodes[&node].groups.len() as u64,
+            Measure::Groups => self.count(&self.nodes[&node]),
         }
+    }
+
+    fn count(&self, led: &Led) -> u64 {
+        led.groups.len() as u64 - u64::from(self.coordination_group.is_some_and(|group| led.groups.contains(&group)))
     }
 
     /// The load that a transfer of `group` shifts. 0 if it must not move for this measure.
     fn weight(&self, group: GroupId, measure: Measure) -> u64 {
         match measure {
             Measure::Traffic(_) => self.groups[&group].traffic,
+            Measure::Groups if Some(group) == self.coordination_group => 0,
             Measure::Groups => self.is_idle(&self.groups[&group]).into(),
         }
     }

@@ -2,12 +2,31 @@
 //! Aged groups do not count, so they are replaced.
 
 use super::survey::Survey;
-use super::{PlacementOptions, Step, group_size, has_splits, odd_at_most};
-use crate::cluster::group::Group;
+use super::{Diagnosis, PlacementOptions, Step, Usage, group_size, has_splits, odd_at_most};
+use crate::cluster::group::{Group, Replica};
 use crate::cluster::roles::NodeRole;
-use crate::shard_map::ShardMap;
+use crate::feature_level::DISCARD_LEVEL;
+use crate::shard_map::{COPIES, ShardMap};
 use anabranch_types::{GroupId, NodeId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Creates the coordination group while it can get its replicas. On first use, a node might be down.
+///
+/// It is due once a data group is replicated, because only then does its first write wait. Unlike a new data group, it
+/// waits for no other step.
+pub fn coordination_step(map: &ShardMap, down: &BTreeMap<NodeId, Duration>, usage: &Usage) -> Option<Step> {
+    let has_level = map.nodes().all(|node| node.feature_level >= DISCARD_LEVEL);
+    if map.coordination_group().is_some() || !has_level || map.copies() < COPIES {
+        return None;
+    }
+
+    let diagnosis = Diagnosis::default();
+    let survey = Survey::new(map, &PlacementOptions::DEFAULT, down, usage, &diagnosis);
+    let nodes = || survey.free_nodes(NodeRole::Storage).map(|node| node.id);
+    let node = nodes().min_by_key(|node| survey.is_short(*node, 0))?;
+    (nodes().count() >= COPIES).then_some(Step::CreateCoordinationGroup { node })
+}
 
 /// The data groups that the planner has yet to create or replicate. 0 if too few nodes are `responsive` for that.
 ///
@@ -50,6 +69,14 @@ impl Survey<'_> {
     /// Creates the missing groups, as many at a time as the nodes can replicate with one replica each.
     pub fn new_groups(&self) -> Vec<Step> {
         self.create_groups(self.groups_wanted().saturating_sub(young_groups(self.map).count()))
+    }
+
+    /// Discards a new group that has lost its majority. A data group waits for a node that may return, because other
+    /// groups accept the shards meanwhile.
+    pub fn discard_step(&self, group: &Group) -> Option<Step> {
+        let is_gone = |voter: &Replica| !self.stays(voter.node) || self.diagnosis.has_failed(voter);
+        let is_due = || !self.map.is_data_group(group.id) || group.voters().any(is_gone);
+        (self.map.may_discard(group) && is_due()).then_some(Step::RetireGroup { group: group.id })
     }
 
     /// Creates a group if all have lost their majority, so that new streams work.

@@ -80,7 +80,8 @@ fn status(node: SocketAddr) -> Value {
 }
 
 fn data_groups(status: &Value) -> impl Iterator<Item = &Value> {
-    status["groups"].as_array().into_iter().flatten().filter(|group| group["id"] != 0)
+    let groups = status["groups"].as_array().into_iter().flatten();
+    groups.filter(|group| group["id"] != 0 && group["id"] != status["coordination_group"])
 }
 
 /// Whether the node has all data groups, each with a leader and a voter on every node.

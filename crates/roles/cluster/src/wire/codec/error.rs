@@ -50,11 +50,11 @@ pub(in crate::wire) fn error_in(error: proto::NodeError) -> Result<NodeError, Co
 }
 
 fn cause_in(message: String) -> Cause {
-    use Cause::{Fetching, NoGroup, NoMemory, Overloaded, PlaintextRejected, StaleRouting, TablesBusy};
+    use Cause::{Fetching, Forming, NoGroup, NoMemory, Overloaded, PlaintextRejected, StaleRouting, TablesBusy};
     if let Some(details) = message.strip_prefix(&Cause::UnreadableObject(String::new()).to_string()) {
         return Cause::UnreadableObject(details.to_owned());
     }
-    let known = [Overloaded, Fetching, PlaintextRejected, StaleRouting, TablesBusy, NoGroup, NoMemory];
+    let known = [Overloaded, Fetching, PlaintextRejected, StaleRouting, TablesBusy, NoGroup, NoMemory, Forming];
     known.into_iter().find(|cause| cause.to_string() == message).unwrap_or(Cause::Other(message))
 }
 
@@ -111,6 +111,10 @@ mod tests {
             (Cause::StaleRouting, "this node has not yet seen the stream's latest settings"),
             (Cause::TablesBusy, "too many expensive table requests are waiting"),
             (Cause::NoGroup, "every data group has lost its majority: see `anabranch health`"),
+            (
+                Cause::Forming,
+                "the new cluster has not replicated its groups yet, which needs the nodes of `cluster.nodes` to run",
+            ),
             (Cause::NoMemory, "the node's memory budget for requests is exhausted"),
             (Cause::Other("the disk is full".into()), "the disk is full"),
         ];

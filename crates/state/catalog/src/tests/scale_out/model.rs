@@ -257,6 +257,7 @@ impl Model {
             Step::RemoveReplica { group, replica } => _ = self.apply(RemoveReplica { group, replica }),
             Step::RemoveNode { node } => _ = self.apply(RemoveNode { node }),
             Step::CreateGroup { node, known } => _ = self.apply(CreateGroup { node, known }),
+            Step::CreateCoordinationGroup { .. } => panic!("{step:?} is not part of a plan"),
             Step::RetireGroup { group } => _ = self.apply(RetireGroup { group }),
             Step::SplitGroup { group } => {
                 let shards = shards_to_split(&self.map(), &self.usage, group).into_iter().collect();

@@ -50,6 +50,7 @@ fn status() -> NodeStatus {
         uptime_seconds: 93_784,
         nodes: vec![node(1, NodeState::Active, Some(2), None)],
         groups: vec![group(0, None), group(12, Some("log poisoned"))],
+        coordination_group: None,
         repairs: Vec::new(),
         balancing: Balancing::default(),
         faults: Vec::new(),

@@ -1,0 +1,73 @@
+//! Keeps data out of a cluster that forms from a list of nodes, until its groups are replicated.
+//!
+//! The catalog's leader decides, because a gateway that has joined later may not have the list.
+
+use crate::controllers::placement::down_nodes;
+use crate::metadata::Metadata;
+use anabranch_catalog::{COPIES, CommandKind, Group, Node, NodeRole, PlacementOptions, ShardMap, members_wanted};
+use anabranch_cluster::{Cause, NodeError};
+use anabranch_types::GroupId;
+use std::sync::Arc;
+
+/// The peer addresses of the configured node list. Empty without one.
+#[derive(Debug, Clone, Default)]
+pub struct ListedPeers(pub Arc<[String]>);
+
+impl ListedPeers {
+    pub fn contains(&self, node: &Node) -> bool {
+        self.0.iter().any(|peer| peer.eq_ignore_ascii_case(node.addresses.peer()))
+    }
+
+    /// How many have never joined. A listed node that has left again is not missing.
+    pub fn missing(&self, map: &ShardMap) -> usize {
+        let unlisted = map.nodes().filter(|node| !self.contains(node)).count();
+        let joined = (map.next_node().0 as usize - 1).saturating_sub(unlisted);
+        self.0.len().saturating_sub(joined)
+    }
+
+    /// Whether the first stream must wait. A missing node may have any role.
+    fn is_forming(&self, map: &ShardMap, all_respond: bool) -> bool {
+        if self.0.is_empty() || map.streams().next().is_some() {
+            return false;
+        }
+        let will_replicate = |role| {
+            let staying = map.nodes().filter(|node| node.state.keeps_replicas() && node.roles.has(role));
+            staying.count() + self.missing(map) >= COPIES
+        };
+        let voters = map.group(GroupId::METADATA).map_or(0, |catalog| catalog.members().count());
+
+        // One replicated group is safe, but it would get all shards.
+        let is_growing = |group: &Group| {
+            map.is_available(group.id)
+                && group.members().count() < members_wanted(map, &PlacementOptions::default(), group)
+        };
+        (will_replicate(NodeRole::Metadata) && voters < COPIES)
+            || (will_replicate(NodeRole::Storage) && map.copies() < COPIES)
+            || (all_respond && map.data_groups().any(is_growing))
+    }
+}
+
+impl Metadata {
+    /// # Errors
+    /// [`Cause::Forming`] if a command of this `kind` would let clients store data too early.
+    pub(crate) fn check_formed(&self, kind: CommandKind) -> Result<(), NodeError> {
+        let admits_data = matches!(
+            kind,
+            CommandKind::CreateStream
+                | CommandKind::CreateOnDemandStream
+                | CommandKind::CreateAutoStream
+                | CommandKind::CreateStreamWithSettings
+                | CommandKind::CreateCoordinationGroup
+                | CommandKind::BeginRestore
+                | CommandKind::BeginStreamRestore
+        );
+        let all_respond = || down_nodes(&self.group.status(), true).is_empty();
+        if admits_data && self.listed.is_forming(&self.view.load().map, all_respond()) {
+            return Err(NodeError::Unavailable(Cause::Forming));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

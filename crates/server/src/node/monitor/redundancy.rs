@@ -1,0 +1,36 @@
+//! Warns of a cluster that has too few nodes or zones to survive one failure.
+
+use super::survey::Survey;
+use anabranch_catalog::{COPIES, NodeRole, PlacementOptions, members_wanted};
+use std::collections::BTreeSet;
+
+impl Survey {
+    /// One sentence per weakness that placement cannot remove. The catalog is named only if the records are safe.
+    pub fn missing_redundancy(&self) -> Vec<String> {
+        let roles = [(NodeRole::Storage, "storage"), (NodeRole::Metadata, "metadata")];
+        let copies = roles.iter().find_map(|(role, name)| self.missing_copies(*role, name));
+        let zones = roles.iter().find_map(|(role, name)| self.missing_zones(*role, name));
+        copies.into_iter().chain(zones).collect()
+    }
+
+    fn missing_copies(&self, role: NodeRole, name: &str) -> Option<String> {
+        let groups = self.map.groups().filter(|group| NodeRole::of_group(group.id) == role);
+        let risk = match groups.map(|group| members_wanted(&self.map, &PlacementOptions::default(), group)).min()? {
+            0 | 1 => "one copy, so a lost disk loses data",
+            2 => "two copies, so one node that is down stops writes",
+            _ => return None,
+        };
+        let subject = if role == NodeRole::Metadata { "the catalog has" } else { "replication groups have" };
+        Some(format!("{subject} only {risk}: run three active {name} nodes"))
+    }
+
+    /// A node without a zone counts as a zone of its own, as it does for placement.
+    fn missing_zones(&self, role: NodeRole, name: &str) -> Option<String> {
+        let nodes = || self.map.nodes().filter(|node| node.state.keeps_replicas() && node.roles.has(role));
+        let zones: BTreeSet<_> = nodes().map(|node| (&node.zone, node.zone.is_empty().then_some(node.id))).collect();
+        let count = if zones.len() == 1 { "one zone" } else { "two zones" };
+        (nodes().count() >= COPIES && zones.len() < COPIES).then(|| {
+            format!("the {name} nodes are in only {count}, so a zone's outage can stop the cluster: use three zones")
+        })
+    }
+}

@@ -1,0 +1,45 @@
+use super::{catalog, survey};
+use anabranch_catalog::{Command, CreateGroup, DescribeNode, NodeState, SetNodeState, Zone};
+use anabranch_types::{Incarnation, NodeId};
+
+/// The warnings of three nodes in `zones`, of which the first `staying` stay.
+fn warnings(zones: [&str; 3], staying: u64) -> Vec<String> {
+    let mut catalog = catalog(3);
+    for (id, zone) in (1_u64..).zip(zones) {
+        let node = NodeId(id);
+        let incarnation = Incarnation(id.into());
+        let describe = DescribeNode { node, incarnation, zone: Zone::new(zone).unwrap() };
+        catalog.apply(100 * id, &describe.encode(), &mut Vec::new()).unwrap();
+        if id > staying {
+            let leave = SetNodeState { node, incarnation, state: NodeState::Decommissioning };
+            catalog.apply(100 * id + 1, &leave.encode(), &mut Vec::new()).unwrap();
+        }
+    }
+    survey(&catalog, [Some(9); 3]).missing_redundancy()
+}
+
+#[test]
+fn too_few_copies_or_zones_cause_one_warning() {
+    for (zones, staying, expected) in [
+        (["a", "b", "c"], 1, "only one copy"),
+        (["a", "b", "c"], 2, "only two copies"),
+        (["a", "a", "b"], 3, "only two zones"),
+        (["a", "a", "a"], 3, "only one zone"),
+    ] {
+        let warnings = warnings(zones, staying);
+        assert!(warnings.len() == 1 && warnings[0].contains(expected), "{warnings:?}");
+    }
+    for zones in [["a", "b", "c"], ["", "", ""]] {
+        assert_eq!(warnings(zones, 3), Vec::<String>::new());
+    }
+}
+
+#[test]
+fn a_new_group_whose_voter_is_down_needs_neither_a_recovery_nor_more_nodes() {
+    let mut catalog = catalog(3);
+    catalog.apply(100, &CreateGroup { node: NodeId(3), known: 1 }.encode(), &mut Vec::new()).unwrap();
+    let survey = survey(&catalog, [Some(9), Some(9), None]);
+    let problems = survey.health().problems.join("; ");
+    assert!(problems.contains("group 2 has no leader") && !problems.contains("group recover"), "{problems}");
+    assert_eq!(survey.missing_redundancy(), Vec::<String>::new());
+}
