@@ -2,7 +2,7 @@
 
 use crate::aggregation;
 use crate::proto::{self, group_start::At};
-use anabranch_types::HashKeyRange;
+use anabranch_types::{HashKeyRange, SequenceNumber};
 use bytes::Bytes;
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -115,8 +115,19 @@ impl Position {
         (numeric(&self.sequence_number), self.sub_sequence_number.is_none(), self.sub_sequence_number)
     }
 
+    /// How many of `records` this checkpoint includes. One that arrived after it is new whatever its number, because a
+    /// restored disk issues numbers again.
+    pub(crate) fn count_processed(&self, records: &[Record], are_deaggregated: bool) -> usize {
+        let end = SequenceNumber::parse(&self.sequence_number).ok().and_then(SequenceNumber::arrived_before);
+        let end = end.map(|end| UNIX_EPOCH + Duration::from_millis(end.as_millis()));
+        records.partition_point(|record| {
+            let is_covered = if are_deaggregated { self.covers(record) } else { record.position() <= *self };
+            is_covered && end.is_none_or(|end| record.arrival < end)
+        })
+    }
+
     /// Whether `record` is at or before this position.
-    pub(crate) fn covers(&self, record: &Record) -> bool {
+    fn covers(&self, record: &Record) -> bool {
         let part = self.sub_sequence_number.unwrap_or(u64::MAX);
         (numeric(&record.sequence_number), record.sub_sequence_number) <= (numeric(&self.sequence_number), part)
     }
@@ -160,4 +171,26 @@ pub(crate) fn unpack(stored: Vec<proto::Record>, range: HashKeyRange) -> (Vec<Re
         }
     }
     (records, dropped)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_types::{Counter, ShardEpoch, ShardId};
+
+    fn record(index: u64, arrival_s: u64) -> Record {
+        let epoch = ShardEpoch { created_s: 1, shard: ShardId(0) };
+        let sequence_number = SequenceNumber { epoch, counter: Counter::new(0, index, 0), arrival_s }.to_string();
+        let arrival = Some((UNIX_EPOCH + Duration::from_secs(arrival_s)).into());
+        Record::whole(proto::Record { sequence_number, arrival, ..Default::default() })
+    }
+
+    #[test]
+    fn a_checkpoint_includes_no_later_record_with_a_lower_number() {
+        let checkpoint = record(9, 100).position();
+        for are_deaggregated in [false, true] {
+            assert_eq!(checkpoint.count_processed(&[record(9, 100), record(10, 100)], are_deaggregated), 1);
+            assert_eq!(checkpoint.count_processed(&[record(5, 101), record(10, 101)], are_deaggregated), 0);
+        }
+    }
 }

@@ -132,6 +132,15 @@ impl SequenceNumber {
         self.arrival_s == MASK_36
     }
 
+    /// A time before which every record up to this number arrived. Only a restored disk, which issues counters again,
+    /// puts a later record at or below it.
+    ///
+    /// `None` for a number that may belong to no record. Those have the highest time, or at most the shard's own.
+    pub fn arrived_before(self) -> Option<Timestamp> {
+        let is_dated = self.arrival_s > self.epoch.created_s && !self.is_between_records();
+        is_dated.then(|| Timestamp::from_millis((self.arrival_s + 1) * 1_000))
+    }
+
     /// Parses the decimal form.
     ///
     /// # Errors
@@ -269,6 +278,15 @@ mod tests {
         assert_eq!(text.len(), 56);
         assert!(text.starts_with("49"), "{text}");
         assert_eq!(SequenceNumber::parse(&text).map(|n| n.to_string()), Ok(text));
+    }
+
+    #[test]
+    fn only_the_number_of_a_record_is_dated() {
+        let record = number(100, 1, 5 << 16, 101);
+        assert_eq!(record.arrived_before(), Some(Timestamp::from_millis(102_000)));
+        for undated in [record.just_after(), number(100, 1, 5 << 16, 100), number(100, 1, 5 << 16, 0)] {
+            assert_eq!(undated.arrived_before(), None, "{undated:?}");
+        }
     }
 
     #[test]

@@ -165,10 +165,7 @@ impl Lease {
                 };
                 self.shared.group.followers.client.monitor.dropped(&self.shard_id, dropped);
                 if let Some(checkpoint) = &self.initial_checkpoint {
-                    let is_processed = |record: &Record| {
-                        if deaggregate { checkpoint.covers(record) } else { record.position() <= *checkpoint }
-                    };
-                    records.drain(..records.partition_point(is_processed));
+                    records.drain(..checkpoint.count_processed(&records, deaggregate));
                 }
                 if !records.is_empty() {
                     self.shared.group.has_delivered.store(true, Ordering::Relaxed);

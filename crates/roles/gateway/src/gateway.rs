@@ -138,6 +138,7 @@ pub struct GatewayState {
     pub(crate) coordination: CoordinationCache,
     pub(crate) lag_metrics: LagMetrics,
     pub(crate) queue_watches: QueueWatches,
+    pub(crate) started: Monotonic,
     pub(crate) env: Env,
     pub(crate) options: GatewayOptions,
 }
@@ -169,6 +170,7 @@ impl Gateway {
             coordination: Default::default(),
             lag_metrics: Arc::default(),
             queue_watches: QueueWatches::default(),
+            started: env.clock.monotonic(),
             env,
             options,
         }))

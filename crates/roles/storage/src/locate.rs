@@ -1,9 +1,11 @@
-//! Finds the counter at which a LATEST or AT_TIMESTAMP iterator begins.
+//! Finds the counter at which a reader begins.
 
 use crate::error::corrupt;
 use crate::local_replica::LocalReplica;
-use crate::read::{read_any_copy, run_search, scan_permits};
+use crate::read::{permits_for, read_any_copy, run_search, scan_permits};
+use crate::tier::extension::before_read;
 use crate::tier::{FETCH_WAIT, Lookup};
+use crate::trim::last_below;
 use anabranch_cluster::{Attempt, NodeError, ReadRequest, ReadStart, ShardKey};
 use anabranch_shard::{ChunkKey, ShardNo, TimeSearch};
 use anabranch_types::{Counter, Timestamp};
@@ -24,40 +26,83 @@ pub(crate) async fn locate_within(
     start: ReadStart,
     fetch_wait: Duration,
 ) -> Result<Counter, NodeError> {
-    let found = async {
-        let local = find(replica, shard, start).await?;
-        // This follows the local search, which takes a bucket for empty if it is released meanwhile.
-        let ReadStart::AtTimestamp(at) = start else { return Ok(local) };
-        match Lookup::released(&replica.shared(), shard, Counter::ZERO, at) {
-            // A result at the cut of a trim is lower, and lets the reader see that gap.
-            Some(lookup) if !is_cut(replica, shard, local) => lookup.counter(replica.for_tier(), fetch_wait).await,
-            Some(_) | None => Ok(local),
-        }
+    let found = match start {
+        ReadStart::Latest => latest(replica, shard, Counter::END).await,
+        ReadStart::AtTimestamp(at) => first_since(replica, shard, at, fetch_wait).await,
+        ReadStart::Resume { next, unread_from } => Box::pin(resume(replica, shard, next, unread_from)).await,
     };
-    replica.unless_moved(shard, found.await)
+    replica.unless_moved(shard, found)
+}
+
+/// A counter after everything acknowledged before this call. Waits until the records at `from` can be read.
+async fn latest(replica: &LocalReplica, key: ShardKey, from: Counter) -> Result<Counter, NodeError> {
+    replica.read_barrier().await?;
+    before_read(replica.for_tier(), key, from).await?;
+    let shared = replica.shared();
+    let state = shared.state.read();
+    state.shard(key.stream, key.shard).map(|_| state.latest()).ok_or(NodeError::NoSuchShard { group: replica.id() })
+}
+
+/// Arrival times never decrease within a shard, so the last record below `next` shows whether any of them is unread.
+async fn resume(
+    replica: &LocalReplica,
+    key: ShardKey,
+    next: Counter,
+    unread_from: Timestamp,
+) -> Result<Counter, NodeError> {
+    let next = next.min(latest(replica, key, next).await?);
+    let may_skip = replica.shared().state.read().shard(key.stream, key.shard).is_some_and(|shard| {
+        next > shard.kept_from() && shard.newest.is_some_and(|newest| newest.arrival >= unread_from)
+    });
+    if !may_skip {
+        return Ok(next);
+    }
+
+    let permit = scan_permits::next(permits_for(replica, next)).await.ok_or_else(busy)?;
+    match last_below(replica, key, next, Some(permit)).await {
+        Ok(Some(last)) if last.arrival >= unread_from => {
+            Ok(first_since(replica, key, unread_from, FETCH_WAIT).await?.min(next))
+        }
+        // An unreadable record must not stop a reader that has passed it.
+        Ok(_) | Err(NodeError::Corrupt { .. } | NodeError::Unavailable(_)) => Ok(next),
+        Err(error) => Err(error),
+    }
+}
+
+async fn first_since(
+    replica: &LocalReplica,
+    shard: ShardKey,
+    at: Timestamp,
+    fetch_wait: Duration,
+) -> Result<Counter, NodeError> {
+    let local = find_local(replica, shard, at).await?;
+    // This follows the local search, which takes a bucket for empty if it is released meanwhile.
+    match Lookup::released(&replica.shared(), shard, Counter::ZERO, at) {
+        // A result at the cut of a trim is lower, and lets the reader see that gap.
+        Some(lookup) if !is_cut(replica, shard, local) => lookup.counter(replica.for_tier(), fetch_wait).await,
+        Some(_) | None => Ok(local),
+    }
+}
+
+fn busy() -> NodeError {
+    NodeError::unavailable("the disk is busy with other reads")
 }
 
 fn is_cut(replica: &LocalReplica, key: ShardKey, counter: Counter) -> bool {
     replica.shared().state.read().shard(key.stream, key.shard).is_some_and(|shard| counter < shard.kept_from())
 }
 
-async fn find(replica: &LocalReplica, shard: ShardKey, start: ReadStart) -> Result<Counter, NodeError> {
+async fn find_local(replica: &LocalReplica, shard: ShardKey, at: Timestamp) -> Result<Counter, NodeError> {
     let no_such_shard = || NodeError::NoSuchShard { group: replica.id() };
-    // LATEST must lie after everything acknowledged before this call.
     replica.read_barrier().await?;
-    let from = if matches!(start, ReadStart::Latest) { Counter::END } else { Counter::ZERO };
-    crate::tier::extension::before_read(replica.for_tier(), shard, from).await?;
+    before_read(replica.for_tier(), shard, Counter::ZERO).await?;
     let shared = replica.shared();
     let published = shared.published();
     let (no, search) = {
         let state = shared.state.read();
         let shard = state.shard(shard.stream, shard.shard).ok_or_else(no_such_shard)?;
-        match start {
-            ReadStart::Latest => return Ok(state.latest()),
-            ReadStart::AtTimestamp(at) => (shard.no, state.time_search(shard.no, at).ok_or_else(no_such_shard)?),
-        }
+        (shard.no, state.time_search(shard.no, at).ok_or_else(no_such_shard)?)
     };
-    let busy = || NodeError::unavailable("the disk is busy with other reads");
     let permit = scan_permits::next(&replica.options().scans).await.ok_or_else(busy)?;
     let store = Arc::clone(&shared.store);
     // Dropped with this future, which signals the detached search to stop.

@@ -18,7 +18,7 @@ mod tiered;
 pub(crate) mod tip;
 pub(crate) mod waiters;
 
-pub(crate) use own_copy::read_replica;
+pub(crate) use own_copy::{permits_for, read_replica};
 pub(crate) use scan::run_search;
 pub(crate) use tiered::read_any_copy;
 

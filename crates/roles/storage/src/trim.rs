@@ -2,6 +2,7 @@
 
 use crate::error::{corrupt, store_failed};
 use crate::hosted_group::HostedGroup;
+use crate::local_replica::LocalReplica;
 use crate::locate::locate;
 use crate::queues::expiry::Undelivered;
 use crate::tier::{FETCH_WAIT, Lookup};
@@ -12,6 +13,7 @@ use anabranch_types::{Counter, RecordMark, Timestamp};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
 
 const AWAIT_CHECKS: u32 = 50;
 const AWAIT_PAUSE: Duration = Duration::from_millis(20);
@@ -30,13 +32,26 @@ pub(crate) async fn serve(host: &HostedGroup, call: TrimCall) -> Result<Option<R
     host.unless_moved(key, found)
 }
 
-fn shard_of(host: &HostedGroup, key: ShardKey) -> Result<Shard, NodeError> {
+fn shard_of(host: &LocalReplica, key: ShardKey) -> Result<Shard, NodeError> {
     let shard = host.shared().state.read().shard(key.stream, key.shard).cloned();
     shard.ok_or(NodeError::NoSuchShard { group: host.id() })
 }
 
 async fn find_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result<Option<RecordMark>, NodeError> {
-    let local = find_local_below(host, key, below).await?;
+    host.read_barrier().await?;
+    crate::tier::extension::before_read(host.for_tier(), key, Counter::ZERO).await?;
+    last_below(host, key, below, None).await
+}
+
+/// The shard's last record below `below`. It takes two seeks under `permit`, or the page of the tier that a read from
+/// `below` starts with.
+pub(crate) async fn last_below(
+    host: &LocalReplica,
+    key: ShardKey,
+    below: Counter,
+    permit: Option<OwnedSemaphorePermit>,
+) -> Result<Option<RecordMark>, NodeError> {
+    let local = find_local_below(host, key, below, permit).await?;
     // This follows the local search, which takes a bucket for empty if it is released meanwhile.
     let released = shard_of(host, key)?.released();
     if let Some(lookup) = Lookup::released(&host.shared(), key, below, Timestamp::EPOCH) {
@@ -46,9 +61,12 @@ async fn find_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result
     Ok(candidates.max_by_key(|last| last.counter))
 }
 
-async fn find_local_below(host: &HostedGroup, key: ShardKey, below: Counter) -> Result<Option<RecordMark>, NodeError> {
-    host.read_barrier().await?;
-    crate::tier::extension::before_read(host.for_tier(), key, Counter::ZERO).await?;
+async fn find_local_below(
+    host: &LocalReplica,
+    key: ShardKey,
+    below: Counter,
+    permit: Option<OwnedSemaphorePermit>,
+) -> Result<Option<RecordMark>, NodeError> {
     let shared = host.shared();
     if shared.state.read().unindexed_buckets().next().is_some() {
         return Err(NodeError::unavailable(format!("group {} is still indexing its records", host.id())));
@@ -62,6 +80,7 @@ async fn find_local_below(host: &HostedGroup, key: ShardKey, below: Counter) -> 
     };
     let store = Arc::clone(&shared.store);
     let search = move || {
+        let _permit = permit;
         let chunk_in = |counters, direction| end_chunk(&*store, (extent.bucket.0, shard.no), counters, direction);
         let divided = chunk_in(below..Counter::END, Direction::Ascending)?.filter(|chunk| chunk.first() < below);
         let last = divided.or(chunk_in(extent.first..below, Direction::Descending)?);

@@ -165,6 +165,8 @@ pub enum ReadStart {
     Latest,
     /// At the first record that arrived at or after this time.
     AtTimestamp(Timestamp),
+    /// At `next`, but not after the tip or a record that arrived at or after `unread_from`. Needs feature level 25.
+    Resume { next: Counter, unread_from: Timestamp },
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -276,7 +278,7 @@ pub struct StateHash {
 
 /// A node that hosts replication groups. A node that does not lead the group returns [`NodeError::NotLeader`], except
 /// from [`StorageNode::read_replica`], [`StorageNode::read_granted`],
-/// [`StorageNode::report`], [`StorageNode::state_hash`],
+/// [`StorageNode::report`], [`StorageNode::state_hash`], [`StorageNode::digests`],
 /// [`StorageNode::wall_times`] and [`StorageNode::query_metrics`].
 ///
 /// `anabranch-storage` implements it for this node, and `wire/client/remote_storage.rs` for other nodes.

@@ -85,7 +85,7 @@ impl ShardSubscription {
         let now = gateway.env.clock.monotonic();
         let started = gateway.now();
         let continuation = match start {
-            IteratorStart::AfterSequenceNumber(number) => number,
+            IteratorStart::AfterSequenceNumber(number) if number.counter.next() == next => number,
             _ => number_before(&target.shard, next, started),
         };
         ShardSubscription {

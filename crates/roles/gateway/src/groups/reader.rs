@@ -6,6 +6,7 @@ use crate::gateway::Gateway;
 use crate::monitoring::record_read;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
 use crate::records::read_ahead::{batch_bytes, is_short};
+use crate::records::resume;
 use crate::resolve::shard_read_failed;
 use anabranch_api::{
     ApiError, Checkpoint, ErrorCode, GroupEvent, IteratorStart, LeaseId, ReadRecords, RequestContext, TrimGap,
@@ -70,10 +71,10 @@ pub(super) async fn next_counter(
         Position::Timestamp(time) => {
             first_counter(gateway, context, map, shard, IteratorStart::AtTimestamp(time)).await?
         }
-        Position::Checkpoint(Checkpoint { sequence_number, sub_sequence_number: None }) => {
-            sequence_number.counter.next()
+        Position::Checkpoint(Checkpoint { sequence_number: number, sub_sequence_number }) => {
+            let next = if sub_sequence_number.is_some() { number.counter } else { number.counter.next() };
+            resume::from_number(gateway, context, map, shard, number, next).await?
         }
-        Position::Checkpoint(partial) => partial.sequence_number.counter,
         Position::End => Counter::END,
     })
 }

@@ -3,6 +3,7 @@
 use super::get_shard_iterator::known_shard;
 use super::parking;
 use super::read_ahead::batch_bytes;
+use super::resume;
 use crate::encryption;
 use crate::gateway::{Gateway, token_keys};
 use crate::monitoring::record_read;
@@ -45,12 +46,13 @@ pub(crate) async fn read(
     gateway: &Gateway,
     context: &RequestContext,
     request: &GetRecords,
-    position: Position,
+    mut position: Position,
 ) -> Result<GetRecordsOutput<ReadRecords>, ApiError> {
     let map = stream_of(gateway, context, request, &position).await?;
     let map = resolve::with_shard(gateway, map, position.shard).await?;
     let absent = || messages::shard_absent(position.shard, &position.name, context.account);
     let shard = map.shard(position.shard).ok_or_else(absent)?;
+    position.next = resume::from_iterator(gateway, context, &map, shard, &position).await?;
 
     let started = gateway.env.clock.monotonic();
     let reply = read_shard(gateway, context, request, &position, shard.group).await;

@@ -1,6 +1,7 @@
 //! GetShardIterator.
 
 use super::arrival::is_genuine;
+use super::resume;
 use crate::gateway::{Gateway, token_keys};
 use crate::resolve;
 use crate::tokens::iterator::Position;
@@ -84,11 +85,11 @@ pub(crate) async fn first_counter(
     let now = gateway.now();
     match start {
         IteratorStart::TrimHorizon => Ok(Counter::ZERO),
-        IteratorStart::AtSequenceNumber(number) if !number.is_between_records() => {
-            Ok(checked(gateway, context, map, shard, number).await?.counter)
-        }
         IteratorStart::AtSequenceNumber(number) | IteratorStart::AfterSequenceNumber(number) => {
-            Ok(checked(gateway, context, map, shard, number).await?.counter.next())
+            let counter = checked(gateway, context, map, shard, number).await?.counter;
+            let is_included = matches!(start, IteratorStart::AtSequenceNumber(_)) && !number.is_between_records();
+            let next = if is_included { counter } else { counter.next() };
+            resume::from_number(gateway, context, map, shard, number, next).await
         }
         IteratorStart::Latest => locate(gateway, context, map, shard, ReadStart::Latest).await,
         // Tolerate a client that passes its own current time.

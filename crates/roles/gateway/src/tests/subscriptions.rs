@@ -120,6 +120,17 @@ async fn a_continuation_is_where_a_new_subscription_begins() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_number_beyond_the_tip_is_not_passed_on_as_a_continuation() {
+    let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));
+    let subscribed = subscribed(reads).await;
+    let mut subscription = subscribed.open(IteratorStart::Latest).await.expect("a consumer and a shard");
+    let (_, at_tip) = subscribed.told(&mut subscription).await;
+    let lost = SequenceNumber { counter: counter(500), ..at_tip.expect("the shard is open") };
+    let mut resumed = subscribed.open(IteratorStart::AfterSequenceNumber(lost)).await.expect("a number of this shard");
+    assert_eq!(subscribed.told(&mut resumed).await.1, at_tip);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_continuation_for_older_nodes_carries_the_time_of_the_shard() {
     // A node whose clock is 26 hours ahead must not issue a continuation that other nodes reject.
     let reads = ScriptedReads::scripted(|_, request| (request.wait_max, Ok(nothing(request))));

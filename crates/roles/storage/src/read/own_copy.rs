@@ -63,7 +63,7 @@ pub(super) async fn read_own_copy(
     }
 }
 
-pub(super) fn permits_for(replica: &LocalReplica, from: Counter) -> &Arc<Semaphore> {
+pub(crate) fn permits_for(replica: &LocalReplica, from: Counter) -> &Arc<Semaphore> {
     if replica.tip().holds(from) { &replica.options().tip_scans } else { &replica.options().scans }
 }
 

@@ -337,6 +337,35 @@ async fn latest_is_fixed_at_the_call_and_a_timestamp_finds_its_first_record() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_reader_resumes_at_its_counter_unless_that_skips_a_later_record() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::fresh(dir.path()).await;
+    let locate = async |start| world.storage.locate(GROUP, FIRST, start).await.unwrap();
+    let all = ["a", "b", "c", "d"];
+    let mut points = Vec::new();
+    for (id, text) in (1..).zip(all) {
+        points.push((locate(ReadStart::Latest).await, world.env.clock.wall()));
+        world.put(id, FIRST, &[text]).await;
+        world.pass(Duration::from_secs(2)).await;
+    }
+    let beyond = Counter::new(0, 1_000_000, 0);
+    let now = world.env.clock.wall();
+    points.push((beyond, now));
+
+    for (by_counter, &(next, _)) in points.iter().enumerate() {
+        for (by_time, &(_, unread_from)) in points.iter().enumerate() {
+            let found = locate(ReadStart::Resume { next, unread_from }).await;
+            assert_eq!(texts(&world.read(FIRST, found).await), all[by_counter.min(by_time)..]);
+            world.pass(Duration::from_secs(1)).await;
+        }
+    }
+    let tip = locate(ReadStart::Resume { next: beyond, unread_from: now }).await;
+    world.put(9, FIRST, &["e"]).await;
+    assert_eq!(texts(&world.read(FIRST, tip).await), ["e"]);
+    world.crash().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_timestamp_search_is_rejected_without_a_scan_permit() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;

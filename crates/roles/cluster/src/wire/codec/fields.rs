@@ -1,7 +1,9 @@
 //! The parameters of plain calls.
 
 use super::packed::call_in;
-use super::{CodecError, Field, needed, read_in, read_out, shard_key_in, shard_key_out, uint128, uint128_in};
+use super::{
+    CodecError, Field, counter_in, needed, read_in, read_out, shard_key_in, shard_key_out, uint128, uint128_in,
+};
 use crate::{ReadRequest, ReadStart, ShardKey, SplitCall, TierCall, TrimCall, pack};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::locate_request::Start;
@@ -59,10 +61,17 @@ fields! {
         |start| Some(match start {
             ReadStart::Latest => Start::Latest(proto::Empty {}),
             ReadStart::AtTimestamp(at) => Start::AtMs(at.as_millis()),
+            ReadStart::Resume { next, unread_from } => {
+                Start::Resume(proto::ResumePoint { next: next.bits(), unread_from_ms: unread_from.as_millis() })
+            }
         }),
         |start| Ok(match needed(start, "start")? {
             Start::Latest(proto::Empty {}) => ReadStart::Latest,
             Start::AtMs(millis) => ReadStart::AtTimestamp(Timestamp::from_millis(millis)),
+            Start::Resume(point) => ReadStart::Resume {
+                next: counter_in(point.next, "next")?,
+                unread_from: Timestamp::from_millis(point.unread_from_ms),
+            },
         });
 }
 

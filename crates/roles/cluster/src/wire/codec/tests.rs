@@ -311,15 +311,23 @@ proptest! {
     }
 
     #[test]
+    fn digests_survive_the_wire(digests: Vec<(u64, u64)>) {
+        let digests = digests.into_iter().map(|(applied, hash)| crate::StateHash { applied, hash });
+        reply_survives(Ok(digests.collect::<Vec<_>>()));
+    }
+
+    #[test]
     fn locating_survives_the_wire(
         (group, shard, at) in (any::<u32>(), shard_key(), option::of(timestamp())),
         reply in result(counter()),
+        (next, unread_from) in (counter(), timestamp()),
     ) {
         let start = at.map_or(ReadStart::Latest, ReadStart::AtTimestamp);
         let group = GroupId(group);
         field_survives(group);
         field_survives(shard);
         field_survives(start);
+        field_survives(ReadStart::Resume { next, unread_from });
         reply_survives(reply);
     }
 
