@@ -24,6 +24,8 @@ pub struct NodeCondition {
     pub is_memory_exhausted: bool,
     /// The groups that it leads, and whose entries are not being committed.
     pub stalled_groups: BTreeSet<GroupId>,
+    /// The replicas of other nodes that differ from its own (I9).
+    pub diverged: BTreeSet<(GroupId, NodeId)>,
     /// `None` for an older version, and for a node that needs no users file.
     pub users_file: Option<UsersFileState>,
     /// Why it cannot use the tier, or which of its objects it cannot read.

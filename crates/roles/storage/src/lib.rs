@@ -12,6 +12,7 @@ mod codec;
 mod config;
 mod coordination;
 mod create_shards;
+mod digests;
 mod drop_stream;
 mod error;
 mod forget_shards;

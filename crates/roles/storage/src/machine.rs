@@ -4,6 +4,7 @@
 
 use crate::codec::write_mutations;
 use crate::coordination::CoordinationState;
+use crate::digests::Digests;
 use crate::error::OpenError;
 use crate::queues;
 use crate::read::waiters::Changes;
@@ -83,7 +84,11 @@ pub(crate) fn load(store: Arc<dyn Store>) -> Result<(SharedState, AppliedState),
     })?;
     let state = GroupState::load(rows, |bucket, shard| newest_chunk(&*store, bucket, shard))
         .map_err(|error| OpenError::Rows(error.to_string()))?;
-    Ok((SharedState::new(state, CoordinationState::load(&*store)?, queues::load(&*store)?, store), applied))
+    let shared = SharedState::new(state, CoordinationState::load(&*store)?, queues::load(&*store)?, store);
+    if let Some(last) = applied.last {
+        shared.record_digest(last.index);
+    }
+    Ok((shared, applied))
 }
 
 /// The last chunk key in `bucket` that belongs to `shard` or a lower-numbered shard.
@@ -112,48 +117,51 @@ impl Machine for ShardMachine {
         let mut wakes_all = entries.iter().any(|entry| !matches!(entry.payload, Payload::Command(_)));
         let mut pins = false;
         let mut unshared_bytes = 0;
-        let latest = {
-            // Async threads read the shards' state, so its lock is not held during table work.
-            let mut state = None;
-            for entry in entries {
-                outcomes.push(match entry.payload {
-                    Payload::Blank => Bytes::new(),
-                    Payload::Membership(membership) => {
-                        applied.membership = Some((entry.id, membership));
-                        Bytes::new()
+        let last = entries.last().map(|entry| entry.id);
+        // Async threads read the shards' state, so its lock is not held during table work.
+        let mut state = None;
+        for entry in entries {
+            outcomes.push(match entry.payload {
+                Payload::Blank => Bytes::new(),
+                Payload::Membership(membership) => {
+                    applied.membership = Some((entry.id, membership));
+                    Bytes::new()
+                }
+                Payload::Command(command) if anabranch_coordination::is_entry(&command) => {
+                    state = None;
+                    unshared_bytes += command.len();
+                    shared.coordination.apply(entry.id.index, &command, &mut batch)?
+                }
+                Payload::Command(command) if anabranch_queue::is_entry(&command) => {
+                    state = None;
+                    unshared_bytes += command.len();
+                    queues::apply(&shared, entry.id.index, &command, &mut batch)?
+                }
+                Payload::Command(command) => {
+                    let index = entry.id.index;
+                    #[cfg(feature = "planted-bugs")]
+                    let index = planted::index_of(planted::Bug::AppliesByLocalCount, index);
+                    let outcome =
+                        state.get_or_insert_with(|| shared.state.write()).apply(index, &command, &mut effects);
+                    if !effects.departed.is_empty() {
+                        wakes_all = true;
+                        queues::remove_shards(&shared, &std::mem::take(&mut effects.departed), &mut batch);
                     }
-                    Payload::Command(command) if anabranch_coordination::is_entry(&command) => {
-                        state = None;
+                    if write_mutations(std::mem::take(&mut effects.mutations), command.len(), &mut batch) {
+                        pins = true;
+                    } else {
                         unshared_bytes += command.len();
-                        shared.coordination.apply(entry.id.index, &command, &mut batch)?
                     }
-                    Payload::Command(command) if anabranch_queue::is_entry(&command) => {
-                        state = None;
-                        unshared_bytes += command.len();
-                        queues::apply(&shared, entry.id.index, &command, &mut batch)?
-                    }
-                    Payload::Command(command) => {
-                        let index = entry.id.index;
-                        #[cfg(feature = "planted-bugs")]
-                        let index = planted::index_of(planted::Bug::AppliesByLocalCount, index);
-                        let outcome =
-                            state.get_or_insert_with(|| shared.state.write()).apply(index, &command, &mut effects);
-                        if !effects.departed.is_empty() {
-                            wakes_all = true;
-                            queues::remove_shards(&shared, &std::mem::take(&mut effects.departed), &mut batch);
-                        }
-                        if write_mutations(std::mem::take(&mut effects.mutations), command.len(), &mut batch) {
-                            pins = true;
-                        } else {
-                            unshared_bytes += command.len();
-                        }
-                        outcome.map_err(|error| MachineError(error.to_string()))?
-                    }
-                });
-                applied.last = Some(entry.id);
+                    outcome.map_err(|error| MachineError(error.to_string()))?
+                }
+            });
+            applied.last = Some(entry.id);
+            if Digests::is_due(entry.id.index) || applied.last == last {
+                state = None;
+                shared.record_digest(entry.id.index);
             }
-            state.map_or_else(|| shared.state.read().latest(), |state| state.latest())
-        };
+        }
+        let latest = shared.state.read().latest();
         #[cfg(feature = "planted-bugs")]
         let latest = planted::position(&shared.state.read(), &applied).unwrap_or(latest);
         if pins {

@@ -1,7 +1,9 @@
 //! A group's applied state, shared between its state machine and its readers.
 
 use crate::coordination::CoordinationState;
+use crate::digests::Digests;
 use crate::read::waiters::{Changes, Waiters};
+use anabranch_cluster::StateHash;
 use anabranch_queue::Queues;
 use anabranch_shard::{Effects, GroupState};
 use anabranch_store::{Store, StoreError};
@@ -44,6 +46,7 @@ pub(crate) struct SharedState {
     /// The bits of a counter.
     published: AtomicU64,
     pub waiters: Waiters,
+    pub digests: Mutex<Digests>,
     /// The disk space that pending rewrites will free.
     pub garbage_bytes: AtomicU64,
     /// The store was found to have no record of the trims up to this number.
@@ -76,6 +79,7 @@ impl SharedState {
             store,
             published,
             waiters: Waiters::default(),
+            digests: Mutex::default(),
             garbage_bytes: AtomicU64::new(0),
             erased_trim: AtomicU64::new(0),
             faults,
@@ -97,6 +101,13 @@ impl SharedState {
         let departed = u128::from(extent_bytes);
         let garbage = u128::from(self.live_disk_bytes()) * departed / (departed + kept);
         self.garbage_bytes.fetch_add(garbage as u64, Ordering::Relaxed);
+    }
+
+    /// Call when the entry at `applied` is the last one in the state, and without its lock.
+    pub fn record_digest(&self, applied: u64) {
+        let records = self.state.read().history_digest();
+        let hash = records ^ self.coordination.read().history_digest();
+        self.digests.lock().record(StateHash { applied, hash });
     }
 
     pub fn faults(&self) -> Arc<Faults> {

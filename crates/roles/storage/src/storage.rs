@@ -402,6 +402,10 @@ impl StorageNode for Storage {
         Box::pin(std::future::ready(Ok(times)))
     }
 
+    fn digests(&self, group: GroupId) -> BoxFuture<'_, Result<Vec<StateHash>, NodeError>> {
+        Box::pin(std::future::ready(self.host_of(group).map(|host| host.shared().digests.lock().all())))
+    }
+
     fn state_hash(&self, group: GroupId) -> BoxFuture<'_, Result<StateHash, NodeError>> {
         Box::pin(async move {
             let current = self.host_of(group)?.shared();

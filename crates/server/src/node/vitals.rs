@@ -1,6 +1,7 @@
 //! Evaluates this node's disk, memory and groups for the probes of its peers, and turns it unready while it is cut off.
 
 mod disk_speed;
+mod divergence;
 mod exhaustion;
 mod stalls;
 
@@ -16,7 +17,9 @@ use anabranch_storage::Storage;
 use anabranch_types::{GroupId, Monotonic, NodeId};
 use anabranch_walog::Walog;
 use disk_speed::DiskSpeed;
+use divergence::Comparer;
 use exhaustion::Exhaustion;
+use parking_lot::Mutex;
 use stalls::Stalls;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +28,7 @@ use std::time::Duration;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// This module's part of the node's readiness.
 const PART: &str = "network";
-const CUT_OFF: &str = "this node is cut off: it reaches a majority of no group. Check the other nodes and the network";
+const CUT_OFF: &str = "this node is cut off: it reaches too few nodes. Check the other nodes and the network";
 
 /// Returns the state of the users file at a monotonic time.
 pub(super) type UsersFileProbe = Box<dyn Fn(Monotonic) -> Option<UsersFileState> + Send + Sync>;
@@ -37,12 +40,21 @@ pub(super) struct VitalsWatch {
     metadata: Metadata,
     storage: Arc<Storage>,
     health: Health,
+    diverged: Arc<Mutex<BTreeSet<(GroupId, NodeId)>>>,
     users_file: UsersFileProbe,
 }
 
 impl VitalsWatch {
     /// Watches `node` until it stops.
     pub fn start(node: &Reporter, log: &Walog, memory: &MemoryBudget, users_file: UsersFileProbe) {
+        let comparer = Comparer {
+            this: node.identity.node,
+            view: node.metadata.view().clone(),
+            storage: Arc::clone(&node.storage),
+            router: node.router.clone(),
+            diverged: Arc::default(),
+            env: node.env.clone(),
+        };
         let watch = VitalsWatch {
             this: node.identity.node,
             log: log.clone(),
@@ -50,8 +62,10 @@ impl VitalsWatch {
             metadata: node.metadata.clone(),
             storage: Arc::clone(&node.storage),
             health: node.health.clone(),
+            diverged: Arc::clone(&comparer.diverged),
             users_file,
         };
+        node.env.tasks.spawn_until_stopped("compare_replicas", OnFailure::ShutDown, comparer.run());
         node.env.tasks.spawn_until_stopped("vitals", OnFailure::ShutDown, watch.run(node.env.clone()));
     }
 
@@ -74,11 +88,13 @@ impl VitalsWatch {
                 is_disk_slow: disk.is_slow(),
                 is_memory_exhausted: memory.observe(self.memory.usage(), now),
                 stalled_groups: stalls.observe(positions, now),
+                diverged: self.diverged.lock().clone(),
                 users_file: (self.users_file)(now),
                 tier_fault,
                 tier_access,
             };
             metrics::disk_slow().set(u8::from(condition.is_disk_slow));
+            metrics::groups_diverged().set(diagnosis.diverged_groups().len() as f64);
             metrics::groups_stalled().set(diagnosis.stalled_groups().count() as f64);
             metrics::paths_broken().set(diagnosis.broken_paths().count() as f64);
             self.metadata.vitals().publish(condition);

@@ -8,6 +8,7 @@ mod certificate;
 mod client;
 mod dev_cluster;
 mod disk_full;
+mod diverged;
 mod draining;
 mod grpc;
 mod harness;

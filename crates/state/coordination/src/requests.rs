@@ -19,12 +19,19 @@ pub(crate) struct Requests {
     rows: VecDeque<(u128, Bytes)>,
     numbers: BTreeMap<u128, u64>,
     bytes: usize,
+    /// The XOR of the ids in `rows`.
+    ids: u128,
 }
 
 impl Requests {
     /// The number of the newest request.
     pub fn sequence(&self) -> u64 {
         self.forgotten + self.rows.len() as u64
+    }
+
+    /// Leaves out the replies, whose texts can differ between versions.
+    pub fn digest(&self) -> u64 {
+        ((self.ids >> 64) as u64 ^ self.ids as u64).wrapping_add(self.sequence())
     }
 
     /// Whether every request after number `after` is still known.
@@ -45,6 +52,7 @@ impl Requests {
         while self.bytes > BYTES_MAX && self.rows.len() > 1 {
             let (id, row) = self.rows.pop_front().expect("the table is not empty");
             self.numbers.remove(&id);
+            self.ids ^= id;
             self.bytes -= row.len() + OVERHEAD_BYTES;
             self.forgotten += 1;
             changes.push((self.forgotten.to_be_bytes().into(), None));
@@ -54,6 +62,7 @@ impl Requests {
     fn push(&mut self, id: u128, row: Bytes) {
         self.bytes += row.len() + OVERHEAD_BYTES;
         self.rows.push_back((id, row));
+        self.ids ^= id;
         self.numbers.insert(id, self.sequence());
     }
 
@@ -73,5 +82,28 @@ impl Requests {
 
     pub fn rows(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         (self.forgotten + 1..).zip(&self.rows).map(|(number, (_, row))| (number.to_be_bytes().into(), row.to_vec()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Three of these requests fill the table.
+    fn after(ids: [u128; 5]) -> Requests {
+        let mut requests = Requests::default();
+        for id in ids {
+            requests.record(id, &Reply::NotImported("x".repeat(BYTES_MAX / 4)), &mut Vec::new());
+        }
+        requests
+    }
+
+    #[test]
+    fn the_digest_shows_another_request_and_survives_a_restart() {
+        let requests = after([1, 2, 3, 4, 5]);
+        assert_ne!(requests.digest(), after([1, 2, 3, 9, 5]).digest());
+        let mut loaded = Requests::default();
+        requests.rows().for_each(|(key, row)| loaded.load_row(&key, &row).expect("its own row"));
+        assert_eq!((loaded.forgotten, loaded.digest()), (2, requests.digest()));
     }
 }

@@ -229,6 +229,11 @@ impl State {
         digest.finalize()
     }
 
+    /// A digest of the number of requests, and of the ids of the recent ones. Takes constant time.
+    pub fn history_digest(&self) -> u64 {
+        self.requests.digest()
+    }
+
     /// The log index of the newest entry that was applied here.
     pub fn applied(&self) -> u64 {
         self.applied

@@ -66,6 +66,10 @@ macro_rules! storage_calls {
             /// The state hash of this node's replica of `group` (I9).
             StateHash(StateHashRequest) [on calls for group]
                 state_hash(group: GroupId) -> StateHash;
+            /// Digests of the history of this node's replica, at a few recent log indexes. Unlike the state hash, they
+            /// cost nothing, and busy replicas have indexes in common. An older version fails this call.
+            Digests(StateHashRequest) [on calls for group]
+                digests(group: GroupId) -> Vec<StateHash> = Ok(Vec::new());
             /// Reports this node's replicas of data groups. A stopping node fails this call, so that it is given no
             /// leadership.
             Report(Empty) [on calls for GroupId::METADATA]

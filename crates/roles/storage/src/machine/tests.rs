@@ -240,3 +240,34 @@ fn a_put_weighs_its_rows_and_identities_but_not_its_data() {
     assert!(weight(1, 10_000, 1) > 128 << 10, "many identities");
     assert_eq!(in_memory().weight_bytes(&vec![0xff; 1_000].into()), 1_000, "not a put");
 }
+
+fn digest_at(machine: &ShardMachine, index: u64) -> u64 {
+    let digests = machine.current.load().digests.lock().all();
+    digests.iter().find(|digest| digest.applied == index).expect("a kept index").hash
+}
+
+#[test]
+fn digests_show_one_other_record_for_ever_and_depend_on_neither_batches_nor_restarts() {
+    let [whole, single, other] = [("a", 40), ("a", 1), ("b", 7)].map(|(first, batch)| {
+        let mut feeder = Feeder::new(in_memory(), 1);
+        feeder.put(first);
+        let no = feeder.machine.current.load().state.read().shards().next().expect("created").no;
+        let entry = |&index: &u64| {
+            let mut put = PutBuilder::new(NOW, 100);
+            put.begin_request(RequestId(index.into()), NOW, 1).expect("one");
+            put.begin_item(no);
+            put.push(HashKey(7), b"key", b"equal");
+            Committed { id: LogId { term: 1, index }, payload: Payload::Command(put.finish()) }
+        };
+        for indexes in Vec::from_iter(feeder.next_index..=41).chunks(batch) {
+            feeder.machine.apply(indexes.iter().map(entry).collect()).expect("applied");
+        }
+        feeder.machine
+    });
+    for index in [16, 32, 41] {
+        assert_eq!(digest_at(&whole, index), digest_at(&single, index));
+        assert_ne!(digest_at(&whole, index), digest_at(&other, index));
+    }
+    let restarted = ShardMachine::open(Arc::clone(&whole.current.load().store), None).expect("opens");
+    assert_eq!(digest_at(&restarted, 41), digest_at(&whole, 41));
+}

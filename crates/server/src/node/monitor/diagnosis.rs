@@ -5,7 +5,7 @@ use anabranch_admin_api::ClusterHealth;
 use anabranch_catalog::{Group, ShardMap};
 use anabranch_cluster::{NodeVitals, PeerPath, Vitals};
 use anabranch_types::{GroupId, Monotonic, NodeId, is_majority};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// With one probe, one evaluation and two readiness checks of the chart, a node leaves its Service within 15 s.
@@ -47,10 +47,16 @@ impl<'a> Diagnosis<'a> {
         self.nodes.iter().flat_map(|(from, vitals)| vitals.paths.iter().map(|(to, path)| (*from, *to, *path)))
     }
 
-    /// Whether this node can serve no group at all.
+    /// Whether this node can serve no group, or is on the smaller side of a partition. The other side may recover that
+    /// side's groups, and the records that it acknowledges are then lost.
     pub fn is_cut_off(&self) -> bool {
         let is_reached = |node| !self.path_to(node).is_some_and(|path| path.is_silent_for(CUT_OFF_AFTER));
-        !self.map.groups().any(|group| is_on_majority(group, is_reached))
+        let can_serve = |group: &Group| is_on_majority(group, is_reached);
+        if self.map.group(GroupId::METADATA).is_some_and(can_serve) {
+            return false;
+        }
+        let holders: BTreeSet<NodeId> = self.map.groups().flat_map(Group::members).map(|member| member.node).collect();
+        is_majority(holders, |node| !is_reached(*node)) || !self.map.groups().any(can_serve)
     }
 
     /// The paths that need a relay, or are silent between two nodes that this one reaches.
@@ -71,6 +77,17 @@ impl<'a> Diagnosis<'a> {
         })
     }
 
+    /// The groups whose replicas differ, each with the pairs of nodes that disagree.
+    pub fn diverged_groups(&self) -> BTreeMap<GroupId, Vec<(NodeId, NodeId)>> {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for (node, vitals) in &self.nodes {
+            for (group, other) in &vitals.condition.diverged {
+                groups.entry(*group).or_default().push((*node, *other));
+            }
+        }
+        groups
+    }
+
     /// One sentence per fault.
     pub fn faults(&self) -> Vec<String> {
         let broken = self.broken_paths().map(|(from, to, path)| {
@@ -81,6 +98,12 @@ impl<'a> Diagnosis<'a> {
         faults.extend(self.stalled_groups().map(|(group, leader)| {
             let remedy = format!("check the disks and the network of its leader, node {leader}, and of its replicas");
             format!("{} has entries but commits nothing: {remedy}", describe_group(group))
+        }));
+        faults.extend(self.diverged_groups().into_iter().map(|(group, pairs)| {
+            let pairs: Vec<_> = pairs.iter().map(|(one, other)| format!("between nodes {one} and {other}")).collect();
+            let remedy =
+                "each may have acknowledged records, so see docs/operations/runbook.md#anabranchreplicasdiffer";
+            format!("the replicas of {} differ {}: {remedy}", describe_group(group), pairs.join(", and "))
         }));
         let exhausted = self.nodes.iter().filter(|(_, vitals)| vitals.condition.is_memory_exhausted);
         faults.extend(exhausted.map(|(node, _)| {

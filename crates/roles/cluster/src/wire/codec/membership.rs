@@ -25,6 +25,12 @@ replies! {
         |StateHash { applied, hash }| proto::AppliedHash { applied, hash },
         |proto::AppliedHash { applied, hash }| StateHash { applied, hash };
 
+    Vec<StateHash> as DigestsReply(digests_reply::Recent):
+        |all| proto::RecentDigests {
+            digests: all.into_iter().map(|StateHash { applied, hash }| proto::AppliedHash { applied, hash }).collect(),
+        },
+        |all| all.digests.into_iter().map(|proto::AppliedHash { applied, hash }| StateHash { applied, hash }).collect();
+
     WallTimes as WallTimesReply(wall_times_reply::Times):
         |WallTimes { shown, stamped, delay }| proto::WallTimes {
             shown_ms: shown.as_millis(),

@@ -30,8 +30,10 @@ impl From<NodeVitals> for proto::ProbeReply {
             Some(TierAccess::Failing) => proto::TierAccess::Failing,
             Some(TierAccess::Copy) => proto::TierAccess::Copy,
         };
+        let diverged = condition.diverged.into_iter();
         proto::ProbeReply {
             survey,
+            diverged: diverged.map(|(group, node)| proto::DivergedReplica { group: group.0, node: node.0 }).collect(),
             paths: paths.collect(),
             sync_micros: condition.sync_latency.map(micros),
             is_disk_slow: condition.is_disk_slow,
@@ -69,6 +71,7 @@ impl From<proto::ProbeReply> for NodeVitals {
             tier_fault: reply.tier_fault,
             tier_access,
             stalled_groups: reply.stalled_groups.into_iter().map(GroupId).collect(),
+            diverged: reply.diverged.iter().map(|replica| (GroupId(replica.group), NodeId(replica.node))).collect(),
             users_file: reply.users_file.map(|proto::UsersFileState { digest, age_micros, is_rejected }| {
                 UsersFileState { digest, age: Duration::from_micros(age_micros), is_rejected }
             }),
@@ -100,6 +103,7 @@ mod tests {
             is_disk_slow: bool,
             is_memory_exhausted: bool,
             stalled: BTreeSet<u32>,
+            diverged: BTreeSet<(u32, u64)>,
             survey: Option<(BTreeSet<u64>, u64, u64, Vec<String>)>,
             users: Option<(u64, u64, bool)>,
             tier_fault: Option<String>,
@@ -118,6 +122,7 @@ mod tests {
             });
             let reply = proto::ProbeReply {
                 paths, sync_micros, is_disk_slow, is_memory_exhausted, stalled_groups, users_file, survey, tier_fault,
+                diverged: diverged.into_iter().map(|(group, node)| proto::DivergedReplica { group, node }).collect(),
                 tier_access,
             };
             prop_assert_eq!(proto::ProbeReply::from(NodeVitals::from(reply.clone())), reply);

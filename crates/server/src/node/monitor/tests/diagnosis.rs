@@ -23,14 +23,40 @@ fn at<'a>(this: u64, map: &'a ShardMap, unusual: &[(u64, u64, PeerPath)]) -> Dia
 }
 
 #[test]
-fn a_node_is_cut_off_only_after_a_while_and_only_if_it_can_serve_no_group() {
+fn a_node_is_cut_off_only_after_a_while_and_even_if_it_can_serve_a_group() {
     let mut catalog = catalog(3);
     let alone = |seconds| [(3, 1, path(None, 60)), (3, 2, path(None, seconds))];
     assert!(!at(3, &catalog.shard_map(), &alone(7)).is_cut_off());
     assert!(at(3, &catalog.shard_map(), &alone(8)).is_cut_off());
     let own_group = CreateCoordinationGroup { node: NodeId(3) };
     catalog.apply(100, &own_group.encode(), &mut Vec::new()).expect("a command of this build");
-    assert!(!at(3, &catalog.shard_map(), &alone(8)).is_cut_off());
+    assert!(at(3, &catalog.shard_map(), &alone(8)).is_cut_off());
+}
+
+#[test]
+fn the_catalog_or_half_of_the_nodes_with_replicas_keep_a_node_ready() {
+    let mut catalog = catalog(1);
+    let own_group = CreateCoordinationGroup { node: NodeId(3) };
+    catalog.apply(100, &own_group.encode(), &mut Vec::new()).expect("a command of this build");
+    let is_cut_off_alone = |this| {
+        at(this, &catalog.shard_map(), &[1, 2].map(|step| (this, (this + step - 1) % 3 + 1, path(None, 60))))
+            .is_cut_off()
+    };
+    assert_eq!([1, 2, 3].map(is_cut_off_alone), [false, true, false]);
+}
+
+#[test]
+fn every_node_names_the_replicas_that_differ() {
+    let survey = survey(&catalog(3), [Some(9); 3]);
+    for this in 1..=3 {
+        let mut diagnosis = at(this, &survey.map, &[]);
+        for node in [1, 2] {
+            diagnosis.nodes.get_mut(&NodeId(node)).expect("it responds").condition.diverged.insert((GROUP, NodeId(3)));
+        }
+        let problems = diagnosis.health(&survey).problems;
+        let causes: Vec<_> = problems.iter().filter_map(|problem| problem.split(':').next()).collect();
+        assert_eq!(causes, ["the replicas of group 1 differ between nodes 1 and 3, and between nodes 2 and 3"]);
+    }
 }
 
 #[test]
