@@ -19,13 +19,16 @@ use crate::repository::MANIFESTS;
 use crate::upload::Upload;
 use anabranch_types::{Monotonic, StreamUid};
 use futures::future::LocalBoxFuture;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 use succession::{Backup, New, Old};
 
-/// The time between the backups that are kept. Their segments are all merged, so they hold on to no small ones.
+/// The time between the backups that are kept. Every stream is merged first, so they hold on to few small segments.
 const KEPT_INTERVAL: Duration = Duration::from_secs(3_600);
+/// How long those merges may be spread over backups. The next backup does all that remain.
+const KEPT_DELAY_MAX: Duration = Duration::from_secs(900);
 
 /// After so many interleaved backups, a series ends. The other one then finds none, and continues.
 const INTERLEAVED_MAX: u32 = 3;
@@ -40,8 +43,10 @@ const EARLY_MERGE_BYTES_PER_SEGMENT: u64 = 32 << 10;
 pub(crate) struct Merges {
     /// Each stream's records after that merge.
     settled: RefCell<Streams>,
-    /// Whether to merge them whatever their size.
-    is_forced: bool,
+    /// The streams to merge whatever their size, before the next backup that is kept.
+    forced: RefCell<BTreeSet<StreamUid>>,
+    /// The bytes that this backup may still merge. Streams with equal traffic all become due at once.
+    budget: Cell<i128>,
 }
 
 impl Merges {
@@ -58,22 +63,33 @@ impl Merges {
 
     /// If the stream's new segments should be merged, returns its records without them, and whether the merge is
     /// final. The result of an early merge is merged again, so that it does not add to the objects that stay.
-    pub fn due(&self, uid: StreamUid, records: &Records, segment_bytes: u64) -> Option<(Records, bool)> {
+    pub fn due(&self, id: &str, uid: StreamUid, records: &Records, segment_bytes: u64) -> Option<(Records, bool)> {
         let mut all = self.settled.borrow_mut();
         let settled = all.get_mut(&uid)?;
         let newest = settled.segments.iter().filter_map(|segment| uploader_of(&segment.object.name)).max();
         let new = records.segments.iter().rev().take_while(|segment| uploader_of(&segment.object.name) > newest);
         let count = new.clone().count() as u64;
-        let bytes: u64 = new.map(|segment| segment.object.bytes).sum();
-        if bytes < segment_bytes && !self.is_forced {
-            let is_due = count >= EARLY_MERGE_SEGMENTS.max(bytes / EARLY_MERGE_BYTES_PER_SEGMENT);
-            return is_due.then(|| (settled.clone(), false));
+        let bytes: u64 = new.clone().map(|segment| segment.object.bytes).sum();
+        // The new records of backup `id` add to its budget, so that the merges keep up with any traffic.
+        let own = new.filter(|segment| uploader_of(&segment.object.name) == Some(id));
+        self.budget.set(self.budget.get() + own.map(|segment| i128::from(segment.object.bytes)).sum::<i128>());
+
+        let is_final = bytes >= segment_bytes || self.forced.borrow().contains(&uid);
+        let is_due = if is_final {
+            count > (bytes / segment_bytes).max(1)
+        } else {
+            count >= EARLY_MERGE_SEGMENTS.max(bytes / EARLY_MERGE_BYTES_PER_SEGMENT)
+        };
+        if is_due && self.budget.get() <= 0 {
+            return None;
         }
-        if count > (bytes / segment_bytes).max(1) {
-            return Some((settled.clone(), true));
+        self.forced.borrow_mut().remove(&uid);
+        if is_due {
+            self.budget.set(self.budget.get() - i128::from(bytes));
+        } else if is_final {
+            settled.clone_from(records);
         }
-        settled.clone_from(records);
-        None
+        is_due.then(|| (settled.clone(), is_final))
     }
 }
 
@@ -166,17 +182,24 @@ impl Job<'_> {
                 && (manifest.cluster, manifest.generation) == (start.cluster.id, start.cluster.generation)
         });
         let has_pinned = previous.is_none() && self.pin_before_recovery(&start).await?;
-        let is_kept = previous.is_none() || now >= series.prune_at;
+        let is_hourly = previous.is_none() || now >= series.prune_at;
         let base = match &previous {
             Some(previous) => previous.backup.manifest.streams.clone(),
             None => self.base(&start, options).await?,
         };
-        let settled = previous.as_mut().map(|previous| std::mem::take(&mut previous.merges.settled));
-        let mut merges = Merges { settled: settled.unwrap_or_default(), is_forced: is_kept };
+        let mut merges = previous.as_mut().map(|previous| std::mem::take(&mut previous.merges)).unwrap_or_default();
+        if is_hourly && merges.forced.get_mut().is_empty() {
+            merges.forced.get_mut().extend(&start.cluster.streams);
+        }
+        let may_postpone = previous.is_some() && now < series.prune_at + KEPT_DELAY_MAX;
+        let budget = self.segment_bytes.saturating_mul(series.interval.as_secs().max(1));
+        merges.budget.set(i128::from(if may_postpone { budget } else { u64::MAX }));
         let mut upload = Upload::new(self, &exports, &start, base);
         upload.merges = Some(&merges);
         upload.refers_to_tier = options.refers_to_tier;
         let manifest = upload.all(&exports).await?;
+        merges.forced.borrow_mut().retain(|uid| manifest.streams.contains_key(uid));
+        let is_kept = is_hourly && merges.forced.borrow().is_empty();
         if is_kept {
             self.repository.check_objects(&manifest).await?;
         }
@@ -198,7 +221,7 @@ impl Job<'_> {
         }
         let mut garbage = previous.map(|previous| previous.garbage).unwrap_or_default();
         garbage.extend(succession.garbage);
-        if now >= series.prune_at && !has_diverged && !has_pinned {
+        if is_kept && now >= series.prune_at && !has_diverged && !has_pinned {
             let (deleted, unused) =
                 self.prune_own(lock, &mut series.inventory, backup.manifest.cluster, options.keep).await?;
             garbage.extend(unused);

@@ -167,7 +167,8 @@ impl<'a> Upload<'a> {
         }
         self.extend_or_replace(stream, &label).await?;
         let segment_bytes = self.job.segment_bytes;
-        let earlier = self.merges.and_then(|merges| merges.due(uid, &self.streams[&uid], segment_bytes));
+        let earlier =
+            self.merges.and_then(|merges| merges.due(&self.start.id, uid, &self.streams[&uid], segment_bytes));
         if let Some((mut earlier, is_final)) = earlier {
             earlier.keep_only_from(&self.streams[&uid]);
             let unmerged = self.streams.insert(uid, earlier).unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Many streams and a distant store. Time is simulated, so a duration counts the requests in series.
 
+use super::continuous::{in_memory, run};
 use super::*;
 use crate::Node;
 use object_store::memory::InMemory;
@@ -131,5 +132,34 @@ async fn concurrent_streams_that_are_interrupted_anywhere_continue_without_a_hol
         assert_eq!(message(place.job().restore(&target, &RestoreOptions::default()).await), "interrupted");
         place.job().restore(&target, &RestoreOptions::default()).await.expect("a restore");
         assert_eq!(target.visible(), source.visible(), "seed {seed}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn merges_that_are_due_together_are_spread_over_backups() {
+    for passes_an_hour in [false, true] {
+        let place = in_memory();
+        let source = Many::with_chunks(40, 1, 1);
+        run((&place, &source), (4 << 10, 34), async |round, created| {
+            // A merge of all streams has 400 records or more.
+            assert!(created.uploaded_records < 240, "round {round}: {}", created.uploaded_records);
+            source.streams.iter().for_each(|stream| stream.write(u64::from(round < 33)));
+            if passes_an_hour && round == 9 {
+                tokio::time::advance(Duration::from_secs(3_600)).await;
+            }
+        })
+        .await;
+
+        let ids = place.ids().await;
+        assert_eq!(ids.len(), 2 + usize::from(passes_an_hour));
+        let second = place.repository.manifest(&ids[1]).await.expect("a manifest");
+        let most = second.streams.values().map(|records| records.segments.len()).max();
+        assert!(most < Some(if passes_an_hour { 10 } else { 25 }), "{most:?}");
+        let verified = place.job().verify(None).await.expect("readable");
+        assert_eq!((verified.objects, verified.corrupt), (place.objects().await.len() as u64, Vec::new()));
+
+        let target = Many::empty(40, 2);
+        place.job().restore(&target, &RestoreOptions::default()).await.expect("a restore");
+        assert_eq!(target.visible(), source.visible());
     }
 }
