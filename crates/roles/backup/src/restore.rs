@@ -401,6 +401,10 @@ async fn remove_empty_streams(
     let uids = &target.cluster.streams;
     let reason = match node.run(Call::RemoveEmptyStreams { is_check }, &pack(&(uids, names), &[])).await {
         Err(BackupError::UnknownCall(_)) => "its version does not replace empty streams".to_owned(),
+        Err(error) if !is_check => {
+            let remedy = "One may reject all puts until you delete it, or a repeated restore replaces it";
+            return failed(format!("cannot replace the empty streams: {error}. {remedy}"));
+        }
         Err(error) => error.to_string(),
         Ok(()) => return Ok(()),
     };

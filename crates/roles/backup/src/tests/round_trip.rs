@@ -102,3 +102,17 @@ fn invalid_locations_and_missing_keys_are_rejected_without_a_request() {
         assert!(matches!(&error, Some(BackupError::Settings(text)) if text.contains(expected)), "{error:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_that_fails_while_it_replaces_streams_warns_that_one_may_be_closed() {
+    let place = super::continuous::in_memory();
+    place.create(&Cluster::with_chunks(3), 0).await.expect("a backup");
+    let mut warnings = 0;
+    for calls in 1..8 {
+        let target = Cluster::empty(2);
+        target.0.borrow_mut().info.streams = vec![UID];
+        target.fail_after(calls);
+        warnings += u32::from(message(place.restore(&target, None).await).contains("may reject all puts"));
+    }
+    assert_eq!(warnings, 1, "only the call that seals them");
+}
