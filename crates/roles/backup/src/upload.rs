@@ -48,6 +48,8 @@ pub(crate) struct Upload<'a> {
     pub retentions: BTreeMap<StreamUid, Duration>,
     /// Whether the cluster lacked records of the base.
     pub has_diverged: bool,
+    /// A merge starts from fewer records than the location has, so its progress is not saved.
+    is_merging: bool,
     pub shared: Rc<Shared>,
 }
 
@@ -101,6 +103,7 @@ impl<'a> Upload<'a> {
             merges,
             retentions,
             has_diverged,
+            is_merging: false,
             shared,
         }
     }
@@ -170,13 +173,13 @@ impl<'a> Upload<'a> {
         let earlier =
             self.merges.and_then(|merges| merges.due(&self.start.id, uid, &self.streams[&uid], segment_bytes));
         if let Some((mut earlier, is_final)) = earlier {
+            self.is_merging = true;
             earlier.keep_only_from(&self.streams[&uid]);
             let unmerged = self.streams.insert(uid, earlier).unwrap_or_default();
             self.extend_or_replace(stream, &label).await?;
             // The small segments may have the only intact copy of some records.
             let has_failed = self.streams[&uid].unread != unmerged.unread;
             if has_failed {
-                shared.stored.borrow_mut().insert(uid, unmerged.clone());
                 self.streams.insert(uid, unmerged);
             }
             if let Some(merges) = self.merges.filter(|_| is_final || has_failed) {
@@ -305,7 +308,9 @@ impl<'a> Upload<'a> {
                 let stored = self.store(std::mem::take(&mut segment)).await?;
                 self.streams.entry(uid).or_default().segments.extend(stored);
                 // Only now do the positions in `streams` match its segments.
-                self.save_progress(uid).await?;
+                if !self.is_merging {
+                    self.save_progress(uid).await?;
+                }
             }
         }
         let records = self.streams.entry(uid).or_default();

@@ -118,6 +118,23 @@ async fn a_first_backup_reports_missing_tables_and_the_next_one_waits_for_their_
     assert!(second.backup.is_complete() && second.deleted == [first.id], "{second:?}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_merge_drops_no_record_of_a_dead_shard() {
+    let place = in_memory();
+    let source = Failing::new();
+    run((&place, &source), (4 << 10, 14), async |round, created| match round {
+        ..12 => source.cluster.write(1),
+        12 => {
+            source.dead_shard.set(Some(ShardId(1)));
+            source.cluster.write(300);
+            // The new records take about 100 calls, and so does their merge.
+            source.cluster.fail_after(200);
+        }
+        _ => assert_eq!(created.backup.records, 6 + 12 + 200),
+    })
+    .await;
+}
+
 fn keep_one() -> CreateOptions {
     CreateOptions { keep: Keep { count: NonZeroUsize::new(1), duration: None }, ..CreateOptions::default() }
 }
