@@ -167,7 +167,7 @@ def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cl
     ("operation", "arguments", "lacking"),
     [
         ("create_stream", {"StreamName": "newer", "ShardCount": 1}, "lacks a stream,"),
-        ("increase_stream_retention_period", {"RetentionPeriodHours": 48}, "lacks a stream's setting"),
+        ("increase_stream_retention_period", {"RetentionPeriodHours": 48}, "lacks a setting of stream orders"),
         ("split_shard", {"ShardToSplit": SHARD, "NewStartingHashKey": "9"}, "lacks a shard of stream orders"),
     ],
 )

@@ -1,11 +1,12 @@
 //! What the survivors report for the plan of a recovery. The names are part of the peer protocol.
 
 use crate::error::NodeError;
-use anabranch_types::{DataKeyId, GroupId, NodeId, ReplicaId, ShardId, StreamUid, Timestamp};
+use anabranch_types::{DataKeyId, GroupId, NodeId, ReplicaId, ShardEpoch, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// Every node serves this, whatever its roles. It needs no majority.
 pub trait RecoveryNode: Send + Sync + 'static {
@@ -54,6 +55,10 @@ pub enum Fact {
     HasRecords(StreamUid),
     Dropped(StreamUid),
     DataKey(StreamUid, DataKeyId),
+    /// The replica numbers the records of a shard with this.
+    Epoch(StreamUid, ShardEpoch),
+    /// A stream's retention, after the map version of its change.
+    Retention(StreamUid, u64, Duration),
     /// The map version of a retention, a local retention, a queue or a trim.
     Version(u64),
     Generation(u8),

@@ -63,6 +63,13 @@ impl Comparison<'_> {
             }
             Fact::Dropped(uid) => of_stream(live(uid)?.groups().contains(&group), "the deletion", uid),
             Fact::DataKey(uid, key) => of_stream(live(uid)?.data_key(key).is_none(), "a data key", uid),
+            // The last entries of a deposed leader use the same ids and versions as the decisions that it has missed.
+            Fact::Epoch(uid, epoch) => of_cluster(live(uid)?.shard(epoch.shard)?.epoch() != epoch, "a shard"),
+            Fact::Retention(uid, change, retention) => {
+                let own = &live(uid)?.stream;
+                let is_longer = change >= own.retention_changes.last.0 && retention > own.target_retention();
+                of_stream(change > own.version.0 || is_longer, "a setting", uid)
+            }
             Fact::Version(version) => of_cluster(version > map.version().0, "a stream's setting, a queue or a trim"),
             Fact::Generation(generation) => of_cluster(generation > map.generation(), "a restore or a recovery"),
             Fact::Group(id) => of_cluster(id >= issued.next_group, "a group"),

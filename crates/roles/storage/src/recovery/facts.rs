@@ -69,6 +69,7 @@ fn inspect(host: &HostedGroup, reads_stores: bool) -> io::Result<ReplicaFacts> {
 fn add_state(state: &GroupState, facts: &mut BTreeSet<Fact>) {
     let versions = state.streams().map(|stream| stream.retention_change.max(stream.tiering_version));
     facts.insert(Fact::Version(versions.fold(state.last_trim(), u64::max)));
+    facts.extend(state.streams().map(|own| Fact::Retention(own.uid, own.retention_change, own.retention)));
     facts.insert(Fact::Generation(state.generation()));
     facts.extend(state.frozen_for().map(Fact::Group));
     facts.extend(state.dropped_streams().map(Fact::Dropped));
@@ -79,7 +80,7 @@ fn add_state(state: &GroupState, facts: &mut BTreeSet<Fact>) {
             facts.insert(Fact::Moved(stream, id));
             continue;
         };
-        facts.insert(Fact::Shard(stream, id));
+        facts.extend([Fact::Shard(stream, id), Fact::Epoch(stream, shard.epoch)]);
         facts.extend((shard.state != ShardState::Open).then_some(Fact::Closed(stream, id)));
         facts.extend(shard.newest.map(|_| Fact::HasRecords(stream)));
     }

@@ -78,6 +78,26 @@ fn each_later_decision_rejects_the_catalog_and_names_the_salvage() {
 }
 
 #[test]
+fn other_entries_with_the_same_versions_and_ids_hide_no_later_decision() {
+    let catalog = catalog();
+    let map = catalog.shard_map();
+    let active = map.stream(ACTIVE).unwrap();
+    let passes = |fact| check(&catalog, &[(NodeId(1), survivor(1, &[fact]))].into()).is_ok();
+
+    let version = active.stream.version.0;
+    let retention = active.stream.retention;
+    assert!(passes(Fact::Version(version + 1)));
+    assert!(!passes(Fact::Retention(ACTIVE, version + 1, retention)));
+    assert!(!passes(Fact::Retention(ACTIVE, version, retention * 2)));
+    assert!(passes(Fact::Retention(ACTIVE, version, retention)));
+
+    let mut epoch = active.shards()[0].epoch();
+    assert!(passes(Fact::Epoch(ACTIVE, epoch)));
+    epoch.created_s += 1;
+    assert!(!passes(Fact::Epoch(ACTIVE, epoch)));
+}
+
+#[test]
 fn a_replica_that_is_current_or_behind_passes() {
     let catalog = catalog();
     let facts = [
