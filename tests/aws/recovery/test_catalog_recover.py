@@ -12,6 +12,8 @@ import servers
 import tiered
 import upgrading
 from botocore.exceptions import ClientError
+from channels.archive import shift_signatures
+from clocks import confirm_clock, shifted_clock
 from cluster import page, wait_until
 from data_commands import Commands
 from majorities import recover_command, voters
@@ -211,6 +213,41 @@ def a_stale_catalog_keeps_the_objects_of_streams_that_were_tiered_or_created_lat
     _commands(survivor).output("stream", "retention", "new", "--local", "1s")
     assert tiered.put_object(survivor.api, "new") == read(survivor.api, "new")
     assert tiered.in_tier(tier, lost_records) == lost_records
+
+
+def a_longer_retention_that_no_image_has_can_be_set_again_before_records_expire(start_node, tmp_path, monkeypatch):
+    tier = tmp_path / "tier"
+    node = start_node("--no-limits", f"--tier={tier}", tiered.LOCAL, f"--stream={STREAM}:1", "--stream=short:1")
+    node.stop()
+    image = shutil.copytree(node.data_dir, f"{node.data_dir}-image")
+    _commands(node.restart()).output("stream", "retention", STREAM, "7d")
+    records = tiered.put_object(node.api, STREAM)
+    tiered.put_object(node.api, "short")
+    node.stop()
+    shutil.rmtree(node.data_dir)
+    shutil.copytree(image, node.data_dir)
+    _commands(node).output("group", "recover", "--restored", node.data_dir, "--yes")
+
+    def start_later(hours):
+        node.environment = shifted_clock(tmp_path, hours)
+        shift_signatures(monkeypatch, hours)
+        confirm_clock(node.restart().api, node.environment)
+        return Commands(node.api, **tiered.KEYS, **node.environment)
+
+    # A shard advances its group's clock before it takes over its objects, so that must follow the confirmation.
+    [marker] = tier.glob("*/marker-*")
+    hidden = marker.rename(tmp_path / "marker")
+    commands = start_later(25)
+    hidden.rename(marker)
+    assert read(node.api, STREAM) == records
+    assert b"No record expires for an hour" in commands.output("group", "recover", "--yes")
+    assert read(node.api, STREAM) == records
+    commands.output("stream", "retention", STREAM, "7d")
+
+    node.stop()
+    start_later(27)
+    wait_until(lambda: not read(node.api, "short"), "the end of the pause")
+    assert read(node.api, STREAM) == records
 
 
 def only_the_directory_of_a_stopped_node_is_marked_and_only_after_a_confirmation(start_node, tmp_path):

@@ -13,7 +13,7 @@ use crate::view::{ClusterView, ViewWatch};
 use crate::wire::PeerLinks;
 use anabranch_catalog::{BeginDeleteStreamByUid, BeginDeleteStreamByUidError, Command, NodeState, ZONE_READS_LEVEL};
 use anabranch_runtime::Env;
-use anabranch_types::{AccountId, GroupId, MapVersion, Monotonic, NodeId, RequestId, StreamName, StreamUid};
+use anabranch_types::{AccountId, GroupId, MapVersion, Monotonic, NodeId, RequestId, StreamName, StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
@@ -118,6 +118,10 @@ where
     fn present(&self) -> BTreeSet<NodeId> {
         let view = self.view.load();
         view.map.nodes().filter(|node| node.state != NodeState::Lost).map(|node| node.id).collect()
+    }
+
+    fn pauses_expiry(&self, now: Timestamp) -> bool {
+        self.view.load().map.catalog_recovery().is_some_and(|recovery| recovery.pauses_expiry(now))
     }
 
     fn local(&self) -> Option<&Arc<N>> {

@@ -8,6 +8,7 @@ use crate::shard_map::ShardMap;
 use anabranch_types::{GroupId, NodeId, ReplicaId, StreamUid, Timestamp};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The latest recovery, and what earlier ones have left unfinished. The default has no row.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -61,6 +62,16 @@ pub struct CatalogRecovery {
 }
 fields!(CatalogRecovery { generation, began, marks, skipped_entries, counted_from });
 
+impl CatalogRecovery {
+    /// Whether the operator still has time to repeat a lost increase of a retention. The lower bound limits the pause
+    /// if a clock that was ahead has dated the recovery.
+    pub fn pauses_expiry(&self, now: Timestamp) -> bool {
+        (self.began.minus(EXPIRY_PAUSE)..self.began.plus(EXPIRY_PAUSE)).contains(&now)
+    }
+}
+
+/// Short, because the disks keep filling meanwhile.
+const EXPIRY_PAUSE: Duration = Duration::from_secs(3600);
 /// The lost history may have taken two more. A restore of a backup skips three, and so stays above this.
 const GENERATION_STEP: u64 = 3;
 /// More than a group logs on average between two restores, which includes the time of the second.

@@ -24,10 +24,13 @@ impl Router {
     }
 
     /// The time by which data of `group` may be deleted: the latest that a majority of nodes has proven. `None` if too
-    /// few nodes respond.
+    /// few nodes respond. While expiry is paused, it is the epoch, by which nothing is due.
     ///
     /// The clocks are those of the voters of `group` and the catalog, or of all nodes if there are too few voters.
     pub async fn agreed_time(&self, group: GroupId) -> Option<Timestamp> {
+        if self.pauses_expiry() {
+            return Some(Timestamp::EPOCH);
+        }
         let voters = [group, GroupId::METADATA].map(|voted_on| self.candidates(voted_on));
         let nodes = counted_nodes(&voters.into_iter().flatten().collect(), self.present());
         let count = nodes.len();

@@ -6,7 +6,7 @@ use crate::error::NodeError;
 use crate::roles::storage::Attempt;
 use crate::router::follower_reads::FollowerReads;
 use anabranch_runtime::Env;
-use anabranch_types::{GroupId, Monotonic, NodeId};
+use anabranch_types::{GroupId, Monotonic, NodeId, Timestamp};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared, ready};
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -47,6 +47,11 @@ pub trait Nodes<N: ?Sized>: Send + Sync + 'static {
 
     /// All nodes of the cluster that are not permanently lost.
     fn present(&self) -> BTreeSet<NodeId>;
+
+    /// Whether a recent recovery of the catalog pauses expiry.
+    fn pauses_expiry(&self, _now: Timestamp) -> bool {
+        false
+    }
 
     /// The role on this node, if there is one.
     fn local(&self) -> Option<&Arc<N>> {
@@ -144,6 +149,11 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     /// The nodes that may lead `group`.
     pub(crate) fn candidates(&self, group: GroupId) -> Vec<NodeId> {
         self.nodes.candidates(group)
+    }
+
+    /// Whether the catalog may have lost a decision to keep data, because it was restored or recently recovered.
+    pub(crate) fn pauses_expiry(&self) -> bool {
+        self.links.as_ref().is_some_and(PeerLinks::is_held) || self.nodes.pauses_expiry(self.env.clock.wall())
     }
 
     /// As [`Nodes::present`].

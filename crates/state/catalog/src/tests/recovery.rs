@@ -181,6 +181,13 @@ fn the_catalog_continues_neither_on_a_lost_node_nor_in_the_last_generation() {
 }
 
 #[test]
+fn expiry_pauses_only_within_an_hour_of_the_recovery() {
+    let at = |minutes: u64| START.plus(Duration::from_secs(minutes * 60));
+    let recovery = World::bootstrapped().catalog.next_recovery(BTreeSet::new(), at(100));
+    assert_eq!([0, 99, 159, 160].map(|minutes| recovery.pauses_expiry(at(minutes))), [false, true, true, false]);
+}
+
+#[test]
 fn the_row_of_a_recovered_catalog_keeps_its_layout() {
     let time = anabranch_types::Timestamp::from_millis;
     let own =

@@ -16,6 +16,8 @@ use std::path::{Path, PathBuf};
 
 /// The streams of a group that the text names.
 const STREAMS_LISTED_MAX: usize = 20;
+const EXPIRY_ADVICE: &str = "No record expires for an hour from the start of the recovery. If a stream has lost a longer \
+                             retention, set it again in that time.";
 
 #[derive(Debug, Clone, Args)]
 pub struct RecoverArgs {
@@ -80,6 +82,7 @@ pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
             "The catalog is recovered in generation {}. Check each stream's retention, encryption and policy.",
             catalog.generation
         ));
+        lines.push(EXPIRY_ADVICE.to_owned());
     }
     for group in &recovered {
         lines.push(result_line(group, keeps_tier(&planned, group.group)));
@@ -152,6 +155,7 @@ fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
     if let Some(catalog) = &status.catalog {
         let restored = if catalog.is_restored { "The disks were restored, so all groups are recovered. " } else { "" };
         lines.push(format!("{restored}New records get generation {}.", catalog.generation));
+        lines.push(EXPIRY_ADVICE.to_owned());
     }
     for dead in groups {
         lines.push(group_line(dead, keeps_tier(status, dead.group)));

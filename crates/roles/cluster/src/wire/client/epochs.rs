@@ -53,13 +53,18 @@ impl PeerLinks {
         })
     }
 
+    /// Whether this node is marked as restored, and awaits its recovery.
+    pub(crate) fn is_held(&self) -> bool {
+        self.common.options.hold.is_held()
+    }
+
     /// Waits until this node may send Raft messages to `node`. Only the first call to each node waits.
     pub(super) async fn wait_until_accepted(&self, node: NodeId, within: Duration) -> Result<(), CallFailure> {
         // Nodes that a recovery has given up could form a majority among themselves.
         if self.common.options.removed.initialized() {
             return Err(CallFailure::NotSent("this node was removed from the cluster".to_owned()));
         }
-        if self.common.options.hold.is_held() {
+        if self.is_held() {
             return Err(CallFailure::NotSent(crate::Hold::REASON.to_owned()));
         }
         let epochs = self.common.options.epochs.as_ref();
