@@ -197,12 +197,12 @@ mod tests {
     }
 
     #[test]
-    fn the_dev_profile_optimises_none_of_our_crates() {
+    fn none_of_our_crates_inherits_the_level_of_the_dependencies() {
         let workspace = Workspace::find().unwrap();
         let manifest = std::fs::read_to_string(workspace.root().join("Cargo.toml")).unwrap();
         let table = manifest.split("\n[").find(|table| table.starts_with("profile.dev.package]")).unwrap();
         for name in crate::packages::read(&workspace).unwrap().keys() {
-            assert!(table.contains(&format!("\n{name}.opt-level = 0")), "list {name} in [profile.dev.package]");
+            assert!(table.contains(&format!("\n{name}.opt-level = ")), "list {name} in [profile.dev.package]");
         }
     }
 }
