@@ -1,5 +1,6 @@
 """A pytest plugin for the test tiers: it rejects unlisted skips, and prints each failure as it happens."""
 
+import gc
 from collections.abc import Generator
 from pathlib import Path
 
@@ -14,6 +15,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    # At the default threshold, Python spends a tenth of its time on collections.
+    gc.set_threshold(50_000)
     config.addinivalue_line("markers", "alone: a slow test that the full tier runs while no other test runs")
     if listing := config.getoption("permitted_skips"):
         config.pluginmanager.register(SkipCheck(listing.resolve()))
