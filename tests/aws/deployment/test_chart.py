@@ -61,7 +61,8 @@ def _rendered(values, release, live, chart):
 
 def _render(values, release="anabranch", live=(), chart=programs.CHART):
     """The rendered objects, by "Kind/name"."""
-    documents = list(filter(None, yaml.safe_load_all(_rendered(json.dumps(values), release, json.dumps(live), chart))))
+    text = _rendered(json.dumps(values), release, json.dumps(live), chart)
+    documents = list(filter(None, yaml.load_all(text, yaml.CSafeLoader)))
     objects = {f"{each['kind']}/{each['metadata']['name']}": each for each in documents}
     assert len(objects) == len(documents)
     return objects
