@@ -159,8 +159,10 @@ async fn split(serving: Arc<Serving>, shard: Shard) -> anyhow::Result<()> {
 
 async fn begin(serving: Arc<Serving>, lost: BTreeSet<NodeId>) -> anyhow::Result<()> {
     serving.catalog.version().await?;
+    let asked = Arc::clone(&serving.metadata.view().load().map);
+    let reports = collect_reports(&serving.router, &asked, REPORT_TIMEOUT).await;
+    // The server also plans with the later map, because a split can add a group during the wait.
     let map = Arc::clone(&serving.metadata.view().load().map);
-    let reports = collect_reports(&serving.router, &map, REPORT_TIMEOUT).await;
     let command =
         RecoveryPlanner { map: &map, reports: &reports, lost_nodes: &lost, discards_corrupt: false }.plan()?;
     propose(&serving.catalog, &command).await??;
