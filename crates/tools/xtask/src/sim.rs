@@ -52,7 +52,10 @@ pub fn test(workspace: &Workspace, full: bool) -> anyhow::Result<()> {
 }
 
 /// Builds the simulator and returns the command that starts it.
-fn simulator(workspace: &Workspace) -> anyhow::Result<Command> {
+///
+/// # Errors
+/// When the build fails.
+pub fn simulator(workspace: &Workspace) -> anyhow::Result<Command> {
     let builder = Builder::new(workspace, Profile::Dev);
     let build = ["--no-run", "--message-format", "json-render-diagnostics"];
     check_assertions(&workspace::stdout_of(builder.tooling_cargo().args(TEST).args(build))?)?;

@@ -1,6 +1,7 @@
 //! Runs the steps of a command and reports the time of each. Later steps still run after a failure.
 
 use anyhow::bail;
+use std::thread;
 use std::time::Instant;
 
 /// The steps of one command so far.
@@ -31,6 +32,22 @@ impl Steps {
         }
     }
 
+    /// Runs the steps of `background` at the lowest priority, in the CPU time that those of `foreground` leave.
+    pub fn overlap(&mut self, background: impl FnOnce(&mut Steps) + Send, foreground: impl FnOnce(&mut Steps)) {
+        let mut others = Steps::of(self.command);
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                // On Linux this affects only this thread and the processes that it starts.
+                if let Err(error) = rustix::process::nice(19) {
+                    eprintln!("   cannot lower the priority: {error}");
+                }
+                background(&mut others);
+            });
+            foreground(self);
+        });
+        self.failed.extend(others.failed);
+    }
+
     /// Whether every step so far passed.
     pub fn all_passed(&self) -> bool {
         self.failed.is_empty()
@@ -53,6 +70,18 @@ impl Steps {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn overlapping_steps_run_at_once_and_each_can_fail_the_command() {
+        let both = std::sync::Barrier::new(2);
+        let fail = || {
+            both.wait();
+            bail!("broken")
+        };
+        let mut steps = Steps::of("example");
+        steps.overlap(|steps| steps.run("behind", "", fail), |steps| steps.run("ahead", "", fail));
+        assert!(steps.finish().unwrap_err().to_string().ends_with("in: ahead, behind"));
+    }
 
     #[test]
     fn a_failed_step_fails_the_command_but_not_the_steps_after_it() {

@@ -36,10 +36,14 @@ impl<'a> Suites<'a> {
     pub fn fast_aws(&self) -> anyhow::Result<()> {
         prerequisites::ensure(self.workspace, Purpose::Browse)?;
         javascript::environment(self.workspace)?;
-        let slow = self.slow_tests()?;
+        // Each process imports a file that is only deselected.
+        let omit = |test: &String| {
+            if test.contains("::") { format!("--deselect={test}") } else { format!("--ignore=tests/aws/{test}") }
+        };
+        let omitted: Vec<String> = self.slow_tests()?.iter().map(omit).collect();
         let processes = processes(|cores| cores * PROCESSES_PER_CORE + 1);
         let mut args = vec!["tests/aws", "--numprocesses", &processes, "--dist", "worksteal"];
-        args.extend(slow.iter().flat_map(|test| ["--deselect", test]));
+        args.extend(omitted.iter().map(String::as_str));
         self.pytest(Profile::Dev, &args)
     }
 

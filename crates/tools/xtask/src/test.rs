@@ -49,22 +49,32 @@ pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Re
     let mut steps = Steps::of("test");
     if selected(Part::Rust) || selected(Part::Aws) {
         steps.run("build", "fix the compiler errors above", || dev.server().map(drop));
-        if !steps.all_passed() {
-            return steps.finish();
-        }
     }
-    if selected(Part::Rust) {
-        steps.run("rust", "repeat this part: cargo xtask test rust", || rust(workspace, &dev));
+    if selected(Part::Sim) && steps.all_passed() {
+        steps.run("build sim", "fix the compiler errors above", || sim::simulator(workspace).map(drop));
+    }
+    if !steps.all_passed() {
+        return steps.finish();
     }
     if full && selected(Part::Aws) {
         steps.run("last release", "repeat this step: cargo xtask build --last-release", || suites.add_last_release());
     }
-    if selected(Part::Aws) {
-        steps.run("aws", "repeat this part: cargo xtask test aws", || suites.fast_aws());
-    }
-    if selected(Part::Sim) {
-        steps.run("sim", "replay the seed as printed above", || sim::test(workspace, full));
-    }
+
+    // A simulation does not depend on real time, so it can run while the other tests wait.
+    let simulate = |steps: &mut Steps| {
+        if selected(Part::Sim) {
+            steps.run("sim", "replay the seed as printed above", || sim::test(workspace, full));
+        }
+    };
+    steps.overlap(simulate, |steps| {
+        if selected(Part::Rust) {
+            steps.run("rust", "repeat this part: cargo xtask test rust", || rust(workspace, &dev));
+        }
+        if selected(Part::Aws) {
+            steps.run("aws", "repeat this part: cargo xtask test aws", || suites.fast_aws());
+        }
+    });
+
     if full && selected(Part::Rust) {
         steps.run("rustdoc", "fix the links and examples named above", || rustdoc(&dev));
         steps.run("slow rust", "repeat this part: cargo xtask test --full rust", || {

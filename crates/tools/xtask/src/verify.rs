@@ -15,24 +15,30 @@ pub fn verify(workspace: &Workspace, quick: bool) -> anyhow::Result<()> {
     prerequisites::ensure(workspace, Purpose::Lint)?;
     let dev = Builder::new(workspace, Profile::Dev);
     let mut steps = Steps::of(if quick { "verify --quick" } else { "verify" });
-    steps.run("fmt", "cargo xtask fix", || {
-        // With `--all`, the tooling workspace would check its dependencies in the main one again.
-        [dev.cargo(), dev.tooling_cargo()]
-            .into_iter()
-            .try_for_each(|mut cargo| workspace::run(cargo.args(["fmt", "--check"])))
+    let check_text = |steps: &mut Steps| {
+        steps.run("fmt", "cargo xtask fix", || {
+            // With `--all`, the tooling workspace would check its dependencies in the main one again.
+            [dev.cargo(), dev.tooling_cargo()]
+                .into_iter()
+                .try_for_each(|mut cargo| workspace::run(cargo.args(["fmt", "--check"])))
+        });
+        steps.run("layers", "move the type down, or the code up (docs/internals/architecture.md)", || {
+            layers::check(workspace)
+        });
+        steps.run("tidy", "cargo xtask fix, then edit the files named above", || tidy::check(workspace));
+    };
+    steps.overlap(check_text, |steps| {
+        dev.announce_rocksdb();
+        steps.run("clippy", "cargo xtask fix, then edit by hand", || clippy(dev.cargo()));
+        if !quick {
+            steps.run("clippy on tooling", "cargo xtask fix, then edit by hand", || clippy(dev.tooling_cargo()));
+            steps.run("scripts", "edit the files named above", || scripts::check(workspace));
+            steps.run("javascript", "edit the files named above, in crates/api/console", || {
+                javascript::check(workspace)
+            });
+            steps.run("deny", "see deny.toml; a new exception needs its reason there", || deny::check(workspace));
+        }
     });
-    steps.run("layers", "move the type down, or the code up (docs/internals/architecture.md)", || {
-        layers::check(workspace)
-    });
-    steps.run("tidy", "cargo xtask fix, then edit the files named above", || tidy::check(workspace));
-    dev.announce_rocksdb();
-    steps.run("clippy", "cargo xtask fix, then edit by hand", || clippy(dev.cargo()));
-    if !quick {
-        steps.run("clippy on tooling", "cargo xtask fix, then edit by hand", || clippy(dev.tooling_cargo()));
-        steps.run("scripts", "edit the files named above", || scripts::check(workspace));
-        steps.run("javascript", "edit the files named above, in crates/api/console", || javascript::check(workspace));
-        steps.run("deny", "see deny.toml; a new exception needs its reason there", || deny::check(workspace));
-    }
     steps.finish()
 }
 
