@@ -6,7 +6,7 @@ use crate::read::{permits_for, read_any_copy, run_search, scan_permits};
 use crate::tier::extension::before_read;
 use crate::tier::{FETCH_WAIT, Lookup};
 use crate::trim::last_below;
-use anabranch_cluster::{Attempt, NodeError, ReadRequest, ReadStart, ShardKey};
+use anabranch_cluster::{Attempt, Cause, NodeError, ReadRequest, ReadStart, ShardKey};
 use anabranch_shard::{ChunkKey, ShardNo, TimeSearch};
 use anabranch_types::{Counter, Timestamp};
 use std::sync::Arc;
@@ -59,14 +59,15 @@ async fn resume(
     }
 
     let permit = scan_permits::next(permits_for(replica, next)).await.ok_or_else(busy)?;
-    match last_below(replica, key, next, Some(permit)).await {
-        Ok(Some(last)) if last.arrival >= unread_from => {
-            Ok(first_since(replica, key, unread_from, FETCH_WAIT).await?.min(next))
-        }
-        // An unreadable record must not stop a reader that has passed it.
-        Ok(_) | Err(NodeError::Corrupt { .. } | NodeError::Unavailable(_)) => Ok(next),
-        Err(error) => Err(error),
-    }
+    let needs_search = match last_below(replica, key, next, Some(permit)).await {
+        Ok(last) => last.is_some_and(|last| last.arrival >= unread_from),
+        // A corrupt record must not stop a reader that has passed it.
+        Err(NodeError::Corrupt { .. }) => false,
+        // The search by time also works in a group that has no index yet.
+        Err(NodeError::Unavailable(Cause::Other(_))) => true,
+        Err(error) => return Err(error),
+    };
+    if needs_search { Ok(first_since(replica, key, unread_from, FETCH_WAIT).await?.min(next)) } else { Ok(next) }
 }
 
 async fn first_since(
