@@ -31,7 +31,10 @@ pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
         // A removed node serves no other operation.
         NODE_REJOIN => {
             let health = endpoints.health.clone();
-            Some(Box::new(move |_: Bytes| -> EndpointFuture {
+            Some(Box::new(move |body: Bytes| -> EndpointFuture {
+                if let Err(error) = serde_json::from_slice::<Empty>(&body) {
+                    return bad_request(&error);
+                }
                 health.rejoin_requests.notify_waiters();
                 Box::pin(ready(to_response(Ok(Empty {}))))
             }))
@@ -109,12 +112,13 @@ where
         };
         match serde_json::from_slice(&body) {
             Ok(input) => Box::pin(async move { to_response(operate(input, operations).await) }),
-            Err(error) => {
-                let rejection = admin_error(StatusCode::BAD_REQUEST, "BadRequest", &error.to_string());
-                Box::pin(ready(rejection))
-            }
+            Err(error) => bad_request(&error),
         }
     })
+}
+
+fn bad_request(error: &serde_json::Error) -> EndpointFuture {
+    Box::pin(ready(admin_error(StatusCode::BAD_REQUEST, "BadRequest", &error.to_string())))
 }
 
 fn to_response(result: Result<impl Serialize, OperationError>) -> EndpointResponse {
