@@ -1,7 +1,7 @@
 # Unit tests of the alert rules: `promtool test rules alerts.test.yaml`.
 # Each test starts healthy. It checks that the alert stays silent until its condition has lasted long enough.
 rule_files: [alerts.yaml]
-evaluation_interval: 30s
+evaluation_interval: 1m
 tests:
   - name: the cluster is unreachable only when no node responds
     interval: 1m

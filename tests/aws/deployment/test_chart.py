@@ -382,6 +382,9 @@ def the_common_settings_reach_every_pod():
             each["image"] = "anabranch:20261226"
             each["securityContext"]["readOnlyRootFilesystem"] = False
             each["env"].append({"name": "TZ", "value": "UTC"})
+        for variable in expected["env"]:
+            if variable["name"] == "ANABRANCH_POD_TEMPLATES":
+                variable["value"] = _config_maps(objects)["anabranch-scale-in"]["templates"]
         assert _pods(objects)[key]["spec"] == spec, key
 
 

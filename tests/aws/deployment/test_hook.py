@@ -235,7 +235,7 @@ def a_pod_that_kubectl_scale_removed_is_decommissioned_and_rejoins_with_its_old_
 
 def the_hook_reaches_a_pod_whose_certificate_names_only_the_service(own_node):
     # The same address, in a spelling that the certificate lacks.
-    pod = f"https://127.1:{own_node.tls.rsplit(':', 1)[1]}"
+    pod = f"https://[::ffff:127.0.0.1]:{own_node.tls.rsplit(':', 1)[1]}"
     authority = own_node.data_dir / "tls/self-signed.crt"
     done = operators.ask(
         own_node.tls, "node", "scale-in", "a", "--keep=1", f"--pod-urls={pod}", f"--ca-file={authority}"

@@ -14,7 +14,7 @@ import upgrading
 from botocore.exceptions import ClientError
 from channels.archive import shift_signatures
 from clocks import confirm_clock, shifted_clock
-from cluster import page, wait_until
+from cluster import Cluster, page, wait_until
 from data_commands import Commands
 from majorities import recover_command, voters
 from tiered import payloads, put, read
@@ -123,6 +123,8 @@ def five_nodes_that_lose_three_continue_from_the_latest_catalog(make_cluster):
     assert _recover(behind, {3, 4, 5})["plan"]["groups"][0]["survivors"] == [latest.id]
     assert clients.kinesis(behind.api, attempts=10).list_tags_for_stream(StreamName=STREAM)["Tags"] == tags
     assert put(behind.api, STREAM) == read(latest.api, STREAM)
+    cluster.splits_groups = True
+    cluster.add("--no-limits", "--key-file", str(cluster.key_file))
 
 
 def a_recovery_of_the_catalog_finishes_a_waiting_upgrade(make_cluster):
@@ -173,8 +175,11 @@ def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cl
         ("split_shard", {"ShardToSplit": SHARD, "NewStartingHashKey": "9"}, "lacks a shard of stream orders"),
     ],
 )
-def a_catalog_that_is_older_than_a_data_group_is_rejected(make_cluster, operation, arguments, lacking):
-    cluster = _start(make_cluster, 1)
+def a_catalog_that_is_older_than_a_data_group_is_rejected(request, tmp_path, operation, arguments, lacking):
+    # The fixture would wait for a ready node at the end.
+    cluster = Cluster(tmp_path / "cluster", groups=1)
+    request.addfinalizer(cluster.end)
+    cluster.start_at([None], f"{STREAM}:1", "--no-limits")
     member = cluster.nodes[1]
     image = _take_image(member)
     records = put(member.api, STREAM)
@@ -239,7 +244,7 @@ def a_longer_retention_that_no_image_has_can_be_set_again_before_records_expire(
     hidden = marker.rename(tmp_path / "marker")
     commands = start_later(25)
     hidden.rename(marker)
-    assert read(node.api, STREAM) == records
+    assert wait_until(lambda: read(node.api, STREAM), "the return of the tier") == records
     assert b"No record expires for an hour" in commands.output("group", "recover", "--yes")
     assert read(node.api, STREAM) == records
     commands.output("stream", "retention", STREAM, "7d")

@@ -70,19 +70,24 @@ def a_local_cluster_has_all_groups_at_its_ready_line_and_creates_a_table_without
     cluster.start_all()
 
 
-def a_data_group_whose_only_voter_is_lost_is_replaced_and_blocks_no_trim(start_cluster):
-    cluster = start_cluster()
+def a_data_group_whose_only_voter_is_lost_is_replaced_and_blocks_no_trim(make_cluster):
+    cluster = make_cluster(groups=1)
     cluster.splits_groups = True
-    api = cluster.nodes[1].api
+    api = cluster.add(first=True).api
     operators.told(api, "balance", "pause")
-    fourth = cluster.add()
-    cluster.wait_settled()
-    # The planner needs five seconds to notice, and starts the next group on this empty node.
-    fourth.kill()
+    for joining in (2, 1):
+        for _ in range(joining):
+            cluster.add()
+        cluster.wait_settled()
+    operators.told(api, "group", "move", "1", "--from", "3", "--to", "4", "--wait")
+    operators.told(api, "health", "--wait")
+    # The planner needs five seconds to notice, and starts the next group on the first node with the fewest replicas.
+    cluster.nodes[3].kill()
     operators.told(api, "balance", "resume")
-    [group] = wait_until(lambda: voters(cluster).keys() - range(8), "a new group")
+    [group] = wait_until(lambda: voters(cluster).keys() - range(3), "a new group")
+    assert voters(cluster)[group] == {3}
 
-    cluster.replace(fourth.id)
+    cluster.replace(3)
     wait_until(lambda: group not in voters(cluster), "the end of the group")
     operators.told(api, "health", "--wait")
     anabranch = Commands(api)

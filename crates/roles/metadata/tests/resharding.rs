@@ -436,6 +436,8 @@ async fn a_deletion_frees_the_name_without_a_group_and_reaches_it_when_it_return
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(dir.path()).await;
     let old = world.create("orders", 16).await;
+    // An empty group with one replica would be discarded.
+    world.create("kept", 16).await;
     world.stop_groups(&[GroupId(1)]);
     assert!(world.service.delete_stream(AccountId::DEFAULT, named("orders")).await.unwrap());
     assert_eq!(world.dropped(), BTreeSet::from([2, 3, 4].map(GroupId)));

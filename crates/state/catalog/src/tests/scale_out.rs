@@ -149,7 +149,7 @@ fn a_light_cluster_also_waits_for_the_next_node() {
     model.stream(48, GroupUsage { bytes: MIB, traffic: 0 });
     for _ in 3..6 {
         model.join();
-        assert_eq!(model.run(2), Work::default());
+        assert_eq!(Work { new_catalog_voters: 0, ..model.run(2) }, Work::default());
     }
     assert!(model.settle().copies > 0);
 }
@@ -242,7 +242,7 @@ fn a_new_leader_of_the_catalog_finishes_an_interrupted_round() {
 fn a_pause_stops_balancing_but_not_a_decommission() {
     for mut model in [loaded(Load::Large, 0, 1), Model::new(3, 0, 1)] {
         model.apply(SetBalancing { is_paused: true });
-        assert_eq!(model.grow(6), Work::default());
+        assert_eq!(model.grow(6), Work { new_catalog_voters: 2, ..Work::default() });
         model.apply(SetBalancing { is_paused: false });
         assert!(model.settle().copies > 0 && model.groups().len() >= 12);
         model.apply(SetBalancing { is_paused: true });

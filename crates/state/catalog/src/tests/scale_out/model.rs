@@ -20,6 +20,7 @@ pub struct Work {
     pub copies: usize,
     pub copied_bytes: u64,
     pub transfers: usize,
+    pub new_catalog_voters: usize,
     pub others: usize,
 }
 
@@ -247,6 +248,7 @@ impl Model {
                 self.work.copied_bytes += self.usage.groups[&group].bytes;
             }
             Step::SplitGroup { .. } => self.work.splits += 1,
+            Step::PromoteReplica { group: GroupId::METADATA, .. } => self.work.new_catalog_voters += 1,
             _ => self.work.others += 1,
         }
         match step {
