@@ -12,7 +12,7 @@ import reading
 import servers
 import upgrading
 from channels.archive import Store, wait_for_delivery
-from cluster import wait_until
+from cluster import free_address, wait_until
 from data_commands import Commands
 from grpc_stubs import pb
 
@@ -209,6 +209,22 @@ def a_directory_of_feature_level_24_keeps_its_extended_rows_and_checked_releases
     run = Commands(start_node(f"--tier={tmp_path / 'tier'}", data_dir=_unpack(24, tmp_path)).api)
     assert run.json("stream", "describe", "orders")["storage"]["stored_bytes"] == 0
     assert run.output("tail", "orders", "--exit-at-end").split() == [b"flushed", b"logged", b"new"]
+
+
+def a_directory_of_feature_level_25_keeps_its_catalog_recovery_and_its_mark(start_node, tmp_path):
+    """A recovery of restored disks followed `flushed` and `logged`. A kill and a third mark followed `last`."""
+    run = Commands(start_node(data_dir=_unpack(25, tmp_path)).api)
+    recovered = run.json("group", "recover", "--yes")["catalog"]
+    assert (recovered["is_restored"], recovered["generation"]) == (True, 9)
+    run.output("put", "orders", stdin=b"new\n")
+    assert run.output("tail", "orders", "--exit-at-end").split() == [b"flushed", b"logged", b"last", b"new"]
+
+
+def a_directory_of_feature_level_26_keeps_its_scale_in(start_node, tmp_path):
+    """The scale-in of this drained node waits for a second one, which is down."""
+    node = start_node("--peer-listen", free_address(), data_dir=_unpack(26, tmp_path))
+    own, _ = Commands(node.api).json("node", "ls")["nodes"]
+    assert (own["state"], own["state_before_scale_in"]) == ("decommissioning", "draining")
 
 
 @pytest.mark.parametrize("level", [8, 11])
