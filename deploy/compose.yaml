@@ -25,7 +25,8 @@ x-node: &node
   security_opt: [no-new-privileges]
   mem_limit: 1g
   ulimits:
-    nofile: 32768
+    # An engine without privileges starts no container above its own limit, which `ulimit -Hn` shows.
+    nofile: ${OPEN_FILES:-32768}
   healthcheck:
     test: [CMD, anabranch, health]
     interval: 5s

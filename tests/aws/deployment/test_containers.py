@@ -2,6 +2,7 @@
 
 import json
 import os
+import resource
 import secrets
 import shutil
 
@@ -66,6 +67,7 @@ def the_compose_cluster_serves_a_record_and_keeps_it_in_its_volumes(docker, imag
     keys = ("admin", secrets.token_hex(32))
     variables = {"IMAGE": image, "ADMIN_SECRET_KEY": keys[1], "CLUSTER_SECRET": secrets.token_hex(32)}
     variables |= {f"NODE_{number}_PORT": "0" for number in (1, 2, 3)}
+    variables["OPEN_FILES"] = str(min(32768, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
     project = f"anabranch-test-{secrets.token_hex(4)}"
 
     def compose(*arguments):
