@@ -4,9 +4,10 @@
 //! key takes effect within [`KEY_TTL`]. Errors are cached briefly, so that a stream with a missing key does not
 //! overload the key service.
 
+use super::record_format::{Encryptor, RECORDS_MAX};
 use anabranch_catalog::StreamKey;
 use anabranch_kms::{DataKey, Kms, KmsError};
-use anabranch_runtime::Env;
+use anabranch_runtime::{Env, Random};
 use anabranch_types::{DataKeyId, Monotonic, StreamUid, Timestamp};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -43,7 +44,7 @@ struct CacheEntry {
     until: Monotonic,
 }
 
-/// An unwrapped data key.
+/// An unwrapped data key and its current encryptor.
 pub(crate) struct PlaintextKey {
     pub stream: StreamUid,
     /// [`StreamKey::bound_to`].
@@ -52,6 +53,13 @@ pub(crate) struct PlaintextKey {
     pub data_key: DataKey,
     /// Whether this node has started to rotate the key.
     pub is_being_replaced: AtomicBool,
+    numbering: Mutex<Numbering>,
+}
+
+/// An encryptor and its first unused record number.
+struct Numbering {
+    encryptor: Arc<Encryptor>,
+    next: u32,
 }
 
 impl DataKeys {
@@ -77,7 +85,7 @@ impl DataKeys {
         // A concurrent call may have succeeded.
         let stale = stale.or_else(|| self.0.lock().opened(cache_key));
         let (opened, until) = match (unwrapped, stale) {
-            (Ok(data_key), _) => (Ok(Arc::new(PlaintextKey::new(stream, key, data_key))), now + KEY_TTL),
+            (Ok(data_key), _) => (Ok(Arc::new(PlaintextKey::new(stream, key, data_key, &*env.random))), now + KEY_TTL),
             // The key was not revoked, so an unavailable key service must not stop the stream.
             (Err(error @ KmsError::Unavailable { .. }), Some(open)) => {
                 tracing::warn!(%stream, key = %key.id, %error, "key service unavailable: using a stale data key");
@@ -130,15 +138,31 @@ impl Cache {
 }
 
 impl PlaintextKey {
-    fn new(stream: StreamUid, key: &StreamKey, data_key: DataKey) -> Self {
+    fn new(stream: StreamUid, key: &StreamKey, data_key: DataKey, random: &dyn Random) -> Self {
+        let id = key.id;
         let bound_to = key.bound_to(stream);
-        PlaintextKey { stream, bound_to, id: key.id, data_key, is_being_replaced: AtomicBool::new(false) }
+        let encryptor = Arc::new(Encryptor::new(&data_key, id, bound_to, random));
+        let numbering = Mutex::new(Numbering { encryptor, next: 0 });
+        PlaintextKey { stream, bound_to, id, data_key, is_being_replaced: AtomicBool::new(false), numbering }
+    }
+
+    /// Reserves `count` record numbers. Returns the encryptor that they belong to, and the first number.
+    pub fn take_numbers(&self, count: u32, random: &dyn Random) -> (Arc<Encryptor>, u32) {
+        let mut numbering = self.numbering.lock();
+        if numbering.next > RECORDS_MAX - count {
+            let encryptor = Arc::new(Encryptor::new(&self.data_key, self.id, self.bound_to, random));
+            *numbering = Numbering { encryptor, next: 0 };
+        }
+        let first = numbering.next;
+        numbering.next += count;
+        (Arc::clone(&numbering.encryptor), first)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use anabranch_runtime::SeededRandom;
     use anabranch_types::{KmsKeyId, WrappedKey};
     use futures::future::{BoxFuture, pending};
     use std::sync::atomic::{AtomicU32, Ordering};
@@ -201,5 +225,18 @@ mod tests {
         let (first, second) = tokio::join!(open(), open());
         assert!(first.is_ok() && second.is_ok() && open().await.is_ok());
         assert_eq!(kms.calls.load(Ordering::Relaxed), 2);
+    }
+
+    #[test]
+    fn an_encryptor_never_reuses_a_record_number() {
+        let random = SeededRandom::new(1);
+        let key = PlaintextKey::new(StreamUid(1), &wrapped(), DataKey::new([1; 32]), &random);
+        let (first, from) = key.take_numbers(500, &random);
+        let (second, next) = key.take_numbers(RECORDS_MAX - 500, &random);
+        assert!(Arc::ptr_eq(&first, &second));
+        assert_eq!((from, next), (0, 500));
+        let (third, from) = key.take_numbers(1, &random);
+        assert!(!Arc::ptr_eq(&first, &third));
+        assert_eq!((from, key.take_numbers(1, &random).1), (0, 1));
     }
 }

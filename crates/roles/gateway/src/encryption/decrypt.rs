@@ -18,11 +18,6 @@ use std::sync::Arc;
 /// Decrypted records share buffers of about this size, which keeps allocations few and limits the data that is held
 /// twice.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Each put has its own key, so a read would otherwise hold thousands. In records of versions before 0.4.0, the keys of
-/// several gateways alternate.
-const RECORD_KEYS_MAX: usize = 64;
-/// A read that may derive more keys goes to a blocking thread.
-const IN_PLACE_KEYS_MAX: usize = 64;
 
 /// Takes the records from `reply` and returns them as their producers sent them (I2). If one cannot be decrypted, the
 /// reply is cut before it and the next read starts with it.
@@ -109,10 +104,7 @@ async fn decrypt_all(
     let decryptor =
         Decryptor { shard: *shard, keys, record_keys: HashMap::new(), memory: gateway.options.memory.clone() };
     let encrypted = records.iter().filter(|record| record.partition_key.is_none());
-    let bytes: usize = encrypted.map(|record| record.data.len()).sum();
-    let share_key =
-        |one: &RecordOut, next: &RecordOut| RecordKeyId::of(&one.data).ok() == RecordKeyId::of(&next.data).ok();
-    if bytes <= IN_PLACE_BYTES_MAX && records.chunk_by(share_key).nth(IN_PLACE_KEYS_MAX).is_none() {
+    if encrypted.map(|record| record.data.len()).sum::<usize>() <= IN_PLACE_BYTES_MAX {
         return Ok(decryptor.all(records));
     }
     let work = blocking(move || decryptor.all(records)).await;
@@ -205,9 +197,6 @@ impl Decryptor {
 
     fn decrypt(&mut self, record: &[u8], out: &mut [u8]) -> Result<(usize, usize), DecryptError> {
         let by = RecordKeyId::of(record)?;
-        if self.record_keys.len() > RECORD_KEYS_MAX {
-            self.record_keys.clear();
-        }
         let keys = &self.keys;
         let record_key = self.record_keys.entry(by).or_insert_with(|| {
             let key = keys.get(&by.data_key).expect("find_key ran for every encrypted record");

@@ -40,12 +40,12 @@ pub(crate) async fn encrypt_records(
     let bytes: usize = records.iter().map(|(_, record)| encrypted_bytes(record)).sum();
     // The ciphertext needs its own memory: callers such as produce streams keep the plaintext until the put completes.
     let charge = charge(gateway, bytes, deadline).await.map_err(messages::not_yet)?;
-    // A salt that outlived the call would be used again by a machine that resumes from a memory snapshot.
-    let encryptor = Encryptor::new(&key.data_key, key.id, key.bound_to, random);
+    let count = u32::try_from(records.len()).expect("a call has at most 500 records");
+    let (encryptor, first) = key.take_numbers(count, random);
     if bytes <= IN_PLACE_BYTES_MAX {
-        return Ok(encrypt_all(&encryptor, charge, records));
+        return Ok(encrypt_all(&encryptor, first, charge, records));
     }
-    let work = blocking(move || encrypt_all(&encryptor, charge, records));
+    let work = blocking(move || encrypt_all(&encryptor, first, charge, records));
     work.await.map_err(|error| {
         tracing::error!(%error, "failed to encrypt records");
         ApiError::new(ErrorCode::InternalFailure, messages::INTERNAL_FAILURE)
@@ -72,10 +72,10 @@ fn encrypted_bytes(record: &PutRecordIn) -> usize {
 }
 
 /// Encrypts into one buffer of the size of `charge`. The charge is released when the last record is dropped.
-fn encrypt_all(encryptor: &Encryptor, charge: Charge, records: Vec<IndexedRecord>) -> Vec<IndexedRecord> {
+fn encrypt_all(encryptor: &Encryptor, first: u32, charge: Charge, records: Vec<IndexedRecord>) -> Vec<IndexedRecord> {
     let mut buffer = vec![0; charge.bytes()];
     let mut left = &mut buffer[..];
-    for (number, (_, record)) in (0..).zip(&records) {
+    for (number, (_, record)) in (first..).zip(&records) {
         let (own, rest) = left.split_at_mut(encrypted_bytes(record));
         encryptor.encrypt(number, key_of(record), &record.data, own);
         left = rest;

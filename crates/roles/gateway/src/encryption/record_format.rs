@@ -7,8 +7,8 @@
 //! nonce      = 0 u64 | number u32
 //! ```
 //!
-//! The 25-byte header is authenticated. No nonce repeats under one record key: each call derives its own key from
-//! a random salt, and numbers its records.
+//! The 25-byte header is authenticated. No nonce repeats under one record key: record numbers only increase, and each
+//! encryptor derives its own key from a random salt.
 
 use anabranch_kms::DataKey;
 use anabranch_runtime::Random;
@@ -25,6 +25,10 @@ const TAG: usize = 16;
 /// The size of the partition key's length field.
 const LENGTH: usize = 2;
 const PURPOSE: &[u8] = b"anabranch record";
+
+/// Records per record key. This is at most 160 TiB, far below the limits of GCM. Source: NIST SP 800-38D, at most 2^32
+/// invocations and 2^64 blocks.
+pub(crate) const RECORDS_MAX: u32 = 1 << 24;
 
 const _: () =
     assert!(HEAD + LENGTH + TAG == ENCRYPTION_OVERHEAD_BYTES, "limits subtract exactly the encryption overhead");

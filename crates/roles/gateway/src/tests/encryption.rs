@@ -458,18 +458,3 @@ async fn the_stream_stays_updating_if_a_group_does_not_confirm_the_start_of_encr
     assert_eq!(summary.status, StreamStatus::Updating);
     assert_eq!(put(&world, "orders", &["one"]).await, Ok(vec![true]));
 }
-
-#[tokio::test(start_paused = true)]
-async fn each_put_draws_its_own_salt_and_one_read_decrypts_them_all() {
-    let (world, _) = world();
-    start(&world, 1, "alias/orders").await.expect("a key");
-    for _ in 0..100 {
-        assert_eq!(put(&world, "orders", &["one", "two"]).await, Ok(vec![true; 2]));
-    }
-    let stored = world.storage.kept.lock().clone().expect("it keeps records");
-    let distinct =
-        |end| stored.iter().map(|record| &record.data[5..end]).collect::<std::collections::BTreeSet<_>>().len();
-    assert_eq!(distinct(21), 100, "salts");
-    assert_eq!(distinct(25), 200, "salts with their record numbers");
-    assert_eq!(read(&world).await.map(|records| records.len()), Ok(200));
-}
