@@ -139,7 +139,7 @@ shard_count_update_target = 10000
 
 [calls_per_second]
 # The per-node rates that apply when call_limits is "aws". Omitted operations have the AWS rate.
-# docs/reference/compatibility.md lists them all.
+# docs/reference/configuration.md lists them all.
 CreateStream = 5
 DescribeStream = 10
 
@@ -196,7 +196,7 @@ scrub_bytes_per_second = 4194304
 
 [memory]
 # The limit for all memory that grows with traffic. Clients are throttled when it is reached.
-# By default it follows the container's memory limit, and is 384 MiB without one.
+# By default it follows the container's memory limit, or else the machine's memory.
 # budget_bytes = 402653184
 # The part of the budget for unflushed state, at most a quarter.
 # memtable_bytes = 100663296

@@ -1,4 +1,4 @@
-//! Patterns with the syntax and the meaning of `java.util.regex` in Java 17 (docs/guides/agent.md, "Patterns").
+//! Patterns with the syntax and the meaning of `java.util.regex` in Java 17 (docs/reference/agent.md, "Patterns").
 //!
 //! A pattern is translated for `regex`, which matches in linear time. Only a construct that `regex` lacks, such as
 //! look-around, selects the backtracking engine of `fancy-regex`.
