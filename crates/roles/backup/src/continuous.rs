@@ -181,7 +181,7 @@ impl Job<'_> {
             start.ids.last() == Some(&manifest.id)
                 && (manifest.cluster, manifest.generation) == (start.cluster.id, start.cluster.generation)
         });
-        let has_pinned = previous.is_none() && self.pin_before_recovery(&start).await?;
+        let has_pinned = previous.is_none() && self.pin_before_recovery(&start, options.take_over).await?;
         let is_hourly = previous.is_none() || now >= series.prune_at;
         let base = match &previous {
             Some(previous) => previous.backup.manifest.streams.clone(),

@@ -32,7 +32,7 @@ const OUTAGE_WAIT: Duration = Duration::from_secs(10);
 pub struct CreateOptions {
     /// Applied after the backup.
     pub keep: Keep,
-    /// Add the backup although the location belongs to another cluster.
+    /// Add the backup although the location belongs to another cluster or a later generation.
     pub take_over: bool,
     /// Leave out the records that the tier has, and name their objects instead.
     pub refers_to_tier: bool,
@@ -78,7 +78,7 @@ impl Job<'_> {
         Box::pin(self.locked(async move |lock| {
             let exports = Exports::new(self, node, OUTAGE_WAIT);
             let start = self.start(&exports, lock).await?;
-            let has_pinned = self.pin_before_recovery(&start).await?;
+            let has_pinned = self.pin_before_recovery(&start, options.take_over).await?;
             let base = self.base(&start, options).await?;
             let mut upload = Upload::new(self, &exports, &start, base);
             upload.refers_to_tier = options.refers_to_tier;
@@ -110,12 +110,18 @@ impl Job<'_> {
 
     /// Keeps the cluster's previous backup if a recovery has followed it, and returns whether one has. Unlike a restore,
     /// a recovery does not record its generation here. Call it before [`Job::admitted`], which does.
-    pub(crate) async fn pin_before_recovery(&self, start: &Start) -> Result<bool, BackupError> {
+    ///
+    /// A take-over by an earlier generation counts as a recovery.
+    pub(crate) async fn pin_before_recovery(&self, start: &Start, take_over: bool) -> Result<bool, BackupError> {
         let cluster = &start.cluster;
-        if cluster.generation == 0 {
+        if cluster.generation == 0 && !take_over {
             return Ok(false);
         }
         let Some(previous) = self.admit(cluster, &start.ids, true).await? else { return Ok(false) };
+        if take_over && previous.generation > cluster.generation {
+            self.warn(format!("backup {} has a later recovery generation, and is kept for seven days", previous.id));
+            return self.repository.touch(&pin_name(&previous.id, previous.cluster)).await.map(|()| true);
+        }
         let has_less =
             start.coordination.tables < previous.tables || start.coordination.groups < previous.consumer_groups;
         for earlier in previous.generation..cluster.generation {

@@ -1,9 +1,10 @@
 //! Decides whether a cluster may add backups to a location.
 //!
-//! A plain restore takes the newest backup. So a cluster that is new and empty, or is a drill, must not add one.
+//! A plain restore takes the newest backup. So a cluster that is new and empty, or is a drill, must not add one. Nor
+//! must nodes that a recovery has given up, which have the cluster's id and an earlier generation.
 
 use crate::call::ClusterInfo;
-use crate::error::{BackupError, survivable};
+use crate::error::{BackupError, failed, survivable};
 use crate::job::Job;
 use crate::manifest::Manifest;
 use crate::repository::OWNER;
@@ -33,6 +34,8 @@ impl Job<'_> {
         let owner: Option<u128> = survivable(self.repository.read_value(OWNER).await)?.ok();
         let reason = match (&own, newer) {
             _ if take_over || ids.is_empty() => return Ok(own),
+            // Not `NotOwner`: a series must continue once its endpoint leads to the recovered nodes again.
+            (Some(own), _) if own.generation > cluster.generation => return failed(outdated(cluster, own)),
             (Some(_), None) => return Ok(own),
             // This cluster is still running, so the one that was restored from its backups has not replaced it.
             (Some(_), Some((other, generation))) if generation > cluster.generation && owner != Some(other) => {
@@ -62,4 +65,18 @@ impl Job<'_> {
             Some(None) => ids.contains(source),
         })
     }
+}
+
+/// The location cannot tell why the nodes are behind their cluster's `newest` backup, so this has a remedy for each cause.
+fn outdated(cluster: &ClusterInfo, newest: &Manifest) -> String {
+    let Manifest { id, generation, .. } = newest;
+    format!(
+        "these nodes are in recovery generation {}, but their cluster had reached {generation} in backup {id}.\n\
+         If a recovery has given them up, stop them and use the recovered nodes. Save their records to another location.\n\
+         If they run on restored volumes, their sequence numbers have fallen: stop them, mark each with `anabranch group \
+         recover --restored DIR`, start them, and run `anabranch group recover` with a --generation above {generation}.\n\
+         To add this backup anyway, as in the salvage of a node that only lagged, pass --take-over once. A plain restore \
+         then takes it",
+        cluster.generation
+    )
 }

@@ -176,3 +176,16 @@ async fn a_merge_keeps_records_that_became_unreadable_and_a_gap_ends_no_series()
     .await;
     assert_eq!(place.restored(Some(&whole)).await.len(), 51);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_series_adds_nothing_while_it_reaches_given_up_nodes_and_then_continues() {
+    let (place, source) = (in_memory(), Cluster::with_chunks(3));
+    source.0.borrow_mut().info.generation = 3;
+    run((&place, &source), (16 << 20, 2), async |_, created| {
+        source.0.borrow_mut().info.generation = 0;
+        place.env.sleep(INTERVAL * 3).await;
+        assert_eq!(place.ids().await.last(), Some(&created.backup.id));
+        source.0.borrow_mut().info.generation = 3;
+    })
+    .await;
+}

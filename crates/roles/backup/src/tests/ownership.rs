@@ -142,3 +142,22 @@ async fn the_last_backup_from_before_a_recovery_outlasts_its_count() {
     let newest = place.create(&source, 1).await.expect("a backup").backup.id;
     assert_eq!(place.ids().await, [before, newest]);
 }
+
+#[tokio::test]
+async fn an_earlier_generation_must_take_over_and_then_keeps_the_backup_of_the_later_one() {
+    for earlier in [0, 3] {
+        let (place, source) = (Place::new(), Cluster::with_chunks(3));
+        source.0.borrow_mut().info.generation = 6;
+        let later = place.create(&source, 1).await.expect("a backup").backup.id;
+        source.0.borrow_mut().info.generation = earlier;
+        assert!(message(place.create(&source, 1).await).contains("--generation above 6"));
+        assert_eq!(place.ids().await, [later.as_str()]);
+        assert_eq!(place.repository.top().await.expect("listable"), BTreeMap::new());
+
+        let options = CreateOptions { take_over: true, keep: keep(1).keep, ..CreateOptions::default() };
+        place.job().create(&source, options).await.expect("the operator has decided");
+        let newest = place.create(&source, 1).await.expect("once is enough").backup.id;
+        assert_eq!(place.ids().await, [later, newest]);
+        assert!(place.restore(&Cluster::empty(2), None).await.expect("an empty cluster").generation > 6);
+    }
+}

@@ -37,7 +37,7 @@ pub enum BackupCommand {
         /// Name the objects of the tier instead of copying their records. A restore then needs that tier.
         #[arg(long)]
         refer_to_tier: bool,
-        /// Back up although the location belongs to another cluster. A plain restore then restores this cluster.
+        /// Back up although the location belongs to another cluster or a later generation. A plain restore then takes this backup.
         #[arg(long)]
         take_over: bool,
         #[command(flatten)]
@@ -54,7 +54,7 @@ pub enum BackupCommand {
         /// Name the objects of the tier instead of copying their records. A restore then needs that tier.
         #[arg(long, conflicts_with = "tier")]
         refer_to_tier: bool,
-        /// Add the backup although the location belongs to another cluster.
+        /// Add the backup although the location belongs to another cluster or a later generation.
         #[arg(long)]
         take_over: bool,
         #[command(flatten)]
