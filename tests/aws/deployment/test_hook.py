@@ -167,6 +167,18 @@ def a_rollback_cancels_a_scale_in_but_keeps_what_an_operator_has_set(install):
         assert release.listing(PODS[0])[LAST]["state"] == state
 
 
+def a_scale_in_waits_for_a_drained_pod_that_stays_and_names_it(install):
+    release = install(4)
+    wait_until(lambda: set(PODS) - {PODS[2]} in release.voters(PODS[1])[1:], "a group without pod 2")
+    operators.told(release.api, "node", "drain", PODS[2], "--wait")
+    with release.start_hook(replicas=3) as hook:
+        _expect_line(hook, "anabranch-2 is drained")
+        operators.told(release.api, "node", "undrain", PODS[2])
+        _expect_exit(hook, 0)
+    release.wait_for_state(None)
+    release.check_healthy()
+
+
 def a_hook_that_outlives_the_rollback_fails_and_does_not_decommission_again(install):
     release = install(4)
     release.stall_decommission()

@@ -61,7 +61,7 @@ pub use image::Image;
 pub use placement::{Balancer, Lasting, LeaderBalancer, REPLICAS_PER_NODE_MAX, ShardUsage, Thresholds};
 pub use placement::{Diagnosis, ReplicaCondition, avoidable_zone_majorities};
 pub use placement::{GroupUsage, Usage, busy_groups, pending_groups, plan_with, rebalance_moves};
-pub use placement::{LeaderMove, PlacementOptions, ReplicaFault, Step, members_wanted, plan};
+pub use placement::{LeaderMove, PlacementOptions, ReplicaFault, Step, members_needed, members_wanted, plan};
 pub use placement::{PlanTime, coordination_step, remaining_moves, shards_to_split};
 pub use recorded::Recorded;
 pub use recovery::{CatalogRecovery, GroupRecovery, IssuedIds, LogEnd, RecoveryStage};

@@ -183,6 +183,14 @@ pub fn members_wanted(map: &ShardMap, options: &PlacementOptions, group: &Group)
     MemberCounts { most, kept, departing: group.members().count() - kept, free }.wanted()
 }
 
+/// Like [`members_wanted`], but a drain does not excuse a missing copy, unless the group is new and empty.
+pub fn members_needed(map: &ShardMap, options: &PlacementOptions, group: &Group) -> usize {
+    let wanted = members_wanted(map, options, group);
+    let staying = map.nodes().filter(|node| keeps(map, NodeRole::of_group(group.id), node.id)).count();
+    let copies = group_size(options.replication_factor);
+    if wanted < copies && staying >= copies && !map.is_expendable(group) { copies } else { wanted }
+}
+
 /// Whether every node has announced the level of group splits, so that the cluster has it or is about to.
 fn has_splits(map: &ShardMap) -> bool {
     map.nodes().all(|node| node.feature_level >= SPLITS_LEVEL)

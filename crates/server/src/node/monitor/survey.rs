@@ -1,7 +1,7 @@
 //! One round of questions to all nodes, and what the responses say about the cluster's health.
 
 use anabranch_admin_api::ClusterHealth;
-use anabranch_catalog::{EXHAUSTED_LOG_INDEX, avoidable_zone_majorities, members_wanted};
+use anabranch_catalog::{EXHAUSTED_LOG_INDEX, avoidable_zone_majorities, members_needed, members_wanted};
 use anabranch_catalog::{Group, Node, NodeState, PlacementOptions, Replica, ReplicaState, ShardMap};
 use anabranch_cluster::{
     GroupReport, MemberReport, MetadataNode, MetadataRouter, ReportPoll, Router, ViewWatch, confirmed_leader,
@@ -147,8 +147,10 @@ impl Survey {
         let shortage = |group: &Group| {
             let healthy = group.members().filter(|member| self.is_healthy(group, member)).count();
             let wanted = members_wanted(map, &PlacementOptions::default(), group).max(1);
-            (healthy < wanted)
-                .then(|| format!("{} has {healthy} of {wanted} healthy replicas", describe_group(group.id)))
+            let needed = members_needed(map, &PlacementOptions::default(), group).max(1);
+            let remedy = if wanted < needed { ": a drained node gets none until `anabranch node undrain`" } else { "" };
+            (healthy < needed)
+                .then(|| format!("{} has {healthy} of {needed} healthy replicas{remedy}", describe_group(group.id)))
         };
         let short: Vec<_> = map.groups().filter_map(shortage).collect();
         let crowded = avoidable_zone_majorities(map, &PlacementOptions::default(), &self.down).into_iter();

@@ -1,8 +1,8 @@
 //! Plans a data group's next step towards its target membership.
 //!
-//! A member on a departing node is replaced before it is removed. If no active node could replace it, it is removed
-//! anyway, because the operator wants the node gone. That does not apply while a candidate is merely down or not ready,
-//! or while no other member remains.
+//! A member on a departing node is replaced before it is removed. If no node could replace it, it is removed
+//! anyway, because the operator wants the node gone. That does not apply while a candidate is merely down, drained or
+//! not ready, or while no other member remains.
 //!
 //! A group grows only to odd sizes, but never drops a healthy copy just because nodes have left. Of three members two
 //! stay, so that each acknowledged record is still on two disks.
@@ -79,10 +79,10 @@ impl<'a> Survey<'a> {
     }
 
     /// The departing members that can be removed. A healthy one can go only when the group has all the members that
-    /// active nodes can provide, counting nodes that are down or must still delete an old replica.
+    /// the staying nodes can provide, counting those that are down or drained, or must still delete an old replica.
     pub fn removable_members(&self, group: &'a Group, count: &MemberCounts) -> Vec<&'a Replica> {
-        let active = self.map.active_nodes(NodeRole::of_group(group.id));
-        let free = active.filter(|node| group.members().all(|member| member.node != node.id)).count();
+        let staying = self.map.nodes().filter(|node| self.keeps(group, node.id));
+        let free = staying.filter(|node| group.members().all(|member| member.node != node.id)).count();
         let has_enough = count.kept > 0 && count.kept >= MemberCounts { free, ..*count }.wanted();
         let mut departing = self.departing(group);
         departing.retain(|member| has_enough || self.is_lost(member.node));

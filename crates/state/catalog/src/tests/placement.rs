@@ -1,5 +1,6 @@
 //! Plans converge and stay safe when their steps run in any order.
 
+mod drains;
 mod stored_bytes;
 mod zones;
 
@@ -93,6 +94,8 @@ impl Cluster {
                 let is_copy =
                     gone.state == ReplicaState::Member && self.world.node(gone.node.0).state != NodeState::Lost;
                 assert!(!is_copy || self.kept(&before) > 0, "{step:?} while no copy of {before:?} is to stay");
+                let awaits_undrain = is_copy && !self.keeps(gone.node) && self.awaits_undrain(&before);
+                assert!(!awaits_undrain, "{step:?} gives up a copy of {before:?} because of a drain");
                 let is_moved = before.replacement.is_some_and(|moved| moved.old == replica);
                 let (before, after) = (self.kept(&before), self.kept(&after));
                 let is_spared = is_moved || before == after || after >= 3;
@@ -237,6 +240,7 @@ impl Cluster {
     fn assert_settled(&self) {
         let (map, free) = (self.map(), self.free());
         let able = |group: &&Group| self.decides(group);
+        let can_finish = map.groups().all(|group| able(&group) && !self.awaits_undrain(group));
         for group in map.groups().filter(able) {
             assert_eq!(group.changing(), None);
             let candidates = match group.id {
@@ -249,13 +253,13 @@ impl Cluster {
             if group.id != GroupId::METADATA {
                 assert!(self.kept(group) <= 3, "{group:?}");
             }
-            // A node keeps its catalog replica while a group without a quorum depends on it.
-            let is_bound = group.id == GroupId::METADATA && !map.groups().all(|group| able(&group));
+            // A node keeps its catalog replica while a group that cannot replace it depends on it.
+            let is_bound = self.awaits_undrain(group) || (group.id == GroupId::METADATA && !can_finish);
             if self.down.is_empty() && self.kept(group) > 0 && !is_bound {
                 assert!(group.members().all(|member| self.keeps(member.node)), "{group:?}");
             }
         }
-        if self.down.is_empty() && map.groups().all(|group| able(&group)) && !free.is_empty() {
+        if self.down.is_empty() && can_finish && !free.is_empty() {
             assert!(map.nodes().all(|node| self.keeps(node.id)), "{:?}", map.nodes().collect::<Vec<_>>());
             self.assert_zones_apart();
             let zones: BTreeSet<_> = map.nodes().map(|node| &node.zone).collect();

@@ -162,8 +162,21 @@ fn progress(nodes: &[NodeEntry], id: u64, state: NodeState) -> Progress {
     match state {
         NodeState::Active => Progress::Finished,
         NodeState::Draining => left(node.leads, "groups still led:"),
-        NodeState::Decommissioning | NodeState::Lost => left(node.replicas, "replicas remaining:"),
+        NodeState::Decommissioning | NodeState::Lost => match left(node.replicas, "replicas remaining:") {
+            Progress::At(text) => Progress::At(text + &drain_notes(nodes, &[id])),
+            Progress::Finished => Progress::Finished,
+        },
     }
+}
+
+/// A suffix for a progress message, which names the drained nodes that the decommission of `leaving` may wait for.
+pub(super) fn drain_notes(nodes: &[NodeEntry], leaving: &[u64]) -> String {
+    let staying = nodes.iter().filter(|node| !leaving.contains(&node.id) && node.roles != [NodeRole::Gateway.name()]);
+    let describe = |node: &NodeEntry| {
+        let name = if node.name.is_empty() { format!("node {}", node.id) } else { node.name.clone() };
+        format!("; {name} is drained, so replicas that need it wait for `anabranch node undrain {}`", node.id)
+    };
+    staying.filter(|node| node.state == NodeState::Draining).map(describe).collect()
 }
 
 fn to_text(done: &Outcome) -> String {
@@ -216,6 +229,15 @@ mod tests {
         assert_ne!(at(None), Progress::Finished);
         assert_eq!(progress(&[], 3, NodeState::Decommissioning), Progress::Finished);
         assert_ne!(progress(&[], 3, NodeState::Draining), Progress::Finished);
+    }
+
+    #[test]
+    fn a_waiting_decommission_names_the_drained_nodes_that_could_hold_replicas() {
+        let gateway = NodeEntry { roles: vec!["gateway".to_owned()], ..entry(2, None, None) };
+        let nodes = [entry(1, None, None), gateway, entry(3, Some(2), None)];
+        let text = "node 3 is decommissioning: replicas remaining: 2; node 1 is drained, so replicas that need it wait \
+                    for `anabranch node undrain 1`";
+        assert_eq!(progress(&nodes, 3, NodeState::Decommissioning), Progress::At(text.to_owned()));
     }
 
     #[test]

@@ -7,7 +7,7 @@ mod rollout;
 
 use super::ClientArgs;
 use super::client::{AdminClient, CallError};
-use super::node::warn_if_crowded;
+use super::node::{drain_notes, warn_if_crowded};
 use super::pods::{Pods, ordinal, resolve};
 use super::waiting::{Progress, wait_at_most};
 use crate::output::note;
@@ -125,13 +125,14 @@ impl Removal {
         if let Some(name) = cancelled.filter(|_| self.stale_lists > STALE_LISTS_MAX) {
             return Err(CallError::Aborted(format!("the decommission of {name} was cancelled: it must keep running")));
         }
-        if self.removed.len() > known {
-            warn_if_crowded(client, &Vec::from_iter(self.removed.iter().copied())).await;
+        let removed = Vec::from_iter(self.removed.iter().copied());
+        if removed.len() > known {
+            warn_if_crowded(client, &removed).await;
         }
 
         let left = leaving.iter().map(|node| format!("{} has {} replicas left", node.name, node.replicas.unwrap_or(0)));
         let down = list.nodes.iter().filter(|node| node.down).map(|node| format!("{} is down", node.name));
-        let text = left.chain(down).collect::<Vec<_>>().join(", ");
+        let text = left.chain(down).collect::<Vec<_>>().join(", ") + &drain_notes(&list.nodes, &removed);
         Ok(if leaving.is_empty() { Progress::Finished } else { Progress::At(text) })
     }
 }

@@ -43,3 +43,16 @@ fn a_new_group_whose_voter_is_down_needs_neither_a_recovery_nor_more_nodes() {
     assert!(problems.contains("group 2 has no leader") && !problems.contains("group recover"), "{problems}");
     assert_eq!(survey.missing_redundancy(), Vec::<String>::new());
 }
+
+#[test]
+fn a_drain_does_not_hide_missing_copies_unless_the_group_is_empty() {
+    for (voters, short) in [(1, 2), (2, 2), (3, 0)] {
+        let mut catalog = catalog(voters);
+        let drain = SetNodeState { node: NodeId(3), incarnation: Incarnation(3), state: NodeState::Draining };
+        catalog.apply(100, &drain.encode(), &mut Vec::new()).unwrap();
+        catalog.apply(101, &CreateGroup { node: NodeId(1), known: 1 }.encode(), &mut Vec::new()).unwrap();
+        let health = survey(&catalog, [Some(9); 3]).health();
+        assert_eq!(health.groups_under_replicated, short, "{:?}", health.problems);
+        assert_eq!(health.problems.iter().filter(|problem| problem.contains("node undrain")).count(), short);
+    }
+}
