@@ -210,6 +210,10 @@ def a_scale_in_is_reversible_before_an_upgrade_is_finished(install):
         hook.terminate()
         _expect_exit(hook, 1)
     release.wait_for_state("active")
+    with release.start_hook(replicas=3, scaleInTimeoutSeconds=10) as hook:
+        _expect_line(hook, "so the scale-in was cancelled")
+        _expect_exit(hook, 1)
+    release.wait_for_state("active")
 
     release.start(PODS[2])
     release.wait_ready()

@@ -87,18 +87,37 @@ pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
         rollout::wait_until_safe(args, &client, skips).await
     };
     let result = stop.run_until_cancelled(Box::pin(steps)).await;
-    for request in &removal.undo {
-        if let Err(error) = client.call::<Empty>(NODE_STATE, request).await {
-            note(&format!("WARNING: cannot cancel the decommission of node {}: {error}", request.node));
-        }
+    let has_cancelled = removal.cancel(&client).await;
+    match result.ok_or_else(|| anyhow::anyhow!("stopped by a signal"))? {
+        Err(CallError::TimedOut(seconds)) if has_cancelled => anyhow::bail!(
+            "not finished after {seconds} s, so the scale-in was cancelled: remove the cause of the wait or raise \
+             --timeout (scaleInTimeoutSeconds in the chart), and start it again"
+        ),
+        result => result?,
     }
-    result.ok_or_else(|| anyhow::anyhow!("stopped by a signal"))??;
 
     let text = format!("{} nodes have left the cluster", removal.removed.len());
     args.client.print(&serde_json::json!({ "removed": removal.removed }), &text)
 }
 
 impl Removal {
+    /// Sends the requests in `undo`. Returns whether any decommission was cancelled.
+    async fn cancel(&self, client: &AdminClient) -> bool {
+        let mut has_cancelled = false;
+        for request in &self.undo {
+            match client.call::<Empty>(NODE_STATE, request).await {
+                Ok(_) => {
+                    note(&format!("cancelled the decommission of node {}", request.node));
+                    has_cancelled = true;
+                }
+                Err(error) => {
+                    note(&format!("WARNING: cannot cancel the decommission of node {}: {error}", request.node))
+                }
+            }
+        }
+        has_cancelled
+    }
+
     async fn poll(&mut self, args: &ScaleInArgs, client: &AdminClient) -> Result<Progress, CallError> {
         let read = |list: NodeList| Ok((select(&list.nodes, &args.prefix, args.keep)?, list));
         let (leaving, list) = client.call_and(NODE_LIST, &Empty {}, read).await?;
