@@ -5,6 +5,7 @@
 //! has those steps.
 
 mod admin;
+mod certificate_expiry;
 mod clock;
 mod delivery;
 mod disk_watch;

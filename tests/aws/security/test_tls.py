@@ -197,6 +197,24 @@ def the_expiry_metric_follows_the_earliest_date_of_the_chain_in_use(cluster, aut
     clusters.wait_until(lambda: reports(sooner), "the date of the intermediate")
 
 
+def an_expired_certificate_is_logged_once_and_the_commands_advise_its_renewal(cluster, authority):
+    [member] = _members(cluster, 1)
+    _configure(member, authority, [authority], names="IP:127.0.0.1")
+    certificate, key = member.data.with_suffix(".crt"), member.data.with_suffix(".key")
+    file, address = Path(member.start_command[-1]), clusters.free_address()
+    file.write_text(f'tls_listen = "{address}"\n{file.read_text()}[tls]\ncertificate = "{certificate}"\nkey = "{key}"\n')
+    servers.start(cluster, [member])
+    issuer = ["-CA", authority.certificate, "-CAkey", authority.key]
+    certificate.write_bytes(subprocess.check_output(["openssl", "x509", "-in", certificate, *issuer, "-days", "0"]))
+
+    errors = [f"ERROR.* in {table}.certificate has expired" for table in ("tls", "cluster.tls")]
+    clusters.wait_until(lambda: all(_logged(member, error) for error in errors), "an error for each port")
+    for noun in ("stream", "node"):
+        done = operators.ask(f"https://{address}", noun, "ls", f"--ca-file={authority.certificate}")
+        assert "renew the server's certificate" in done.stderr and "--ca-file" not in done.stderr, done.stderr
+    assert [len(_logged(member, error)) for error in errors] == [1, 1]
+
+
 def a_node_does_not_start_with_a_missing_file(cluster, authority):
     [member] = _members(cluster, 1)
     _configure(member, authority, [authority])

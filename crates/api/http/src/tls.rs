@@ -16,6 +16,7 @@ pub use expiry::report_expiry;
 pub use name::{InvalidTlsName, TlsName};
 pub use pem::{read_authorities, read_certificates, read_key};
 
+use anabranch_types::Timestamp;
 use arc_swap::ArcSwap;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -28,9 +29,15 @@ use std::sync::Arc;
 /// not affected.
 #[derive(Clone)]
 pub struct TlsIdentity {
-    config: Arc<ArcSwap<ServerConfig>>,
+    loaded: Arc<ArcSwap<Loaded>>,
     /// The CAs for client certificates. With `None`, no client certificate is requested.
     client_authority: Option<Arc<RootCertStore>>,
+}
+
+/// One version of the files.
+struct Loaded {
+    config: Arc<ServerConfig>,
+    expiry: Option<Timestamp>,
 }
 
 impl TlsIdentity {
@@ -56,8 +63,8 @@ impl TlsIdentity {
     }
 
     fn read(certificates: &Path, key: &Path, authority: Option<Arc<RootCertStore>>) -> Result<Self, TlsError> {
-        let config = Arc::new(ArcSwap::new(load(certificates, key, authority.as_ref())?));
-        Ok(TlsIdentity { config, client_authority: authority })
+        let loaded = Arc::new(ArcSwap::new(load(certificates, key, authority.as_ref())?));
+        Ok(TlsIdentity { loaded, client_authority: authority })
     }
 
     /// Uses the self-signed certificate in `directory`, and generates it if it is missing.
@@ -89,12 +96,17 @@ impl TlsIdentity {
     /// # Errors
     /// As [`TlsIdentity::from_files`]. The old certificate then stays in use.
     pub fn replace(&self, certificates: &Path, key: &Path) -> Result<(), TlsError> {
-        self.config.store(load(certificates, key, self.client_authority.as_ref())?);
+        self.loaded.store(load(certificates, key, self.client_authority.as_ref())?);
         Ok(())
     }
 
+    /// The earliest expiry in the current chain.
+    pub fn expiry(&self) -> Option<Timestamp> {
+        self.loaded.load().expiry
+    }
+
     pub(crate) fn config(&self) -> Arc<ServerConfig> {
-        self.config.load_full()
+        Arc::clone(&self.loaded.load().config)
     }
 }
 
@@ -108,7 +120,7 @@ fn load(
     certificates: &Path,
     key: &Path,
     client_authority: Option<&Arc<RootCertStore>>,
-) -> Result<Arc<ServerConfig>, TlsError> {
+) -> Result<Arc<Loaded>, TlsError> {
     let chain = read_certificates(certificates)?;
     let key = read_key(key)?;
     let provider = Arc::new(default_provider());
@@ -121,13 +133,13 @@ fn load(
         }
     };
     let mut config = builder.with_single_cert(chain.clone(), key)?;
-    report_expiry("client", &chain);
+    let expiry = report_expiry("client", &chain);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     if client_authority.is_some() {
         // A resumed session would accept a client certificate that has expired in the meantime.
         config.session_storage = Arc::new(NoServerSessionStorage {});
     }
-    Ok(Arc::new(config))
+    Ok(Arc::new(Loaded { config: Arc::new(config), expiry }))
 }
 
 #[cfg(test)]

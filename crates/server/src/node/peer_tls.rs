@@ -6,6 +6,7 @@
 mod credentials;
 mod failures;
 
+use super::certificate_expiry;
 use crate::config::{PeerTlsConfig, PeerTlsMode};
 use crate::file_watch::{self, ChangeDetector};
 use anabranch_cluster::{PeerListener, PeerNetwork, PeerStream, TcpNetwork};
@@ -45,6 +46,9 @@ impl PeerTls {
         let mut files = Files { config: config.clone(), advertised, seen: ChangeDetector::default() };
         let first = files.poll().expect("the first poll always loads the files")?;
         let credentials = Arc::new(ArcSwap::from_pointee(first));
+        let watched = Arc::clone(&credentials);
+        certificate_expiry::watch(env, "cluster.tls.certificate", move || watched.load().expiry);
+
         let current = Arc::clone(&credentials);
         let replace = move |loaded: Result<Credentials, TlsError>| match loaded {
             Ok(loaded) => {

@@ -196,6 +196,11 @@ fn hint(error: &Error) -> Option<&'static str> {
         {
             "this server lacks HTTP/2, so it is not an Anabranch node. Use the URL of a node, or of a proxy for gRPC"
         }
+        ErrorKind::Unavailable
+            if text.contains("certificate expired") || text.contains("certificate not valid yet") =>
+        {
+            "renew the server's certificate, or correct this machine's clock"
+        }
         ErrorKind::Unavailable if text.contains("certificate") => {
             "give the server's certificate authority with --ca-file, and use a host name that its certificate has"
         }

@@ -9,11 +9,11 @@ use rustls::pki_types::CertificateDer;
 const SEQUENCE: u8 = 0x30;
 const UTC_TIME: u8 = 0x17;
 
-/// Sets the expiry metric of `port`. Call it only for a chain that takes effect.
-pub fn report_expiry(port: &'static str, chain: &[CertificateDer<'_>]) {
-    if let Some(expiry) = chain.iter().filter_map(|certificate| not_after(certificate)).min() {
-        metrics::certificate_expiry(port).set(expiry.as_secs() as f64);
-    }
+/// Sets the expiry metric of `port`, and returns the expiry. Call it only for a chain that takes effect.
+pub fn report_expiry(port: &'static str, chain: &[CertificateDer<'_>]) -> Option<Timestamp> {
+    let expiry = chain.iter().filter_map(|certificate| not_after(certificate)).min()?;
+    metrics::certificate_expiry(port).set(expiry.as_secs() as f64);
+    Some(expiry)
 }
 
 /// Source: RFC 5280, 4.1.

@@ -60,7 +60,7 @@ fn client_certificates_disable_session_resumption() {
     let certificate = directory.path().join(TlsIdentity::SELF_SIGNED_CERTIFICATE);
     let key = directory.path().join("self-signed.key");
     let identity = TlsIdentity::with_client_authority(&certificate, &key, &certificate).expect("usable");
-    assert!(!identity.config.load().session_storage.can_cache());
+    assert!(!identity.config().session_storage.can_cache());
 }
 
 #[test]

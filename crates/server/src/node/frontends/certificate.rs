@@ -2,6 +2,7 @@
 
 use crate::config::TlsFiles;
 use crate::file_watch::{self, ChangeDetector};
+use crate::node::certificate_expiry;
 use anabranch_http::{TlsError, TlsIdentity};
 use anabranch_runtime::Env;
 
@@ -35,6 +36,9 @@ impl Certificate {
 
     /// Presents each valid new certificate to new connections, until the node stops.
     pub async fn watch(self, env: Env) {
+        let identity = self.identity();
+        certificate_expiry::watch(&env, "tls.certificate", move || identity.expiry());
+
         let log_reload = |replaced: Result<(), TlsError>| match replaced {
             Ok(()) => tracing::info!("reloaded the TLS certificate"),
             Err(error) => tracing::error!(%error, "the new TLS certificate is invalid; keeping the previous one"),

@@ -3,6 +3,7 @@
 use super::failures::certificate_remedy;
 use crate::config::PeerTlsConfig;
 use anabranch_http::{TlsError, read_authorities, read_certificates, read_key, report_expiry};
+use anabranch_types::Timestamp;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::aws_lc_rs::default_provider;
@@ -20,6 +21,7 @@ const ANY_PEER: &str = "anabranch-peer";
 pub(super) struct Credentials {
     pub client: Arc<ClientConfig>,
     pub server: Arc<ServerConfig>,
+    pub expiry: Option<Timestamp>,
 }
 
 impl Credentials {
@@ -48,11 +50,11 @@ impl Credentials {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(servers))
             .with_client_auth_cert(chain.clone(), key)?;
-        report_expiry("peer", &chain);
+        let expiry = report_expiry("peer", &chain);
         (server.alpn_protocols, client.alpn_protocols) = (vec![b"h2".to_vec()], vec![b"h2".to_vec()]);
         // A resumed session would accept a certificate that has expired in the meantime.
         (server.send_tls13_tickets, client.resumption) = (0, Resumption::disabled());
-        Ok(Credentials { client: Arc::new(client), server: Arc::new(server) })
+        Ok(Credentials { client: Arc::new(client), server: Arc::new(server), expiry })
     }
 }
 

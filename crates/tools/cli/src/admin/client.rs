@@ -33,10 +33,11 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 const WINDOW_BYTES: u32 = 16 << 20;
 
 /// The TLS failures that a retry does not change, with their remedies. The client library has them only as text.
-const TLS_FAILURES: [(&str, &str); 6] = [
+const TLS_FAILURES: [(&str, &str); 7] = [
     ("UnknownIssuer", "; pass the certificate of its CA with --ca-file"),
     ("BadSignature", "; pass the certificate of its CA with --ca-file"),
     ("received corrupt message", "; a port without TLS needs http://"),
+    ("certificate expired", "; renew the server's certificate, or correct this machine's clock"),
     ("invalid peer certificate", ""),
     ("received fatal alert", ""),
     ("peer is incompatible", ""),
