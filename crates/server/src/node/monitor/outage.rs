@@ -1,7 +1,7 @@
 //! Describes what a lost majority stops, and what the operator can do about it.
 
 use super::survey::Survey;
-use anabranch_catalog::{Group, Replica, ReplicaCondition, StreamStatus};
+use anabranch_catalog::{COPIES, Group, NodeRole, Replica, ReplicaCondition, StreamStatus};
 use anabranch_types::{GroupId, NodeId, is_majority};
 use std::collections::BTreeSet;
 
@@ -30,8 +30,14 @@ impl Survey {
             || report.is_some_and(|report| report.condition == ReplicaCondition::Stopped)
     }
 
+    /// The last data group is discarded only after the planner has created a spare one, which needs enough nodes.
+    fn will_be_replaced(&self, group: &Group) -> bool {
+        let running = self.map.active_nodes(NodeRole::Storage).filter(|node| !self.down.contains(&node.id));
+        self.map.is_expendable(group) || (self.map.is_new_and_empty(group) && running.count() >= COPIES)
+    }
+
     pub(super) fn outage(&self) -> Outage {
-        let needs_operator = |group: &&Group| self.lacks_majority(group) && !self.map.is_expendable(group);
+        let needs_operator = |group: &&Group| self.lacks_majority(group) && !self.will_be_replaced(group);
         let groups: Vec<&Group> = self.map.groups().filter(needs_operator).collect();
         if groups.is_empty() {
             return Outage::default();

@@ -16,6 +16,10 @@ const NOW: Monotonic = Monotonic::ZERO;
 
 /// Three nodes with a stream. The catalog and one data group have voters on the first `voters` of them.
 fn catalog(voters: u64) -> Catalog {
+    catalog_with(voters, true)
+}
+
+fn catalog_with(voters: u64, has_stream: bool) -> Catalog {
     let (feature_level, now) = (FEATURE_LEVEL, Timestamp::EPOCH);
     let addresses = |node: u64| NodeAddresses::new(&format!("n{node}:1"), "").expect("valid");
     let (cluster, token_secret) = (ClusterId(7), TokenSecret::new([1; 32]));
@@ -33,7 +37,8 @@ fn catalog(voters: u64) -> Catalog {
     let (account, name) = (AccountId::DEFAULT, StreamName::new("orders").expect("valid"));
     let stream =
         CreateStream { account, name, shard_count: NonZeroU32::MIN, now, shard_limit: 9, request: RequestId(1) };
-    let mut commands = vec![first.encode(), stream.encode()];
+    let mut commands = vec![first.encode()];
+    commands.extend(has_stream.then(|| stream.encode()));
     for node in [2, 3] {
         let incarnation = Incarnation(node.into());
         commands.push(RegisterNode { incarnation, addresses: addresses(node), feature_level, now }.encode());

@@ -48,12 +48,17 @@ impl ShardMap {
 
     /// Whether [`ShardMap::may_discard`] holds once the catalog records `group` as unavailable.
     pub fn is_expendable(&self, group: &Group) -> bool {
+        self.is_new_and_empty(group) && (self.unwritten_group == Some(group.id) || self.has_alternative(group.id))
+    }
+
+    /// Whether [`ShardMap::is_expendable`] holds once another data group is available.
+    pub fn is_new_and_empty(&self, group: &Group) -> bool {
         group.members().count() < COPIES
             && self.nodes().all(|node| node.feature_level >= DISCARD_LEVEL)
             && group.voters().all(|voter| !self.is_fenced(voter.node))
             && self.split_of(group.id).is_none()
             && !self.is_recovering(group.id)
-            && (self.unwritten_group == Some(group.id) || !self.is_needed(group.id))
+            && (self.unwritten_group == Some(group.id) || !self.has_content(group.id))
     }
 
     fn unused(&self, id: GroupId) -> Result<&Group, RetireGroupError> {
@@ -67,12 +72,19 @@ impl ShardMap {
     }
 
     fn is_needed(&self, id: GroupId) -> bool {
+        self.has_content(id) || !self.has_alternative(id)
+    }
+
+    fn has_content(&self, id: GroupId) -> bool {
         !self.is_data_group(id)
             || self.holds_shards(id)
             || self.hidden_streams().any(|stream| stream.groups().contains(&id))
             || self.changing_streams().any(|stream| stream.moves().iter().any(|(_, target)| *target == id))
             || self.is_recovering(id)
-            || !self.data_groups().any(|other| other.id != id && self.is_available(other.id))
+    }
+
+    fn has_alternative(&self, id: GroupId) -> bool {
+        self.data_groups().any(|other| other.id != id && self.is_available(other.id))
     }
 }
 

@@ -1,5 +1,5 @@
-use super::{catalog, survey};
-use anabranch_catalog::{Command, CreateGroup, DescribeNode, NodeState, SetNodeState, Zone};
+use super::{catalog, catalog_with, survey};
+use anabranch_catalog::{Command, CreateGroup, DescribeNode, NodeState, ReplicaCondition, SetNodeState, Zone};
 use anabranch_types::{Incarnation, NodeId};
 
 /// The warnings of three nodes in `zones`, of which the first `staying` stay.
@@ -54,5 +54,19 @@ fn a_drain_does_not_hide_missing_copies_unless_the_group_is_empty() {
         let health = survey(&catalog, [Some(9); 3]).health();
         assert_eq!(health.groups_under_replicated, short, "{:?}", health.problems);
         assert_eq!(health.problems.iter().filter(|problem| problem.contains("node undrain")).count(), short);
+    }
+}
+
+#[test]
+fn the_last_data_group_needs_no_recovery_if_it_is_empty_and_three_nodes_can_replace_it() {
+    for (has_stream, third, advises) in [(false, Some(9), false), (false, None, true), (true, Some(9), true)] {
+        let mut survey = survey(&catalog_with(1, has_stream), [Some(9), Some(9), third]);
+        for report in survey.reports.values_mut().flatten() {
+            report.leader = None;
+            report.condition = ReplicaCondition::Stopped;
+        }
+        let problems = survey.health().problems.join("; ");
+        assert!(problems.contains("group 1 has no leader"), "{problems}");
+        assert_eq!(problems.contains("group recover"), advises, "{problems}");
     }
 }
