@@ -7,6 +7,8 @@ from pathlib import Path
 import clients
 import reading
 from botocore.exceptions import ClientError, ReadTimeoutError
+from clocks import confirm_clock, shifted_clock
+from cluster import wait_until
 from data_commands import SECONDS_MAX, Commands
 from node import Node
 
@@ -37,9 +39,33 @@ def a_restore_replaces_only_empty_streams_that_its_backup_has(start_node: Callab
 
     client.delete_stream(StreamName="orders")
     client.create_stream(StreamName="orders", ShardCount=2)
-    anabranch.output("backup", "restore", location, "--generation=127")
+    done = anabranch.run("backup", "restore", location, "--generation=127")
+    assert done.returncode == 0, done.stderr
+    assert b"never used: idle, orders\n" in done.stderr
     anabranch.output("put", "orders", stdin=b"later\n")
     assert _data(new) == [b"saved", b"later"]
+
+
+def a_used_stream_without_records_is_not_replaced(start_node: Callable[..., Node], tmp_path: Path) -> None:
+    location = tmp_path / "backups"
+    _back_up(start_node("--stream=orders:1"), location)
+    new = start_node("--stream=orders:1")
+    anabranch = Commands(new.api)
+    trim = "stream", "trim", "orders", "--before", "now", "--yes", "--no-wait"
+    anabranch.output("put", "orders", stdin=b"first\n")
+    anabranch.output(*trim)
+    assert "stream orders has been trimmed" in anabranch.error("backup", "restore", location)
+
+    anabranch.output("put", "orders", stdin=b"second\n")
+    anabranch.output("consume", "orders", "--group", "mine", "--count", 1)
+    anabranch.output(*trim)
+    assert "stream orders has a consumer group" in anabranch.error("backup", "restore", location)
+    assert b"mine" in anabranch.output("consumer", "ls", "orders")
+
+    anabranch.output("stream", "delete", "orders", "--force")
+    anabranch.output("stream", "create", "orders", "--shards", 1)
+    anabranch.output("backup", "restore", location)
+    assert _data(new) == [b"saved"]
 
 
 def a_record_that_arrives_after_its_shard_was_found_empty_is_kept(
@@ -67,3 +93,16 @@ def a_record_that_arrives_after_its_shard_was_found_empty_is_kept(
         assert b"racing" in anabranch.output("tail", "orders", "--from", "start", "--count", 1)
         client.delete_stream(StreamName="orders")
         anabranch.output("backup", "restore", location)
+
+
+def a_stream_whose_records_have_expired_is_not_replaced(start_node: Callable[..., Node], tmp_path: Path) -> None:
+    location = tmp_path / "backups"
+    _back_up(start_node("--stream=orders:1"), location)
+    new = start_node("--stream=orders:1")
+    Commands(new.api).output("put", "orders", stdin=b"expires\n")
+    new.stop()
+    new.environment = shifted_clock(tmp_path, 25)
+    anabranch = Commands(new.restart().api)
+    confirm_clock(new.api, new.environment)
+    wait_until(lambda: not anabranch.output("tail", "orders", "--from=start", "--exit-at-end"), "the expiry")
+    assert "stream orders is old enough" in anabranch.error("backup", "restore", location)

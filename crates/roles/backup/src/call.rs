@@ -76,8 +76,8 @@ pub(crate) enum Call {
     UnlessDown,
     /// The part of `AdoptStream` that assigns the uid.
     ReserveStream { retention_min: Duration },
-    /// Fails unless streams have no records, and have the names of a backup's streams. Then deletes them, unless
-    /// `is_check`. The payload is their uids and those names.
+    /// Fails unless streams were never used, and have the names of a backup's streams. Then deletes them, unless
+    /// `is_check`. The payload is their uids, those names, and the uids with consumer groups. Returns their names.
     RemoveEmptyStreams { is_check: bool },
 }
 

@@ -48,7 +48,7 @@ pub use prune::{Keep, PruneOptions, Pruned};
 pub use references::{TierReferences, adopt_tier};
 pub use repository::Repository;
 pub use restore::{Cancelled, RestoreOptions, Restored, cancel_restore};
-pub use restored_mark::RestoredMark;
+pub use restored_mark::{REMOVED_FILE, RestoredMark};
 pub use salvage::{Salvaged, ShardEnd, Source, Survivors};
 pub use service::{BackupService, CallFailed};
 pub use verify::{CorruptObject, Verified};

@@ -18,7 +18,7 @@ use crate::references::{ReferenceImport, TierReader};
 use crate::repository::{PIN, SKIPPED};
 use anabranch_catalog::{Image, RESTORE_REMEDY};
 use anabranch_cluster::pack;
-use anabranch_coordination::encode;
+use anabranch_coordination::{Snapshot, SnapshotRow, encode};
 use anabranch_types::{StreamMode, StreamUid};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt};
@@ -183,9 +183,10 @@ impl Job<'_> {
         if !options.streams.is_empty() {
             choice::narrow(&mut manifest, &mut state, &options.streams)?;
         }
+        let mut replaced = Vec::new();
         match target.pending() {
             Some(_) => {}
-            None if options.streams.is_empty() => self.check_empty(node, target, &manifest, &state).await?,
+            None if options.streams.is_empty() => replaced = self.check_empty(node, target, &manifest, &state).await?,
             None => check_streams(node, &state, &options.streams).await.or_else(|error| {
                 let is_repeated = target.has_restored(id, &options.streams);
                 if is_repeated { failed(format!("backup {id} is already restored: {error}")) } else { Err(error) }
@@ -207,9 +208,9 @@ impl Job<'_> {
         }
         self.check_references(tier, (&manifest, &state), options).await?;
         let generation = self.generation(target, &manifest, options).await?;
-        if target.pending().is_none() && options.streams.is_empty() && !target.cluster.streams.is_empty() {
-            (self.report)(&format!("replacing {} streams that have no records", target.cluster.streams.len()));
-            remove_empty_streams(node, target, &state, false).await?;
+        if !replaced.is_empty() {
+            (self.report)(&format!("replacing the streams that were never used: {}", replaced.join(", ")));
+            remove_empty_streams(node, target, &state, &node.coordination(self.env).await?, false).await?;
         }
         let (backup, (expired_streams, expired_records, gaps)) = (manifest.summary(), Default::default());
         let restored = Restored {
@@ -321,22 +322,24 @@ impl Job<'_> {
         futures::stream::iter(added).buffer_unordered(at_once).try_collect().await
     }
 
+    /// Returns the names of the unused streams that the backup replaces.
     async fn check_empty(
         &self,
         node: &dyn Node,
         target: &Target,
         manifest: &Manifest,
         state: &State,
-    ) -> Result<(), BackupError> {
+    ) -> Result<Vec<String>, BackupError> {
         let id = &manifest.id;
-        let (streams, tables) = (target.cluster.streams.len(), node.coordination(self.env).await?.tables);
+        let coordination = node.coordination(self.env).await?;
+        let (streams, tables) = (target.cluster.streams.len(), coordination.tables);
         if streams == 0 && tables == 0 {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let remedy = if target.has_restored(id, &BTreeSet::new()) {
             format!("backup {id} is already restored")
         } else if tables == 0 && manifest.cluster != target.cluster.id {
-            return remove_empty_streams(node, target, state, true).await;
+            return remove_empty_streams(node, target, state, &coordination, true).await;
         } else {
             "restore into a new cluster, or choose streams with --stream".to_owned()
         };
@@ -394,19 +397,26 @@ async fn remove_empty_streams(
     node: &dyn Node,
     target: &Target,
     state: &State,
+    coordination: &Snapshot,
     is_check: bool,
-) -> Result<(), BackupError> {
+) -> Result<Vec<String>, BackupError> {
     let names = state.streams.iter().map(|(uid, image)| Ok(stream_of(*uid, image)?.stream.name.to_string()));
     let names = names.collect::<Result<Vec<_>, BackupError>>()?;
     let uids = &target.cluster.streams;
-    let reason = match node.run(Call::RemoveEmptyStreams { is_check }, &pack(&(uids, names), &[])).await {
+    let consumed = coordination.rows.iter().filter_map(|(key, value)| match SnapshotRow::decode(key, value) {
+        Some(SnapshotRow::Group(group)) => Some(group.stream),
+        _ => None,
+    });
+    let payload = pack(&(uids, names, consumed.collect::<BTreeSet<StreamUid>>()), &[]);
+
+    let reason = match node.query::<Vec<String>>(Call::RemoveEmptyStreams { is_check }, &payload).await {
         Err(BackupError::UnknownCall(_)) => "its version does not replace empty streams".to_owned(),
         Err(error) if !is_check => {
             let remedy = "One may reject all puts until you delete it, or a repeated restore replaces it";
             return failed(format!("cannot replace the empty streams: {error}. {remedy}"));
         }
         Err(error) => error.to_string(),
-        Ok(()) => return Ok(()),
+        Ok((replaced, _)) => return Ok(replaced),
     };
     let remedy = "Restore into a new cluster, delete the streams that you do not need, or choose streams with --stream";
     failed(format!("the cluster is not empty (streams: {}, tables: 0): {reason}. {remedy}", uids.len()))

@@ -8,13 +8,15 @@ use std::path::Path;
 
 /// Every build deletes `groups` together with the node's identity.
 const MARK_FILE: &str = "groups/restored";
+/// Exists once a member has reported the removal of the directory's node.
+pub const REMOVED_FILE: &str = "groups/removed";
 
 /// A random number, by which the node recognizes its own recovery in the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RestoredMark(pub u128);
 
 impl RestoredMark {
-    /// Also forgets the epochs, by which restored nodes would reject each other.
+    /// Also forgets the epochs, by which restored nodes would reject each other, and the node's removal.
     ///
     /// # Errors
     /// `dir` is no data directory, is in use, or cannot be written.
@@ -29,6 +31,8 @@ impl RestoredMark {
         })?;
 
         durable::replace(&dir.join(MARK_FILE), &self.0.to_be_bytes())?;
+        unless_missing(fs::remove_file(dir.join(REMOVED_FILE)))?;
+        durable::sync_dir(&dir.join("groups"))?;
         unless_missing(fs::remove_file(dir.join(EPOCHS_FILE)))?;
         durable::sync_dir(dir)
     }

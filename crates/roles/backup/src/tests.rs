@@ -158,7 +158,8 @@ impl State {
             Call::CheckTier(_) => return pack(&true, payload),
             Call::ReadTier(..) => return references::headers(payload),
             Call::ImportTier(_, shard) => references::import(self, shard, payload),
-            Call::SealShards(_) | Call::BorrowTier(..) | Call::RemoveEmptyStreams { .. } => {}
+            Call::SealShards(_) | Call::BorrowTier(..) => {}
+            Call::RemoveEmptyStreams { .. } => return pack(&vec!["orders"], &[]),
             Call::FinishRestore { .. } => (self.info.is_restoring, self.info.streams) = (false, vec![UID]),
             call => unreachable!("{call:?} is of a later feature level"),
         }
