@@ -205,7 +205,9 @@ def an_expired_certificate_is_logged_once_and_the_commands_advise_its_renewal(cl
     file.write_text(f'tls_listen = "{address}"\n{file.read_text()}[tls]\ncertificate = "{certificate}"\nkey = "{key}"\n')
     servers.start(cluster, [member])
     issuer = ["-CA", authority.certificate, "-CAkey", authority.key]
-    certificate.write_bytes(subprocess.check_output(["openssl", "x509", "-in", certificate, *issuer, "-days", "0"]))
+    x509 = ["openssl", "x509", "-copy_extensions", "copy"]
+    request = subprocess.check_output([*x509, "-x509toreq", "-in", certificate, "-key", key])
+    certificate.write_bytes(subprocess.check_output([*x509, "-req", *issuer, "-days", "0"], input=request))
 
     errors = [f"ERROR.* in {table}.certificate has expired" for table in ("tls", "cluster.tls")]
     clusters.wait_until(lambda: all(_logged(member, error) for error in errors), "an error for each port")
