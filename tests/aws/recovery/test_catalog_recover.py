@@ -11,7 +11,7 @@ import reading
 import servers
 import tiered
 import upgrading
-from botocore.exceptions import ClientError
+from botocore.exceptions import BotoCoreError, ClientError
 from channels.archive import shift_signatures
 from clocks import confirm_clock, shifted_clock
 from cluster import Cluster, page, wait_until
@@ -103,6 +103,43 @@ def three_nodes_continue_from_a_survivor_that_has_missed_a_stream(make_cluster, 
     assert all(own == cluster.nodes.keys() for own in voters(cluster).values())
     assert read(joined[0].api, STREAM) == kept | later
     assert clients.kinesis(joined[1].api).list_streams()["StreamNames"] == [STREAM]
+
+
+def lost_nodes_remember_their_removal_until_their_directories_are_marked_as_restored(make_cluster, tmp_path):
+    cluster = _start(make_cluster, 3)
+    survivor, *lost = cluster.nodes.values()
+    records = put(survivor.api, STREAM)
+    _commands(survivor).output("group", "verify")
+    _lose(cluster, {2, 3})
+    _recover(survivor, {2, 3})
+    cluster.nodes |= {member.id: member for member in lost}
+
+    def are_removed():
+        return all(b"was removed from the cluster" in _commands(member).run("health").stderr for member in lost)
+
+    for member in lost:
+        member.launch()
+    wait_until(are_removed, "the removal")
+    _lose(cluster, {1})
+    cluster.kill_all()
+    for member in lost:
+        member.launch()
+    wait_until(lambda: page(lost[0].api, "/health/ready") is not None or are_removed(), "the start")
+    for member in lost:
+        assert page(member.api, "/health/ready") is None
+        with pytest.raises((BotoCoreError, ClientError)):
+            clients.kinesis(member.api).put_record(StreamName=STREAM, PartitionKey="k", Data=b"lost")
+
+    cluster.kill_all()
+    directories = [f"--data-dir={member.data}" for member in lost]
+    _commands(survivor).output("backup", "salvage", tmp_path / "salvaged", *directories)
+    for member in lost:
+        _commands(member).output("group", "recover", "--restored", member.data, "--yes")
+    cluster.start_all()
+    _recover(lost[0], {1})
+    assert read(lost[0].api, STREAM) == records
+    cluster.splits_groups = True
+    cluster.add("--no-limits", "--key-file", str(cluster.key_file))
 
 
 def five_nodes_that_lose_three_continue_from_the_latest_catalog(make_cluster):

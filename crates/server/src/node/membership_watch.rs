@@ -4,11 +4,14 @@ use super::error::StartError;
 use super::peers::PeerNet;
 use super::roles::Roles;
 use crate::config::NodeConfig;
+use crate::data_dir::DataDir;
 use crate::health::Health;
+use anabranch_backup::REMOVED_FILE;
 use anabranch_catalog::{NodeState, SCALE_IN_LEVEL};
-use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks, ViewWatch};
-use anabranch_runtime::{Env, OnFailure, TaskGroup};
+use anabranch_cluster::{MetadataNode, MetadataRouter, PeerLinks, RejectedField, Rejection, ViewWatch};
+use anabranch_runtime::{Env, OnFailure, TaskGroup, blocking, durable};
 use anabranch_types::NodeId;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// How often to contact the peers. A removed node is not notified, so an idle one would otherwise never find out.
@@ -16,15 +19,31 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long startup waits for the first check. The peers may be down.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Call it before any replica starts. Nodes that a recovery has given up would otherwise form a majority whenever no
+/// member responds.
+pub(super) fn recall_removal(directory: &DataDir, net: &PeerNet) {
+    if directory.path().join(REMOVED_FILE).exists() {
+        let text = format!("node {} was removed from the cluster before this start", directory.identity().node);
+        drop(net.options.removed.set(Rejection { field: RejectedField::Removed, text }));
+    }
+}
+
+async fn store_removal(file: PathBuf) {
+    if let Ok(Err(error)) = blocking(move || durable::replace(&file, &[])).await {
+        tracing::error!(%error, "cannot record this node's removal: do not start it again on this data directory");
+    }
+}
+
 /// Watches until the node stops or is removed from the cluster. A removed node stops `calls`, which closes its client
 /// connections.
 ///
 /// It also exits if its supervisor should start it as a new node: a gateway always, and a node that may rejoin if it was
 /// removed before this start. One that was decommissioned just now comes back only on request.
-pub(super) fn watch(roles: &Roles, config: &NodeConfig, health: &Health, calls: TaskGroup) {
+pub(super) fn watch(roles: &Roles, config: &NodeConfig, directory: &DataDir, health: &Health, calls: TaskGroup) {
     let Roles { identity, view, net, metadata, env, .. } = roles.clone();
     let PeerNet { links, options, .. } = net;
     let health = health.clone();
+    let removed_file = directory.path().join(REMOVED_FILE);
     let is_gateway = config.roles.is_gateway_only();
     let may_rejoin = config.rejoin_when_removed;
     if may_rejoin {
@@ -39,11 +58,14 @@ pub(super) fn watch(roles: &Roles, config: &NodeConfig, health: &Health, calls: 
             () = announce_departure(identity.node, &view, &health) => {}
             rejection = options.removed.wait() => {
                 calls.stopping().cancel();
+                health.unready("cluster", format!("this node was removed from the cluster: {rejection}"));
+                if rejection.field == RejectedField::Removed && !removed_file.exists() {
+                    store_removal(removed_file).await;
+                }
                 if is_gateway || may_rejoin && !was_member {
                     return Err(StartError::Rejected { reason: format!("{rejection}: start it again to rejoin") });
                 }
                 health.set_removed();
-                health.unready("cluster", format!("this node was removed from the cluster: {rejection}"));
                 tracing::error!(
                     %rejection,
                     "this node was removed from the cluster: stop it. It can join as a new node with an empty data directory"

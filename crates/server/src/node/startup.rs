@@ -54,6 +54,7 @@ impl Startup<'_> {
         self.node.frontends.limit_connections(config, identity.node, catalog.view());
 
         let net = self.connect_to_peers(listeners.peer, catalog.view(), &mut files);
+        membership_watch::recall_removal(directory, &net);
         let metadata = self.start_metadata(catalog, &files, &net).await?;
         let tier = tier::open(config, identity.cluster, &self.node.memory.requests, &work)?;
         disk_watch::start(&work, directory.path(), &files.log, &files.writable, tier.clone());
@@ -70,7 +71,7 @@ impl Startup<'_> {
         clock.resume(&work);
         let roles = Roles::start(identity, net, metadata, storage, work.clone());
         clock.keep(&roles.router, &roles.view, &work);
-        membership_watch::watch(&roles, config, &self.node.health, self.node.frontends.calls());
+        membership_watch::watch(&roles, config, directory, &self.node.health, self.node.frontends.calls());
 
         let upgrade = Upgrade::new(config, bound, wait, &roles)?;
         roles.announce(config, &upgrade).await?;
