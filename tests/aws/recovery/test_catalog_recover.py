@@ -292,6 +292,20 @@ def a_longer_retention_that_no_image_has_can_be_set_again_before_records_expire(
     assert read(node.api, STREAM) == records
 
 
+def readers_from_the_start_skip_no_record_and_no_closed_shard_while_expiry_is_paused(start_node, tmp_path, monkeypatch):
+    node = start_node("--no-limits", f"--stream={STREAM}:1")
+    records = put(node.api, STREAM)
+    _commands(node).output("stream", "scale", STREAM, "--shards", 2)
+    records |= put(node.api, STREAM)
+    node.stop()
+    _commands(node).output("group", "recover", "--restored", node.data_dir, "--yes")
+    node.environment = shifted_clock(tmp_path, 48)
+    shift_signatures(monkeypatch, 48)
+
+    Commands(node.restart().api, **tiered.KEYS, **node.environment).output("group", "recover", "--yes")
+    assert read(node.api, STREAM) == records
+
+
 def only_the_directory_of_a_stopped_node_is_marked_and_only_after_a_confirmation(start_node, tmp_path):
     node = start_node()
     mark = ("group", "recover", "--restored")

@@ -152,7 +152,7 @@ impl<N: ?Sized + Send + Sync + 'static> LeaderCalls<N> {
     }
 
     /// Whether the catalog may have lost a decision to keep data, because it was restored or recently recovered.
-    pub(crate) fn pauses_expiry(&self) -> bool {
+    pub fn pauses_expiry(&self) -> bool {
         self.links.as_ref().is_some_and(PeerLinks::is_held) || self.nodes.pauses_expiry(self.env.clock.wall())
     }
 

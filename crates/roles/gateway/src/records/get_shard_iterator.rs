@@ -61,7 +61,7 @@ pub(crate) async fn first_shown(
 ) -> Result<Counter, ApiError> {
     let (now, delay) = gateway.env.wall.now_and_delay(&*gateway.env.clock);
     // The hiding time may be a second old, and the clock may have been corrected since.
-    let time = gateway.env.wall.hiding_time().filter(|_| !delay.deletion.is_zero());
+    let time = gateway.env.wall.hiding_time().filter(|_| !delay.deletion.is_zero() && !gateway.router.pauses_expiry());
     let horizon = time.map(|time| time.min(now).minus(map.stream.max_retention()));
     let start = match (start, horizon) {
         (IteratorStart::TrimHorizon, Some(horizon)) => IteratorStart::AtTimestamp(horizon),

@@ -59,12 +59,13 @@ pub(crate) async fn list_shards(
     Ok(ListShardsOutput { shards: list.shards.into_iter().map(convert::shard).collect(), next_token })
 }
 
-/// After the clock was set forward, closed shards stay listed for as long as their records are shown.
-fn listing_time(gateway: &Gateway, filter: CatalogFilter) -> Timestamp {
+/// Closed shards stay listed while their records are shown, as after a recovery or when the clock was set forward.
+pub(crate) fn listing_time(gateway: &Gateway, filter: CatalogFilter) -> Timestamp {
     let (now, delay) = gateway.env.wall.now_and_delay(&*gateway.env.clock);
+    let earliest = if gateway.router.pauses_expiry() { Timestamp::EPOCH } else { now.minus(delay.hiding) };
     match filter {
-        CatalogFilter::AtTimestamp(at) | CatalogFilter::FromTimestamp(at) => at.clamp(now.minus(delay.hiding), now),
-        _ => now.minus(delay.hiding),
+        CatalogFilter::AtTimestamp(at) | CatalogFilter::FromTimestamp(at) => at.clamp(earliest, now),
+        _ => earliest,
     }
 }
 

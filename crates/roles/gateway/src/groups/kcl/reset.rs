@@ -4,6 +4,7 @@ use super::identify::fits;
 use super::position::ShardSearch;
 use super::{Caller, read_leases};
 use crate::resolve;
+use crate::streams::listing_time;
 use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupStart, StreamSelector};
 use anabranch_catalog::{Shard, ShardFilter, StreamMap};
 use anabranch_table::kcl::{self, Lease};
@@ -40,7 +41,8 @@ impl Caller<'_> {
         if identifier.is_none() && start != GroupStart::Oldest {
             self.check_stream(&leases, &map, table).await?;
         }
-        let listed = map.list_shards(ShardFilter::FromTrimHorizon, None, usize::MAX, self.gateway.now());
+        let filter = ShardFilter::FromTrimHorizon;
+        let listed = map.list_shards(filter, None, usize::MAX, listing_time(self.gateway, filter));
         let shards: Vec<Shard> = listed.expect("the filter has no time").shards.into_iter().copied().collect();
         let checkpoints = self.checkpoints(&map, shards.clone(), start).await?;
         let old: LeasesByKey = leases.into_iter().map(|lease| (lease.key.clone(), lease)).collect();
