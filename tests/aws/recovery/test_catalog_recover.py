@@ -257,6 +257,27 @@ def a_stale_catalog_keeps_the_objects_of_streams_that_were_tiered_or_created_lat
     assert tiered.in_tier(tier, lost_records) == lost_records
 
 
+def the_objects_of_a_lost_reshard_are_kept_and_named_in_the_log(make_cluster, tmp_path):
+    tier = tmp_path / "tier"
+    cluster = _start(make_cluster, 1, f"--tier={tier}", tiered.LOCAL)
+    member = cluster.nodes[1]
+    kept = tiered.put_object(member.api, STREAM)
+    _take_image(member)
+    _commands(member).output("stream", "scale", STREAM, "--shards", 2)
+    lost = tiered.put_object(member.api, STREAM)
+    _restore_images(cluster)
+    _recover(member)
+    assert read(member.api, STREAM) == kept
+    assert tiered.in_tier(tier, lost) == lost
+
+    def warnings():
+        return [line for line in cluster.last_lines() if "a shard that the recovery has lost" in line]
+
+    _, *folders = sorted({path.parents[1].relative_to(tier) for path in tiered.objects(tier)})
+    wait_until(lambda: len(warnings()) >= 2, "a warning for each child")
+    assert sorted(line.rpartition("folder=")[2] for line in warnings()) == [f'"{folder}"' for folder in folders]
+
+
 def a_longer_retention_that_no_image_has_can_be_set_again_before_records_expire(start_node, tmp_path, monkeypatch):
     tier = tmp_path / "tier"
     node = start_node("--no-limits", f"--tier={tier}", tiered.LOCAL, f"--stream={STREAM}:1", "--stream=short:1")

@@ -1,4 +1,5 @@
-//! Compares a single node's catalog with the folders in the tier, once after its start.
+//! Compares a single node's catalog with the folders in the tier, once after its start. Every node also looks for
+//! lost shards after a recovery of the catalog.
 //!
 //! A restored directory lacks the newer streams. A stream that reused one of their uids would delete their objects.
 
@@ -8,7 +9,7 @@ use crate::hosting::Hosting;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, NoteTierFolders, TierFolder, Tiering};
 use anabranch_cluster::{ViewWatch, propose};
 use anabranch_shard::tier_folder;
-use anabranch_types::StreamUid;
+use anabranch_types::{ShardId, StreamUid};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -32,6 +33,51 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
         }
     }
     let _ = tier.surveyed.set(());
+
+    let mut reported = None;
+    loop {
+        reported = {
+            let view = hosting.view.wait(|view| view.map.catalog_recovery() != reported.as_ref()).await;
+            view.map.catalog_recovery().cloned()
+        };
+        let streams = Vec::from_iter(hosting.view.load().map.streams().map(|own| (own.stream.uid, own.stream.tiering)));
+        for (stream, tiering) in streams {
+            while tiering != Tiering::Never
+                && let Err(cause) = warn_of_lost_shards(hosting, tier, stream).await
+            {
+                tracing::debug!(cause, "cannot look for lost shards in the tier; will retry");
+                tier.env.sleep(RETRY_AFTER).await;
+            }
+        }
+    }
+}
+
+/// Names the folders of a reshard that the catalog has lost. The next reshard reuses their ids.
+async fn warn_of_lost_shards(hosting: &Hosting, tier: &Tier, uid: StreamUid) -> Result<(), String> {
+    let cluster = tier.objects.cluster;
+    let lacking_stream = |shard: ShardId| {
+        let view = hosting.view.load();
+        view.map.stream(uid).filter(|own| shard >= own.stream.next_shard).map(|own| own.stream.name.clone())
+    };
+    for name in tier.objects.folders(&tier_folder(cluster, uid, None)).await? {
+        let Ok(shard) = name.parse().map(ShardId) else { continue };
+        let folder = tier_folder(cluster, uid, Some(shard));
+        if lacking_stream(shard).is_none() || tier.objects.list(&folder).await?.is_empty() {
+            continue;
+        }
+
+        // This node's replica of the catalog may only be behind.
+        let version = hosting.metadata.version().await.map_err(|error| error.to_string())?;
+        hosting.view.wait(|view| view.map.version() >= version).await;
+        if let Some(stream) = lacking_stream(shard) {
+            tracing::warn!(
+                %stream, %shard, folder,
+                "the tier has records of a shard that the recovery has lost; copy the folder before you reshard or \
+                 delete the stream"
+            );
+        }
+    }
+    Ok(())
 }
 
 async fn survey(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
