@@ -3,9 +3,11 @@
 import json
 import shutil
 import signal
+import subprocess
 from pathlib import Path
 
 import clients
+import corruption
 import pytest
 import reading
 import servers
@@ -17,6 +19,7 @@ from clocks import confirm_clock, shifted_clock
 from cluster import Cluster, page, wait_until
 from data_commands import Commands
 from majorities import recover_command, voters
+from node import binary, clean_environment
 from tiered import payloads, put, read
 
 STREAM = "orders"
@@ -202,6 +205,43 @@ def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cl
     cluster.start_all()
     _commands(first).output("health", "--wait", "--timeout", 100)
     assert min(put(first.api, STREAM).values()) > max(later.values())
+
+
+@pytest.mark.parametrize("is_lost", [True, False], ids=["lost", "discarded"])
+def an_older_image_continues_if_the_newest_is_never_copied(request, tmp_path, is_lost):
+    cluster = Cluster(tmp_path / "cluster", groups=1)
+    request.addfinalizer(cluster.end)
+    cluster.start_at([None] * 3, f"{STREAM}:1", "--no-limits")
+    first, second, newest = cluster.nodes.values()
+    commands = _commands(first)
+    corruption.fill(clients.kinesis(first.api, attempts=10), STREAM)
+    kept = read(first.api, STREAM)
+    wait_until(lambda: commands.run("group", "verify").returncode == 0, "equal replicas")
+    _take_image(first)
+    _take_image(second)
+    missed = put(first.api, STREAM)
+    wait_until(lambda: commands.run("group", "verify").returncode == 0, "equal replicas")
+    newest.stop()
+    corruption.flip(Path(shutil.copytree(newest.data, f"{newest.data}-image")), 0.5)
+    _restore_images(cluster)
+
+    _plan(first, "group", "recover")
+    command = [binary(), "group", "recover", "--yes", "--endpoint", first.api]
+    with subprocess.Popen(command, env=clean_environment() | tiered.KEYS) as recovery:
+        try:
+            wait_until(lambda: b"recover --discard-corrupt" in commands.run("health").stdout, "the failed copy")
+        finally:
+            recovery.kill()
+    if is_lost:
+        wait_until(lambda: voters(cluster)[0] == cluster.nodes.keys(), "the catalog's voters")
+        _lose(cluster, {newest.id})
+        _recover(first, {newest.id})
+    else:
+        commands.output("group", "recover", "--discard-corrupt", "--yes")
+
+    later = put(first.api, STREAM)
+    assert min(later.values()) > max(missed.values())
+    assert read(first.api, STREAM) == kept | later
 
 
 @pytest.mark.parametrize(

@@ -118,7 +118,8 @@ impl RecoveryPlanner<'_> {
 
     /// The nodes of the group's survivors, or else a node for an empty replica.
     fn sources(&self, group: &Group) -> Result<BTreeSet<NodeId>, RecoveryRejected> {
-        let left: Vec<&Replica> = group.voters().filter(|replica| !self.is_lost(replica.node)).collect();
+        let copies = group.voters().chain(self.map.fallback(group.id));
+        let left: Vec<&Replica> = copies.filter(|replica| !self.is_lost(replica.node)).collect();
         if let Some(silent) = left.iter().find(|replica| !self.reports.contains_key(&replica.node)) {
             return Err(RecoveryRejected::Silent { group: group.id, node: silent.node });
         }

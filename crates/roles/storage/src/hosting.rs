@@ -178,6 +178,7 @@ impl Hosting {
                 }
             }
         }
+        self.flush_fallbacks(&view.map).await;
     }
 
     /// The data groups whose replica on this node is not running, unless corruption or a recovery has stopped it.
@@ -193,7 +194,7 @@ impl Hosting {
     fn retired(&self, map: &ShardMap) -> Vec<(GroupId, Replica)> {
         let of = |row: &GroupRow| {
             let retired = |replica: &&Replica| replica.node == self.node && replica.state == ReplicaState::Retired;
-            row.replicas.iter().find(retired).map(|own| (row.id, *own))
+            row.replicas.iter().find(retired).filter(|own| map.fallback(row.id) != Some(*own)).map(|own| (row.id, *own))
         };
         let rows = hosted_groups(map).chain(map.retired_groups());
         rows.filter(|row| !self.storage.seeds.is_running(row.id)).filter_map(of).collect()

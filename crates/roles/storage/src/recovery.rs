@@ -4,7 +4,7 @@ pub(crate) mod facts;
 mod resend;
 
 use crate::error::{HostError, OpenError};
-use crate::hosted_group::HostParts;
+use crate::hosted_group::{HostParts, HostedGroup};
 use crate::hosting::{Hosting, HostingError};
 use crate::machine::applied_in;
 use crate::split::is_overruled;
@@ -16,9 +16,18 @@ use anabranch_catalog::{
 use anabranch_cluster::propose;
 use anabranch_consensus::{AppliedState, discard_overruled, first_term_of, force_membership};
 use anabranch_store::{Batch, Family, Store};
-use anabranch_types::{GroupId, Timestamp};
+use anabranch_types::{GroupId, ReplicaId, Timestamp};
 use anabranch_walog::LogId;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// A fallback elects itself this far below the best survivor's term, so that any complete copy of that one is later.
+const FALLBACK_TERMS: u64 = 1_000_000;
+
+/// The fallbacks that this process need not open again, by group and generation.
+pub(crate) type FlushedFallbacks = Mutex<BTreeSet<(GroupId, u8)>>;
 
 impl Hosting {
     /// Takes this node's next step for each group that is being recovered.
@@ -90,13 +99,7 @@ impl Hosting {
         let group = parts.group;
         let GroupRecovery { generation, replica, .. } = *recovery;
         let term = first_term_of(generation);
-        discard_overruled(&parts.log, flushed, |command| is_overruled(map, command))
-            .await
-            .map_err(|error| failed(group, error))?;
-        force_membership(&parts.log, flushed, term, (replica, self.node))
-            .await
-            .map_err(|error| failed(group, error))?;
-        let host = self.storage.start_unserved(HostParts { replica, ..parts }).await?;
+        let host = self.start_alone(parts, flushed, term, replica, map).await?;
         let resent = resend::resend(&host, map, generation).await;
         host.stop_and_flush().await;
         resent.map_err(|error| failed(group, error))?;
@@ -110,6 +113,83 @@ impl Hosting {
         let newest_arrival = newest.map(|time| time.to_rfc3339());
         tracing::warn!(%group, generation, newest_arrival, "the group continues from this replica; later records are lost");
         Ok(newest)
+    }
+
+    /// Moves the log of each fallback into its store. The entries would otherwise pin the log that all groups share.
+    pub(crate) async fn flush_fallbacks(&self, map: &ShardMap) {
+        for row in map.groups() {
+            let group = row.id;
+            let Some((&own, recovery)) = map.fallback(group).zip(map.recovery(group)) else { continue };
+            let key = (group, recovery.generation);
+            let is_open = self.storage.hosted(group).is_some() || self.storage.seeds.is_running(group);
+            let is_flushed = self.storage.flushed_fallbacks.lock().contains(&key);
+            // The end of a split decides whether the log's verdict on it is overruled.
+            if own.node != self.node || is_open || is_flushed || map.split_of(group).is_some() {
+                continue;
+            }
+            match self.flush_fallback(row, own, recovery, map).await {
+                Ok(()) => tracing::info!(%group, "keeping this replica until the recovered group has a second member"),
+                Err(error) if error.corruption().is_some() => {
+                    tracing::warn!(%group, %error, "a kept replica is corrupt")
+                }
+                Err(error) => {
+                    tracing::warn!(%group, %error, "failed to flush a kept replica; will retry");
+                    continue;
+                }
+            }
+            self.storage.flushed_fallbacks.lock().insert(key);
+        }
+    }
+
+    async fn flush_fallback(
+        &self,
+        row: &GroupRow,
+        own: Replica,
+        recovery: &GroupRecovery,
+        map: &ShardMap,
+    ) -> Result<(), HostingError> {
+        let group = row.id;
+        let parts = self.files.open(row, own, map).await.map_err(HostingError::Files)?;
+        let log = parts.log.clone();
+        let flushed = check(&parts).await?;
+        if log.state().last <= log.state().purged {
+            return Ok(());
+        }
+        let term = first_term_of(recovery.generation).saturating_sub(FALLBACK_TERMS);
+        let host = self.start_alone(parts, flushed, term, recovery.replica, map).await?;
+        host.group().shutdown().await;
+
+        let store = Arc::clone(&host.shared().store);
+        let (done, purged) = oneshot::channel();
+        let purge = anabranch_runtime::blocking(move || -> Result<(), OpenError> {
+            let applied = applied_in(&*store)?.last;
+            store.flush()?;
+            if let Some(applied) = applied {
+                log.purge(applied, Box::new(move |result| drop(done.send(result))));
+            }
+            Ok(())
+        });
+        purge.await.map_err(|error| failed(group, error))?.map_err(|source| HostError::Open { group, source })?;
+        Ok(purged.await.map_err(|error| failed(group, error))?.map_err(|error| failed(group, error))?)
+    }
+
+    /// Starts the replica unserved, as the only member, which applies its whole log. The caller must stop it.
+    async fn start_alone(
+        &self,
+        parts: HostParts,
+        flushed: Option<LogId>,
+        term: u64,
+        replica: ReplicaId,
+        map: &ShardMap,
+    ) -> Result<HostedGroup, HostError> {
+        let group = parts.group;
+        discard_overruled(&parts.log, flushed, |command| is_overruled(map, command))
+            .await
+            .map_err(|error| failed(group, error))?;
+        force_membership(&parts.log, flushed, term, (replica, self.node))
+            .await
+            .map_err(|error| failed(group, error))?;
+        self.storage.start_unserved(HostParts { replica, ..parts }).await
     }
 
     async fn report(&self, group: GroupId, command: &impl Command<Error = RecoveryError>) -> Result<(), HostingError> {

@@ -46,6 +46,7 @@ pub struct Storage {
     options: StorageOptions,
     pub(crate) group_options: GroupOptions,
     pub(crate) seeds: Seeds,
+    pub(crate) flushed_fallbacks: crate::recovery::FlushedFallbacks,
     /// Set once leadership has been handed over for shutdown.
     is_stopping: AtomicBool,
     env: Env,
@@ -67,6 +68,7 @@ impl Storage {
             options,
             group_options,
             seeds: Seeds::default(),
+            flushed_fallbacks: Default::default(),
             is_stopping: AtomicBool::new(false),
             env,
         }

@@ -1,7 +1,11 @@
 //! The state of the recovery of groups that have lost their majority (docs/internals/adr/0028-recovery.md).
 
 use crate::catalog::Catalog;
+use crate::cluster::group::Replica;
+use crate::cluster::node::NodeState;
+use crate::cluster::roles::NodeRole;
 use crate::codec::{DecodeError, Field, Reader, RowValue, fields, variants};
+use crate::feature_level::CATALOG_RECOVERY_LEVEL;
 use crate::placement::{PlacementOptions, members_wanted};
 use crate::rows::{RowKey, encode_value};
 use crate::shard_map::ShardMap;
@@ -174,9 +178,26 @@ impl ShardMap {
         self.recovery.fenced_nodes.contains(&node)
     }
 
-    /// The group's recovery, in any stage. A finished one is forgotten when the next begins.
+    /// The group's recovery, in any stage. A finished one is forgotten when the next begins, unless it has a fallback.
     pub fn recovery(&self, group: GroupId) -> Option<&GroupRecovery> {
         self.recovery.groups.get(&group)
+    }
+
+    /// The survivor with the second latest log, while the best one is the group's only member. It is retired, but its
+    /// node keeps its data, and another recovery can continue from it.
+    pub fn fallback(&self, group: GroupId) -> Option<&Replica> {
+        let recovery = self.recovery(group)?;
+        let row = self.group(group)?;
+        let best = row.replica(recovery.replica).filter(|best| row.members().eq([*best]))?;
+        let ends: BTreeSet<_> = recovery.survivors.iter().map(|(replica, end)| (*end, *replica)).collect();
+        let (_, second) = ends.into_iter().nth_back(1).filter(|(end, _)| *end > Some(LogEnd::default()))?;
+        let fallback = row.replica(second)?;
+
+        // An older build would neither place the copy nor accept the second recovery.
+        let is_supported = self.nodes().all(|node| node.feature_level >= CATALOG_RECOVERY_LEVEL);
+        let blocks_move = self.node(best.node)?.state == NodeState::Decommissioning
+            && self.active_nodes(NodeRole::Storage).all(|node| node.id == fallback.node);
+        (is_supported && !blocks_move && self.node(fallback.node)?.state.keeps_replicas()).then_some(fallback)
     }
 
     /// The latest one.

@@ -206,7 +206,9 @@ fn dead_group(map: &ShardMap, group: &Group, command: &BeginRecovery) -> Option<
         is_coordination: map.coordination_group() == Some(group.id),
         ..DeadGroup::default()
     };
-    for replica in group.voters().filter(|replica| !command.lost_nodes.contains(&replica.node)) {
+    for replica in
+        group.voters().chain(map.fallback(group.id)).filter(|replica| !command.lost_nodes.contains(&replica.node))
+    {
         let list = match replica.state {
             _ if !sources.contains(&replica.node) => &mut dead.discarded,
             ReplicaState::Joining => &mut dead.learners,

@@ -91,7 +91,14 @@ impl Survey {
             let nodes = group.members().map(|member| format!("node {}", member.node)).collect::<Vec<_>>().join(" and ");
             let is_corrupt =
                 |own: &Replica| self.report(own.node, group.id).is_some_and(|own| own.condition.is_corrupt());
-            let state = if group.members().any(is_corrupt) {
+            let has_corrupt = group.members().any(is_corrupt);
+            let state = if let Some(fallback) = self.map.fallback(group.id).filter(|_| has_corrupt) {
+                format!(
+                    "has a corrupt survivor: if this lasts, take a backup, and continue from the earlier state on node \
+                     {} with `anabranch group recover --discard-corrupt`",
+                    fallback.node
+                )
+            } else if has_corrupt {
                 "has a corrupt survivor: if this lasts, move its shards with `anabranch stream split`, as \
                  docs/operations/disaster-recovery.md describes"
                     .to_owned()

@@ -18,7 +18,7 @@ pub enum ReplicaState {
     /// Being removed by the leader. Its node still runs it, and it may still vote.
     Leaving,
     /// Permanently removed. Its node deletes its data and reports that. No other state lets a node delete a replica
-    /// (D8).
+    /// (D8). The [fallback](crate::ShardMap::fallback) of a recovery waits with that.
     Retired,
 }
 

@@ -37,7 +37,7 @@ command! {
 
 command! {
     /// Reported by the best survivor's node once its log has the new membership and generation. The other survivors are
-    /// retired only now, so that they remain if that node fails.
+    /// retired only now, so that they remain if that node fails. One stays as the [`ShardMap::fallback`].
     #[derive(Copy)]
     pub struct ResumeGroup -> Result<Recorded, RecoveryError> {
         pub group: GroupId,
@@ -116,7 +116,8 @@ impl BeginRecovery {
             let row = map.group(group).filter(|_| group != GroupId::METADATA).ok_or(NoGroup { group })?;
             require(!nodes.is_empty() && nodes.is_disjoint(&self.lost_nodes), OUTDATED)?;
             for &node in nodes {
-                let is_deleting = row.replicas.iter().any(|own| own.node == node && !own.state.is_running());
+                let own = row.replicas.iter().find(|own| own.node == node);
+                let is_deleting = own.is_some_and(|own| !own.state.is_running()) && own != map.fallback(group);
                 require(find_node(map, node)?.state != NodeState::Lost && !is_deleting, OUTDATED)?;
             }
         }
@@ -133,7 +134,7 @@ impl BeginRecovery {
             recovery.generation = self.generation;
             recovery.fenced_nodes.retain(|node| map.node(*node).is_some());
             recovery.fenced_nodes.extend(self.lost_nodes);
-            recovery.groups.retain(|_, own| own.stage != RecoveryStage::Finished);
+            recovery.groups.retain(|group, own| own.stage != RecoveryStage::Finished || map.fallback(*group).is_some());
             recovery.groups.extend(halted);
         });
     }
@@ -145,7 +146,7 @@ impl BeginRecovery {
         for replica in &mut replicas {
             replica.state = if nodes.contains(&replica.node) { ReplicaState::Member } else { ReplicaState::Retired };
         }
-        for &node in nodes.iter().filter(|node| group.replica_on(**node).is_none()) {
+        for &node in nodes.iter().filter(|node| group.replicas.iter().all(|own| own.node != **node)) {
             replicas.push(Replica { id: edit.take_replica_id(), node, state: ReplicaState::Member });
         }
         let halted = Group { id: group.id, replicas, replacement: None };

@@ -46,8 +46,16 @@ impl<'a> Survey<'a> {
             return None;
         }
         let (kept, departing, free) = (self.kept(group), self.departing(group), self.free_for(group));
-        let count =
-            MemberCounts { most: self.replicas_wanted, kept: kept.len(), departing: departing.len(), free: free.len() };
+        // The node of a fallback becomes free after the first copy.
+        let fallback = self.map.fallback(id);
+        let active = self.map.active_nodes(NodeRole::Storage);
+        let free_later = fallback.map_or(0, |own| active.filter(|node| node.id == own.node).count());
+        let count = MemberCounts {
+            most: self.replicas_wanted,
+            kept: kept.len(),
+            departing: departing.len(),
+            free: free.len() + free_later,
+        };
         let lacks_spare = free.iter().all(|node| self.overflows(*node, id));
         if let Some(step) = self.remove_corrupt(group, lacks_spare && kept.len() <= self.replicas_wanted) {
             return Some(step);
@@ -64,7 +72,9 @@ impl<'a> Survey<'a> {
             }
         }
         // A node without the space is a last resort, for a group that lacks a member and whose old node stays away.
-        let is_deleting = |replica: &Replica| replica.state == ReplicaState::Retired && self.is_healthy(replica.node);
+        let is_deleting = |replica: &Replica| {
+            replica.state == ReplicaState::Retired && Some(replica) != fallback && self.is_healthy(replica.node)
+        };
         let may_overflow = kept.len() < count.wanted() && !group.replicas.iter().any(is_deleting);
         let is_ready = |node: &NodeId| !self.is_busy(*node) && (may_overflow || !self.overflows(*node, id));
         let ready: Vec<NodeId> = free.into_iter().filter(is_ready).collect();

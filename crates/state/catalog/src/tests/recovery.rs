@@ -91,6 +91,58 @@ fn a_group_gets_no_replica_while_it_is_halted_and_no_write_before_its_second_mem
     assert_eq!(world.catalog, finished);
 }
 
+/// Resumes the group from the first of the `survivors`. Each next one has a shorter log.
+fn resumed(lost: &[u64], survivors: &[u64]) -> World {
+    let mut world = world(4);
+    let recovery = world.catalog.next_recovery([1].into(), START);
+    let generation = recovery.generation;
+    world.apply(RecoverCatalog { survivor: NodeId(2), others: begin(generation, lost, survivors), recovery }).unwrap();
+    for (&node, index) in survivors.iter().zip([9, 8, 7]) {
+        report(&mut world, generation, node, (1, index));
+    }
+    world.apply(resume(generation)).unwrap();
+    world
+}
+
+fn fallback_node(world: &World) -> Option<u64> {
+    world.catalog.shard_map().fallback(GROUP).map(|own| own.node.0)
+}
+
+#[test]
+fn the_second_latest_log_stays_until_the_third_node_has_a_copy() {
+    let mut world = resumed(&[1], &[2, 3, 4]);
+    let replica = world.group(1).replicas[2].id;
+    world.apply(ForgetReplica { group: GROUP, replica }).unwrap();
+    let steps = plan(&world.catalog.shard_map(), &PlacementOptions::default(), &BTreeMap::new());
+    assert!(steps.contains(&Step::AddReplica { group: GROUP, node: NodeId(4) }), "{steps:?}");
+
+    let replica = world.apply(AddReplica { group: GROUP, node: NodeId(4) }).unwrap().replica;
+    assert_eq!(fallback_node(&world), Some(3));
+    world.apply(ReplicaJoined { group: GROUP, replica }).unwrap();
+    assert_eq!(fallback_node(&world), None);
+}
+
+#[test]
+fn a_second_recovery_continues_from_the_fallback_and_from_no_other_retired_replica() {
+    let mut world = resumed(&[1], &[4, 3, 2]);
+    let kept = world.group(1).replicas[1].id;
+    let generation = world.catalog.shard_map().generation() + 1;
+    assert!(world.apply(begin(generation, &[4], &[2])).is_err());
+    world.apply(begin(generation, &[4], &[3])).unwrap();
+    assert_eq!(replica_on(&world, 3), kept);
+}
+
+#[test]
+fn two_remaining_nodes_keep_the_fallback_until_one_of_them_leaves() {
+    for leaving in [2, 3] {
+        let mut world = resumed(&[1, 4], &[2, 3]);
+        assert_eq!(fallback_node(&world), Some(3));
+        let Node { id: node, incarnation, .. } = world.node(leaving);
+        world.apply(SetNodeState { node, incarnation, state: NodeState::Decommissioning }).unwrap();
+        assert_eq!(fallback_node(&world), None);
+    }
+}
+
 #[test]
 fn two_remaining_nodes_wait_for_no_copy() {
     let mut world = world(4);
