@@ -207,6 +207,21 @@ def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cl
     assert min(put(first.api, STREAM).values()) > max(later.values())
 
 
+def a_restored_node_that_has_not_restarted_survives_the_loss_of_the_others(make_cluster):
+    cluster = _start(make_cluster, 3)
+    first = cluster.nodes[1]
+    kept = put(first.api, STREAM)
+    for member in cluster.nodes.values():
+        _take_image(member)
+    _restore_images(cluster)
+    _recover(first)
+
+    _lose(cluster, {2, 3})
+    assert not _recover(first, {2, 3})["catalog"]["is_restored"]
+    assert read(first.api, STREAM) == kept
+    cluster.splits_groups = True
+
+
 @pytest.mark.parametrize("is_lost", [True, False], ids=["lost", "discarded"])
 def an_older_image_continues_if_the_newest_is_never_copied(request, tmp_path, is_lost):
     cluster = Cluster(tmp_path / "cluster", groups=1)

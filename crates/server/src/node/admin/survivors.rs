@@ -5,7 +5,7 @@ use crate::node::roles::Roles;
 use crate::operations::OperationError;
 use anabranch_admin_api::{RecoverGroups, RecoveryStatus};
 use anabranch_backup::RestoredMark;
-use anabranch_cluster::{KnownPeers, NodeError, PeerLinks, RecoveryNode, Survivor};
+use anabranch_cluster::{Hold, KnownPeers, NodeError, PeerLinks, RecoveryNode, Survivor};
 use anabranch_metadata::{CatalogRecoverer, CatalogStore};
 use anabranch_storage::Storage;
 use anabranch_types::NodeId;
@@ -29,6 +29,7 @@ pub(in crate::node) struct RecoveryParts {
     /// Held while this node plans or begins a recovery of the catalog.
     pub(super) turn: Arc<tokio::sync::Mutex<()>>,
     links: PeerLinks,
+    hold: Hold,
     storage: Arc<Storage>,
     mark: Option<RestoredMark>,
     feature_level: u16,
@@ -41,6 +42,7 @@ impl RecoveryParts {
             peers: Arc::clone(&roles.net.known),
             turn: Arc::default(),
             links: roles.net.links.clone(),
+            hold: roles.net.options.hold.clone(),
             storage: Arc::clone(&roles.storage),
             mark,
             feature_level,
@@ -75,7 +77,9 @@ impl RecoveryNode for NodeOperations {
 
 impl NodeOperations {
     pub(super) fn awaited_mark(&self) -> Option<u128> {
-        self.recovery.mark.map(|mark| mark.0).filter(|mark| !self.view.load().map.has_recovered(*mark))
+        // The catalog has only the marks of its latest recovery, so it cannot show that an earlier one released this node.
+        let mark = self.recovery.mark.filter(|_| self.recovery.hold.is_held());
+        mark.map(|mark| mark.0).filter(|mark| !self.view.load().map.has_recovered(*mark))
     }
 
     async fn inspect_own(&self, reads_stores: bool) -> Result<Survivor, NodeError> {
