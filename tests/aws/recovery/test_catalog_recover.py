@@ -194,6 +194,8 @@ def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cl
         assert page(first.api, "/health/ready") is None
         with pytest.raises(ClientError):
             clients.kinesis(first.api).put_record(StreamName=STREAM, PartitionKey="k", Data=b"too early")
+        plan = wait_until(lambda: _commands(first).run("group", "recover").stdout, "the plan")
+        assert b"has reached generation 3 or more" in plan and b"`--generation 7` after generation 6" in plan
         assert _recover(first)["catalog"]["is_restored"]
 
         later = put(first.api, STREAM)

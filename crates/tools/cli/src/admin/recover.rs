@@ -155,6 +155,7 @@ fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
     if let Some(catalog) = &status.catalog {
         let restored = if catalog.is_restored { "The disks were restored, so all groups are recovered. " } else { "" };
         lines.push(format!("{restored}New records get generation {}.", catalog.generation));
+        lines.extend(catalog.is_restored.then(|| generation_warning(catalog.generation)));
         lines.push(EXPIRY_ADVICE.to_owned());
     }
     for dead in groups {
@@ -171,6 +172,18 @@ fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
     lines.extend(backup_lines(status));
     lines.extend(single_copy_line(&status.plan));
     lines
+}
+
+fn generation_warning(generation: u8) -> String {
+    format!(
+        "WARNING: these disks do not show what happened after they were copied. If a later `group recover` or `backup \
+         restore` has reached generation {generation} or more, sequence numbers can fall, and consumers then skip new \
+         records. In that case, stop here and pass a --generation above the highest one used: for example \
+         `--generation {}` after generation {}. Those commands print theirs with `--output json`. An earlier restore of \
+         these same copies without --generation does not count, but any recovery after it does.",
+        generation.saturating_add(4),
+        generation.saturating_add(3),
+    )
 }
 
 fn backup_lines(status: &RecoveryStatus) -> Vec<String> {
