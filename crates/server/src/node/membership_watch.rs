@@ -25,11 +25,14 @@ pub(super) fn recall_removal(directory: &DataDir, net: &PeerNet) {
     if directory.path().join(REMOVED_FILE).exists() {
         let text = format!("node {} was removed from the cluster before this start", directory.identity().node);
         drop(net.options.removed.set(Rejection { field: RejectedField::Removed, text }));
+        net.served.replicas.close();
     }
 }
 
 async fn store_removal(file: PathBuf) {
-    if let Ok(Err(error)) = blocking(move || durable::replace(&file, &[])).await {
+    if !file.exists()
+        && let Ok(Err(error)) = blocking(move || durable::replace(&file, &[])).await
+    {
         tracing::error!(%error, "cannot record this node's removal: do not start it again on this data directory");
     }
 }
@@ -41,7 +44,7 @@ async fn store_removal(file: PathBuf) {
 /// removed before this start. One that was decommissioned just now comes back only on request.
 pub(super) fn watch(roles: &Roles, config: &NodeConfig, directory: &DataDir, health: &Health, calls: TaskGroup) {
     let Roles { identity, view, net, metadata, env, .. } = roles.clone();
-    let PeerNet { links, options, .. } = net;
+    let PeerNet { links, options, served, .. } = net;
     let health = health.clone();
     let removed_file = directory.path().join(REMOVED_FILE);
     let is_gateway = config.roles.is_gateway_only();
@@ -59,7 +62,8 @@ pub(super) fn watch(roles: &Roles, config: &NodeConfig, directory: &DataDir, hea
             rejection = options.removed.wait() => {
                 calls.stopping().cancel();
                 health.unready("cluster", format!("this node was removed from the cluster: {rejection}"));
-                if rejection.field == RejectedField::Removed && !removed_file.exists() {
+                if rejection.field == RejectedField::Removed {
+                    served.replicas.close();
                     store_removal(removed_file).await;
                 }
                 if is_gateway || may_rejoin && !was_member {

@@ -32,6 +32,18 @@ async fn a_caller_with_the_wrong_incarnation_cannot_fetch_a_snapshot() {
     callee.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_closed_table_lets_no_later_replica_vote() {
+    let served = PeerServices::default();
+    served.replicas.close();
+    served.replicas.insert(Arc::new(Echo(7)));
+    let (caller, callee, _book) = pair(served).await;
+    let reason = rejection(caller.links.request(peer(7), MessageKind::Vote, Bytes::new(), TIMEOUT).await);
+    assert!(reason.contains("has left the cluster"), "{reason}");
+    caller.stop().await;
+    callee.stop().await;
+}
+
 /// Sends a vote request from `this` and returns the result.
 async fn request_vote(
     this: NodeIdentity,

@@ -10,23 +10,36 @@ use std::sync::Arc;
 #[derive(Clone, Default)]
 pub struct Replicas(Arc<RwLock<Table>>);
 
-type Table = HashMap<(GroupId, ReplicaId), Arc<dyn Replica>>;
+#[derive(Default)]
+struct Table {
+    replicas: HashMap<(GroupId, ReplicaId), Arc<dyn Replica>>,
+    is_closed: bool,
+}
 
 impl Replicas {
     /// Makes `replica` reachable for other nodes.
     pub fn insert(&self, replica: Arc<dyn Replica>) {
-        self.0.write().insert((replica.group(), replica.replica()), replica);
+        self.0.write().replicas.insert((replica.group(), replica.replica()), replica);
     }
 
     /// Makes the replica unreachable. Its open append streams end when it stops.
     pub fn remove(&self, group: GroupId, replica: ReplicaId) {
-        self.0.write().remove(&(group, replica));
+        self.0.write().replicas.remove(&(group, replica));
+    }
+
+    /// Makes all replicas unreachable, also later ones. A removed node must not elect one that is unaware of its own removal.
+    pub fn close(&self) {
+        self.0.write().is_closed = true;
     }
 
     /// # Errors
     /// If this node has no such replica. Another replica of the same group is no substitute (D14).
     pub(super) fn get(&self, group: u32, replica: u64) -> Result<Arc<dyn Replica>, String> {
-        let found = self.0.read().get(&(GroupId(group), ReplicaId(replica))).cloned();
+        let table = self.0.read();
+        if table.is_closed {
+            return Err("the receiver has left the cluster".to_owned());
+        }
+        let found = table.replicas.get(&(GroupId(group), ReplicaId(replica))).cloned();
         found.ok_or_else(|| format!("this node has no replica {replica} of group {group}"))
     }
 }
