@@ -61,7 +61,6 @@ pub(super) fn watch(roles: &Roles, config: &NodeConfig, directory: &DataDir, hea
             () = announce_departure(identity.node, &view, &health) => {}
             rejection = options.removed.wait() => {
                 calls.stopping().cancel();
-                health.unready("cluster", format!("this node was removed from the cluster: {rejection}"));
                 if rejection.field == RejectedField::Removed {
                     served.replicas.close();
                     store_removal(removed_file).await;
@@ -70,6 +69,7 @@ pub(super) fn watch(roles: &Roles, config: &NodeConfig, directory: &DataDir, hea
                     return Err(StartError::Rejected { reason: format!("{rejection}: start it again to rejoin") });
                 }
                 health.set_removed();
+                health.unready("cluster", format!("this node was removed from the cluster: {rejection}"));
                 tracing::error!(
                     %rejection,
                     "this node was removed from the cluster: stop it. It can join as a new node with an empty data directory"
