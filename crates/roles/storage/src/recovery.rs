@@ -160,16 +160,20 @@ impl Hosting {
         host.group().shutdown().await;
 
         let store = Arc::clone(&host.shared().store);
+        let end = log.state().last;
         let (done, purged) = oneshot::channel();
-        let purge = anabranch_runtime::blocking(move || -> Result<(), OpenError> {
+        let purge = anabranch_runtime::blocking(move || -> Result<Option<LogId>, OpenError> {
             let applied = applied_in(&*store)?.last;
             store.flush()?;
             if let Some(applied) = applied {
                 log.purge(applied, Box::new(move |result| drop(done.send(result))));
             }
-            Ok(())
+            Ok(applied)
         });
-        purge.await.map_err(|error| failed(group, error))?.map_err(|source| HostError::Open { group, source })?;
+        let applied = purge.await.map_err(|error| failed(group, error))?;
+        if applied.map_err(|source| HostError::Open { group, source })? < end {
+            return Err(failed(group, "it has not applied its whole log").into());
+        }
         Ok(purged.await.map_err(|error| failed(group, error))?.map_err(|error| failed(group, error))?)
     }
 

@@ -195,8 +195,9 @@ impl ShardMap {
 
         // An older build would neither place the copy nor accept the second recovery.
         let is_supported = self.nodes().all(|node| node.feature_level >= CATALOG_RECOVERY_LEVEL);
-        let blocks_move = self.node(best.node)?.state == NodeState::Decommissioning
-            && self.active_nodes(NodeRole::Storage).all(|node| node.id == fallback.node);
+        let blocks_move =
+            matches!(self.node(best.node)?.state, NodeState::Decommissioning | NodeState::ScalingIn { .. })
+                && self.active_nodes(NodeRole::Storage).all(|node| node.id == fallback.node);
         (is_supported && !blocks_move && self.node(fallback.node)?.state.keeps_replicas()).then_some(fallback)
     }
 
