@@ -10,6 +10,8 @@ import cluster as clusters
 import ledger
 import pytest
 import reading
+import tiered
+from data_commands import Commands
 from load import Load
 
 STREAM = "kept"
@@ -94,6 +96,32 @@ def a_restored_member_is_detected_and_no_acknowledged_record_is_lost(make_cluste
     new = cluster.replace(restored.id)
     cluster.wait_settled()
     ledger.check(reading.stream_to_tip(clients.kinesis(new.api), STREAM), load.written)
+
+
+def marked_nodes_wait_for_one_that_was_started_unmarked(make_cluster):
+    cluster = make_cluster(groups=1).start_at([None] * 3, f"{STREAM}:1", "--no-limits")
+    *marked, forgotten = cluster.nodes.values()
+    records = tiered.put(forgotten.api, STREAM)
+    clusters.wait_until(lambda: all(_epochs(forgotten.data, own.id)[1] for own in marked), "the first epochs")
+    cluster.kill_all()
+
+    def run(member, *words):
+        return Commands(member.api, **tiered.KEYS).run(*words)
+
+    for member in marked:
+        run(member, "group", "recover", "--restored", member.data, "--yes").check_returncode()
+    cluster.start_all()
+    advice = b"node 3 is not marked"
+    clusters.wait_until(lambda: advice in run(forgotten, "health").stdout, "the advice of health")
+    clusters.wait_until(lambda: advice in run(marked[0], "group", "recover").stderr, "the rejection")
+
+    forgotten.kill()
+    run(forgotten, "group", "recover", "--restored", forgotten.data, "--yes").check_returncode()
+    forgotten.start()
+    clusters.wait_until(lambda: run(forgotten, "group", "recover").stdout, "the plan")
+    run(forgotten, "group", "recover", "--yes").check_returncode()
+    run(forgotten, "health", "--wait", "--timeout", 100).check_returncode()
+    assert tiered.read(forgotten.api, STREAM) == records
 
 
 def a_single_node_starts_from_a_copy(start_node, tmp_path):

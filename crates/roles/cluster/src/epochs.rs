@@ -7,6 +7,7 @@
 
 mod file;
 
+use crate::writable::Hold;
 use anabranch_runtime::blocking;
 use anabranch_runtime::fs::{Fs, is_full};
 use anabranch_types::{Incarnation, NodeId};
@@ -69,6 +70,9 @@ struct State {
     synced: Table,
     /// The peers that have accepted the epoch of this process.
     accepted: BTreeSet<NodeId>,
+    hold: Hold,
+    /// The peers that remembered a higher epoch while this node was held. Marking a node clears its memory.
+    unmarked: BTreeSet<NodeId>,
 }
 
 impl Epochs {
@@ -88,6 +92,12 @@ impl Epochs {
             start_checked: SetOnce::new(),
             objector: SetOnce::new(),
         }))
+    }
+
+    /// While `hold` is set, no epoch changes, so that the other nodes can be marked in any order. Only objections from
+    /// most members then stop this node, because those may be a cluster that was never restored.
+    pub fn pause_during(&self, hold: Hold) {
+        self.state.lock().hold = hold;
     }
 
     /// Waits until a peer objects, and records that on disk. The next start then fails even if that peer is down.
@@ -137,30 +147,41 @@ impl Epochs {
     }
 
     pub(crate) fn remember(&self, peer: NodeId, epoch: u64) {
-        if let Some(pair) = self.state.lock().current.peers.get_mut(&peer) {
+        let mut state = self.state.lock();
+        if !state.hold.is_held()
+            && let Some(pair) = state.current.peers.get_mut(&peer)
+        {
             pair.remembered = pair.remembered.max(epoch);
         }
     }
 
     /// Compares the epoch that `peer` remembers with this node's. A higher one is an objection. A delayed message can
-    /// only carry a lower one.
-    pub(crate) fn compare(&self, peer: NodeId, remembered: u64) {
+    /// only carry a lower one. Returns whether `peer` objects.
+    pub(crate) fn compare(&self, peer: NodeId, remembered: u64) -> bool {
         #[cfg(feature = "planted-bugs")]
         if anabranch_runtime::planted::is_planted(anabranch_runtime::planted::Bug::IgnoresEpochs) {
-            return;
+            return false;
         }
-        let own = self.state.lock().current.own_epoch(peer);
-        if own.is_some_and(|own| remembered > own) {
+        let mut state = self.state.lock();
+        if state.current.own_epoch(peer).is_none_or(|own| remembered <= own) {
+            state.unmarked.remove(&peer);
+            return false;
+        }
+        state.unmarked.insert(peer);
+        let peers = &state.current.peers;
+        let unmarked = peers.keys().filter(|peer| state.unmarked.contains(*peer)).count();
+        if !state.hold.is_held() || unmarked >= anabranch_types::majority(peers.len() + 1) {
             drop(self.objector.set(peer));
         }
+        true
     }
 
     /// Handles the reply of `peer` to an announcement. `remembered` is `None` if its build has no epochs.
     ///
     /// Nothing else raises an epoch. Neither time nor restarts therefore get a restored node past a peer's memory.
     pub(crate) fn record_reply(&self, peer: NodeId, remembered: Option<u64>) {
-        self.compare(peer, remembered.unwrap_or(0));
-        if self.is_restored() {
+        let objects = self.compare(peer, remembered.unwrap_or(0));
+        if objects || self.is_restored() || self.state.lock().hold.is_held() {
             return;
         }
         let mut state = self.state.lock();

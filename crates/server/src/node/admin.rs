@@ -69,9 +69,9 @@ impl Operations for NodeOperations {
             survey.add_aged_groups(&mut health);
             health.missing_redundancy = survey.missing_redundancy();
             health.cancelled_splits = balancing::cancelled_splits(&survey.map, self.env.now());
-            if self.awaited_mark().is_some() {
+            if let Some(problem) = self.unfinished_restore(&survey).await {
                 // The other problems follow from the hold, and their remedies do not apply.
-                health.problems = vec![anabranch_cluster::Hold::REASON.to_owned()];
+                health.problems = vec![problem];
             }
             Ok(health)
         })

@@ -52,6 +52,7 @@ impl PeerTransport {
 
     /// Sets the epochs of the data directory, once it has its final identity.
     pub(super) fn set_epochs(&mut self, epochs: Arc<Epochs>) {
+        epochs.pause_during(self.options.hold.clone());
         self.options.epochs = Some(epochs);
     }
 

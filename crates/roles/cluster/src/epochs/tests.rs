@@ -166,3 +166,18 @@ fn a_newer_format_is_rejected() {
     std::fs::write(dir.path().join(EPOCHS_FILE), [checksum.as_slice(), rest.as_slice()].concat()).unwrap();
     assert!(matches!(open(dir.path(), 1), Err(EpochError::NewerFormat { found: 2, .. })));
 }
+
+#[test]
+fn a_marked_node_stops_only_if_most_members_are_unmarked() {
+    let [node, ..] = cluster();
+    let hold = Hold::default();
+    hold.set(true);
+    node.epochs.pause_during(hold);
+    node.epochs.remember(NodeId(2), 5);
+    assert_eq!(node.epochs.remembered(NodeId(2)), 0);
+
+    assert!(node.epochs.compare(NodeId(2), 5));
+    assert!(!node.epochs.compare(NodeId(2), 0), "it was marked meanwhile");
+    assert!(node.epochs.compare(NodeId(3), 5) && !node.epochs.is_restored());
+    assert!(node.epochs.compare(NodeId(2), 5) && node.epochs.is_restored());
+}

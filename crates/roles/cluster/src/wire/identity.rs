@@ -83,7 +83,7 @@ impl Identification {
             return Err(Rejection::new(RejectedField::ReceiverNode, text));
         }
         self.admit_node(caller, claimed.address, peers, from_new)?;
-        self.check_own_epoch(caller.node, claimed.remembered_epoch)?;
+        self.check_own_epoch(caller.node, claimed.remembered_epoch, from_new)?;
         Ok(caller)
     }
 
@@ -127,11 +127,12 @@ impl Identification {
         Ok((caller, to, claimed))
     }
 
-    /// Rejects every call once a peer has shown that this node was restored from an old copy.
-    fn check_own_epoch(&self, caller: NodeId, remembered: u64) -> Result<(), Rejection> {
+    /// Rejects every call once a peer has shown that this node was restored from an old copy. A marked node that
+    /// keeps running rejects only that peer's replication, because it may have forgotten a vote or an entry.
+    fn check_own_epoch(&self, caller: NodeId, remembered: u64, is_replication: bool) -> Result<(), Rejection> {
         let Some(epochs) = &self.epochs else { return Ok(()) };
-        epochs.compare(caller, remembered);
-        if !epochs.is_restored() {
+        let is_unsafe = epochs.compare(caller, remembered) && is_replication;
+        if !is_unsafe && !epochs.is_restored() {
             return Ok(());
         }
         // Not `Incarnation`: the caller would conclude that it was removed itself.

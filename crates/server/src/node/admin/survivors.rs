@@ -1,12 +1,13 @@
 //! The calls between nodes for `anabranch group recover`.
 
 use super::NodeOperations;
+use crate::node::monitor::Survey;
 use crate::node::roles::Roles;
 use crate::operations::OperationError;
 use anabranch_admin_api::{RecoverGroups, RecoveryStatus};
 use anabranch_backup::RestoredMark;
 use anabranch_cluster::{Hold, KnownPeers, NodeError, PeerLinks, RecoveryNode, Survivor};
-use anabranch_metadata::{CatalogRecoverer, CatalogStore};
+use anabranch_metadata::{CatalogRecoverer, CatalogStore, RecoveryRejected};
 use anabranch_storage::Storage;
 use anabranch_types::NodeId;
 use bytes::Bytes;
@@ -19,6 +20,8 @@ use std::time::Duration;
 
 /// The client waits 30 s for the whole call.
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(20);
+/// A slow node must not delay the health report.
+const MARKS_TIMEOUT: Duration = Duration::from_secs(1);
 /// An outage of the store must not prevent a recovery.
 const TIER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -80,6 +83,20 @@ impl NodeOperations {
         // The catalog has only the marks of its latest recovery, so it cannot show that an earlier one released this node.
         let mark = self.recovery.mark.filter(|_| self.recovery.hold.is_held());
         mark.map(|mark| mark.0).filter(|mark| !self.view.load().map.has_recovered(*mark))
+    }
+
+    /// The next step, if this node is marked as restored, or lacks a catalog because others are.
+    pub(super) async fn unfinished_restore(&self, survey: &Survey) -> Option<String> {
+        if self.awaited_mark().is_some() {
+            return Some(Hold::REASON.to_owned());
+        }
+        if survey.catalog_version.is_some() {
+            return None;
+        }
+        let others: Vec<NodeId> = survey.reports.keys().copied().filter(|node| *node != self.this).collect();
+        let (survivors, _) = tokio::time::timeout(MARKS_TIMEOUT, self.inspect(others, false)).await.ok()?;
+        let has_marked = survivors.values().filter_map(|own| own.mark).any(|mark| !survey.map.has_recovered(mark));
+        has_marked.then(|| RecoveryRejected::Unmarked(self.this).to_string())
     }
 
     async fn inspect_own(&self, reads_stores: bool) -> Result<Survivor, NodeError> {
