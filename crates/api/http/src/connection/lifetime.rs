@@ -13,8 +13,9 @@ use tokio::time::{Instant, sleep_until};
 
 /// It holds the whole lifetime, not the rest. Behind an HTTP proxy, the client's connection has another age than ours.
 const LIFETIME_HEADER: &str = "anabranch-connection-lifetime-ms";
-/// The oldest minor version of the JavaScript SDK 3 that is known to finish its open calls after GOAWAY.
-const JAVASCRIPT_MINOR_MIN: u32 = 1186;
+/// The oldest minor version of the JavaScript SDK 3 that is known to finish its open calls after GOAWAY. Release
+/// 3.1186.0 reports this number.
+const JAVASCRIPT_MINOR_MIN: u32 = 1185;
 
 pub(super) struct Lifetime {
     millis: u64,

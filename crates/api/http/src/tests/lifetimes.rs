@@ -46,7 +46,7 @@ async fn goaway_comes_with_the_next_request_unless_the_client_would_fail_calls()
     let mut lifetimes = BTreeSet::new();
     for (agent, gets_goaway) in [
         ("aws-sdk-java/2.41.21", true),
-        ("aws-sdk-js/3.1186.0 ua/2.1", true),
+        ("aws-sdk-js/3.1185.0 ua/2.1", true),
         ("aws-sdk-js/3.600.0 ua/2.0", false),
         ("python-httpx/0.28.1", false),
         ("orders tonic/0.14.9", false),
