@@ -1,7 +1,7 @@
 //! Warns of a cluster that has too few nodes or zones to survive one failure.
 
 use super::survey::Survey;
-use anabranch_catalog::{COPIES, NodeRole, PlacementOptions, members_needed};
+use anabranch_catalog::{COPIES, NodeRole, PlacementOptions, members_wanted};
 use std::collections::BTreeSet;
 
 impl Survey {
@@ -15,7 +15,7 @@ impl Survey {
 
     fn missing_copies(&self, role: NodeRole, name: &str) -> Option<String> {
         let groups = self.map.groups().filter(|group| NodeRole::of_group(group.id) == role);
-        let risk = match groups.map(|group| members_needed(&self.map, &PlacementOptions::default(), group)).min()? {
+        let risk = match groups.map(|group| members_wanted(&self.map, &PlacementOptions::default(), group)).min()? {
             0 | 1 => "one copy, so a lost disk loses data",
             2 => "two copies, so one node that is down stops writes",
             _ => return None,

@@ -144,15 +144,16 @@ impl Survey {
         let down: Vec<_> = down.map(|node| format!("{} is down", describe_node(node))).collect();
         let leaderless = self.groups_without_leader().map(|id| format!("{} has no leader", describe_group(id)));
         let leaderless: Vec<_> = leaderless.collect();
+        let healthy = |group: &Group| group.members().filter(|member| self.is_healthy(group, member)).count();
         let shortage = |group: &Group| {
-            let healthy = group.members().filter(|member| self.is_healthy(group, member)).count();
-            let wanted = members_wanted(map, &PlacementOptions::default(), group).max(1);
-            let needed = members_needed(map, &PlacementOptions::default(), group).max(1);
-            let remedy = if wanted < needed { ": a drained node gets none until `anabranch node undrain`" } else { "" };
-            (healthy < needed)
-                .then(|| format!("{} has {healthy} of {needed} healthy replicas{remedy}", describe_group(group.id)))
+            let (healthy, wanted) = (healthy(group), members_wanted(map, &PlacementOptions::default(), group).max(1));
+            (healthy < wanted)
+                .then(|| format!("{} has {healthy} of {wanted} healthy replicas", describe_group(group.id)))
         };
         let short: Vec<_> = map.groups().filter_map(shortage).collect();
+        // Copies that a drain prevents raise the alert, but fail no hook that waits for `health`.
+        let lacks_copy =
+            |group: &&Group| healthy(group) < members_needed(map, &PlacementOptions::default(), group).max(1);
         let crowded = avoidable_zone_majorities(map, &PlacementOptions::default(), &self.down).into_iter();
         let crowded = crowded.map(|(group, zone)| {
             let remedy = "wait for a voter to move to another zone";
@@ -166,7 +167,7 @@ impl Survey {
             nodes_down: down.len(),
             groups: map.groups().count(),
             groups_without_leader: leaderless.len(),
-            groups_under_replicated: short.len(),
+            groups_under_replicated: map.groups().filter(lacks_copy).count(),
             replica_lag_entries: lags.max().unwrap_or(0),
             problems: [
                 down,

@@ -53,7 +53,7 @@ fn a_drain_does_not_hide_missing_copies_unless_the_group_is_empty() {
         catalog.apply(101, &CreateGroup { node: NodeId(1), known: 1 }.encode(), &mut Vec::new()).unwrap();
         let health = survey(&catalog, [Some(9); 3]).health();
         assert_eq!(health.groups_under_replicated, short, "{:?}", health.problems);
-        assert_eq!(health.problems.iter().filter(|problem| problem.contains("node undrain")).count(), short);
+        assert!(!health.problems.concat().contains("healthy replicas"), "{:?}", health.problems);
     }
 }
 
