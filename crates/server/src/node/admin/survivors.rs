@@ -12,6 +12,7 @@ use anabranch_storage::Storage;
 use anabranch_types::NodeId;
 use bytes::Bytes;
 use futures::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -34,7 +35,7 @@ pub(in crate::node) struct RecoveryParts {
     links: PeerLinks,
     hold: Hold,
     storage: Arc<Storage>,
-    mark: Option<RestoredMark>,
+    mark: Arc<Mutex<Option<RestoredMark>>>,
     feature_level: u16,
 }
 
@@ -47,7 +48,7 @@ impl RecoveryParts {
             links: roles.net.links.clone(),
             hold: roles.net.options.hold.clone(),
             storage: Arc::clone(&roles.storage),
-            mark,
+            mark: Arc::new(Mutex::new(mark)),
             feature_level,
         }
     }
@@ -81,8 +82,10 @@ impl RecoveryNode for NodeOperations {
 impl NodeOperations {
     pub(super) fn awaited_mark(&self) -> Option<u128> {
         // The catalog has only the marks of its latest recovery, so it cannot show that an earlier one released this node.
-        let mark = self.recovery.mark.filter(|_| self.recovery.hold.is_held());
-        mark.map(|mark| mark.0).filter(|mark| !self.view.load().map.has_recovered(*mark))
+        // The hold can outlast that recovery, but the plan of the next one calls this first.
+        let mut mark = self.recovery.mark.lock();
+        mark.take_if(|mark| !self.recovery.hold.is_held() || self.view.load().map.has_recovered(mark.0));
+        mark.map(|mark| mark.0)
     }
 
     /// The next step, if this node is marked as restored, or lacks a catalog because others are.
