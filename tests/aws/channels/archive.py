@@ -34,8 +34,8 @@ def wait_active(client, stream):
     client.get_waiter("stream_exists").wait(StreamName=stream, WaiterConfig={"Delay": 0.05, "MaxAttempts": 2000})
 
 
-def create_channel(api, stream, bucket="lake", errors="errors/", more=None, **storage):
-    """Returns the ARN of a channel for JSON, with the lowest freshness."""
+def create_channel(api, stream, bucket="lake", errors="errors/", more=None, freshness=10, **storage):
+    """Returns the ARN of a channel for JSON, by default with the lowest freshness."""
     place = {"BucketARN": f"arn:aws:s3:::{bucket}", "ExpectedBucketOwner": OWNER}
     source = f"arn:aws:kinesis:{clients.REGION}:{OWNER}:stream/{stream}"
     return clients.kinesis(api).create_channel(
@@ -43,7 +43,7 @@ def create_channel(api, stream, bucket="lake", errors="errors/", more=None, **st
         ServiceExecutionRoleARN=f"arn:aws:iam::{OWNER}:role/delivery",
         StreamConfigurationList=[{"StreamARN": source, "RecordConfiguration": {"RecordFormatType": "JSON"}}],
         S3DestinationConfiguration={
-            "DataFreshnessInSeconds": 10,
+            "DataFreshnessInSeconds": freshness,
             "StorageConfiguration": place | {"CompressionType": "NONE"} | storage,
             "DeadLetterQueueS3Configuration": place | {"ErrorOutputPrefix": errors},
         },

@@ -31,11 +31,11 @@ def _put(api, *records, stream="orders", shard=0):
     assert clients.kinesis(api).put_records(StreamName=stream, Records=entries)["FailedRecordCount"] == 0
 
 
-def _three_gateways(make_cluster, store):
+def _three_gateways(make_cluster, store, **settings):
     place = SimpleNamespace(environment=store.variables, data=None, proxy=None)
     cluster = make_cluster().start_at([place] * 3, "other:1")
     api = cluster.running()[0].api
-    arn = _archive(api)
+    arn = _archive(api, **settings)
     return api, arn
 
 
@@ -140,6 +140,26 @@ def other_gateways_do_not_repeat_a_slow_upload_of_a_failing_channel(store, make_
     _put(api, numbered([1]), shard=1)
     wait_for_delivery(api, arn, lambda own: own.delivered_records)
     assert len(uploads) == 1
+
+
+def the_gateway_of_a_shard_does_not_repeat_the_slow_upload_of_another(store, make_cluster):
+    def slow(key):
+        attempts.append(key)
+        if "/kinesis-channel/" in key:
+            # The shard's own gateway takes its next step meanwhile.
+            time.sleep(20)
+
+    attempts = []
+    store.before_put = slow
+    store.denied = "/errors/"
+    # Once this freshness has passed, the other gateways look at an idle shard more often than its own does.
+    api, arn = _three_gateways(make_cluster, store, freshness=20)
+    _put(api, b"{cut off")
+    wait_for_delivery(api, arn, lambda own: own.failure)
+    wait_for_delivery(api, arn, lambda _: len(attempts) > 16)
+    _put(api, numbered([1]), shard=1)
+    wait_for_delivery(api, arn, lambda own: own.delivered_records)
+    assert len([key for key in attempts if "/kinesis-channel/" in key]) == 1
 
 
 def a_record_under_a_disabled_key_stops_its_shard_until_the_key_is_enabled(store, start_node):

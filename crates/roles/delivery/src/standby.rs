@@ -11,7 +11,7 @@ pub(crate) struct Standby {
     /// The shards that this node delivers in addition to its own, until it has caught up or fails too.
     pub adopted: BTreeSet<ShardId>,
     /// The versions of the cursors at the last check.
-    versions: BTreeMap<ShardId, u64>,
+    pub versions: BTreeMap<ShardId, u64>,
     next_check: Monotonic,
 }
 

@@ -29,24 +29,24 @@ struct LastStep {
     at: Monotonic,
     /// The time until the next step. `None` stands for the channel's freshness.
     pause: Option<Duration>,
-    /// If another gateway is changing the cursor, the version that this one saw last.
-    contested: Option<u64>,
+    /// The cursor's version, as this gateway last wrote or saw it.
+    version: u64,
 }
 
 impl LastStep {
-    /// Whether another gateway has renewed or logged an upload since.
-    fn yields_to(&self, cursor: Cursor) -> bool {
-        matches!(cursor.stage, Stage::Uploading(_)) && self.contested.is_some_and(|seen| seen != cursor.version)
+    fn contested(at: Monotonic, version: u64) -> Self {
+        LastStep { store_failed: false, at, pause: Some(STANDBY_INTERVAL), version }
     }
+}
 
-    fn contested(at: Monotonic, cursor: Option<Cursor>) -> Self {
-        let contested = cursor.map(|cursor| cursor.version);
-        LastStep { store_failed: false, at, pause: Some(STANDBY_INTERVAL), contested }
-    }
+/// Whether another gateway has logged or renewed an upload since this one saw the cursor.
+fn is_uploaded_elsewhere(cursor: Cursor, seen_version: Option<u64>) -> bool {
+    matches!(cursor.stage, Stage::Uploading(_)) && seen_version.is_some_and(|seen| seen != cursor.version)
 }
 
 struct Outcome {
     shard: ShardEpoch,
+    version: u64,
     /// Whether more records are waiting.
     result: Result<bool, Stop>,
 }
@@ -72,7 +72,7 @@ pub(crate) async fn run(delivery: Arc<Delivery>, slots: Arc<Slots>, key: Channel
             let due = worker.due(&mut schedule, &mut standby.adopted);
             if due.is_empty() {
                 env.sleep(TICK).await;
-            } else if let Err(error) = worker.pass(due, &mut schedule, &mut standby.adopted).await {
+            } else if let Err(error) = worker.pass(due, &mut schedule, &mut standby).await {
                 tracing::debug!(%error, "a channel's progress is unavailable");
                 env.sleep(RETRY_PAUSE).await;
             }
@@ -116,12 +116,8 @@ impl Worker {
     }
 
     /// Takes one step in each of the shards. A failure of the store ends the pass, so that an outage costs little CPU.
-    async fn pass(
-        &self,
-        due: Vec<ShardId>,
-        schedule: &mut Schedule,
-        adopted: &mut BTreeSet<ShardId>,
-    ) -> Result<(), ApiError> {
+    async fn pass(&self, due: Vec<ShardId>, schedule: &mut Schedule, standby: &mut Standby) -> Result<(), ApiError> {
+        let Standby { adopted, versions, .. } = standby;
         let Delivery { gateway, env, .. } = &*self.delivery;
         let began = env.clock.monotonic();
         let mut progress = gateway.channel_progress(self.key).await?;
@@ -137,23 +133,24 @@ impl Worker {
                 let Some(shard) = channel.map.shard(id) else { continue };
                 let is_shown = progress.failure.as_ref().is_some_and(|(shown, _)| *shown == shard.epoch());
                 let stored = progress.cursors.get(&shard.epoch()).copied();
-                if schedule.get(&id).zip(stored).is_some_and(|(last, cursor)| last.yields_to(cursor)) {
-                    schedule.insert(id, LastStep::contested(env.clock.monotonic(), stored));
+                let seen = schedule.get(&id).map(|last| last.version).or(versions.get(&id).copied());
+                if let Some(cursor) = stored.filter(|cursor| is_uploaded_elsewhere(*cursor, seen)) {
+                    schedule.insert(id, LastStep::contested(env.clock.monotonic(), cursor.version));
                     continue;
                 }
                 let clears = is_shown && !adopted.contains(&id);
                 steps.push(self.step(&channel, shard, stored, clears));
             }
-            let Some(Outcome { shard, result }) = steps.next().await else { break };
+            let Some(Outcome { shard, version, result }) = steps.next().await else { break };
             let store_failed = matches!(result, Err(Stop::Store(_)));
             store_fails |= store_failed;
             let now = env.clock.monotonic();
             let last = match result {
                 Ok(has_more) => {
-                    LastStep { store_failed, at: began, pause: has_more.then_some(Duration::ZERO), contested: None }
+                    LastStep { store_failed, at: began, pause: has_more.then_some(Duration::ZERO), version }
                 }
-                Err(Stop::Stale) => LastStep::contested(now, progress.cursors.get(&shard).copied()),
-                Err(_) => LastStep { store_failed, at: now, pause: Some(RETRY_PAUSE), contested: None },
+                Err(Stop::Stale) => LastStep::contested(now, version),
+                Err(_) => LastStep { store_failed, at: now, pause: Some(RETRY_PAUSE), version },
             };
             schedule.insert(shard.shard, last);
             // Only a shard's own gateway reports, so that the status names the node to repair.
@@ -185,7 +182,7 @@ impl Worker {
         if clears && result.is_ok() {
             result = io.repeat_failed(&self.slots).await.and(result);
         }
-        Outcome { shard: shard.epoch(), result }
+        Outcome { shard: shard.epoch(), version: step.cursor.version, result }
     }
 
     fn io<'a>(&'a self, channel: &'a ChannelHandle, shard: &'a Shard) -> ShardIo<'a> {
