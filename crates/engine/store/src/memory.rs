@@ -72,6 +72,10 @@ impl Store for MemoryStore {
         Ok(self.state.read().family(family)?.get(key).cloned())
     }
 
+    fn scan_held(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> bool {
+        self.scan(family, from, to, Direction::Ascending, visit).is_ok()
+    }
+
     fn scan(
         &self,
         family: Family,

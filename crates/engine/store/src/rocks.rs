@@ -200,6 +200,10 @@ impl Store for RocksStore {
         self.scan_range(family, from, to, direction, visit)
     }
 
+    fn scan_held(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> bool {
+        self.scan_held_series(family, from, to, visit)
+    }
+
     fn scan_intact(
         &self,
         bucket: u32,

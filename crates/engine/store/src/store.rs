@@ -92,6 +92,12 @@ pub trait Store: Send + Sync + 'static {
         visit: &mut Visitor<'_>,
     ) -> Result<(), StoreError>;
 
+    /// Like an ascending [`Store::scan`], but never waits for the disk. Returns false, and visits nothing, unless all
+    /// entries of the range are known to be in memory.
+    fn scan_held(&self, _family: Family, _from: &[u8], _to: &[u8], _visit: &mut Visitor<'_>) -> bool {
+        false
+    }
+
     /// Visits the entries of `series` from `from` on in ascending order, and continues past corrupt blocks and
     /// unreadable sectors. It can be much slower than [`Store::scan`], but writes nothing.
     ///

@@ -1,7 +1,7 @@
 //! The read path. Returns only records that are committed (I5) and not expired (I11).
 //!
 //! A read passes `read/barrier.rs`, may wait at the tip, and is admitted by `read/budget.rs`. `read/tiered.rs` chooses
-//! the copy to read. That is normally `read/own_copy.rs`, which runs `read/scan.rs` on a blocking thread.
+//! the copy to read. That is normally `read/own_copy.rs`, which runs `read/scan.rs`.
 
 pub(crate) mod backlog;
 pub(crate) mod barrier;

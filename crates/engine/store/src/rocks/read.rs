@@ -86,6 +86,21 @@ impl RocksStore {
         })
     }
 
+    /// See [`Store::scan_held`](crate::Store::scan_held).
+    pub(super) fn scan_held_series(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> bool {
+        let Some(scan) = SeriesScan::of(from, to) else { return false };
+        let state = self.state.lock();
+        let Ok(column) = state.column(family) else { return false };
+        if state.families.get(&column).is_some_and(|open| !open.ends.is_all_held(&scan)) {
+            return false;
+        }
+        let held = state.held.get(&column).cloned().unwrap_or_default();
+        drop(state);
+
+        self.cached_flushes.store(CACHED_FLUSHES, Ordering::Relaxed);
+        held.merge(from..to, Direction::Ascending, visit, |_| Ok(ControlFlow::Continue(()))).is_ok()
+    }
+
     /// See [`Store::range_bytes`](crate::Store::range_bytes).
     pub(super) fn estimate_ranges(&self, bucket: u32, ranges: &[KeyRange]) -> Result<Vec<u64>, StoreError> {
         let (_, Some(handle)) = self.view(Family::Bucket(bucket), |handle| handle)? else {

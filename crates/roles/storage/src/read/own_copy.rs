@@ -1,6 +1,6 @@
 //! Reads this replica's store, within the node's permits and memory. It knows nothing of clients' limits.
 
-use super::scan::{ScanLimit, scan};
+use super::scan::{ScanLimit, scan, scan_held};
 use super::{empty_reply, scan_permits, shard_no, tiered};
 use crate::local_replica::LocalReplica;
 use crate::metrics;
@@ -78,6 +78,14 @@ pub(super) async fn scan_with_permit(
     // Dropped with this future, which signals the detached scan to stop.
     let caller = Arc::new(());
     let waiting = Arc::downgrade(&caller);
+
+    // A task and a blocking thread cost more than a small scan.
+    let limit = ScanLimit::new(Arc::clone(&replica.env().clock), waiting.clone());
+    if let Some(reply) = scan_held(shared, no, request, now, &replica.options().memory, limit)
+        && !tiered::is_released(shared, no, request.from)
+    {
+        return Ok(Some(reply));
+    }
 
     let state = Arc::clone(shared);
     let memory = replica.options().memory.clone();

@@ -1,5 +1,6 @@
-//! The blocking part of a read: copies a shard's chunks into a reply.
+//! Copies a shard's chunks from the store into a reply.
 
+use super::backlog::bytes_from;
 use super::collected::Collected;
 use super::{corrupt_range, ends_below};
 use crate::error::{corrupt, store_failed};
@@ -15,6 +16,8 @@ use std::time::Duration;
 
 /// After this long a scan returns what it has, to free its permit.
 const SCAN_MAX: Duration = Duration::from_millis(500);
+/// A longer scan would hold up the other tasks of an async thread.
+const HELD_BYTES_MAX: usize = 128 << 10;
 
 /// The conditions that end a scan early.
 pub(super) struct ScanLimit {
@@ -95,7 +98,50 @@ pub(super) fn scan(
 
     let mut found = Found::new(memory, from);
     Scan { plan, request, published, limit }.read_buckets(&*shared.store, &mut found)?;
+    into_reply(found, &request, published, sealed, now).map(Some)
+}
 
+/// Like [`scan`], but never blocks. `None` unless the read is small, succeeds and needs only the store's memory.
+pub(super) fn scan_held(
+    shared: &SharedState,
+    no: ShardNo,
+    request: ReadRequest,
+    now: Timestamp,
+    memory: &MemoryBudget,
+    limit: ScanLimit,
+) -> Option<ReadReply> {
+    // Read before the store, so that everything below it is already stored.
+    let published = shared.published();
+    let state = shared.state.read();
+    let shard = state.shard_by_no(no)?;
+    if bytes_from(&shard.extents, request.from).min(request.bytes_max) > HELD_BYTES_MAX as u64 {
+        return None;
+    }
+    let scan = Scan { plan: state.read_plan(no, request.from)?, request, published, limit };
+    let sealed = ends_below(shard, published);
+    drop(state);
+
+    let [step] = &scan.plan.steps[..] else { return None };
+    let mut found = Found::new(memory, request.from);
+    let mut visited_bytes = 0;
+    let is_held = shared.store.scan_held(Family::Bucket(step.bucket.0), &step.from, &step.to, &mut |key, value| {
+        // The size above is only an estimate.
+        visited_bytes += value.len();
+        if visited_bytes > HELD_BYTES_MAX { ControlFlow::Break(()) } else { scan.collect_chunk(key, value, &mut found) }
+    });
+    if !is_held || visited_bytes > HELD_BYTES_MAX || !matches!(found.stopped, None | Some(Stopped::Full)) {
+        return None;
+    }
+    into_reply(found, &request, published, sealed, now).ok()
+}
+
+fn into_reply(
+    found: Found,
+    request: &ReadRequest,
+    published: Counter,
+    sealed: bool,
+    now: Timestamp,
+) -> Result<ReadReply, NodeError> {
     let records = found.records.finish();
     let next = records.last().map_or(found.passed, |record| record.counter.next()).max(request.from);
     match found.stopped {
@@ -104,11 +150,11 @@ pub(super) fn scan(
             let behind = records.last().map_or(0, |record| now.millis_since(record.arrival));
             // A truncated reply is behind, however recent its last record is.
             let millis_behind_latest = behind.max(1);
-            Ok(Some(ReadReply { records, next, millis_behind_latest, ended: false, trimmed: None }))
+            Ok(ReadReply { records, next, millis_behind_latest, ended: false, trimmed: None })
         }
         None => {
             let next = next.max(published);
-            Ok(Some(ReadReply { records, next, millis_behind_latest: 0, ended: sealed, trimmed: None }))
+            Ok(ReadReply { records, next, millis_behind_latest: 0, ended: sealed, trimmed: None })
         }
     }
 }

@@ -47,7 +47,17 @@ fn unfiltered(store: &RocksStore) -> Entries {
 }
 
 fn filtered(store: &RocksStore, series: u32, position: u64, limit: usize) -> Entries {
-    scan(store, &first_key(series, position), &first_key(series + 1, 0), limit)
+    let from = first_key(series, position);
+    let to = first_key(series + 1, 0);
+    let mut held = Entries::new();
+    let is_held = store.scan_held(BUCKET, &from, &to, &mut |key, value| {
+        held.push((key.to_vec(), value.to_vec()));
+        if held.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+
+    let found = scan(store, &from, &to, limit);
+    assert!(if is_held { held == found } else { held.is_empty() }, "a scan of memory finds all entries or none");
+    found
 }
 
 #[derive(Debug, Clone, Copy)]
