@@ -9,6 +9,9 @@ use anabranch_runtime::Clock;
 use crate::error::OpenError;
 use crate::format::layout::{BLOCK_BYTES, SEGMENT_START};
 
+/// The space for the headers and the roster that precede the largest entry in a new segment.
+const ROSTER_SPACE_BYTES: u64 = 2 << 20;
+
 /// A hook that is called once, with the reason, when the log is poisoned. The process should then exit.
 #[derive(Clone)]
 pub struct OnPoison(Arc<dyn Fn(&str) + Send + Sync>);
@@ -48,11 +51,14 @@ pub struct Options {
     /// holds at least `segment_bytes / 4096 - 2` batches. [`crate::GroupLog::append_reserved`] may use all but the
     /// last.
     pub reserved_segments: u32,
+    /// Suits a small disk. A new log prepares no spares until it has used a quarter of its first segment, whose rest is
+    /// the reserve meanwhile. While the disk is low on space, a second segment puts the log under pressure.
+    pub saves_space: bool,
     /// The size at which a batch is closed. A larger entry gets its own batch.
     pub batch_bytes_max: u64,
     /// `append` blocks while more than this many bytes wait to become durable.
     pub queue_bytes_max: u64,
-    /// The largest entry body. At most half a segment.
+    /// The largest entry body. It must leave 2 MiB or half of a segment.
     pub entry_bytes_max: u64,
     /// The size of the entry cache, across all groups. Bodies that are not durable yet may exceed it.
     pub cache_bytes: u64,
@@ -96,6 +102,7 @@ impl Default for Options {
         Self {
             segment_bytes: 64 << 20,
             reserved_segments: 2,
+            saves_space: false,
             batch_bytes_max: 4 << 20,
             queue_bytes_max: 32 << 20,
             entry_bytes_max: 24 << 20,
@@ -125,8 +132,8 @@ impl Options {
         if self.segment_bytes > u64::from(u32::MAX) {
             return Err(OpenError::Options("segment_bytes must fit 32 bits"));
         }
-        if self.entry_bytes_max > self.segment_bytes / 2 {
-            return Err(OpenError::Options("entry_bytes_max must be at most half of segment_bytes"));
+        if self.entry_bytes_max > self.segment_bytes - ROSTER_SPACE_BYTES.min(self.segment_bytes / 2) {
+            return Err(OpenError::Options("entry_bytes_max must leave 2 MiB or half of segment_bytes"));
         }
         if self.quota_bytes / self.segment_bytes < u64::from(self.reserved_segments) + 2 {
             return Err(OpenError::Options("quota_bytes must hold the reserved segments and two more"));

@@ -200,9 +200,20 @@ impl State {
         match class {
             Class::Entries => false,
             // Otherwise they would fill the segments created for purges on a full disk.
-            Class::Reserved => rolls == 0 && self.full.is_none(),
+            Class::Reserved => rolls == 0 && (self.full.is_none() || self.head_is_reserve()),
             Class::Control => rolls == 0,
         }
+    }
+
+    /// Whether the head segment began without spares ([`Options::saves_space`]).
+    fn head_is_reserve(&self) -> bool {
+        self.options.saves_space && self.head == 1
+    }
+
+    /// The number of spares that the writer keeps ready. A full log always wants them, because only they end that state.
+    pub(crate) fn spares_due(&self) -> usize {
+        let is_nearly_empty = self.head_is_reserve() && self.cursor.batch_start < self.cursor.segment_bytes / 4;
+        if is_nearly_empty && self.full.is_none() { 0 } else { self.options.spares_wanted() }
     }
 
     /// Bytes of the segments that are still needed.
@@ -215,6 +226,7 @@ impl State {
         self.full.is_some()
             || self.kept_bytes() > self.options.quota_bytes / 2
             || self.index_bytes() > self.options.index_bytes
+            || (self.options.saves_space && self.low_on_space && self.segments.len() > 1)
     }
 
     /// The durable bytes from `place` to the end of the log.

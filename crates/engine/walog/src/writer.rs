@@ -133,7 +133,8 @@ impl Driver {
         while self.shared.state.lock().take_surplus_spare() {
             disk.remove_spare()?;
         }
-        if disk.spares() < self.shared.options.spares_wanted() {
+        let spares_due = self.shared.state.lock().spares_due();
+        if disk.spares() < spares_due {
             match self.shared.prepare_spare(disk, Class::Entries)? {
                 Prepared::Ready | Prepared::Full(_) => {}
             }
@@ -159,7 +160,7 @@ impl Driver {
                     self.shared.work.wait_for(&mut state, self.shared.options.witness_after).timed_out()
                 } else if state.full.is_some() {
                     self.shared.work.wait_for(&mut state, FULL_RETRY).timed_out()
-                } else if state.spares_ready < self.shared.options.spares_wanted() || state.has_surplus_spare() {
+                } else if state.spares_ready < state.spares_due() || state.has_surplus_spare() {
                     true
                 } else {
                     // An idle log holds no buffers.

@@ -296,3 +296,22 @@ fn an_erasure_removes_purged_entries_from_all_files_once_every_group_has_purged(
     assert_eq!(walog.group(GroupId(1)).state().last, Some(id(60)));
     walog.close();
 }
+
+#[test]
+fn a_log_that_saves_space_prepares_its_spares_as_it_fills() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let options = Options { saves_space: true, segment_bytes: 256 << 10, quota_bytes: 4 << 20, ..options() };
+    let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options).expect("opens");
+    let log = walog.group(GroupId(1));
+    walog.set_low_on_space(true);
+
+    // Each entry takes one of a segment's 64 blocks.
+    for (indexes, expected) in [(0..8, (1, 0, false)), (8..32, (1, 3, false)), (32..80, (2, 3, true))] {
+        for index in indexes {
+            log.append_reserved(vec![entry(index)], Box::new(|written| written.expect("it fits")));
+            assert_eq!(driver.step(), Step::Wrote);
+        }
+        let stats = walog.stats();
+        assert_eq!((stats.segments, stats.spares, log.is_under_pressure()), expected);
+    }
+}
