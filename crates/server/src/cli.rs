@@ -205,6 +205,7 @@ impl DevArgs {
         let data_dir = if self.ephemeral { DataDirChoice::Ephemeral } else { DataDirChoice::Kept(self.data_dir) };
         let channels = self.channels.config();
         let config = NodeConfig {
+            is_dev: true,
             data_dir,
             listen: self.listen,
             tls_listen: Some(self.tls_listen.unwrap_or_else(|| default_tls_listen(self.listen))),
@@ -246,7 +247,7 @@ impl DevArgs {
             file: None,
             groups: self.groups,
             streams: self.streams,
-            log: LogConfig::default(),
+            log: LogConfig::DEV,
             storage: StorageConfig::default(),
             memory: MemoryConfig::default_within(memory_limit),
             telemetry: TelemetryConfig {

@@ -87,6 +87,8 @@ const NO_CREDENTIALS: &str = "must list at least one, unless credentials_file, u
 /// A node's complete configuration. [`NodeConfig::from_file`] and `DevArgs::config` build and validate it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeConfig {
+    /// Whether this is `anabranch dev`, whose machine may sleep and whose disk may be small or nearly full.
+    pub is_dev: bool,
     /// The configuration file, if there is one.
     pub file: Option<PathBuf>,
     /// Where the node stores its data.
@@ -279,6 +281,11 @@ pub struct TelemetryConfig {
     pub otlp_endpoint: Option<OtlpEndpoint>,
 }
 
+impl LogConfig {
+    /// For `anabranch dev`: the smallest segments that hold the log's largest entry.
+    pub const DEV: LogConfig = LogConfig { segment_bytes: 26 * MIB, quota_bytes: None };
+}
+
 impl Default for LogConfig {
     fn default() -> Self {
         LogConfig { segment_bytes: 64 * MIB, quota_bytes: None }
@@ -364,7 +371,7 @@ impl NodeConfig {
             ("drain_timeout_seconds", !self.drain_timeout.is_zero(), "must be at least 1"),
             (
                 "log.segment_bytes",
-                (48 * MIB..=1024 * MIB).contains(&self.log.segment_bytes),
+                self.is_dev || (48 * MIB..=1024 * MIB).contains(&self.log.segment_bytes),
                 "must be from 50331648 to 1073741824",
             ),
             (

@@ -277,8 +277,12 @@ pub(crate) fn inspect(path: &Path) -> Result<Option<Identity>, DataDirError> {
 
 /// Whether this process may write to the directory at `path`, or create it.
 pub(crate) fn is_writable(path: &Path) -> bool {
-    let existing = path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
-    rustix::fs::access(existing, rustix::fs::Access::WRITE_OK).is_ok()
+    rustix::fs::access(nearest_existing(path), rustix::fs::Access::WRITE_OK).is_ok()
+}
+
+/// Returns `path`, or else the directory in which it would be created.
+pub(crate) fn nearest_existing(path: &Path) -> &Path {
+    path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."))
 }
 
 /// Rejects a directory that has data but no identity (D8). With a new identity, the cluster that owns the data would

@@ -8,6 +8,7 @@ mod admin;
 mod certificate_expiry;
 mod clock;
 mod delivery;
+mod disk_space;
 mod disk_watch;
 mod erasure;
 mod error;
@@ -32,6 +33,7 @@ mod tier;
 mod upgrade;
 mod vitals;
 
+pub(crate) use disk_space::{first_start_shortage, fit_to_disk};
 pub use error::StartError;
 pub use frontends::Listeners;
 pub(crate) use frontends::check_certificates;

@@ -5,14 +5,15 @@ use crate::cli::{DevArgs, ServerArgs, unused_variables};
 use crate::config::{Access, ClusterStart, ConfigError, DataDirChoice, Environment, NodeConfig, users_file_warnings};
 use crate::data_dir;
 use crate::listeners::exposure_warning;
-use crate::node::check_certificates;
+use crate::node::{check_certificates, first_start_shortage, fit_to_disk};
 use std::path::Path;
 
 /// Returns the configuration of `anabranch dev`, and prints its warnings.
 pub fn of_dev(args: DevArgs) -> Result<NodeConfig, ConfigError> {
     let environment = Environment::of_process();
     warn(unused_variables("dev", &environment));
-    let config = args.config_within(environment.memory_limit_bytes)?;
+    let mut config = args.config_within(environment.memory_limit_bytes)?;
+    fit_to_disk(&mut config);
     warn(config.warnings(&environment));
     Ok(config)
 }
@@ -42,6 +43,8 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
     let key_file_error = config.key_file_error();
     warn(warnings.into_iter().filter(|warning| Some(warning) != key_file_error.as_ref()));
     warn(exposure_warning(&config));
+    // The check may run without the node's volume, as in the chart's hook.
+    warn(first_start_shortage(&config));
     warn(users_file_warnings(&config)?);
     check_certificates(&config).map_err(|error| unusable("a certificate", error))?;
     if let Some(error) = key_file_error {

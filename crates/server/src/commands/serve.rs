@@ -5,7 +5,8 @@ use crate::data_dir::{DataDir, Opened};
 use crate::health::Health;
 use crate::listeners;
 use crate::node::{
-    Listeners, MemberCalls, Node, PeerTransport, join_or_bootstrap, reset_if_removed, serve_without_cluster,
+    Listeners, MemberCalls, Node, PeerTransport, first_start_shortage, join_or_bootstrap, reset_if_removed,
+    serve_without_cluster,
 };
 use crate::run::{Signals, drain_unless_signalled, run_until_stopped, start_unless_stopped};
 use crate::workers;
@@ -119,6 +120,9 @@ async fn run_in(
 }
 
 fn open_directory(config: &NodeConfig, env: &Env) -> anyhow::Result<Opened> {
+    if let Some(shortage) = first_start_shortage(config) {
+        anyhow::bail!(shortage);
+    }
     Ok(match &config.data_dir {
         DataDirChoice::Kept(path) => Opened::at(path)?,
         DataDirChoice::Ephemeral => Opened::ephemeral(&*env.random)?,

@@ -181,6 +181,7 @@ impl FileConfig {
         let defaults = TelemetryConfig::default();
         let roles = overrides.roles.unwrap_or(self.roles);
         Ok(NodeConfig {
+            is_dev: false,
             file: None,
             data_dir: DataDirChoice::Kept(self.data_dir),
             listen: self.listen,

@@ -3,6 +3,8 @@
 //! The node stays ready. Replicas fill their disks at the same rate, so failing readiness would leave no node for reads
 //! or for the requests that free space.
 
+use super::disk_space::FileSystem;
+use crate::config::NodeConfig;
 use crate::metrics;
 use anabranch_cluster::{CONFIRM_CLOCK_ADVICE, WallTimes, Writable};
 use anabranch_consensus::ReservedSpace;
@@ -15,19 +17,21 @@ use std::time::Duration;
 
 /// At 1 GiB/s, 200 MiB are written between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Puts stop when less than this share of the file system is available (D3).
-const AVAILABLE_PERCENT_MIN: u64 = 5;
-/// Puts resume above this share. The gap prevents flapping.
-const AVAILABLE_PERCENT_RESUME: u64 = 6;
-/// Below this share, or below twice the flush reserve, the log keeps no spare segments.
-const SPARES_PERCENT_MIN: u64 = 10;
 
 /// Watches the file system of `data_dir` until the node stops. The log's free-space reserve is for the flushes that
 /// must precede a purge.
-pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable, tier: Option<Arc<Tier>>) {
+pub(super) fn start(
+    config: &NodeConfig,
+    env: &Env,
+    data_dir: &Path,
+    log: &Walog,
+    writable: &Writable,
+    tier: Option<Arc<Tier>>,
+) {
     env.disk_space.watch(&env.fs, data_dir);
     let watch = DiskWatch {
         env: env.clone(),
+        is_dev: config.is_dev,
         data_dir: data_dir.to_owned(),
         log: log.clone(),
         writable: writable.clone(),
@@ -37,41 +41,23 @@ pub(super) fn start(env: &Env, data_dir: &Path, log: &Walog, writable: &Writable
 }
 
 /// Returns the space that snapshot transfers must leave free: enough for puts to resume and for one more log segment.
-pub(super) fn snapshot_reserve(data_dir: &Path, log: &Walog, segment_bytes: u64) -> ReservedSpace {
+pub(super) fn snapshot_reserve(config: &NodeConfig, data_dir: &Path, log: &Walog) -> ReservedSpace {
+    let is_dev = config.is_dev;
+    let segment_bytes = config.log.segment_bytes;
     let data_dir = data_dir.to_owned();
     let log = log.clone();
     ReservedSpace::new(move || {
         let flush_reserve = log.keep_free_bytes();
         // If `statvfs` fails, a transfer cannot start anyway.
         let for_puts =
-            FileSystem::of(&data_dir).map_or(flush_reserve, |disk| disk.required_for_puts(flush_reserve, true));
+            FileSystem::of(&data_dir, is_dev).map_or(flush_reserve, |disk| disk.required_for_puts(flush_reserve, true));
         for_puts + segment_bytes
     })
 }
 
-/// The available and total bytes of a file system.
-struct FileSystem {
-    available: u64,
-    all: u64,
-}
-
-impl FileSystem {
-    fn of(dir: &Path) -> rustix::io::Result<Self> {
-        let stat = rustix::fs::statvfs(dir)?;
-        let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-        Ok(FileSystem { available: bytes(stat.f_bavail), all: bytes(stat.f_blocks) })
-    }
-
-    /// Returns the free space required to accept puts: at least `flush_reserve`, and more while `rejecting`.
-    fn required_for_puts(&self, flush_reserve: u64, rejecting: bool) -> u64 {
-        let percent = if rejecting { AVAILABLE_PERCENT_RESUME } else { AVAILABLE_PERCENT_MIN };
-        let flush_reserve = flush_reserve + if rejecting { flush_reserve / 8 } else { 0 };
-        flush_reserve.max(self.all / 100 * percent)
-    }
-}
-
 struct DiskWatch {
     env: Env,
+    is_dev: bool,
     data_dir: PathBuf,
     log: Walog,
     writable: Writable,
@@ -108,13 +94,13 @@ impl DiskWatch {
 
     /// Returns the reason to reject puts, or `None` if there is enough space.
     fn shortage(&self) -> Option<String> {
-        let disk = match FileSystem::of(&self.data_dir) {
+        let disk = match FileSystem::of(&self.data_dir, self.is_dev) {
             Ok(disk) => disk,
             Err(error) => return Some(format!("cannot read the free space of the data directory: {error}")),
         };
         metrics::disk_available_bytes().set(disk.available as f64);
         let flush_reserve = self.log.keep_free_bytes();
-        self.log.set_low_on_space(disk.available < (2 * flush_reserve).max(disk.all / 100 * SPARES_PERCENT_MIN));
+        self.log.set_low_on_space(disk.is_low(flush_reserve));
         self.env
             .disk_space
             .set_free_for_puts(disk.available.saturating_sub(disk.required_for_puts(flush_reserve, false)));

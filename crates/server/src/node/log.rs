@@ -33,6 +33,7 @@ pub(super) async fn open(
         lag_bytes_max: quota_bytes / 2,
         long_bytes: (quota_bytes / LONG_DIVISOR).min(Options::default().long_bytes),
         segment_bytes: config.log.segment_bytes,
+        saves_space: config.is_dev,
         cache_bytes: memory.log_cache_bytes,
         // Also an eighth of the budget, taken from the untracked share. The index grows this large only while a replica
         // lags.

@@ -57,7 +57,7 @@ impl Startup<'_> {
         membership_watch::recall_removal(directory, &net);
         let metadata = self.start_metadata(catalog, &files, &net).await?;
         let tier = tier::open(config, identity.cluster, &self.node.memory.requests, &work)?;
-        disk_watch::start(&work, directory.path(), &files.log, &files.writable, tier.clone());
+        disk_watch::start(config, &work, directory.path(), &files.log, &files.writable, tier.clone());
 
         self.bootstrap_if_founder(&metadata).await?;
         join::advertise_addresses(config, &identity, bound, &metadata.view(), &net.options, &work)?;
@@ -108,8 +108,7 @@ impl Startup<'_> {
         let Node { transport, memory, env, work, peers, .. } = self.node;
         let net = PeerNet::start(transport, self.directory, listener, memory.requests.clone(), view, env);
         if self.bound.peer.is_some() {
-            let reserve =
-                disk_watch::snapshot_reserve(self.directory.path(), &files.log, self.config.log.segment_bytes);
+            let reserve = disk_watch::snapshot_reserve(self.config, self.directory.path(), &files.log);
             files.stores.connect(Arc::new(net.links.clone()), reserve, work);
         }
         peers.insert(net).clone()

@@ -5,6 +5,7 @@ use crate::harness::load::{self, Ledger, Outcome, Writer};
 use crate::harness::node::{self, Node};
 use crate::harness::small_disk::SmallDisk;
 use crate::harness::{deadline, settings, streams};
+use anabranch_runtime::{Random, SeededRandom};
 use serde_json::json;
 use std::path::Path;
 use std::process::Command;
@@ -62,6 +63,57 @@ fn a_node_with_a_full_disk_stays_ready_for_reads_and_deletions() {
     assert_eq!(ready.status, 200, "{}", ready.text());
     filling.ledger.check(&filling.node, STREAM);
     client.must("DeleteStream", &json!({"StreamName": STREAM}));
+}
+
+#[test]
+fn dev_takes_little_of_a_small_disk_and_accepts_the_largest_put() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let Some(disk) = small_disk(folder.path()) else { return };
+    disk.leave(256 << 20);
+    let node = Node::serving(&mut node::dev(&disk.path().join("data"), &["--no-limits"]));
+    let mut client = node.client();
+    streams::create(&mut client, STREAM, 1);
+    assert!(disk.free_bytes() >= (256 - 32) << 20, "{} bytes are free", disk.free_bytes());
+
+    let random = SeededRandom::new(1);
+    let record = |_| {
+        let mut data = vec![0; (1 << 20) - 1];
+        random.fill(&mut data);
+        json!({"PartitionKey": "k", "Data": base64_simd::STANDARD.encode_to_string(&data)})
+    };
+    let put = json!({"StreamName": STREAM, "Records": (0..10).map(record).collect::<Vec<_>>()});
+    assert_eq!(client.must("PutRecords", &put)["FailedRecordCount"], 0);
+}
+
+#[test]
+fn dev_deletes_a_stream_on_a_full_disk_before_its_log_has_spares() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let Some(disk) = small_disk(folder.path()) else { return };
+    let mut node = Node::serving(&mut node::dev(&disk.path().join("data"), &[]));
+    streams::create(&mut node.client(), STREAM, 1);
+    disk.leave(1 << 20);
+    node.logged("rejecting puts");
+    node.client().must("DeleteStream", &json!({"StreamName": STREAM}));
+}
+
+#[test]
+fn a_first_start_without_space_creates_nothing_and_names_an_amount_that_suffices() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let Some(disk) = small_disk(folder.path()) else { return };
+    let [of_dev, of_server] = ["dev", "server"].map(|name| disk.path().join(name));
+    for (mut command, data) in
+        [(node::dev(&of_dev, &[]), &of_dev), (node::server(folder.path(), &of_server), &of_server)]
+    {
+        disk.leave(100 << 20);
+        let end = Node::start_by(&mut command).end();
+        assert_eq!((end.code, data.exists()), (Some(1), false), "{}", end.stderr);
+
+        let (_, rest) = end.stderr.split_once("a new node needs ").expect("the amount");
+        let needed: u64 = rest.split(' ').next().and_then(|text| text.parse().ok()).expect("a number");
+        disk.leave(needed << 20);
+        let node = Node::serving(&mut command);
+        streams::create(&mut node.client(), STREAM, 1);
+    }
 }
 
 /// Mounts the disk, or prints why the test is skipped.
