@@ -1,7 +1,7 @@
 //! A node's data directory. It is used by one process at a time and keeps its identity permanently (D14).
 //!
 //! ```text
-//! LOCK            locked with flock(2) while in use; contains the pid
+//! LOCK            locked with flock(2) while in use; contains the pid, and marks an ephemeral directory
 //! identity.toml   written once, before any data
 //! joining.toml    the incarnation of a node that is joining; removed once it has an identity
 //! bootstrapped    an empty marker: the node has had the catalog, so a missing catalog means data loss
@@ -9,15 +9,17 @@
 //! ```
 //! The other files in the directory belong to other crates. `anabranch backup salvage` reads the lock and the identity too.
 
+mod ephemeral;
 mod error;
 mod identity;
 mod lock;
 pub(crate) mod set_aside;
 mod wait_file;
 
+pub(crate) use ephemeral::{mark_ephemeral, remove_abandoned};
 pub use error::{ClusterMismatch, DataDirError};
 pub use identity::{FORMAT_VERSION, Identity};
-pub(crate) use lock::{is_held, lock, lock_against_tmp_cleanup};
+pub(crate) use lock::{is_held, lock};
 pub(crate) use wait_file::WaitFile;
 
 use crate::config::KEY_FILE_DEFAULT;
@@ -111,7 +113,7 @@ impl Opened {
         match &mut opened {
             Opened::Member(DataDir { locked, .. }) | Opened::Empty(EmptyDir(locked)) => {
                 locked.ephemeral = true;
-                locked.locks.push(lock_against_tmp_cleanup(&locked.path)?);
+                locked.locks.push(mark_ephemeral(&locked.path, &locked.locks[0])?);
             }
         }
         Ok(opened)

@@ -8,11 +8,16 @@ use crate::listeners::exposure_warning;
 use crate::node::{check_certificates, first_start_shortage, fit_to_disk};
 use std::path::Path;
 
-/// Returns the configuration of `anabranch dev`, and prints its warnings.
+/// Returns the configuration of `anabranch dev`, and prints its warnings. With `--ephemeral`, it also removes the
+/// directories of killed nodes.
 pub fn of_dev(args: DevArgs) -> Result<NodeConfig, ConfigError> {
     let environment = Environment::of_process();
     warn(unused_variables("dev", &environment));
     let mut config = args.config_within(environment.memory_limit_bytes)?;
+    // This comes before anything measures the free space.
+    if config.data_dir == DataDirChoice::Ephemeral {
+        data_dir::remove_abandoned(&std::env::temp_dir());
+    }
     fit_to_disk(&mut config);
     warn(config.warnings(&environment));
     Ok(config)

@@ -54,7 +54,7 @@ pub fn run(args: &DevArgs, nodes: u8) -> anyhow::Result<()> {
 }
 
 async fn run_in(args: &DevArgs, nodes: u8, env: &Env) -> anyhow::Result<()> {
-    let signals = Signals::install()?;
+    let signals = Signals::install_with_hangup()?;
     let plan = ClusterPlan::new(args, nodes, &*env.random).map_err(|error| match error {
         // `main` picks the exit code for usage errors by downcasting to `ConfigError`.
         ClusterError::Config(misuse) => anyhow::Error::from(misuse),

@@ -52,7 +52,8 @@ impl RunOutcome {
 }
 
 async fn run(config: &NodeConfig, env: Env) -> RunOutcome {
-    let signals = match Signals::install() {
+    let signals = if config.is_dev { Signals::install_with_hangup() } else { Signals::install() };
+    let signals = match signals {
         Ok(signals) => signals,
         Err(error) => return RunOutcome::failed(error, None),
     };

@@ -8,7 +8,7 @@ use std::path::Path;
 
 pub(super) const LOCK_FILE: &str = "LOCK";
 /// The read limit for the lock file.
-const LOCK_TEXT_BYTES_MAX: u64 = 32;
+pub(super) const LOCK_TEXT_BYTES_MAX: u64 = 32;
 
 /// Locks the directory against every other process.
 pub(crate) fn lock(path: &Path) -> Result<File, DataDirError> {
@@ -26,15 +26,6 @@ pub(crate) fn lock(path: &Path) -> Result<File, DataDirError> {
     file.set_len(0).map_err(failed)?;
     writeln!(file, "{}", std::process::id()).map_err(failed)?;
     Ok(file)
-}
-
-/// Locks the directory itself, so that systemd-tmpfiles skips it. Otherwise it deletes files that are untouched for
-/// days, such as spare log segments. Source: tmpfiles.d(5), age.
-pub(crate) fn lock_against_tmp_cleanup(path: &Path) -> Result<File, DataDirError> {
-    let failed = |source| DataDirError::io("lock", path, source);
-    let directory = File::open(path).map_err(failed)?;
-    rustix::fs::flock(&directory, FlockOperation::NonBlockingLockExclusive).map_err(|errno| failed(errno.into()))?;
-    Ok(directory)
 }
 
 /// Whether a process holds the directory at `path`. The probe briefly takes the lock, so a node that starts at that
@@ -58,5 +49,5 @@ pub(crate) fn is_held(path: &Path) -> Result<bool, DataDirError> {
 fn pid_in(file: File) -> Option<u32> {
     let mut text = String::new();
     file.take(LOCK_TEXT_BYTES_MAX).read_to_string(&mut text).ok()?;
-    text.trim().parse().ok()
+    text.lines().next()?.trim().parse().ok()
 }

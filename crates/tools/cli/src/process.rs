@@ -1,5 +1,6 @@
 //! The stop signals and the open file limit of a long-running command, such as a node or the agent.
 
+use futures::future::OptionFuture;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::fmt;
 use std::io;
@@ -15,6 +16,8 @@ pub enum StopSignal {
     Terminate,
     /// SIGINT, usually from Ctrl-C.
     Interrupt,
+    /// SIGHUP, usually from a closed terminal.
+    Hangup,
 }
 
 impl fmt::Display for StopSignal {
@@ -22,6 +25,7 @@ impl fmt::Display for StopSignal {
         f.write_str(match self {
             StopSignal::Terminate => "SIGTERM",
             StopSignal::Interrupt => "SIGINT",
+            StopSignal::Hangup => "SIGHUP",
         })
     }
 }
@@ -31,6 +35,7 @@ impl fmt::Display for StopSignal {
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
+    hangup: Option<Signal>,
     last: LastSignal,
 }
 
@@ -38,13 +43,25 @@ impl Signals {
     /// Installs the handlers. Call it inside the async runtime, before opening anything.
     pub fn install() -> io::Result<Self> {
         let (terminate, interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-        Ok(Signals { terminate, interrupt, last: LastSignal::default() })
+        Ok(Signals { terminate, interrupt, hangup: None, last: LastSignal::default() })
+    }
+
+    /// Like [`Signals::install`], and also handles SIGHUP unless it may be ignored, as under `nohup`.
+    pub fn install_with_hangup() -> io::Result<Self> {
+        // Only Linux shows the ignored signals without unsafe code. SIGHUP is the lowest bit. Source: proc(5).
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let ignored =
+            status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+        let hangup = ignored.is_some_and(|mask| mask & 1 == 0).then(|| signal(SignalKind::hangup())).transpose()?;
+        Ok(Signals { hangup, ..Signals::install()? })
     }
 
     /// Waits for the next signal that is not an immediate repeat of the last one. Cancel-safe.
     pub async fn next(&mut self) -> StopSignal {
         loop {
+            let hangup = OptionFuture::from(self.hangup.as_mut().map(|hangup| hangup.recv()));
             let signal = tokio::select! {
+                Some(_) = hangup => StopSignal::Hangup,
                 _ = self.terminate.recv() => StopSignal::Terminate,
                 _ = self.interrupt.recv() => StopSignal::Interrupt,
             };

@@ -9,7 +9,7 @@
 
 use super::error::ClusterError;
 use super::start_command::absolute;
-use crate::data_dir::{DataDir, DataDirError, is_held, lock, lock_against_tmp_cleanup};
+use crate::data_dir::{DataDir, DataDirError, is_held, lock, mark_ephemeral};
 use anabranch_runtime::{Random, durable};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -53,7 +53,7 @@ impl ClusterDir {
         let path = std::env::temp_dir().join(format!("anabranch-nodes-{:032x}", random.u128()));
         let mut directory = ClusterDir::open(&path, nodes)?;
         directory.ephemeral = true;
-        directory.locks.push(lock_against_tmp_cleanup(&path)?);
+        directory.locks.push(mark_ephemeral(&path, &directory.locks[0])?);
         Ok(directory)
     }
 

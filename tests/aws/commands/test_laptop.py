@@ -1,0 +1,35 @@
+"""`anabranch dev` on a laptop and under a test suite."""
+
+import signal
+from collections.abc import Callable
+from pathlib import Path
+
+import clients
+import pytest
+from node import Node
+
+Start = Callable[..., Node]
+
+
+def an_ephemeral_node_removes_the_directory_of_a_killed_one_only(start_node: Start, tmp_path: Path) -> None:
+    variables = {"TMPDIR": str(tmp_path)}
+    start_node("--ephemeral", environment=variables)
+    running = set(tmp_path.glob("anabranch-*"))
+    start_node("--ephemeral", environment=variables).kill()
+    assert len(set(tmp_path.glob("anabranch-*"))) == 2
+    start_node("--ephemeral", environment=variables).stop()
+    assert set(tmp_path.glob("anabranch-*")) == running
+
+
+@pytest.mark.parametrize("is_ignored", [False, True])
+def a_closed_terminal_stops_the_node_except_under_nohup(start_node: Start, tmp_path: Path, is_ignored: bool) -> None:
+    previous = signal.signal(signal.SIGHUP, signal.SIG_IGN if is_ignored else signal.SIG_DFL)
+    try:
+        node = start_node("--ephemeral", environment={"TMPDIR": str(tmp_path)})
+    finally:
+        signal.signal(signal.SIGHUP, previous)
+    node.process.send_signal(signal.SIGHUP)
+    if is_ignored:
+        clients.kinesis(node.api).create_stream(StreamName="jobs", ShardCount=1)
+    else:
+        assert (node.wait(), list(tmp_path.glob("anabranch-*"))) == (0, [])
