@@ -92,6 +92,9 @@ impl Node {
         health: &Health,
         render_metrics: Render,
     ) -> Result<Self, StartError> {
+        if config.is_dev {
+            env.wall.expect_sleep();
+        }
         let work = env.in_group("work");
         let frontend_env = env.in_group("frontends");
         let memory = MemoryShares::of(config);

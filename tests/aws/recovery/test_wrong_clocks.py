@@ -11,9 +11,23 @@ import reading
 from clocks import confirm_clock, shifted_clock
 from cluster import page, wait_until
 from data_commands import Commands
+from node import Node, binary
 
 YEAR = 365 * 24
 LOGS_EXPIRY = {"ANABRANCH_LOG_FILTER": "info,openraft=error,anabranch_storage::maintenance=debug"}
+KEYS = {"AWS_ACCESS_KEY_ID": clients.ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": clients.SECRET_KEY}
+
+
+class _Server(Node):
+    def command(self) -> list[str]:
+        config = self.data_dir.with_suffix(".toml")
+        config.write_text(f"""
+data_dir = "{self.data_dir}"
+listen = "127.0.0.1:0"
+limits = "off"
+credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
+""")
+        return [binary(), "server", "--config", str(config), "--bootstrap"]
 
 
 def _put(api, data, stream="orders"):
@@ -90,18 +104,34 @@ def a_put_under_a_future_clock_misdates_its_shard_until_a_split(start_node, tmp_
 
 
 @pytest.mark.parametrize("is_new", [False, True])
-def a_clock_that_is_corrected_after_the_start_costs_no_record(start_node, tmp_path, capfd, is_new):
+def a_clock_that_is_corrected_after_the_start_costs_no_record(tmp_path, request, capfd, is_new):
     corrected = tmp_path / "corrected"
     behind = shifted_clock(tmp_path, -72) | {"CLOCK_CORRECTED_FILE": str(corrected)}
-    node = start_node("--stream=orders:1", environment=behind if is_new else {})
-    api = _restart(node, behind)
-    _put(api, b"before")
-    Commands(api).output("stream", "split", "orders", "shardId-000000000000")
+    node = _Server(tmp_path / "data", environment=behind if is_new else {}).start()
+    request.addfinalizer(node.end)
+    Commands(node.api, **KEYS, **node.environment).output("stream", "create", "orders")
+    run = Commands(_restart(node, behind), **KEYS, **behind).output
+    run("put", "orders", stdin=b"before")
+    run("stream", "split", "orders", "shardId-000000000000")
     corrected.touch()
-    _put(api, b"after")
-    api = _restart(node, LOGS_EXPIRY)
+    run("put", "orders", stdin=b"after")
+    run("node", "confirm-clock")
+    api = _restart(node, {"ANABRANCH_SERVER_TELEMETRY_LOG_FILTER": LOGS_EXPIRY["ANABRANCH_LOG_FILTER"]})
     _wait_for_expiry(api, lambda: capfd.readouterr().err)
     assert _hours_ahead(api) == ([-72, -72] if is_new else [0, 0])
+
+
+def dev_dates_records_by_the_clock_after_a_sleep_and_delays_deletion(start_node, tmp_path):
+    awake = tmp_path / "awake"
+    friday = shifted_clock(tmp_path, -62) | {"CLOCK_CORRECTED_FILE": str(awake)}
+    api = start_node("--stream=orders:1", environment=friday).api
+    _put(api, b"friday")
+    awake.touch()
+    _put(api, b"monday")
+    assert _hours_ahead(api)[-1] == 0
+    _wait_for_delay(api, 62)
+    Commands(api).output("node", "confirm-clock")
+    wait_until(lambda: _tail(api) == [b"monday"], "the deletion")
 
 
 def a_week_of_downtime_hides_expired_records_from_new_readers_only(start_node, tmp_path, capfd):
@@ -137,9 +167,10 @@ def three_nodes_that_share_a_wrong_clock_delete_nothing_until_it_is_confirmed(ma
     _put(api, b"new")
     assert _hours_ahead(api) == [0, 0]
 
-    restart(YEAR)
+    # A return to the first date would be a correction, whose records a confirmation spares.
+    restart(YEAR // 2)
     newcomer = cluster.add("--key-file", str(cluster.key_file), place=place)
-    _wait_for_delay(newcomer.api, YEAR)
+    _wait_for_delay(newcomer.api, YEAR // 2)
     confirm_clock(api, place.environment)
     for member in cluster.running():
         _wait_for_delay(member.api, 0)

@@ -27,12 +27,19 @@ struct Reading {
     behind_since: Option<Monotonic>,
     confirmed_until: Monotonic,
     hiding_time: Option<Timestamp>,
+    expects_sleep: bool,
 }
 
 impl TrustedWall {
     /// Creates an instance that trusts its first reading, unless [`TrustedWall::resume`] is called.
     pub fn new() -> Self {
         TrustedWall::default()
+    }
+
+    /// Treats every forward jump as a shutdown: timestamps follow it at once, and deletion is delayed. No clock can
+    /// tell a jump from a sleep, because even `CLOCK_BOOTTIME` may stop in a paused virtual machine.
+    pub fn expect_sleep(&self) {
+        self.0.lock().expects_sleep = true;
     }
 
     /// Continues the timeline of the node's previous process.
@@ -76,7 +83,8 @@ impl TrustedWall {
         self.read(clock).timeline.release(retention);
     }
 
-    /// Takes an operator's word that the clock is right, and that data may expire by it.
+    /// Takes an operator's word that the clock is right, and that data may expire by it. A correction of the last day
+    /// keeps its delay, because new records from before it look old.
     pub fn confirm(&self, clock: &dyn Clock) {
         let mut reading = self.read(clock);
         reading.accept_clock();
@@ -132,6 +140,10 @@ impl Reading {
             }
             return;
         }
+        if self.expects_sleep && wall > self.timeline.now.plus(JUMP_TOLERATED) {
+            self.follow_clock();
+            return;
+        }
         match self.jumps.observe(wall, monotonic) {
             Trust::Steady if wall > self.timeline.now.plus(GAP_TOLERATED) => {
                 self.timeline.expected = Some(self.timeline.now);
@@ -159,8 +171,11 @@ impl Reading {
     }
 
     fn accept_clock(&mut self) {
+        // A jump that has not settled becomes a correction.
+        self.timeline.expected = Some(self.timeline.now);
         self.follow_clock();
-        self.timeline = Timeline::at(self.wall);
+        self.timeline.expected = None;
+        self.timeline.gaps.retain(|gap| gap.is_correction && gap.age < PROVEN_AFTER);
     }
 }
 

@@ -102,7 +102,7 @@ fn log(doubt: Doubt, times: WallTimes) {
         Doubt::Correction => tracing::warn!(
             clock,
             delay_seconds,
-            "the clock was set forward, which counts for expiry after the longest retention: {CONFIRM_CLOCK_ADVICE}"
+            "the clock was set forward, which counts for expiry after the longest retention"
         ),
         Doubt::Clock => tracing::warn!(
             clock,

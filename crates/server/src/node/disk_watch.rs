@@ -77,7 +77,10 @@ impl DiskWatch {
         let shortage = self.shortage();
         metrics::disk_puts_rejected().set(u8::from(shortage.is_some()));
         if let Some(mut reason) = shortage {
-            if !WallTimes::of(&self.env).delay.deletion.is_zero() {
+            let delay = WallTimes::of(&self.env).delay;
+            if !delay.hiding.is_zero() {
+                reason += "; expiry is delayed, because the clock was set forward: see docs/operations/clocks.md";
+            } else if !delay.deletion.is_zero() {
                 reason += &format!("; the deletion of expired records is delayed: {CONFIRM_CLOCK_ADVICE}");
             }
             // Clients see this reason, so it names no location.

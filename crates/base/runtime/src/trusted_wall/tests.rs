@@ -136,12 +136,40 @@ fn only_a_peer_that_stayed_up_and_agrees_proves_a_shutdown() {
 #[test]
 fn a_peer_ends_the_wait_of_a_correction_only_with_a_confirmation() {
     let node = Node::start(Timestamp::EPOCH).restart(hour(50));
-    let peer = Node::resume(Timeline::at(hour(50)), hour(50));
+    node.run(hours(24));
+    let peer = Node::resume(Timeline::at(hour(74)), hour(74));
     node.learn_from(&peer);
-    assert_eq!(node.times()[2], START);
+    assert_eq!(node.times()[2], hour(24));
     peer.wall.confirm(&peer.clock);
     node.learn_from(&peer);
-    assert_eq!(node.times(), [hour(50); 3]);
+    assert_eq!(node.times(), [hour(74); 3]);
+}
+
+#[test]
+fn a_confirmation_ends_the_delay_of_a_shutdown_but_spares_misdated_records() {
+    for waited in [0, 1] {
+        let node = Node::start(hour(100));
+        node.clock.set_wall(hour(162));
+        node.run(hours(waited));
+        node.wall.confirm(&node.clock);
+        node.learn_from(&node);
+        let expected = [162, 100, 100].map(|count| hour(count + waited));
+        assert_eq!(node.times(), expected);
+
+        let node = node.restart(expected[0]);
+        node.wall.confirm(&node.clock);
+        assert_eq!(node.times(), expected);
+    }
+}
+
+#[test]
+fn a_node_that_expects_sleep_treats_a_forward_jump_as_a_shutdown() {
+    let node = Node::start(START);
+    node.wall.expect_sleep();
+    node.clock.set_wall(hour(62));
+    assert_eq!(node.times(), [62, 62, 0].map(hour));
+    node.clock.set_wall(START);
+    assert_eq!(node.times(), [START; 3]);
 }
 
 #[test]
