@@ -216,7 +216,7 @@ def a_signature_for_another_service_is_refused(node):
     assert answer.error()[0] == "InvalidSignatureException"
 
 
-def a_signature_from_six_minutes_ago_is_refused(node):
+def a_date_that_differs_from_the_scope_is_refused(node):
     body = b"{}"
     headers = clients.signed_headers(node.api, body, clients.target("ListStreams"))
     headers["X-Amz-Date"] = "20200101T000000Z"

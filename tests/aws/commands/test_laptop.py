@@ -6,6 +6,7 @@ from pathlib import Path
 
 import clients
 import pytest
+from clocks import shifted_clock
 from node import Node
 
 Start = Callable[..., Node]
@@ -33,3 +34,9 @@ def a_closed_terminal_stops_the_node_except_under_nohup(start_node: Start, tmp_p
         clients.kinesis(node.api).create_stream(StreamName="jobs", ShardCount=1)
     else:
         assert (node.wait(), list(tmp_path.glob("anabranch-*"))) == (0, [])
+
+
+@pytest.mark.parametrize("hours", [-1, 365 * 24])
+def a_client_whose_clock_differs_is_served(start_node: Start, tmp_path: Path, hours: int) -> None:
+    node = start_node("--stream=jobs:1", environment=shifted_clock(tmp_path, hours))
+    clients.kinesis(node.api).put_record(StreamName="jobs", PartitionKey="k", Data=b"x")

@@ -196,10 +196,10 @@ impl Verifier {
         let authorization = Authorization::read(parts, &query)?;
         let date = format_basic(authorization.date);
         let scope = Scope::read(&authorization.credential, &date, region, service)?;
-        check_date(&authorization, now)?;
         let Verification::Full(credentials) = &self.verification else {
             return Ok(Claim { query, authorization, scope, secret: None, session: None });
         };
+        check_date(&authorization, now)?;
         check_signed_headers(parts, &authorization)?;
         if parts.headers.contains_key(session::TOKEN_HEADER) || query.has(session::TOKEN_PARAMETER) {
             let (secret, session) = session::open(&**credentials, &scope.access_key, parts, &query, now)?;

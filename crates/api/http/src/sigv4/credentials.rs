@@ -24,8 +24,8 @@ pub trait Credentials: Send + Sync {
 /// How strictly signatures are checked.
 #[derive(Clone)]
 pub enum Verification {
-    /// Checks form, date and scope, but accepts any credentials. Used by `dev`: any client that reaches the port has
-    /// full access.
+    /// Checks form and scope, but accepts any credentials and any date. Used by `dev`: any client that reaches the port
+    /// has full access.
     FormOnly,
     /// Verifies signatures against these credentials.
     Full(Arc<dyn Credentials>),

@@ -389,13 +389,13 @@ fn a_presigned_request_whose_target_is_unsigned_is_rejected() {
 }
 
 #[test]
-fn form_only_accepts_any_secret_but_checks_form_date_and_scope() {
+fn form_only_accepts_any_secret_and_date_but_checks_form_and_scope() {
     let verifier = Verifier::new(Verification::FormOnly, None);
     let signer = ClientSigner { secret: "whatever", ..ClientSigner::default() };
     let parts = signed_request(&signer, &[]);
     assert!(verifier.verify(&parts, &[0; 32], at(NOW)).is_ok());
     let code = |parts: &Parts, now| verifier.verify(parts, &[0; 32], at(now)).map_err(|error| error.code);
-    assert_eq!(code(&parts, "20150830T124200Z"), Err(ErrorCode::InvalidSignature));
+    assert!(code(&parts, "20140830T123600Z").is_ok() && code(&parts, "20160830T123600Z").is_ok());
     assert_eq!(
         code(&signed_request(&ClientSigner { service: "s3", ..signer }, &[]), NOW),
         Err(ErrorCode::InvalidSignature)

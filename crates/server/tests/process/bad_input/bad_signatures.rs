@@ -1,5 +1,5 @@
-//! Invalid signatures. Every node rejects a wrong form, date or scope. A node with credentials also rejects a wrong
-//! signature.
+//! Invalid signatures. Every node rejects a wrong form or scope. A node with credentials also rejects a wrong
+//! date or signature.
 
 use super::attack::BadRequest;
 use crate::harness::client::{ACCESS_KEY, SECRET_KEY};
@@ -28,9 +28,6 @@ pub fn bad_for_anyone() -> Vec<BadRequest> {
     let invalid = "InvalidSignatureException";
     let incomplete = "IncompleteSignatureException";
     vec![
-        rejected(Signer { clock_ahead_seconds: SIX_MINUTES, ..valid() }, invalid).naming("not yet current"),
-        rejected(Signer { clock_ahead_seconds: -SIX_MINUTES, ..valid() }, invalid).naming("expired"),
-        rejected(Signer { clock_ahead_seconds: -86_400, ..valid() }, invalid).naming("expired"),
         rejected(Signer { service: "s3".to_owned(), ..valid() }, invalid).naming("correct service: 'kinesis'"),
         rejected(Signer { region: "Nowhere!".to_owned(), ..valid() }, invalid).naming("valid region"),
         rejected(Signer { region: String::new(), ..valid() }, invalid).naming("valid region"),
@@ -52,6 +49,9 @@ pub fn bad_where_verified() -> Vec<BadRequest> {
     let invalid = "InvalidSignatureException";
     let unknown = "UnrecognizedClientException";
     vec![
+        rejected(Signer { clock_ahead_seconds: SIX_MINUTES, ..valid() }, invalid).naming("not yet current"),
+        rejected(Signer { clock_ahead_seconds: -SIX_MINUTES, ..valid() }, invalid).naming("expired"),
+        rejected(Signer { clock_ahead_seconds: -86_400, ..valid() }, invalid).naming("expired"),
         rejected(Signer::new(ACCESS_KEY, "another secret"), invalid),
         rejected(Signer::new(ACCESS_KEY, ""), invalid),
         rejected(Signer::new("unknown", SECRET_KEY), unknown),
