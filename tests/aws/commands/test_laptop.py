@@ -4,8 +4,10 @@ import signal
 from collections.abc import Callable
 from pathlib import Path
 
+import boto3
 import clients
 import pytest
+from botocore.exceptions import ClientError
 from clocks import shifted_clock
 from node import Node
 
@@ -40,3 +42,13 @@ def a_closed_terminal_stops_the_node_except_under_nohup(start_node: Start, tmp_p
 def a_client_whose_clock_differs_is_served(start_node: Start, tmp_path: Path, hours: int) -> None:
     node = start_node("--stream=jobs:1", environment=shifted_clock(tmp_path, hours))
     clients.kinesis(node.api).put_record(StreamName="jobs", PartitionKey="k", Data=b"x")
+
+
+@pytest.mark.parametrize(
+    ("service", "operation"),
+    [("s3", "list_buckets"), ("firehose", "list_delivery_streams"), ("sns", "list_topics"), ("lambda", "list_layers")],
+)
+def a_call_to_a_missing_service_names_it(node: Node, service: str, operation: str) -> None:
+    session = boto3.Session(clients.ACCESS_KEY, clients.SECRET_KEY, region_name="us-east-1")
+    with pytest.raises(ClientError, match=f"UnknownOperationException.*does not serve '{service}'"):
+        getattr(session.client(service, endpoint_url=node.api), operation)()

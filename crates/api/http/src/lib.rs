@@ -23,6 +23,7 @@ mod dates;
 mod endpoints;
 mod gzip;
 mod metrics;
+mod missing_service;
 mod options;
 mod pages;
 mod protocol;

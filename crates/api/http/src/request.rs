@@ -11,7 +11,7 @@ use crate::server::HttpServer;
 use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service, transfer_grace};
 use crate::sigv4::{BodyHash, Signer};
 use crate::unauthenticated::head_bytes;
-use crate::{backend, cors, dates};
+use crate::{backend, cors, dates, missing_service};
 use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
 use anabranch_runtime::{Charge, Env};
 use anabranch_telemetry::GaugeGuard;
@@ -146,6 +146,12 @@ impl HttpServer {
         body: &mut B,
     ) -> (Reply, BodyProgress) {
         let Exchange { service, head, connection, .. } = *exchange;
+        // One of our own operations with a wrong scope gets the signature error of AWS.
+        if exchange.operation == OperationInfo::UNKNOWN
+            && let Some(error) = missing_service::error(service, head)
+        {
+            return (missing_service::reply(head, &self.audited(exchange, error)), BodyProgress::NotStarted);
+        }
         if let Err(rejection) = self.check_head(exchange) {
             return (exchange.reject(rejection), BodyProgress::NotStarted);
         }

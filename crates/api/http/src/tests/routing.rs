@@ -51,12 +51,12 @@ async fn a_presigned_request_is_routed_by_its_query() {
 }
 
 #[tokio::test]
-async fn the_default_service_rejects_unsigned_requests_and_unknown_services() {
+async fn the_default_service_rejects_unsigned_requests_and_malformed_service_names() {
     let server = two_services();
     let response = send(&server, unsigned(&[], "{}")).await;
     assert_eq!(response["service"], "kinesis");
     assert_eq!(response["code"], "MissingAuthenticationTokenException");
-    let response = send(&server, signed_for("s3", SECRET)).await;
+    let response = send(&server, signed_for("<s3>", SECRET)).await;
     assert_eq!(response["service"], "kinesis");
     assert_eq!(response["message"], "Credential should be scoped to correct service: 'kinesis'.");
 }
