@@ -30,7 +30,7 @@ use clap::builder::{BoolishValueParser, PathBufValueParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, value_parser};
 use std::borrow::Cow;
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{AddrParseError, SocketAddr};
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
@@ -80,10 +80,10 @@ pub struct DevArgs {
     #[arg(long, env = "ANABRANCH_DATA_DIR", value_name = "DIR", default_value = DATA_DIR_DEFAULT, value_parser = typed_path())]
     pub data_dir: PathBuf,
     /// Address for client connections. Port 0 picks a free port.
-    #[arg(long, env = "ANABRANCH_LISTEN", value_name = "ADDRESS", default_value_t = LISTEN_DEFAULT)]
+    #[arg(long, env = "ANABRANCH_LISTEN", value_name = "ADDRESS", value_parser = address, default_value_t = LISTEN_DEFAULT)]
     pub listen: SocketAddr,
     /// Address for client connections over TLS [default: the port after --listen].
-    #[arg(long, env = "ANABRANCH_TLS_LISTEN", value_name = "ADDRESS")]
+    #[arg(long, env = "ANABRANCH_TLS_LISTEN", value_name = "ADDRESS", value_parser = address)]
     pub tls_listen: Option<SocketAddr>,
     /// Add this host name or IP address to the self-signed certificate. Repeatable.
     #[arg(long = "tls-name", env = "ANABRANCH_TLS_NAME", value_name = "NAME", value_delimiter = ',')]
@@ -141,7 +141,7 @@ pub struct DevArgs {
 #[derive(Debug, Clone, Args)]
 pub struct ClusterArgs {
     /// Address for connections from other nodes.
-    #[arg(long, env = "ANABRANCH_PEER_LISTEN", value_name = "ADDRESS")]
+    #[arg(long, env = "ANABRANCH_PEER_LISTEN", value_name = "ADDRESS", value_parser = address)]
     pub peer_listen: Option<SocketAddr>,
     /// Address at which other nodes reach this node [default: --peer-listen].
     #[arg(long, env = "ANABRANCH_ADVERTISE_PEER", value_name = "HOST:PORT", requires = "peer_listen")]
@@ -290,6 +290,10 @@ impl ServerArgs {
 /// Parses a path and expands `~`, which a shell leaves alone in `--flag=~/x` and in quotes.
 fn typed_path() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(expand_home)
+}
+
+fn address(text: &str) -> Result<SocketAddr, AddrParseError> {
+    text.replacen("localhost:", "127.0.0.1:", 1).parse()
 }
 
 /// Removes spaces and a trailing slash, which no browser's `Origin` header has.

@@ -3,7 +3,7 @@
 use crate::config::{Access, NodeConfig};
 use anabranch_types::NodeId;
 use std::io::{self, ErrorKind, Write};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 use tokio::net::TcpListener;
 
@@ -31,6 +31,25 @@ pub async fn listen(address: SocketAddr) -> Result<TcpListener, ListenError> {
         ErrorKind::AddrInUse => ListenError::PortTaken { address },
         _ => ListenError::Bind { address, source },
     })
+}
+
+/// Listens on `::1` at the port of `listener`, if that serves 127.0.0.1. Some clients try only the first address of
+/// `localhost`. Returns `None` if the machine has no IPv6 or the port is taken.
+pub(crate) fn on_ipv6_loopback(listener: &TcpListener) -> Option<TcpListener> {
+    let address = listener.local_addr().ok()?;
+    if address.ip() != Ipv4Addr::LOCALHOST && address.ip() != Ipv4Addr::UNSPECIFIED {
+        return None;
+    }
+    let bound = std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, address.port()));
+    if bound.as_ref().is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
+        tracing::warn!(
+            port = address.port(),
+            "the port is in use on ::1, so connect to 127.0.0.1 and not to localhost"
+        );
+    }
+    let second = bound.ok()?;
+    second.set_nonblocking(true).ok()?;
+    TcpListener::from_std(second).ok()
 }
 
 /// The addresses that a node is bound to.

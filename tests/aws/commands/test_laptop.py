@@ -1,6 +1,7 @@
 """`anabranch dev` on a laptop and under a test suite."""
 
 import signal
+import socket
 from collections.abc import Callable
 from pathlib import Path
 
@@ -52,3 +53,11 @@ def a_call_to_a_missing_service_names_it(node: Node, service: str, operation: st
     session = boto3.Session(clients.ACCESS_KEY, clients.SECRET_KEY, region_name="us-east-1")
     with pytest.raises(ClientError, match=f"UnknownOperationException.*does not serve '{service}'"):
         getattr(session.client(service, endpoint_url=node.api), operation)()
+
+
+def both_addresses_of_localhost_are_served(node: Node) -> None:
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        pytest.skip("this machine has no IPv6")
+    assert "StreamNames" in clients.kinesis(node.api.replace("127.0.0.1", "[::1]")).list_streams()

@@ -37,7 +37,9 @@ fn dev_defaults_to_a_local_directory_and_the_aws_limits() {
 
 #[test]
 fn the_tls_port_defaults_to_the_port_after_listen() {
-    for (listen, tls) in [("127.0.0.1:5000", "127.0.0.1:5001"), ("0.0.0.0:4567", "127.0.0.1:4568")] {
+    for (listen, tls) in
+        [("127.0.0.1:5000", "127.0.0.1:5001"), ("localhost:4566", "127.0.0.1:4567"), ("0.0.0.0:4567", "127.0.0.1:4568")]
+    {
         let config = dev(&["--listen", listen]).expect("an address").config().expect("a valid value");
         assert_eq!(config.tls_listen, tls.parse().ok(), "{listen}");
     }

@@ -89,6 +89,14 @@ fn clone_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
     TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())
 }
 
+fn accept(config: &NodeConfig, server: &Arc<HttpServer>, listener: TcpListener, tls: Option<TlsIdentity>, env: &Env) {
+    let name = if tls.is_some() { "aws_tls" } else { "aws" };
+    let second = if config.is_dev { listeners::on_ipv6_loopback(&listener) } else { None };
+    for listener in std::iter::once(listener).chain(second) {
+        env.tasks.spawn(name, OnFailure::ShutDown, Arc::clone(server).serve_tcp(listener, tls.clone()));
+    }
+}
+
 /// The API frontends and the HTTP server that they share.
 pub(super) struct Frontends {
     env: Env,
@@ -130,7 +138,7 @@ impl Frontends {
             server = server.with_service(ConsoleService::new(backends.console.clone()));
         }
         let server = Arc::new(server.with_protocol(grpc));
-        env.tasks.spawn("aws", OnFailure::ShutDown, Arc::clone(&server).serve_tcp(listener, None));
+        accept(config, &server, listener, None, &env);
 
         let callers = watched_users.as_ref().map(|(callers, _)| Arc::clone(callers));
         if let Some((callers, file)) = watched_users {
@@ -162,11 +170,7 @@ impl Frontends {
                 identity
             }
         };
-        self.env.tasks.spawn(
-            "aws_tls",
-            OnFailure::ShutDown,
-            Arc::clone(&self.server).serve_tcp(listener, Some(identity)),
-        );
+        accept(config, &self.server, listener, Some(identity), &self.env);
         Ok(())
     }
 
