@@ -6,11 +6,11 @@
 use std::fmt;
 use std::fs::{DirBuilder, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::Path;
 use std::sync::Arc;
 
-use rustix::fs::{FallocateFlags, OFlags};
+use rustix::fs::FallocateFlags;
 
 /// A file with positional reads and writes, shared by readers and one writer.
 pub trait File: Send + Sync + fmt::Debug {
@@ -174,9 +174,7 @@ struct StdFile {
 impl StdFile {
     fn open(how: &OpenOptions, path: &Path) -> io::Result<Arc<dyn File>> {
         let cached = how.open(path)?;
-        let flags = OFlags::DIRECT.bits().cast_signed();
-        let direct = OpenOptions::new().write(true).custom_flags(flags).open(path).ok();
-        Ok(Arc::new(StdFile { cached, direct }))
+        Ok(Arc::new(StdFile { cached, direct: open_direct(path) }))
     }
 }
 
@@ -192,6 +190,19 @@ impl StdFile {
         }
         Ok(())
     }
+}
+
+#[cfg(target_os = "linux")]
+fn open_direct(path: &Path) -> Option<std::fs::File> {
+    use std::os::unix::fs::OpenOptionsExt;
+    let flags = rustix::fs::OFlags::DIRECT.bits().cast_signed();
+    OpenOptions::new().write(true).custom_flags(flags).open(path).ok()
+}
+
+/// macOS has no O_DIRECT.
+#[cfg(not(target_os = "linux"))]
+fn open_direct(_path: &Path) -> Option<std::fs::File> {
+    None
 }
 
 fn is_aligned(position: u64, bytes: &[u8]) -> bool {

@@ -2,7 +2,6 @@
 
 use crate::harness::http::{call, connect, get};
 use crate::harness::node::{self, Node};
-use rustix::fs::{CWD, FileType, Mode};
 use rustix::process::Signal;
 use std::fs;
 use std::net::TcpListener;
@@ -51,7 +50,7 @@ fn a_starting_node_serves_endpoints_and_stops_promptly() {
     // Opening a FIFO without a writer blocks.
     let (current, aside) = (first_file(&data_dir), scratch.path().join("aside"));
     fs::rename(&current, &aside).expect("moved");
-    rustix::fs::mknodat(CWD, &current, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).expect("a pipe");
+    assert!(Command::new("mkfifo").arg(&current).status().expect("mkfifo starts").success());
     let mut node = Node::start(&data_dir, &[]);
     let address = node.listening();
     let starting = r#"{"ok":false,"reasons":["the node is starting"]}"#.to_owned();

@@ -2,7 +2,6 @@
 
 use crate::workspace::{self, Workspace, works};
 use anyhow::bail;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 /// What a command does. Every purpose includes building.
@@ -135,7 +134,7 @@ pub fn ensure(workspace: &Workspace, purpose: Purpose) -> anyhow::Result<()> {
         eprintln!("   {weight}: {} ({})", one.what, one.why);
     }
     let has_apt = works(workspace.command("apt-get").arg("--version"));
-    if has_apt && is_root() {
+    if has_apt && rustix::process::geteuid().is_root() {
         install(workspace, &missing);
     }
     let lacking: Vec<&str> = missing
@@ -146,6 +145,9 @@ pub fn ensure(workspace: &Workspace, purpose: Purpose) -> anyhow::Result<()> {
     match (lacking.is_empty(), has_apt) {
         (true, _) => Ok(()),
         (false, true) => bail!("install what is missing, then run this again:\n\n    {}\n", apt_line(&lacking)),
+        (false, false) if cfg!(target_os = "macos") && purpose == Purpose::Build => {
+            bail!("install Apple's command line tools, then run this again:\n\n    xcode-select --install\n")
+        }
         (false, false) => bail!("this system has no apt-get; install: {}", lacking.join(", ")),
     }
 }
@@ -191,12 +193,7 @@ fn apt_line(packages: &[&str]) -> String {
     format!("sudo apt-get update && sudo apt-get install --yes {}", packages.join(" "))
 }
 
-/// The owner of this process's entry in /proc is its effective user.
-fn is_root() -> bool {
-    std::fs::metadata("/proc/self").is_ok_and(|entry| entry.uid() == 0)
-}
-
-/// Looks where bindgen looks: LIBCLANG_PATH, llvm-config, then the usual folders.
+/// Looks where bindgen looks: LIBCLANG_PATH, llvm-config, the usual folders, then Apple's tools.
 fn has_libclang(workspace: &Workspace) -> bool {
     let given = std::env::var_os("LIBCLANG_PATH").map(PathBuf::from);
     let reported =
@@ -205,7 +202,14 @@ fn has_libclang(workspace: &Workspace) -> bool {
     let usual = ["/usr/lib", "/usr/lib64", "/usr/local/lib", "/usr/lib/x86_64-linux-gnu", "/usr/lib/aarch64-linux-gnu"];
     let versions = Path::new("/usr/lib").read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
     let versions = versions.filter(|path| path.to_string_lossy().contains("llvm")).map(|path| path.join("lib"));
-    given.into_iter().chain(reported).chain(usual.map(PathBuf::from)).chain(versions).any(|path| holds_libclang(&path))
+    let folders = given.into_iter().chain(reported).chain(usual.map(PathBuf::from)).chain(versions);
+    folders.chain(apple_libraries(workspace)).any(|path| holds_libclang(&path))
+}
+
+/// The library folder of the selected Xcode or command line tools.
+fn apple_libraries(workspace: &Workspace) -> Option<PathBuf> {
+    let clang = workspace::stdout_of(workspace.command("xcrun").args(["--find", "clang"])).ok()?;
+    Some(Path::new(clang.trim()).parent()?.with_file_name("lib"))
 }
 
 /// Whether `path` is libclang or a folder with it.
@@ -215,10 +219,10 @@ fn holds_libclang(path: &Path) -> bool {
         || path.read_dir().is_ok_and(|mut all| all.any(|one| one.is_ok_and(|one| named(&one.path()))))
 }
 
-/// `libclang.so`, `libclang-14.so`, `libclang.so.1`, `libclang-14.so.1`; not `libclang-cpp.so`.
+/// `libclang.so`, `libclang-14.so`, `libclang.so.1`, `libclang-14.so.1`, `libclang.dylib`; not `libclang-cpp.so`.
 fn is_libclang(name: &str) -> bool {
     let Some(rest) = name.strip_prefix("libclang") else { return false };
-    let Some((version, _)) = rest.split_once(".so") else { return false };
+    let Some((version, _)) = rest.split_once(".so") else { return rest == ".dylib" };
     version.is_empty()
         || version.strip_prefix('-').is_some_and(|version| version.starts_with(|digit: char| digit.is_ascii_digit()))
 }
@@ -235,6 +239,7 @@ mod tests {
         for name in ["libclang-cpp.so.14", "libclang-cpp.so", "libclangAST.a", "libclang.a", "libc.so"] {
             assert!(!is_libclang(name), "{name}");
         }
+        assert!(is_libclang("libclang.dylib") && !is_libclang("libclang-cpp.dylib"));
     }
 
     #[test]

@@ -2,7 +2,6 @@
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
-use socket2::SockRef;
 use std::fmt;
 use std::future::Future;
 use std::io;
@@ -11,6 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 
 /// The bytes that may wait in a socket. The kernel's default is megabytes, behind which small messages would queue.
+#[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
 /// Both directions of a connection.
@@ -86,7 +86,8 @@ impl PeerNetwork for TcpNetwork {
 
 fn configure(stream: &TcpStream) -> io::Result<()> {
     // Some sandboxes lack this option, and only latency depends on it.
-    if let Err(error) = SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
+    #[cfg(target_os = "linux")]
+    if let Err(error) = socket2::SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX) {
         tracing::debug!(%error, "cannot limit the unsent bytes of a socket");
     }
     stream.set_nodelay(true)

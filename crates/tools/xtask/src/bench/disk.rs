@@ -1,7 +1,6 @@
 //! Bounds a load by the free space, evicts files from the page cache, and measures the disk alone.
 
 use anyhow::{anyhow, ensure};
-use rustix::fs::Advice;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -81,7 +80,7 @@ impl Space {
                 file.write_all(&block)?;
                 file.sync_data()?;
                 // Fresh pages can cost more than the disk does.
-                rustix::fs::fadvise(&file, 0, None, Advice::DontNeed)?;
+                drop_pages(&file)?;
             }
             Ok(file.metadata()?.len())
         };
@@ -110,12 +109,22 @@ pub fn evict(path: &Path) -> io::Result<()> {
     let evicted = if path.is_dir() {
         path.read_dir().and_then(|mut entries| entries.try_for_each(|entry| evict(&entry?.path())))
     } else if path.is_file() {
-        File::open(path).and_then(|file| Ok(rustix::fs::fadvise(file, 0, None, Advice::DontNeed)?))
+        File::open(path).and_then(|file| drop_pages(&file))
     } else {
         Ok(())
     };
     // The server may have deleted it meanwhile.
     evicted.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
+#[cfg(target_os = "linux")]
+fn drop_pages(file: &File) -> io::Result<()> {
+    Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn drop_pages(_file: &File) -> io::Result<()> {
+    Err(io::Error::other("cannot evict a file from the page cache: run the benchmarks on Linux"))
 }
 
 #[cfg(test)]
