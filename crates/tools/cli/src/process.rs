@@ -93,10 +93,21 @@ pub fn raise_open_file_limit() {
     if limit.current == limit.maximum {
         return;
     }
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    if let Err(error) = setrlimit(Resource::Nofile, raised) {
+    if let Err(error) = raise(limit, |raised| setrlimit(Resource::Nofile, raised)) {
         tracing::warn!(%error, "cannot raise the open file limit above {:?}", limit.current);
     }
+}
+
+/// macOS can reject its own hard limit, which is usually unlimited, as a soft limit.
+fn raise(limit: Rlimit, mut set: impl FnMut(Rlimit) -> rustix::io::Result<()>) -> rustix::io::Result<()> {
+    /// OPEN_MAX of macOS.
+    const FALLBACK: u64 = 10_240;
+
+    let raised = set(Rlimit { current: limit.maximum, ..limit });
+    if raised.is_err() && limit.current.is_some_and(|current| current < FALLBACK) {
+        return set(Rlimit { current: Some(FALLBACK), ..limit });
+    }
+    raised
 }
 
 #[cfg(test)]
@@ -109,6 +120,19 @@ mod tests {
         let mut accept = |signal, millis| last.accept(signal, start + Duration::from_millis(millis));
         assert_eq!([0, 1, 200, 300].map(|millis| accept(StopSignal::Terminate, millis)), [true, false, false, true]);
         assert!(accept(StopSignal::Interrupt, 300));
+    }
+
+    #[test]
+    fn a_rejected_hard_limit_falls_back_to_a_finite_one_and_lowers_nothing() {
+        for (before, after) in [(256, 10_240), (20_000, 20_000)] {
+            let mut current = before;
+            let result = raise(Rlimit { current: Some(before), maximum: None }, |limit| {
+                current = limit.current.ok_or(rustix::io::Errno::INVAL)?;
+                Ok(())
+            });
+            assert_eq!(current, after);
+            assert_eq!(result.is_ok(), after > before);
+        }
     }
 
     #[test]

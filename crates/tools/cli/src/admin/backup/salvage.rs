@@ -5,7 +5,6 @@ use crate::admin::ClientArgs;
 use crate::output::note;
 use anabranch_backup::{Job, S3Options, Salvaged, ShardEnd, Source, Survivors};
 use anyhow::{bail, ensure};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::path::PathBuf;
 
 const UNKNOWN: &str = "A survivor may have lagged, and cannot know by how much. Acknowledged records after the last one \
@@ -19,8 +18,7 @@ pub(super) async fn open(
     refers_to_tier: bool,
 ) -> anyhow::Result<Survivors> {
     // Every log segment and store is open at once. If the limit stays too low, the report names the unread parts.
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let _unchanged = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    crate::raise_open_file_limit();
     let mut survivors = Survivors::open(job, dirs).await?;
     survivors.refers_to_tier = refers_to_tier;
     match (tier, survivors.tier_location()) {
