@@ -8,7 +8,7 @@ pub const USAGE: &str = "\
 usage: cargo xtask <command>
 
   run [-- ARGS]         build an optimised server and run `anabranch dev ARGS`
-  test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws, sim, chaos or clients
+  test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws, sim, chaos, clients or macos
   build [--release]     build the server; its path is the last line of stdout
   build --last-release  the same for the last release, which the upgrade tests start from
   dist [--server PATH]  package a release build, or that binary, and the chart into target/dist

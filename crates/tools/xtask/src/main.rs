@@ -16,6 +16,7 @@ mod fuzz;
 mod javascript;
 mod last_release;
 mod layers;
+mod macos;
 mod packages;
 mod prerequisites;
 mod probe;

@@ -5,7 +5,7 @@ use crate::prerequisites::{self, Purpose};
 use crate::steps::Steps;
 use crate::suites::Suites;
 use crate::workspace::{self, Workspace};
-use crate::{conda, python, sim};
+use crate::{conda, macos, python, sim};
 
 const NEXTEST_VERSION: &str = "0.9.132";
 const REPEAT_FULL_AWS: &str = "repeat this part: cargo xtask test --full aws";
@@ -22,6 +22,8 @@ pub enum Part {
     Chaos,
     /// The examples, the SDKs of other languages, KCL and KPL. Full tier only.
     Clients,
+    /// A type check for macOS. Full tier only.
+    Macos,
 }
 
 impl Part {
@@ -32,6 +34,7 @@ impl Part {
             "sim" => Part::Sim,
             "chaos" => Part::Chaos,
             "clients" => Part::Clients,
+            "macos" => Part::Macos,
             _ => return None,
         })
     }
@@ -95,6 +98,9 @@ pub fn test(workspace: &Workspace, only: Option<Part>, full: bool) -> anyhow::Re
     }
     if only.map_or(full, |part| part == Part::Clients) {
         steps.run("clients", "repeat this part: cargo xtask test clients", || suites.clients());
+    }
+    if only.map_or(full, |part| part == Part::Macos) {
+        steps.run("macos", "repeat this part: cargo xtask test macos", || macos::check(workspace));
     }
     steps.finish()
 }
