@@ -7,7 +7,7 @@
 ARG BUILD_IMAGE=rust:1.95-bookworm
 # Supplies the shared libraries and the trusted certificates. Its C library must be as new as the binary's.
 ARG BASE_IMAGE=buildpack-deps:bookworm-curl
-# The stage that supplies the binary: compiled or prebuilt.
+# The stage that supplies the binary: compiled, prebuilt or archives.
 ARG BINARY=compiled
 
 FROM ${BUILD_IMAGE} AS compiled
@@ -23,6 +23,11 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
 FROM scratch AS prebuilt
 # The patterns let DIR hold only the binary.
 COPY anabranch *LICENSE* NOTICE* /dist/
+
+# For `cargo xtask release assemble`, whose context has an unpacked archive for each architecture.
+FROM scratch AS archives
+ARG TARGETARCH
+COPY ${TARGETARCH}/anabranch ${TARGETARCH}/*LICENSE* ${TARGETARCH}/NOTICE /dist/
 
 FROM ${BINARY} AS binary
 

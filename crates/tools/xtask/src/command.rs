@@ -1,7 +1,9 @@
 //! The command line of xtask.
 
 use crate::workspace::Workspace;
-use crate::{bench, build, chaos, dist, fix, fuzz, last_release, layers, python, run, show, sim, test, tidy, verify};
+use crate::{
+    bench, build, chaos, dist, fix, fuzz, last_release, layers, python, release, run, show, sim, test, tidy, verify,
+};
 
 /// What `cargo xtask` and a misused command print.
 pub const USAGE: &str = "\
@@ -12,6 +14,9 @@ usage: cargo xtask <command>
   build [--release]     build the server; its path is the last line of stdout
   build --last-release  the same for the last release, which the upgrade tests start from
   dist [--server PATH]  package a release build, or that binary, and the chart into target/dist
+  release build         build this platform's packages; on Linux with Docker, for glibc 2.28
+  release assemble      collect target/platforms into target/dist, and add a two-architecture image
+  release draft         attach the assembled files to a draft release on GitHub
   bench quick           measure throughput, latency and CPU on one and three nodes (15 minutes)
   bench compare         the same against ferrokinesis, JetStream and Kafka (80 minutes; alias: full)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
@@ -55,6 +60,9 @@ pub enum Command {
     Build { release: bool },
     BuildLastRelease,
     Dist { server: Option<String> },
+    ReleaseBuild,
+    ReleaseAssemble,
+    ReleaseDraft,
     Bench { what: bench::Suite, options: bench::Options },
     BenchConsumers,
     BenchClients,
@@ -102,6 +110,9 @@ impl Command {
             ["build", "--last-release"] => Ok(Command::BuildLastRelease),
             ["dist"] => Ok(Command::Dist { server: None }),
             ["dist", "--server", path] => Ok(Command::Dist { server: Some((*path).to_owned()) }),
+            ["release", "build"] => Ok(Command::ReleaseBuild),
+            ["release", "assemble"] => Ok(Command::ReleaseAssemble),
+            ["release", "draft"] => Ok(Command::ReleaseDraft),
             ["bench", "agent"] => Ok(Command::BenchAgent),
             ["bench", "catalog"] => Ok(Command::BenchCatalog),
             ["bench", "backup"] => Ok(Command::BenchBackup),
@@ -135,6 +146,9 @@ impl Command {
             Command::Build { release } => build::build(workspace, release),
             Command::BuildLastRelease => last_release::server(workspace).map(|path| println!("{}", path.display())),
             Command::Dist { server } => dist::dist(workspace, server.as_deref()),
+            Command::ReleaseBuild => release::build(workspace),
+            Command::ReleaseAssemble => release::assemble(workspace),
+            Command::ReleaseDraft => release::draft(workspace),
             Command::Bench { what, options } => bench::bench(workspace, what, options),
             Command::BenchScale { options } => bench::scale::run(workspace, options),
             Command::BenchTier { options } => bench::tier::run(workspace, options),

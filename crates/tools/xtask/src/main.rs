@@ -21,6 +21,7 @@ mod packages;
 mod prerequisites;
 mod probe;
 mod python;
+mod release;
 mod run;
 mod scripts;
 mod show;

@@ -1,10 +1,16 @@
-//! Linters for Python, shell and Go. `ruff.toml` and `mypy.ini` exclude the Python files of commit 3b9b263e.
+//! Linters for Python, shell, Go and the GitHub workflows.
+//!
+//! `ruff.toml` and `mypy.ini` exclude the Python files of commit 3b9b263e.
 
-use crate::python;
 use crate::workspace::{self, Workspace};
+use crate::{conda, python};
 use std::path::{Path, PathBuf};
 
-/// Runs ruff, mypy, shellcheck and gofmt. `go vet` needs the dependencies, so it runs with the builds of tests/clients.
+const ACTIONLINT_VERSION: &str = "1.7.12";
+
+/// Runs ruff, mypy, shellcheck, actionlint and gofmt.
+///
+/// `go vet` needs the dependencies, so it runs with the builds of tests/clients.
 ///
 /// # Errors
 /// When one of them reports a finding.
@@ -13,7 +19,17 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     workspace::run(&mut python::module(workspace, "mypy")?)?;
     let scripts: Vec<PathBuf> = workspace.files()?.into_iter().filter(|path| is_shell(workspace, path)).collect();
     workspace::run(workspace.command("shellcheck").args(scripts))?;
+    actionlint(workspace)?;
     gofmt(workspace)
+}
+
+fn actionlint(workspace: &Workspace) -> anyhow::Result<()> {
+    let program = conda::program(workspace, "actionlint", ACTIONLINT_VERSION).unwrap_or_else(|| "actionlint".into());
+    if !workspace::works(workspace.command(&program).arg("-version")) {
+        eprintln!("   skipping actionlint: put it or micromamba on the PATH");
+        return Ok(());
+    }
+    workspace::run(&mut workspace.command(program))
 }
 
 fn gofmt(workspace: &Workspace) -> anyhow::Result<()> {

@@ -1,0 +1,40 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    # As root on Debian, xtask installs the missing packages.
+    container:
+      image: rust:1.95-bookworm
+      # The tests mount small disks, and need an init process that reaps orphans.
+      options: --privileged --init --shm-size 1g
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/anabranch/target
+          key: target-${{ hashFiles('Cargo.*', 'tests/tooling/Cargo.*', '.github/workflows/ci.yml') }}
+      # Git rejects a checkout that belongs to another user.
+      - run: chown root . .git
+      - run: .ci/run
