@@ -17,7 +17,7 @@ mod compressed;
 
 pub use builder::{CHUNK_LIST_BYTES_MAX, ChunksBuilder};
 pub use chunk::{CheckedChunk, Chunk, InvalidChunk, RecordRef};
-pub use compressed::CompressedRecords;
+pub use compressed::{CompressedRecords, expand_frames, write_frame};
 
 use crate::record_bytes::record_bytes;
 use crate::sequence_number::Counter;

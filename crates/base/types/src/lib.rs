@@ -38,6 +38,7 @@ pub use bom::{BOM, bytes_without_bom, without_bom};
 pub use channel_settings::{ChannelCompression, ChannelLogging, ChannelSettings, RecordFormat, S3Bucket, StorageClass};
 pub use chunks::{CHUNK_BYTES_MAX, CompressedRecords, InvalidChunk, RecordMark, RecordOut, RecordRef};
 pub use chunks::{CHUNK_LIST_BYTES_MAX, CheckedChunk, Chunk, ChunkList, Chunks, ChunksBuilder};
+pub use chunks::{expand_frames, write_frame};
 pub use hash_key::{HashKey, HashKeyRange, InvalidHashKey, InvalidHashKeyRange};
 pub use ids::{
     ClusterId, DATA_LOSS_REMEDY, DataKeyId, GroupId, Incarnation, MapVersion, NodeId, ReplicaId, RequestId, StreamUid,

@@ -51,64 +51,8 @@ impl ShardMachine {
         Arc::clone(&self.current)
     }
 
-    fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
-        let home = self.home.as_ref().ok_or(OpenError::NoProvider)?;
-        // Load before committing, so that an unreadable snapshot leaves the state unchanged (D15).
-        let store = home.import(dir)?;
-        #[cfg(feature = "planted-bugs")]
-        planted::spoil(&*store)?;
-        let (state, applied) = load(store)?;
-        home.commit()?;
-        self.current.replace(state);
-        self.applied = applied;
-        if let Some(pages) = &self.pages {
-            pages.installed();
-        }
-        Ok(())
-    }
-}
-
-/// How much of the log `store` covers, including unflushed writes.
-pub(crate) fn applied_in(store: &dyn Store) -> Result<AppliedState, OpenError> {
-    let row = store.get(Family::Meta, AppliedState::ROW_KEY)?;
-    Ok(row.map(AppliedState::from_row).transpose()?.unwrap_or_default())
-}
-
-/// Reads the state in `store`, and what it covers.
-pub(crate) fn load(store: Arc<dyn Store>) -> Result<(SharedState, AppliedState), OpenError> {
-    let applied = applied_in(&*store)?;
-    let mut rows = Vec::new();
-    store.scan(Family::Meta, ROWS_FROM, ROWS_TO, Direction::Ascending, &mut |key, value| {
-        rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-        ControlFlow::Continue(())
-    })?;
-    let state = GroupState::load(rows, |bucket, shard| newest_chunk(&*store, bucket, shard))
-        .map_err(|error| OpenError::Rows(error.to_string()))?;
-    let shared = SharedState::new(state, CoordinationState::load(&*store)?, queues::load(&*store)?, store);
-    if let Some(last) = applied.last {
-        shared.record_digest(last.index);
-    }
-    Ok((shared, applied))
-}
-
-/// The last chunk key in `bucket` that belongs to `shard` or a lower-numbered shard.
-pub(crate) fn newest_chunk(store: &dyn Store, bucket: BucketId, shard: ShardNo) -> Result<Option<Vec<u8>>, StoreError> {
-    let from = ChunkKey::seek(ShardNo(0), Counter::ZERO);
-    let to = ChunkKey::end_of(shard);
-    let mut newest = None;
-    store.scan(Family::Bucket(bucket.0), &from, &to, Direction::Descending, &mut |key, _| {
-        newest = Some(key.to_vec());
-        ControlFlow::Break(())
-    })?;
-    Ok(newest)
-}
-
-impl Machine for ShardMachine {
-    fn applied(&self) -> AppliedState {
-        self.applied.clone()
-    }
-
-    fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
+    /// Applies `entries` with one write to the store.
+    fn apply_batch(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
         let mut outcomes = Vec::with_capacity(entries.len());
         let shared = self.current.load();
         let mut effects = Effects::new();
@@ -177,6 +121,67 @@ impl Machine for ShardMachine {
         shared.publish(latest, changes);
         shared.count_departed(effects.departed_bytes);
         Ok(outcomes)
+    }
+
+    fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {
+        let home = self.home.as_ref().ok_or(OpenError::NoProvider)?;
+        // Load before committing, so that an unreadable snapshot leaves the state unchanged (D15).
+        let store = home.import(dir)?;
+        #[cfg(feature = "planted-bugs")]
+        planted::spoil(&*store)?;
+        let (state, applied) = load(store)?;
+        home.commit()?;
+        self.current.replace(state);
+        self.applied = applied;
+        if let Some(pages) = &self.pages {
+            pages.installed();
+        }
+        Ok(())
+    }
+}
+
+/// How much of the log `store` covers, including unflushed writes.
+pub(crate) fn applied_in(store: &dyn Store) -> Result<AppliedState, OpenError> {
+    let row = store.get(Family::Meta, AppliedState::ROW_KEY)?;
+    Ok(row.map(AppliedState::from_row).transpose()?.unwrap_or_default())
+}
+
+/// Reads the state in `store`, and what it covers.
+pub(crate) fn load(store: Arc<dyn Store>) -> Result<(SharedState, AppliedState), OpenError> {
+    let applied = applied_in(&*store)?;
+    let mut rows = Vec::new();
+    store.scan(Family::Meta, ROWS_FROM, ROWS_TO, Direction::Ascending, &mut |key, value| {
+        rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        ControlFlow::Continue(())
+    })?;
+    let state = GroupState::load(rows, |bucket, shard| newest_chunk(&*store, bucket, shard))
+        .map_err(|error| OpenError::Rows(error.to_string()))?;
+    let shared = SharedState::new(state, CoordinationState::load(&*store)?, queues::load(&*store)?, store);
+    if let Some(last) = applied.last {
+        shared.record_digest(last.index);
+    }
+    Ok((shared, applied))
+}
+
+/// The last chunk key in `bucket` that belongs to `shard` or a lower-numbered shard.
+pub(crate) fn newest_chunk(store: &dyn Store, bucket: BucketId, shard: ShardNo) -> Result<Option<Vec<u8>>, StoreError> {
+    let from = ChunkKey::seek(ShardNo(0), Counter::ZERO);
+    let to = ChunkKey::end_of(shard);
+    let mut newest = None;
+    store.scan(Family::Bucket(bucket.0), &from, &to, Direction::Descending, &mut |key, _| {
+        newest = Some(key.to_vec());
+        ControlFlow::Break(())
+    })?;
+    Ok(newest)
+}
+
+impl Machine for ShardMachine {
+    fn applied(&self) -> AppliedState {
+        self.applied.clone()
+    }
+
+    fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
+        self.apply_batch(entries)
     }
 
     /// A small table command can examine large items, and any coordination entry may wait for a table query.

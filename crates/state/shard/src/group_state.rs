@@ -86,11 +86,15 @@ impl GroupState {
     /// # Panics
     /// When `log_index` does not follow what was applied: an entry must not be applied twice.
     pub fn apply(&mut self, log_index: u64, command: &Bytes, effects: &mut Effects) -> Result<Bytes, ApplyError> {
-        let command = Command::decode(log_index, command)?;
+        Ok(self.apply_decoded(log_index, Command::decode(log_index, command)?, effects))
+    }
+
+    /// As [`GroupState::apply`], for a caller that decodes outside its lock.
+    pub fn apply_decoded(&mut self, log_index: u64, command: Command, effects: &mut Effects) -> Bytes {
         assert!(log_index > self.applied, "entry {log_index} comes after entry {}", self.applied);
         if self.frozen_for().is_some_and(|child| !matches!(&command, Command::Split(step) if step.thaws(child))) {
             // Not even `applied` changes. Reads return it as their position, which must stay below the child's records.
-            return Ok(Bytes::from_static(FROZEN_OUTCOME));
+            return Bytes::from_static(FROZEN_OUTCOME);
         }
         self.applied = log_index;
         let response = match command {
@@ -112,7 +116,7 @@ impl GroupState {
             Command::ForgetShards(forget) => forget.apply(self, effects).encode(),
         };
         effects.group_row = Some(self.group_row());
-        Ok(response)
+        response
     }
 
     /// The newest entry that was applied here.

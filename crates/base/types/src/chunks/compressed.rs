@@ -66,13 +66,7 @@ impl<'a> CompressedRecords<'a> {
         out.reserve(SIZES_BYTES + compress_bound(records.len()));
         out.put_u32(records.len() as u32);
         out.put_u32(counted_bytes as u32);
-        let written = with_context(&COMPRESSORS, |context| {
-            context.set_compression_level(LEVEL)?;
-            context.compress_to_buffer(records, &mut end_of(out))
-        });
-        let is_kept = written.is_ok()
-            && out.len() - start <= records.len() - records.len() / SAVING_DIVISOR
-            && CompressedRecords::parse(count, &out[start..]).is_ok();
+        let is_kept = write_frame(records, out) && CompressedRecords::parse(count, &out[start..]).is_ok();
         if !is_kept {
             out.truncate(start);
         }
@@ -109,14 +103,32 @@ impl<'a> CompressedRecords<'a> {
     /// [`InvalidChunk`] unless the frame holds well-formed records of the declared count and sizes.
     pub fn expand(&self, out: &mut Vec<u8>) -> Result<(), InvalidChunk> {
         let start = out.len();
-        out.reserve_exact(self.plain_bytes);
-        let written =
-            with_context(&DECOMPRESSORS, |context| context.decompress_to_buffer(self.frame, &mut end_of(out)));
-        if written.ok() != Some(self.plain_bytes) || measure(self.count, &out[start..])? != self.counted_bytes {
+        expand_frames(self.frame, self.plain_bytes, out)?;
+        if measure(self.count, &out[start..])? != self.counted_bytes {
             return Err(InvalidChunk("compressed frame"));
         }
         Ok(())
     }
+}
+
+/// Appends a Zstandard frame of `plain`. Returns false if it saves too little, and the caller must discard it.
+pub fn write_frame(plain: &[u8], out: &mut Vec<u8>) -> bool {
+    out.reserve(compress_bound(plain.len()));
+    let written = with_context(&COMPRESSORS, |context| {
+        context.set_compression_level(LEVEL)?;
+        context.compress_to_buffer(plain, &mut end_of(out))
+    });
+    written.is_ok_and(|bytes| SIZES_BYTES + bytes <= plain.len() - plain.len() / SAVING_DIVISOR)
+}
+
+/// Appends the content of consecutive Zstandard frames. It reserves only `plain_bytes`, whatever they hold.
+///
+/// # Errors
+/// [`InvalidChunk`] unless they hold exactly `plain_bytes`.
+pub fn expand_frames(frames: &[u8], plain_bytes: usize, out: &mut Vec<u8>) -> Result<(), InvalidChunk> {
+    out.reserve_exact(plain_bytes);
+    let written = with_context(&DECOMPRESSORS, |context| context.decompress_to_buffer(frames, &mut end_of(out)));
+    if written.ok() == Some(plain_bytes) { Ok(()) } else { Err(InvalidChunk("compressed frame")) }
 }
 
 /// Checks `count` plain records, and returns their data and key bytes.
