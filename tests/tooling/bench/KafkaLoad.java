@@ -6,8 +6,9 @@
 //   delete                                   delete the topic
 //   produce  --seconds T [--warm-up-seconds W] [--records-per-second R] [--events FILE] [--count N] [--stop-file FILE]
 //   read                                     consumers share the partitions and read them once
+//   job      --records N --applications A    like produce, N records at a time, while A consumers each read all partitions
 //
-//   every command  --address A[,A...] --stream S --shards N
+//   every command  --address A[,A...] --stream S --shards N [--ca-file FILE]
 //   every load     --connections N --pids P[,P...]
 //
 // Each connection is a producer or consumer with a thread of its own. A flag with a dot, such as --linger.ms, sets that
@@ -29,6 +30,10 @@ import java.util.Random;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicLongArray;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.IntConsumer;
 import java.util.stream.Stream;
@@ -82,6 +87,7 @@ public final class KafkaLoad {
             case "stream" -> createTopic(args);
             case "delete" -> deleteTopic(args);
             case "produce" -> produce(args);
+            case "job" -> job(args);
             case "read" -> read(args);
             default -> throw new IllegalArgumentException("unknown command " + words[0]);
         };
@@ -136,11 +142,7 @@ public final class KafkaLoad {
         boolean isOpenLoop = args.containsKey("records-per-second");
         long interval = isOpenLoop ? SECOND / Long.parseLong(args.get("records-per-second")) : 0;
         byte[][] pool = pool(args.get("events"));
-        List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
-        for (int index = 0; index < clients; index++) {
-            producers.add(new KafkaProducer<>(config(args), new ByteArraySerializer(), new ByteArraySerializer()));
-            producers.get(index).partitionsFor(topic);
-        }
+        List<KafkaProducer<byte[], byte[]>> producers = producers(args);
         Run run = new Run(args);
         return run.measure(clients, index -> {
             KafkaProducer<byte[], byte[]> producer = producers.get(index);
@@ -192,6 +194,38 @@ public final class KafkaLoad {
         return report;
     }
 
+    static String job(Map<String, String> args) throws Exception {
+        byte[][] pool = pool(args.get("events"));
+        List<KafkaProducer<byte[], byte[]>> producers = producers(args);
+        List<KafkaConsumer<byte[], byte[]>> consumers = new ArrayList<>();
+        for (int index = 0; index < Integer.parseInt(args.get("applications")); index++) {
+            var consumer = new KafkaConsumer<>(config(args), new ByteArrayDeserializer(), new ByteArrayDeserializer());
+            List<TopicPartition> all = partitions(args, 0, 1);
+            consumer.assign(all);
+            consumer.endOffsets(all).forEach((partition, end) -> consumer.seek(partition, end.longValue()));
+            consumers.add(consumer);
+        }
+        Job job = new Job(args, pool);
+        String report = job.run.measure(consumers.size() + producers.size(), index -> {
+            if (index < consumers.size()) {
+                job.read(consumers.get(index), index);
+            } else {
+                job.write(producers.get(index - consumers.size()));
+            }
+        });
+        consumers.forEach(KafkaConsumer::close);
+        return report;
+    }
+
+    static List<KafkaProducer<byte[], byte[]>> producers(Map<String, String> args) {
+        List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
+        for (int index = 0; index < Integer.parseInt(args.get("connections")); index++) {
+            producers.add(new KafkaProducer<>(config(args), new ByteArraySerializer(), new ByteArraySerializer()));
+            producers.get(index).partitionsFor(args.get("stream"));
+        }
+        return producers;
+    }
+
     static List<TopicPartition> partitions(Map<String, String> args, int first, int step) {
         int count = Integer.parseInt(args.get("shards"));
         return Stream.iterate(first, index -> index < count, index -> index + step)
@@ -203,6 +237,11 @@ public final class KafkaLoad {
         Map<String, Object> config = new HashMap<>(args);
         config.keySet().removeIf(name -> !name.contains("."));
         config.put("bootstrap.servers", args.get("address"));
+        if (args.containsKey("ca-file")) {
+            config.put("security.protocol", "SSL");
+            config.put("ssl.truststore.type", "PEM");
+            config.put("ssl.truststore.location", args.get("ca-file"));
+        }
         return config;
     }
 
@@ -251,6 +290,124 @@ public final class KafkaLoad {
         }
     }
 
+    /** The writers and readers of the whole job. Its bounds and keys are those of the load generator's job.rs. */
+    static final class Job {
+        static final long BACKLOG_RECORDS_MAX = 100_000;
+        static final long BACKLOG_INTERVAL = SECOND / 200;
+        /** A key has this many hexadecimal digits of time, and as many random ones. */
+        static final int DIGITS = 10;
+
+        final Run run;
+        final byte[][] pool;
+        final String topic;
+        /** This many records are due at once. The producer batches them by its own settings. */
+        final int records;
+        /** 0 in a closed loop. */
+        final long rate;
+        final AtomicLong scheduled = new AtomicLong();
+        /** The sent records that have not failed. */
+        final AtomicLong expected = new AtomicLong();
+        final AtomicLongArray delivered;
+        final AtomicInteger writers;
+
+        Job(Map<String, String> args, byte[][] pool) {
+            this.pool = pool;
+            run = new Run(args);
+            topic = args.get("stream");
+            records = Integer.parseInt(args.get("records"));
+            rate = Long.parseLong(args.getOrDefault("records-per-second", "0"));
+            delivered = new AtomicLongArray(run.applications);
+            writers = new AtomicInteger(Integer.parseInt(args.get("connections")));
+        }
+
+        void write(KafkaProducer<byte[], byte[]> producer) {
+            while (true) {
+                while (backlog() >= BACKLOG_RECORDS_MAX) {
+                    checkDeadline();
+                    LockSupport.parkNanos(BACKLOG_INTERVAL);
+                }
+                long first = scheduled.getAndAdd(records);
+                long due = rate > 0 ? run.beginsAt + first * SECOND / rate : System.nanoTime();
+                if (due >= run.endsAt) {
+                    break;
+                }
+                sleepUntil(due);
+                boolean isMissed = System.nanoTime() > run.endsAt + GRACE;
+                expected.addAndGet(records);
+                for (long number = first; number < first + records; number++) {
+                    if (isMissed) {
+                        fail(due);
+                        continue;
+                    }
+                    byte[] data = pool[(int) (number % pool.length)];
+                    producer.send(new ProducerRecord<>(topic, key(due), data), (stored, error) -> {
+                        if (error != null) {
+                            fail(due);
+                        }
+                    });
+                }
+            }
+            producer.close(Duration.ofNanos(TIMEOUT));
+            writers.decrementAndGet();
+        }
+
+        void read(KafkaConsumer<byte[], byte[]> consumer, int application) {
+            while (writers.get() > 0 || delivered.get(application) < expected.get()) {
+                checkDeadline();
+                var polled = consumer.poll(Duration.ofNanos(POLL_INTERVAL));
+                long now = System.nanoTime();
+                // One lock for all records, so that the consumers do not contend for each.
+                synchronized (run) {
+                    for (var received : polled) {
+                        long due = due(received.key());
+                        run.completed(rate > 0 ? due : now, now - due, true);
+                    }
+                }
+                delivered.addAndGet(application, polled.count());
+            }
+        }
+
+        void fail(long due) {
+            expected.decrementAndGet();
+            for (int application = 0; application < run.applications; application++) {
+                run.completed(due, TIMEOUT, false);
+            }
+        }
+
+        long backlog() {
+            long slowest = Long.MAX_VALUE;
+            for (int application = 0; application < run.applications; application++) {
+                slowest = Math.min(slowest, delivered.get(application));
+            }
+            return expected.get() - slowest;
+        }
+
+        void checkDeadline() {
+            if (System.nanoTime() > run.endsAt + TIMEOUT) {
+                throw new IllegalStateException(backlog() + " records were not delivered");
+            }
+        }
+
+        byte[] key(long due) {
+            long micros = (due - run.beginsAt) / 1000;
+            long random = ThreadLocalRandom.current().nextLong();
+            byte[] key = new byte[2 * DIGITS];
+            for (int at = DIGITS - 1; at >= 0; at--, micros >>= 4, random >>= 4) {
+                key[at] = (byte) Character.forDigit((int) (micros & 15), 16);
+                key[DIGITS + at] = (byte) Character.forDigit((int) (random & 15), 16);
+            }
+            return key;
+        }
+
+        long due(byte[] key) {
+            long micros = 0;
+            for (int at = 0; at < DIGITS; at++) {
+                micros = micros * 16 + Character.digit((char) key[at], 16);
+            }
+            return run.beginsAt + micros * 1000;
+        }
+    }
+
     /** The timing and the counts of one load. */
     static final class Run {
         static final long BUCKET_NANOS = 10_000;
@@ -261,6 +418,8 @@ public final class KafkaLoad {
         final long countsFrom;
         final String pids;
         final File stopFile;
+        /** A job completes each record once for each of these. The report counts it once. */
+        final int applications;
         volatile long endsAt;
         long records;
         long totalRecords;
@@ -271,6 +430,7 @@ public final class KafkaLoad {
             endsAt = countsFrom + (args.containsKey("seconds") ? Long.parseLong(args.get("seconds")) * SECOND : TIMEOUT);
             pids = args.get("pids");
             stopFile = new File(args.getOrDefault("stop-file", ""));
+            applications = Integer.parseInt(args.getOrDefault("applications", "1"));
         }
 
         /** Counts a written record if `at` is in the measured period. */
@@ -316,13 +476,13 @@ public final class KafkaLoad {
                     "{\"seconds\":%f,\"total_records\":%d,\"records_per_second\":%f,\"latency_p50_ms\":%f,"
                             + "\"latency_p99_ms\":%f,\"server_cpu_us_per_record\":%f,\"client_cores\":%f,\"failed\":%d}",
                     nanos / SECOND,
-                    totalRecords,
-                    records * (SECOND / nanos),
+                    totalRecords / applications,
+                    records * (SECOND / nanos) / applications,
                     percentileMs(50),
                     percentileMs(99),
-                    serverNanos / 1e3 / Math.max(records, 1),
+                    serverNanos / 1e3 / Math.max(records / applications, 1),
                     clientNanos / nanos,
-                    failed);
+                    failed / applications);
         }
 
         double percentileMs(long percent) {

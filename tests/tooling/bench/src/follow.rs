@@ -2,7 +2,8 @@
 
 use crate::args::Args;
 use crate::backlog::{self, Shard};
-use crate::link::{Responses, frame};
+use crate::link::{self, Responses, frame};
+use anabranch_client::Connection;
 use anabranch_proto::v1::starting_position::{Here, Start};
 use anabranch_proto::v1::{FollowRequest, StartingPosition, StreamRef, stream_ref};
 use anabranch_types::{ChunkList, Chunks};
@@ -11,7 +12,7 @@ use bytes::Bytes;
 
 const PATH: &str = "/anabranch.v1.Records/Follow";
 /// Requests the forms that our client receives. A server ignores those that it lacks.
-const PACKED: &[(&str, &str)] = &[("anabranch-packed", "1"), ("anabranch-compressed", "zstd")];
+pub const PACKED: &[(&str, &str)] = &[("anabranch-packed", "1"), ("anabranch-compressed", "zstd")];
 
 /// Runs the load and prints the report.
 pub async fn run(args: &Args) -> anyhow::Result<()> {
@@ -19,13 +20,25 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
     backlog::run(args, |shard| read(shard, metadata)).await
 }
 
-async fn read(shard: Shard, metadata: &[(&str, &str)]) -> anyhow::Result<()> {
+/// Calls Follow.
+pub async fn open(
+    connection: &Connection,
+    stream: String,
+    shard_id: String,
+    start: Start,
+    metadata: &[(&str, &str)],
+) -> anyhow::Result<Responses> {
     let request = frame(&FollowRequest {
-        stream: Some(StreamRef { by: Some(stream_ref::By::Name(shard.stream)) }),
-        shard_id: shard.id,
-        position: Some(StartingPosition { start: Some(Start::TrimHorizon(Here {})) }),
+        stream: Some(StreamRef { by: Some(stream_ref::By::Name(stream)) }),
+        shard_id,
+        position: Some(StartingPosition { start: Some(start) }),
     });
-    let mut responses = Responses::of_one_message(shard.address, PATH, metadata, request).await?;
+    Responses::of_one_message(connection, PATH, metadata, request).await
+}
+
+async fn read(shard: Shard, metadata: &[(&str, &str)]) -> anyhow::Result<()> {
+    let connection = link::connect(shard.address).await?;
+    let mut responses = open(&connection, shard.stream, shard.id, Start::TrimHorizon(Here {}), metadata).await?;
     loop {
         let followed: Followed = responses.message().await?.context("the shard was closed")?;
         shard.received_tx.send(followed.count()?).await?;

@@ -1,4 +1,4 @@
-//! One gRPC call on its own HTTP/2 connection.
+//! One gRPC call on an HTTP/2 connection.
 //!
 //! The connection is the client library's. Messages are framed here, so that a load sends prepared bytes and measures
 //! raw calls.
@@ -38,19 +38,19 @@ pub struct Responses {
 }
 
 impl Link {
-    /// Connects, calls `path` and sends the framed message `first`.
-    pub async fn open(address: SocketAddr, path: &str, first: Bytes) -> anyhow::Result<Link> {
+    /// Calls `path` and sends the framed message `first`.
+    pub async fn open(connection: &Connection, path: &str, first: Bytes) -> anyhow::Result<Link> {
         let (requests_tx, requests_rx) = mpsc::channel(WAITING_MESSAGES);
         requests_tx.send(first).await?;
-        Ok(Link { requests_tx, responses: Responses::of_call(address, path, &[], requests_rx).await? })
+        Ok(Link { requests_tx, responses: Responses::of_call(connection, path, &[], requests_rx).await? })
     }
 }
 
 impl Responses {
-    /// Connects, calls `path` with one framed message, and closes the client's side. The server starts such a call only
+    /// Calls `path` with one framed message, and closes the client's side. The server starts such a call only
     /// after that close.
     pub async fn of_one_message(
-        address: SocketAddr,
+        connection: &Connection,
         path: &str,
         metadata: &[(&str, &str)],
         message: Bytes,
@@ -58,20 +58,19 @@ impl Responses {
         let (requests_tx, requests_rx) = mpsc::channel(1);
         requests_tx.send(message).await?;
         drop(requests_tx);
-        Responses::of_call(address, path, metadata, requests_rx).await
+        Responses::of_call(connection, path, metadata, requests_rx).await
     }
 
     async fn of_call(
-        address: SocketAddr,
+        connection: &Connection,
         path: &str,
         metadata: &[(&str, &str)],
         requests_rx: mpsc::Receiver<Bytes>,
     ) -> anyhow::Result<Responses> {
-        let connection = connect(address).await?;
         let frames = stream::unfold(requests_rx, |mut requests_rx| async {
             requests_rx.recv().await.map(|message| (Ok::<_, Infallible>(Frame::data(message)), requests_rx))
         });
-        let request = Request::post(format!("http://{address}{path}"));
+        let request = Request::post(format!("{}{path}", connection.endpoint()));
         let request = metadata
             .iter()
             .fold(request, |request, (name, value)| request.header(*name, *value))
@@ -105,11 +104,15 @@ impl Responses {
 
 /// Opens a connection that signs its calls.
 pub async fn connect(address: SocketAddr) -> anyhow::Result<Connection> {
-    let mut config = ClientConfig::new([format!("http://{address}")]);
+    Ok(Client::new(config(format!("http://{address}")))?.connect().await?)
+}
+
+/// The settings of a connection that signs its calls.
+pub fn config(url: String) -> ClientConfig {
+    let mut config = ClientConfig::new([url]);
     config.credentials = Some(Credentials::new(ACCESS_KEY, SECRET_KEY));
     config.window_bytes = WINDOW_BYTES;
-    let client = Client::new(config)?;
-    Ok(client.connect().await?)
+    config
 }
 
 /// Fails if the headers have a gRPC status other than OK.

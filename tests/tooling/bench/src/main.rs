@@ -13,6 +13,10 @@
 //! read               --shards N --count C           read a stream of C records once, with GetRecords
 //! follow             --shards N --count C           the same with gRPC Follow
 //!                    [--packed false]               request the records one by one, not in chunks
+//! job                --records N --events FILE      Produce over TLS, while A applications follow all S shards
+//!                    --applications A --shards S --ca-file FILE
+//! aws-job                                           the same with PutRecords and SubscribeToShard
+//! poll               --shards S --ca-file FILE      empty GetRecords over TLS, with --connections and --seconds
 //! queue              --records N                    workers receive and acknowledge up to N records a call
 //!                    --backlog B                    measure the rate at which they drain B records
 //!                    | --records-per-second R       or the time from a put to its receive
@@ -38,6 +42,7 @@ mod follow;
 mod http;
 mod idle;
 mod jetstream;
+mod job;
 mod link;
 mod pace;
 mod produce;
@@ -67,7 +72,7 @@ fn main() -> ExitCode {
 
 fn execute(command: &str, args: &Args) -> anyhow::Result<()> {
     // Writers get one thread, because the servers need the other cores. Readers must decode what they receive.
-    let is_read = matches!(command, "read" | "follow");
+    let is_read = matches!(command, "read" | "follow" | "job" | "aws-job");
     let mut runtime = if is_read { Builder::new_multi_thread() } else { Builder::new_current_thread() };
     runtime.enable_all().build()?.block_on(async {
         match command {
@@ -77,6 +82,9 @@ fn execute(command: &str, args: &Args) -> anyhow::Result<()> {
             "produce" => produce::run(args).await,
             "read" => backlog::run(args, catch_up::read).await,
             "follow" => follow::run(args).await,
+            "job" => job::run::<job::Grpc>(args).await,
+            "aws-job" => job::run::<job::Aws>(args).await,
+            "poll" => job::poll::run(args).await,
             "queue" => queue::run::<queue::GrpcQueue>(args).await,
             "jetstream-queue" => queue::run::<jetstream::WorkQueue>(args).await,
             "jetstream-create" => jetstream::create(args).await,

@@ -6,19 +6,20 @@
 mod batches;
 mod credits;
 mod in_flight;
-mod response;
+pub mod response;
 mod session;
 
 use crate::args::Args;
 use crate::cpu::CpuMeter;
 use crate::events;
-use crate::link::{Link, frame};
+use crate::link::{self, Link, frame};
 use crate::pace::Pace;
 use crate::report::{Report, gather};
 use crate::requests::{self, Batch};
 use crate::window::Window;
+use anabranch_client::{Connection, stream_ref};
 use anabranch_proto::v1::produce_request::Step;
-use anabranch_proto::v1::{ProduceOpen, ProduceRequest, StreamRef, stream_ref};
+use anabranch_proto::v1::{ProduceOpen, ProduceRequest};
 use anyhow::ensure;
 use batches::Batches;
 use bytes::Bytes;
@@ -40,22 +41,12 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
     let mut pool = pool(args, batch)?;
     let per_stream = pool.len() / connections.max(1);
     ensure!((1..=per_stream).contains(&batch.records), "--records must be from 1 to {per_stream}");
-    let stream = StreamRef { by: Some(stream_ref::By::Name(args.text("stream")?.to_owned())) };
+    let stream = args.text("stream")?;
     let packed = args.value_or("packed", true)?;
     let mut prepared = Vec::new();
     for address in addresses.iter().copied().cycle().take(connections) {
         let batches = Batches::prepare(&pool.split_off(pool.len() - per_stream), batch.records);
-        let mut writer_id = vec![0; 16];
-        requests::random(&mut writer_id);
-        let open = ProduceOpen {
-            stream: Some(stream.clone()),
-            record_timeout: None,
-            writer_id: writer_id.into(),
-            packed,
-            unique_numbers: true,
-        };
-        let open = frame(&ProduceRequest { step: Some(Step::Open(open)) });
-        prepared.push((Link::open(address, PATH, open).await?, batches));
+        prepared.push((open(&link::connect(address).await?, stream, packed).await?, batches));
     }
     let window = Window::open(args)?;
     let meter = CpuMeter::start(args, &window)?;
@@ -71,6 +62,18 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
     let mut counts = gather(local, tasks).await?;
     counts.push(pace.finish(&counts, batch.records));
     Report::new(window.measured(), counts, meter.finish()?).print()
+}
+
+/// Calls Produce as a new idempotent writer.
+pub async fn open(connection: &Connection, stream: &str, packed: bool) -> anyhow::Result<Link> {
+    let open = ProduceOpen {
+        stream: stream_ref(stream),
+        record_timeout: None,
+        writer_id: requests::random_data(16),
+        packed,
+        unique_numbers: true,
+    };
+    Link::open(connection, PATH, frame(&ProduceRequest { step: Some(Step::Open(open)) })).await
 }
 
 /// The data of all distinct records.

@@ -1,6 +1,9 @@
-//! Prepares signed HTTP/1.1 requests to `/`.
+//! Prepares signed requests to `/`.
 
 use anabranch_sigv4::sha256_hex;
+use bytes::Bytes;
+use http::Request;
+use http_body_util::Full;
 use std::time::{Duration, Instant, SystemTime};
 
 /// The access key of all benchmark requests.
@@ -45,13 +48,11 @@ impl Signer {
         is_old
     }
 
-    /// Replaces `request` with the complete signed request for `operation` and `body`.
+    /// Replaces `request` with the complete signed HTTP/1.1 request for `operation` and `body`.
     pub fn sign(&self, operation: &str, body: &[u8], request: &mut Vec<u8>) {
         let (host, date) = (self.host.as_str(), self.key.date());
         let target = format!("Kinesis_20131202.{operation}");
-        let headers =
-            [("content-type", CONTENT_TYPE), ("host", host), ("x-amz-date", date), ("x-amz-target", target.as_str())];
-        let authorization = self.key.authorization("/", &headers, &sha256_hex(body));
+        let authorization = self.authorization(&target, body);
         let head = format!(
             "POST / HTTP/1.1\r\n{INVOCATION_HEADER}{NO_INVOCATION}\r\n\
              Host: {host}\r\nContent-Type: {CONTENT_TYPE}\r\nX-Amz-Date: {date}\r\n\
@@ -61,6 +62,26 @@ impl Signer {
         request.clear();
         request.extend_from_slice(head.as_bytes());
         request.extend_from_slice(body);
+    }
+
+    /// The same request for HTTP/2 over TLS.
+    pub fn request(&self, operation: &str, invocation: &str, body: Bytes) -> http::Result<Request<Full<Bytes>>> {
+        let target = format!("Kinesis_20131202.{operation}");
+        Request::post(format!("https://{}/", self.host))
+            .header("amz-sdk-invocation-id", invocation)
+            .header("authorization", self.authorization(&target, &body))
+            .header("content-length", body.len())
+            .header("content-type", CONTENT_TYPE)
+            .header("x-amz-date", self.key.date())
+            .header("x-amz-target", target)
+            .body(Full::new(body))
+    }
+
+    fn authorization(&self, target: &str, body: &[u8]) -> String {
+        let host = self.host.as_str();
+        let headers =
+            [("content-type", CONTENT_TYPE), ("host", host), ("x-amz-date", self.key.date()), ("x-amz-target", target)];
+        self.key.authorization("/", &headers, &sha256_hex(body))
     }
 }
 
