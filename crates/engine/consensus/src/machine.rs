@@ -52,8 +52,8 @@ pub trait Machine: Send + 'static {
     /// What the current state covers. After opening, that is the last flush.
     fn applied(&self) -> AppliedState;
 
-    /// Applies `entries` in order, atomically for readers. Returns one outcome per entry, which is empty for blank and
-    /// membership entries.
+    /// Applies `entries` in order, each atomically for readers. Returns one outcome per entry, which is empty for blank
+    /// and membership entries.
     ///
     /// # Errors
     /// A [`MachineError`] stops the group. No later entries are applied.
@@ -62,6 +62,11 @@ pub trait Machine: Send + 'static {
     /// Whether applying `command` can take long although it is small. It is then applied on the blocking pool.
     fn may_be_slow(&self, _command: &[u8]) -> bool {
         false
+    }
+
+    /// The size of `command` once it is expanded. It must not take long.
+    fn plain_bytes(&self, command: &[u8]) -> usize {
+        command.len()
     }
 
     /// The size of a command of small rows that takes as long to apply as `command`. A machine that keeps large values

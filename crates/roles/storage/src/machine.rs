@@ -25,6 +25,8 @@ const QUICK_QUEUE_ENTRY_BYTES: usize = 48 << 10;
 const ROW_WEIGHT_BYTES: usize = 512;
 /// The weight of a record's identity. An async task then records up to about 4,000.
 const ID_WEIGHT_BYTES: usize = 32;
+/// The store gets a write once bundles have expanded to this size. Only a write waits for the memory budget.
+const EXPANDED_BYTES_MAX: usize = 4 << 20;
 
 /// The state of one data group.
 pub struct ShardMachine {
@@ -62,7 +64,7 @@ impl ShardMachine {
         let mut pins = false;
         let mut unshared_bytes = 0;
         let last = entries.last().map(|entry| entry.id);
-        // Async threads read the shards' state, so its lock is not held during table work.
+        // Async threads read the shards' state, so its lock is not held during table work or an expansion.
         let mut state = None;
         for entry in entries {
             outcomes.push(match entry.payload {
@@ -85,18 +87,23 @@ impl ShardMachine {
                     let index = entry.id.index;
                     #[cfg(feature = "planted-bugs")]
                     let index = planted::index_of(planted::Bug::AppliesByLocalCount, index);
+                    let expanded_bytes = Command::expanded_bytes(&command);
+                    state = state.filter(|_| expanded_bytes.is_none());
+                    let decoded = Command::decode(index, &command).map_err(|error| MachineError(error.to_string()))?;
                     let outcome =
-                        state.get_or_insert_with(|| shared.state.write()).apply(index, &command, &mut effects);
+                        state.get_or_insert_with(|| shared.state.write()).apply_decoded(index, decoded, &mut effects);
                     if !effects.departed.is_empty() {
                         wakes_all = true;
                         queues::remove_shards(&shared, &std::mem::take(&mut effects.departed), &mut batch);
                     }
-                    if write_mutations(std::mem::take(&mut effects.mutations), command.len(), &mut batch) {
+                    let buffer_bytes = expanded_bytes.unwrap_or(command.len());
+                    let shares = write_mutations(std::mem::take(&mut effects.mutations), buffer_bytes, &mut batch);
+                    if shares && expanded_bytes.is_none() {
                         pins = true;
                     } else {
                         unshared_bytes += command.len();
                     }
-                    outcome.map_err(|error| MachineError(error.to_string()))?
+                    outcome
                 }
             });
             applied.last = Some(entry.id);
@@ -181,7 +188,21 @@ impl Machine for ShardMachine {
     }
 
     fn apply(&mut self, entries: Vec<Committed>) -> Result<Vec<Bytes>, MachineError> {
-        self.apply_batch(entries)
+        let mut outcomes = Vec::with_capacity(entries.len());
+        let mut batch = Vec::with_capacity(entries.len());
+        let mut expanded_bytes = 0;
+        for entry in entries {
+            if expanded_bytes >= EXPANDED_BYTES_MAX {
+                outcomes.extend(self.apply_batch(std::mem::take(&mut batch))?);
+                expanded_bytes = 0;
+            }
+            if let Payload::Command(command) = &entry.payload {
+                expanded_bytes += Command::expanded_bytes(command).unwrap_or(0);
+            }
+            batch.push(entry);
+        }
+        outcomes.extend(self.apply_batch(batch)?);
+        Ok(outcomes)
     }
 
     /// A small table command can examine large items, and any coordination entry may wait for a table query.
@@ -190,8 +211,16 @@ impl Machine for ShardMachine {
             || (anabranch_queue::is_entry(command) && command.len() > QUICK_QUEUE_ENTRY_BYTES)
     }
 
+    fn plain_bytes(&self, command: &[u8]) -> usize {
+        Command::expanded_bytes(command).unwrap_or(command.len())
+    }
+
     /// A put costs its rows and its records' identities. Its chunks are not copied.
     fn weight_bytes(&self, command: &Bytes) -> usize {
+        // Counting the rows would expand the bundles a second time. This assumes two rows per 2 KiB.
+        if let Some(bytes) = Command::expanded_bytes(command) {
+            return bytes / 2;
+        }
         let Some(Ok(Command::Put(put))) = Command::is_put(command).then(|| Command::decode(0, command)) else {
             return command.len();
         };

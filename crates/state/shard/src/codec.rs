@@ -89,7 +89,13 @@ impl<'a> Reader<'a> {
         Ok(self.shared.map_or_else(|| Bytes::copy_from_slice(slice), |shared| shared.slice(start..self.at)))
     }
 
-    fn take(&mut self, length: usize, what: &'static str) -> Result<&'a [u8], Malformed> {
+    /// Takes all remaining bytes.
+    pub(crate) fn rest(&mut self) -> &'a [u8] {
+        let start = std::mem::replace(&mut self.at, self.bytes.len());
+        &self.bytes[start..]
+    }
+
+    pub(crate) fn take(&mut self, length: usize, what: &'static str) -> Result<&'a [u8], Malformed> {
         let slice = self.bytes[self.at..].get(..length).ok_or(self.malformed(what))?;
         self.at += length;
         Ok(slice)

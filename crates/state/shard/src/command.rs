@@ -3,6 +3,7 @@
 //! Every command begins with its kind and its version, one byte each. A node that does not know them stops with an
 //! error. It never skips an entry (D15).
 
+pub(crate) mod bundle;
 pub(crate) mod create_shards;
 pub(crate) mod drop_stream;
 pub(crate) mod enable_extents;
@@ -68,6 +69,9 @@ pub(crate) const IDS_VERSION: u8 = 2;
 /// The version of a Put that is deduplicated at the request floor if that is later than its arrival.
 pub(crate) const FUTURE_FLOOR_VERSION: u8 = 3;
 
+/// The version of a Put that has bundles.
+pub(crate) const BUNDLES_VERSION: u8 = 4;
+
 /// The version of a Tick in which no extent waits for a record with a future date.
 pub(crate) const FUTURE_RECORDS_VERSION: u8 = 2;
 
@@ -75,7 +79,7 @@ pub(crate) const FUTURE_RECORDS_VERSION: u8 = 2;
 const fn newest_version(kind: u8) -> u8 {
     match kind {
         CREATE_SHARDS | SET_RETENTION => CHANGE_VERSION,
-        PUT => FUTURE_FLOOR_VERSION,
+        PUT => BUNDLES_VERSION,
         TICK => FUTURE_RECORDS_VERSION,
         _ => VERSION,
     }
@@ -161,6 +165,11 @@ impl Command {
         matches!(bytes, [PUT, version, ..] if (VERSION..=newest_version(PUT)).contains(version))
     }
 
+    /// If `bytes` are a Put with bundles, the size of the buffer that its decoded chunks share.
+    pub fn expanded_bytes(bytes: &[u8]) -> Option<usize> {
+        bundle::expanded_bytes(bytes)
+    }
+
     /// Decodes a command. `log_index` is only used in errors.
     ///
     /// # Errors
@@ -187,7 +196,8 @@ impl Command {
             TICK if version == FUTURE_RECORDS_VERSION => Tick::read(reader).map(Command::TickDespiteFuture),
             TICK => Tick::read(reader).map(Command::Tick),
             SET_RETENTION => SetRetention::read(reader, version).map(Command::SetRetention),
-            PUT => Put::read(reader, version).map(Command::Put),
+            PUT if version == BUNDLES_VERSION => bundle::read(reader).map(Command::Put),
+            PUT => Put::read(reader, version, Reader::of_slice(&[])).map(Command::Put),
             ENABLE_EXTENTS => Ok(Command::EnableExtents(EnableExtents)),
             INDEX_BUCKET => IndexBucket::read(reader).map(Command::IndexBucket),
             PREPARE_IMPORT => PrepareImport::read(reader).map(Command::PrepareImport),

@@ -20,6 +20,7 @@ mod tier;
 pub use chunk::{CHUNK_BYTES_MAX, CHUNK_VERSION, ChunkError, ChunkReader, Record, plain_chunk_bytes};
 pub use chunk_key::{CHUNK_KEY_BYTES, ChunkKey, ShardNo};
 pub use codec::Malformed;
+pub use command::bundle::Bundle;
 pub use command::create_shards::{CreateShards, NewShard};
 pub use command::drop_stream::DropStream;
 pub use command::enable_extents::EnableExtents;

@@ -98,7 +98,7 @@ impl MachineAdapter {
         if machine.may_stall() || commands().any(|command| machine.may_be_slow(command)) {
             return false;
         }
-        bytes <= APPLY_INLINE_BYTES
+        commands().map(|command| machine.plain_bytes(command)).sum::<usize>() <= APPLY_INLINE_BYTES
             || commands().map(|command| machine.weight_bytes(command)).sum::<usize>() <= APPLY_INLINE_BYTES
     }
 

@@ -241,6 +241,34 @@ fn a_put_weighs_its_rows_and_identities_but_not_its_data() {
     assert_eq!(in_memory().weight_bytes(&vec![0xff; 1_000].into()), 1_000, "not a put");
 }
 
+#[test]
+fn bundles_count_by_their_expanded_size_and_pin_no_command() {
+    use anabranch_shard::{Bundle, PutChunks, PutRecordRef};
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let mut feeder = Feeder::new(on_disk(dir.path(), "group"), 1);
+    let no = feeder.machine.current.load().state.read().shard(feeder.uid, ShardId(0)).expect("created").no;
+    let text = "x".repeat(1_000_000);
+    let record = PutRecordRef { hash_key: HashKey(7), partition_key: Some(&b"key"[..]), data: text.as_bytes() };
+    let mut chunks = PutChunks::pack([record].into_iter());
+    Bundle::compress(&mut [&mut chunks]);
+    let commands = Vec::from_iter((0..10).map(|id| {
+        let mut put = PutBuilder::new(NOW, 100);
+        put.begin_request(RequestId(id), NOW, 1).expect("one");
+        put.push_items(std::iter::once((no, <&[RecordId]>::default(), &chunks)));
+        put.finish()
+    }));
+    assert!(commands[0].len() < 1_000 && feeder.machine.weight_bytes(&commands[0]) > 128 << 10);
+
+    let entries = commands
+        .iter()
+        .zip(feeder.next_index..)
+        .map(|(command, index)| Committed { id: LogId { term: 1, index }, payload: Payload::Command(command.clone()) });
+    assert_eq!(feeder.machine.apply(entries.collect()).expect("applied").len(), 10);
+    assert!(commands.iter().all(Bytes::is_unique));
+    assert!((10_000_000..10_100_000).contains(&feeder.machine.unflushed_bytes()));
+    assert!(records(&feeder.machine.current.load(), 1) == vec![text; 10]);
+}
+
 fn digest_at(machine: &ShardMachine, index: u64) -> u64 {
     let digests = machine.current.load().digests.lock().all();
     digests.iter().find(|digest| digest.applied == index).expect("a kept index").hash

@@ -8,7 +8,7 @@
 //! chunk:   length u32 | chunk (see chunk.rs)
 //! ```
 //!
-//! The fields in brackets exist from version 2. `record_ids.rs` has the layout of the ids.
+//! The fields in brackets exist from version 2. `record_ids.rs` has the layout of the ids, and `bundle.rs` has version 4.
 //!
 //! [`PutBuilder`](crate::PutBuilder) writes it on the leader. Chunks go to storage as slices
 //! of the command.
@@ -75,19 +75,20 @@ pub struct PutChunk {
     /// The record count in its header, at least 1.
     pub records: u16,
     pub checksum: u32,
-    /// The whole chunk, as a slice of the command.
+    /// The whole chunk, as a slice of the command or of its expanded form.
     pub value: Bytes,
 }
 
 impl Put {
-    /// Reads the body that follows kind and version.
-    pub(crate) fn read(reader: &mut Reader<'_>, version: u8) -> Result<Self, Malformed> {
+    /// Reads the body that follows kind and version. `bundled` has the chunks for which it has the length 0.
+    pub(crate) fn read(reader: &mut Reader<'_>, version: u8, bundled: Reader<'_>) -> Result<Self, Malformed> {
         let arrival = reader.timestamp("arrival")?;
         let requests = reader.u16("request count")?;
         let has_ids = version >= IDS_VERSION;
         let receipts = has_ids.then(|| ReceiptLimits::read(reader)).transpose()?;
-        let mut records = 0;
-        let requests = (0..requests).map(|_| read_request(reader, has_ids, &mut records)).collect::<Result<_, _>>()?;
+        let mut source = ChunkSource { bundled, records: 0 };
+        let requests = (0..requests).map(|_| read_request(reader, has_ids, &mut source)).collect::<Result<_, _>>()?;
+        source.bundled.end("end of bundles")?;
         Ok(Put { arrival, has_future_floor: version >= FUTURE_FLOOR_VERSION, receipts, requests })
     }
 
@@ -205,15 +206,22 @@ impl PutItem {
     }
 }
 
-fn read_request(reader: &mut Reader<'_>, has_ids: bool, records: &mut u32) -> Result<PutRequest, Malformed> {
+/// What the chunks of a Put share while it is read.
+struct ChunkSource<'a> {
+    bundled: Reader<'a>,
+    /// The records of the chunks so far.
+    records: u32,
+}
+
+fn read_request(reader: &mut Reader<'_>, has_ids: bool, source: &mut ChunkSource<'_>) -> Result<PutRequest, Malformed> {
     let id = RequestId(reader.u128("request id")?);
     let issued = reader.timestamp("issued")?;
     let items = reader.u16("item count")?;
-    let items = (0..items).map(|_| read_item(reader, has_ids, records)).collect::<Result<_, _>>()?;
+    let items = (0..items).map(|_| read_item(reader, has_ids, source)).collect::<Result<_, _>>()?;
     Ok(PutRequest { id, issued, items })
 }
 
-fn read_item(reader: &mut Reader<'_>, has_ids: bool, records: &mut u32) -> Result<PutItem, Malformed> {
+fn read_item(reader: &mut Reader<'_>, has_ids: bool, source: &mut ChunkSource<'_>) -> Result<PutItem, Malformed> {
     let shard = ShardNo(reader.u32("shard number")?);
     let hash_keys = reader.range("hash keys")?;
     let invalid = reader.malformed("chunk count");
@@ -221,20 +229,25 @@ fn read_item(reader: &mut Reader<'_>, has_ids: bool, records: &mut u32) -> Resul
     if chunks == 0 {
         return Err(invalid);
     }
-    let (invalid, before) = (reader.malformed("ids (must match the records)"), *records);
+    let (invalid, before) = (reader.malformed("ids (must match the records)"), source.records);
     let ids = if has_ids { read_ids(reader)? } else { Vec::new() };
-    let chunks = (0..chunks).map(|_| read_chunk(reader, records)).collect::<Result<_, _>>()?;
-    if !ids.is_empty() && ids.len() != (*records - before) as usize {
+    let chunks = (0..chunks).map(|_| read_chunk(reader, source)).collect::<Result<_, _>>()?;
+    if !ids.is_empty() && ids.len() != (source.records - before) as usize {
         return Err(invalid);
     }
     Ok(PutItem { shard, hash_keys, ids, chunks })
 }
 
-fn read_chunk(reader: &mut Reader<'_>, records_so_far: &mut u32) -> Result<PutChunk, Malformed> {
+fn read_chunk(reader: &mut Reader<'_>, source: &mut ChunkSource<'_>) -> Result<PutChunk, Malformed> {
     let invalid = reader.malformed("chunk record count");
-    let length = reader.u32("chunk length")?;
-    let value = reader.slice(length as usize, "chunk")?;
+    let value = match reader.u32("chunk length")? {
+        0 => {
+            let length = source.bundled.u32("bundled chunk length")?;
+            source.bundled.slice(length as usize, "bundled chunk")?
+        }
+        length => reader.slice(length as usize, "chunk")?,
+    };
     let (records, checksum) = chunk::header(&value)?;
-    *records_so_far += u32::from(records);
-    if *records_so_far > PUT_RECORDS_MAX { Err(invalid) } else { Ok(PutChunk { records, checksum, value }) }
+    source.records += u32::from(records);
+    if source.records > PUT_RECORDS_MAX { Err(invalid) } else { Ok(PutChunk { records, checksum, value }) }
 }

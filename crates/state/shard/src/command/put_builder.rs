@@ -3,6 +3,7 @@
 use crate::chunk_key::ShardNo;
 use crate::codec::Writer;
 use crate::command;
+use crate::command::bundle::{self, Bundle};
 use crate::command::put::PUT_RECORDS_MAX;
 use crate::command::put_chunks::{ChunkWriter, PutChunks, PutRecordRef};
 use crate::group_state::receipts::ReceiptLimits;
@@ -10,6 +11,7 @@ use crate::record_ids::{ids_bytes, write_ids};
 use anabranch_types::{HashKey, RecordId, RequestId, Timestamp};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::Range;
+use std::sync::Arc;
 
 /// The request does not fit in this entry. Finish it and begin another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -32,6 +34,7 @@ pub struct PutBuilder {
     /// Whether the Put has version 2.
     has_ids: bool,
     request: Option<OpenRequest>,
+    bundles: Vec<Arc<Bundle>>,
 }
 
 #[derive(Debug)]
@@ -69,7 +72,7 @@ impl PutBuilder {
         out.put_slice(&[command::PUT, command::VERSION]);
         out.timestamp(arrival);
         out.put_u16(0);
-        PutBuilder { out, records: 0, requests: 0, has_ids: false, request: None }
+        PutBuilder { out, records: 0, requests: 0, has_ids: false, request: None, bundles: Vec::new() }
     }
 
     /// As [`PutBuilder::new`], for a Put whose records can have identities. Every node of the cluster must know it.
@@ -169,11 +172,28 @@ impl PutBuilder {
     /// # Panics
     /// As [`PutBuilder::push`].
     pub fn push_chunks(&mut self, chunks: &PutChunks) {
-        let request = self.request.as_mut().expect("begin_request comes before push");
-        request.add(chunks.infos().iter().map(|info| info.hash_key)).extend(&mut self.out, chunks);
+        self.push_packed(chunks, false);
     }
 
-    /// Bytes of the entry so far.
+    /// Appends items of packed records with their identities. If they form a [`Bundle`], the command has its frame.
+    ///
+    /// # Panics
+    /// As [`PutBuilder::begin_item_of`] and [`PutBuilder::push`].
+    pub fn push_items<'a>(&mut self, items: impl Iterator<Item = (ShardNo, &'a [RecordId], &'a PutChunks)> + Clone) {
+        let bundle = Bundle::of(items.clone().map(|(_, _, chunks)| chunks));
+        self.bundles.extend(bundle.cloned());
+        for (shard, ids, chunks) in items {
+            self.begin_item_of(shard, ids);
+            self.push_packed(chunks, bundle.is_some());
+        }
+    }
+
+    fn push_packed(&mut self, chunks: &PutChunks, is_bundled: bool) {
+        let request = self.request.as_mut().expect("begin_request comes before push");
+        request.add(chunks.infos().iter().map(|info| info.hash_key)).extend(&mut self.out, chunks, is_bundled);
+    }
+
+    /// Bytes of the entry so far, without its bundles.
     pub fn bytes(&self) -> usize {
         self.out.len()
     }
@@ -195,7 +215,7 @@ impl PutBuilder {
     pub fn finish(mut self) -> Bytes {
         self.end_request();
         self.out[REQUEST_COUNT].copy_from_slice(&self.requests.to_be_bytes());
-        self.out.freeze()
+        if self.bundles.is_empty() { self.out.freeze() } else { bundle::write(&self.out, &self.bundles) }
     }
 
     fn hole(&mut self, bytes: usize) -> Range<usize> {

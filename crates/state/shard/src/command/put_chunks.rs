@@ -7,6 +7,7 @@
 
 use crate::chunk::{self, CHUNK_BYTES_MAX, CHUNK_HEADER_BYTES, ChunkError};
 use crate::codec::{Malformed, Reader};
+use crate::command::bundle::BundlePlace;
 use anabranch_types::{ENCRYPTION_OVERHEAD_BYTES, HashKey, PartitionKey, record_bytes};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::ops::Range;
@@ -46,6 +47,7 @@ pub struct PutChunks {
     bytes: Bytes,
     chunks: u16,
     infos: Vec<RecordInfo>,
+    pub(super) place: Option<BundlePlace>,
 }
 
 impl PutChunks {
@@ -74,7 +76,7 @@ impl PutChunks {
             infos.push(record.info());
         }
         let chunks = writer.finish(&mut out);
-        PutChunks { bytes: out.freeze(), chunks, infos }
+        PutChunks { bytes: out.freeze(), chunks, infos, place: None }
     }
 
     /// Checks the chunks that another node has packed, without copying them. Every reader must be able to read what a
@@ -128,7 +130,7 @@ impl PutChunks {
         if !sizes.is_empty() {
             return Err(reader.malformed("record sizes"));
         }
-        Ok(PutChunks { bytes, chunks, infos })
+        Ok(PutChunks { bytes, chunks, infos, place: None })
     }
 
     pub fn bytes(&self) -> &Bytes {
@@ -138,6 +140,11 @@ impl PutChunks {
     /// The length of [`PutChunks::bytes`] before compression.
     pub fn plain_bytes(&self) -> usize {
         self.values().map(|(value, _)| LENGTH_BYTES + chunk::plain_chunk_bytes(value)).sum()
+    }
+
+    /// The bytes that stand for these chunks in a Put, if a bundle holds them.
+    pub fn placeholder_bytes(&self) -> usize {
+        usize::from(self.chunks) * LENGTH_BYTES
     }
 
     pub fn has_compressed(&self) -> bool {
@@ -186,7 +193,7 @@ impl PutChunks {
             out.put_u32(value.len() as u32);
             out.put_slice(value);
         }
-        PutChunks { bytes: out.into(), chunks: values.len() as u16, infos }
+        PutChunks { bytes: out.into(), chunks: values.len() as u16, infos, place: None }
     }
 
     /// Each chunk, with the positions of its records.
@@ -281,11 +288,15 @@ impl ChunkWriter {
         chunk::push(out, partition_key, data);
     }
 
-    /// Appends whole chunks.
-    pub fn extend(&mut self, out: &mut BytesMut, chunks: &PutChunks) {
+    /// Appends whole chunks, or their placeholders.
+    pub fn extend(&mut self, out: &mut BytesMut, chunks: &PutChunks, is_bundled: bool) {
         self.end_chunk(out);
         self.chunks += chunks.chunks;
-        out.put_slice(&chunks.bytes);
+        if is_bundled {
+            out.put_bytes(0, chunks.placeholder_bytes());
+        } else {
+            out.put_slice(&chunks.bytes);
+        }
     }
 
     /// Completes the last chunk, and returns the number of chunks.
