@@ -24,7 +24,7 @@ mod vitals;
 mod wire;
 mod writable;
 
-pub use anabranch_shard::PutChunks;
+pub use anabranch_shard::{Bundle, PutChunks};
 pub use anabranch_types::RecordOut;
 pub use call_deadline::call_within;
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};

@@ -43,6 +43,9 @@ pub(crate) async fn put(
     request: Arc<PutRequest>,
     attempt: Attempt,
 ) -> Result<PutReply, NodeError> {
+    // The peer server has charged only the frame of a forwarded bundle (D16).
+    let expanded_bytes = request.bundle().and_then(|bundle| bundle.received_bytes());
+    let _charge = expanded_bytes.map(|bytes| host.options().memory.charge(bytes)).transpose()?;
     crate::tier::extension::before_put(host.for_tier(), &request).await?;
 
     let is_lookup = request.is_lookup();

@@ -9,7 +9,7 @@ use crate::roles::tier::{TierCall, TierReply};
 use crate::roles::trim::TrimCall;
 use anabranch_catalog::{Ending, Shard, StreamMap};
 use anabranch_limiter::Bucket;
-use anabranch_shard::{PutChunks, PutRecordRef};
+use anabranch_shard::{Bundle, PutChunks, PutRecordRef};
 use anabranch_types::{
     AccountId, Chunks, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordDistribution, RecordId,
     RecordMark, ReplicaId, RequestId, ShardId, StreamName, StreamUid, Timestamp,
@@ -88,6 +88,18 @@ pub struct PutRequest {
 }
 
 impl PutRequest {
+    pub fn bundle(&self) -> Option<&Arc<Bundle>> {
+        Bundle::of(self.items.iter().map(|item| &item.records))
+    }
+
+    /// The bytes of its chunks, as they are sent and logged.
+    pub fn sent_bytes(&self) -> usize {
+        match self.bundle() {
+            Some(bundle) => bundle.frame().len(),
+            None => self.items.iter().map(|item| item.records.bytes().len()).sum(),
+        }
+    }
+
     pub fn has_ids(&self) -> bool {
         self.items.iter().any(|item| !item.ids.is_empty())
     }

@@ -7,7 +7,7 @@ use crate::limits::budgets::Budgets;
 use crate::maintenance::is_misdated;
 use anabranch_cluster::{Attempt, NodeError, PutItem, PutRequest, RecordResult};
 use anabranch_limiter::Exceeded;
-use anabranch_shard::{GroupState, PutBuilder, Shard, ShardNo, ShardState};
+use anabranch_shard::{Bundle, GroupState, PutBuilder, Shard, ShardNo, ShardState};
 use anabranch_types::{HashKeyRange, Monotonic};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub(crate) struct AdmittedItem {
     /// Data and key bytes of the admitted records.
     pub bytes: u64,
     pub records: u64,
-    /// The admitted records, unless all are.
+    /// The admitted records, unless the request's item is proposed as it is.
     part: Option<PutItem>,
 }
 
@@ -50,8 +50,31 @@ impl AdmittedPut {
     /// Upper bound of the bytes that this put adds to a command. It must be tight, because the store keeps the
     /// command's whole buffer until a flush, and counts only its length.
     pub fn command_bytes_max(&self) -> usize {
-        let bytes = |item: &PutItem| PutBuilder::item_header_bytes(&item.ids) + item.records.bytes().len();
-        PutBuilder::REQUEST_BYTES_MAX + self.items.iter().map(|item| bytes(self.content(item))).sum::<usize>()
+        let bundle = self.bundle();
+        let bundle_bytes = bundle.map_or(0, |bundle| Bundle::HEADER_BYTES + bundle.frame().len());
+        let items = self.items.iter().map(|item| {
+            let PutItem { records, ids, .. } = self.content(item);
+            let chunk_bytes = if bundle.is_some() { records.placeholder_bytes() } else { records.bytes().len() };
+            PutBuilder::item_header_bytes(ids) + chunk_bytes
+        });
+        PutBuilder::REQUEST_BYTES_MAX + bundle_bytes + items.sum::<usize>()
+    }
+
+    fn bundle(&self) -> Option<&Arc<Bundle>> {
+        Bundle::of(self.items.iter().map(|item| &self.content(item).records))
+    }
+
+    /// Bundles the admitted records again if the request's bundle also holds others, which must not enter the log.
+    fn rebundle(&mut self) {
+        if self.request.bundle().is_none() || self.bundle().is_some() {
+            return;
+        }
+        let mut chunks = Vec::with_capacity(self.items.len());
+        for item in &mut self.items {
+            let whole = &self.request.items[item.item];
+            chunks.push(&mut item.part.get_or_insert_with(|| whole.clone()).records);
+        }
+        Bundle::compress(&mut chunks);
     }
 
     fn content<'a>(&'a self, item: &'a AdmittedItem) -> &'a PutItem {
@@ -117,6 +140,7 @@ pub(crate) fn admit(
     for item in &mut put.items {
         item.part = admitted_part(&put.request.items[item.item], &put.results[item.item])?;
     }
+    put.rebundle();
     Ok(put)
 }
 
@@ -207,11 +231,10 @@ pub(crate) fn pack<'a>(host: &HostedGroup, puts: impl Iterator<Item = &'a Admitt
         };
         let count = u32::try_from(put.records()).expect("callers respect the record limit of an entry");
         builder.begin_request(request.request_id, issued, count).expect("callers respect the record limit of an entry");
-        for item in &put.items {
+        builder.push_items(put.items.iter().map(|item| {
             let PutItem { records, ids, .. } = put.content(item);
-            builder.begin_item_of(item.shard, ids);
-            builder.push_chunks(records);
-        }
+            (item.shard, ids.as_slice(), records)
+        }));
     }
 
     let command = builder.finish();

@@ -1,8 +1,12 @@
 //! Puts and reads of compressed chunks.
 
 use crate::idempotence::numbered;
-use crate::world::{FIRST, READ_MEMORY_BYTES, World, item, one_item, read_of, stored, texts, writes_per_second};
-use anabranch_cluster::{Attempt, PutChunks, PutItem, ReadReply, ReadRequest, StorageNode};
+use crate::world::{
+    FIRST, GROUP, READ_MEMORY_BYTES, SECOND, World, item, log_options, one_item, read_of, stored, texts,
+    writes_per_second,
+};
+use anabranch_cluster::{Attempt, Bundle, PutChunks, PutItem, ReadReply, ReadRequest, StorageNode};
+use anabranch_shard::Command;
 use anabranch_types::Counter;
 
 /// With its key, a record counts 1,000 bytes.
@@ -76,5 +80,39 @@ async fn a_reply_is_charged_and_limited_by_its_expanded_size() {
     drop(records);
     let _others = world.budget.charge(READ_MEMORY_BYTES - 1_000_000).unwrap();
     assert!((1..500).contains(&world.read(FIRST, Counter::ZERO).await.records.len()));
+    world.crash().await;
+}
+
+/// Puts one bundle with these numbers for the two shards. Checks that the log has only the new records, as a bundle.
+async fn put_bundle(world: &World, request: u128, numbers: [std::ops::Range<u64>; 2]) -> Vec<usize> {
+    let mut items = Vec::new();
+    for (shard, numbers) in [FIRST, SECOND].into_iter().zip(numbers) {
+        let texts = texts_of(numbers.clone());
+        let records = item(shard, &Vec::from_iter(texts.iter().map(String::as_str))).records;
+        items.push(PutItem { records, ..numbered(shard, &Vec::from_iter(numbers)) });
+    }
+    Bundle::compress(&mut Vec::from_iter(items.iter_mut().map(|item| &mut item.records)));
+    let reply = world.storage.put(world.request(request, items), Attempt::First).await.unwrap();
+
+    let counters = stored(&reply.results.concat());
+    let index = counters[0].log_index();
+    let command = world.log.group(GROUP).read(index..index + 1, 0).unwrap().remove(0).body;
+    assert_eq!(Command::expanded_bytes(&command).unwrap() / 1_000, counters.len());
+    reply.results.iter().map(|results| stored(results).len()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bundle_logs_neither_repeated_nor_throttled_records_and_survives_a_crash() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::limited(dir.path(), Some(writes_per_second(100))).await;
+    assert_eq!(put_bundle(&world, 1, [0..5, 500..505]).await, [5, 5]);
+    assert_eq!(put_bundle(&world, 2, [0..5, 505..510]).await, [0, 5]);
+    let counts = put_bundle(&world, 3, [0..200, 510..515]).await;
+    assert!(counts[0] < 195 && counts[1] == 5, "{counts:?}");
+
+    let (left, now) = world.crash().await;
+    let world = World::start(dir.path(), left, now, None, log_options()).await;
+    assert!(world.texts(FIRST).await == texts_of(0..5 + counts[0] as u64));
+    assert!(world.texts(SECOND).await == texts_of(500..515));
     world.crash().await;
 }

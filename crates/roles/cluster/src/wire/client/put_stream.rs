@@ -65,7 +65,7 @@ type Waiting = Arc<Mutex<BTreeMap<u64, oneshot::Sender<ReplyMessage>>>>;
 /// Whether `request` travels to the node of `lane` as chunks, on the stream or in a unary call.
 pub(super) fn packs(lane: &Lane, request: &PutRequest) -> bool {
     // Compression needs a feature level at which every node accepts chunks.
-    let is_compressed = || request.items.iter().any(|item| item.records.has_compressed());
+    let is_compressed = || request.bundle().is_some() || request.items.iter().any(|item| item.records.has_compressed());
     (lane.takes_chunks.load(Ordering::Relaxed) || is_compressed()) && !request.is_lookup()
 }
 
@@ -108,7 +108,7 @@ pub(super) async fn put(
 pub(super) fn encoded_bytes_max(request: &PutRequest) -> usize {
     // The framing of a record covers its identity, but a lookup has no records.
     let framing = request.items.iter().map(|item| item.records.len().max(item.ids.len()) * FRAMING_BYTES);
-    FRAMING_BYTES + framing.chain(request.items.iter().map(|item| item.records.bytes().len())).sum::<usize>()
+    FRAMING_BYTES + framing.sum::<usize>() + request.sent_bytes()
 }
 
 /// Queues `put` if the stream is open and has space. Starts to open a missing stream.

@@ -8,11 +8,11 @@ use super::{
 use crate::error::NodeError;
 use crate::roles::storage::{Attempt, PutItem, PutRecordIn, PutReply, PutRequest, RecordResult, RoutedBy};
 use anabranch_proto::peer::v1 as proto;
-use anabranch_shard::{PUT_RECORDS_MAX, PutChunks};
+use anabranch_shard::{Bundle, PUT_RECORDS_MAX, PutChunks};
 use anabranch_types::{
     ENCRYPTION_OVERHEAD_BYTES, GroupId, HashKey, MapVersion, PartitionKey, RecordId, RequestId, Timestamp, WriterId,
 };
-use bytes::BufMut;
+use bytes::{BufMut, Bytes};
 use proto::put_reply::Outcome;
 use proto::record_fate::Fate;
 
@@ -22,13 +22,16 @@ const HASH_KEY_BYTES: usize = 16;
 
 /// A lookup has no records, and must not be packed.
 pub(in crate::wire) fn put_out(request: &PutRequest, attempt: Attempt, is_packed: bool) -> proto::PutRequest {
+    let frame = request.bundle().filter(|_| is_packed).map(|bundle| bundle.frame().clone());
+    let packed = request.items.iter().filter(|_| is_packed);
     proto::PutRequest {
         group: request.group.0,
         request_id: Some(uint128(request.request_id.0)),
         issued_ms: request.issued.as_millis(),
         attempt: attempt_out(attempt),
         items: request.items.iter().filter(|_| !is_packed).map(item_out).collect(),
-        packed_items: request.items.iter().filter(|_| is_packed).map(packed_item_out).collect(),
+        packed_items: packed.map(|item| packed_item_out(item, frame.is_some())).collect(),
+        bundle: frame.unwrap_or_default(),
         routed_by: request.routed_by.map(|by| proto::RoutedBy { version: by.version.0, distribution: by.distribution }),
     }
 }
@@ -44,7 +47,7 @@ pub(in crate::wire) fn put_in(request: proto::PutRequest) -> Result<(PutRequest,
     if records.sum::<usize>() > PUT_RECORDS_MAX as usize {
         return Err(CodecError::invalid("records", format!("more than {PUT_RECORDS_MAX}")));
     }
-    let packed = request.packed_items.into_iter().map(packed_item_in);
+    let packed = packed_items_in(request.packed_items, request.bundle)?.into_iter().map(Ok);
     let request = PutRequest {
         group: GroupId(request.group),
         request_id: RequestId(uint128_in(request.request_id, "request id")?),
@@ -66,16 +69,34 @@ pub(in crate::wire) fn put_in(request: proto::PutRequest) -> Result<(PutRequest,
     Ok((request, attempt))
 }
 
-fn packed_item_out(item: &PutItem) -> proto::PackedPutItem {
+fn packed_item_out(item: &PutItem, is_bundled: bool) -> proto::PackedPutItem {
     let mut hash_keys = Vec::with_capacity(item.records.len() * HASH_KEY_BYTES);
     item.records.infos().iter().for_each(|info| hash_keys.put_u128(info.hash_key.0));
     proto::PackedPutItem {
         shard: Some(shard_key_out(item.shard)),
-        chunks: item.records.bytes().clone(),
+        chunks: if is_bundled { Bytes::new() } else { item.records.bytes().clone() },
+        bundled_bytes: if is_bundled { item.records.bytes().len() as u32 } else { 0 },
         hash_keys: hash_keys.into(),
         sizes: item.records.compressed_sizes().into_iter().flat_map(u32::to_be_bytes).collect(),
         ids: ids_out(&item.ids),
     }
+}
+
+/// A bundle is expanded and checked here, because an invalid one in the log would stop every replica.
+fn packed_items_in(items: Vec<proto::PackedPutItem>, frame: Bytes) -> Result<Vec<PutItem>, CodecError> {
+    if frame.is_empty() {
+        return items.into_iter().map(packed_item_in).collect();
+    }
+    let plain_bytes = items.iter().map(|item| item.bundled_bytes as usize).sum();
+    let (bundle, mut plain) =
+        Bundle::expand(&frame, plain_bytes).map_err(|error| CodecError::invalid("bundle", error))?;
+    let expanded = items.into_iter().map(|mut item| {
+        item.chunks = plain.split_to(item.bundled_bytes as usize);
+        packed_item_in(item)
+    });
+    let mut items = expanded.collect::<Result<Vec<_>, _>>()?;
+    bundle.attach(&mut Vec::from_iter(items.iter_mut().map(|item| &mut item.records)));
+    Ok(items)
 }
 
 fn packed_item_in(item: proto::PackedPutItem) -> Result<PutItem, CodecError> {

@@ -423,6 +423,7 @@ fn good_put() -> proto::PutRequest {
         attempt: proto::Attempt::First.into(),
         items: vec![item],
         packed_items: Vec::new(),
+        bundle: Bytes::new(),
         routed_by: None,
     }
 }
@@ -449,6 +450,32 @@ fn a_packed_put_with_a_corrupt_chunk_is_rejected() {
     chunks[14] ^= 1;
     put.packed_items[0].chunks = chunks.into();
     assert_eq!(put_in(put).unwrap_err().to_string(), "chunks is invalid: malformed chunk at byte 0");
+}
+
+#[test]
+fn a_bundle_travels_instead_of_its_chunks_and_is_checked() {
+    let mut put = good_put();
+    put.items[0].records[0].data = vec![7; 1_000].into();
+    put.items = vec![put.items[0].clone(); 3];
+    let (mut request, attempt) = put_in(put).unwrap();
+    crate::Bundle::compress(&mut Vec::from_iter(request.items.iter_mut().map(|item| &mut item.records)));
+    let sent = put_out(&request, attempt, true);
+    assert!(prost::Message::encoded_len(&sent) < 500);
+
+    let (received, _) = put_in(over_the_wire(sent.clone())).unwrap();
+    assert_eq!(received.bundle().unwrap().frame(), &sent.bundle);
+    assert_eq!(put_out(&received, attempt, false), put_out(&request, attempt, false));
+
+    let rejection = |change: fn(&mut proto::PutRequest)| {
+        let mut put = sent.clone();
+        change(&mut put);
+        put_in(put).unwrap_err().to_string()
+    };
+    let invalid = "bundle is invalid: malformed frame at byte 0";
+    assert_eq!(rejection(|put| put.bundle.truncate(9)), invalid);
+    assert_eq!(rejection(|put| put.packed_items[0].bundled_bytes -= 1), invalid);
+    assert_eq!(rejection(|put| put.packed_items[0].bundled_bytes = u32::MAX), invalid);
+    assert!(rejection(|put| put.bundle.clear()).starts_with("chunks is invalid"));
 }
 
 #[test]
