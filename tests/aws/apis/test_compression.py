@@ -172,3 +172,37 @@ def every_node_forwards_logs_and_serves_the_same_frames(start_cluster):
             return any(frame in path.read_bytes() for path in log.glob("segment-*"))
 
         wait_until(is_logged, "the frame in the log")
+
+
+def _spread(api: str) -> None:
+    records = [{"PartitionKey": str(number), "Data": data} for number, data in enumerate(EVENTS)]
+    assert clients.kinesis(api, attempts=10).put_records(StreamName="orders", Records=records)["FailedRecordCount"] == 0
+
+
+def _sorted_data(api: str) -> list[bytes]:
+    shards = reading.stream_to_tip(clients.kinesis(api, attempts=10), "orders")
+    return sorted(record["Data"] for records in shards.values() for record in records)
+
+
+@pytest.mark.parametrize(("level", "shrinks"), [(26, False), (27, True)])
+def small_chunks_shrink_in_the_log_from_level_27_and_can_be_salvaged(start_node, tmp_path, level, shrinks):
+    node = start_node("--no-limits", "--stream=orders:100", f"--feature-level={level}")
+    _spread(node.api)
+    plain = metric(node.api, "anabranch_storage_put_plain_bytes_total")
+    assert plain == sum(len(str(number)) + len(event) for number, event in enumerate(EVENTS))
+    assert (metric(node.api, "anabranch_storage_put_bytes_total") < plain * 0.6) == shrinks
+
+    node.kill()
+    api = start_node("--no-limits").api
+    Commands(api).output("backup", "salvage", tmp_path / "backup", "--data-dir", node.data_dir)
+    Commands(api).output("backup", "restore", tmp_path / "backup")
+    assert _sorted_data(api) == sorted(EVENTS)
+
+
+def every_node_forwards_bundles_and_serves_their_records(start_cluster):
+    apis = [node.api for node in start_cluster("--no-limits", "--stream=orders:64").nodes.values()]
+    # A connection's first put is a call of its own, and later ones use its stream.
+    for api in apis * 2:
+        _spread(api)
+    for api in apis:
+        assert _sorted_data(api) == sorted(EVENTS * 6)

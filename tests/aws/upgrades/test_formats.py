@@ -227,6 +227,13 @@ def a_directory_of_feature_level_26_keeps_its_scale_in(start_node, tmp_path):
     assert (own["state"], own["state_before_scale_in"]) == ("decommissioning", "draining")
 
 
+def a_directory_of_feature_level_27_replays_its_bundles(start_node, tmp_path):
+    """Each part was one call to 64 shards. A kill followed `logged`."""
+    run = Commands(start_node(data_dir=_unpack(27, tmp_path)).api)
+    expected = [f"{part} {number:0500}" for part in ("flushed", "logged") for number in range(100)]
+    assert sorted(run.output("tail", "orders", "--exit-at-end").decode().splitlines()) == expected
+
+
 @pytest.mark.parametrize("level", [8, 11])
 def a_server_serves_a_directory_of_0_1_0_at_its_level_until_the_finish(make_cluster, tmp_path, level):
     cluster = make_cluster(groups=1)

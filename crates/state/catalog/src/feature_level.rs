@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 26;
+pub const FEATURE_LEVEL: u16 = 27;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -136,3 +136,6 @@ pub(crate) const DISCARD_LEVEL: u16 = 26;
 
 /// The catalog records which decommissions belong to a scale-in.
 pub const SCALE_IN_LEVEL: u16 = 26;
+
+/// The forward and the log carry the small chunks of a put as one compressed bundle.
+pub const BUNDLES_LEVEL: u16 = 27;

@@ -19,7 +19,8 @@ pub(super) async fn split(
     request_id: RequestId,
 ) -> Vec<Part> {
     let issued = gateway.now();
-    let compresses = gateway.view.load().feature_level >= COMPRESSION_LEVEL;
+    let level = gateway.view.load().feature_level;
+    let compresses = level >= COMPRESSION_LEVEL;
     let plaintext = records.iter().filter(|(_, record)| record.partition_key.is_some());
     if compresses && plaintext.map(|(_, record)| record.data.len()).sum::<usize>() > IN_PLACE_BYTES_MAX {
         let lent = Arc::new(std::mem::take(records));
@@ -27,7 +28,7 @@ pub(super) async fn split(
             let map = Arc::clone(map);
             let records = Arc::clone(&lent);
             let ids = ids.to_vec();
-            move || route::split(&map, &records, &ids, request_id, issued, true)
+            move || route::split(&map, &records, &ids, request_id, issued, level)
         };
         let parts = blocking(work).await;
         *records = Arc::unwrap_or_clone(lent);
@@ -36,5 +37,5 @@ pub(super) async fn split(
             return parts;
         }
     }
-    route::split(map, records, ids, request_id, issued, compresses)
+    route::split(map, records, ids, request_id, issued, level)
 }

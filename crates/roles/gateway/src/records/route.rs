@@ -1,9 +1,17 @@
 //! Routes records to the groups that hold their shards, packs them, and tracks their positions in the request.
 
-use anabranch_catalog::StreamMap;
-use anabranch_cluster::{PutChunks, PutItem, PutRecordIn, PutRequest, RoutedBy, ShardKey};
+use anabranch_catalog::{BUNDLES_LEVEL, COMPRESSION_LEVEL, StreamMap};
+use anabranch_cluster::{Bundle, PutChunks, PutItem, PutRecordIn, PutRequest, RoutedBy, ShardKey};
 use anabranch_types::{GroupId, RecordId, RequestId, ShardId, Timestamp};
 use std::sync::Arc;
+
+/// A part becomes a bundle if most of its bytes are in items below this size. Larger ones shrink well by themselves,
+/// and no replica has to expand them.
+const SMALL_ITEM_BYTES: usize = 4 << 10;
+/// An item of this size is compressed also within a bundle, so that the store and the readers of a hot shard gain.
+const LARGE_ITEM_BYTES: usize = 16 << 10;
+/// Upper bound of what a chunk adds to a record: its lengths, and a header.
+const PACKING_BYTES: usize = 18;
 
 /// The part of a call that goes to one group.
 pub(crate) struct Part {
@@ -22,9 +30,9 @@ impl Part {
         self.request.items.iter().map(|item| item.records.plain_bytes()).sum()
     }
 
-    /// The bytes of its chunks, as they are sent and stored.
+    /// The bytes of its chunks, as they are sent and logged.
     pub fn bytes(&self) -> usize {
-        self.request.items.iter().map(|item| item.records.bytes().len()).sum()
+        self.request.sent_bytes()
     }
 }
 
@@ -48,7 +56,7 @@ pub(crate) fn split(
     ids: &[RecordId],
     request_id: RequestId,
     issued: Timestamp,
-    compresses: bool,
+    feature_level: u16,
 ) -> Vec<Part> {
     let route = |(index, (_, record)): (usize, &IndexedRecord)| {
         #[cfg(feature = "planted-bugs")]
@@ -61,7 +69,10 @@ pub(crate) fn split(
     // The stable sort is fast on the runs that a Produce call consists of.
     routed.sort();
 
-    let item = |routed: &[Routed]| {
+    let bytes =
+        |routed: &[Routed]| routed.iter().map(|(_, _, index)| packed_bytes_max(&records[*index].1)).sum::<usize>();
+    let item = |routed: &[Routed], bundles: bool| {
+        let compresses = feature_level >= COMPRESSION_LEVEL && (!bundles || bytes(routed) >= LARGE_ITEM_BYTES);
         let own = routed.iter().map(|(_, _, index)| &records[*index]);
         let positions: Vec<usize> = own.clone().map(|(position, _)| *position).collect();
         let own = own.map(|(_, record)| record.borrowed());
@@ -75,7 +86,13 @@ pub(crate) fn split(
 
     let routed_by = (!ids.is_empty()).then(|| RoutedBy::of(map));
     let part = |routed: &[Routed]| {
-        let (items, positions) = routed.chunk_by(|one, next| one.1 == next.1).map(item).unzip();
+        let shards = || routed.chunk_by(|one, next| one.1 == next.1);
+        let is_plaintext = records[routed[0].2].1.partition_key.is_some();
+        let bundles = feature_level >= BUNDLES_LEVEL && is_plaintext && suits_bundle(shards().map(bytes));
+        let (mut items, positions): (Vec<PutItem>, _) = shards().map(|routed| item(routed, bundles)).unzip();
+        if bundles {
+            Bundle::compress(&mut Vec::from_iter(items.iter_mut().map(|item| &mut item.records)));
+        }
         Part { request: Arc::new(PutRequest { group: routed[0].0, request_id, issued, items, routed_by }), positions }
     };
     routed.chunk_by(|one, next| one.0 == next.0).map(part).collect()
@@ -83,3 +100,35 @@ pub(crate) fn split(
 
 /// A record's group, shard and index.
 type Routed = (GroupId, ShardId, usize);
+
+fn packed_bytes_max(record: &PutRecordIn) -> usize {
+    PACKING_BYTES + record.partition_key.as_ref().map_or(0, |key| key.as_bytes().len()) + record.data.len()
+}
+
+/// Whether items of these sizes should be compressed together.
+fn suits_bundle(sizes: impl Iterator<Item = usize>) -> bool {
+    let mut total_bytes = 0;
+    let mut small_bytes = 0;
+    let mut small_items = 0;
+    for bytes in sizes {
+        total_bytes += bytes;
+        if bytes < SMALL_ITEM_BYTES {
+            small_bytes += bytes;
+            small_items += 1;
+        }
+    }
+    small_items > 1 && 2 * small_bytes >= total_bytes && total_bytes <= Bundle::PLAIN_BYTES_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_part_is_bundled_if_most_of_it_is_in_small_items() {
+        let suits = |sizes: &[usize]| suits_bundle(sizes.iter().copied());
+        assert!(suits(&[1_000; 80]) && suits(&[3_000, 3_000, 5_000]));
+        assert!(!suits(&[3_000]) && !suits(&[8_000; 10]) && !suits(&[1_000, 1_000, 60_000]));
+        assert!(!suits(&[3_000; 400]), "they exceed a bundle");
+    }
+}
