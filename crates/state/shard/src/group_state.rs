@@ -227,6 +227,11 @@ impl GroupState {
         self.receipts.recall(shard, ids)
     }
 
+    /// False if [`GroupState::recall`] finds none of `ids` in any shard. One call covers all items of a request.
+    pub fn may_recall<'a>(&self, ids: impl Iterator<Item = &'a RecordId>) -> bool {
+        self.receipts.may_recall(ids)
+    }
+
     /// How far back from `now` no receipt has been evicted.
     pub fn receipt_window(&self, now: Timestamp) -> Duration {
         let millis = now.as_millis().saturating_sub(self.receipts.evicted_to.as_millis());

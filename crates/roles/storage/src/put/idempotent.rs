@@ -111,9 +111,10 @@ fn recall(state: &GroupState, request: &PutRequest) -> Known {
         }
         Recalled::Settled => RecordResult::Settled,
     };
+    let may_recall = state.may_recall(request.items.iter().flat_map(|item| &item.ids));
     let of_item = |item: &PutItem| {
         let Some(no) = state.number_of(item.shard.stream, item.shard.shard) else { return vec![None; item.ids.len()] };
-        let recalled = state.recall(no, &item.ids);
+        let recalled = if may_recall { state.recall(no, &item.ids) } else { Vec::new() };
         #[cfg(feature = "planted-bugs")]
         let recalled = planted::by_highest_number(state, no, &item.ids).unwrap_or(recalled);
         (0..item.ids.len()).map(|at| recalled.get(at).copied().flatten().map(result)).collect()

@@ -109,7 +109,9 @@ impl Put {
                 response.extend_from_slice(&outcome);
             } else if !state.requests.covers(request.issued, entered, &policy) {
                 RequestOutcome::TooOld.write(&mut response);
-            } else if request.items.iter().any(|item| !state.recall(item.shard, &item.ids).is_empty()) {
+            } else if state.may_recall(request.items.iter().flat_map(|item| &item.ids))
+                && request.items.iter().any(|item| !state.recall(item.shard, &item.ids).is_empty())
+            {
                 RequestOutcome::Overlap.write(&mut response);
             } else {
                 let items = apply_items(request.items, state, &mut entry, effects);

@@ -128,14 +128,22 @@ pub(crate) struct ReceiptTable {
 }
 
 impl ReceiptTable {
+    /// False if `ids` are new in every shard. It searches the table once per run of a writer.
+    pub(crate) fn may_recall<'a>(&self, mut ids: impl Iterator<Item = &'a RecordId>) -> bool {
+        let mut writer = None;
+        let mut newest: Option<Head> = None;
+        ids.any(|id| {
+            if writer != Some(id.writer) {
+                writer = Some(id.writer);
+                newest = self.of_writer(id.writer).next_back().map(|(_, head)| head);
+            }
+            newest.as_ref().is_some_and(|head| id.number <= head.highest || id.number < head.settled_below)
+        })
+    }
+
     /// What is known about each of `ids` in `shard`. Empty if nothing is known about any.
     pub(crate) fn recall(&self, shard: ShardNo, ids: &[RecordId]) -> Vec<Option<Recalled>> {
-        let may_be_known = |run: &[RecordId]| {
-            let lowest = run.iter().map(|id| id.number).min().unwrap_or_default();
-            let newest = self.of_writer(run[0].writer).next_back();
-            newest.is_some_and(|(_, head)| lowest <= head.highest || lowest < head.settled_below)
-        };
-        if !RecordId::runs(ids).any(may_be_known) {
+        if !self.may_recall(ids.iter()) {
             return Vec::new();
         }
         let mut wanted: Vec<_> = ids.iter().zip(0..).map(|(id, at)| (id.writer, id.number, at)).collect();
