@@ -2,7 +2,7 @@
 
 use anabranch_catalog::{Parents as CatalogParents, Shard};
 use anabranch_cluster::NewShards;
-use anabranch_shard::{CreateShards, Mutation, NewShard, Parents};
+use anabranch_shard::{CreateShards, Effects, Mutation, NewShard, Parents};
 use anabranch_store::{Batch, Family};
 use anabranch_types::Timestamp;
 
@@ -40,6 +40,15 @@ pub(crate) fn write_mutations(mutations: Vec<Mutation>, command_bytes: usize, ba
         }
     }
     shares
+}
+
+/// Adds the rows that a batch writes once, after the mutations of all its commands.
+pub(crate) fn write_last_rows(effects: &mut Effects, batch: &mut Batch) {
+    effects.take_extent_rows(|key, row| match row {
+        Some(row) => batch.put(Family::Meta, key, row),
+        None => batch.delete(Family::Meta, key),
+    });
+    write_mutations(effects.take_mutations(), 0, batch);
 }
 
 /// The command that creates `new` in a group.

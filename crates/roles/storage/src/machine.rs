@@ -2,7 +2,7 @@
 //!
 //! [`GroupState::apply`] computes the effects. The entries are already durable in the log, so the write is not synced.
 
-use crate::codec::write_mutations;
+use crate::codec::{write_last_rows, write_mutations};
 use crate::coordination::CoordinationState;
 use crate::digests::Digests;
 use crate::error::OpenError;
@@ -120,7 +120,7 @@ impl ShardMachine {
             batch.count_pinned(unshared_bytes);
         }
         let changes = Changes::of(&effects, wakes_all);
-        write_mutations(effects.take_mutations(), 0, &mut batch);
+        write_last_rows(&mut effects, &mut batch);
         batch.put(Family::Meta, AppliedState::ROW_KEY, &applied.to_row());
         shared.store.write(batch).map_err(|error| MachineError(error.to_string()))?;
         // Advance only after the write: a flush reports this position, and the log is purged up to it.

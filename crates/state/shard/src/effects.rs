@@ -7,7 +7,6 @@ use crate::group_state::row_key::RowKey;
 use crate::group_state::split::ShardSet;
 use anabranch_types::{Counter, StreamUid, Timestamp};
 use bytes::Bytes;
-use std::collections::BTreeMap;
 
 /// One storage change. Rows live in the meta column family, and chunks in their bucket's.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,8 +65,8 @@ pub struct Effects {
     pub departed: ShardSet,
     /// The bytes of their extents.
     pub departed_bytes: u64,
-    /// The latest value of each changed extent, so that a batch writes its row once. `None` deletes the row.
-    extents: BTreeMap<(ShardNo, BucketId), Option<Extent>>,
+    /// The changes of extents, in order. A batch writes only the latest of each. `None` deletes the row.
+    extents: Vec<((ShardNo, BucketId), Option<Extent>)>,
     /// The group row after the latest command. Each command replaces it.
     pub(crate) group_row: Option<(Bytes, Bytes)>,
 }
@@ -80,15 +79,28 @@ impl Effects {
     /// Takes the mutations, ending with a single write of the group row.
     pub fn take_mutations(&mut self) -> Vec<Mutation> {
         let mut mutations = std::mem::take(&mut self.mutations);
-        mutations.extend(std::mem::take(&mut self.extents).into_iter().map(|((shard, bucket), extent)| {
-            let key = RowKey::Extent(shard, bucket).encode();
-            match extent {
-                Some(extent) => Mutation::PutRow { key, value: extent.encode().into() },
+        self.take_extent_rows(|key, row| {
+            let key = Bytes::copy_from_slice(key);
+            mutations.push(match row {
+                Some(row) => Mutation::PutRow { key, value: Bytes::copy_from_slice(row) },
                 None => Mutation::DeleteRow { key },
-            }
-        }));
+            });
+        });
         mutations.extend(self.group_row.take().map(|(key, value)| Mutation::PutRow { key, value }));
         mutations
+    }
+
+    /// Takes the keys and rows of the changed extents without allocating them. `None` deletes a row. They must be
+    /// written after [`Effects::mutations`].
+    pub fn take_extent_rows(&mut self, mut write: impl FnMut(&[u8], Option<&[u8]>)) {
+        // The sort is stable, and fast on the ascending shards of each request.
+        self.extents.sort_by_key(|(key, _)| *key);
+        for changes in self.extents.chunk_by(|one, next| one.0 == next.0) {
+            let ((shard, bucket), extent) = changes[changes.len() - 1];
+            let row = extent.map(|extent| extent.encode());
+            write(&RowKey::of_extent(shard, bucket), row.as_ref().map(|row| row.as_slice()));
+        }
+        self.extents.clear();
     }
 
     pub(crate) fn put_row(&mut self, key: Bytes, value: Vec<u8>) {
@@ -96,11 +108,11 @@ impl Effects {
     }
 
     pub(crate) fn put_extent(&mut self, shard: ShardNo, extent: Extent) {
-        self.extents.insert((shard, extent.bucket), Some(extent));
+        self.extents.push(((shard, extent.bucket), Some(extent)));
     }
 
     pub(crate) fn delete_extent(&mut self, shard: ShardNo, bucket: BucketId) {
-        self.extents.insert((shard, bucket), None);
+        self.extents.push(((shard, bucket), None));
     }
 
     pub(crate) fn delete_row(&mut self, key: Bytes) {

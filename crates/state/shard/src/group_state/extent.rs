@@ -35,14 +35,15 @@ pub struct Extent {
 }
 
 impl Extent {
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut row = Vec::with_capacity(31);
+    pub(crate) fn encode(&self) -> [u8; 31] {
+        let mut bytes = [0_u8; 31];
+        let mut row = &mut bytes[..];
         row.put_u8(EXTENT_ROW_VERSION);
         row.put_u64(self.first.bits());
         row.put_u64(self.last.bits());
         row.timestamp(self.arrival);
         row.put_u64(self.bytes);
-        row
+        bytes
     }
 
     pub(crate) fn decode(bucket: BucketId, row: &Bytes) -> Result<Self, Malformed> {

@@ -48,6 +48,14 @@ pub(crate) enum RowKey {
 }
 
 impl RowKey {
+    /// Each chunk changes an extent, so this key needs no allocation.
+    pub(crate) fn of_extent(shard: ShardNo, bucket: BucketId) -> [u8; 10] {
+        let mut key = [ROWS_FROM[0], b'x', 0, 0, 0, 0, 0, 0, 0, 0];
+        key[2..6].copy_from_slice(&shard.0.to_be_bytes());
+        key[6..].copy_from_slice(&bucket.0.to_be_bytes());
+        key
+    }
+
     pub(crate) fn encode(self) -> Bytes {
         let mut key = Vec::with_capacity(10);
         key.extend_from_slice(ROWS_FROM);
@@ -65,10 +73,7 @@ impl RowKey {
             RowKey::Trim => key.push(b'c'),
             RowKey::Tombstone(no) => append(&mut key, b'm', &no.0.to_be_bytes()),
             RowKey::Forgotten(uid) => append(&mut key, b'r', &uid.0.to_be_bytes()),
-            RowKey::Extent(no, id) => {
-                append(&mut key, b'x', &no.0.to_be_bytes());
-                key.extend_from_slice(&id.0.to_be_bytes());
-            }
+            RowKey::Extent(no, id) => key.extend_from_slice(&RowKey::of_extent(no, id)[ROWS_FROM.len()..]),
         }
         key.into()
     }
