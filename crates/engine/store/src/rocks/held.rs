@@ -12,6 +12,13 @@ use tree::Tree;
 use super::ledger::{FamilyNumber, LEDGER_FAMILY, META_FAMILY};
 use crate::{Direction, StoreError, Visitor};
 
+/// Keys that share this many first bytes form a series, such as the chunks of a shard.
+const SERIES_BYTES: usize = 4;
+
+fn series_of(key: &[u8]) -> &[u8] {
+    &key[..key.len().min(SERIES_BYTES)]
+}
+
 /// A column family of the database. That of a new bucket exists only after a flush.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Column {
@@ -39,7 +46,8 @@ pub(super) type Entry<'a> = (&'a [u8], Option<&'a [u8]>);
 /// The changes to one column family. A clone is a snapshot that copies nothing, so readers and flushes hold no lock.
 #[derive(Clone, Default)]
 pub(super) struct Changes {
-    entries: Tree<Option<Bytes>>,
+    /// A tree per series, so that a chunk is appended to its shard, and an extent is found among few rows.
+    series: Tree<Tree<Option<Bytes>>>,
     /// These cover only the database. An entry within one was written after it.
     deleted_ranges: Arc<Vec<Range<Bytes>>>,
 }
@@ -47,17 +55,28 @@ pub(super) struct Changes {
 impl Changes {
     /// Sets or deletes `key`. Returns whether it is a new entry.
     pub(super) fn set(&mut self, key: Bytes, value: Option<Bytes>) -> bool {
-        self.entries.insert(key, value)
+        if let Some(entries) = self.series.get_mut(series_of(&key)) {
+            return entries.insert(key, value);
+        }
+        let series = key.slice_ref(series_of(&key));
+        let mut entries = Tree::default();
+        entries.insert(key, value);
+        self.series.insert(series, entries)
     }
 
     pub(super) fn delete_range(&mut self, range: Range<Bytes>) {
-        self.entries.remove_range(&range.start, &range.end);
+        let found = self.series.range(series_of(&range.start), Some(&range.end[..]));
+        let affected: Vec<Vec<u8>> = found.map(|(series, _)| series.to_vec()).collect();
+        for series in affected {
+            self.series.get_mut(&series).expect("it was just found").remove_range(&range.start, &range.end);
+        }
         Arc::make_mut(&mut self.deleted_ranges).push(range);
     }
 
     /// `None` if the database decides, and `Some(None)` if `key` was deleted.
     pub(super) fn get(&self, key: &[u8]) -> Option<Option<&Bytes>> {
-        self.entries.get(key).map(Option::as_ref).or_else(|| self.hides(key).then_some(None))
+        let entry = self.series.get(series_of(key)).and_then(|entries| entries.get(key));
+        entry.map(Option::as_ref).or_else(|| self.hides(key).then_some(None))
     }
 
     /// Whether a range deletion covers the database's entry for `key`.
@@ -67,7 +86,8 @@ impl Changes {
 
     /// The entries with `from <= key < to`, ascending.
     pub(super) fn range<'a>(&'a self, from: &'a [u8], to: &'a [u8]) -> impl DoubleEndedIterator<Item = Entry<'a>> {
-        self.entries.range(from, Some(to)).map(|(key, value)| (key, value.as_deref()))
+        let series = self.series.range(series_of(from), Some(to));
+        series.flat_map(move |(_, entries)| entries.range(from, Some(to))).map(|(key, value)| (key, value.as_deref()))
     }
 
     /// Visits the entries of `keys` as these changes leave them. `stored` scans the database in the same direction. No
@@ -101,10 +121,48 @@ impl Changes {
 
     /// All entries, ascending.
     pub(super) fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
-        self.entries.range(&[], None).map(|(key, value)| (key, value.as_deref()))
+        let series = self.series.range(&[], None);
+        series.flat_map(|(_, entries)| entries.range(&[], None)).map(|(key, value)| (key, value.as_deref()))
     }
 
     pub(super) fn deleted_ranges(&self) -> impl Iterator<Item = &Range<Bytes>> {
         self.deleted_ranges.iter()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 8, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn changes_and_their_clones_are_sorted_across_series(keys in vec(vec(0..3_u8, 0..10), 2_000)) {
+            let mut changes = Changes::default();
+            let mut map: BTreeMap<&[u8], &[u8]> = BTreeMap::new();
+            let mut clones = Vec::new();
+            for (step, pair) in keys.windows(2).enumerate() {
+                let is_new = changes.set(pair[0].clone().into(), Some(pair[1].clone().into()));
+                assert_eq!(is_new, map.insert(&pair[0][..], &pair[1][..]).is_none());
+                if step % 300 == 299 {
+                    clones.push((changes.clone(), map.clone()));
+                    changes.delete_range(Bytes::from(pair[0].clone())..Bytes::from(pair[1].clone()));
+                    map.retain(|key, _| !(&pair[0][..]..&pair[1][..]).contains(key));
+                }
+            }
+            for (changes, map) in &clones {
+                let all = map.iter().map(|(key, value)| (*key, Some(*value)));
+                assert!(changes.entries().eq(all.clone()));
+                for pair in keys.chunks(2).take(50) {
+                    assert_eq!(changes.get(&pair[0]).flatten().map(|value| &value[..]), map.get(&pair[0][..]).copied());
+                    let expected = all.clone().filter(|(key, _)| (&pair[0][..]..&pair[1][..]).contains(key));
+                    assert!(changes.range(&pair[0], &pair[1]).rev().eq(expected.rev()));
+                }
+            }
+        }
     }
 }

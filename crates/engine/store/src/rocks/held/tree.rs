@@ -3,10 +3,12 @@
 //! A tree lives until the next flush, so removals never merge nodes.
 
 use bytes::Bytes;
+use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
 const NODE_ENTRIES_MAX: usize = 32;
+const PREFIX_BYTES: usize = 16;
 
 type Entries<'a, V> = Box<dyn DoubleEndedIterator<Item = (&'a [u8], &'a V)> + 'a>;
 
@@ -21,17 +23,26 @@ enum Node<V> {
 }
 
 /// Ordered as its bytes. The prefix decides most comparisons, which then need not load the key's buffer.
-#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Key {
+#[derive(Clone, Default)]
+struct Key<B = Bytes> {
     prefix: u128,
-    bytes: Bytes,
+    bytes: B,
 }
 
-impl Key {
-    fn new(bytes: Bytes) -> Self {
-        let mut prefix = [0; 16];
-        prefix.iter_mut().zip(&bytes).for_each(|(to, from)| *to = *from);
+impl<B: AsRef<[u8]>> Key<B> {
+    fn new(bytes: B) -> Self {
+        let mut prefix = [0; PREFIX_BYTES];
+        prefix.iter_mut().zip(bytes.as_ref()).for_each(|(to, from)| *to = *from);
         Key { prefix: u128::from_be_bytes(prefix), bytes }
+    }
+
+    fn compare(&self, other: &Key<impl AsRef<[u8]>>) -> Ordering {
+        self.prefix.cmp(&other.prefix).then_with(|| {
+            let own = self.bytes.as_ref();
+            let other = other.bytes.as_ref();
+            // A key that fits into the shared prefix is the start of the other.
+            if own.len().min(other.len()) <= PREFIX_BYTES { own.len().cmp(&other.len()) } else { own.cmp(other) }
+        })
     }
 }
 
@@ -54,15 +65,15 @@ impl<V: Clone> Tree<V> {
     fn insert_and_split(&mut self, key: Key, value: V) -> (bool, Option<(Key, Self)>) {
         match Arc::make_mut(&mut self.0) {
             Node::Leaf(entries) => {
-                let found = entries.binary_search_by(|(other, _)| other.cmp(&key));
+                let found = search(entries, &key);
                 match found {
-                    Ok(at) => entries[at] = (key, value),
+                    Ok(at) => entries[at].1 = value,
                     Err(at) => entries.insert(at, (key, value)),
                 }
                 (found.is_err(), split(entries, Node::Leaf))
             }
             Node::Inner(children) => {
-                let at = children[1..].partition_point(|(first, _)| *first <= key);
+                let at = child_for(children, &key);
                 let (is_new, upper) = children[at].1.insert_and_split(key, value);
                 if let Some(upper) = upper {
                     children.insert(at + 1, upper);
@@ -85,11 +96,20 @@ impl<V: Clone> Tree<V> {
 
     pub fn get(&self, key: &[u8]) -> Option<&V> {
         match &*self.0 {
+            Node::Leaf(entries) => search(entries, &Key::new(key)).ok().map(|at| &entries[at].1),
+            Node::Inner(children) => children[child_for(children, &Key::new(key))].1.get(key),
+        }
+    }
+
+    pub fn get_mut(&mut self, key: &[u8]) -> Option<&mut V> {
+        match Arc::make_mut(&mut self.0) {
             Node::Leaf(entries) => {
-                entries.binary_search_by(|(other, _)| other.bytes[..].cmp(key)).ok().map(|at| &entries[at].1)
+                let at = search(entries, &Key::new(key)).ok()?;
+                Some(&mut entries[at].1)
             }
             Node::Inner(children) => {
-                children[children[1..].partition_point(|(first, _)| first.bytes[..] <= *key)].1.get(key)
+                let at = child_for(children, &Key::new(key));
+                children[at].1.get_mut(key)
             }
         }
     }
@@ -108,6 +128,21 @@ impl<V: Clone> Tree<V> {
     }
 }
 
+/// A binary search that tries the end first, so that an append loads one entry of each node.
+fn search<T>(entries: &[(Key, T)], key: &Key<impl AsRef<[u8]>>) -> Result<usize, usize> {
+    if entries.last().is_some_and(|(last, _)| last.compare(key).is_lt()) {
+        return Err(entries.len());
+    }
+    entries.binary_search_by(|(other, _)| other.compare(key))
+}
+
+fn child_for<T>(children: &[(Key, T)], key: &Key<impl AsRef<[u8]>>) -> usize {
+    match search(&children[1..], key) {
+        Ok(at) => at + 1,
+        Err(at) => at,
+    }
+}
+
 /// Moves the upper half of a full node to a new one, and returns that with its first key.
 fn split<T, V>(entries: &mut Vec<(Key, T)>, node: fn(Vec<(Key, T)>) -> Node<V>) -> Option<(Key, Tree<V>)> {
     (entries.len() == NODE_ENTRIES_MAX).then(|| {
@@ -120,7 +155,7 @@ fn split<T, V>(entries: &mut Vec<(Key, T)>, node: fn(Vec<(Key, T)>) -> Node<V>) 
 
 /// The positions with `from <= key < to`.
 fn within<T>(entries: &[(Key, T)], from: &[u8], to: Option<&[u8]>) -> Range<usize> {
-    let position = |bound: &[u8]| entries.partition_point(|(key, _)| key.bytes[..] < *bound);
+    let position = |bound: &[u8]| search(entries, &Key::new(bound)).unwrap_or_else(|at| at);
     let end = to.map_or(entries.len(), position);
     position(from).min(end)..end
 }
