@@ -325,11 +325,15 @@ impl Group {
 
     /// Purges the entries kept for followers if the log is long, except for those that a lagging voter needs and that
     /// fit. If the log is under pressure, a slow follower delays the purge only briefly and then gets a snapshot (D3).
-    /// Also removes a partly pulled snapshot that replication has overtaken.
+    /// Also removes a partly pulled snapshot that replication has overtaken, and frees unneeded cached entries.
     ///
     /// Call it periodically, even on idle groups.
     pub async fn reclaim_log_space(&self) {
         let status = self.status();
+        let matched = status.progress.iter().filter(|other| other.is_responsive()).map(|other| other.matched_index);
+        if let Some(unneeded) = matched.fold(status.applied_index, Ord::min) {
+            self.log.release_cached(unneeded);
+        }
         if let Some(incoming) = &self.incoming {
             incoming.remove_passed(status.applied_index).await;
         }

@@ -322,6 +322,13 @@ impl GroupLog {
         Ok(cached.collect())
     }
 
+    /// Lets the cache drop the entries up to and including `unneeded`. They stay readable from disk.
+    pub fn release_cached(&self, unneeded: u64) {
+        let bodies = self.shared.state.lock().take_bodies(self.group, unneeded);
+        // Appends must not wait while these are freed.
+        drop(bodies);
+    }
+
     /// The id and the kind of an entry, if the log has it. Does not read the disk.
     pub fn id_and_kind(&self, index: u64) -> Option<(LogId, u8)> {
         let state = self.shared.state.lock();

@@ -26,6 +26,11 @@ use crate::group::{Group, Slot};
 use crate::stall::Busy;
 use crate::stats::Counters;
 
+/// A group keeps this many of its newest unneeded bodies, up to [`KEPT_BODY_BYTES_MAX`]. A new leader reads those while
+/// it searches for the positions of its followers.
+const KEPT_BODIES_MAX: u64 = 128;
+const KEPT_BODY_BYTES_MAX: u64 = 2 << 20;
+
 /// Bytes that wait to be written and synced together.
 pub(crate) struct Batch {
     pub ordinal: u64,
@@ -326,6 +331,23 @@ impl State {
             }
             self.cache.remove(tick);
         }
+    }
+
+    /// Takes the durable bodies of `group` up to `unneeded` out of the cache, except the newest.
+    pub(crate) fn take_bodies(&mut self, group: GroupId, unneeded: u64) -> Vec<Bytes> {
+        let mut bodies = Vec::new();
+        let Some(group) = self.groups.get_mut(&group) else { return bodies };
+        let mut bytes = 0;
+        for index in (0..=unneeded).rev() {
+            // The cached bodies of a group are its newest.
+            let Some(slot) = group.slot_mut(index).filter(|slot| slot.body.is_some()) else { break };
+            bytes += u64::from(slot.body_bytes);
+            if slot.place < self.durable && (unneeded - index >= KEPT_BODIES_MAX || bytes > KEPT_BODY_BYTES_MAX) {
+                self.cache.remove(slot.tick);
+                bodies.extend(slot.body.take());
+            }
+        }
+        bodies
     }
 
     /// Frees the segments of abandoned groups before they fill the log. This needs no sync, because a recovery finds

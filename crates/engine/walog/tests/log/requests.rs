@@ -345,3 +345,21 @@ fn a_panicking_callback_fails_all_other_pending_requests() {
     }
     assert!(matches!(append(&log, 40), Err(LogError::Poisoned(_))));
 }
+
+#[test]
+fn released_entries_leave_the_cache_once_they_are_durable_and_stay_readable() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let options = Options { segment_bytes: 1 << 20, quota_bytes: 8 << 20, cache_bytes: 1 << 20, ..options() };
+    let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options).expect("the log opens");
+    let log = walog.group(GroupId(1));
+    let entries: Vec<Entry> = (0..300).map(entry).collect();
+    log.append(entries.clone(), Box::new(|written| written.expect("the disk works")));
+    log.release_cached(227);
+    assert_eq!(walog.stats().cached_bytes, 300_000);
+
+    assert_eq!(driver.step(), Step::Wrote);
+    log.release_cached(227);
+    assert_eq!(walog.stats().cached_bytes, 200_000, "the newest 128 of the released entries stay");
+    assert_eq!(log.read(0..300, u64::MAX).expect("read"), entries);
+    assert_eq!(walog.stats().counters.disk_reads, 100);
+}
