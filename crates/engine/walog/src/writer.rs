@@ -129,6 +129,10 @@ impl Driver {
             if disk.spares() > spares {
                 state.gained_spare();
             }
+            // A purge can free many segments, and each takes a sync. The step of the pending batch continues here.
+            if !state.pending.is_empty() && state.spares_ready >= self.shared.options.spares_wanted() {
+                break;
+            }
         }
         while self.shared.state.lock().take_surplus_spare() {
             disk.remove_spare()?;

@@ -363,3 +363,24 @@ fn released_entries_leave_the_cache_once_they_are_durable_and_stay_readable() {
     assert_eq!(log.read(0..300, u64::MAX).expect("read"), entries);
     assert_eq!(walog.stats().counters.disk_reads, 100);
 }
+
+#[test]
+fn a_pending_append_waits_for_the_recycling_of_one_segment_only() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let (walog, mut driver) = Walog::open_driven(Arc::new(StdFs), dir.path(), options()).expect("the log opens");
+    let log = walog.group(GroupId(1));
+    for index in 0..80 {
+        log.append(vec![entry(index)], Box::new(drop));
+        assert_eq!(driver.step(), Step::Wrote);
+    }
+    log.purge(id(79), Box::new(drop));
+    assert_eq!(driver.step(), Step::Wrote);
+
+    // This batch confirms the purge, and another append arrives before the segments are recycled.
+    let same = log.clone();
+    log.append(vec![entry(80)], Box::new(move |_| same.append(vec![entry(81)], Box::new(drop))));
+    assert_eq!(driver.step(), Step::Wrote);
+    assert_eq!(walog.stats().counters.segments_recycled, 1);
+    assert_eq!(driver.step(), Step::Wrote);
+    assert_eq!(walog.stats().segments, 1);
+}
