@@ -191,3 +191,17 @@ fn the_version_is_printed_with_exit_code_0() {
     assert_eq!((error.kind(), error.exit_code()), (ErrorKind::DisplayVersion, 0));
     assert_eq!(error.to_string(), format!("anabranch {} (feature level {FEATURE_LEVEL})\n", env!("CARGO_PKG_VERSION")));
 }
+
+#[test]
+fn options_accept_sizes_and_durations_as_people_type_them() {
+    for line in [
+        "stream limits jobs --stored-bytes 50GB --write-bytes 1.5Mi",
+        "stream retention jobs 1y --local 7D",
+        "health --wait --timeout 30s",
+        "backup restore backups --min-retention 7d",
+        "trigger jobs --group g --exec true --timeout 1m --lease-time 30s --maximum-record-age-in-seconds 1h",
+        "dev --tier objects --tier-grace 7D",
+    ] {
+        Cli::try_parse_from(std::iter::once("anabranch").chain(line.split(' '))).expect(line);
+    }
+}

@@ -1,6 +1,7 @@
 //! The flags of `anabranch dev` for the tier. It shares those of the store with channels.
 
 use crate::config::TierConfig;
+use anabranch_cli::retention;
 use anabranch_s3::S3Options;
 use anabranch_storage::TierOptions;
 use clap::Args;
@@ -12,16 +13,11 @@ pub struct TierArgs {
     #[arg(long, env = "ANABRANCH_TIER", value_name = "LOCATION")]
     tier: Option<String>,
     /// Delete objects this long after their records have expired, or were trimmed or deleted [default: 7d].
-    #[arg(long, env = "ANABRANCH_TIER_GRACE", value_name = "DURATION", requires = "tier", value_parser = seconds)]
+    #[arg(long, env = "ANABRANCH_TIER_GRACE", value_name = "DURATION", requires = "tier", value_parser = retention)]
     tier_grace: Option<Duration>,
     /// Tier every new stream, and keep its records on disk for this long.
-    #[arg(long, env = "ANABRANCH_TIER_LOCAL_RETENTION", value_name = "DURATION", requires = "tier", value_parser = seconds)]
+    #[arg(long, env = "ANABRANCH_TIER_LOCAL_RETENTION", value_name = "DURATION", requires = "tier", value_parser = retention)]
     tier_local_retention: Option<Duration>,
-}
-
-fn seconds(text: &str) -> Result<Duration, &'static str> {
-    let span = humantime::parse_duration(text).ok().filter(|span| span.subsec_nanos() == 0);
-    span.ok_or("use whole seconds with a unit, such as 90s or 7d")
 }
 
 impl TierArgs {

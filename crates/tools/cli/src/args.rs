@@ -110,15 +110,6 @@ impl LogArgs {
     }
 }
 
-/// Parses a duration of `MIN` to `MAX` seconds. A bare number is seconds, as in AWS's API.
-pub(crate) fn seconds<const MIN: u32, const MAX: u32>(text: &str) -> Result<u32, String> {
-    let span = humantime::parse_duration(text).ok().filter(|span| span.subsec_nanos() == 0);
-    let seconds = text.trim().parse::<u32>().ok().or_else(|| u32::try_from(span?.as_secs()).ok());
-    seconds
-        .filter(|seconds| (MIN..=MAX).contains(seconds))
-        .ok_or_else(|| format!("use whole seconds from {MIN} to {MAX}, such as 15s"))
-}
-
 /// Parses a shard's ID or its number.
 pub(crate) fn shard(text: &str) -> Result<String, String> {
     let shard = text.parse().map(ShardId).ok().or_else(|| ShardId::parse(text).ok());

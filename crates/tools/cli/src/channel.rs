@@ -4,9 +4,10 @@ mod create;
 mod describe;
 
 use crate::Connection;
-use crate::args::{Listing, seconds};
+use crate::args::Listing;
 use crate::attachment::{self, ListArgs, resolve};
 use crate::output::{lag, print};
+use crate::values::seconds;
 use anabranch_client::Client;
 use anabranch_client::proto::{DeleteChannelRequest, UpdateChannelRequest};
 use anabranch_types::AttachmentKind;

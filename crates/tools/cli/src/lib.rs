@@ -26,9 +26,11 @@ mod temporary;
 mod tier;
 mod times;
 mod trigger;
+mod values;
 
 pub use admin::{CallError, ClientArgs, S3_KEY_VARIABLES, fetch_status};
 pub use process::{Signals, StopSignal, raise_open_file_limit};
+pub use values::retention;
 
 use anabranch_client::{Error, ErrorKind};
 use args::Connection;

@@ -189,7 +189,7 @@ fn stream_name(text: &str) -> Result<String, String> {
 }
 
 fn poll_interval(text: &str) -> Result<Duration, &'static str> {
-    let interval = humantime::parse_duration(text.trim()).ok();
+    let interval = crate::values::duration(text);
     interval.filter(|interval| (200..=60_000).contains(&interval.as_millis())).ok_or("use 200ms to 1m, with the unit")
 }
 

@@ -6,10 +6,11 @@ mod receive;
 mod settle;
 
 use crate::Connection;
-use crate::args::{Listing, seconds};
+use crate::args::Listing;
 use crate::attachment::{self, Identity, ListArgs};
 use crate::output::{counted, print};
 use crate::times::{self, FROM, StartArg, start};
+use crate::values::seconds;
 use anabranch_client::proto::{
     CreateQueueRequest, DeleteQueueRequest, QueueAttributes, QueuePosition, UpdateQueueRequest,
 };

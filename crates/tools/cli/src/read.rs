@@ -2,11 +2,12 @@
 
 mod last;
 
-use crate::args::{seconds, shard};
+use crate::args::shard;
 use crate::output::note;
 use crate::printer::{PrintArgs, Printer};
 use crate::temporary::outlast;
 use crate::times::{self, FROM, StartArg, UntilArg, start, until};
+use crate::values::seconds;
 use crate::{Connection, stop_on_signal};
 use anabranch_client::{Client, Consumer, ConsumerConfig, Event, Lease, Reader, ReaderConfig, Start};
 use anabranch_types::SequenceNumber;

@@ -135,8 +135,8 @@ enum Command {
     },
 }
 
-fn retention_hours(text: &str) -> Result<u64, &'static str> {
-    let period = humantime::parse_duration(text).map_err(|_| "use a number with a unit, such as 48h or 7d")?;
+pub(crate) fn retention_hours(text: &str) -> Result<u64, &'static str> {
+    let period = crate::values::retention(text)?;
     let hours = period.as_secs() / HOUR_SECONDS;
     let is_valid = period == Duration::from_secs(hours * HOUR_SECONDS) && (1..=8_760).contains(&hours);
     if is_valid { Ok(hours) } else { Err("the retention period must be whole hours, from 1h to 365d") }

@@ -1,6 +1,7 @@
 //! The values of `--from`, `--until` and `--before`.
 
 use crate::output::note;
+use crate::values::{duration, has_capital_m};
 use anabranch_client::{Client, Start};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use time::OffsetDateTime;
@@ -74,7 +75,7 @@ fn note_reading(text: &str) {
 fn reading(text: &str) -> Option<String> {
     if text == "0" {
         Some("0 is read as an age, so it means now; for the oldest record, use --from start".to_owned())
-    } else if has_capital_m(text) && humantime::parse_duration(text).is_ok() {
+    } else if has_capital_m(text) && duration(text).is_some() {
         Some(format!("the M in {text} is read as months; for minutes, write m"))
     } else if text.len() == DATE_LENGTH && calendar(text).is_some() {
         Some(format!("{text} is read as {text}T00:00Z, which is midnight in UTC"))
@@ -107,18 +108,14 @@ fn time_at(text: &str, now: SystemTime) -> Option<Result<SystemTime, String>> {
 
 /// `M` means months in the strict form. Among other capitals, as in `1H30M`, it could also mean minutes.
 fn age(text: &str) -> Option<Result<Duration, String>> {
-    if let Ok(age) = humantime::parse_duration(text) {
+    if let Some(age) = duration(text) {
         return Some(Ok(age));
     }
-    let age = humantime::parse_duration(text.to_ascii_lowercase().trim_end_matches(" ago")).ok()?;
+    let age = duration(text.to_ascii_lowercase().trim_end_matches(" ago"))?;
     Some(match has_capital_m(text) {
         true => Err("M can mean minutes or months here; write m for minutes, or month".to_owned()),
         false => Ok(age),
     })
-}
-
-fn has_capital_m(text: &str) -> bool {
-    text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M")
 }
 
 /// The length of a number decides its unit. Both ranges start in 2001, so 202601021504 is not read as 1976.

@@ -6,6 +6,7 @@ use crate::rights::with_statement;
 use crate::service::Service;
 use crate::temporary::outlast;
 use crate::times::{self, FROM, StartArg, start};
+use crate::values::{any_seconds, seconds};
 use anabranch_client::ConsumerConfig;
 use anabranch_trigger::{Batching, Config, Filter, Target, Trigger};
 use anyhow::Context;
@@ -36,14 +37,14 @@ pub struct TriggerArgs {
     #[arg(value_parser = header, conflicts_with = "exec")]
     header: Vec<(HeaderName, HeaderValue)>,
     /// Time limit of an invocation, 1 to 900.
-    #[arg(long, value_name = "SECONDS", default_value_t = 3, value_parser = value_parser!(u64).range(1..=900))]
-    timeout: u64,
+    #[arg(long, value_name = "SECONDS", default_value_t = 3, value_parser = seconds::<1, 900>)]
+    timeout: u32,
     /// Maximum records in an event, 1 to 10000.
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u16).range(1..=10_000))]
     batch_size: u16,
     /// Time that a record may wait for its batch to fill, 0 to 300.
-    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = value_parser!(u64).range(0..=300))]
-    maximum_batching_window_in_seconds: u64,
+    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = seconds::<0, 300>)]
+    maximum_batching_window_in_seconds: u32,
     /// Concurrent batches of one shard, 1 to 10. Records with the same partition key keep their order.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u8).range(1..=10))]
     parallelization_factor: u8,
@@ -75,8 +76,8 @@ pub struct TriggerArgs {
     #[arg(long, value_name = "NAME")]
     worker: Option<String>,
     /// Change the group's lease time, 1 to 3600. It limits a handover and delays a failover. A new group has 10.
-    #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=3600))]
-    lease_time: Option<u64>,
+    #[arg(long, value_name = "SECONDS", value_parser = seconds::<1, 3600>)]
+    lease_time: Option<u32>,
     /// Serve Prometheus metrics at this address, without authentication. Port 0 picks a free port.
     #[arg(long, env = "ANABRANCH_METRICS_LISTEN", value_name = "ADDRESS")]
     metrics_listen: Option<SocketAddr>,
@@ -111,8 +112,8 @@ fn header(text: &str) -> Result<(HeaderName, HeaderValue), &'static str> {
 
 /// Zero would discard every record.
 fn age(text: &str) -> Result<i32, &'static str> {
-    let seconds = text.parse::<i32>().ok().filter(|seconds| matches!(seconds, -1 | 1..=604_800));
-    seconds.ok_or("use 1 to 604800, or -1 for no limit")
+    let seconds = text.parse::<i32>().ok().or_else(|| i32::try_from(any_seconds(text).ok()?).ok());
+    seconds.filter(|seconds| matches!(seconds, -1 | 1..=604_800)).ok_or("use 1 to 604800, or -1 for no limit")
 }
 
 impl TriggerArgs {
@@ -126,7 +127,7 @@ impl TriggerArgs {
         let mut consumer = ConsumerConfig::new(&self.stream, self.group);
         consumer.start = self.from.at(times::now(&client, &self.stream).await?)?;
         consumer.worker_name = self.worker.unwrap_or(consumer.worker_name);
-        consumer.lease_time = self.lease_time.map(Duration::from_secs);
+        consumer.lease_time = self.lease_time.map(|seconds| Duration::from_secs(seconds.into()));
         let record_age_max = self.maximum_record_age_in_seconds.try_into().ok().map(Duration::from_secs);
         // Records must not become too old while they wait for their batch to fill.
         let window_max = record_age_max.map_or(Duration::MAX, |age| age / 2);
@@ -137,10 +138,10 @@ impl TriggerArgs {
         let config = Config {
             concurrency: self.concurrency.map_or(target.default_concurrency(), usize::from),
             target,
-            timeout: Duration::from_secs(self.timeout),
+            timeout: Duration::from_secs(self.timeout.into()),
             batching: Batching {
                 records_max: self.batch_size.into(),
-                window: Duration::from_secs(self.maximum_batching_window_in_seconds).min(window_max),
+                window: Duration::from_secs(self.maximum_batching_window_in_seconds.into()).min(window_max),
                 lanes: self.parallelization_factor.into(),
                 retries_max: self.maximum_retry_attempts.try_into().ok(),
                 bisects: self.bisect_batch_on_function_error,

@@ -6,6 +6,8 @@ mod text;
 
 use super::ClientArgs;
 use crate::output::note;
+use crate::stream::retention_hours;
+use crate::values;
 use anabranch_backup::{
     BackupError, CreateOptions, Created, Job, Keep, PruneOptions, Repository, RestoreOptions, S3Credentials, S3Options,
 };
@@ -95,7 +97,7 @@ pub enum BackupCommand {
         #[arg(long, value_name = "NAME")]
         stream: Vec<String>,
         /// Raise shorter retention periods to this one (24 to 8760), so that the records of an old backup do not expire.
-        #[arg(long, value_name = "HOURS", value_parser = value_parser!(u64).range(24..=8_760))]
+        #[arg(long, value_name = "HOURS", value_parser = min_retention_hours)]
         min_retention: Option<u64>,
         /// Use this recovery generation (1 to 127) and do not record it, as in a drill [default: the next unused one].
         #[arg(long, value_name = "NUMBER", value_parser = value_parser!(u8).range(1..=127))]
@@ -129,8 +131,13 @@ impl From<KeepArgs> for Keep {
 }
 
 fn duration(text: &str) -> Result<Duration, &'static str> {
-    let parsed = humantime::parse_duration(text).ok().filter(|span| !span.is_zero());
+    let parsed = values::duration(text).filter(|span| !span.is_zero());
     parsed.ok_or("use a number above 0 with a unit, such as 30s, 48h or 7d")
+}
+
+fn min_retention_hours(text: &str) -> Result<u64, &'static str> {
+    let hours = text.parse::<u64>().or_else(|_| retention_hours(text)).ok();
+    hours.filter(|hours| (24..=8_760).contains(hours)).ok_or("use 24 to 8760 hours, such as 48 or 7d")
 }
 
 fn interval(text: &str) -> Result<Duration, &'static str> {

@@ -3,6 +3,7 @@
 use super::ClientArgs;
 use super::client::{AdminClient, CallError};
 use super::waiting::{Progress, wait_at_most};
+use crate::values::any_seconds;
 use anabranch_admin_api::{CLUSTER_HEALTH, ClusterHealth, Empty};
 use anabranch_client::{Client, Producer, ProducerConfig, Reader, Start, UserRecord};
 use anabranch_runtime::Env;
@@ -20,7 +21,7 @@ pub struct HealthArgs {
     #[arg(long)]
     wait: bool,
     /// Stop waiting after this time.
-    #[arg(long, value_name = "SECONDS", requires = "wait")]
+    #[arg(long, value_name = "DURATION", value_parser = any_seconds, requires = "wait")]
     timeout: Option<u64>,
     /// Also put and read a record in a temporary stream. The endpoint must be a gateway.
     #[arg(long)]

@@ -11,6 +11,7 @@ use super::node::{drain_notes, warn_if_crowded};
 use super::pods::{Pods, ordinal, resolve};
 use super::waiting::{Progress, wait_at_most};
 use crate::output::note;
+use crate::values::any_seconds;
 use anabranch_admin_api::{
     Empty, NODE_LIST, NODE_SCALE_IN, NODE_STATE, NodeEntry, NodeList, NodeState, ScaleInNode, SetNodeState,
 };
@@ -34,7 +35,7 @@ pub struct ScaleInArgs {
     #[arg(long, value_name = "COUNT")]
     keep: u32,
     /// Stop waiting after this time.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "DURATION", value_parser = any_seconds)]
     timeout: Option<u64>,
     #[command(flatten)]
     pods: Pods,

@@ -1,7 +1,8 @@
 //! `anabranch channel create`.
 
-use crate::args::{Listing, seconds};
+use crate::args::Listing;
 use crate::attachment::Identity;
+use crate::values::seconds;
 use anabranch_client::proto::{ChannelCompression, ChannelSettings, CreateChannelRequest, RecordFormat, StorageClass};
 use anabranch_client::{Client, stream_ref};
 use clap::{Args, ValueEnum};

@@ -2,11 +2,11 @@
 
 use super::settle::{Outcome, settle};
 use super::{QueueName, VISIBILITY_SECONDS_MAX, describe};
-use crate::args::seconds;
 use crate::attachment::time_text;
 use crate::output::note;
 use crate::printer::{Format, Printer};
 use crate::temporary::{is_key_unavailable, pause};
+use crate::values::seconds;
 use anabranch_client::proto::{QueueRecord, ReceiveQueueRecordsRequest};
 use anabranch_client::{Client, Error, ErrorKind, unpack_aggregate};
 use anabranch_types::HashKeyRange;

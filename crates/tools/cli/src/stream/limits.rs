@@ -60,15 +60,13 @@ impl RateArgs {
 }
 
 fn parse_size(text: &str) -> Result<NonZeroU64, &'static str> {
-    let with_unit = UNITS.into_iter().find_map(|(name, unit)| Some((text.strip_suffix(name)?, unit)));
-    let (number, unit) = with_unit.unwrap_or((text, 1));
-    let bytes = number.trim().parse::<u64>().ok().and_then(|number| number.checked_mul(unit));
-    let bytes = bytes.filter(|bytes| *bytes >= CUSTOM_BYTES_PER_SECOND_MIN).and_then(NonZeroU64::new);
-    bytes.ok_or("use a whole number of bytes, KiB, MiB or GiB that is at least 64KiB, such as 10MiB")
+    let bytes =
+        crate::values::size(text).filter(|bytes| *bytes >= CUSTOM_BYTES_PER_SECOND_MIN).and_then(NonZeroU64::new);
+    bytes.ok_or("use a size of at least 64KiB, such as 10MiB or 10MB")
 }
 
 fn parse_cap(text: &str) -> Result<StreamCap, &'static str> {
-    const RULE: &str = "use off, default, or a whole number of bytes, KiB, MiB, GiB or TiB that is at least 64KiB";
+    const RULE: &str = "use off, default, or a size of at least 64KiB, such as 50GiB or 50GB";
     match text {
         "default" => Ok(StreamCap::Default),
         "off" => Ok(StreamCap::Off),

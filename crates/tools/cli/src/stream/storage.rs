@@ -17,9 +17,8 @@ impl LocalRetention {
         if text.eq_ignore_ascii_case("off") {
             return Ok(LocalRetention(None));
         }
-        let is_valid =
-            |span: &Duration| span.subsec_nanos() == 0 && (LOCAL_RETENTION_MIN..=RETENTION_MAX).contains(span);
-        let span = humantime::parse_duration(text).ok().filter(is_valid);
+        let span =
+            crate::values::retention(text).ok().filter(|span| (LOCAL_RETENTION_MIN..=RETENTION_MAX).contains(span));
         span.map(|span| LocalRetention(Some(span))).ok_or("use whole seconds from 1s to 365d, such as 6h, or `off`")
     }
 }
