@@ -115,6 +115,8 @@ def config_check_lists_the_memory_allowances_of_the_roles(run):
         ({"CREDENTIALS_FILE": "utf-16"}, "save it as UTF-8"),
         ({"ENCRYPTION_KEY_FILE": "utf-16"}, "save it as UTF-8"),
         ({"TLS_LISTEN": "127.0.0.1:0", "TLS_CERTIFICATE": "absent", "TLS_KEY": "absent"}, "cannot read absent"),
+        ({"TIER_LOCATION": "records/production"}, "cannot open the tier"),
+        ({"TIER_LOCATION": "s3:/records"}, "s3://BUCKET/PREFIX"),
         ({"DATA_DIR": "."}, 'contains "utf-16" but no identity.toml'),
     ],
 )
@@ -122,6 +124,19 @@ def config_check_exits_with_2_and_names_the_cause(run, tmp_path, variables, mess
     (tmp_path / "utf-16").write_text("# text", encoding="utf-16")
     checked = run("config", "check", **MINIMAL | {f"ANABRANCH_SERVER_{key}": text for key, text in variables.items()})
     assert (checked.returncode, checked.stdout) == (2, "") and message in checked.stderr
+
+
+@pytest.mark.parametrize(
+    ("variables", "message"),
+    [
+        ({"TIER_LOCATION": "/absent/volume"}, "starts only if it has this directory"),
+        ({"TIER_LOCATION": ".", "TIER_ACCESS_KEY": "id", "TIER_SECRET_KEY": "secret"}, "the tier has S3 settings"),
+        ({"QUOTAS_STREAM_STORED_BYTES": "50"}, "every stream at 50 bytes"),
+    ],
+)
+def config_check_warns_of_a_doubtful_setting(run, variables, message):
+    checked = run("config", "check", **MINIMAL | {f"ANABRANCH_SERVER_{key}": text for key, text in variables.items()})
+    assert checked.returncode == 0 and message in checked.stderr
 
 
 def a_misspelled_log_level_and_a_missing_key_file_get_warnings_at_start(member):

@@ -2,7 +2,9 @@
 
 use super::warn;
 use crate::cli::{DevArgs, ServerArgs, unused_variables};
-use crate::config::{Access, ClusterStart, ConfigError, DataDirChoice, Environment, NodeConfig, users_file_warnings};
+use crate::config::{
+    Access, ClusterStart, ConfigError, DataDirChoice, Environment, NodeConfig, TierConfig, users_file_warnings,
+};
 use crate::data_dir;
 use crate::listeners::exposure_warning;
 use crate::node::{check_certificates, first_start_shortage, fit_to_disk};
@@ -55,6 +57,7 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
     if let Some(error) = key_file_error {
         return Err(ConfigError::Unusable(error));
     }
+    config.tier.as_ref().map_or(Ok(()), check_tier)?;
     let data_dir = match &config.data_dir {
         DataDirChoice::Kept(path) => describe_data_dir(path, &config.cluster)?,
         DataDirChoice::Ephemeral => "temporary".to_owned(),
@@ -75,6 +78,19 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
         config.memory.budget_bytes >> 20,
         config.memory.table(config.roles, Environment::of_process().memory_limit_bytes),
     ))
+}
+
+/// Opens the tier as a start does, which sends no request. A missing absolute path may be a volume of the node only.
+fn check_tier(tier: &TierConfig) -> Result<(), ConfigError> {
+    let location = &tier.options.location;
+    let Err(reason) = anabranch_s3::open_tier(location, &tier.store, false) else { return Ok(()) };
+    let problem = format!("cannot open the tier at {location}: {reason}");
+    let path = Path::new(location);
+    if path.is_relative() || path.exists() {
+        return Err(ConfigError::Unusable(problem));
+    }
+    warn([format!("{problem}. The node starts only if it has this directory")]);
+    Ok(())
 }
 
 /// Returns the path, and what a start would do with the directory.

@@ -39,6 +39,14 @@ impl TierConfig {
     /// Long enough to notice a wrong deletion, and to restore a backup from before it.
     pub const GRACE_DEFAULT: Duration = Duration::from_hours(7 * 24);
 
+    pub(super) fn warning(&self) -> Option<String> {
+        let location = &self.options.location;
+        let has_store = self.store.endpoint.is_some() || !matches!(self.store.credentials, S3Credentials::Missing);
+        (has_store && !location.starts_with("s3://")).then(|| {
+            format!("the tier has S3 settings, but {location:?} is a directory: for a bucket, write s3://BUCKET/PREFIX")
+        })
+    }
+
     pub(super) fn violation(&self, channels: &ChannelsConfig) -> Option<Violation> {
         let TierOptions { location, grace, local_retention } = &self.options;
         let is_in_range = |span: &Duration| (LOCAL_RETENTION_MIN..=RETENTION_MAX).contains(span);

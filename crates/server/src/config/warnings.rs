@@ -9,6 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 const EXAMPLE_SECRET_PREFIX: &str = "replace-this";
+/// A smaller cap was probably meant in another unit.
+const PLAUSIBLE_CAP_BYTES_MIN: u64 = 64 << 10;
 
 impl NodeConfig {
     /// Returns one line for each doubtful setting. None of them stops a start.
@@ -20,6 +22,9 @@ impl NodeConfig {
             self.key_file_error(),
             self.key_file_path().and_then(|path| key_file_mode_warning(&path)),
             self.data_dir_warning(),
+            // The S3 settings of `dev` may be for its channels.
+            self.tier.as_ref().filter(|_| !self.is_dev).and_then(|tier| tier.warning()),
+            self.cap_warning(),
             self.unlisted_warning(&environment.host_name),
         ];
         let credentials = match &self.access {
@@ -52,6 +57,13 @@ impl NodeConfig {
             (KeyFileChoice::CreateIfMissing(None), DataDirChoice::Kept(directory)) => directory.join(KEY_FILE_DEFAULT),
         };
         created.exists().then_some(created)
+    }
+
+    fn cap_warning(&self) -> Option<String> {
+        let bytes = self.quotas.stream_stored_bytes;
+        (1..PLAUSIBLE_CAP_BYTES_MIN).contains(&bytes).then(|| {
+            format!("quotas.stream_stored_bytes throttles every stream at {bytes} bytes: for 1 GiB, write 1073741824")
+        })
     }
 
     fn data_dir_warning(&self) -> Option<String> {
