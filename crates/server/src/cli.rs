@@ -4,6 +4,7 @@
 //! overrides the variable. The commands that are clients of a cluster are in `anabranch-cli`.
 
 mod channels;
+mod help;
 mod key;
 mod start;
 mod tier;

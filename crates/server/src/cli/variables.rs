@@ -1,6 +1,6 @@
 //! Rules for all `ANABRANCH_*` variables: an empty one counts as unset, and an unused one gets a warning.
 
-use super::Cli;
+use super::{Cli, help};
 use crate::config::{Environment, SECRET_VARIABLE, server_variables};
 use crate::parent::PARENT_VARIABLE;
 use clap::{Command, CommandFactory, FromArgMatches};
@@ -10,7 +10,7 @@ impl Cli {
     /// Parses the command line and the variables of this process. On an invalid command line, it prints the usage and
     /// exits with code 2.
     pub fn of_process() -> Self {
-        let mut command = without_empty_variables(Cli::command());
+        let mut command = without_empty_variables(help::arranged(Cli::command()));
         Cli::from_arg_matches(&command.get_matches_mut()).unwrap_or_else(|error| error.format(&mut command).exit())
     }
 }

@@ -37,7 +37,7 @@ pub enum AdminCommand {
     /// List, drain or decommission the nodes of a cluster.
     #[command(subcommand)]
     Node(node::NodeCommand),
-    /// List, verify or split replication groups, or move a replica.
+    /// List, verify, split or recover replication groups, or move a replica.
     #[command(subcommand)]
     Group(group::GroupCommand),
     /// Pause or resume the balancing of replicas and leaders.
