@@ -1,6 +1,7 @@
 //! `cargo xtask tidy`: repository checks that no other tool covers. Each rule has its own file.
 
 mod dependencies;
+mod feature_level;
 mod indexes;
 mod links;
 mod machine_paths;
@@ -35,6 +36,7 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     findings.extend(machine_paths::findings(&files));
     findings.extend(readme::findings(&files));
     findings.extend(dependencies::findings(&files));
+    findings.extend(feature_level::findings(&files));
     if !findings.is_empty() {
         bail!("\n   {}", findings.join("\n   "));
     }
