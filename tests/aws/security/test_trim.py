@@ -209,7 +209,7 @@ def a_full_disk_needs_only_the_space_that_the_error_names(tmp_path):
                 os.posix_fallocate(filler.fileno(), 0, size)
 
         # This shrinks the log, which would otherwise free space later.
-        leave_free(260)
+        leave_free(120)
         run = Commands(node.api)
         run.output("stream", "trim", "orders", "--before=1h", "--yes")
         leave_free(10)
