@@ -4,7 +4,7 @@
 //! is left for untracked allocations. The rest covers request bodies, the commands built from them, responses and peer
 //! RPCs. Clients are throttled when that is exhausted.
 
-use crate::config::NodeConfig;
+use crate::config::{LogConfig, NodeConfig};
 use crate::metrics;
 use anabranch_consensus::InFlight;
 use anabranch_runtime::{Env, MemoryBudget, OnFailure};
@@ -46,7 +46,9 @@ impl MemoryShares {
         let budget = config.memory.budget_bytes;
         let memtable_bytes = config.memory.memtable_bytes;
         let log_cache_bytes = budget / CACHE_DIVISOR;
-        let fits_log = InFlight::bytes_for_segments(config.log.segment_bytes);
+        // The small segments of `dev` leave its clients no more memory than a server has with the same budget.
+        let segment_bytes = if config.is_dev { LogConfig::default().segment_bytes } else { config.log.segment_bytes };
+        let fits_log = InFlight::bytes_for_segments(segment_bytes);
         let in_flight_bytes = fits_log.min(u32::try_from(budget / IN_FLIGHT_DIVISOR).unwrap_or(u32::MAX));
         let in_flight_copies = COPIES_IN_FLIGHT * u64::from(in_flight_bytes);
         let fixed = memtable_bytes + log_cache_bytes + in_flight_copies + budget / UNTRACKED_DIVISOR;
@@ -56,7 +58,7 @@ impl MemoryShares {
         MemoryShares {
             memtable_bytes,
             log_cache_bytes,
-            in_flight: InFlight::new(in_flight_bytes),
+            in_flight: InFlight::new(in_flight_bytes.min(InFlight::bytes_for_segments(config.log.segment_bytes))),
             requests: share(clients - encryption),
             encryption: share(encryption),
         }
