@@ -38,8 +38,8 @@ const BACKLOG_INTERVAL: Duration = Duration::from_millis(5);
 const DRAIN: Duration = Duration::from_secs(120);
 /// Below the server's limit of 256 calls on one connection.
 const READERS_PER_CONNECTION: usize = 200;
-/// The latency of a record that was too late to be sent.
-const MISSED_US: u64 = 30_000_000;
+/// The latency of a record that was rejected, or too late to be sent.
+const FAILED_US: u64 = 30_000_000;
 
 /// A connection to one node, through one API.
 pub trait Api: Sized {
@@ -97,9 +97,10 @@ pub async fn run<A: Api>(args: &Args) -> anyhow::Result<()> {
         Some(ended) = reading.join_next() => match ended?.context("read a shard")? {},
     };
 
-    let mut late = pace.finish(&counts, records * applications.max(1));
+    let mut late = pace.finish(&counts, 0);
     late.missed *= records as u64;
-    late.latencies_us.fill(MISSED_US);
+    let failed = late.missed + counts.iter().map(|counts| counts.refused).sum::<u64>();
+    late.latencies_us = vec![FAILED_US; failed as usize * applications.max(1)];
     counts.extend([late, progress.finish()]);
     Report::new(window.measured(), counts, meter.finish()?).print()
 }
