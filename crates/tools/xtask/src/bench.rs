@@ -8,6 +8,7 @@ mod chart;
 mod deployment;
 mod disk;
 mod idle_machine;
+mod job;
 mod journal;
 mod kafka;
 mod links;
@@ -80,6 +81,9 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
     let mut journal = Journal::open(&path.with_extension("jsonl"), &harness.conditions()?, harness.options.resume)?;
     if loads.iter().any(|load| load.1.has_events()) {
         harness.write_events()?;
+    }
+    if loads.iter().any(|load| load.1.is_job()) {
+        job::write_certificate(&harness.folder)?;
     }
 
     match suite {

@@ -17,8 +17,8 @@ usage: cargo xtask <command>
   release build         build this platform's packages; on Linux with Docker, for glibc 2.28
   release assemble      collect target/platforms into target/dist, and add a two-architecture image
   release draft         attach the assembled files to a draft release on GitHub
-  bench quick           measure throughput, latency and CPU on one and three nodes (15 minutes)
-  bench compare         the same against ferrokinesis, JetStream and Kafka (80 minutes; alias: full)
+  bench quick           measure throughput, latency and CPU on one and three nodes (30 minutes)
+  bench compare         the same against ferrokinesis, JetStream and Kafka (2 hours; alias: full)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
@@ -51,7 +51,7 @@ options of bench quick and bench compare:
     --round-trip MS     delay the links between nodes; quick only
     --megabits N        limit each link to N Mbit/s; quick only
     --as-built          use the server and the load generator of the last build
-    --trial             run each load and setting for a second";
+    --trial             run each load and setting for a few seconds";
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {

@@ -3,39 +3,70 @@
 //! The configuration has only keys that the release with feature level 8 knows, so that it can be the baseline.
 
 use super::deployment::{Deployment, START_TIMEOUT};
-use super::loads::{Load, System};
+use super::job::{self, Job};
+use super::loads::{Load, System, Work};
 use super::relay::Relay;
 use super::{Harness, metrics};
+use anyhow::{Context, ensure};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The credential that the load generator's `sigv4.rs` signs with.
 const CREDENTIAL: &str = "access_key = \"benchaccesskey\"\nsecret_key = \"bench-secret-key\"";
 const NODES: usize = 3;
 /// Two data groups per node, so that the cluster creates no more during a load.
 const GROUPS: usize = 2 * NODES;
-const BALANCE_TIMEOUT: Duration = Duration::from_secs(10);
+const BALANCE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The smallest value that a node accepts.
+const SMALL_FLUSHES: (&str, &str) = ("ANABRANCH_SERVER_MEMORY_MEMTABLE_BYTES", "8388608");
+/// A bucket is compacted at 64 files, and the loads add more.
+const AGED_FILES_PER_GROUP: usize = 40;
+const WARM_UP_SECONDS: u32 = 10;
 
 /// Starts `binary` as `system` and creates the streams.
 pub fn start(harness: &Harness, Load(system, work): Load, binary: &Path) -> anyhow::Result<Deployment> {
-    let (nodes, groups) = match system {
-        System::ThreeNodes | System::DefaultLimits => (NODES, GROUPS),
-        System::OneGroup => (1, 1),
-        _ => (1, 4),
-    };
+    let nodes = if matches!(system, System::ThreeNodes | System::DefaultLimits) { NODES } else { 1 };
     let mut deployment = Deployment::new(harness, system, nodes)?;
     if work.is_delayed() && !harness.options.links.are_shaped() {
         deployment.advertised = deployment.relay.insert(Relay::start(&deployment.peers)?).addresses.clone();
     }
+    if work.is_job() {
+        deployment.is_for_job = true;
+        age(harness, &mut deployment, binary).context("age the nodes")?;
+        return Ok(deployment);
+    }
+    launch(harness, &mut deployment, system, binary, &[])?;
+    deployment.run("stream")?;
+    if system == System::OneGroup {
+        deployment.run("stream --stream idle --shards 1000")?;
+    }
+    Ok(deployment)
+}
+
+/// Starts the nodes with these additional variables, and waits until they have settled.
+fn launch(
+    harness: &Harness,
+    deployment: &mut Deployment,
+    system: System,
+    binary: &Path,
+    variables: &[(&str, &str)],
+) -> anyhow::Result<()> {
+    let nodes = deployment.addresses.len();
+    let groups = match system {
+        System::ThreeNodes | System::DefaultLimits => GROUPS,
+        System::OneGroup => 1,
+        _ => 4,
+    };
     for index in 0..nodes {
-        let config = deployment.write_config(&config(&deployment, system, index, groups))?;
+        let config = deployment.write_config(&config(harness, deployment, system, index, groups))?;
         // The proxy finds a node's process by its peer address on the command line.
         let name = deployment.peers[index].to_string();
-        deployment.spawn(Command::new(binary).arg0(name).args(["server", "--config"]).arg(config))?;
+        let mut node = Command::new(binary);
+        deployment.spawn(node.arg0(name).args(["server", "--config"]).arg(config).envs(variables.iter().copied()))?;
     }
     deployment.wait_until("it is ready", START_TIMEOUT, |node| status(node)["ready"] == true)?;
     if nodes == NODES {
@@ -49,15 +80,42 @@ pub fn start(harness: &Harness, Load(system, work): Load, binary: &Path) -> anyh
             eprintln!("   {error:#}; continuing");
         }
     }
-    deployment.run("stream")?;
-    if system == System::OneGroup {
-        deployment.run("stream --stream idle --shards 1000")?;
-    }
-    Ok(deployment)
+    Ok(())
 }
 
-/// The default configuration, except for the zones, the limits and a quieter log.
-fn config(deployment: &Deployment, system: System, index: usize, groups: usize) -> String {
+/// Fills the buckets with files, as on nodes that have run for a while. Small flushes take seconds for that. The nodes
+/// then restart with the default size, and warm up.
+fn age(harness: &Harness, deployment: &mut Deployment, binary: &Path) -> anyhow::Result<()> {
+    let system = System::ThreeNodes;
+    launch(harness, deployment, system, binary, &[SMALL_FLUSHES])?;
+    deployment.run("stream")?;
+    let stores = deployment.data.join("node-1/groups");
+    let wanted = GROUPS * if harness.options.trial { 3 } else { AGED_FILES_PER_GROUP };
+    let deadline = Instant::now() + START_TIMEOUT;
+    while sst_files(&stores) < wanted {
+        ensure!(Instant::now() < deadline, "a node has only {} of {wanted} SST files", sst_files(&stores));
+        deployment.run("put --records 500 --connections 6 --seconds 1")?;
+    }
+
+    deployment.kill_servers()?;
+    launch(harness, deployment, system, binary, &[])?;
+    // Without readers, the nodes write more and so use more of their memory.
+    let load = Load(system, Work::Job(Job::Native));
+    let command = job::command(deployment, load, "--connections 6 --records 3000 --applications 0");
+    deployment.run(&format!("{command} --seconds {}", harness.options.seconds(WARM_UP_SECONDS)))?;
+    eprintln!("        aged nodes: {} SST files for each data group", sst_files(&stores) / GROUPS);
+    Ok(())
+}
+
+fn sst_files(path: &Path) -> usize {
+    match path.read_dir() {
+        Ok(entries) => entries.flatten().map(|entry| sst_files(&entry.path())).sum(),
+        Err(_) => usize::from(path.extension().is_some_and(|extension| extension == "sst")),
+    }
+}
+
+/// The default configuration, except for the zones, the limits, TLS and a quieter log.
+fn config(harness: &Harness, deployment: &Deployment, system: System, index: usize, groups: usize) -> String {
     let (id, listen, peer) = (index + 1, deployment.addresses[index], deployment.peers[index]);
     let cluster = if deployment.peers.len() == 1 {
         "bootstrap = true".to_owned()
@@ -68,8 +126,14 @@ fn config(deployment: &Deployment, system: System, index: usize, groups: usize) 
     };
     let data = deployment.data.join(format!("node-{id}"));
     let limits = if system == System::DefaultLimits { "aws" } else { "off" };
+    let tls = if deployment.is_for_job {
+        let [certificate, key] = [job::CERTIFICATE, job::KEY].map(|name| harness.folder.join(name));
+        format!("tls_listen = \"{}\"\n\n[tls]\ncertificate = {certificate:?}\nkey = {key:?}\n", deployment.extra[index])
+    } else {
+        String::new()
+    };
     format!(
-        "data_dir = {data:?}\nlisten = \"{listen}\"\nlimits = \"{limits}\"\ngroups = {groups}\n\n\
+        "data_dir = {data:?}\nlisten = \"{listen}\"\nlimits = \"{limits}\"\ngroups = {groups}\n{tls}\n\
          [[credentials]]\n{CREDENTIAL}\n\n[cluster]\n{cluster}\n\n[telemetry]\nlog_filter = \"warn,openraft=error\"\n"
     )
 }

@@ -1,9 +1,9 @@
 //! The running processes of one system, and the client that loads them.
 
-use super::Harness;
 use super::links::Proxy;
 use super::loads::System;
 use super::relay::Relay;
+use super::{Harness, job};
 use crate::workspace;
 use anyhow::{Context, bail, ensure};
 use std::fs::{self, File};
@@ -34,8 +34,10 @@ pub struct Deployment {
     pub peers: Vec<SocketAddr>,
     /// The same, or the ports of the proxy or the relay in front of them.
     pub advertised: Vec<SocketAddr>,
-    /// A third address for each server, which Kafka's controllers use.
-    pub controllers: Vec<SocketAddr>,
+    /// A third address for each server: Kafka's controller, or our TLS port.
+    pub extra: Vec<SocketAddr>,
+    /// Whether it serves the whole job, which has TLS and more shards.
+    pub is_for_job: bool,
     _proxy: Option<Proxy>,
     pub relay: Option<Relay>,
     /// An empty folder for their configuration and data.
@@ -55,7 +57,7 @@ impl Deployment {
         let listeners: Vec<TcpListener> =
             (0..3 * count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<_, _>>()?;
         let mut addresses: Vec<SocketAddr> = listeners.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?;
-        let controllers = addresses.split_off(2 * count);
+        let extra = addresses.split_off(2 * count);
         let peers = addresses.split_off(count);
         let proxied = harness.proxy.as_ref().map(|program| Proxy::start(program, harness.options.links, &peers));
         let (proxy, advertised) = proxied.transpose()?.unzip();
@@ -67,7 +69,8 @@ impl Deployment {
             addresses,
             peers,
             advertised,
-            controllers,
+            extra,
+            is_for_job: false,
             _proxy: proxy,
             relay: None,
             data,
@@ -91,6 +94,15 @@ impl Deployment {
         let log = File::options().create(true).append(true).open(self.folder.join(name))?;
         let server = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn();
         self.servers.push(server.with_context(|| format!("start {}", workspace::spelled(command)))?);
+        Ok(())
+    }
+
+    /// Kills the servers and keeps their data.
+    pub fn kill_servers(&mut self) -> anyhow::Result<()> {
+        while let Some(mut server) = self.servers.pop() {
+            server.kill()?;
+            server.wait()?;
+        }
         Ok(())
     }
 
@@ -142,12 +154,17 @@ impl Deployment {
 
     /// Runs a command of the load generator against the servers, and returns its output.
     pub fn run(&mut self, command: &str) -> anyhow::Result<String> {
-        let addresses: Vec<String> = self.addresses.iter().map(SocketAddr::to_string).collect();
+        let addresses = joined(&self.addresses);
         let pids: Vec<String> = self.servers.iter().map(|server| server.id().to_string()).collect();
-        let (addresses, pids, shards) = (addresses.join(","), pids.join(","), self.system.shards());
+        let pids = pids.join(",");
+        let shape = if self.is_for_job {
+            format!("--shards {} --ca-file {}", job::SHARDS, job::CERTIFICATE)
+        } else {
+            format!("--shards {}", self.system.shards())
+        };
         // The command's own flags come last, so that they override these.
         let (name, flags) = command.split_once(' ').unwrap_or((command, ""));
-        let line = format!("{name} --address {addresses} --pids {pids} --stream bench --shards {shards} {flags}");
+        let line = format!("{name} --address {addresses} --pids {pids} --stream bench {shape} {flags}");
         let Some(client) = &mut self.resident_client else {
             return workspace::stdout_of(
                 Command::new(&self.client).current_dir(&self.folder).args(line.split_whitespace()),
@@ -170,6 +187,11 @@ impl Drop for Deployment {
         }
         let _ = fs::remove_dir_all(&self.data);
     }
+}
+
+/// The value of a client's `--address`.
+pub fn joined(addresses: &[SocketAddr]) -> String {
+    addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",")
 }
 
 fn file_name(system: System) -> String {

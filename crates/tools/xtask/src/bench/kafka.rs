@@ -1,6 +1,7 @@
 //! Installs Kafka, starts three brokers and their client, `KafkaLoad.java`, and warms them up.
 
 use super::deployment::{Deployment, START_TIMEOUT};
+use super::job::{self, Job};
 use super::loads::{Codec, Load, System, Work};
 use super::relay::{self, Relay};
 use super::{Harness, measure, rivals, settings};
@@ -32,6 +33,8 @@ const SHORT_DELAYS: &str =
     "replica.fetch.backoff.ms=100\nlog.segment.delete.delay.ms=300\nlog.initial.task.delay.ms=0\n";
 /// The length of each write in a round of the warm-up.
 const WARM_UP_SECONDS: u32 = 5;
+/// Each round of the job's warm-up needs new topics, and small ones are created faster.
+const WARM_UP_SHARDS: &str = "--shards 32";
 const WARM_UP_ROUNDS_MAX: usize = 40;
 /// The rate has stopped rising when this many rounds gain at most [`RISE_MAX`] on as many before them.
 const COMPARED_ROUNDS: usize = 4;
@@ -55,14 +58,15 @@ pub fn jars(workspace: &Workspace) -> anyhow::Result<PathBuf> {
 }
 
 /// Starts the brokers and the client.
-pub fn start(harness: &Harness) -> anyhow::Result<Deployment> {
+pub fn start(harness: &Harness, is_for_job: bool) -> anyhow::Result<Deployment> {
     let jars = jars(harness.workspace)?;
     let mut deployment = Deployment::new(harness, System::Kafka(Codec::Plain), BROKERS)?;
+    deployment.is_for_job = is_for_job;
     deployment.relay = Some(Relay::start(&deployment.peers)?);
     set_delay(&deployment, false)?;
     let hosts = format!("-Djdk.net.hosts.file={}", deployment.data.join(HOSTS_FILE).display());
     for index in 0..BROKERS {
-        let config = deployment.write_config(&config(&deployment, index))?;
+        let config = deployment.write_config(&config(harness, &deployment, index))?;
         let mut format = java(&jars, "-XX:TieredStopAtLevel=1");
         format
             .arg(&hosts)
@@ -79,6 +83,17 @@ pub fn start(harness: &Harness) -> anyhow::Result<Deployment> {
 
 /// Runs every kind of load until the JIT no longer speeds up the writes, and returns the rate of each round.
 pub fn warm_up(harness: &Harness, brokers: &mut Deployment) -> anyhow::Result<Vec<f64>> {
+    let mut rates = Vec::new();
+    while if harness.options.trial { rates.is_empty() } else { is_rising(&rates) } {
+        ensure!(rates.len() < WARM_UP_ROUNDS_MAX, "its rate is still rising: {rates:.0?}");
+        let rate = if brokers.is_for_job { job_round(harness, brokers)? } else { write_round(harness, brokers)? };
+        rates.push(rate);
+        eprintln!("        warming up Kafka, round {}: {rate:.0} records/s", rates.len());
+    }
+    Ok(rates)
+}
+
+fn write_round(harness: &Harness, brokers: &mut Deployment) -> anyhow::Result<f64> {
     let synced = Load(System::SyncedKafka(Codec::Compressed), Work::Json);
     let plain = |work| Load(System::Kafka(Codec::Plain), work);
     // The defaults make the most requests, and the JIT compiles what is called often.
@@ -87,23 +102,32 @@ pub fn warm_up(harness: &Harness, brokers: &mut Deployment) -> anyhow::Result<Ve
         let report = measure::run(harness, brokers, &command)?;
         measure::number(&report, "records_per_second")
     };
-    let mut rates = Vec::new();
-    while if harness.options.trial { rates.is_empty() } else { is_rising(&rates) } {
-        ensure!(rates.len() < WARM_UP_ROUNDS_MAX, "its rate is still rising: {rates:.0?}");
-        let mut product = 1.0;
-        for load in [plain(Work::Bulk), synced] {
-            create_topic(brokers, load, "")?;
-            if load != synced {
-                write(brokers, plain(Work::Single5000))?;
-            }
-            product *= write(brokers, load)?;
-            brokers.run("read --connections 2")?;
-            delete_topic(brokers)?;
+    let mut product = 1.0;
+    for load in [plain(Work::Bulk), synced] {
+        create_topic(brokers, load, "")?;
+        if load != synced {
+            write(brokers, plain(Work::Single5000))?;
         }
-        rates.push(product.sqrt());
-        eprintln!("        warming up Kafka, round {}: {:.0} records/s", rates.len(), product.sqrt());
+        product *= write(brokers, load)?;
+        brokers.run("read --connections 2")?;
+        delete_topic(brokers)?;
     }
-    Ok(rates)
+    Ok(f64::sqrt(product))
+}
+
+/// The defaults make the most requests, and the second setting adds compression.
+fn job_round(harness: &Harness, brokers: &mut Deployment) -> anyhow::Result<f64> {
+    let mut product = 1.0;
+    for (index, system) in [System::Kafka(Codec::Best), System::SyncedKafka(Codec::Best)].into_iter().enumerate() {
+        let load = Load(system, Work::Job(Job::Native));
+        create_topic(brokers, load, WARM_UP_SHARDS)?;
+        let command = job::command(brokers, load, &settings::of(load)[index]);
+        let report =
+            measure::run(harness, brokers, &format!("{command} {WARM_UP_SHARDS} --seconds {WARM_UP_SECONDS}"))?;
+        product *= measure::number(&report, "records_per_second")?;
+        delete_topic(brokers)?;
+    }
+    Ok(f64::sqrt(product))
 }
 
 fn is_rising(rates: &[f64]) -> bool {
@@ -138,19 +162,25 @@ fn java(jars: &Path, options: &str) -> Command {
 }
 
 /// A broker that is also a controller.
-fn config(deployment: &Deployment, index: usize) -> String {
+fn config(harness: &Harness, deployment: &Deployment, index: usize) -> String {
     let id = index + 1;
     let broker = deployment.addresses[index];
     let peer = deployment.peers[index];
-    let controller = deployment.controllers[index];
-    let voters = deployment.controllers.iter().enumerate().map(|(index, voter)| format!("{}@{voter}", index + 1));
+    let controller = deployment.extra[index];
+    let voters = deployment.extra.iter().enumerate().map(|(index, voter)| format!("{}@{voter}", index + 1));
+    let (protocol, tls) = if deployment.is_for_job {
+        let key_store = harness.folder.join(job::KEY_STORE);
+        ("SSL", format!("ssl.keystore.type=PEM\nssl.keystore.location={}\n", key_store.display()))
+    } else {
+        ("PLAINTEXT", String::new())
+    };
     format!(
         "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={}\n\
          listeners=CLIENT://{broker},PEER://{peer},CONTROLLER://{controller}\n\
          advertised.listeners=CLIENT://{broker},PEER://{PEER_HOST}:{}\n\
-         listener.security.protocol.map=CLIENT:PLAINTEXT,PEER:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
+         listener.security.protocol.map=CLIENT:{protocol},PEER:PLAINTEXT,CONTROLLER:PLAINTEXT\n\
          controller.listener.names=CONTROLLER\ninter.broker.listener.name=PEER\n\
-         log.dirs={}\nauto.create.topics.enable=false\nmin.insync.replicas=2\n{TUNING}{SHORT_DELAYS}",
+         log.dirs={}\nauto.create.topics.enable=false\nmin.insync.replicas=2\n{TUNING}{SHORT_DELAYS}{tls}",
         voters.collect::<Vec<_>>().join(","),
         peer.port(),
         deployment.data.join(format!("broker-{id}")).display()

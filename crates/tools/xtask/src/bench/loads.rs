@@ -1,5 +1,7 @@
 //! The systems under test and their loads.
 
+use super::job::Job;
+
 /// The length of a sustained write, if the disk allows it.
 pub const SUSTAINED_SECONDS: u32 = 60;
 
@@ -68,6 +70,7 @@ pub enum Work {
     Follow,
     GetRecords,
     RandomFollow,
+    Job(Job),
 }
 
 /// The loads that take turns with each other. Stages run in this order, so Kafka is warmest for its latency.
@@ -79,6 +82,10 @@ pub enum Stage {
     Reads(Work),
     /// Each sample has a new stream.
     Writes(Work),
+    /// The whole job at its highest rate. From here on, clients use TLS and our nodes are aged.
+    Job,
+    PacedJob,
+    JobCosts,
 }
 
 /// One measurement.
@@ -154,6 +161,7 @@ impl Work {
             Work::Follow => ("Warm read", "follow"),
             Work::GetRecords => ("Warm GetRecords", "read"),
             Work::RandomFollow => ("Warm read, random", "follow"),
+            Work::Job(job) => job.title_and_command(),
         }
     }
 
@@ -164,6 +172,7 @@ impl Work {
             Work::Bulk | Work::Json | Work::DelayedJson | Work::Single5000 | Work::DelayedSingle5000 => {
                 Stage::Writes(self)
             }
+            Work::Job(job) => job.stage(),
             _ => Stage::Bursts,
         }
     }
@@ -171,19 +180,25 @@ impl Work {
     /// The length of the measured period, except for a read, which ends with its backlog.
     pub fn seconds(self, sustained: u32) -> u32 {
         match self {
-            Work::Bulk | Work::Json | Work::DelayedJson => sustained,
+            Work::Bulk | Work::Json | Work::DelayedJson | Work::Single5000 | Work::DelayedSingle5000 => sustained,
+            Work::Job(job) => job.seconds(sustained),
             // Long enough for several memtable flushes and log segments.
             Work::Quarter => 12,
             // CPU time is counted in ticks of 10 ms, and an idle cluster uses few.
-            Work::Nothing | Work::Single5000 | Work::DelayedSingle5000 => 10,
+            Work::Nothing => 10,
             // Idle subscribers get a heartbeat every five seconds.
             Work::Put1000 | Work::NoSubscribers | Work::Subscribers => 5,
             _ => 3,
         }
     }
 
+    pub fn is_job(self) -> bool {
+        matches!(self, Work::Job(_))
+    }
+
     pub fn has_events(self) -> bool {
-        matches!(self.stage(), Stage::Reads(Work::Json) | Stage::Writes(Work::Json | Work::DelayedJson))
+        self.is_job()
+            || matches!(self.stage(), Stage::Reads(Work::Json) | Stage::Writes(Work::Json | Work::DelayedJson))
     }
 
     /// Whether the servers reach each other through the relay.
@@ -198,7 +213,9 @@ impl Work {
 
     /// Whether requests follow a schedule. The best setting then has the lowest latency, not the highest rate.
     pub fn is_open_loop(self) -> bool {
-        self == Work::Quarter || self.title_and_command().1.contains("--records-per-second")
+        self == Work::Quarter
+            || self.stage() == Stage::PacedJob
+            || self.title_and_command().1.contains("--records-per-second")
     }
 }
 
@@ -215,6 +232,12 @@ impl Load {
 
     /// The load that must run first, to find the rate.
     pub fn prerequisite(self) -> Option<Load> {
-        (self.1 == Work::Quarter).then_some(Load(self.0, Work::Put100))
+        let work = match self.1 {
+            Work::Quarter => Work::Put100,
+            Work::Job(Job::PacedNative) => Work::Job(Job::Native),
+            Work::Job(Job::PacedAws) => Work::Job(Job::Aws),
+            _ => return None,
+        };
+        Some(Load(self.0, work))
     }
 }

@@ -2,6 +2,7 @@
 
 use super::deployment::Deployment;
 use super::disk::{self, MIB, STOP_FILE};
+use super::job::{self, Job};
 use super::loads::{Load, Stage, System, Work};
 use super::relay::Relay;
 use super::samples::{Figure, Metric, Samples, Step, TRYOUT};
@@ -26,18 +27,22 @@ pub fn sample(harness: &Harness, deployment: &mut Deployment, step: &Step, sampl
         let rate = harness.space.bound(|| harness.space.write_rate(&deployment.data, length))?;
         return Ok(json!({ "report": { "disk_mib_per_second": rate } }));
     }
-    let command = command(harness, step, samples)?;
+    let command = match work {
+        Work::Job(job) => job::prepare(harness, deployment, job, step, samples)?,
+        _ => command(harness, step, samples)?,
+    };
     match work.stage() {
         _ if work == Work::ColdFollow => disk::evict(&deployment.data).context("evict the servers' files")?,
         Stage::Reads(_) => drop(run(harness, deployment, &command).context("warm the page cache")?),
-        Stage::Bursts | Stage::Writes(_) => {}
+        _ => {}
     }
     let nodes = if system.is_ours() { deployment.addresses.clone() } else { Vec::new() };
     let before = metrics::scrape(&nodes)?;
     let report = match work.stage() {
         _ if work == Work::Nothing => json!({ "server_cores": deployment.cores_during(length)? }),
         Stage::Bursts => run(harness, deployment, &command)?,
-        Stage::Reads(_) | Stage::Writes(_) => run_and_count_bytes(harness, deployment, work, &command)?,
+        _ if work == Work::Job(Job::EmptyPolls) => run(harness, deployment, &command)?,
+        _ => run_and_count_bytes(harness, deployment, work, &command)?,
     };
     let increases = metrics::increases(&before, metrics::scrape(&nodes)?);
     if work.is_open_loop() && system.is_ours() {
@@ -79,7 +84,7 @@ fn command(harness: &Harness, step: &Step, samples: &Samples) -> anyhow::Result<
     let warm_up = match step.load.1.stage() {
         Stage::Reads(_) => return Ok(format!("{command} --count {}", harness.options.backlog_records())),
         Stage::Writes(_) if step.round != TRYOUT => harness.options.seconds(2),
-        Stage::Writes(_) | Stage::Bursts => 1,
+        _ => 1,
     };
     if let Some(load) = step.load.prerequisite() {
         let capacity = samples.spread(Figure { build: step.build, load, metric: Metric::Rate });

@@ -1,6 +1,6 @@
 //! Lists the samples that a run must take, in order.
 
-use super::loads::Load;
+use super::loads::{Load, Stage};
 use super::samples::{Build, Samples, Step, TRYOUT};
 use super::{Options, Suite, settings};
 use std::collections::BTreeSet;
@@ -14,7 +14,9 @@ pub fn steps(loads: &BTreeSet<Load>, suite: Suite, options: &Options) -> Vec<Ste
         if suite == Suite::Compare && settings.len() > 1 {
             steps.extend(settings.iter().map(|setting| step(Build::Current, TRYOUT, setting)));
         }
-        for round in 1..=options.repeats() {
+        // The paced job has the longest samples.
+        let repeats = options.repeats().div_ceil(if load.1.stage() == Stage::PacedJob { 2 } else { 1 });
+        for round in 1..=repeats {
             steps.push(step(Build::Current, round, &settings[0]));
             if options.baseline.is_some() && load.0.is_ours() && !load.1.has_queue() {
                 steps.push(step(Build::Baseline, round, &settings[0]));

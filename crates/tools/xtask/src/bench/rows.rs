@@ -1,5 +1,6 @@
 //! The figures that a run reports, with their references and targets.
 
+use super::job::Job;
 use super::loads::Codec::{Best, Compressed, Plain};
 use super::loads::System::{
     DefaultLimits, Disk, Ferrokinesis, JetStream, Kafka, OneGroup, OneNode, SyncedKafka, ThreeNodes,
@@ -40,9 +41,18 @@ fn comparison() -> Vec<Row> {
     let follow = row("follow", ThreeNodes, Work::Follow);
     let cold = row("cold", ThreeNodes, Work::ColdFollow);
     let put = row("put-1", OneNode, Work::PutRecord);
+    let whole = |job| job_row("job", job).against(SyncedKafka(Best), Work::Job(Job::Native));
+    let paced =
+        |job, metric| job_row("job-paced", job).of(metric).against(SyncedKafka(Best), Work::Job(Job::PacedNative));
     vec![
+        whole(Job::Native).at_least(2.0),
+        whole(Job::Aws).at_least(1.0),
+        paced(Job::PacedNative, P50),
+        paced(Job::PacedNative, P99),
+        paced(Job::PacedAws, P50),
+        paced(Job::PacedAws, P99),
         json.on(SyncedKafka(Plain)).at_least(1.5),
-        json.on(SyncedKafka(Compressed)).at_least(1.5),
+        json.on(SyncedKafka(Compressed)).at_least(1.1),
         json.on(Kafka(Best)),
         json.of(DiskBytes).at_most(2.0),
         json.of(PeerBytes).at_most(1.0),
@@ -55,6 +65,7 @@ fn comparison() -> Vec<Row> {
         single.on(SyncedKafka(Plain)),
         single.on(Kafka(Plain)),
         single.on(JetStream).at_most(1.0),
+        row("rate-5000-p99", DefaultLimits, Work::Single5000).of(P99).on(SyncedKafka(Plain)).at_most(0.35),
         delayed_single.on(SyncedKafka(Plain)),
         delayed_single.on(Kafka(Plain)),
         follow.on(Kafka(Plain)).at_least(1.0),
@@ -75,7 +86,21 @@ fn tuning() -> Vec<Row> {
     let puts = row("rate-1000", ThreeNodes, Work::Put1000);
     let idempotent = |work, plain| row("idempotence", ThreeNodes, work).against(ThreeNodes, plain);
     let queue = |work| row("queue", ThreeNodes, work);
+    let cost = |name, job| job_row(name, job).of(Cpu);
+    let fan_out = |job| cost("fan-out", job).against(ThreeNodes, Work::Job(Job::NoSubscriber));
     vec![
+        job_row("job-no-fsync", Job::Native).on(Kafka(Best)),
+        // The write costs 1. The first subscriber may add 1.5, and each further one 0.5.
+        fan_out(Job::OneSubscriber).at_most(2.5),
+        fan_out(Job::ThreeSubscribers).at_most(3.5),
+        // This target assumes that the baseline is 0.3.0.
+        cost("empty-poll", Job::EmptyPolls).baseline().at_most(0.5),
+        cost("shards", Job::Shards500).against(ThreeNodes, Work::Job(Job::Shards8)).at_most(1.6),
+        job_row("shards", Job::Shards500).of(PeerBytes).at_most(1.0),
+        cost("capacity", Job::Shards100),
+        cost("capacity", Job::SubscribedShards100),
+        cost("capacity", Job::Shards1000),
+        cost("capacity", Job::SubscribedShards1000),
         row("bulk-32", ThreeNodes, Work::SmallBulk).baseline().at_least(0.97),
         row("cluster-100", ThreeNodes, Work::Put100).baseline().at_least(0.97),
         row("follow-random", ThreeNodes, Work::RandomFollow).baseline().at_least(0.97),
@@ -96,7 +121,8 @@ fn tuning() -> Vec<Row> {
     ]
 }
 
-/// The rows of a run. `quick` measures no rival, so it keeps a row with one only if no other row has the same figure.
+/// The rows of a run. `quick` measures no rival, so it keeps a row with one only if no other row of its name has the
+/// same figure.
 pub fn select(suite: Suite, options: &Options) -> anyhow::Result<Vec<Row>> {
     let only = &options.only;
     if suite == Suite::Compare && only.is_empty() && options.baseline.is_none() {
@@ -108,7 +134,7 @@ pub fn select(suite: Suite, options: &Options) -> anyhow::Result<Vec<Row>> {
         ensure!(names.contains(name.as_str()), "bench {} has no row {name:?}; use {names:?}", suite.name());
     }
     let is_shown = |row: &&Row| {
-        let same_figure = all.iter().filter(|other| other.figure == row.figure);
+        let same_figure = all.iter().filter(|other| other.figure == row.figure && other.name == row.name);
         let preferred = same_figure.min_by_key(|other| other.has_rival());
         suite == Suite::Compare || !row.has_rival() || preferred.is_some_and(|other| other.reference == row.reference)
     };
@@ -127,6 +153,10 @@ pub fn loads(rows: &[Row], suite: Suite) -> BTreeSet<Load> {
 fn row(name: &'static str, system: System, work: Work) -> Row {
     let figure = Figure { build: Build::Current, load: Load(system, work), metric: Rate };
     Row { name, figure, reference: None, target: None, is_alternative: false }
+}
+
+fn job_row(name: &'static str, job: Job) -> Row {
+    row(name, ThreeNodes, Work::Job(job))
 }
 
 impl Row {

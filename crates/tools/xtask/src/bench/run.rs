@@ -49,13 +49,20 @@ impl Run<'_> {
     /// Ends the previous turn, unless `step` belongs to it. An error here would recur for every later step.
     fn prepare(&mut self, step: &Step, journal: &mut Journal) -> anyhow::Result<()> {
         let turn_of = |step: &Step| (step.load.1.stage(), step.round, step.load.0, step.build);
-        let shares_stream = !matches!(step.load.1.stage(), Stage::Writes(_));
+        let is_job = step.load.1.is_job();
+        let shares_stream = match step.load.1.stage() {
+            Stage::Bursts | Stage::Reads(_) => true,
+            Stage::Writes(_) => false,
+            // Ageing our nodes is slow. Kafka's fetchers are set with a new topic.
+            Stage::Job | Stage::PacedJob | Stage::JobCosts => step.load.0.is_ours(),
+        };
         if shares_stream && self.turn.as_ref().is_some_and(|(first, _)| turn_of(first) == turn_of(step)) {
             return Ok(());
         }
         self.end_turn();
+        self.kafka = self.kafka.take().filter(|brokers| brokers.is_for_job == is_job);
         if step.load.0.is_kafka() && self.kafka.is_none() {
-            let brokers = self.kafka.insert(kafka::start(self.harness).context("start Kafka")?);
+            let brokers = self.kafka.insert(kafka::start(self.harness, is_job).context("start Kafka")?);
             let started = Instant::now();
             let rates = kafka::warm_up(self.harness, brokers).context("warm up Kafka")?;
             journal.add(json!({ "warm_up_seconds": started.elapsed().as_secs(), "rates": rates }))?;

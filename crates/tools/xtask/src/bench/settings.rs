@@ -1,5 +1,6 @@
 //! The settings that a comparison tries for each load, as flags of the client. A rival's first has its defaults.
 
+use super::job::Job;
 use super::loads::{Codec, Load, Stage, System, Work};
 
 /// A socket buffer of -1 is sized by the kernel.
@@ -7,14 +8,26 @@ const BATCHES: &str = "--batch.size 262144 --linger.ms 10 --max.request.size 838
 const LARGE_BATCHES: &str =
     "--batch.size 1000000 --linger.ms 50 --max.request.size 8388608 --send.buffer.bytes -1 --buffer.memory 67108864";
 const LARGE_FETCHES: &str = "--max.poll.records 10000 --fetch.max.wait.ms 10 --receive.buffer.bytes -1";
+/// The producer reserves a whole batch for each partition, so its buffer must not be the limit. Our readers verify no
+/// checksum either.
+const MANY_PARTITIONS: &str = "--buffer.memory 536870912 --max.request.size 33554432 --send.buffer.bytes -1 \
+    --receive.buffer.bytes -1 --max.poll.records 10000 --check.crcs false";
 const LZ4: &str = "--compression.type lz4";
 const ZSTD: &str = "--compression.type zstd --compression.zstd.level 1";
 
 /// At least one. `quick` uses the first.
 pub fn of(Load(system, work): Load) -> Vec<String> {
     let counts: &[u32] = match (system, work) {
+        (System::Kafka(_) | System::SyncedKafka(_), Work::Job(_)) => return kafka_job(work),
         (System::Kafka(codec) | System::SyncedKafka(codec), _) => return kafka(codec, work),
         (System::Disk, _) | (_, Work::Nothing) => return vec![String::new()],
+        (_, Work::Job(Job::Native)) => {
+            return vec![setting(6, &["--records 3000"]), setting(18, &["--records 3000"]), setting(24, &[])];
+        }
+        (_, Work::Job(Job::Aws)) => &[24, 6, 72],
+        (_, Work::Job(Job::PacedNative | Job::PacedAws)) => &[48],
+        (_, Work::Job(Job::EmptyPolls)) => &[18],
+        (_, Work::Job(_)) => &[6],
         (_, Work::QueueLatency) => &[6],
         (_, Work::Queue10 | Work::Queue100) => &[50],
         (System::JetStream, _) => &[1, 4, 16],
@@ -71,6 +84,32 @@ fn kafka(codec: Codec, work: Work) -> Vec<String> {
         Codec::Compressed => [&with_lz4[..], &with_zstd].concat(),
         Codec::Best => [&plain[..3], &with_lz4[1..], &with_zstd].concat(),
     }
+}
+
+/// A broker syncs the partitions of a request one after another. Larger batches need fewer syncs, and more producers
+/// and fetchers sync in parallel.
+fn kafka_job(work: Work) -> Vec<String> {
+    let tuned = |producers: u32, flags: &[&str]| setting(producers, &[flags.join(" ").as_str(), MANY_PARTITIONS]);
+    let one_request = "--max.in.flight.requests.per.connection 1";
+    if work.is_open_loop() {
+        let at_once = "--batch.size 131072 --linger.ms 0";
+        // The defaults are left out, because they can fall so far behind that no measured record is sent.
+        return vec![
+            tuned(1, &[at_once, one_request]),
+            tuned(1, &[at_once, one_request, "--fetchers 8"]),
+            tuned(1, &[at_once, one_request, "--fetchers 4", LZ4]),
+            tuned(2, &["--batch.size 131072 --linger.ms 20", one_request, "--fetchers 4", LZ4]),
+        ];
+    }
+    let batches = "--batch.size 262144 --linger.ms 100 --fetch.min.bytes 1048576 --fetch.max.wait.ms 100";
+    vec![
+        setting(1, &[]),
+        tuned(1, &[batches, "--fetchers 4", LZ4]),
+        tuned(1, &[batches, one_request, LZ4]),
+        tuned(2, &[batches, one_request, "--fetchers 8", LZ4]),
+        tuned(1, &[batches, one_request, "--fetchers 4", ZSTD]),
+        tuned(1, &[batches, one_request, "--fetchers 4"]),
+    ]
 }
 
 fn setting(connections: u32, flags: &[&str]) -> String {
