@@ -268,6 +268,8 @@ pub struct MemoryConfig {
     pub budget_bytes: u64,
     /// The part of the budget for unflushed state. At least 8 MiB.
     pub memtable_bytes: u64,
+    /// Whether `memtable_bytes` is the default, to which a node with a large disk adds a part of the log's cache.
+    pub is_memtable_default: bool,
     /// The RocksDB block cache, in addition to the budget.
     pub block_cache_bytes: u64,
 }
@@ -303,7 +305,12 @@ impl Default for StorageConfig {
 
 impl Default for MemoryConfig {
     fn default() -> Self {
-        MemoryConfig { budget_bytes: 384 * MIB, memtable_bytes: 96 * MIB, block_cache_bytes: 64 * MIB }
+        MemoryConfig {
+            budget_bytes: 384 * MIB,
+            memtable_bytes: 96 * MIB,
+            is_memtable_default: true,
+            block_cache_bytes: 64 * MIB,
+        }
     }
 }
 

@@ -198,7 +198,7 @@ scrub_bytes_per_second = 4194304
 # The limit for all memory that grows with traffic. Clients are throttled when it is reached.
 # By default it follows the container's memory limit, or else the machine's memory.
 # budget_bytes = 402653184
-# The part of the budget for unflushed state, at most a quarter.
+# The part of the budget for unflushed state, at most a quarter. By default it follows the budget and the disk.
 # memtable_bytes = 100663296
 # The RocksDB block cache, in addition to the budget.
 block_cache_bytes = 67108864

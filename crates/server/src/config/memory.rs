@@ -82,6 +82,7 @@ impl MemoryFile {
         MemoryConfig {
             budget_bytes,
             memtable_bytes: self.memtable_bytes.unwrap_or(defaults.memtable_bytes.min(budget_bytes / 4)),
+            is_memtable_default: self.memtable_bytes.is_none(),
             block_cache_bytes: self.block_cache_bytes.unwrap_or(defaults.block_cache_bytes),
         }
     }

@@ -66,7 +66,8 @@ pub(crate) fn first_start_shortage(config: &NodeConfig) -> Option<String> {
     let disk = FileSystem::of(nearest_existing(&path), config.is_dev || !stores_records).ok()?;
     let is_founder = matches!(config.cluster, ClusterStart::Alone | ClusterStart::Bootstrap);
     let groups = 1 + if is_founder { u64::from(config.groups) } else { 0 };
-    let kept_free = disk.required_for_puts(Stores::flush_reserve_bytes(config) + groups * GROUP_SLACK_BYTES, false);
+    let flush_reserve = Stores::flush_reserve_bytes(config.memory.memtable_bytes) + groups * GROUP_SLACK_BYTES;
+    let kept_free = disk.required_for_puts(flush_reserve, false);
     let needed = FIRST_SEGMENTS * config.log.segment_bytes + FIRST_FILES_BYTES + kept_free;
     (disk.available < needed).then(|| {
         format!(

@@ -50,10 +50,12 @@ impl Stores {
         };
         // The rest is for what is in flight to disk meanwhile.
         let flush_after_bytes = bytes(memory.memtable_bytes / 8 * 5);
+        let flush_reserve_bytes = Stores::flush_reserve_bytes(memory.memtable_bytes);
         Ok(Stores {
             data_dir: directory.path().to_owned(),
             options: StoreOptions {
                 flush_after_bytes,
+                compaction_reserve_bytes: flush_reserve_bytes.max(StoreOptions::default().compaction_reserve_bytes),
                 open_files_max: crate::open_files::OpenFiles::of(config).table_files,
                 ..StoreOptions::default()
             },
@@ -73,9 +75,8 @@ impl Stores {
 
     /// Returns the disk space needed to flush all unflushed state: the memtables, half as much again for SST files
     /// being written, and the catalog. Each group also needs [`GROUP_SLACK_BYTES`].
-    pub(super) fn flush_reserve_bytes(config: &NodeConfig) -> u64 {
-        let memtables = config.memory.memtable_bytes;
-        memtables + memtables / 2 + CATALOG_RESERVE_BYTES
+    pub(super) fn flush_reserve_bytes(memtable_bytes: u64) -> u64 {
+        memtable_bytes + memtable_bytes / 2 + CATALOG_RESERVE_BYTES
     }
 
     /// Configures the groups for a node with peers: they retain entries for followers and transfer snapshots. Incoming

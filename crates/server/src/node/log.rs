@@ -35,10 +35,8 @@ pub(super) async fn open(
         segment_bytes: config.log.segment_bytes,
         saves_space: config.is_dev,
         cache_bytes: memory.log_cache_bytes,
-        // Also an eighth of the budget, taken from the untracked share. The index grows this large only while a replica
-        // lags.
-        index_bytes: memory.log_cache_bytes,
-        keep_free_bytes: Stores::flush_reserve_bytes(config),
+        index_bytes: memory.log_index_bytes,
+        keep_free_bytes: Stores::flush_reserve_bytes(memory.memtable_bytes),
         keep_free_bytes_per_group: GROUP_SLACK_BYTES,
         salt: env.random.u64(),
         on_poison: Some(OnPoison::new(|reason| {

@@ -12,6 +12,15 @@ use std::time::Duration;
 
 /// The share of the budget for the log's entry cache, which serves lagging followers.
 const CACHE_DIVISOR: u64 = 8;
+/// The entry cache keeps this share and this size when it yields memory to the memtables.
+const KEPT_CACHE_DIVISOR: u64 = 32;
+const KEPT_CACHE_BYTES_MIN: u64 = 48 << 20;
+/// The memtables grow by at most this share of the free disk space above [`SMALL_DISK_BYTES`]. Their flush reserve then
+/// stays below the 5 % of the disk at which puts stop anyway.
+const DISK_DIVISOR: u64 = 50;
+const SMALL_DISK_BYTES: u64 = 8 << 30;
+/// They also grow by at most this share of the log's quota, because unflushed entries pin the log.
+const QUOTA_DIVISOR: u64 = 32;
 /// The share for commands that are being written to disk.
 const IN_FLIGHT_DIVISOR: u64 = 16;
 /// The share for untracked memory: connection buffers, unauthenticated clients, blocks pinned by scans, the log index,
@@ -32,6 +41,8 @@ pub(super) struct MemoryShares {
     pub memtable_bytes: u64,
     /// Entries that the log keeps in memory.
     pub log_cache_bytes: u64,
+    /// The log's index, within the untracked share. It grows this large only while a replica lags.
+    pub log_index_bytes: u64,
     /// Commands that are being written to disk.
     pub in_flight: InFlight,
     /// Requests and responses.
@@ -58,10 +69,26 @@ impl MemoryShares {
         MemoryShares {
             memtable_bytes,
             log_cache_bytes,
+            log_index_bytes: budget / UNTRACKED_DIVISOR,
             in_flight: InFlight::new(in_flight_bytes.min(InFlight::bytes_for_segments(config.log.segment_bytes))),
             requests: share(clients - encryption),
             encryption: share(encryption),
         }
+    }
+
+    /// Moves memory from the entry cache to the memtables, whose larger flushes need less compaction. The clients' shares
+    /// do not change. Call it once, with the free space of the data directory.
+    pub fn grow_memtables(&mut self, config: &NodeConfig, available_bytes: u64) {
+        if !config.memory.is_memtable_default {
+            return;
+        }
+        let kept_bytes = (config.memory.budget_bytes / KEPT_CACHE_DIVISOR).max(KEPT_CACHE_BYTES_MIN);
+        let fits_disk = available_bytes.saturating_sub(SMALL_DISK_BYTES) / DISK_DIVISOR;
+        let fits_log =
+            config.log.quota_bytes.unwrap_or(anabranch_walog::Options::default().quota_bytes) / QUOTA_DIVISOR;
+        let moved_bytes = self.log_cache_bytes.saturating_sub(kept_bytes).min(fits_disk).min(fits_log);
+        self.log_cache_bytes -= moved_bytes;
+        self.memtable_bytes += moved_bytes;
     }
 
     /// Returns the record bytes that puts to an unresponsive group may hold.
@@ -110,6 +137,35 @@ mod tests {
         let example = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
         let config = NodeConfig { memory, ..example };
         MemoryShares::of(&config.validated().expect("a good configuration"))
+    }
+
+    /// The memtables and the entry cache in MiB.
+    fn grown(budget_mib: u64, available_gib: u64, change: fn(&mut NodeConfig)) -> (u64, u64) {
+        let mut config = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
+        config.memory.budget_bytes = budget_mib << 20;
+        change(&mut config);
+        let mut shares = MemoryShares::of(&config);
+        shares.grow_memtables(&config, available_gib << 30);
+        (shares.memtable_bytes >> 20, shares.log_cache_bytes >> 20)
+    }
+
+    #[test]
+    fn default_memtables_take_memory_from_the_entry_cache() {
+        let sizes = [384, 960, 1_984, 4_096].map(|budget| grown(budget, 100, |_| {}));
+        assert_eq!(sizes, [(96, 48), (168, 48), (282, 62), (480, 128)]);
+        assert_eq!(grown(4_096, 100, |config| config.memory.is_memtable_default = false), (96, 512));
+        assert_eq!(grown(4_096, 100, |config| config.log.quota_bytes = Some(1 << 30)), (128, 480));
+    }
+
+    #[test]
+    fn larger_memtables_never_raise_the_free_space_that_puts_need() {
+        use crate::node::groups::{GROUP_SLACK_BYTES, Stores};
+        for available_gib in 0..64 {
+            let (memtable_mib, _) = grown(16_384, available_gib, |_| {});
+            let reserve = Stores::flush_reserve_bytes(memtable_mib << 20) + 40 * GROUP_SLACK_BYTES;
+            let with_segment = reserve + (64 << 20);
+            assert!(memtable_mib == 96 || with_segment <= (available_gib << 30) / 20, "{available_gib} GiB");
+        }
     }
 
     #[test]

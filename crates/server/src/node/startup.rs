@@ -96,6 +96,9 @@ impl Startup<'_> {
     }
 
     async fn open_files(&mut self) -> Result<NodeFiles, StartError> {
+        let available_bytes = self.node.env.fs.available_bytes(self.directory.path()).unwrap_or(0);
+        self.node.memory.grow_memtables(self.config, available_bytes);
+
         let log = log::open(self.config, self.directory, &self.node.memory, &self.node.env).await?;
         self.node.log = Some(log.clone());
 
