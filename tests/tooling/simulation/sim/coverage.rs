@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of each path, and the parts of the line that it logs.
-const PATHS: [(&str, &[&str]); 41] = [
+const PATHS: [(&str, &[&str]); 42] = [
     ("catch-ups from a log that was kept", &["a lagging voter caught up from the log"]),
     ("snapshots that reused data", &["reusing data that this replica has"]),
     ("replicas that corruption stopped", &["a corrupt replica has stopped"]),
@@ -24,6 +24,7 @@ const PATHS: [(&str, &[&str]); 41] = [
     ("changes of distribution", &["changed the distribution during the faults"]),
     ("returns of reads to a follower", &["reads use the nearby follower again"]),
     ("reads of compressed chunks", &["a worker received compressed chunks"]),
+    ("runs with bundles", &["a replica applied a bundle"]),
     ("rebalances", &["stream is rebalanced"]),
     ("detected restores", &["the restored node is detected"]),
     ("receives with redeliveries", &["received records again", "dead_letters=false"]),

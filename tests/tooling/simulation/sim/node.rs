@@ -102,6 +102,7 @@ pub struct Serving {
     pub catalog: MetadataRouter,
     pub router: Router,
     pub storage: Arc<Storage>,
+    pub log: Walog,
     /// The split and merge requests that this node received.
     pub reshard_requests: Mutex<BTreeSet<RequestId>>,
 }
@@ -213,7 +214,8 @@ impl SimulatedNode {
         work.tasks.spawn_until_stopped("membership", OnFailure::ShutDown, members);
         let router_of_catalog = leaders.clone();
         self.announce(&identity, &metadata, leaders, &work).await?;
-        let files = Arc::new(NodeFiles { directory: self.directory.clone(), log, writable, env: work.clone() });
+        let files =
+            Arc::new(NodeFiles { directory: self.directory.clone(), log: log.clone(), writable, env: work.clone() });
         let hosting = Hosting {
             node: identity.node,
             storage: Arc::clone(&storage),
@@ -229,20 +231,19 @@ impl SimulatedNode {
         metadata.start_controllers(&service).await;
         let gateway =
             || Gateway::new(view.clone(), router.clone(), Arc::clone(&catalog), work.clone(), gateway_options(env));
-        let (gateway, coordination) = (gateway(), AuthorizedGateway::new(gateway(), Arc::new(AllowAll)));
-        let serving = Serving {
+        let serving = Arc::new(Serving {
             env: env.clone(),
             node: identity.node,
-            gateway,
-            coordination,
+            gateway: gateway(),
+            coordination: AuthorizedGateway::new(gateway(), Arc::new(AllowAll)),
             metadata,
             catalog_store,
             catalog: router_of_catalog,
             router,
             storage,
+            log,
             reshard_requests: Mutex::default(),
-        };
-        let serving = Arc::new(serving);
+        });
         *self.serving.lock() = Some(Arc::clone(&serving));
         let listener = TcpListener::bind(("0.0.0.0", CLIENT_PORT)).await?;
         tracing::info!(node = self.number, "serves");

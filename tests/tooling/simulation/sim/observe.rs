@@ -11,6 +11,7 @@ use crate::tier_store::STORE;
 use anabranch_catalog::{PlacementOptions, ShardMap, Step, StreamMap, Usage, coordination_step, plan};
 use anabranch_checker::Event;
 use anabranch_cluster::{GroupReport, StateHash, StorageNode, leaders_of};
+use anabranch_shard::Command;
 use anabranch_types::{AccountId, GroupId, HashKey, NodeId, ReplicaId};
 use futures::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,7 @@ pub struct Observations {
     /// The leader of each group and term.
     leaders: BTreeMap<(GroupId, u64), ReplicaId>,
     catch_ups: CatchUps,
+    has_seen_bundle: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -51,6 +53,10 @@ pub fn watch(nodes: &[SimulatedNode], observations: &mut Observations, history: 
         }
         for report in std::iter::once(serving.metadata.report()).chain(serving.storage.reports()) {
             let GroupReport { group, term, leader, .. } = report;
+            if !observations.has_seen_bundle && has_just_applied_bundle(&serving, &report) {
+                observations.has_seen_bundle = true;
+                tracing::info!(%group, "a replica applied a bundle");
+            }
             all.push((node, report));
             // Blocking work runs inline in the simulator, so the future is ready immediately.
             if let Some(Ok(hash)) = serving.storage.state_hash(group).now_or_never() {
@@ -74,6 +80,14 @@ pub fn watch(nodes: &[SimulatedNode], observations: &mut Observations, history: 
         }
     }
     findings
+}
+
+fn has_just_applied_bundle(serving: &Serving, report: &GroupReport) -> bool {
+    let log = serving.log.group(report.group);
+    // A read would add a removed group to the log again.
+    let Some(index) = report.applied.filter(|index| log.id_and_kind(*index).is_some()) else { return false };
+    let entries = log.read_cached(index..index + 1, 0).ok().flatten().unwrap_or_default();
+    report.group != GroupId::METADATA && entries.iter().any(|entry| Command::expanded_bytes(&entry.body).is_some())
 }
 
 impl Cluster {
