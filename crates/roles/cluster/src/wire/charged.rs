@@ -40,7 +40,7 @@ impl MessageCharge {
         Ok(())
     }
 
-    fn grow_to(&self, bytes: usize) -> Result<(), Rejection> {
+    pub fn grow_to(&self, bytes: usize) -> Result<(), Rejection> {
         self.0.lock().grow_to(bytes.next_multiple_of(CHARGE_STEP_BYTES)).map_err(exhausted)
     }
 
@@ -49,7 +49,7 @@ impl MessageCharge {
     }
 }
 
-fn exhausted(spent: BudgetExhausted) -> Rejection {
+pub(super) fn exhausted(spent: BudgetExhausted) -> Rejection {
     Rejection::new(RejectedField::Memory, spent.to_string())
 }
 

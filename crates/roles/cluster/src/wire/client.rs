@@ -20,6 +20,7 @@ mod link_lane;
 mod pauses;
 mod probes;
 mod put_stream;
+mod read_stream;
 mod remote_metadata;
 mod remote_storage;
 mod role_call;

@@ -16,6 +16,11 @@ use tokio::sync::SetOnce;
 /// Maximum size of a message on a put stream. It is part of the peer protocol.
 pub(super) const STREAMED_PUT_BYTES_MAX: usize = 64 << 10;
 
+/// The methods of the storage role that a read stream carries.
+pub(super) const STREAMED_READS: [&str; 4] = ["Read", "ReadGranted", "GrantRead", "ChargeRead"];
+/// Maximum size of a piece of a reply on a read stream. It is part of the peer protocol.
+pub(super) const REPLY_PIECE_BYTES_MAX: usize = 64 << 10;
+
 /// Options of the peer protocol. Both ends normally use the same values. If they differ, the stricter end enforces the
 /// limit.
 #[derive(Debug, Clone)]

@@ -12,6 +12,7 @@ mod link;
 mod messages;
 mod protocol;
 mod put_streams;
+mod read_streams;
 mod replicas;
 mod role;
 mod role_calls;
@@ -37,12 +38,14 @@ use anabranch_proto::peer::v1::replica_appends_server::ReplicaAppendsServer;
 use anabranch_proto::peer::v1::replica_messages_server::ReplicaMessagesServer;
 use anabranch_proto::peer::v1::replica_snapshots_server::ReplicaSnapshotsServer;
 use anabranch_proto::peer::v1::storage_puts_server::StoragePutsServer;
+use anabranch_proto::peer::v1::storage_reads_server::StorageReadsServer;
 use anabranch_runtime::Env;
 use appends::Appends;
 use fetches::Fetches;
 use joining_calls::LocalJoining;
 use messages::Messages;
 use put_streams::PutStreams;
+use read_streams::ReadStreams;
 use slots::Slots;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -61,6 +64,7 @@ pub struct PeerServer {
     appends: ReplicaAppendsServer<Appends>,
     fetches: ReplicaSnapshotsServer<Fetches>,
     puts: StoragePutsServer<PutStreams>,
+    reads: StorageReadsServer<ReadStreams>,
     joining: JoiningServer<LocalJoining>,
 }
 
@@ -96,6 +100,13 @@ impl PeerServer {
             options: options.clone(),
             tasks: env.tasks.clone(),
         };
+        let served = Arc::new(served);
+        let reads = ReadStreams {
+            served: Arc::clone(&served),
+            peers: Arc::clone(&peers),
+            options: options.clone(),
+            tasks: env.tasks.clone(),
+        };
         let (secret, listens_at) = (options.secret.clone(), options.listens_at.clone());
         let identification = Identification { this, secret, listens_at, epochs: options.epochs.clone() };
         PeerServer {
@@ -107,8 +118,9 @@ impl PeerServer {
             appends: ReplicaAppendsServer::new(appends).max_decoding_message_size(append_max),
             fetches: ReplicaSnapshotsServer::new(fetches).max_decoding_message_size(message_max),
             puts: StoragePutsServer::new(puts).max_decoding_message_size(STREAMED_PUT_BYTES_MAX),
+            reads: StorageReadsServer::new(reads).max_decoding_message_size(message_max),
             joining: JoiningServer::new(LocalJoining(served.joining.clone())),
-            served: Arc::new(served),
+            served,
             options,
             env,
         }

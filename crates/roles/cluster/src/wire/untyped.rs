@@ -8,17 +8,34 @@ use prost::Message;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-type WriteMessage = dyn FnOnce(&mut EncodeBuf<'_>) + Send + Sync;
+trait WriteMessage: Send + Sync {
+    fn write_to_call(&self, buffer: &mut EncodeBuf<'_>);
+    fn write_to_vec(&self) -> Vec<u8>;
+}
+
+impl<M: Message> WriteMessage for M {
+    fn write_to_call(&self, buffer: &mut EncodeBuf<'_>) {
+        self.encode_raw(buffer);
+    }
+
+    fn write_to_vec(&self) -> Vec<u8> {
+        self.encode_to_vec()
+    }
+}
 
 /// A message of any type. It is encoded directly into tonic's buffer, so that records are copied only once.
 pub(super) struct AnyMessage {
     pub bytes: usize,
-    write: Box<WriteMessage>,
+    content: Box<dyn WriteMessage>,
 }
 
 impl AnyMessage {
     pub fn new(message: impl Message + 'static) -> Self {
-        AnyMessage { bytes: message.encoded_len(), write: Box::new(move |buffer| message.encode_raw(buffer)) }
+        AnyMessage { bytes: message.encoded_len(), content: Box::new(message) }
+    }
+
+    pub fn to_bytes(&self) -> Bytes {
+        self.content.write_to_vec().into()
     }
 }
 
@@ -50,7 +67,7 @@ impl Encoder for UntypedCodec {
 
     fn encode(&mut self, message: AnyMessage, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         buffer.reserve(message.bytes);
-        (message.write)(buffer);
+        message.content.write_to_call(buffer);
         Ok(())
     }
 }

@@ -124,6 +124,8 @@ pub struct Script {
     pub holds_reads: Option<mpsc::Sender<()>>,
     /// If set, puts to this group never return, and each sends a signal here when it is cancelled.
     pub holds_puts: Option<(GroupId, mpsc::Sender<()>)>,
+    /// The same for reads.
+    pub holds_reads_of: Option<(GroupId, mpsc::Sender<()>)>,
     /// If set, calls never return, and each sends a signal here when it is cancelled.
     pub hangs: Option<mpsc::Sender<()>>,
 }
@@ -147,6 +149,7 @@ impl Default for Script {
             calls: Mutex::default(),
             holds_reads: None,
             holds_puts: None,
+            holds_reads_of: None,
             hangs: None,
         }
     }
@@ -180,6 +183,13 @@ impl StorageNode for Script {
     }
 
     fn read(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
+        if let Some((_, cancelled)) = self.holds_reads_of.as_ref().filter(|(group, _)| *group == request.group) {
+            let signal = DropSignal(cancelled.clone());
+            return Box::pin(async move {
+                let _held = signal;
+                pending().await
+            });
+        }
         if let Some(signal) = &self.holds_reads {
             signal.try_send(()).unwrap();
             return pending().boxed();

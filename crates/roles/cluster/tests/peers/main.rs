@@ -14,6 +14,7 @@ mod moves;
 mod net;
 mod proxies;
 mod put_streams;
+mod read_streams;
 mod rejections;
 mod relays;
 mod remote;

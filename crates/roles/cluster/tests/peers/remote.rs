@@ -91,7 +91,7 @@ fn report() -> GroupReport {
     }
 }
 
-fn read() -> ReadRequest {
+pub fn read() -> ReadRequest {
     let (records_max, bytes_max, wait_max) = (10_000, 10 << 20, Duration::from_millis(1_500));
     let begun = Timestamp::from_millis(1_742_000_000_000);
     let subscription = SubscriptionRead { consumer: MapVersion(5), subscription: RequestId(6), begun, begins: true };
@@ -100,7 +100,7 @@ fn read() -> ReadRequest {
     ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt }
 }
 
-fn records_of(sizes: &[usize]) -> ReadReply {
+pub fn records_of(sizes: &[usize]) -> ReadReply {
     let record = |size: &usize| RecordOut {
         counter: Counter::new(1, 2, 3),
         arrival: Timestamp::from_millis(1_742_000_000_045),

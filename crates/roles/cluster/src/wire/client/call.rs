@@ -48,7 +48,7 @@ impl Lane {
 
     /// Waits for `within`, and then while data arrives on `connection`. The other node ends its work at the deadline,
     /// so a later response is only queued behind that data, or part of it.
-    async fn await_response<T>(
+    pub async fn await_response<T>(
         &self,
         connection: &Connection,
         within: Duration,

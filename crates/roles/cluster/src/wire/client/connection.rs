@@ -3,6 +3,7 @@
 use super::Common;
 use super::lane::Lane;
 use super::put_stream::PutStream;
+use super::read_stream::ReadStream;
 use super::route::Route;
 use super::status_details::{Checked, drop_broken_details};
 use crate::wire::charged::{Charged, MessageCharge};
@@ -58,6 +59,7 @@ struct Session {
     is_outdated: AtomicBool,
     received: Arc<AtomicU64>,
     puts: PutStream,
+    reads: ReadStream,
     link_failed_at: Mutex<Option<Monotonic>>,
 }
 
@@ -141,6 +143,7 @@ pub(super) async fn open(lane: &Lane, address: &str, to: Route) -> Result<(Conne
         is_outdated: AtomicBool::new(false),
         received,
         puts: PutStream::default(),
+        reads: ReadStream::default(),
         link_failed_at: Mutex::default(),
     };
     Ok((Connection { sender, incarnation: Incarnation(0), greeted: Arc::new(greeted) }, driver))
@@ -250,6 +253,11 @@ impl Connection {
     /// The stream for small puts.
     pub fn puts(&self) -> &PutStream {
         &self.greeted.puts
+    }
+
+    /// The stream for reads.
+    pub fn reads(&self) -> &ReadStream {
+        &self.greeted.reads
     }
 
     /// Opens another connection to the same listener, and completes the handshake of a link on it.

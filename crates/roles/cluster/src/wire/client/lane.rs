@@ -23,6 +23,8 @@ pub(super) struct Lane {
     pub common: Arc<Common>,
     /// Whether the node's last reply to a put showed that it accepts chunks.
     pub takes_chunks: AtomicBool,
+    /// Whether the last reply to a read was too large to gain from the read stream.
+    pub has_large_reads: AtomicBool,
     state: watch::Sender<State>,
     backoff: Mutex<Backoff>,
 }
@@ -91,6 +93,7 @@ impl Lane {
             node,
             common,
             takes_chunks: AtomicBool::new(false),
+            has_large_reads: AtomicBool::new(false),
             state: watch::Sender::new(State::Idle),
             backoff,
         }

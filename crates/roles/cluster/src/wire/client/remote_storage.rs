@@ -16,6 +16,7 @@ use crate::roles::tier::{TierCall, TierReply};
 use crate::roles::trim::TrimCall;
 use crate::wire::charged::MessageCharge;
 use crate::wire::codec::{self, Decoded, Field, Reply};
+use crate::wire::config::STREAMED_READS;
 use crate::wire::untyped::AnyMessage;
 use anabranch_catalog::Ending;
 use anabranch_proto::peer::v1 as proto;
@@ -53,7 +54,8 @@ impl RemoteStorage {
         if bytes > bytes_max {
             return Err(NodeError::unavailable(format!("request of {bytes} bytes exceeds the limit of {bytes_max}")));
         }
-        Ok(RoleCall::new(SERVICE_NAME, method, group, message))
+        let is_streamed = STREAMED_READS.contains(&method);
+        Ok(RoleCall { is_streamed, ..RoleCall::new(SERVICE_NAME, method, group, message) })
     }
 
     /// Makes a client's read, which shrinks to what this node's memory and the link allow.
@@ -80,7 +82,11 @@ impl RemoteStorage {
 
         // Charge bytes only as they arrive, so that a silent group holds no memory.
         let charge = MessageCharge::new(memory.open());
-        let call = RoleCall { charge: Some(charge.clone()), ..self.prepare(method, request.group, message)? };
+        let call = RoleCall {
+            charge: Some(charge.clone()),
+            is_streamed: waits,
+            ..self.prepare(method, request.group, message)?
+        };
 
         let lane = if waits { &link.held_reads } else { &link.reads };
         let timed = expected.as_ref().map(|response| link.read_size.begin(response.bytes()));

@@ -3,6 +3,7 @@
 use super::connection::Connection;
 use super::failure::CallFailure;
 use super::lane::Lane;
+use super::read_stream;
 use crate::call_deadline;
 use crate::error::NodeError;
 use crate::wire::charged::MessageCharge;
@@ -15,9 +16,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tonic::client::Grpc;
 use tonic::{Code, Request, Response};
 use tracing::{Instrument, Span, info_span};
+
+/// The read stream copies a reply once more on each node. Above this size that costs about as much as a call.
+const STREAMED_REPLY_BYTES_MAX: usize = 128 << 10;
 
 pub(super) struct RoleCall {
     pub service: &'static str,
@@ -28,11 +33,13 @@ pub(super) struct RoleCall {
     pub charge: Option<MessageCharge>,
     /// Whether an older node may lack the method. Its reply is then the empty message.
     pub is_optional: bool,
+    /// Whether the read stream may carry it.
+    pub is_streamed: bool,
 }
 
 impl RoleCall {
     pub fn new(service: &'static str, method: &'static str, group: GroupId, message: AnyMessage) -> Self {
-        RoleCall { service, method, group, message, charge: None, is_optional: false }
+        RoleCall { service, method, group, message, charge: None, is_optional: false, is_streamed: false }
     }
 
     /// Makes the call and converts its reply with `read`. This is compiled for each reply type, so keep it small.
@@ -61,6 +68,23 @@ impl RoleCall {
     }
 
     fn send(self, lane: &Arc<Lane>) -> BoxFuture<'_, Result<Bytes, CallFailure>> {
+        // A trace continues in the headers of a call.
+        if !self.is_streamed || is_in_trace() {
+            return self.send_unary(lane);
+        }
+        Box::pin(async move {
+            let is_large = lane.has_large_reads.load(Ordering::Relaxed);
+            let streamed = if is_large { None } else { read_stream::call(lane, &self).await? };
+            let reply = match streamed {
+                Some(reply) => reply,
+                None => self.send_unary(lane).await?,
+            };
+            lane.has_large_reads.store(reply.len() > STREAMED_REPLY_BYTES_MAX, Ordering::Relaxed);
+            Ok(reply)
+        })
+    }
+
+    fn send_unary(self, lane: &Arc<Lane>) -> BoxFuture<'_, Result<Bytes, CallFailure>> {
         let RoleCall { service, method, message, charge, is_optional, .. } = self;
         let path = format!("/{service}/{method}").try_into().expect("names of peer.proto form a path");
         let options = &lane.common.options;

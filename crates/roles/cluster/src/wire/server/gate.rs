@@ -16,6 +16,7 @@ use anabranch_proto::peer::v1::replica_messages_server::SERVICE_NAME as MESSAGES
 use anabranch_proto::peer::v1::replica_snapshots_server::SERVICE_NAME as SNAPSHOTS;
 use anabranch_proto::peer::v1::storage_calls_server::SERVICE_NAME as STORAGE;
 use anabranch_proto::peer::v1::storage_puts_server::SERVICE_NAME as PUTS;
+use anabranch_proto::peer::v1::storage_reads_server::SERVICE_NAME as READS;
 use anabranch_proto::timeout;
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{carries_trace, continue_trace, record_failure};
@@ -147,6 +148,7 @@ impl PeerServer {
                 Ok(response.map(|body| Body::new(Charged::leaving(body, memory, on_exhaustion))))
             }
             PUTS => self.puts.clone().call(request).await,
+            READS => self.reads.clone().call(request).await,
             METADATA => Ok(self.call_role(metadata_handler, request.map(Body::new)).await),
             JOINING => self.joining.clone().call(request).await,
             _ => Ok(Status::unimplemented("unknown service").into_http()),
