@@ -70,3 +70,13 @@ async fn a_waiting_read_delays_no_other_and_ends_with_its_caller_or_its_stream()
     assert!(matches!(&error, NodeError::Unknown { reason } if reason.contains("stream")), "{error}");
     caller.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_that_does_not_wait_uses_a_stream_too() {
+    let script = Arc::new(Script::default());
+    let poll = ReadRequest { wait_max: Duration::ZERO, ..read() };
+    let (caller, callee) = streaming_pair(Arc::clone(&script), MemoryBudget::unbounded(), poll).await;
+    assert_eq!(script.calls.lock().len(), 1);
+    caller.stop().await;
+    callee.stop().await;
+}

@@ -82,11 +82,7 @@ impl RemoteStorage {
 
         // Charge bytes only as they arrive, so that a silent group holds no memory.
         let charge = MessageCharge::new(memory.open());
-        let call = RoleCall {
-            charge: Some(charge.clone()),
-            is_streamed: waits,
-            ..self.prepare(method, request.group, message)?
-        };
+        let call = RoleCall { charge: Some(charge.clone()), ..self.prepare(method, request.group, message)? };
 
         let lane = if waits { &link.held_reads } else { &link.reads };
         let timed = expected.as_ref().map(|response| link.read_size.begin(response.bytes()));
