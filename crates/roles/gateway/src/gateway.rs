@@ -1,6 +1,7 @@
 //! The gateway's state and options, and the helpers that all operations use.
 
 use crate::call_rates::{CallRates, CallsPerSecond};
+use crate::consumers::SharedReads;
 use crate::coordination::CoordinationCache;
 use crate::encryption::DataKeys;
 use crate::groups::LagMetrics;
@@ -138,6 +139,7 @@ pub struct GatewayState {
     pub(crate) coordination: CoordinationCache,
     pub(crate) lag_metrics: LagMetrics,
     pub(crate) queue_watches: QueueWatches,
+    pub(crate) shared_reads: SharedReads,
     pub(crate) started: Monotonic,
     pub(crate) env: Env,
     pub(crate) options: GatewayOptions,
@@ -170,6 +172,7 @@ impl Gateway {
             coordination: Default::default(),
             lag_metrics: Arc::default(),
             queue_watches: QueueWatches::default(),
+            shared_reads: SharedReads::default(),
             started: env.clock.monotonic(),
             env,
             options,

@@ -6,6 +6,7 @@ mod clocks;
 mod consumers;
 mod encryption;
 mod failed_reads;
+mod fan_out;
 mod group_splits;
 mod idempotence;
 mod leader;

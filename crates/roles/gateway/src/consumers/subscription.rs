@@ -4,6 +4,8 @@
 //! consumer's slot. A subscription survives leader changes and group splits, because the next read depends only on
 //! what was already delivered (I5).
 
+use super::shard_reader::{ShardReader, WAIT_MIN};
+use super::shared_reads::Page;
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_event;
@@ -15,7 +17,7 @@ use anabranch_api::{
     messages,
 };
 use anabranch_catalog::{CONTINUATION_LEVEL, Shard};
-use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadReply, ReadRequest, ShardKey, SubscriptionRead};
+use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_types::{
     ConsumerArn, Counter, MapVersion, Monotonic, RequestId, SequenceNumber, StreamUid, Timestamp, limits,
 };
@@ -25,8 +27,6 @@ use std::future::Future;
 use std::pin::pin;
 use std::time::Duration;
 
-/// A read that does not wait at all would be charged as a GetRecords call.
-const WAIT_MIN: Duration = Duration::from_millis(1);
 /// How long a read may overrun its wait. This leaves time to try another node, and still sends an event within the
 /// SDKs' 10 s timeout.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -60,7 +60,8 @@ pub(crate) struct ShardSubscription {
     continues_between_records: bool,
     millis_behind_latest: u64,
     /// The result of the read that established the subscription.
-    first: Option<ReadReply>,
+    first: Option<Page>,
+    reader: ShardReader,
     last_event_at: Monotonic,
     /// When the current run of failures began.
     failing_since: Option<Monotonic>,
@@ -100,6 +101,7 @@ impl ShardSubscription {
             // The lag is unknown until the first read.
             millis_behind_latest: 1,
             first: None,
+            reader: ShardReader::default(),
             last_event_at: now,
             failing_since: None,
             is_over: false,
@@ -112,7 +114,8 @@ impl ShardSubscription {
     /// Those of [`anabranch_cluster::StorageNode::read`]. The claim has succeeded if the error is `Throttled`. After
     /// [`NodeError::fetching`], the next read makes it.
     pub(crate) async fn begin(&mut self, deadline: Monotonic) -> Result<(), NodeError> {
-        self.first = Some(self.read(deadline, WAIT_MIN, true).await?);
+        let request = self.request(WAIT_MIN, true);
+        self.first = Some(self.reader.read(&self.gateway, request, deadline).await?);
         Ok(())
     }
 
@@ -150,12 +153,14 @@ impl ShardSubscription {
                     if self.failing_since.is_none() { self.until_heartbeat() } else { Duration::ZERO };
                 let wait = until_heartbeat.max(WAIT_MIN);
                 let deadline = self.gateway.env.clock.monotonic() + wait + RESPONSE_TIMEOUT;
-                self.while_registered(self.read(deadline, wait, false)).await?
+                let request = self.request(wait, false);
+                let read = self.reader.read(&self.gateway, request, deadline);
+                self.target.while_registered(&self.gateway, read).await?
             }
         };
 
         match read {
-            Ok(reply) => self.build_event(reply).await,
+            Ok(page) => self.build_event(page).await,
             Err(NodeError::Throttled { retry_after, .. }) => self.pause(self.gateway.env.sleep(retry_after)).await,
             // The fetch from the tier continues, so this is no failure however long it takes.
             Err(error) if error.is_fetching() => self.pause(std::future::ready(())).await,
@@ -179,11 +184,10 @@ impl ShardSubscription {
         }
     }
 
-    async fn read(&self, deadline: Monotonic, wait: Duration, begins: bool) -> Result<ReadReply, NodeError> {
+    fn request(&self, wait: Duration, begins: bool) -> ReadRequest {
         let SubscriptionTarget { consumer, stream, shard, .. } = &self.target;
-        let waits_until = self.gateway.env.clock.monotonic() + wait;
         let subscription = SubscriptionRead { consumer: *consumer, subscription: self.id, begun: self.started, begins };
-        let read = ReadRequest {
+        ReadRequest {
             group: shard.group,
             shard: ShardKey { stream: *stream, shard: shard.id },
             from: self.next,
@@ -192,18 +196,12 @@ impl ShardSubscription {
             wait_max: wait,
             subscription: Some(subscription),
             attempt: Attempt::First,
-        };
-
-        let call = self.gateway.call_shard(read, deadline, |node, read| {
-            // A retry waits only for the remaining time.
-            let left = self.gateway.time_left(waits_until);
-            self.gateway.router.read(node, ReadRequest { wait_max: left.max(WAIT_MIN), ..read })
-        });
-        call.await
+        }
     }
 
     /// Turns a read into an event, and advances the position.
-    async fn build_event(&mut self, mut reply: ReadReply) -> Result<Option<SubscribeToShardEvent>, ApiError> {
+    async fn build_event(&mut self, page: Page) -> Result<Option<SubscribeToShardEvent>, ApiError> {
+        let mut reply = page.reply;
         assert!(reply.next >= self.next, "I5: a subscription went back from {:?} to {:?}", self.next, reply.next);
         let shard = self.target.shard;
         if let Some(first) = reply.records.first() {
@@ -287,7 +285,7 @@ impl ShardSubscription {
         let wait = pin!(wait);
         let quiet = pin!(self.gateway.env.sleep(self.until_heartbeat()));
         let either = select(wait, quiet);
-        self.while_registered(either).await?;
+        self.target.while_registered(&self.gateway, either).await?;
         Ok(self.until_heartbeat().is_zero().then(|| self.event(Vec::new())))
     }
 
@@ -296,15 +294,17 @@ impl ShardSubscription {
         let due = self.last_event_at.plus(self.gateway.options.subscription_idle).min(self.ends_at);
         self.gateway.time_left(due)
     }
+}
 
+impl SubscriptionTarget {
     /// Runs `work`, and fails as soon as the consumer is deregistered.
-    async fn while_registered<T>(&self, work: impl Future<Output = T>) -> Result<T, ApiError> {
-        let SubscriptionTarget { arn, consumer, stream, .. } = &self.target;
+    async fn while_registered<T>(&self, gateway: &Gateway, work: impl Future<Output = T>) -> Result<T, ApiError> {
+        let SubscriptionTarget { arn, consumer, stream, .. } = self;
         let is_gone = |view: &ClusterView| {
             let map = view.map.stream(*stream);
             map.and_then(|map| map.consumer(&arn.name)).is_none_or(|found| found.id != *consumer)
         };
-        match select(pin!(self.gateway.view.wait(is_gone)), pin!(work)).await {
+        match select(pin!(gateway.view.wait(is_gone)), pin!(work)).await {
             Either::Left(_) => Err(messages::consumer_arn_not_found(arn)),
             Either::Right((done, _)) => Ok(done),
         }

@@ -1,6 +1,7 @@
 //! Reads one leased shard from its checkpoint until the lease or the shard ends.
 
 use super::session::{Message, RETRY_PAUSE, Shared};
+use crate::consumers::ShardReader;
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_read;
@@ -45,6 +46,7 @@ pub(super) struct Reader {
     pub group_id: u64,
     pub lease: LeaseId,
     pub position: Position,
+    pub reads: ShardReader,
     /// The reader ends after its current read once the session drops this token. Cancelling instead would reset one peer
     /// stream per lease at once.
     pub is_wanted: Weak<()>,
@@ -179,7 +181,7 @@ impl Reader {
             attempt: Attempt::First,
         };
         let deadline = gateway.deadline(context, READ_WAIT + gateway.options.read_timeout);
-        let reply = gateway.call_shard(read, deadline, |node, read| gateway.router.read(node, read)).await;
+        let reply = self.reads.read(gateway, read, deadline).await.map(|page| page.reply);
         // Throttling only paces a group. Its workers never see that as an error.
         if !matches!(reply, Err(NodeError::Throttled { .. })) {
             record_read(gateway, &map, shard.id, &reply, None);

@@ -192,8 +192,14 @@ impl Session {
                 let token = Arc::new(());
                 let shared = Arc::clone(&self.shared);
                 let is_wanted = Arc::downgrade(&token);
-                let reader =
-                    Reader { shared, group_id: assignment.group_id, lease: id, position: lease.position, is_wanted };
+                let reader = Reader {
+                    shared,
+                    group_id: assignment.group_id,
+                    lease: id,
+                    position: lease.position,
+                    reads: Default::default(),
+                    is_wanted,
+                };
                 spawn(&self.shared.gateway, reader.run(self.sender.clone()));
                 Some(token)
             });

@@ -359,6 +359,8 @@ type ReadScript = dyn Fn(usize, &ReadRequest) -> (Duration, Result<ReadReply, No
 pub struct ScriptedReads {
     env: Env,
     seen: Mutex<Vec<ReadRequest>>,
+    /// The bytes of each call of `charge_read`.
+    pub charges: Mutex<Vec<(ReadRequest, u64)>>,
     answer: Box<ReadScript>,
 }
 
@@ -374,7 +376,12 @@ impl ScriptedReads {
     pub fn scripted(
         answer: impl Fn(usize, &ReadRequest) -> (Duration, Result<ReadReply, NodeError>) + Send + Sync + 'static,
     ) -> Arc<Self> {
-        Arc::new(ScriptedReads { env: Env::simulated(START, 1), seen: Mutex::default(), answer: Box::new(answer) })
+        Arc::new(ScriptedReads {
+            env: Env::simulated(START, 1),
+            seen: Mutex::default(),
+            charges: Mutex::default(),
+            answer: Box::new(answer),
+        })
     }
 
     /// The reads so far.
@@ -396,6 +403,11 @@ impl StorageNode for ScriptedReads {
             self.env.sleep(after).await;
             answer
         })
+    }
+
+    fn charge_read(&self, read: ReadRequest, bytes: u64) -> BoxFuture<'_, Result<(), NodeError>> {
+        self.charges.lock().push((read, bytes));
+        Box::pin(ready(Ok(())))
     }
 
     fn locate(&self, _: GroupId, _: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {

@@ -1,0 +1,117 @@
+//! The reads of a subscription, or of a consumer group's lease.
+//!
+//! Readers at the tip of a shard share the reply to the first one's read. The leader does not see the others, so each
+//! must have passed its checks recently, and reports the shared bytes later (I8). Only records are shared. After any
+//! other result, each reader makes its own read.
+
+use super::shared_reads::{Page, Place, Read};
+use crate::gateway::Gateway;
+use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
+use anabranch_types::{Counter, Monotonic};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A read that does not wait at all would be charged as a GetRecords call.
+pub(super) const WAIT_MIN: Duration = Duration::from_millis(1);
+/// How long a reader shares after its own read, and how long it may owe bytes. It notices a takeover within this time.
+const CREDIT_TIME: Duration = Duration::from_secs(1);
+/// A reader that owes this much reports it, and then makes a read that the leader can throttle.
+const CREDIT_BYTES: u64 = 256 << 10;
+
+#[derive(Default)]
+pub(crate) struct ShardReader {
+    /// Set if the last reply reached the tip, with the counter at which the next read should start.
+    tip: Option<(Arc<Place>, Counter)>,
+    shares_until: Monotonic,
+    /// The shared bytes that the leader has not charged yet.
+    owed_bytes: u64,
+    owed_since: Option<Monotonic>,
+}
+
+impl ShardReader {
+    /// Serves a long poll. All requests must belong to one shard and one subscription. Cancel-safe.
+    ///
+    /// # Errors
+    /// Those of [`anabranch_cluster::StorageNode::read`].
+    pub async fn read(
+        &mut self,
+        gateway: &Gateway,
+        request: ReadRequest,
+        deadline: Monotonic,
+    ) -> Result<Page, NodeError> {
+        let waits_until = gateway.env.clock.monotonic() + request.wait_max;
+        // The caller may not have delivered all of the last reply.
+        let place = self.tip.take().filter(|(_, next)| *next == request.from).map(|(place, _)| place);
+        self.settle(gateway, request, deadline).await?;
+
+        let page = match self.share(gateway, place.as_deref(), &request, waits_until).await {
+            Some(page) => page,
+            None => {
+                let read = own_read(gateway.clone(), request, waits_until, deadline);
+                let page = match &place {
+                    Some(place) => place.offer(gateway, &request, read).await?,
+                    None => read.await?,
+                };
+                self.shares_until = gateway.env.clock.monotonic() + CREDIT_TIME;
+                page
+            }
+        };
+
+        if let ReadReply { records, next, millis_behind_latest: 0, ended: false, trimmed: None } = &page.reply {
+            let place_at = |counter| gateway.shared_reads.place(request.shard, counter);
+            let place = match records.last() {
+                Some(last) => place_at(last.counter.next()),
+                None => place.unwrap_or_else(|| place_at(*next)),
+            };
+            self.tip = Some((place, *next));
+        }
+        Ok(page)
+    }
+
+    /// Takes the records of another reader's read, on credit.
+    async fn share(
+        &mut self,
+        gateway: &Gateway,
+        place: Option<&Place>,
+        request: &ReadRequest,
+        waits_until: Monotonic,
+    ) -> Option<Page> {
+        let within = gateway.time_left(self.shares_until.min(waits_until));
+        let place = place.filter(|_| !within.is_zero())?;
+        let page = tokio::time::timeout(within, place.join(gateway, request)).await.ok()??;
+        self.owed_bytes += page.reply.records.counted_bytes();
+        self.owed_since.get_or_insert(gateway.env.clock.monotonic());
+        Some(page)
+    }
+
+    /// Charges the shared bytes to the reader's limit, if they are due.
+    async fn settle(&mut self, gateway: &Gateway, request: ReadRequest, deadline: Monotonic) -> Result<(), NodeError> {
+        let bytes = self.owed_bytes;
+        let now = gateway.env.clock.monotonic();
+        if bytes < CREDIT_BYTES && self.owed_since.is_none_or(|since| now < since + CREDIT_TIME) {
+            return Ok(());
+        }
+
+        self.shares_until = Monotonic::ZERO;
+        let request = ReadRequest { wait_max: Duration::ZERO, ..request };
+        gateway
+            .call_shard(request, deadline, move |node, read| async move { node.charge_read(read, bytes).await })
+            .await?;
+        self.owed_bytes = 0;
+        self.owed_since = None;
+        Ok(())
+    }
+}
+
+fn own_read(gateway: Gateway, request: ReadRequest, waits_until: Monotonic, deadline: Monotonic) -> Read {
+    Box::pin(async move {
+        let gateway = &gateway;
+        let call = gateway.call_shard(request, deadline, |node, read| {
+            // A retry waits only for the remaining time.
+            let wait_max = gateway.time_left(waits_until).max(WAIT_MIN);
+            gateway.router.read(node, ReadRequest { wait_max, ..read })
+        });
+        let reply = call.await?;
+        Ok(Page { reply, read_at: gateway.env.clock.monotonic() })
+    })
+}
