@@ -7,7 +7,7 @@ mod message;
 
 use crate::encoding::Encoding;
 use crate::kinesis;
-use anabranch_api::{ApiError, ErrorCode, Subscription};
+use anabranch_api::{ApiError, ErrorCode, SubscribeToShardEvent, Subscription};
 use anabranch_http::StreamingBody;
 use anabranch_runtime::{Env, MemoryBudget};
 use anabranch_types::Monotonic;
@@ -95,7 +95,7 @@ impl Events {
             Ok(event) => {
                 let event = event?;
                 let stage = if event.child_shards.is_empty() { Stage::Running } else { Stage::ShardEnded };
-                let encoded = event_message(kinesis::EventEncoder::new(self.encoding, event));
+                let encoded = shared_message(self.encoding, event, &self.memory);
                 let charged = charged(encoded, &self.memory, &self.connection).await;
                 charged.map(|message| (message, stage))
             }
@@ -142,6 +142,27 @@ fn initial_response(encoding: Encoding) -> Bytes {
         Encoding::Cbor => b"\xbf\xff",
     });
     message.finish()
+}
+
+/// Encodes `event`, unless another subscription has done so.
+fn shared_message(encoding: Encoding, mut event: SubscribeToShardEvent, memory: &MemoryBudget) -> Bytes {
+    let encoded = event.encoded.take();
+    let slot = encoded.as_deref().map(|encoded| match encoding {
+        Encoding::Json => &encoded.json,
+        Encoding::Cbor => &encoded.cbor,
+    });
+    if let Some(message) = slot.and_then(|slot| slot.get()) {
+        return message.clone();
+    }
+
+    let message = event_message(kinesis::EventEncoder::new(encoding, event));
+    // The stored message can outlast this client's charge, so it has its own.
+    if let Some(slot) = slot
+        && let Ok(charge) = memory.charge(message.len())
+    {
+        let _ = slot.set(charge.hold(message.clone()));
+    }
+    message
 }
 
 fn event_message(event: kinesis::EventEncoder) -> Bytes {

@@ -3,6 +3,8 @@
 use crate::records::{ChildShard, IteratorStart, Record};
 use crate::trim::TrimGap;
 use anabranch_types::{ConsumerArn, ConsumerName, SequenceNumber, StreamArn, StreamName, Tags, Timestamp};
+use bytes::Bytes;
+use std::sync::{Arc, OnceLock};
 
 /// A consumer's status. Source: AWS API model, shape ConsumerStatus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,4 +118,13 @@ pub struct SubscribeToShardEvent {
     pub child_shards: Vec<ChildShard>,
     /// Set if the read has passed over trimmed records.
     pub trimmed: Option<TrimGap>,
+    /// Set if other subscriptions may get an equal event.
+    pub encoded: Option<Arc<EncodedEvent>>,
+}
+
+/// The messages of an event that several subscriptions get. The first to need an encoding stores it.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct EncodedEvent {
+    pub json: OnceLock<Bytes>,
+    pub cbor: OnceLock<Bytes>,
 }

@@ -33,6 +33,7 @@ fn event(data: &[u8]) -> SubscribeToShardEvent {
         millis_behind_latest: 7,
         child_shards: Vec::new(),
         trimmed: None,
+        encoded: None,
     }
 }
 
@@ -262,4 +263,17 @@ async fn a_client_that_does_not_read_is_evicted_when_others_need_the_memory() {
     drop((sender, connection));
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(memory.free_bytes(), 2 << 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shared_event_is_encoded_once_in_each_encoding() {
+    let shared = Arc::new(anabranch_api::EncodedEvent::default());
+    for encoding in Encoding::ALL {
+        // The data differs only to show which event was encoded.
+        let events =
+            [b"hello", b"other"].map(|data| SubscribeToShardEvent { encoded: Some(shared.clone()), ..event(data) });
+        let server = server_with(options(), events.into_iter().chain([event(b"hello")]).map(Ok).collect());
+        let messages = messages(&bytes_of(server.handle(subscribe(encoding)).await).await);
+        assert_eq!([&messages[1], &messages[2]], [&messages[3]; 2]);
+    }
 }

@@ -78,6 +78,7 @@ fn event(nth: u64) -> SubscribeToShardEvent {
         millis_behind_latest: 7,
         child_shards: Vec::new(),
         trimmed: None,
+        encoded: None,
     }
 }
 

@@ -112,6 +112,6 @@ fn own_read(gateway: Gateway, request: ReadRequest, waits_until: Monotonic, dead
             gateway.router.read(node, ReadRequest { wait_max, ..read })
         });
         let reply = call.await?;
-        Ok(Page { reply, read_at: gateway.env.clock.monotonic() })
+        Ok(Page::new(reply, gateway.env.clock.monotonic()))
     })
 }

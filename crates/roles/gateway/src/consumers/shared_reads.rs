@@ -4,13 +4,14 @@
 
 use crate::gateway::Gateway;
 use crate::records::read_ahead::is_short;
+use anabranch_api::EncodedEvent;
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest, ShardKey};
-use anabranch_types::{Counter, MapVersion, Monotonic};
+use anabranch_types::{Chunks, Counter, InvalidChunk, MapVersion, Monotonic};
 use futures::FutureExt;
 use futures::future::{BoxFuture, WeakShared};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 /// How long a reply serves the readers that were still sending their previous event.
@@ -23,7 +24,26 @@ type Places = BTreeMap<(ShardKey, Counter), Weak<Place>>;
 #[derive(Clone)]
 pub(crate) struct Page {
     pub reply: ReadReply,
-    pub read_at: Monotonic,
+    read_at: Monotonic,
+    expanded: Arc<OnceLock<Result<Chunks, InvalidChunk>>>,
+    encoded: Arc<EncodedEvent>,
+}
+
+impl Page {
+    pub fn new(reply: ReadReply, read_at: Monotonic) -> Self {
+        Page { reply, read_at, expanded: Arc::default(), encoded: Arc::default() }
+    }
+
+    /// If other readers have the page, expands its records once for all, and also returns their common messages.
+    pub fn into_parts(self) -> Result<(ReadReply, Option<Arc<EncodedEvent>>), InvalidChunk> {
+        let Page { reply, expanded, encoded, .. } = self;
+        let is_shared = Arc::strong_count(&expanded) > 1 || expanded.get().is_some();
+        if !is_shared || reply.records.is_empty() {
+            return Ok((reply, None));
+        }
+        let records = expanded.get_or_init(|| reply.records.clone().expand()).clone()?;
+        Ok((ReadReply { records, ..reply }, Some(encoded)))
+    }
 }
 
 /// The places at which a gateway has readers. Clones share them.

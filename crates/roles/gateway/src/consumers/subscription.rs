@@ -201,7 +201,8 @@ impl ShardSubscription {
 
     /// Turns a read into an event, and advances the position.
     async fn build_event(&mut self, page: Page) -> Result<Option<SubscribeToShardEvent>, ApiError> {
-        let mut reply = page.reply;
+        let (mut reply, encoded) = page.into_parts()?;
+        let count = reply.records.len();
         assert!(reply.next >= self.next, "I5: a subscription went back from {:?} to {:?}", self.next, reply.next);
         let shard = self.target.shard;
         if let Some(first) = reply.records.first() {
@@ -254,7 +255,9 @@ impl ShardSubscription {
                 return self.pause(async { drop(self.gateway.view.wait(open).await) }).await;
             }
         }
-        Ok(Some(SubscribeToShardEvent { trimmed, ..self.event(records) }))
+        // The event differs from those of other subscriptions if decryption has cut it, or if it has the older continuation.
+        let encoded = encoded.filter(|_| records.len() == count && self.continues_between_records);
+        Ok(Some(SubscribeToShardEvent { trimmed, encoded, ..self.event(records) }))
     }
 
     fn event(&self, records: Vec<Record>) -> SubscribeToShardEvent {
@@ -265,6 +268,7 @@ impl ShardSubscription {
             millis_behind_latest: self.millis_behind_latest,
             child_shards: Vec::new(),
             trimmed: None,
+            encoded: None,
         }
     }
 

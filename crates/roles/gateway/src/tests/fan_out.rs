@@ -118,3 +118,15 @@ async fn a_subscriber_that_only_shares_still_notices_a_takeover() {
     };
     assert_eq!(ended, ErrorCode::ResourceInUse);
 }
+
+#[tokio::test(start_paused = true)]
+async fn equal_events_share_their_encoding_and_a_lone_subscriber_stores_none() {
+    let (_world, [mut first, mut second]) = subscribers(&shard(100, None)).await;
+    let one = first.next_event().await.unwrap().unwrap();
+    let other = second.next_event().await.unwrap().unwrap();
+    assert_eq!(one, other);
+    assert!(Arc::ptr_eq(&one.encoded.unwrap(), &other.encoded.unwrap()));
+
+    drop(second);
+    assert_eq!(first.next_event().await.unwrap().unwrap().encoded, None);
+}
