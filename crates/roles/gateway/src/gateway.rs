@@ -1,7 +1,7 @@
 //! The gateway's state and options, and the helpers that all operations use.
 
 use crate::call_rates::{CallRates, CallsPerSecond};
-use crate::consumers::SharedReads;
+use crate::consumers::{SharedReads, Spacing};
 use crate::coordination::CoordinationCache;
 use crate::encryption::DataKeys;
 use crate::groups::LagMetrics;
@@ -140,6 +140,7 @@ pub struct GatewayState {
     pub(crate) lag_metrics: LagMetrics,
     pub(crate) queue_watches: QueueWatches,
     pub(crate) shared_reads: SharedReads,
+    pub(crate) spacing: Spacing,
     pub(crate) started: Monotonic,
     pub(crate) env: Env,
     pub(crate) options: GatewayOptions,
@@ -173,6 +174,7 @@ impl Gateway {
             lag_metrics: Arc::default(),
             queue_watches: QueueWatches::default(),
             shared_reads: SharedReads::default(),
+            spacing: Spacing::default(),
             started: env.clock.monotonic(),
             env,
             options,

@@ -22,6 +22,7 @@ const CREDIT_BYTES: u64 = 256 << 10;
 pub(crate) struct ShardReader {
     /// Set if the last reply reached the tip, with the counter at which the next read should start.
     tip: Option<(Arc<Place>, Counter)>,
+    next_read_at: Monotonic,
     shares_until: Monotonic,
     /// The shared bytes that the leader has not charged yet.
     owed_bytes: u64,
@@ -43,6 +44,10 @@ impl ShardReader {
         // The caller may not have delivered all of the last reply.
         let place = self.tip.take().filter(|(_, next)| *next == request.from).map(|(place, _)| place);
         self.settle(gateway, request, deadline).await?;
+        let pause = gateway.time_left(self.next_read_at.min(waits_until));
+        if !pause.is_zero() {
+            gateway.env.sleep(pause).await;
+        }
 
         let page = match self.share(gateway, place.as_deref(), &request, waits_until).await {
             Some(page) => page,
@@ -60,7 +65,10 @@ impl ShardReader {
         if let ReadReply { records, next, millis_behind_latest: 0, ended: false, trimmed: None } = &page.reply {
             let place_at = |counter| gateway.shared_reads.place(request.shard, counter);
             let place = match records.last() {
-                Some(last) => place_at(last.counter.next()),
+                Some(last) => {
+                    self.next_read_at = gateway.spacing.next_read_at(gateway.env.clock.monotonic());
+                    place_at(last.counter.next())
+                }
                 None => place.unwrap_or_else(|| place_at(*next)),
             };
             self.tip = Some((place, *next));
