@@ -53,15 +53,13 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    /// Sets or deletes `key`. Returns whether it is a new entry.
-    pub(super) fn set(&mut self, key: Bytes, value: Option<Bytes>) -> bool {
+    /// Sets or deletes `key`. Returns the number of new entries, which includes that of a new series.
+    pub(super) fn set(&mut self, key: Bytes, value: Option<Bytes>) -> usize {
         if let Some(entries) = self.series.get_mut(series_of(&key)) {
-            return entries.insert(key, value);
+            return usize::from(entries.insert(key, value));
         }
         let series = key.slice_ref(series_of(&key));
-        let mut entries = Tree::default();
-        entries.insert(key, value);
-        self.series.insert(series, entries)
+        1 + usize::from(self.series.insert(series, Tree::of_entry(key, value)))
     }
 
     pub(super) fn delete_range(&mut self, range: Range<Bytes>) {
@@ -146,7 +144,7 @@ mod tests {
             let mut map: BTreeMap<&[u8], &[u8]> = BTreeMap::new();
             let mut clones = Vec::new();
             for (step, pair) in keys.windows(2).enumerate() {
-                let is_new = changes.set(pair[0].clone().into(), Some(pair[1].clone().into()));
+                let is_new = changes.set(pair[0].clone().into(), Some(pair[1].clone().into())) > 0;
                 assert_eq!(is_new, map.insert(&pair[0][..], &pair[1][..]).is_none());
                 if step % 300 == 299 {
                     clones.push((changes.clone(), map.clone()));

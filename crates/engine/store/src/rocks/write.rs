@@ -111,7 +111,7 @@ impl State {
         {
             tail.lock().push(key, value);
         }
-        self.changes(column).map(|changes| usize::from(changes.set(key.clone(), value.cloned()))).sum()
+        self.changes(column).map(|changes| changes.set(key.clone(), value.cloned())).sum()
     }
 
     fn changes(&mut self, column: Column) -> impl Iterator<Item = &mut Changes> {

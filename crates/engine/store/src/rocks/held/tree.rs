@@ -53,6 +53,11 @@ impl<V> Default for Tree<V> {
 }
 
 impl<V: Clone> Tree<V> {
+    /// A tree without spare capacity.
+    pub fn of_entry(key: Bytes, value: V) -> Self {
+        Tree(Arc::new(Node::Leaf(vec![(Key::new(key), value)])))
+    }
+
     /// Returns whether `key` is new.
     pub fn insert(&mut self, key: Bytes, value: V) -> bool {
         let (is_new, upper) = self.insert_and_split(Key::new(key), value);
