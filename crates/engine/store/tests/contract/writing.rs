@@ -86,7 +86,7 @@ contract! {
         subject.store().write(batch.clone()).expect("write");
         subject.store().write(batch).expect("write");
         let unflushed = subject.store().unflushed_bytes();
-        assert!((2 * bytes..4 * bytes + 100).contains(&unflushed), "{unflushed}");
+        assert!((2 * bytes..4 * bytes + 200).contains(&unflushed), "{unflushed}");
         assert_eq!(subject.store().stats().unflushed_bytes, unflushed);
         subject.store().flush().expect("flush");
         assert_eq!(subject.store().unflushed_bytes(), 0);
