@@ -54,8 +54,8 @@ pub(crate) fn fit_to_disk(config: &mut NodeConfig) {
     }
 }
 
-/// Describes the shortage if the node is new and would accept no puts. An existing node must start on a full disk, so
-/// that its streams can be read and deleted.
+/// Describes the shortage if the node is new, and its log and flush reserve do not fit. An existing node must start on a
+/// full disk, so that its streams can be read and deleted.
 pub(crate) fn first_start_shortage(config: &NodeConfig) -> Option<String> {
     let path = location(config);
     if DataDir::has_identity(&path) {
@@ -67,9 +67,10 @@ pub(crate) fn first_start_shortage(config: &NodeConfig) -> Option<String> {
     let is_founder = matches!(config.cluster, ClusterStart::Alone | ClusterStart::Bootstrap);
     let groups = 1 + if is_founder { u64::from(config.groups) } else { 0 };
     let flush_reserve = Stores::flush_reserve_bytes(config.memory.memtable_bytes) + groups * GROUP_SLACK_BYTES;
-    let kept_free = disk.required_for_puts(flush_reserve, false);
-    let needed = FIRST_SEGMENTS * config.log.segment_bytes + FIRST_FILES_BYTES + kept_free;
-    (disk.available < needed).then(|| {
+    let file_bytes = FIRST_SEGMENTS * config.log.segment_bytes + FIRST_FILES_BYTES;
+    (disk.available < file_bytes + flush_reserve).then(|| {
+        // A node starts without the disk's free share, but accepts no puts. So the advice includes that share.
+        let needed = file_bytes + disk.required_for_puts(flush_reserve, false);
         format!(
             "the disk of {} has {} MiB available, but a new node needs {} MiB: free some space, or use another disk",
             path.display(),
