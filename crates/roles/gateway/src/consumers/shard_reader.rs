@@ -11,8 +11,6 @@ use anabranch_types::{Counter, Monotonic};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A read that does not wait at all would be charged as a GetRecords call.
-pub(super) const WAIT_MIN: Duration = Duration::from_millis(1);
 /// How long a reader shares after its own read, and how long it may owe bytes. It notices a takeover within this time.
 const CREDIT_TIME: Duration = Duration::from_secs(1);
 /// A reader that owes this much reports it, and then makes a read that the leader can throttle.
@@ -113,13 +111,7 @@ impl ShardReader {
 
 fn own_read(gateway: Gateway, request: ReadRequest, waits_until: Monotonic, deadline: Monotonic) -> Read {
     Box::pin(async move {
-        let gateway = &gateway;
-        let call = gateway.call_shard(request, deadline, |node, read| {
-            // A retry waits only for the remaining time.
-            let wait_max = gateway.time_left(waits_until).max(WAIT_MIN);
-            gateway.router.read(node, ReadRequest { wait_max, ..read })
-        });
-        let reply = call.await?;
+        let reply = gateway.read_until(request, waits_until, deadline).await?;
         Ok(Page::new(reply, gateway.env.clock.monotonic()))
     })
 }

@@ -4,7 +4,7 @@
 //! consumer's slot. A subscription survives leader changes and group splits, because the next read depends only on
 //! what was already delivered (I5).
 
-use super::shard_reader::{ShardReader, WAIT_MIN};
+use super::shard_reader::ShardReader;
 use super::shared_reads::Page;
 use crate::encryption;
 use crate::gateway::Gateway;
@@ -12,6 +12,7 @@ use crate::monitoring::record_event;
 use crate::records::get_records::children;
 use crate::records::read_ahead::batch_bytes;
 use crate::resolve::shard_read_failed;
+use crate::shard_calls::WAIT_MIN;
 use anabranch_api::{
     ApiError, Call, ErrorCode, IteratorStart, Record, RequestContext, SubscribeToShardEvent, Subscription, TrimGap,
     messages,

@@ -20,11 +20,6 @@ use anabranch_types::{GroupId, Monotonic, ShardId, StreamArn, limits};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A retried long poll still waits this long. Otherwise it would be charged as a GetRecords call.
-const WAIT_MIN: Duration = Duration::from_millis(1);
-/// A retry requests at most this much, because the timeout may have been caused by a congested network.
-const RETRY_BYTES_MAX: u64 = 1 << 20;
-
 pub(crate) async fn get_records(
     gateway: &Gateway,
     context: &RequestContext,
@@ -96,15 +91,7 @@ async fn read_shard(
 
     let timeout = gateway.options.read_timeout;
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
-    let reply = gateway.call_shard(read, deadline, |node, read| {
-        // A retry waits only for the remaining time, and leaves `timeout` for the response.
-        let left = gateway.time_left(deadline).saturating_sub(timeout);
-        let wait_max = read.wait_max.min(left.max(WAIT_MIN));
-        let bytes_max =
-            if read.attempt == Attempt::First { read.bytes_max } else { read.bytes_max.min(RETRY_BYTES_MAX) };
-        gateway.router.read(node, ReadRequest { bytes_max, wait_max, ..read })
-    });
-    reply.await
+    gateway.read_until(read, deadline.minus(timeout), deadline).await
 }
 
 /// Whether readers should see the shard as ended. A shard is sealed before its children open, and until then it reads
