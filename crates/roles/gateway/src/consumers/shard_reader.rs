@@ -6,6 +6,7 @@
 
 use super::shared_reads::{Page, Place, Read};
 use crate::gateway::Gateway;
+use anabranch_catalog::ZONE_READS_LEVEL;
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
 use anabranch_types::{Counter, Monotonic};
 use std::sync::Arc;
@@ -64,7 +65,8 @@ impl ShardReader {
             let place_at = |counter| gateway.shared_reads.place(request.shard, counter);
             let place = match records.last() {
                 Some(last) => {
-                    self.next_read_at = gateway.spacing.next_read_at(gateway.env.clock.monotonic());
+                    // Counted from the read, so that a reader that took it late rejoins the others.
+                    self.next_read_at = gateway.spacing.next_read_at(page.read_at);
                     place_at(last.counter.next())
                 }
                 None => place.unwrap_or_else(|| place_at(*next)),
@@ -83,7 +85,8 @@ impl ShardReader {
         waits_until: Monotonic,
     ) -> Option<Page> {
         let within = gateway.time_left(self.shares_until.min(waits_until));
-        let place = place.filter(|_| !within.is_zero())?;
+        // A leader below this level may lack the call that charges the bytes.
+        let place = place.filter(|_| !within.is_zero() && gateway.view.load().feature_level >= ZONE_READS_LEVEL)?;
         let page = tokio::time::timeout(within, place.join(gateway, request)).await.ok()??;
         self.owed_bytes += page.reply.records.counted_bytes();
         self.owed_since.get_or_insert(gateway.env.clock.monotonic());

@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// How long a reply serves the readers that were still sending their previous event.
 const FRESH_FOR: Duration = Duration::from_millis(100);
+/// A stalled reader keeps its place's reply in memory, so a larger one serves only the readers that await it.
+const KEPT_BYTES_MAX: usize = 128 << 10;
 
 pub(super) type Read = BoxFuture<'static, Result<Page, NodeError>>;
 type Places = BTreeMap<(ShardKey, Counter), Weak<Place>>;
@@ -24,7 +26,7 @@ type Places = BTreeMap<(ShardKey, Counter), Weak<Place>>;
 #[derive(Clone)]
 pub(crate) struct Page {
     pub reply: ReadReply,
-    read_at: Monotonic,
+    pub read_at: Monotonic,
     expanded: Arc<OnceLock<Result<Chunks, InvalidChunk>>>,
     encoded: Arc<EncodedEvent>,
 }
@@ -98,7 +100,7 @@ impl Place {
             read.downgrade().map(|read| Offer { consumer, version, progress: Progress::Running(read) });
 
         let page = read.await?;
-        if !page.reply.records.is_empty() && !is_short(&gateway.options.memory) {
+        if (1..=KEPT_BYTES_MAX).contains(&page.reply.records.plain_bytes()) && !is_short(&gateway.options.memory) {
             let progress = Progress::Finished(page.clone());
             *self.offer.lock() = Some(Offer { consumer, version, progress });
         }
@@ -108,14 +110,15 @@ impl Place {
     /// The reply to another reader's read, if it has records and is a valid reply to `request`.
     pub async fn join(&self, gateway: &Gateway, request: &ReadRequest) -> Option<Page> {
         let offer = self.offer.lock().clone()?;
-        if offer.consumer == consumer_of(request) || offer.version != gateway.view.load().map.version() {
+        if offer.consumer == consumer_of(request) {
             return None;
         }
         let page = match offer.progress {
             Progress::Running(read) => read.upgrade()?.await.ok()?,
             Progress::Finished(page) => page,
         };
-        let is_fresh = gateway.env.clock.monotonic() < page.read_at + FRESH_FOR;
+        let is_fresh = gateway.env.clock.monotonic() < page.read_at + FRESH_FOR
+            && offer.version == gateway.view.load().map.version();
 
         let ReadReply { records, trimmed, .. } = &page.reply;
         let fits = records.len() <= request.records_max && records.counted_bytes() <= request.bytes_max;

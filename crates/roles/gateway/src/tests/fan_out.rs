@@ -130,3 +130,22 @@ async fn equal_events_share_their_encoding_and_a_lone_subscriber_stores_none() {
     drop(second);
     assert_eq!(first.next_event().await.unwrap().unwrap().encoded, None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_large_reply_is_not_kept_for_a_subscriber_that_does_not_await_it() {
+    let reads = shard(200_000, None);
+    let (_world, [mut first, mut second]) = subscribers(&reads).await;
+    assert_eq!((next(&mut first).await, next(&mut second).await), (Ok(2), Ok(2)));
+    assert_eq!(reads.seen().len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reply_is_not_shared_if_the_catalog_changes_during_its_read() {
+    let reads = shard(100, None);
+    let (mut world, [mut first, mut second]) = subscribers(&reads).await;
+    let mut both = Box::pin(join(next(&mut first), next(&mut second)));
+    assert!((&mut both).now_or_never().is_none());
+    world.active("other", 1);
+    assert_eq!(both.await, (Ok(2), Ok(2)));
+    assert_eq!(reads.seen().len(), 4);
+}
