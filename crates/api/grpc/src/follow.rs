@@ -18,8 +18,8 @@ use crate::follow::body::Message;
 use crate::streaming::{BUFFERED_MESSAGES_MAX, while_open};
 use crate::wire;
 use anabranch_api::{
-    ApiError, ErrorCode, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, ReadRecords, ShardIterator,
-    StreamSelector,
+    ApiError, ErrorCode, FollowState, GetRecords, GetRecordsOutput, GetShardIterator, IteratorStart, ReadRecords,
+    ShardIterator, StreamSelector,
 };
 use anabranch_proto::latest::FollowRequest;
 use anabranch_types::SequenceNumber;
@@ -69,13 +69,15 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
     let mut is_first = true;
     let mut is_behind = false;
     let mut growth = 1;
+    let mut state = FollowState::default();
     let limits = &call.shared.options.limits;
 
     loop {
         let catch_up = if is_behind { call.shared.catch_ups.try_acquire().ok() } else { None };
         let bytes_max = if catch_up.is_some() { limits.catch_up_bytes * growth } else { limits.follow_bytes };
         let begun = call.env.clock.monotonic();
-        let Some(page) = while_open(&call, &messages, read(&call, &cursor, bytes_max, wait_max)).await? else {
+        let Some(page) = while_open(&call, &messages, read(&call, &cursor, &mut state, bytes_max, wait_max)).await?
+        else {
             return Ok(());
         };
         let page = match page {
@@ -126,6 +128,7 @@ fn held_bytes(read_bytes: u64, message_bytes: u64) -> usize {
 async fn read(
     call: &Call,
     cursor: &Cursor,
+    state: &mut FollowState,
     bytes_max: u64,
     wait_max: Duration,
 ) -> Result<GetRecordsOutput<ReadRecords>, ApiError> {
@@ -138,7 +141,7 @@ async fn read(
         bytes_max: Some(bytes_max),
         wait_max,
     };
-    let page = call.service.get_chunks(&context, input).await?;
+    let page = call.service.follow_chunks(&context, input, state).await?;
     let records = match page.records {
         records if call.accepts_compressed => records,
         ReadRecords::Packed { epoch, chunks } if cursor.is_packed => {

@@ -3,6 +3,7 @@
 use crate::*;
 use anabranch_types::{StreamUid, Tags};
 use futures::future::BoxFuture;
+use std::any::Any;
 use std::sync::Arc;
 
 /// A call to a service. It is boxed so that each implementation is compiled once, in its own crate.
@@ -18,6 +19,19 @@ pub trait Subscription: Send {
 impl std::fmt::Debug for dyn Subscription {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Subscription")
+    }
+}
+
+/// The state that a service keeps between the reads of one Follow call.
+#[derive(Default)]
+pub struct FollowState(Option<Box<dyn Any + Send>>);
+
+impl FollowState {
+    /// # Panics
+    /// If an earlier call named another type.
+    pub fn get_or_default<T: Any + Send + Default>(&mut self) -> &mut T {
+        let state = self.0.get_or_insert_with(|| Box::<T>::default());
+        state.downcast_mut::<T>().expect("a call uses one service")
     }
 }
 
@@ -52,6 +66,17 @@ macro_rules! service_trait {
                 context: &'a RequestContext,
                 request: GetRecords,
             ) -> Call<'a, GetRecordsOutput<ReadRecords>>;
+
+            /// As `get_chunks`, for consecutive reads of one shard. A read that waits may share the reply to another
+            /// reader. Only one that does not wait proves that no acknowledged record is missing.
+            fn follow_chunks<'a>(
+                &'a self,
+                context: &'a RequestContext,
+                request: GetRecords,
+                _state: &'a mut FollowState,
+            ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
+                self.get_chunks(context, request)
+            }
 
             /// Checks a request without carrying it out. It uses none of a shard's limits.
             fn dry_run<'a>(&'a self, context: &'a RequestContext, request: DryRun) -> Call<'a, ()>;

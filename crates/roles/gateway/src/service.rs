@@ -1,6 +1,7 @@
 //! Implements the service trait for [`Gateway`]: each operation checks its call rate, then runs its handler. Every
 //! operation that the table marks as a change is written to the audit log here.
 
+use crate::consumers::ShardReader;
 use crate::gateway::Gateway;
 use crate::records;
 use crate::target::Target;
@@ -106,7 +107,20 @@ impl Kinesis for Gateway {
     ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
         Box::pin(async move {
             let position = records::get_records::decrypt_iterator(self, &request)?;
-            records::get_records::read(self, context, &request, position).await
+            records::get_records::read(self, context, &request, position, None).await
+        })
+    }
+
+    fn follow_chunks<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: GetRecords,
+        state: &'a mut FollowState,
+    ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
+        let reader: &mut ShardReader = state.get_or_default();
+        Box::pin(async move {
+            let position = records::get_records::decrypt_iterator(self, &request)?;
+            records::get_records::read(self, context, &request, position, Some(reader)).await
         })
     }
 

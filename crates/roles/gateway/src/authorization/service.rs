@@ -5,6 +5,7 @@
 
 use super::authorized_gateway::AuthorizedGateway;
 use super::revocation::{RevocableSubscription, Right};
+use crate::consumers::ShardReader;
 use crate::gateway::token_keys;
 use crate::records::get_records;
 use crate::target::{Found, Target};
@@ -115,6 +116,25 @@ impl AuthorizedGateway {
         })
     }
 
+    /// Only the iterator identifies the stream.
+    fn read_chunks<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: GetRecords,
+        reader: Option<&'a mut ShardReader>,
+    ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
+        Box::pin(async move {
+            let position = get_records::decrypt_iterator(&self.gateway, &request)?;
+            self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
+            let long_poll = (!request.wait_max.is_zero()).then(|| position.name.clone());
+            let read = pin!(get_records::read(&self.gateway, context, &request, position, reader));
+            match long_poll {
+                Some(stream) => self.until_revoked(context, Right::Read(&stream), read).await,
+                None => read.await,
+            }
+        })
+    }
+
     /// A new queue or channel has no id yet, so `path` ends in a literal `*`.
     fn authorize_new(&self, context: &RequestContext, action: &str, path: &str, tags: &Tags) -> Result<(), ApiError> {
         let identity = self.identify(context)?;
@@ -188,22 +208,21 @@ impl Kinesis for AuthorizedGateway {
         Box::pin(async move { self.get_chunks(context, request).await?.unpack() })
     }
 
-    /// Only the iterator identifies the stream.
     fn get_chunks<'a>(
         &'a self,
         context: &'a RequestContext,
         request: GetRecords,
     ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
-        Box::pin(async move {
-            let position = get_records::decrypt_iterator(&self.gateway, &request)?;
-            self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
-            let long_poll = (!request.wait_max.is_zero()).then(|| position.name.clone());
-            let read = pin!(get_records::read(&self.gateway, context, &request, position));
-            match long_poll {
-                Some(stream) => self.until_revoked(context, Right::Read(&stream), read).await,
-                None => read.await,
-            }
-        })
+        self.read_chunks(context, request, None)
+    }
+
+    fn follow_chunks<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        request: GetRecords,
+        state: &'a mut FollowState,
+    ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
+        self.read_chunks(context, request, Some(state.get_or_default()))
     }
 
     fn subscribe_to_shard<'a>(

@@ -1,4 +1,4 @@
-//! The reads of a subscription, or of a consumer group's lease.
+//! The reads of a subscription, a Follow call or a consumer group's lease.
 //!
 //! Readers at the tip of a shard share the reply to the first one's read. The leader does not see the others, so each
 //! must have passed its checks recently, and reports the shared bytes later (I8). Only records are shared. After any
@@ -29,7 +29,7 @@ pub(crate) struct ShardReader {
 }
 
 impl ShardReader {
-    /// Serves a long poll. All requests must belong to one shard and one subscription. Cancel-safe.
+    /// Serves a long poll. All requests must belong to one shard and one client. Cancel-safe.
     ///
     /// # Errors
     /// Those of [`anabranch_cluster::StorageNode::read`].

@@ -110,7 +110,7 @@ impl Place {
     /// The reply to another reader's read, if it has records and is a valid reply to `request`.
     pub async fn join(&self, gateway: &Gateway, request: &ReadRequest) -> Option<Page> {
         let offer = self.offer.lock().clone()?;
-        if offer.consumer == consumer_of(request) {
+        if offer.consumer.is_some() && offer.consumer == consumer_of(request) {
             return None;
         }
         let page = match offer.progress {

@@ -4,6 +4,7 @@ use super::get_shard_iterator::known_shard;
 use super::parking;
 use super::read_ahead::batch_bytes;
 use super::resume;
+use crate::consumers::ShardReader;
 use crate::encryption;
 use crate::gateway::{Gateway, token_keys};
 use crate::monitoring::record_read;
@@ -25,7 +26,7 @@ pub(crate) async fn get_records(
     context: &RequestContext,
     request: GetRecords,
 ) -> Result<GetRecordsOutput, ApiError> {
-    let output = read(gateway, context, &request, decrypt_iterator(gateway, &request)?).await?;
+    let output = read(gateway, context, &request, decrypt_iterator(gateway, &request)?, None).await?;
     output.unpack()
 }
 
@@ -36,12 +37,13 @@ pub(crate) async fn check(gateway: &Gateway, context: &RequestContext, request: 
     known_shard(gateway, context, map, position.shard).await.map(drop)
 }
 
-/// Reads from `position`, the decrypted iterator of `request`.
+/// Reads from `position`, the decrypted iterator of `request`. With a `reader`, a long poll may be shared.
 pub(crate) async fn read(
     gateway: &Gateway,
     context: &RequestContext,
     request: &GetRecords,
     mut position: Position,
+    reader: Option<&mut ShardReader>,
 ) -> Result<GetRecordsOutput<ReadRecords>, ApiError> {
     let map = stream_of(gateway, context, request, &position).await?;
     let map = resolve::with_shard(gateway, map, position.shard).await?;
@@ -50,7 +52,7 @@ pub(crate) async fn read(
     position.next = resume::from_iterator(gateway, context, &map, shard, &position).await?;
 
     let started = gateway.env.clock.monotonic();
-    let reply = read_shard(gateway, context, request, &position, shard.group).await;
+    let reply = read_shard(gateway, context, request, &position, shard.group, reader).await;
     record_read(gateway, &map, position.shard, &reply, request.wait_max.is_zero().then_some(started));
     let mut reply = reply.map_err(|error| match error {
         NodeError::NoSuchShard { .. } => absent(),
@@ -76,6 +78,7 @@ async fn read_shard(
     request: &GetRecords,
     position: &Position,
     group: GroupId,
+    reader: Option<&mut ShardReader>,
 ) -> Result<ReadReply, NodeError> {
     let bytes_max = request.bytes_max.unwrap_or(limits::GET_RECORDS_BYTES_MAX).min(limits::GET_RECORDS_BYTES_MAX);
     let read = ReadRequest {
@@ -91,7 +94,10 @@ async fn read_shard(
 
     let timeout = gateway.options.read_timeout;
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
-    gateway.read_until(read, deadline.minus(timeout), deadline).await
+    match reader {
+        Some(reader) if !read.wait_max.is_zero() => reader.read(gateway, read, deadline).await.map(|page| page.reply),
+        _ => gateway.read_until(read, deadline.minus(timeout), deadline).await,
+    }
 }
 
 /// Whether readers should see the shard as ended. A shard is sealed before its children open, and until then it reads

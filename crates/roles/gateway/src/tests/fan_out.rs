@@ -2,7 +2,8 @@
 
 use super::world::{START, ScriptedReads, World, context};
 use anabranch_api::{
-    ErrorCode, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, SubscribeToShard, Subscription,
+    ErrorCode, FollowState, GetRecords, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, ShardIterator,
+    SubscribeToShard, Subscription,
 };
 use anabranch_catalog::FEATURE_LEVEL;
 use anabranch_cluster::{NodeError, ReadReply, RecordOut};
@@ -148,4 +149,31 @@ async fn a_reply_is_not_shared_if_the_catalog_changes_during_its_read() {
     world.active("other", 1);
     assert_eq!(both.await, (Ok(2), Ok(2)));
     assert_eq!(reads.seen().len(), 4);
+}
+
+/// Reads as Follow does, and returns the log index of the record.
+async fn follow(world: &World, call: &mut (ShardIterator, FollowState), wait_max: Duration) -> u64 {
+    let request = GetRecords { iterator: call.0.clone(), limit: None, stream_arn: None, bytes_max: None, wait_max };
+    let page = world.gateway.follow_chunks(&context(), request, &mut call.1).await.unwrap();
+    call.0 = page.next.unwrap();
+    page.records.last().unwrap().counter.log_index()
+}
+
+#[tokio::test(start_paused = true)]
+async fn follow_calls_share_only_their_waiting_reads_and_the_shard_is_charged_for_each() {
+    const WAIT: Duration = Duration::from_secs(1);
+    let reads = shard(100_000, None);
+    let mut world = World::over(FEATURE_LEVEL, reads.clone());
+    world.active("orders", 1);
+    let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.unwrap();
+    let mut first = (iterator.clone(), FollowState::default());
+    let mut second = (iterator, FollowState::default());
+
+    let rounds = [(WAIT, 2), (WAIT, 3), (WAIT, 4), (Duration::ZERO, 6), (WAIT, 8), (WAIT, 9), (WAIT, 11)];
+    for (index, (wait, reads_so_far)) in (1_u64..).zip(rounds) {
+        assert_eq!(join(follow(&world, &mut first, wait), follow(&world, &mut second, wait)).await, (index, index));
+        assert_eq!(reads.seen().len(), reads_so_far, "after record {index}");
+    }
+    let charges = reads.charges.lock().clone();
+    assert!(matches!(charges[..], [(read, 300_000)] if read.subscription.is_none()), "{charges:?}");
 }
