@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of each path, and the parts of the line that it logs.
-const PATHS: [(&str, &[&str]); 42] = [
+const PATHS: [(&str, &[&str]); 44] = [
     ("catch-ups from a log that was kept", &["a lagging voter caught up from the log"]),
     ("snapshots that reused data", &["reusing data that this replica has"]),
     ("replicas that corruption stopped", &["a corrupt replica has stopped"]),
@@ -25,6 +25,8 @@ const PATHS: [(&str, &[&str]); 42] = [
     ("returns of reads to a follower", &["reads use the nearby follower again"]),
     ("reads of compressed chunks", &["a worker received compressed chunks"]),
     ("runs with bundles", &["a replica applied a bundle"]),
+    ("reads that subscribers shared", &["two subscribers shared a read"]),
+    ("reads that Follow calls shared", &["two Follow calls shared a read"]),
     ("rebalances", &["stream is rebalanced"]),
     ("detected restores", &["the restored node is detected"]),
     ("receives with redeliveries", &["received records again", "dead_letters=false"]),

@@ -23,6 +23,7 @@ mod directory;
 mod disk;
 mod distribution;
 mod entropy;
+mod fan_out;
 mod faults;
 mod full_links;
 mod history;

@@ -80,8 +80,8 @@ pub async fn play(
     for reader in 0..READERS {
         followers.spawn_local(world.clone().follow(reader, ReadMode::Polls, Arc::clone(&stop)));
     }
-    let subscribes =
-        if world.plan.subscribes { Some(ReadMode::Subscribes(world.register_consumer().await)) } else { None };
+    let consumer = if world.plan.subscribes { Some(world.register_consumer("listener").await) } else { None };
+    let subscribes = consumer.map(ReadMode::Subscribes);
     if let Some(mode) = &subscribes {
         followers.spawn_local(world.clone().follow(READERS, mode.clone(), Arc::clone(&stop)));
     }
@@ -89,7 +89,7 @@ pub async fn play(
     if world.plan.reshards {
         clients.spawn_local(world.clone().reshard(Arc::clone(&stop), Arc::clone(&resharded)));
     }
-    spawn_operators(&world, &mut clients, &stop);
+    spawn_optional_clients(&world, &mut clients, &stop);
     let mut settings_clients = JoinSet::new();
     if world.plan.changes_settings {
         settings_clients.spawn_local(world.clone().change_settings(Arc::clone(&stop)));
@@ -212,7 +212,10 @@ impl World {
     }
 }
 
-fn spawn_operators(world: &World, clients: &mut JoinSet<()>, stop: &Arc<AtomicBool>) {
+fn spawn_optional_clients(world: &World, clients: &mut JoinSet<()>, stop: &Arc<AtomicBool>) {
+    if world.plan.subscribes {
+        clients.spawn_local(world.clone().fan_out(Arc::clone(stop)));
+    }
     if world.plan.has_tier() {
         clients.spawn_local(world.clone().use_tier(Arc::clone(stop)));
     }

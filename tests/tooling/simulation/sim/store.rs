@@ -98,6 +98,12 @@ impl Store for SimulatedStore {
         self.memory.scan(family, from, to, direction, visit)
     }
 
+    /// A third of the ranges count as held, so that runs have both kinds of scan.
+    fn scan_held(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> bool {
+        let is_held = from.iter().copied().map(usize::from).sum::<usize>().is_multiple_of(3);
+        is_held && !self.is_corrupt() && self.memory.scan_held(family, from, to, visit)
+    }
+
     /// Visits nothing, because the scrub's visitor blocks and the simulator has only one thread.
     fn scrub(&self, _: Family, _: &[u8], _: &mut Visitor<'_>) -> Result<Option<Vec<u8>>, StoreError> {
         self.check("scrub", Corruption::Reads).map(|()| None)

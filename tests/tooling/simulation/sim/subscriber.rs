@@ -18,12 +18,12 @@ const LISTENS_MS: std::ops::RangeInclusive<u64> = 100..=3_000;
 const PAUSE: Duration = Duration::from_millis(200);
 
 impl World {
-    /// Registers the run's consumer, retrying until it exists.
-    pub async fn register_consumer(&self) -> ConsumerArn {
-        let mut rng = self.plan.random_for("consumer");
+    /// Registers a consumer, retrying until it exists.
+    pub async fn register_consumer(&self, name: &str) -> ConsumerArn {
+        let mut rng = self.plan.random_for(&format!("consumer {name}"));
         let region = Region::parse("eu-west-1").expect("a region");
         let stream = StreamArn { region, account: AccountId::DEFAULT, name: stream_name() };
-        let name = ConsumerName::new("listener").expect("a valid name");
+        let name = ConsumerName::new(name).expect("a valid name");
         loop {
             let (request, stream, name) = (RequestId(rng.random()), stream.clone(), name.clone());
             let registered = self.any_node(&mut rng).call(RESPONSE_TIMEOUT, move |serving| async move {
