@@ -1,11 +1,12 @@
 //! The loads that are shaped like those of Kinesis users: many shards, TLS, aged nodes and readers at the tip.
 
-use super::Harness;
 use super::deployment::{self, Deployment};
 use super::loads::{Load, Stage, Work};
 use super::samples::{Figure, Metric, Samples, Step, TRYOUT};
+use super::{Harness, measure};
 use crate::workspace;
 use anyhow::{Context, ensure};
+use serde_json::Value;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -17,6 +18,8 @@ pub const CERTIFICATE: &str = "tls.crt";
 pub const KEY: &str = "tls.key";
 /// Both in one file, for Kafka.
 pub const KEY_STORE: &str = "tls.pem";
+/// The field that keeps the client's figure in a report of [`isolate_subscriber`].
+const TOTAL_CPU: &str = "total_cpu_us_per_record";
 const TRYOUT_SECONDS: u32 = 6;
 /// The first records of many new shards can take over a second.
 const TRIAL_SECONDS: u32 = 3;
@@ -32,9 +35,11 @@ pub enum Job {
     PacedAws,
     EmptyPolls,
     NoSubscriber,
-    OneSubscriber,
-    ThreeSubscribers,
+    /// These two report the CPU time that each subscriber adds to the previous load.
+    TwoSubscribers,
+    FourSubscribers,
     Shards8,
+    Shards64,
     Shards100,
     SubscribedShards100,
     Shards500,
@@ -50,10 +55,11 @@ impl Job {
             Job::PacedNative => ("Paced job", "job --applications 3"),
             Job::PacedAws => ("Paced job, AWS API", "aws-job --applications 3"),
             Job::EmptyPolls => ("Empty GetRecords", "poll"),
-            Job::NoSubscriber => ("64 shards", "aws-job --applications 0 --records-per-second 5000"),
-            Job::OneSubscriber => ("64 shards, 1 subscriber", "aws-job --applications 1 --records-per-second 5000"),
-            Job::ThreeSubscribers => ("64 shards, 3 subscribers", "aws-job --applications 3 --records-per-second 5000"),
+            Job::NoSubscriber => ("64 shards, paced", "aws-job --applications 0 --records-per-second 5000"),
+            Job::TwoSubscribers => ("Subscriber 1 or 2", "aws-job --applications 2 --records-per-second 5000"),
+            Job::FourSubscribers => ("Subscriber 3 or 4", "aws-job --applications 4 --records-per-second 5000"),
             Job::Shards8 => ("8 shards", "aws-job --applications 0"),
+            Job::Shards64 => ("64 shards", "aws-job --applications 0"),
             Job::Shards100 => ("100 shards", "aws-job --applications 0"),
             Job::SubscribedShards100 => ("100 shards, 1 subscriber", "aws-job --applications 1"),
             Job::Shards500 => ("500 shards", "aws-job --applications 0"),
@@ -82,7 +88,7 @@ impl Job {
     fn own_shards(self) -> Option<u32> {
         match self {
             Job::Native | Job::Aws | Job::PacedNative | Job::PacedAws | Job::EmptyPolls => None,
-            Job::NoSubscriber | Job::OneSubscriber | Job::ThreeSubscribers => Some(64),
+            Job::NoSubscriber | Job::TwoSubscribers | Job::FourSubscribers | Job::Shards64 => Some(64),
             Job::Shards8 => Some(8),
             Job::Shards100 | Job::SubscribedShards100 => Some(100),
             Job::Shards500 => Some(500),
@@ -131,6 +137,20 @@ fn slowest_rate(samples: &Samples) -> Option<f64> {
     figures.filter_map(|figure| samples.spread(figure)).map(|spread| spread.median).min_by(f64::total_cmp)
 }
 
+/// Replaces the CPU time in `report` with that of one subscriber. The step has two more than its prerequisite.
+pub fn isolate_subscriber(report: &mut Value, step: &Step, samples: &Samples) -> anyhow::Result<()> {
+    let fewer = Step { load: step.load.prerequisite().context("the load has no prerequisite")?, ..step.clone() };
+    let fewer = samples.0.iter().find(|sample| sample.step == fewer);
+    let fewer = &fewer.context("the sample with fewer subscribers is missing")?.report;
+
+    let field = Metric::Cpu.field_and_unit().0;
+    let before = measure::number(fewer, TOTAL_CPU).or_else(|_| measure::number(fewer, field))?;
+    let total = measure::number(report, field)?;
+    report[TOTAL_CPU] = total.into();
+    report[field] = ((total - before) / 2.0).into();
+    Ok(())
+}
+
 pub fn write_certificate(folder: &Path) -> anyhow::Result<()> {
     const REQUEST: &str = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost \
         -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1,DNS:localhost";
@@ -145,6 +165,20 @@ pub fn write_certificate(folder: &Path) -> anyhow::Result<()> {
 mod tests {
     use super::super::{Options, Suite, plan, rows};
     use super::*;
+
+    #[test]
+    fn a_subscriber_costs_half_of_what_two_add() {
+        let options = Options::parse(&["--only", "fan-out"]).unwrap();
+        let loads = rows::loads(&rows::select(Suite::Quick, &options).unwrap(), Suite::Quick);
+        let steps = plan::steps(&loads, Suite::Quick, &options);
+        let mut samples = Samples::filled(&steps[..1], |_| 10.0);
+        for (step, total, each) in [(&steps[1], 50.0, 20.0), (&steps[2], 60.0, 5.0)] {
+            let mut sample = Samples::filled(std::slice::from_ref(step), |_| total).0.remove(0);
+            isolate_subscriber(&mut sample.report, step, &samples).unwrap();
+            assert_eq!(sample.get(Metric::Cpu), Some(each));
+            samples.0.push(sample);
+        }
+    }
 
     #[test]
     fn the_paced_job_follows_the_repeats_of_the_slowest_system() {

@@ -230,12 +230,14 @@ impl Load {
         }
     }
 
-    /// The load that must run first, to find the rate.
+    /// The load that must run first, to find the rate or the cost with fewer subscribers.
     pub fn prerequisite(self) -> Option<Load> {
         let work = match self.1 {
             Work::Quarter => Work::Put100,
             Work::Job(Job::PacedNative) => Work::Job(Job::Native),
             Work::Job(Job::PacedAws) => Work::Job(Job::Aws),
+            Work::Job(Job::TwoSubscribers) => Work::Job(Job::NoSubscriber),
+            Work::Job(Job::FourSubscribers) => Work::Job(Job::TwoSubscribers),
             _ => return None,
         };
         Some(Load(self.0, work))

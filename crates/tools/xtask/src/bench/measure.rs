@@ -38,12 +38,15 @@ pub fn sample(harness: &Harness, deployment: &mut Deployment, step: &Step, sampl
     }
     let nodes = if system.is_ours() { deployment.addresses.clone() } else { Vec::new() };
     let before = metrics::scrape(&nodes)?;
-    let report = match work.stage() {
+    let mut report = match work.stage() {
         _ if work == Work::Nothing => json!({ "server_cores": deployment.cores_during(length)? }),
         Stage::Bursts => run(harness, deployment, &command)?,
         _ if work == Work::Job(Job::EmptyPolls) => run(harness, deployment, &command)?,
         _ => run_and_count_bytes(harness, deployment, work, &command)?,
     };
+    if matches!(work, Work::Job(Job::TwoSubscribers | Job::FourSubscribers)) {
+        job::isolate_subscriber(&mut report, step, samples)?;
+    }
     let increases = metrics::increases(&before, metrics::scrape(&nodes)?);
     if work.is_open_loop() && system.is_ours() {
         eprintln!("        slowest bucket: {}", metrics::slowest(&increases));

@@ -87,12 +87,11 @@ fn tuning() -> Vec<Row> {
     let idempotent = |work, plain| row("idempotence", ThreeNodes, work).against(ThreeNodes, plain);
     let queue = |work| row("queue", ThreeNodes, work);
     let cost = |name, job| job_row(name, job).of(Cpu);
-    let fan_out = |job| cost("fan-out", job).against(ThreeNodes, Work::Job(Job::NoSubscriber));
+    let fan_out = |job| cost("fan-out", job).against(ThreeNodes, Work::Job(Job::Shards64));
     vec![
         job_row("job-no-fsync", Job::Native).on(Kafka(Best)),
-        // The write costs 1. The first subscriber may add 1.5, and each further one 0.5.
-        fan_out(Job::OneSubscriber).at_most(2.5),
-        fan_out(Job::ThreeSubscribers).at_most(3.5),
+        fan_out(Job::TwoSubscribers).at_most(1.5),
+        fan_out(Job::FourSubscribers).at_most(0.5),
         // This target assumes that the baseline is 0.3.0.
         cost("empty-poll", Job::EmptyPolls).baseline().at_most(0.5),
         cost("shards", Job::Shards500).against(ThreeNodes, Work::Job(Job::Shards8)).at_most(1.6),
