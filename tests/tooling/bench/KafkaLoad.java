@@ -7,6 +7,7 @@
 //   produce  --seconds T [--warm-up-seconds W] [--records-per-second R] [--events FILE] [--count N] [--stop-file FILE]
 //   read                                     consumers share the partitions and read them once
 //   job      --records N --applications A    like produce, N records at a time, while A consumers each read all partitions
+//            [--backlog B]                   producers pause while a consumer lacks B records
 //
 //   every command  --address A[,A...] --stream S --shards N [--ca-file FILE]
 //   every load     --connections N --pids P[,P...]
@@ -290,9 +291,8 @@ public final class KafkaLoad {
         }
     }
 
-    /** The writers and readers of the whole job. Its bounds and keys are those of the load generator's job.rs. */
+    /** The writers and readers of the whole job. Its default bounds and its keys are those of the load generator's job.rs. */
     static final class Job {
-        static final long BACKLOG_RECORDS_MAX = 100_000;
         static final long BACKLOG_INTERVAL = SECOND / 200;
         /** A key has this many hexadecimal digits of time, and as many random ones. */
         static final int DIGITS = 10;
@@ -304,6 +304,7 @@ public final class KafkaLoad {
         final int records;
         /** 0 in a closed loop. */
         final long rate;
+        final long backlogMax;
         final AtomicLong scheduled = new AtomicLong();
         /** The sent records that have not failed. */
         final AtomicLong expected = new AtomicLong();
@@ -316,13 +317,14 @@ public final class KafkaLoad {
             topic = args.get("stream");
             records = Integer.parseInt(args.get("records"));
             rate = Long.parseLong(args.getOrDefault("records-per-second", "0"));
+            backlogMax = Long.parseLong(args.getOrDefault("backlog", "100000"));
             delivered = new AtomicLongArray(run.applications);
             writers = new AtomicInteger(Integer.parseInt(args.get("connections")));
         }
 
         void write(KafkaProducer<byte[], byte[]> producer) {
             while (true) {
-                while (backlog() >= BACKLOG_RECORDS_MAX) {
+                while (backlog() >= backlogMax) {
                     checkDeadline();
                     LockSupport.parkNanos(BACKLOG_INTERVAL);
                 }

@@ -102,6 +102,8 @@ fn kafka_job(work: Work) -> Vec<String> {
         ];
     }
     let batches = "--batch.size 262144 --linger.ms 100 --fetch.min.bytes 1048576 --fetch.max.wait.ms 100";
+    // The backlog includes the records in flight, so the usual one limits the records of a sync.
+    let deep = "--batch.size 524288 --linger.ms 500 --fetch.min.bytes 1048576 --backlog 400000";
     vec![
         setting(1, &[]),
         tuned(1, &[batches, "--fetchers 4", LZ4]),
@@ -109,6 +111,8 @@ fn kafka_job(work: Work) -> Vec<String> {
         tuned(2, &[batches, one_request, "--fetchers 8", LZ4]),
         tuned(1, &[batches, one_request, "--fetchers 4", ZSTD]),
         tuned(1, &[batches, one_request, "--fetchers 4"]),
+        tuned(1, &[deep, one_request, "--fetchers 4", LZ4]),
+        tuned(1, &[deep, "--fetchers 4", ZSTD]),
     ]
 }
 
