@@ -46,17 +46,23 @@ fn unfiltered(store: &RocksStore) -> Entries {
     scan(store, &[], &[0xff], usize::MAX)
 }
 
-fn filtered(store: &RocksStore, series: u32, position: u64, limit: usize) -> Entries {
-    let from = first_key(series, position);
-    let to = first_key(series + 1, 0);
+fn scan_held(store: &RocksStore, from: &[u8], to: &[u8], limit: usize) -> Option<Entries> {
     let mut held = Entries::new();
-    let is_held = store.scan_held(BUCKET, &from, &to, &mut |key, value| {
+    let is_held = store.scan_held(BUCKET, from, to, &mut |key, value| {
         held.push((key.to_vec(), value.to_vec()));
         if held.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
+    assert!(is_held || held.is_empty(), "a refused scan visits nothing");
+    is_held.then_some(held)
+}
 
+/// Compares two scans, so the store must have no concurrent writer.
+fn filtered(store: &RocksStore, series: u32, position: u64, limit: usize) -> Entries {
+    let from = first_key(series, position);
+    let to = first_key(series + 1, 0);
+    let held = scan_held(store, &from, &to, limit);
     let found = scan(store, &from, &to, limit);
-    assert!(if is_held { held == found } else { held.is_empty() }, "a scan of memory finds all entries or none");
+    assert!(held.is_none_or(|held| held == found), "a scan of memory finds all entries or none");
     found
 }
 
@@ -197,9 +203,12 @@ fn a_reader_that_races_with_flushes_gets_every_entry() {
         for lag in (0..12).cycle().take_while(|_| !writer.is_finished()) {
             let last = written.load(Ordering::SeqCst);
             let first = last.saturating_sub(lag) + 1;
-            let found: Vec<u64> =
-                filtered(&store, 1, first, usize::MAX).iter().map(|(key, _)| position_of(key)).collect();
-            assert_eq!(found, Vec::from_iter(first..=last.max(found.last().copied().unwrap_or(0))));
+            let (from, to) = (first_key(1, first), first_key(2, 0));
+            let held = scan_held(&store, &from, &to, usize::MAX);
+            for entries in held.into_iter().chain([scan(&store, &from, &to, usize::MAX)]) {
+                let found: Vec<u64> = entries.iter().map(|(key, _)| position_of(key)).collect();
+                assert_eq!(found, Vec::from_iter(first..=last.max(found.last().copied().unwrap_or(0))));
+            }
         }
     });
 }
