@@ -71,6 +71,17 @@ impl Aws {
         Ok(serde_json::from_slice(&body.collect().await?.to_bytes())?)
     }
 
+    /// A stream has room for only 20 consumers.
+    async fn deregister_earlier_runs(&self, stream_arn: &Value) -> anyhow::Result<()> {
+        let listed = self.call("ListStreamConsumers", json!({ "StreamARN": stream_arn })).await?;
+        for consumer in listed["Consumers"].as_array().into_iter().flatten() {
+            if consumer["ConsumerName"].as_str().is_some_and(|name| name.starts_with("job-")) {
+                self.open("DeregisterStreamConsumer", json!({ "ConsumerARN": consumer["ConsumerARN"] })).await?;
+            }
+        }
+        Ok(())
+    }
+
     async fn open(&self, operation: &str, input: Value) -> anyhow::Result<Body> {
         let response = self.send(operation, input.to_string().into()).await?;
         if response.status() != 200 {
@@ -115,9 +126,13 @@ impl Api for Aws {
 
     async fn register(&self, stream: &str, application: usize) -> anyhow::Result<String> {
         let described = self.call("DescribeStreamSummary", json!({ "StreamName": stream })).await?;
+        let arn = &described["StreamDescriptionSummary"]["StreamARN"];
+        if application == 0 {
+            self.deregister_earlier_runs(arn).await?;
+        }
         // A new consumer, so that the subscriptions of an earlier run cannot reject these.
         let name = format!("job-{}-{application}", std::process::id());
-        let input = json!({ "StreamARN": described["StreamDescriptionSummary"]["StreamARN"], "ConsumerName": name });
+        let input = json!({ "StreamARN": arn, "ConsumerName": name });
         let registered = self.call("RegisterStreamConsumer", input).await?;
         Ok(registered["Consumer"]["ConsumerARN"].as_str().context("the consumer has no ARN")?.to_owned())
     }
