@@ -33,7 +33,7 @@ mod tier;
 mod upgrade;
 mod vitals;
 
-pub(crate) use disk_space::{first_start_shortage, fit_to_disk};
+pub(crate) use disk_space::{first_start_shortage, fit_to_disk, shortage_for_new_nodes};
 pub use error::StartError;
 pub use frontends::Listeners;
 pub(crate) use frontends::check_certificates;

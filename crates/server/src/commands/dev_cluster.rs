@@ -37,6 +37,11 @@ pub fn run(args: &DevArgs, nodes: u8) -> anyhow::Result<()> {
     // Report invalid flags once, before anything is created. The plan validates the ports.
     let any_port = Some(SocketAddr::new(args.listen.ip(), 0));
     let config = super::config::of_dev(DevArgs { tls_listen: any_port, ..args.clone() })?;
+    let is_new = |number: &u8| args.ephemeral || !directory::has_node(&args.data_dir, *number);
+    if let Some(shortage) = crate::node::shortage_for_new_nodes(&config, (1..=nodes).filter(is_new).count() as u64) {
+        anyhow::bail!(shortage);
+    }
+
     // Children must be spawned on this thread, because it exits last (see `Child::spawn`).
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let env = Env::system();

@@ -57,25 +57,29 @@ pub(crate) fn fit_to_disk(config: &mut NodeConfig) {
 /// Describes the shortage if the node is new, and its log and flush reserve do not fit. An existing node must start on a
 /// full disk, so that its streams can be read and deleted.
 pub(crate) fn first_start_shortage(config: &NodeConfig) -> Option<String> {
-    let path = location(config);
-    if DataDir::has_identity(&path) {
-        return None;
-    }
+    if DataDir::has_identity(&location(config)) { None } else { shortage_for_new_nodes(config, 1) }
+}
 
+/// Describes the shortage if that many new nodes do not fit on one disk. Each must be able to resume its puts once a
+/// full disk has been emptied.
+pub(crate) fn shortage_for_new_nodes(config: &NodeConfig, nodes: u64) -> Option<String> {
+    let path = location(config);
     let stores_records = config.roles.has(NodeRole::Storage);
     let disk = FileSystem::of(nearest_existing(&path), config.is_dev || !stores_records).ok()?;
     let is_founder = matches!(config.cluster, ClusterStart::Alone | ClusterStart::Bootstrap);
     let groups = 1 + if is_founder { u64::from(config.groups) } else { 0 };
     let flush_reserve = Stores::flush_reserve_bytes(config.memory.memtable_bytes) + groups * GROUP_SLACK_BYTES;
     let file_bytes = FIRST_SEGMENTS * config.log.segment_bytes + FIRST_FILES_BYTES;
-    (disk.available < file_bytes + flush_reserve).then(|| {
-        // A node starts without the disk's free share, but accepts no puts. So the advice includes that share.
-        let needed = file_bytes + disk.required_for_puts(flush_reserve, false);
+    let needed = |disk: &FileSystem| nodes * (file_bytes + disk.required_for_puts(flush_reserve, true));
+
+    // A node starts without the disk's free share, but accepts no puts. So only the advice includes that share.
+    (disk.available < needed(&FileSystem { percent_bytes: 0, ..disk })).then(|| {
         format!(
-            "the disk of {} has {} MiB available, but a new node needs {} MiB: free some space, or use another disk",
+            "the disk of {} has {} MiB available, but {} {} MiB: free some space, or use another disk",
             path.display(),
             disk.available >> 20,
-            needed.div_ceil(1 << 20)
+            if nodes == 1 { "a new node needs".to_owned() } else { format!("{nodes} new nodes need") },
+            needed(&disk).div_ceil(1 << 20)
         )
     })
 }

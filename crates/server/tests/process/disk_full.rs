@@ -116,6 +116,17 @@ fn a_first_start_without_space_creates_nothing_and_names_an_amount_that_suffices
     }
 }
 
+#[test]
+fn a_local_cluster_needs_space_for_all_of_its_nodes() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let Some(disk) = small_disk(folder.path()) else { return };
+    disk.leave(300 << 20);
+    let data = disk.path().join("data");
+    let end = Node::start_by(&mut node::dev(&data, &["--nodes", "3"])).end();
+    assert!(end.stderr.contains("3 new nodes need 593 MiB"), "{}", end.stderr);
+    assert_eq!((end.code, data.exists()), (Some(1), false));
+}
+
 /// Mounts the disk, or prints why the test is skipped.
 fn small_disk(folder: &Path) -> Option<SmallDisk> {
     let disk = SmallDisk::mount(&folder.join("disk"), DISK_MEBIBYTES);

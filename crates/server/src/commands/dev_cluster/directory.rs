@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 /// The maximum size of a local cluster.
 pub(super) const NODES_MAX: u8 = 9;
 
-/// A locked cluster directory. An ephemeral one is deleted on drop.
+/// A locked cluster directory. An ephemeral one is deleted on drop, unless a node still uses it.
 #[derive(Debug)]
 pub(super) struct ClusterDir {
     path: PathBuf,
@@ -63,12 +63,12 @@ impl ClusterDir {
 
     /// The data directory of node `number`. The path is known to be UTF-8.
     pub(super) fn node(&self, number: u8) -> String {
-        format!("{}/node-{number}", self.path.display())
+        node_path(&self.path, number).display().to_string()
     }
 
     /// Whether node `number` has ever started here.
     pub(super) fn has_node(&self, number: u8) -> bool {
-        DataDir::has_identity(Path::new(&self.node(number)))
+        has_node(&self.path, number)
     }
 
     /// Whether a process uses the directory of node `number`.
@@ -80,9 +80,23 @@ impl ClusterDir {
     }
 }
 
+/// Like [`ClusterDir::has_node`], for a directory that may not exist.
+pub(super) fn has_node(cluster: &Path, number: u8) -> bool {
+    DataDir::has_identity(&node_path(cluster, number))
+}
+
+fn node_path(cluster: &Path, number: u8) -> PathBuf {
+    cluster.join(format!("node-{number}"))
+}
+
 impl Drop for ClusterDir {
     fn drop(&mut self) {
         if !self.ephemeral {
+            return;
+        }
+        if let Some(node) = (1..=NODES_MAX).find(|number| self.is_node_running(*number).unwrap_or(false)) {
+            let path = self.path.display();
+            tracing::warn!(%path, node, "a node still runs: stop it, and the next ephemeral start deletes its directory");
             return;
         }
         if let Err(error) = fs::remove_dir_all(&self.path) {
@@ -137,5 +151,15 @@ mod tests {
         assert!(path.is_dir());
         drop(directory);
         assert!(!path.exists());
+    }
+
+    #[test]
+    fn an_ephemeral_directory_stays_for_a_node_that_was_restarted_by_hand() {
+        let scratch = tempfile::tempdir().expect("a temporary directory");
+        let mut directory = ClusterDir::open(scratch.path(), 3).expect("created");
+        directory.ephemeral = true;
+        let _running = start_node(&directory, 3);
+        drop(directory);
+        assert!(has_node(scratch.path(), 3));
     }
 }
