@@ -6,6 +6,7 @@
 use super::error::{span_of, without_value};
 use super::schema::{Key, Kind};
 use super::{ConfigError, Environment, Violation, expand_home};
+use anabranch_cli::{duration, retention, size};
 use serde::de::DeserializeOwned;
 use std::ops::Range;
 use std::path::Path;
@@ -25,7 +26,7 @@ pub(super) struct Document<'a> {
 }
 
 impl<'a> Document<'a> {
-    /// Parses `file`, applies the variables of `keys`, and expands `~` in paths.
+    /// Parses `file`, applies the variables of `keys`, expands `~` in paths, and converts values with units.
     ///
     /// # Errors
     /// The file or a variable is malformed.
@@ -50,6 +51,7 @@ impl<'a> Document<'a> {
             if key.kind == Kind::Path {
                 document.expand_home(key);
             }
+            document.resolve_unit(key);
         }
         Ok(document)
     }
@@ -113,13 +115,28 @@ impl<'a> Document<'a> {
         table.insert(Spanned::new(span.clone(), key.name.into()), with_span(value, &span));
     }
 
-    fn expand_home(&mut self, key: &Key) {
+    fn value_mut(&mut self, key: &Key) -> Option<&mut Spanned<DeValue<'a>>> {
         let mut table = self.root.get_mut();
         for name in &key.tables {
-            let Some(DeValue::Table(inner)) = table.get_mut(*name).map(Spanned::get_mut) else { return };
+            let Some(DeValue::Table(inner)) = table.get_mut(*name).map(Spanned::get_mut) else { return None };
             table = inner;
         }
-        if let Some(DeValue::String(path)) = table.get_mut(key.name).map(Spanned::get_mut)
+        table.get_mut(key.name)
+    }
+
+    /// Replaces a text such as `1GiB` or `30s` with a number in the unit that the key names.
+    fn resolve_unit(&mut self, key: &Key) {
+        if let Some(value) = self.value_mut(key).map(Spanned::get_mut)
+            && let Some(number) = value.as_str().and_then(|text| in_unit_of(key.name, text))
+            // The parser's numbers borrow their digits, and a process reads its configuration once.
+            && let Ok(number) = DeValue::parse(number.to_string().leak())
+        {
+            *value = number.into_inner();
+        }
+    }
+
+    fn expand_home(&mut self, key: &Key) {
+        if let Some(DeValue::String(path)) = self.value_mut(key).map(Spanned::get_mut)
             && let Ok(expanded) = expand_home(path.as_ref().into()).into_os_string().into_string()
         {
             *path = expanded.into();
@@ -167,6 +184,17 @@ fn value_of(text: &str, kind: Kind) -> Result<DeValue<'_>, String> {
         }
         Kind::Other => as_toml().unwrap_or_else(|_| string(text)),
     })
+}
+
+fn in_unit_of(key: &str, text: &str) -> Option<u128> {
+    match key.trim_end_matches("_per_second").rsplit('_').next()? {
+        "bytes" => size(text).map(u128::from),
+        // A capital M would mean months, where people mean minutes.
+        _ if text.contains('M') => None,
+        "seconds" => retention(text).ok().map(|span| span.as_secs().into()),
+        "ms" => duration(text).filter(|span| span.subsec_nanos() % 1_000_000 == 0).map(|span| span.as_millis()),
+        _ => None,
+    }
 }
 
 /// Removes enclosing quotes, which `docker --env-file` leaves in the value.

@@ -27,6 +27,25 @@ fn access_keys(config: &NodeConfig) -> Vec<&str> {
 }
 
 #[test]
+fn sizes_and_durations_may_have_units() {
+    let file = |keys: &str| load_on("", Some(&format!("{FILE}{keys}")), &[]).expect("valid");
+    let plain =
+        file("drain_timeout_seconds = 120\nmemory.budget_bytes = 1073741824\ncluster.election_timeout_ms = 1500");
+    assert_eq!(
+        file("drain_timeout_seconds = '2m'\nmemory.budget_bytes = '1GiB'\ncluster.election_timeout_ms = '1.5s'"),
+        plain
+    );
+    let variables =
+        [("DRAIN_TIMEOUT_SECONDS", "2m"), ("MEMORY_BUDGET_BYTES", "1Gi"), ("CLUSTER_ELECTION_TIMEOUT_MS", "1500ms")];
+    assert_eq!(load(&variables), Ok(plain));
+
+    for wrong in [("DRAIN_TIMEOUT_SECONDS", "1.5s"), ("DRAIN_TIMEOUT_SECONDS", "2M"), ("MEMORY_BUDGET_BYTES", "2h")] {
+        let error = load(&[wrong]).expect_err("the unit does not fit");
+        assert!(error.contains(wrong.0), "{error}");
+    }
+}
+
+#[test]
 fn variables_alone_give_the_same_configuration_as_a_file() {
     let variables = [
         ("DATA_DIR", "\"d\""),

@@ -30,7 +30,7 @@ mod values;
 
 pub use admin::{CallError, ClientArgs, S3_KEY_VARIABLES, fetch_status};
 pub use process::{Signals, StopSignal, raise_open_file_limit};
-pub use values::retention;
+pub use values::{duration, retention, size};
 
 use anabranch_client::{Error, ErrorKind};
 use args::Connection;

@@ -8,7 +8,7 @@ const YEAR: Duration = Duration::from_hours(8_766);
 
 /// Parses a duration such as `90s`, `1.5h` or `7D`. `M` means months. Among other capitals, as in `1H30M`, it could also
 /// mean minutes, and is rejected.
-pub(crate) fn duration(text: &str) -> Option<Duration> {
+pub fn duration(text: &str) -> Option<Duration> {
     let text = if has_capital_m(text) { text.to_owned() } else { text.to_ascii_lowercase() };
     humantime::parse_duration(text.trim()).ok()
 }
@@ -43,7 +43,7 @@ pub(crate) fn seconds<const MIN: u32, const MAX: u32>(text: &str) -> Result<u32,
 
 /// Parses a number of bytes, rounded down. `GiB` and `Gi` are binary, and `GB` is decimal. `G` is rejected, because
 /// tools disagree on its meaning.
-pub(crate) fn size(text: &str) -> Option<u64> {
+pub fn size(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
     let power = |prefix: &u8| b"kmgtpe".iter().position(|known| known == prefix).map(|index| index as u32 + 1);
