@@ -132,6 +132,7 @@ def config_check_exits_with_2_and_names_the_cause(run, tmp_path, variables, mess
         ({"TIER_LOCATION": "/absent/volume"}, "starts only if it has this directory"),
         ({"TIER_LOCATION": ".", "TIER_ACCESS_KEY": "id", "TIER_SECRET_KEY": "secret"}, "the tier has S3 settings"),
         ({"QUOTAS_STREAM_STORED_BYTES": "50"}, "every stream at 50 bytes"),
+        ({"LISTEN": "192.0.2.1:4567"}, "this machine lacks that address"),
     ],
 )
 def config_check_warns_of_a_doubtful_setting(run, variables, message):

@@ -8,6 +8,8 @@ use crate::config::{
 use crate::data_dir;
 use crate::listeners::exposure_warning;
 use crate::node::{check_certificates, first_start_shortage, fit_to_disk};
+use std::io::ErrorKind;
+use std::net::{SocketAddr, UdpSocket};
 use std::path::Path;
 
 /// Returns the configuration of `anabranch dev`, and prints its warnings. With `--ephemeral`, it also removes the
@@ -41,7 +43,7 @@ fn load_server(args: ServerArgs) -> Result<(NodeConfig, Vec<String>), ConfigErro
     Ok((config, warnings))
 }
 
-/// Checks everything that a start reads, and returns a summary. It writes nothing and binds no port.
+/// Checks everything that a start reads, and returns a summary. It writes nothing and uses none of the node's ports.
 ///
 /// # Errors
 /// [`ConfigError`] if the node would not start, or its key file is unusable.
@@ -52,6 +54,9 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
     warn(exposure_warning(&config));
     // The check may run without the node's volume, as in the chart's hook.
     warn(first_start_shortage(&config));
+    warn(
+        [Some(config.listen), config.tls_listen, config.peer_listen].into_iter().flatten().filter_map(foreign_address),
+    );
     warn(users_file_warnings(&config)?);
     check_certificates(&config).map_err(|error| unusable("a certificate", error))?;
     if let Some(error) = key_file_error {
@@ -78,6 +83,13 @@ pub fn check(args: ServerArgs) -> Result<String, ConfigError> {
         config.memory.budget_bytes >> 20,
         config.memory.table(config.roles, Environment::of_process().memory_limit_bytes),
     ))
+}
+
+/// Only warns, because the node may run on another machine.
+fn foreign_address(address: SocketAddr) -> Option<String> {
+    let error = UdpSocket::bind((address.ip(), 0)).err()?;
+    (error.kind() == ErrorKind::AddrNotAvailable)
+        .then(|| format!("a node cannot listen on {address} here, because this machine lacks that address"))
 }
 
 /// Opens the tier as a start does, which sends no request. A missing absolute path may be a volume of the node only.
