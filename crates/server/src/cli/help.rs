@@ -35,7 +35,7 @@ const EXAMPLES: &[&str] = &[
     "tail orders --from 15m",
     "consume orders --group billing",
     "consumer ls orders",
-    "queue create jobs --stream orders",
+    "queue create jobs --stream my-on-demand-stream",
     "channel create orders-archive --stream orders --bucket archive --format json",
     "agent --config agent.json",
     "trigger orders --group shipping --url http://127.0.0.1:8080",

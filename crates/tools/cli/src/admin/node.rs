@@ -73,7 +73,8 @@ pub(super) async fn run(command: NodeCommand) -> anyhow::Result<()> {
             let now = Env::system().now();
             let request = ConfirmClock { now_ms: now.as_millis() };
             let Empty {} = args.client()?.call(NODE_CONFIRM_CLOCK, &request).await?;
-            let effect = "records now expire by it, unless the clock was set forward within the last day";
+            let effect = "records now expire by it. Only `server`, not `dev`, still delays their expiry if its clock \
+                          was set forward within the last day";
             args.print(&request, &format!("confirmed the time {}: {effect}", now.to_rfc3339()))
         }
     }

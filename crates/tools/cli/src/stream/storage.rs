@@ -8,6 +8,8 @@ use serde::Serialize;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
+const DAY_SECONDS: u64 = 24 * super::HOUR_SECONDS;
+
 /// `None` stops the stream's tiering.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LocalRetention(pub Option<Duration>);
@@ -37,7 +39,11 @@ impl Tier {
         let Some(seconds) = self.local_retention_seconds else {
             return "and moves no more of them to the tier".to_owned();
         };
-        let local = humantime::format_duration(Duration::from_secs(seconds));
+        // The library would print 365 days as months, days and hours.
+        let local = match seconds / DAY_SECONDS {
+            days @ 2.. if seconds % DAY_SECONDS == 0 => format!("{days}days"),
+            _ => humantime::format_duration(Duration::from_secs(seconds)).to_string(),
+        };
         if seconds < retention_hours * super::HOUR_SECONDS {
             format!("{local} of them on disk")
         } else {
