@@ -2,15 +2,21 @@
 
 use crate::error::BarrierError;
 use crate::group::Group;
-use crate::raft_types::RaftStoredMembership;
+use crate::group::confirmations::ReadBegun;
+use crate::group::read_heartbeats::ReadHeartbeats;
+use crate::raft_types::{RaftLogId, RaftStoredMembership};
 use crate::transport::Peer;
 use anabranch_types::ReplicaId;
 use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::linearizable_read::LinearizerOption;
+use std::cmp::Reverse;
 use std::fmt::Display;
 use std::time::Duration;
+
+/// How long a read waits beyond the shortest round trip before it asks all followers.
+const LATE_AFTER: Duration = Duration::from_millis(3);
 
 /// The entries that are applied when a barrier ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,8 +46,7 @@ impl Group {
     }
 
     async fn barrier(&self, awaited: Awaited) -> Result<(), BarrierError> {
-        let heartbeats = &self.read_heartbeats;
-        let read = heartbeats.confirmations.begin_read();
+        let read = self.read_heartbeats.confirmations.begin_read();
         // Within its lease, openraft returns the index at once. The lease proves nothing: only the confirmations do.
         // Without a lease, the read waits for the pacer, whose pauses a heartbeat must not interrupt.
         let linearizer = match self.raft.get_read_linearizer(LinearizerOption::new(None, false)).await {
@@ -58,20 +63,41 @@ impl Group {
         let term = read_index.committed_leader_id().term;
         // A new leader's read index is its first entry, which may not be committed yet.
         let is_committed = linearizer.applied().is_some_and(|applied| applied.committed_leader_id().term == term);
-        heartbeats.request(term, is_committed.then_some(read_index), self.other_voters(&members));
-        let confirmed = heartbeats.confirmations.confirmed(read, term, self.replica.0, members.membership());
-        let timeout = heartbeats.timeout;
         tokio::select! {
             biased;
-            confirmed = tokio::time::timeout(timeout, confirmed) => {
-                confirmed.map_err(|_| unavailable(format!("no majority responded within {timeout:?}")))?;
-            }
+            confirmed = self.confirm(read, term, is_committed.then_some(read_index), &members) => confirmed?,
             error = self.deposed(term) => return Err(error),
         }
         if awaited == Awaited::EarlierTerms && is_committed {
             return Ok(());
         }
         linearizer.await_ready(&self.raft).await.map(drop).map_err(unavailable)
+    }
+
+    /// Asks the followers that responded last, as many as a majority needs. If they are late, it asks the others.
+    async fn confirm(
+        &self,
+        read: ReadBegun,
+        term: u64,
+        committed: Option<RaftLogId>,
+        members: &RaftStoredMembership,
+    ) -> Result<(), BarrierError> {
+        let heartbeats = &self.read_heartbeats;
+        let ReadHeartbeats { confirmations, transport, timeout, .. } = &**heartbeats;
+        let mut voters: Vec<Peer> = self.other_voters(members).collect();
+        let round_trip = |peer: &Peer| transport.round_trip(peer.node);
+        voters.sort_by_cached_key(|peer| (Reverse(confirmations.newest(peer.replica.0)), round_trip(peer)));
+        let (first, others) = voters.split_at(voters.len().div_ceil(2));
+        let expected = voters.iter().map(round_trip).min().unwrap_or_default();
+
+        for (asked, within) in [(first, expected + LATE_AFTER), (others, *timeout)] {
+            heartbeats.request(term, committed, asked);
+            let confirmed = confirmations.confirmed(read, term, self.replica.0, members.membership());
+            if tokio::time::timeout(within, confirmed).await.is_ok() {
+                return Ok(());
+            }
+        }
+        Err(unavailable(format!("no majority responded within {timeout:?}")))
     }
 
     /// Waits until this replica knows a term after `term`, or stops.

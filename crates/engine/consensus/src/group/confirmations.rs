@@ -65,6 +65,11 @@ impl Confirmations {
         }
     }
 
+    /// The newest request that `follower` has accepted.
+    pub(crate) fn newest(&self, follower: u64) -> Option<Sent> {
+        self.newest.lock().get(&follower).copied()
+    }
+
     /// Waits until a majority of `members`, including this replica, has confirmed it as leader of `term` after `read`
     /// began. No other leader was elected before that point. Never returns if no majority confirms. Cancel-safe.
     pub(crate) async fn confirmed<N: openraft::Node>(

@@ -32,14 +32,15 @@ struct State {
     term: u64,
     /// An entry that it has committed in that term.
     committed: Option<RaftLogId>,
-    /// The number of reads that had begun at the last request. Reads that openraft rejects must cause no heartbeats,
-    /// which would keep the followers from electing another leader.
-    reads: u64,
     followers: BTreeMap<ReplicaId, Follower>,
 }
 
+#[derive(Default)]
 struct Follower {
     pipeline: Pipeline,
+    /// The number of reads that had begun at its last request. Reads that openraft rejects must cause no heartbeats,
+    /// which would keep the followers from electing another leader.
+    requested: u64,
     /// The number of reads that had begun before its newest heartbeat.
     covered: u64,
 }
@@ -57,7 +58,7 @@ impl ReadHeartbeats {
 
     /// Sends each of `voters` a heartbeat for the reads that have begun, now or when one in flight ends. This replica
     /// must have been the leader of `term`.
-    pub fn request(self: &Arc<Self>, term: u64, committed: Option<RaftLogId>, voters: impl Iterator<Item = Peer>) {
+    pub fn request(self: &Arc<Self>, term: u64, committed: Option<RaftLogId>, voters: &[Peer]) {
         let mut state = self.state.lock();
         if term < state.term {
             return;
@@ -66,9 +67,15 @@ impl ReadHeartbeats {
             *state = State { term, ..State::default() };
         }
         state.committed = committed.max(state.committed);
-        state.reads = self.confirmations.reads_begun();
-        for peer in voters {
-            if let Some(reads) = self.begin_if_due(&mut state, peer) {
+        let begun = self.confirmations.reads_begun();
+        for &peer in voters {
+            let follower = state.followers.entry(peer.replica).or_default();
+            if follower.requested == follower.covered && follower.requested < begun {
+                // The reads in between asked other followers.
+                follower.covered = begun - 1;
+            }
+            follower.requested = begun;
+            if let Some(reads) = self.begin_if_due(follower, peer) {
                 // A task of its own, because other reads rely on the heartbeat if this one is cancelled.
                 drop(RaftTypes::spawn(Arc::clone(self).send(peer, term, state.committed, reads)));
             }
@@ -76,14 +83,11 @@ impl ReadHeartbeats {
     }
 
     /// Returns the number of reads for which the caller must now send a heartbeat.
-    fn begin_if_due(&self, state: &mut State, peer: Peer) -> Option<usize> {
-        let begun = state.reads;
-        let new = || Follower { pipeline: Pipeline::default(), covered: begun - 1 };
-        let follower = state.followers.entry(peer.replica).or_insert_with(new);
-        let waiting = (begun - follower.covered) as usize;
+    fn begin_if_due(&self, follower: &mut Follower, peer: Peer) -> Option<usize> {
+        let waiting = (follower.requested - follower.covered) as usize;
         follower.pipeline.is_due(waiting, self.transport.round_trip(peer.node)).then(|| {
             follower.pipeline.begin(waiting);
-            follower.covered = begun;
+            follower.covered = follower.requested;
             waiting
         })
     }
@@ -101,8 +105,9 @@ impl ReadHeartbeats {
             if state.term != term {
                 return;
             }
-            state.followers.get_mut(&peer.replica).expect("followers stay for a term").pipeline.end(reads);
-            let Some(next) = self.begin_if_due(&mut state, peer) else { return };
+            let follower = state.followers.get_mut(&peer.replica).expect("followers stay for a term");
+            follower.pipeline.end(reads);
+            let Some(next) = self.begin_if_due(follower, peer) else { return };
             reads = next;
             committed = state.committed;
         }

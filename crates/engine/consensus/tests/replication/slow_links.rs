@@ -105,6 +105,34 @@ async fn reads_have_one_heartbeat_in_flight_to_a_nearby_follower_and_survive_its
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_read_sends_heartbeats_only_to_a_majority() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let (cluster, leader) = settled().await;
+    *cluster.wires.heartbeats.lock() = 0;
+    for _ in 0..20 {
+        cluster.group(leader).read_barrier().await.unwrap();
+    }
+    let sent = *cluster.wires.heartbeats.lock();
+    assert!((20..=22).contains(&sent), "one for each read, and at most one periodic to each follower: {sent}");
+    cluster.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_follower_delays_only_one_read() {
+    let _in_place = BlockingInPlace::on_this_thread();
+    for nth in 0..2 {
+        let (cluster, leader) = settled().await;
+        cluster.wires.cut_one_way(replica(others(leader)[nth]), replica(leader));
+        let began = Instant::now();
+        for _ in 0..20 {
+            cluster.group(leader).read_barrier().await.unwrap();
+        }
+        assert!(began.elapsed() < Duration::from_millis(6), "{:?} of simulated time", began.elapsed());
+        cluster.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_waiting_read_is_redirected_when_its_leader_is_replaced() {
     let _in_place = BlockingInPlace::on_this_thread();
     let (cluster, leader) = settled().await;
