@@ -22,6 +22,7 @@ mod ledger;
 mod linked;
 mod open;
 mod options;
+mod pace;
 mod provider;
 mod read;
 mod rebuild;
@@ -45,6 +46,7 @@ use self::files::Files;
 pub use self::inspect::Witness;
 use self::ledger::FamilyNumber;
 pub use self::options::SharedResources;
+use self::pace::FlushLock;
 pub use self::provider::RocksProvider;
 use self::write::State;
 use crate::{
@@ -70,7 +72,7 @@ pub struct RocksStore {
     /// Column families whose automatic compaction is off.
     compaction_disabled: Mutex<BTreeSet<FamilyNumber>>,
     /// Held by whatever writes to the database.
-    flushing: Mutex<()>,
+    flushing: FlushLock,
     charge: Charge,
     unflushed_bytes: AtomicU64,
     /// The size of the SST files at the last flush, plus the bytes of a running one.
@@ -182,7 +184,17 @@ impl Store for RocksStore {
     }
 
     fn flush(&self) -> Result<(), StoreError> {
-        self.flush_all()
+        self.flush_all(&mut drop)
+    }
+
+    fn flush_in_background(&self) -> Result<(), StoreError> {
+        let flushed = self.flush_all(&mut pace::paced(&self.flushing, &self.charge.budget));
+        self.flushing.set_hurried(false);
+        flushed
+    }
+
+    fn hurry_flush(&self) {
+        self.flushing.set_hurried(true);
     }
 
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {

@@ -67,6 +67,17 @@ pub trait Store: Send + Sync + 'static {
     /// Any disk error, which is latched as for [`Store::write`]. The disk keeps the state of the last successful flush.
     fn flush(&self) -> Result<(), StoreError>;
 
+    /// Like [`Store::flush`], but may take seconds longer, to leave the disk to the log. No other call waits for its pauses.
+    ///
+    /// # Errors
+    /// Those of [`Store::flush`].
+    fn flush_in_background(&self) -> Result<(), StoreError> {
+        self.flush()
+    }
+
+    /// Has the running background flush, or else the next one, proceed at full speed.
+    fn hurry_flush(&self) {}
+
     /// Returns the value of `key`, if any.
     ///
     /// # Errors

@@ -241,7 +241,7 @@ impl Machine for ShardMachine {
             return Box::new(move || Ok(applied));
         }
         Box::new(move || {
-            shared.store.flush().map_err(|error| MachineError(error.to_string()))?;
+            shared.store.flush_in_background().map_err(|error| MachineError(error.to_string()))?;
             Ok(applied)
         })
     }

@@ -49,7 +49,11 @@ pub(crate) async fn upkeep(host: Arc<HostedGroup>) {
         let status = host.group().status();
         let pinning = status.applied_index > status.flushed_index;
         let due = now.saturating_sub(flushed_at) >= host.options().flush_every;
-        if pinning && (due || host.group().log_is_under_pressure()) && flush_largest::flush_fits_on_disk(&host) {
+        let is_urgent = host.group().log_is_under_pressure();
+        if pinning && (due || is_urgent) && flush_largest::flush_fits_on_disk(&host) {
+            if is_urgent {
+                host.shared().store.hurry_flush();
+            }
             host.group().request_flush().await;
             flushed_at = now;
         }
@@ -89,6 +93,7 @@ async fn free_full_disk(host: &HostedGroup, freed: &mut Freed) {
         }
     }
     if host.group().status().flushed_index.unwrap_or(0) < freed.applied && flush_largest::flush_fits_on_disk(host) {
+        host.shared().store.hurry_flush();
         host.group().request_flush().await;
     }
 }
@@ -114,6 +119,7 @@ async fn wait_flushed(replica: &LocalReplica, index: u64) -> bool {
         if !flush_largest::flush_fits_on_disk(replica) {
             break;
         }
+        replica.shared().store.hurry_flush();
         replica.group().request_flush().await;
         replica.env().sleep(FLUSH_CHECK_INTERVAL).await;
     }

@@ -7,11 +7,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(super) struct Budget {
     bytes: AtomicU64,
     bytes_max: u64,
+    received_bytes: AtomicU64,
 }
 
 impl Budget {
     pub(super) fn new(bytes_max: u64) -> Arc<Self> {
-        Arc::new(Budget { bytes: AtomicU64::new(0), bytes_max })
+        Arc::new(Budget { bytes: AtomicU64::new(0), bytes_max, received_bytes: AtomicU64::new(0) })
+    }
+
+    /// The sum of all charges so far, including released ones.
+    pub(super) fn received_bytes(&self) -> u64 {
+        self.received_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Whether writers will soon wait for a flush.
+    pub(super) fn is_short(&self) -> bool {
+        self.bytes() >= self.bytes_max / 16 * 13
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -21,7 +32,7 @@ impl Budget {
 
 /// What one store has charged to the budget. That includes the writes that are being flushed.
 pub(super) struct Charge {
-    budget: Arc<Budget>,
+    pub(super) budget: Arc<Budget>,
     bytes: AtomicU64,
     bytes_max: u64,
 }
@@ -38,6 +49,7 @@ impl Charge {
     pub(super) fn add(&self, bytes: u64) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.budget.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.budget.received_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub(super) fn release(&self, bytes: u64) {

@@ -10,7 +10,7 @@ use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{FlushOptions, WriteBatch, properties};
 
 use super::held::{Column, Held};
-use super::ingest::{Ingestion, PageCache};
+use super::ingest::{Ingestion, OnWritten, PageCache};
 use super::ledger::FamilyNumber;
 use super::options::{BUCKET_FILES_MAX, write_options};
 use super::{Handle, RocksStore, translate};
@@ -32,9 +32,9 @@ struct Selection {
 
 impl RocksStore {
     /// See [`Store::flush`](crate::Store::flush).
-    pub(super) fn flush_all(&self) -> Result<(), StoreError> {
+    pub(super) fn flush_all(&self, on_written: OnWritten<'_>) -> Result<(), StoreError> {
         let flushing = self.flushing.lock();
-        let result = self.flush_locked(&flushing);
+        let result = self.flush_with(&flushing, on_written);
         // An owner that flushes again immediately must not starve a writer that waits for memory.
         MutexGuard::unlock_fair(flushing);
         result
@@ -69,10 +69,15 @@ impl RocksStore {
     }
 
     pub(super) fn flush_locked(&self, flushing: &MutexGuard<'_, ()>) -> Result<(), StoreError> {
+        self.flush_with(flushing, &mut drop)
+    }
+
+    fn flush_with(&self, flushing: &MutexGuard<'_, ()>, on_written: OnWritten<'_>) -> Result<(), StoreError> {
         self.check_not_failed()?;
         let selection = self.select();
         self.flushed_bytes.fetch_add(selection.covered_bytes, Ordering::Relaxed);
-        self.create_buckets(&selection, flushing).and_then(|()| self.persist(&selection)).inspect_err(|_| {
+        let created = self.create_buckets(&selection, flushing);
+        created.and_then(|()| self.persist(&selection, on_written)).inspect_err(|_| {
             self.unflushed_bytes.fetch_add(selection.covered_bytes, Ordering::Relaxed);
         })?;
         self.finish(selection)
@@ -98,10 +103,10 @@ impl RocksStore {
     }
 
     /// Makes the selected writes durable, atomically across column families.
-    fn persist(&self, selection: &Selection) -> Result<(), StoreError> {
+    fn persist(&self, selection: &Selection, on_written: OnWritten<'_>) -> Result<(), StoreError> {
         self.update_auto_compaction(&selection.buckets);
         if selection.covered_bytes >= self.ingest_from_bytes && !selection.held.is_empty() {
-            let files = Ingestion::write(&self.db, &selection.held, self.next_page_cache())
+            let files = Ingestion::write(&self.db, &selection.held, self.next_page_cache(), on_written)
                 .map_err(|error| self.fail("flush", error))?;
             let Err(error) = files.commit(|| {}) else { return Ok(()) };
             // Ingestion reads a block of the existing files. A corrupt one must not stop the store.

@@ -18,6 +18,8 @@ use super::held::{Changes, Column, Held};
 use super::rewrite::FILE_PREFIX;
 use super::{Db, Handle, has_corruption_code};
 
+/// Receives the size of each entry that is written. It may block.
+pub(super) type OnWritten<'a> = &'a mut dyn FnMut(usize);
 type RawFamily = *mut ffi::rocksdb_column_family_handle_t;
 
 #[link(name = "ingest", kind = "static")]
@@ -65,14 +67,20 @@ pub(super) struct Ingestion<'db> {
 impl<'db> Ingestion<'db> {
     /// Writes and syncs the files. `held` must not be empty, and its column families must exist. `records` applies
     /// to the files of buckets.
-    pub(super) fn write(db: &'db Db, held: &Held, records: PageCache) -> Result<Self, String> {
+    pub(super) fn write(
+        db: &'db Db,
+        held: &Held,
+        records: PageCache,
+        on_written: OnWritten<'_>,
+    ) -> Result<Self, String> {
         let mut ingestion = Ingestion { db, files: Vec::new() };
         for (column, changes) in held {
             let family = db.cf_handle(&column.name()).expect("the flush has created it");
             let path = db.path().join(format!("{FILE_PREFIX}{}", column.name()));
             ingestion.files.push((family.clone(), path.clone()));
             let is_bucket = matches!(column, Column::Bucket(_));
-            write_file(db, &family, &path, changes, is_bucket, if is_bucket { records } else { PageCache::Keep })?;
+            let pages = if is_bucket { records } else { PageCache::Keep };
+            write_file(db, &family, &path, changes, is_bucket, pages, on_written)?;
         }
         Ok(ingestion)
     }
@@ -155,6 +163,7 @@ fn write_file(
     changes: &Changes,
     is_bucket: bool,
     pages: PageCache,
+    on_written: OnWritten<'_>,
 ) -> Result<(), String> {
     // A file left by an earlier flush may be a link to a live SST file, which must not be truncated.
     let _ = fs::remove_file(path);
@@ -180,6 +189,7 @@ fn write_file(
             }
             entries.try_for_each(|(key, value)| {
                 let (start, length) = (key.as_ptr().cast(), key.len());
+                on_written(length + value.map_or(0, |value| value.len()));
                 checked(|error| match value {
                     Some(value) => {
                         ffi::rocksdb_sstfilewriter_put(

@@ -50,7 +50,7 @@ pub(super) fn open(
         compaction_reserve_bytes: options.compaction_reserve_bytes,
         ingest_from_bytes: options.ingest_from_bytes,
         compaction_disabled: Mutex::new(families),
-        flushing: Mutex::new(()),
+        flushing: super::FlushLock::default(),
         state: Mutex::new(state),
         charge: Charge::new(&shared.budget, (options.flush_after_bytes as u64).saturating_mul(2)),
         unflushed_bytes: AtomicU64::new(0),

@@ -39,7 +39,7 @@ impl RocksStore {
         if replaced.is_err() {
             self.state.lock().pending_drops.push(family);
         }
-        self.flush_all()?;
+        self.flush_all(&mut drop)?;
         replaced.map(|()| None)
     }
 

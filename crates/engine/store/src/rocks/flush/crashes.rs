@@ -86,7 +86,7 @@ fn crash_at_each_step(history: &[Vec<Operation>], torn_percent: u64) {
     write(2);
     store.create_buckets(&selection, &flushing).unwrap();
     let mut crashes = vec![(crash("created"), &before)];
-    let files = Ingestion::write(&store.db, &selection.held, PageCache::Evict).unwrap();
+    let files = Ingestion::write(&store.db, &selection.held, PageCache::Evict, &mut drop).unwrap();
     crashes.push((crash("written"), &before));
     let mut linked = PathBuf::new();
     files
