@@ -12,7 +12,7 @@ use std::convert::Infallible;
 use std::io::{IsTerminal, Write};
 use std::sync::mpsc;
 use std::time::Duration;
-use tracing::{Metadata, Subscriber};
+use tracing::Subscriber;
 use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::{FilterExt, LevelFilter, filter_fn};
@@ -25,10 +25,6 @@ const QUEUED_LINES_MAX: usize = 8_192;
 const WRITABLE_TIMEOUT: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 /// How long to wait on exit for the last lines to be written.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_millis(1_500);
-
-/// The spans of each put, read and sync. Only traces and debug logs need them, so otherwise they are never created.
-/// A warning still has the span of its request or task.
-const DATA_PATH_SPANS: [&str; 4] = ["storage.put", "storage.read", "group.propose", "walog.sync"];
 
 static WRITER: Mutex<Option<LogWriter>> = Mutex::new(None);
 
@@ -99,19 +95,12 @@ pub(crate) fn layer<S>(
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
 {
-    let directives = options.log_filter.to_directives()?;
-    let is_verbose = directives.max_level_hint().is_none_or(|level| level > LevelFilter::INFO);
-    let call_sites = filter_fn(move |site| false_alarms::is_logged(site) && (is_verbose || !is_data_path_span(site)));
     // If either filter lacks a level hint, the combination has none, and `tracing` cannot skip call sites by level.
-    let call_sites = call_sites.with_max_level_hint(LevelFilter::TRACE);
+    let false_alarms = filter_fn(false_alarms::is_logged).with_max_level_hint(LevelFilter::TRACE);
     // A summary stands for lines that passed the user's filter, so it passes too, whatever targets that filter names.
     let summaries = format!("{}=info", rate_limit::TARGET).parse().expect("a module path is a valid target");
-    let filter = directives.add_directive(summaries).and(call_sites).and(RATE_LIMIT.clone());
+    let filter = options.log_filter.to_directives()?.add_directive(summaries).and(false_alarms).and(RATE_LIMIT.clone());
     Ok(formatter(options.log_format, stderr_takes_colour(), lines).with_filter(filter).boxed())
-}
-
-fn is_data_path_span(site: &Metadata<'_>) -> bool {
-    site.is_span() && DATA_PATH_SPANS.contains(&site.name())
 }
 
 /// Writes each event as exactly one line, whatever its fields contain.
