@@ -31,7 +31,6 @@ pub mod bad_inputs;
 mod tests;
 
 pub use anabranch_api::Operation;
-pub use get_records::pieces::Pieces;
 pub(crate) use subscribe_to_shard::{EventEncoder, encode_exception};
 
 use crate::encoding::{Encoded, Encoding};
@@ -45,8 +44,6 @@ use serde::Serialize;
 pub enum Output {
     /// A complete body.
     Buffered(Bytes),
-    /// A large body, which is encoded while it is sent.
-    Pieces(Pieces),
     /// A subscription, whose events are fetched one at a time.
     Events(Box<dyn Subscription>),
 }
@@ -86,9 +83,6 @@ pub async fn dispatch(
         };
         (PutRecords records $method:ident) => {
             $method::serve(service, context, body).await.map(Output::Buffered)
-        };
-        (GetRecords records $method:ident) => {
-            $method::serve(call, checked(operation, &body)?).await
         };
         (SubscribeToShard consumers $method:ident) => {
             $method::serve(call, checked(operation, &body)?).await.map(Output::Events)

@@ -31,9 +31,6 @@ impl KinesisService {
         let backend = self.backend.get().map_err(encoded)?;
         match kinesis::dispatch(&**backend, &call.context, operation, body).await.map_err(encoded)? {
             Output::Buffered(bytes) => Ok(Reply::ok(encoding.media_type(), bytes)),
-            Output::Pieces(pieces) => {
-                Ok(pieces.into_reply(encoding.media_type(), call.memory, call.connection.clone()))
-            }
             Output::Events(subscription) => {
                 let events = Events {
                     subscription,

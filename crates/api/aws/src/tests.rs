@@ -2,7 +2,6 @@
 #![allow(clippy::disallowed_methods, reason = "clients run as tasks of their test, and time is paused")]
 
 mod event_streams;
-mod large_reads;
 mod order_of_checks;
 
 use crate::*;

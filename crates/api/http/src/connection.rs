@@ -22,7 +22,6 @@ use anabranch_runtime::TaskGroup;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::OptionFuture;
-use http::header::CONTENT_LENGTH;
 use http::{Request, Response, Version};
 use http_body_util::{BodyExt, Either, Full};
 use hyper::body::Incoming;
@@ -143,7 +142,7 @@ impl HttpServer {
 
     /// Passes a request to the HTTP/2 protocol if it matches, and otherwise to [`HttpServer::handle_on`].
     ///
-    /// A response of unknown length keeps `open`, so a client may pause reading for longer than the idle timeout.
+    /// A streaming response keeps `open`, so a client may pause reading for longer than the idle timeout.
     async fn dispatch(
         &self,
         request: Request<Incoming>,
@@ -156,9 +155,7 @@ impl HttpServer {
         let protocol = protocol.filter(|_| self.admits_protocol(&head, &state));
         let request = Request::from_parts(head, body);
         let Some(protocol) = protocol else {
-            let response = self.handle_on(request, &state).await;
-            let open = (!response.headers().contains_key(CONTENT_LENGTH)).then_some(open);
-            return response.map(|body| match body {
+            return self.handle_on(request, &state).await.map(|body| match body {
                 Either::Left(buffered) => Either::Left(buffered),
                 Either::Right(stream) => {
                     Either::Right(TrackedBody { body: stream.map_err(Into::into).boxed_unsync(), _open: open })
@@ -174,7 +171,7 @@ impl HttpServer {
             tasks: self.api_tasks(),
             state,
         };
-        protocol.serve(request, context).await.map(|body| Either::Right(TrackedBody { body, _open: Some(open) }))
+        protocol.serve(request, context).await.map(|body| Either::Right(TrackedBody { body, _open: open }))
     }
 }
 

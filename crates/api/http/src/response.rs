@@ -13,7 +13,7 @@ pub(crate) const SMALL_RESPONSE_BYTES: usize = 4 << 10;
 /// The error message for an exhausted memory budget.
 pub(crate) const NO_MEMORY: &str = "Too many bytes of requests and responses are in flight on this node; retry.";
 
-/// A response body that is produced while it is sent.
+/// A response body of unknown length.
 pub type StreamingBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
 
 /// A response body, buffered or streaming.

@@ -184,7 +184,7 @@ impl Reply {
         Reply::buffered(status, code, content_type, body)
     }
 
-    /// A successful response in frames. Without a `Content-Length`, its connection counts as busy until the body ends.
+    /// A successful response of unknown length. Its connection counts as busy until the body ends.
     pub fn streaming(content_type: &'static str, body: StreamingBody) -> Self {
         let headers = HeaderMap::from_iter([
             (CONTENT_TYPE, HeaderValue::from_static(content_type)),

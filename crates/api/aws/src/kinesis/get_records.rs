@@ -2,33 +2,25 @@
 
 pub(super) mod cbor;
 pub(super) mod json;
-pub(super) mod pieces;
 
 use super::input::{count, stream_arn};
-use super::{Call, Output, dry_run};
+use super::{Call, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
 use anabranch_api::{ApiError, DryRun, GetRecords, ShardIterator};
 use bytes::Bytes;
 use std::time::Duration;
 
-/// With less data, the connection would buffer most pieces at once.
-const PIECED_DATA_BYTES_MIN: usize = 4 * pieces::PIECE_BYTES;
-
-pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Output, ApiError> {
+pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
     if dry_run::is_requested(&fields) {
         return dry_run::serve(call.service, call.context, DryRun::GetRecords(read(fields)?)).await;
     }
     let slice = call.service.get_records(call.context, read(fields)?).await?;
-    let data_bytes: usize = slice.records.iter().map(|record| record.data.len()).sum();
     let response = match call.encoding {
-        Encoding::Json if data_bytes >= PIECED_DATA_BYTES_MIN => {
-            return Ok(Output::Pieces(json::encode_in_pieces(slice)));
-        }
         Encoding::Json => json::encode(slice),
         Encoding::Cbor => cbor::encode(slice),
     };
-    Ok(Output::Buffered(Bytes::from(response)))
+    Ok(Bytes::from(response))
 }
 
 fn read(mut fields: Fields) -> Result<GetRecords, ApiError> {

@@ -196,7 +196,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
 /// A response body that counts as an open request until it is dropped.
 pub(super) struct TrackedBody {
     pub(super) body: ProtocolBody,
-    pub(super) _open: Option<OpenRequest>,
+    pub(super) _open: OpenRequest,
 }
 
 impl Body for TrackedBody {

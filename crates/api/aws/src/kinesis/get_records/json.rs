@@ -1,11 +1,9 @@
-//! Encodes GetRecords responses and SubscribeToShard events as JSON.
+//! Encodes GetRecords responses and SubscribeToShard events as JSON, into one preallocated buffer.
 //!
 //! This does not use serde, so that up to 10 MiB of data is base64-encoded in place.
 
-use super::pieces::Pieces;
 use crate::kinesis::shard::WireChild;
 use anabranch_api::{ChildShard, GetRecordsOutput, Record, SubscribeToShardEvent, TrimGap};
-use bytes::Bytes;
 use serde::Serialize;
 use std::io::Write;
 
@@ -40,7 +38,7 @@ pub(in crate::kinesis) fn event_bytes(event: &SubscribeToShardEvent) -> usize {
 }
 
 pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &mut Vec<u8>) {
-    encode_records(event.records, payload, append_data);
+    encode_records(event.records, payload);
     if let Some(continuation) = event.continuation {
         append(format_args!(",\"ContinuationSequenceNumber\":\"{continuation}\""), payload);
     }
@@ -49,22 +47,8 @@ pub(in crate::kinesis) fn encode_event(event: SubscribeToShardEvent, payload: &m
 }
 
 pub(super) fn encode(slice: GetRecordsOutput) -> Vec<u8> {
-    let bytes = response_bytes(&slice);
-    encode_with(slice, bytes, append_data)
-}
-
-/// Encodes everything except the records' data.
-pub(super) fn encode_in_pieces(slice: GetRecordsOutput) -> Pieces {
-    let data_bytes = slice.records.iter().map(|record| base64_simd::STANDARD.encoded_length(record.data.len()));
-    let text_bytes = response_bytes(&slice) - data_bytes.sum::<usize>();
-    let mut data = Vec::with_capacity(slice.records.len());
-    let text = encode_with(slice, text_bytes, |bytes, text| data.push((text.len(), bytes)));
-    Pieces::new(text, data)
-}
-
-fn encode_with(slice: GetRecordsOutput, capacity: usize, put_data: impl FnMut(Bytes, &mut Vec<u8>)) -> Vec<u8> {
-    let mut response = Vec::with_capacity(capacity);
-    encode_records(slice.records, &mut response, put_data);
+    let mut response = Vec::with_capacity(response_bytes(&slice));
+    encode_records(slice.records, &mut response);
     if let Some(next) = &slice.next {
         response.extend_from_slice(b",\"NextShardIterator\":");
         append_json(&next.0, &mut response);
@@ -82,14 +66,14 @@ fn encode_gap(gap: Option<TrimGap>, response: &mut Vec<u8>) {
 }
 
 /// The opening brace and the records.
-fn encode_records(records: Vec<Record>, response: &mut Vec<u8>, mut put_data: impl FnMut(Bytes, &mut Vec<u8>)) {
+fn encode_records(records: Vec<Record>, response: &mut Vec<u8>) {
     response.extend_from_slice(b"{\"Records\":[");
     // Each record is dropped once it is encoded, because the response is as large as all of them.
     for (index, record) in records.into_iter().enumerate() {
         if index > 0 {
             response.push(b',');
         }
-        encode_record(record, response, &mut put_data);
+        encode_record(&record, response);
     }
     response.push(b']');
 }
@@ -106,7 +90,7 @@ fn encode_end(millis_behind_latest: u64, child_shards: Vec<ChildShard>, response
 }
 
 /// AWS omits EncryptionType for unencrypted records.
-fn encode_record(record: Record, response: &mut Vec<u8>, put_data: &mut impl FnMut(Bytes, &mut Vec<u8>)) {
+fn encode_record(record: &Record, response: &mut Vec<u8>) {
     append(
         format_args!(
             "{{\"SequenceNumber\":\"{}\",\"ApproximateArrivalTimestamp\":{},\"Data\":\"",
@@ -114,7 +98,7 @@ fn encode_record(record: Record, response: &mut Vec<u8>, put_data: &mut impl FnM
         ),
         response,
     );
-    put_data(record.data, response);
+    base64_simd::STANDARD.encode_append(&record.data, response);
     response.push(b'"');
     if !record.partition_key.is_empty() {
         response.extend_from_slice(b",\"PartitionKey\":");
@@ -124,10 +108,6 @@ fn encode_record(record: Record, response: &mut Vec<u8>, put_data: &mut impl FnM
         response.extend_from_slice(ENCRYPTED);
     }
     response.push(b'}');
-}
-
-fn append_data(data: Bytes, response: &mut Vec<u8>) {
-    base64_simd::STANDARD.encode_append(data, response);
 }
 
 fn append(text: std::fmt::Arguments<'_>, response: &mut Vec<u8>) {
@@ -143,6 +123,7 @@ mod tests {
     use super::*;
     use anabranch_api::ShardIterator;
     use anabranch_types::{Counter, SequenceNumber, ShardEpoch, ShardId, Timestamp};
+    use bytes::Bytes;
 
     fn record(data: &'static [u8], key: &'static [u8]) -> Record {
         let epoch = ShardEpoch { created_s: 1_742_000_000, shard: ShardId(3) };

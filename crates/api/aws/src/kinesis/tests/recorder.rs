@@ -70,7 +70,6 @@ pub async fn serve_encoded(service: &FakeKinesis, operation: Operation, body: En
     let encoding = body.encoding;
     let bytes = match dispatch(service, &context(), operation, body).await? {
         Output::Buffered(bytes) => bytes,
-        Output::Pieces(pieces) => pieces.into_bytes(),
         // Its events are in `tests/event_streams.rs`.
         Output::Events(_) => Bytes::new(),
     };

@@ -44,7 +44,6 @@ fn serve_encoded(encoding: Encoding, operation: Operation, body: &[u8], script: 
     assert!(calls.len() <= 1, "one request was several: {calls:?}");
     let response = dispatched.expect("this service never waits").map(|response| match response {
         Output::Buffered(bytes) => bytes,
-        Output::Pieces(pieces) => pieces.into_bytes(),
         Output::Events(_) => Bytes::new(),
     });
     Served {
