@@ -6,16 +6,17 @@
 
 use super::shared_reads::{Page, Place, Read};
 use crate::gateway::Gateway;
-use anabranch_catalog::ZONE_READS_LEVEL;
+use anabranch_catalog::{NodeLimits, ZONE_READS_LEVEL};
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest};
-use anabranch_types::{Counter, Monotonic};
+use anabranch_types::{Counter, Monotonic, ShardLimits};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a reader shares after its own read, and how long it may owe bytes. It notices a takeover within this time.
 const CREDIT_TIME: Duration = Duration::from_secs(1);
-/// A reader that owes this much reports it, and then makes a read that the leader can throttle.
-const CREDIT_BYTES: u64 = 256 << 10;
+const CREDIT_BYTES_MAX: u64 = 256 << 10;
+/// A consumer's credit is at most its limit per second divided by this.
+const CREDIT_DIVISOR: u64 = 8;
 
 #[derive(Default)]
 pub(crate) struct ShardReader {
@@ -42,13 +43,15 @@ impl ShardReader {
         let waits_until = gateway.env.clock.monotonic() + request.wait_max;
         // The caller may not have delivered all of the last reply.
         let place = self.tip.take().filter(|(_, next)| *next == request.from).map(|(place, _)| place);
-        self.settle(gateway, request, deadline).await?;
+        let credit_bytes = credit_bytes(gateway, &request);
+        self.settle(gateway, request, credit_bytes, deadline).await?;
         let pause = gateway.time_left(self.next_read_at.min(waits_until));
         if !pause.is_zero() {
             gateway.env.sleep(pause).await;
         }
 
-        let page = match self.share(gateway, place.as_deref(), &request, waits_until).await {
+        let shared = place.as_deref().filter(|_| credit_bytes > 0);
+        let page = match self.share(gateway, shared, &request, waits_until).await {
             Some(page) => page,
             None => {
                 let read = own_read(gateway.clone(), request, waits_until, deadline);
@@ -85,8 +88,7 @@ impl ShardReader {
         waits_until: Monotonic,
     ) -> Option<Page> {
         let within = gateway.time_left(self.shares_until.min(waits_until));
-        // A leader below this level may lack the call that charges the bytes.
-        let place = place.filter(|_| !within.is_zero() && gateway.view.load().feature_level >= ZONE_READS_LEVEL)?;
+        let place = place.filter(|_| !within.is_zero())?;
         let page = tokio::time::timeout(within, place.join(gateway, request)).await.ok()??;
         self.owed_bytes += page.reply.records.counted_bytes();
         self.owed_since.get_or_insert(gateway.env.clock.monotonic());
@@ -94,10 +96,16 @@ impl ShardReader {
     }
 
     /// Charges the shared bytes to the reader's limit, if they are due.
-    async fn settle(&mut self, gateway: &Gateway, request: ReadRequest, deadline: Monotonic) -> Result<(), NodeError> {
+    async fn settle(
+        &mut self,
+        gateway: &Gateway,
+        request: ReadRequest,
+        credit_bytes: u64,
+        deadline: Monotonic,
+    ) -> Result<(), NodeError> {
         let bytes = self.owed_bytes;
         let now = gateway.env.clock.monotonic();
-        if bytes < CREDIT_BYTES && self.owed_since.is_none_or(|since| now < since + CREDIT_TIME) {
+        if bytes <= credit_bytes && self.owed_since.is_none_or(|since| now < since + CREDIT_TIME) {
             return Ok(());
         }
 
@@ -109,6 +117,22 @@ impl ShardReader {
         self.owed_bytes = 0;
         self.owed_since = None;
         Ok(())
+    }
+}
+
+/// A reader that owes more than this reports it, and then makes a read that the leader can throttle.
+///
+/// Readers under the shard's common limit get no credit, because any number of them could leave without paying.
+fn credit_bytes(gateway: &Gateway, request: &ReadRequest) -> u64 {
+    let view = gateway.view.load();
+    // A leader below this level may lack the call that charges the bytes.
+    let stream = view.map.stream(request.shard.stream).filter(|_| view.feature_level >= ZONE_READS_LEVEL);
+    let Some(map) = stream else { return 0 };
+    let may_enforce = view.map.nodes().any(|node| view.map.node_limits(node.id) == NodeLimits::Enforced);
+    match (map.stream.limits.enforced(may_enforce.then(ShardLimits::default)), request.subscription) {
+        (None, _) => CREDIT_BYTES_MAX,
+        (Some(limits), Some(_)) => CREDIT_BYTES_MAX.min(limits.consumer_read_bytes_per_second.get() / CREDIT_DIVISOR),
+        (Some(_), None) => 0,
     }
 }
 

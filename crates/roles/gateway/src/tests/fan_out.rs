@@ -5,9 +5,9 @@ use anabranch_api::{
     ErrorCode, FollowState, GetRecords, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, ShardIterator,
     SubscribeToShard, Subscription,
 };
-use anabranch_catalog::FEATURE_LEVEL;
+use anabranch_catalog::{FEATURE_LEVEL, NodeLimits, SetNodeLimits, SetStreamLimits};
 use anabranch_cluster::{NodeError, ReadReply, RecordOut};
-use anabranch_types::{ConsumerName, Counter, RequestId, StreamArn, Tags};
+use anabranch_types::{ConsumerName, Counter, RequestId, ShardLimits, StreamArn, StreamLimits, Tags};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::join;
@@ -176,4 +176,44 @@ async fn follow_calls_share_only_their_waiting_reads_and_the_shard_is_charged_fo
     }
     let charges = reads.charges.lock().clone();
     assert!(matches!(charges[..], [(read, 300_000)] if read.subscription.is_none()), "{charges:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn follow_calls_under_a_common_limit_never_share() {
+    const WAIT: Duration = Duration::from_secs(1);
+    let custom = StreamLimits::Custom { rates: ShardLimits::default() };
+    for (of_node, limits, expected_reads) in [
+        (NodeLimits::Enforced, StreamLimits::Default, 6),
+        (NodeLimits::Off, custom, 6),
+        (NodeLimits::Enforced, StreamLimits::Off, 4),
+    ] {
+        let reads = shard(100, None);
+        let mut world = World::over(FEATURE_LEVEL, reads.clone());
+        let uid = world.active("orders", 1).stream.uid;
+        let view = world.gateway.view.load();
+        let node = view.map.nodes().next().unwrap();
+        world.apply(SetNodeLimits { node: node.id, incarnation: node.incarnation, limits: of_node });
+        world.apply(SetStreamLimits { uid, limits, request: FIRST });
+        let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.unwrap();
+        let mut first = (iterator.clone(), FollowState::default());
+        let mut second = (iterator, FollowState::default());
+
+        for _ in 0..3 {
+            join(follow(&world, &mut first, WAIT), follow(&world, &mut second, WAIT)).await;
+        }
+        assert_eq!(reads.seen().len(), expected_reads, "{of_node:?}, {limits:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_consumer_with_a_low_limit_has_little_credit() {
+    let reads = shard(1_000, None);
+    let (mut world, [mut first, mut second]) = subscribers(&reads).await;
+    let rates = ShardLimits { consumer_read_bytes_per_second: 12_000.try_into().unwrap(), ..ShardLimits::default() };
+    let uid = reads.seen()[0].shard.stream;
+    world.apply(SetStreamLimits { uid, limits: StreamLimits::Custom { rates }, request: FIRST });
+    for index in 2..5 {
+        assert_eq!((next(&mut first).await, next(&mut second).await), (Ok(index), Ok(index)));
+    }
+    assert!(matches!(reads.charges.lock()[..], [(_, 2_000)]));
 }
