@@ -2,6 +2,7 @@
 
 pub(crate) mod erase;
 pub(crate) mod flush_largest;
+mod flush_schedule;
 pub(crate) mod indexing;
 pub(crate) mod receipts;
 pub(crate) mod reclaim;
@@ -18,6 +19,7 @@ use anabranch_cluster::{NodeError, Router};
 use anabranch_runtime::{GAP_TOLERATED, JUMP_TOLERATED};
 use anabranch_shard::{BucketId, Outcome, Tick};
 use anabranch_types::{Monotonic, Timestamp};
+use flush_schedule::FlushSchedule;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +35,7 @@ const FLUSH_CHECKS_MAX: u32 = 30;
 /// The replica's frequent checks. It samples the disk, the tip and the traffic, restarts the work of queues and splits,
 /// flushes, frees space, and hands over after a failed checkpoint. Runs until the replica stops.
 pub(crate) async fn upkeep(host: Arc<HostedGroup>) {
-    let mut flushed_at = host.monotonic();
+    let mut schedule = FlushSchedule::new(host.options().flush_every, host.monotonic(), &*host.env().random);
     let mut freed = Freed::default();
     while host.env().every(host.options().flush_check_interval).await {
         let now = host.monotonic();
@@ -48,14 +50,13 @@ pub(crate) async fn upkeep(host: Arc<HostedGroup>) {
         // A flush lets the log be purged. Compare indexes, not bytes: an entry that writes no bytes still pins the log.
         let status = host.group().status();
         let pinning = status.applied_index > status.flushed_index;
-        let due = now.saturating_sub(flushed_at) >= host.options().flush_every;
         let is_urgent = host.group().log_is_under_pressure();
-        if pinning && (due || is_urgent) && flush_largest::flush_fits_on_disk(&host) {
+        if pinning && (schedule.is_due(now) || is_urgent) && flush_largest::flush_fits_on_disk(&host) {
             if is_urgent {
                 host.shared().store.hurry_flush();
             }
             host.group().request_flush().await;
-            flushed_at = now;
+            schedule.record_flush(now);
         }
 
         free_full_disk(&host, &mut freed).await;
