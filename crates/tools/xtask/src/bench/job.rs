@@ -1,7 +1,7 @@
 //! The loads that are shaped like those of Kinesis users: many shards, TLS, aged nodes and readers at the tip.
 
 use super::deployment::{self, Deployment};
-use super::loads::{Load, Stage, Work};
+use super::loads::{Load, SUSTAINED_SECONDS, Stage, Work};
 use super::samples::{Figure, Metric, Samples, Step, TRYOUT};
 use super::{Harness, measure};
 use crate::workspace;
@@ -78,8 +78,10 @@ impl Job {
 
     /// The length of the measured period.
     pub fn seconds(self, sustained: u32) -> u32 {
-        match self.stage() {
-            Stage::PacedJob => sustained,
+        match self {
+            Job::PacedNative | Job::PacedAws => sustained,
+            // Their CPU times are subtracted, so each must include one periodic flush of every replica.
+            Job::NoSubscriber | Job::TwoSubscribers | Job::FourSubscribers => SUSTAINED_SECONDS,
             _ => (sustained / 3).max(10),
         }
     }

@@ -6,7 +6,7 @@ use super::samples::Metric::{
     ClientCores, Cpu, DiskBytes, DiskRate, Failed, P50, P99, PeerBytes, Rate, Seconds, ServerCores,
 };
 use super::samples::{Build, Figure, Metric, Sample, Samples, Spread, Step, TRYOUT};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub const METRICS: [Metric; 11] =
     [Rate, Seconds, P50, P99, Cpu, ServerCores, ClientCores, DiskBytes, DiskRate, PeerBytes, Failed];
@@ -95,14 +95,23 @@ fn medians(cases: &BTreeSet<(Work, System, Build)>, metrics: &[Metric], samples:
 
 /// The tryouts, with each winner in bold.
 pub fn settings(loads: &BTreeSet<Load>, samples: &Samples) -> String {
-    let lines = loads.iter().flat_map(|load| samples.tryouts(*load)).filter_map(|sample| {
-        let Step { load, setting, .. } = &sample.step;
-        let metric = Metric::deciding(load.1);
-        let bold = if samples.best_setting(*load) == Some(setting) { "**" } else { "" };
-        let result = format!("{bold}{}{bold} {}", number(sample.get(metric)?), metric.field_and_unit().1);
-        Some(vec![load.0.name().to_owned(), load.1.title().to_owned(), result, format!("`{setting}`")])
+    let mut lines_by_work = BTreeMap::<Work, Vec<Vec<String>>>::new();
+    for load in loads {
+        let mut system = load.0.name();
+        for sample in samples.tryouts(*load) {
+            let Some(value) = sample.get(Metric::deciding(load.1)) else { continue };
+            let setting = &sample.step.setting;
+            let bold = if samples.best_setting(*load) == Some(setting) { "**" } else { "" };
+            let result = format!("{bold}{}{bold}", number(value));
+            let line = vec![std::mem::take(&mut system).to_owned(), result, format!("`{setting}`")];
+            lines_by_work.entry(load.1).or_default().push(line);
+        }
+    }
+    let sections = lines_by_work.into_iter().map(|(work, lines)| {
+        let unit = Metric::deciding(work).field_and_unit().1;
+        format!("## {}\n\n{}", work.title(), table(&["system", unit, "setting"], lines.into_iter()))
     });
-    table(&["system", "load", "result", "setting"], lines)
+    sections.collect::<Vec<_>>().join("\n")
 }
 
 /// The numbers of one sample, for the progress line.
