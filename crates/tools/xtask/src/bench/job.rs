@@ -1,9 +1,9 @@
 //! The loads that are shaped like those of Kinesis users: many shards, TLS, aged nodes and readers at the tip.
 
 use super::deployment::{self, Deployment};
-use super::loads::{Load, SUSTAINED_SECONDS, Stage, Work};
+use super::loads::{Load, Stage, Work};
 use super::samples::{Figure, Metric, Samples, Step, TRYOUT};
-use super::{Harness, measure};
+use super::{Harness, Options, Suite, measure};
 use crate::workspace;
 use anyhow::{Context, ensure};
 use serde_json::Value;
@@ -77,11 +77,12 @@ impl Job {
     }
 
     /// The length of the measured period.
-    pub fn seconds(self, sustained: u32) -> u32 {
+    pub fn seconds(self, options: &Options, suite: Suite) -> u32 {
+        let sustained = options.sustained_seconds(suite);
         match self {
             Job::PacedNative | Job::PacedAws => sustained,
-            // Their CPU times are subtracted, so each must include one periodic flush of every replica.
-            Job::NoSubscriber | Job::TwoSubscribers | Job::FourSubscribers => SUSTAINED_SECONDS,
+            // Their CPU times are subtracted, so by default each includes one periodic flush of every replica.
+            Job::NoSubscriber | Job::TwoSubscribers | Job::FourSubscribers => options.sustained_seconds(Suite::Compare),
             _ => (sustained / 3).max(10),
         }
     }
@@ -120,7 +121,7 @@ pub fn prepare(
     let (warm_up, seconds) = match step.round {
         _ if harness.options.trial => (1, TRIAL_SECONDS),
         TRYOUT => (3, TRYOUT_SECONDS),
-        _ => (5, job.seconds(harness.options.sustained_seconds(harness.suite))),
+        _ => (5, job.seconds(&harness.options, harness.suite)),
     };
     Ok(format!("{line} --warm-up-seconds {warm_up} --seconds {seconds}"))
 }
@@ -165,8 +166,14 @@ pub fn write_certificate(folder: &Path) -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Options, Suite, plan, rows};
+    use super::super::{plan, rows};
     use super::*;
+
+    #[test]
+    fn subscribers_are_measured_for_a_minute_unless_seconds_are_given() {
+        let seconds = |words: &[&str]| Job::TwoSubscribers.seconds(&Options::parse(words).unwrap(), Suite::Quick);
+        assert_eq!((seconds(&[]), seconds(&["--seconds", "20"])), (60, 20));
+    }
 
     #[test]
     fn a_subscriber_costs_half_of_what_two_add() {

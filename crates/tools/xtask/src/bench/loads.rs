@@ -1,6 +1,7 @@
 //! The systems under test and their loads.
 
 use super::job::Job;
+use super::{Options, Suite};
 
 /// The length of a sustained write, if the disk allows it.
 pub const SUSTAINED_SECONDS: u32 = 60;
@@ -178,10 +179,11 @@ impl Work {
     }
 
     /// The length of the measured period, except for a read, which ends with its backlog.
-    pub fn seconds(self, sustained: u32) -> u32 {
+    pub fn seconds(self, options: &Options, suite: Suite) -> u32 {
+        let sustained = options.sustained_seconds(suite);
         match self {
             Work::Bulk | Work::Json | Work::DelayedJson | Work::Single5000 | Work::DelayedSingle5000 => sustained,
-            Work::Job(job) => job.seconds(sustained),
+            Work::Job(job) => job.seconds(options, suite),
             // Long enough for several memtable flushes and log segments.
             Work::Quarter => 12,
             // CPU time is counted in ticks of 10 ms, and an idle cluster uses few.

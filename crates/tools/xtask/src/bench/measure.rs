@@ -78,7 +78,7 @@ pub fn number(report: &Value, field: &str) -> anyhow::Result<f64> {
 }
 
 fn seconds(harness: &Harness, step: &Step) -> u32 {
-    let seconds = step.load.1.seconds(harness.options.sustained_seconds(harness.suite));
+    let seconds = step.load.1.seconds(&harness.options, harness.suite);
     harness.options.seconds(if step.round == TRYOUT { seconds.min(TRYOUT_SECONDS) } else { seconds })
 }
 
