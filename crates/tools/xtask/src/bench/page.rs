@@ -130,6 +130,9 @@ mod tests {
         samples.0.last_mut().unwrap().report["peer_bytes_per_byte"] = cost;
         publish(&root, "", &samples).unwrap();
         assert!(fs::read_to_string(&page).unwrap().contains("| Write JSON | records/s | 2.00 (2.00 to 2.00) |"));
+        let tried = fs::read_to_string(page.with_file_name(SETTINGS)).unwrap();
+        assert!(tried.contains("`--connections 2 LARGE_BATCHES --fetchers 4 LZ4`"), "{tried}");
+        assert!(settings::NAMED.iter().all(|(_, flags)| tried.matches(flags).count() == 1), "{tried}");
         fs::remove_dir_all(root).unwrap();
     }
 

@@ -14,6 +14,15 @@ const MANY_PARTITIONS: &str = "--buffer.memory 536870912 --max.request.size 3355
     --receive.buffer.bytes -1 --max.poll.records 10000 --check.crcs false";
 const LZ4: &str = "--compression.type lz4";
 const ZSTD: &str = "--compression.type zstd --compression.zstd.level 1";
+/// The page of settings lists these flags once, and then uses their names.
+pub const NAMED: [(&str, &str); 6] = [
+    ("BATCHES", BATCHES),
+    ("LARGE_BATCHES", LARGE_BATCHES),
+    ("LARGE_FETCHES", LARGE_FETCHES),
+    ("MANY_PARTITIONS", MANY_PARTITIONS),
+    ("LZ4", LZ4),
+    ("ZSTD", ZSTD),
+];
 
 /// At least one. `quick` uses the first.
 pub fn of(Load(system, work): Load) -> Vec<String> {

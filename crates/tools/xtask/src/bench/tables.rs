@@ -6,6 +6,7 @@ use super::samples::Metric::{
     ClientCores, Cpu, DiskBytes, DiskRate, Failed, P50, P99, PeerBytes, Rate, Seconds, ServerCores,
 };
 use super::samples::{Build, Figure, Metric, Sample, Samples, Spread, Step, TRYOUT};
+use super::settings::NAMED;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const METRICS: [Metric; 11] =
@@ -103,6 +104,7 @@ pub fn settings(loads: &BTreeSet<Load>, samples: &Samples) -> String {
             let setting = &sample.step.setting;
             let bold = if samples.best_setting(*load) == Some(setting) { "**" } else { "" };
             let result = format!("{bold}{}{bold}", number(value));
+            let setting = NAMED.iter().fold(setting.clone(), |text, (name, flags)| text.replace(flags, name));
             let line = vec![std::mem::take(&mut system).to_owned(), result, format!("`{setting}`")];
             lines_by_work.entry(load.1).or_default().push(line);
         }
@@ -111,7 +113,8 @@ pub fn settings(loads: &BTreeSet<Load>, samples: &Samples) -> String {
         let unit = Metric::deciding(work).field_and_unit().1;
         format!("## {}\n\n{}", work.title(), table(&["system", unit, "setting"], lines.into_iter()))
     });
-    sections.collect::<Vec<_>>().join("\n")
+    let names = NAMED.iter().map(|(name, flags)| vec![format!("`{name}`"), format!("`{flags}`")]);
+    [table(&["name", "stands for"], names)].into_iter().chain(sections).collect::<Vec<_>>().join("\n")
 }
 
 /// The numbers of one sample, for the progress line.
