@@ -18,7 +18,7 @@ usage: cargo xtask <command>
   release assemble      collect target/platforms into target/dist, and add a two-architecture image
   release draft         attach the assembled files to a draft release on GitHub
   bench quick           measure throughput, latency and CPU on one and three nodes (30 minutes)
-  bench compare         the same against ferrokinesis, JetStream and Kafka (2 hours; alias: full)
+  bench compare         the same against ferrokinesis, JetStream and Kafka (over 2 hours; alias: full)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
