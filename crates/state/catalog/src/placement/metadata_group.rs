@@ -24,7 +24,7 @@ impl Step {
     pub fn demoting_first(self, map: &ShardMap, down: &BTreeMap<NodeId, Duration>) -> Step {
         if let Step::RemoveReplica { group: GroupId::METADATA, replica } = self
             && let Some(own) = map.group(GroupId::METADATA).and_then(|group| group.replica(replica))
-            && own.state == ReplicaState::Member
+            && matches!(own.state, ReplicaState::Joining | ReplicaState::Member)
             && !down.contains_key(&own.node)
             && map.node(own.node).is_some_and(|node| node.state.is_decommissioning())
         {
@@ -42,10 +42,12 @@ impl<'a> Survey<'a> {
             if changing.state != ReplicaState::Joining || !self.has_quorum(group, None) {
                 return None;
             }
-            if !self.stays(changing.node) {
+            let departs = !self.stays(changing.node);
+            if departs && self.can_drop_catalog(changing.node) {
                 return Some(Step::RemoveReplica { group: id, replica: changing.id });
             }
-            return self.diagnosis.has_failed(changing).then_some(Step::DemoteReplica { replica: changing.id });
+            let is_unwanted = departs || self.diagnosis.has_failed(changing);
+            return is_unwanted.then_some(Step::DemoteReplica { replica: changing.id });
         }
         if !self.has_quorum(group, None) {
             return None;

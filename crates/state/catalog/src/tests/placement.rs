@@ -1,6 +1,7 @@
 //! Plans converge and stay safe when their steps run in any order.
 
 mod drains;
+mod interruptions;
 mod stored_bytes;
 mod zones;
 
@@ -91,6 +92,8 @@ impl Cluster {
                 let after = self.world.group(group.0);
                 assert!(self.decides(&before) && self.decides(&after), "{step:?} takes the majority of {before:?}");
                 let gone = before.replica(replica).expect("planned from this map");
+                let blinds = group == GroupId::METADATA && self.needs_catalog(gone.node);
+                assert!(!blinds, "{step:?} takes the catalog from a node that has data replicas");
                 let is_copy =
                     gone.state == ReplicaState::Member && self.world.node(gone.node.0).state != NodeState::Lost;
                 assert!(!is_copy || self.kept(&before) > 0, "{step:?} while no copy of {before:?} is to stay");
@@ -204,6 +207,25 @@ impl Cluster {
         joining
     }
 
+    /// Proposes some of the steps, and sends some of the reports.
+    fn advance(&mut self, steps: Vec<Step>, reports: Vec<(Group, Replica)>) {
+        let before = self.joining();
+        for step in steps {
+            // Each new group counts on those before it.
+            if matches!(step, Step::CreateGroup { .. }) || !self.one_in(4) {
+                self.propose(step);
+            }
+        }
+        self.assert_throttled(&before);
+        for (group, replica) in reports {
+            // Steps may have changed the replica since the report was due.
+            let now = self.world.group(group.id.0).replica(replica.id).copied();
+            if now == Some(replica) && self.one_in(2) {
+                self.report(group.id, replica);
+            }
+        }
+    }
+
     /// Plans, proposes and reports until nothing is left to do.
     fn settle(&mut self) {
         (self.added, self.created) = (0, 0);
@@ -217,21 +239,7 @@ impl Cluster {
                 assert!(self.added <= most, "{} replicas were added, {most} would be many", self.added);
                 return;
             }
-            let before = self.joining();
-            for step in steps {
-                // Each new group counts on those before it.
-                if matches!(step, Step::CreateGroup { .. }) || !self.one_in(4) {
-                    self.propose(step);
-                }
-            }
-            self.assert_throttled(&before);
-            for (group, replica) in reports {
-                // Steps may have changed the replica since the report was due.
-                let now = self.world.group(group.id.0).replica(replica.id).copied();
-                if now == Some(replica) && self.one_in(2) {
-                    self.report(group.id, replica);
-                }
-            }
+            self.advance(steps, reports);
         }
         panic!("no end: {:?} of {:?}", self.plan(), self.map().groups().collect::<Vec<_>>());
     }
