@@ -64,14 +64,14 @@ impl Export {
         let shared = replica.shared();
         let export =
             Export::plan(&shared, stream, shard, from).ok_or(NodeError::NoSuchShard { group: replica.id() })?;
-        // A bucket that was released before or during the scan only looks empty.
-        let unless_released = |page| match Lookup::released(&shared, ShardKey { stream, shard }, from, Timestamp::EPOCH)
-        {
+        let key = ShardKey { stream, shard };
+        // A bucket that was released or split off before or during the scan only looks empty.
+        let unless_gone = |page| match Lookup::released(&shared, key, from, Timestamp::EPOCH) {
             Some(_) => Err(NodeError::fetching()),
-            None => page,
+            None => replica.unless_moved(key, page),
         };
         if export.plan.steps.is_empty() {
-            return unless_released(read(&export));
+            return unless_gone(read(&export));
         }
         let busy = || NodeError::unavailable("the disk is busy with other reads");
         let permit = scan_permits::next(&replica.options().scans).await.ok_or_else(busy)?;
@@ -79,7 +79,7 @@ impl Export {
             let _permit = permit;
             read(&export)
         };
-        unless_released(replica.read_store(&shared, read).await)
+        unless_gone(replica.read_store(&shared, read).await)
     }
 
     /// Returns an encoded [`ChunkPage`] with its chunks.

@@ -166,7 +166,7 @@ async fn try_batch(
         match upload.build(replica, tier.object_bytes - used_bytes).await {
             Ok(object) => built.push((upload, object)),
             Err(error @ NodeError::Corrupt { .. }) => results.push((upload.key(), Err(error.to_string().into()))),
-            Err(NodeError::NoSuchShard { .. }) => {}
+            Err(NodeError::NoSuchShard { .. } | NodeError::Moved { .. }) => {}
             Err(error) => return Err(error),
         }
     }
