@@ -188,3 +188,6 @@ impl Export {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
