@@ -62,13 +62,16 @@ impl Export {
         read: fn(&Export) -> Result<Bytes, NodeError>,
     ) -> Result<Bytes, NodeError> {
         let shared = replica.shared();
-        let export =
-            Export::plan(&shared, stream, shard, from).ok_or(NodeError::NoSuchShard { group: replica.id() })?;
+        let no_such_shard = || NodeError::NoSuchShard { group: replica.id() };
+        let export = Export::plan(&shared, stream, shard, from).ok_or_else(no_such_shard)?;
         let key = ShardKey { stream, shard };
-        // A bucket that was released or split off before or during the scan only looks empty.
-        let unless_gone = |page| match Lookup::released(&shared, key, from, Timestamp::EPOCH) {
-            Some(_) => Err(NodeError::fetching()),
-            None => replica.unless_moved(key, page),
+        // A bucket that was released, split off or dropped before or during the scan only looks empty.
+        let unless_gone = |page: Result<Bytes, NodeError>| {
+            if Lookup::released(&shared, key, from, Timestamp::EPOCH).is_some() {
+                return Err(NodeError::fetching());
+            }
+            let has_shard = shared.state.read().shard(stream, shard).is_some();
+            replica.unless_moved(key, if has_shard { page } else { Err(no_such_shard()) })
         };
         if export.plan.steps.is_empty() {
             return unless_gone(read(&export));

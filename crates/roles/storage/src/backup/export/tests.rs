@@ -9,7 +9,7 @@ use anabranch_cluster::{NodeError, ShardKey, Writable};
 use anabranch_consensus::GroupOptions;
 use anabranch_runtime::Env;
 use anabranch_runtime::fs::StdFs;
-use anabranch_shard::{CreateShards, EnableExtents, NewShard, Parents, PutBuilder, Split};
+use anabranch_shard::{CreateShards, DropStream, EnableExtents, NewShard, Parents, PutBuilder, Split};
 use anabranch_store::MemoryStore;
 use anabranch_types::{
     AccountId, Counter, GroupId, HashKey, HashKeyRange, NodeId, ReplicaId, RequestId, ShardEpoch, ShardId, StreamName,
@@ -111,4 +111,10 @@ async fn an_export_fails_if_a_split_moves_its_shard_before_the_scan() {
 async fn an_export_has_its_chunks_if_a_split_is_cancelled_before_the_scan() {
     let exported = export_across(vec![freeze(), Split::Cancel { child: CHILD }.encode()]).await;
     assert!(matches!(exported, Ok(1)), "{exported:?}");
+}
+
+#[tokio::test]
+async fn an_export_fails_if_its_stream_is_dropped_before_the_scan() {
+    let exported = export_across(vec![DropStream { stream: KEY.stream }.encode()]).await;
+    assert!(matches!(exported, Err(NodeError::NoSuchShard { group: GROUP })), "{exported:?}");
 }
