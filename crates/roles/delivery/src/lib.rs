@@ -41,12 +41,14 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// Runs until the node stops. Returns a function that renders the metrics of channels as Prometheus text.
+    /// Runs until the tasks of `env` stop. Returns a function that renders the metrics of channels as Prometheus text.
     pub fn start(self) -> impl Fn() -> String + Send + Sync {
         let (delivery, metrics) = (Arc::new(self), Arc::new(Mutex::new(String::new())));
         delivery.spawn("channel_monitor", monitor::run(Arc::clone(&delivery), Arc::clone(&metrics)));
         delivery.spawn("channels", Arc::clone(&delivery).start_workers());
-        move || metrics.lock().clone()
+        // The last measurement would otherwise stay on a node that keeps running.
+        let tasks = delivery.env.tasks.clone();
+        move || if tasks.is_stopping() { String::new() } else { metrics.lock().clone() }
     }
 
     /// A worker ends by itself when its channel is deleted.

@@ -205,7 +205,7 @@ impl Frontends {
         reporter: Reporter,
     ) {
         let env = &roles.env;
-        let channel_metrics = super::delivery::start(config, &gateway, &reporter, env);
+        let channel_metrics = super::delivery::start(config, &gateway, &reporter, roles);
         let reporter = Arc::new(reporter);
         let status = Arc::clone(&reporter);
         self.endpoints.set_status(Arc::new(move || status.status().to_json()));
