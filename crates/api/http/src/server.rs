@@ -14,6 +14,7 @@ use http::header::CONNECTION;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, Version};
 use hyper::body::Body;
+use std::sync::Once;
 
 /// The budget for all unauthenticated request bodies. It comes out of the node's uncounted reserve (D16).
 const UNAUTHENTICATED_BODY_BYTES: usize = 8 << 20;
@@ -42,6 +43,8 @@ pub struct HttpServer {
     pub(crate) unauthenticated_reader: BodyReader,
     /// See [`PUBLIC_BYTES`]. It is separate so that request bodies cannot starve the endpoints.
     pub(crate) public_memory: MemoryBudget,
+    /// Each listener watches the drain, and only the first logs it.
+    pub(crate) slow_drain_logged: Once,
 }
 
 impl HttpServer {
@@ -61,6 +64,7 @@ impl HttpServer {
             reader: reader(options.memory.clone(), verifier.needs_body_hash()),
             unauthenticated_reader: reader(MemoryBudget::new(UNAUTHENTICATED_BODY_BYTES), false),
             public_memory: MemoryBudget::new(PUBLIC_BYTES),
+            slow_drain_logged: Once::new(),
             verifier,
             options,
         }

@@ -22,6 +22,9 @@ use tracing::{debug, warn};
 
 /// The pause after a failed accept. The usual cause, too many open files, takes time to clear.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// A drain that takes this long is logged. A healthy client can need 5 s, for the pending records of a Produce call.
+/// Docker kills a container after 10 s.
+const SLOW_DRAIN: Duration = Duration::from_secs(7);
 
 /// A source of connections: a TCP port or a simulated one.
 pub trait Listener: Send + 'static {
@@ -65,6 +68,7 @@ impl HttpServer {
     /// Each connection is a task of [`HttpServer::api_tasks`], so shutting that group down waits for
     /// open requests. Connections that open after the shutdown has begun serve no API calls.
     pub async fn serve<L: Listener>(self: Arc<Self>, mut listener: L, tls: Option<TlsIdentity>) {
+        self.env.tasks.spawn_until_stopped("slow_drain", OnFailure::Log, Arc::clone(&self).log_slow_drain());
         while let Some(accepted) = self.env.tasks.until_stopped(listener.accept()).await {
             let io = match accepted {
                 Ok(io) => io,
@@ -88,6 +92,23 @@ impl HttpServer {
                 Arc::clone(&self).serve_accepted(io, tls.clone(), slot, state),
             );
         }
+    }
+
+    /// Logs why a drain waits.
+    ///
+    /// The connection of a stalled subscriber cannot be closed early. The final status queues behind the unread messages,
+    /// and the response to a put may wait in the same buffers.
+    async fn log_slow_drain(self: Arc<Self>) {
+        self.api_env.tasks.stopping().cancelled().await;
+        self.env.sleep(SLOW_DRAIN).await;
+        if self.api_env.tasks.running() == 0 {
+            return;
+        }
+
+        let closes_in = self.options.timeouts.drain.saturating_sub(SLOW_DRAIN);
+        self.slow_drain_logged.call_once(|| {
+            warn!(?closes_in, "the drain waits for clients that have open requests or do not read their responses");
+        });
     }
 
     async fn serve_accepted<T>(self: Arc<Self>, io: T, tls: Option<TlsIdentity>, _slot: Slot, state: ConnectionState)

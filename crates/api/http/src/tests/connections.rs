@@ -448,3 +448,28 @@ async fn a_request_that_does_not_end_is_cut_off_after_the_drain_time() {
     tokio::spawn(async move { tasks.shutdown(Duration::from_secs(60)).await });
     assert_eq!(closed_after(&mut stuck).await, HttpTimeouts::default().drain.as_secs());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_that_waits_for_a_client_is_logged_before_it_times_out() {
+    let (server, service, sender) = listening(options());
+    let mut stuck = dial(&sender).await;
+    call(&mut stuck, "Block", "{}").await;
+    service.entered.notified().await;
+    server.api_tasks().stopping().cancel();
+
+    let closed = tokio::time::timeout(HttpTimeouts::default().drain / 2, closed_after(&mut stuck)).await;
+    assert!(closed.is_err(), "the connection keeps its drain time");
+    assert!(server.slow_drain_logged.is_completed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_that_waits_for_no_client_is_not_logged() {
+    let (server, _service, sender) = listening(options());
+    let mut idle = dial(&sender).await;
+    call(&mut idle, "ListStreams", "{}").await;
+    read_until(&mut idle, "}").await;
+    assert_eq!(server.api_tasks().shutdown(Duration::from_secs(60)).await, Ok(()));
+
+    server.env.sleep(HttpTimeouts::default().drain).await;
+    assert!(!server.slow_drain_logged.is_completed());
+}
