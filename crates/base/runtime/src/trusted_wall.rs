@@ -83,8 +83,8 @@ impl TrustedWall {
         self.read(clock).timeline.release(retention);
     }
 
-    /// Takes an operator's word that the clock is right, and that data may expire by it. A correction of the last day
-    /// keeps its delay, because new records from before it look old.
+    /// Takes an operator's word that the clock is right, and that data may expire by it. A correction keeps its delay,
+    /// because new records from before it look old.
     pub fn confirm(&self, clock: &dyn Clock) {
         let mut reading = self.read(clock);
         reading.accept_clock();
@@ -175,7 +175,7 @@ impl Reading {
         self.timeline.expected = Some(self.timeline.now);
         self.follow_clock();
         self.timeline.expected = None;
-        self.timeline.gaps.retain(|gap| gap.is_correction && gap.age < PROVEN_AFTER);
+        self.timeline.gaps.retain(|gap| gap.is_correction);
     }
 }
 

@@ -134,7 +134,7 @@ fn only_a_peer_that_stayed_up_and_agrees_proves_a_shutdown() {
 }
 
 #[test]
-fn a_peer_ends_the_wait_of_a_correction_only_with_a_confirmation() {
+fn a_peer_does_not_end_the_wait_of_a_correction_even_with_a_confirmation() {
     let node = Node::start(Timestamp::EPOCH).restart(hour(50));
     node.run(hours(24));
     let peer = Node::resume(Timeline::at(hour(74)), hour(74));
@@ -142,7 +142,7 @@ fn a_peer_ends_the_wait_of_a_correction_only_with_a_confirmation() {
     assert_eq!(node.times()[2], hour(24));
     peer.wall.confirm(&peer.clock);
     node.learn_from(&peer);
-    assert_eq!(node.times(), [hour(74); 3]);
+    assert_eq!(node.times(), [74, 24, 24].map(hour));
 }
 
 #[test]
@@ -159,6 +159,25 @@ fn a_confirmation_ends_the_delay_of_a_shutdown_but_spares_misdated_records() {
         let node = node.restart(expected[0]);
         node.wall.confirm(&node.clock);
         assert_eq!(node.times(), expected);
+    }
+}
+
+#[test]
+fn daily_confirmations_leave_misdated_records_their_whole_retention() {
+    let retention = hours(7 * 24);
+    for step in [62, 400 * 24] {
+        let node = Node::start(START);
+        node.clock.set_wall(hour(step));
+        let [misdated, ..] = node.times();
+        for _ in 0..7 {
+            node.wall.confirm(&node.clock);
+            node.wall.release(&node.clock, retention);
+            node.clock.advance(hours(24));
+            assert!(node.times()[2] <= misdated.plus(retention), "a step of {step} hours");
+        }
+
+        node.wall.release(&node.clock, retention);
+        assert_eq!(node.times(), [hour(step).plus(retention); 3]);
     }
 }
 
