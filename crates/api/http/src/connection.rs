@@ -3,6 +3,7 @@
 //! A connection ends when the client closes it, when it is idle, old or evicted, or when the node stops.
 
 mod activity;
+mod batching;
 mod lifetime;
 mod listener;
 mod malformed;
@@ -19,6 +20,7 @@ use crate::protocol::ConnectionContext;
 use crate::server::HttpServer;
 use activity::{Activity, OpenRequest, Status, TrackedBody, TrackedIo};
 use anabranch_runtime::TaskGroup;
+use batching::BatchingIo;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::OptionFuture;
@@ -41,6 +43,8 @@ use tracing::debug;
 const READ_BUFFER_BYTES: usize = 64 << 10;
 /// The response bytes buffered for one HTTP/2 stream before its handler waits.
 const SEND_BUFFER_BYTES: usize = 256 << 10;
+/// With fewer open streams, a connection rarely has frames of several at once.
+const BATCHED_STREAMS_MIN: usize = 8;
 /// For each stream that a client may open, how many it may reset before the server has accepted them (CVE-2023-44487).
 /// While the node is paused, a client's calls time out, and so do their retries.
 const PENDING_RESETS_PER_STREAM: usize = 4;
@@ -72,7 +76,7 @@ impl HttpServer {
     {
         let activity = Activity::new();
         let malformed = self.malformed_heads.of_client(state.origin.address);
-        let io = TokioIo::new(TrackedIo { io, activity: activity.clone(), malformed });
+        let io = BatchingIo::new(TrackedIo { io, activity: activity.clone(), malformed });
         let timeouts = &self.options.timeouts;
         let lifetime = timeouts.lifetime_max.map(|max| Arc::new(Lifetime::random(max, &*self.env.random)));
         let service = service_fn(|request: Request<Incoming>| {
@@ -91,7 +95,7 @@ impl HttpServer {
             }
         });
         let builder = builder(&self.options.limits, timeouts);
-        let mut connection = pin!(builder.serve_connection(io, service));
+        let mut connection = pin!(builder.serve_connection(TokioIo::new(io.clone()), service));
 
         let stopping = self.tasks_of(&state).stopping();
         let mut goaway_due = pin!(OptionFuture::from(lifetime.as_ref().map(|it| it.goaway_due(&activity).fuse())));
@@ -100,8 +104,8 @@ impl HttpServer {
         let mut close_at = None;
         loop {
             tokio::select! {
-                result = connection.as_mut() => {
-                    if let Err(error) = result {
+                result = io.drive(connection.as_mut(), || activity.open_requests() >= BATCHED_STREAMS_MIN) => {
+                    if let Err(error) = result.unwrap_or_else(|error| Err(error.into())) {
                         debug!(%error, "connection failed");
                     }
                     return;

@@ -73,8 +73,8 @@ impl Activity {
         OpenRequest(self.clone())
     }
 
-    pub(super) fn has_open_request(&self) -> bool {
-        self.state.lock().open_requests > 0
+    pub(super) fn open_requests(&self) -> usize {
+        self.state.lock().open_requests
     }
 
     /// Lets the client close first, within the idle timeout. If its window update reached a closed socket, the kernel

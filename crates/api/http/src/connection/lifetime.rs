@@ -52,7 +52,7 @@ impl Lifetime {
     /// Completes when GOAWAY is to be sent, which may be never.
     pub(super) async fn goaway_due(&self, activity: &Activity) {
         sleep_until(self.ends_at).await;
-        if self.gets_goaway.get() != Some(&true) || !activity.has_open_request() {
+        if self.gets_goaway.get() != Some(&true) || activity.open_requests() == 0 {
             self.late_request.notified().await;
         }
     }
