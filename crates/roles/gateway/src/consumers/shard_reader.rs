@@ -69,7 +69,7 @@ impl ShardReader {
             let place = match records.last() {
                 Some(last) => {
                     // Counted from the read, so that a reader that took it late rejoins the others.
-                    self.next_read_at = gateway.spacing.next_read_at(page.read_at);
+                    self.next_read_at = gateway.spacing.next_read_at(page.read_at, records.counted_bytes());
                     place_at(last.counter.next())
                 }
                 None => place.unwrap_or_else(|| place_at(*next)),

@@ -11,12 +11,19 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 const BUSY_PERCENT: u128 = 40;
 /// It shrinks below this part.
 const QUIET_PERCENT: u128 = 25;
+/// Above this part, puts and reads queue anyway, so the interval grows beyond [`BUSY_INTERVAL_MAX`].
+const SATURATED_PERCENT: u128 = 85;
+/// Such an interval shrinks below this part.
+const RELIEVED_PERCENT: u128 = 65;
 /// Fewer events cost too little to be worth a delay, however busy the node is.
 const EVENTS_PER_SECOND_MIN: u128 = 500;
+/// The bytes of a larger event cost more than the event itself.
+const SMALL_EVENT_BYTES: u128 = 32 << 10;
 /// The interval changes at most this often.
 const WINDOW: Duration = Duration::from_millis(250);
 const INTERVAL_MIN: Duration = Duration::from_millis(3);
-const INTERVAL_MAX: Duration = Duration::from_millis(48);
+const BUSY_INTERVAL_MAX: Duration = Duration::from_millis(48);
+const SATURATED_INTERVAL_MAX: Duration = Duration::from_millis(384);
 
 #[derive(Default)]
 pub(crate) struct Spacing(Mutex<Window>);
@@ -27,26 +34,38 @@ struct Window {
     /// The result of [`worker_time`] at that time.
     worked: Duration,
     events: u128,
+    bytes: u128,
     interval: Duration,
+}
+
+/// The means of a window.
+struct Load {
+    busy_percent: u128,
+    events_per_second: u128,
+    event_bytes: u128,
 }
 
 impl Spacing {
     /// Counts an event that has reached the tip, and returns the earliest time of its reader's next read. That is a
     /// multiple of the interval, so that readers share their reads and their frames between nodes.
-    pub(super) fn next_read_at(&self, read_at: Monotonic) -> Monotonic {
-        self.0.lock().count(read_at, worker_time)
+    pub(super) fn next_read_at(&self, read_at: Monotonic, bytes: u64) -> Monotonic {
+        self.0.lock().count(read_at, bytes, worker_time)
     }
 }
 
 impl Window {
-    fn count(&mut self, at: Monotonic, measure: impl FnOnce() -> Duration) -> Monotonic {
+    fn count(&mut self, at: Monotonic, bytes: u64, measure: impl FnOnce() -> Duration) -> Monotonic {
         self.events += 1;
+        self.bytes += u128::from(bytes);
         let elapsed = at.saturating_sub(self.begun);
         if elapsed >= WINDOW {
             let worked = measure();
-            let percent = worked.saturating_sub(self.worked).as_millis() * 100 / elapsed.as_millis();
-            let interval = adjusted(self.interval, percent, self.events * 1_000 / elapsed.as_millis());
-            *self = Window { begun: at, worked, events: 0, interval };
+            let load = Load {
+                busy_percent: worked.saturating_sub(self.worked).as_millis() * 100 / elapsed.as_millis(),
+                events_per_second: self.events * 1_000 / elapsed.as_millis(),
+                event_bytes: self.bytes / self.events,
+            };
+            *self = Window { begun: at, worked, events: 0, bytes: 0, interval: adjusted(self.interval, &load) };
         }
 
         let passed = at.since_start().as_nanos() % self.interval.as_nanos().max(1);
@@ -54,9 +73,20 @@ impl Window {
     }
 }
 
-fn adjusted(interval: Duration, busy_percent: u128, events_per_second: u128) -> Duration {
+fn adjusted(interval: Duration, load: &Load) -> Duration {
+    let Load { busy_percent, events_per_second, event_bytes } = *load;
+    let has_many_small = events_per_second > EVENTS_PER_SECOND_MIN && event_bytes < SMALL_EVENT_BYTES;
+    if busy_percent > SATURATED_PERCENT && has_many_small {
+        return (interval * 2).clamp(INTERVAL_MIN, SATURATED_INTERVAL_MAX);
+    }
+    // A long interval itself leaves few events.
+    if interval > BUSY_INTERVAL_MAX && events_per_second >= EVENTS_PER_SECOND_MIN / 4 {
+        let is_useful = busy_percent >= RELIEVED_PERCENT && event_bytes < 2 * SMALL_EVENT_BYTES;
+        return if is_useful { interval } else { interval / 2 };
+    }
+
     if busy_percent > BUSY_PERCENT && events_per_second > 2 * EVENTS_PER_SECOND_MIN {
-        (interval * 2).clamp(INTERVAL_MIN, INTERVAL_MAX)
+        (interval * 2).clamp(INTERVAL_MIN, BUSY_INTERVAL_MAX)
     } else if events_per_second < EVENTS_PER_SECOND_MIN {
         Duration::ZERO
     } else if busy_percent >= QUIET_PERCENT {
@@ -83,30 +113,56 @@ fn worker_time() -> Duration {
 mod tests {
     use super::*;
 
+    #[derive(Default)]
+    struct Node {
+        window: Window,
+        now: Monotonic,
+        worked: Duration,
+    }
+
+    impl Node {
+        /// Runs a load for four seconds, and returns the interval at its end.
+        fn run(&mut self, busy_percent: u32, per_second: u32, event_bytes: u64) -> Duration {
+            let step = Duration::from_secs(1) / per_second;
+            for _ in 0..4 * per_second {
+                self.now += step;
+                self.worked += step * busy_percent / 100;
+                let next = self.window.count(self.now, event_bytes, || self.worked);
+                let interval = self.window.interval;
+                assert!(next - self.now <= interval);
+                assert_eq!(next.since_start().as_nanos() % interval.as_nanos().max(1), 0, "readers wake together");
+            }
+            self.window.interval
+        }
+    }
+
     #[test]
     fn reads_wait_only_while_the_node_is_busy_and_has_many_events() {
-        let mut window = Window::default();
-        let mut now = Monotonic::ZERO;
-        let mut worked = Duration::ZERO;
-        // Each load lasts three seconds, and only the last one counts.
-        let mut longest_wait = |busy_percent: u32, per_second: u32| {
-            let step = Duration::from_secs(1) / per_second;
-            let mut longest = Duration::ZERO;
-            for nth in 0..3 * per_second {
-                now += step;
-                worked += step * busy_percent / 100;
-                let wait = window.count(now, || worked) - now;
-                if nth >= 2 * per_second {
-                    longest = longest.max(wait);
-                }
-            }
-            longest
-        };
-        assert_eq!(longest_wait(30, 10_000), Duration::ZERO);
-        assert_eq!(longest_wait(90, 10_000), INTERVAL_MAX);
-        assert_eq!(longest_wait(30, 10_000), INTERVAL_MAX);
-        assert_eq!(longest_wait(10, 10_000), Duration::ZERO);
-        assert_eq!(longest_wait(90, 10_000), INTERVAL_MAX);
-        assert_eq!(longest_wait(90, 100), Duration::ZERO);
+        let mut node = Node::default();
+        assert_eq!(node.run(30, 10_000, 1_000), Duration::ZERO);
+        assert_eq!(node.run(80, 10_000, 1_000), BUSY_INTERVAL_MAX);
+        assert_eq!(node.run(30, 10_000, 1_000), BUSY_INTERVAL_MAX);
+        assert_eq!(node.run(10, 10_000, 1_000), Duration::ZERO);
+        assert_eq!(node.run(80, 10_000, 1_000), BUSY_INTERVAL_MAX);
+        assert_eq!(node.run(100, 100, 1_000), Duration::ZERO);
+    }
+
+    #[test]
+    fn reads_wait_longer_only_while_the_node_is_saturated_with_small_events() {
+        let mut node = Node::default();
+        assert_eq!(node.run(95, 2_000, 50_000), BUSY_INTERVAL_MAX);
+        assert_eq!(node.run(95, 2_000, 5_000), SATURATED_INTERVAL_MAX);
+        assert_eq!(node.run(70, 250, 40_000), SATURATED_INTERVAL_MAX, "the interval has caused this load");
+        assert_eq!(node.run(50, 2_000, 5_000), BUSY_INTERVAL_MAX);
+        assert_eq!(node.run(95, 2_000, 5_000), SATURATED_INTERVAL_MAX);
+        assert_eq!(node.run(95, 2_000, 100_000), BUSY_INTERVAL_MAX);
+    }
+
+    #[test]
+    fn the_first_event_after_a_pause_causes_no_wait() {
+        let mut node = Node::default();
+        assert_eq!(node.run(95, 2_000, 5_000), SATURATED_INTERVAL_MAX);
+        let later = node.now + Duration::from_secs(10);
+        assert_eq!(node.window.count(later, 5_000, || node.worked), later);
     }
 }
