@@ -47,7 +47,7 @@ pub trait Api: Sized {
     type Reader: Reader;
 
     async fn connect(args: &Args, address: SocketAddr) -> anyhow::Result<Self>;
-    async fn writer(self, stream: &str) -> anyhow::Result<Self::Writer>;
+    async fn writer(args: &Args, address: SocketAddr) -> anyhow::Result<Self::Writer>;
     /// Returns the `source` from which an application reads.
     async fn register(&self, stream: &str, application: usize) -> anyhow::Result<String>;
     /// Returns once the reader is at the tip.
@@ -56,7 +56,7 @@ pub trait Api: Sized {
 
 pub trait Writer {
     /// Sends keys with their data, and waits for all results. Returns an error text for each rejected record.
-    async fn put(&mut self, records: Vec<(String, Bytes)>) -> anyhow::Result<Vec<String>>;
+    async fn put(&self, records: Vec<(String, Bytes)>) -> anyhow::Result<Vec<String>>;
 }
 
 pub trait Reader: Send + 'static {
@@ -70,9 +70,10 @@ pub async fn run<A: Api>(args: &Args) -> anyhow::Result<()> {
     let applications: usize = args.value("applications")?;
     let pool = events::read(args.text("events")?)?;
     ensure!((1..=pool.len()).contains(&records), "--records must be from 1 to {}", pool.len());
+    let callers: usize = args.value_or("callers", 1)?;
     let mut writers = Vec::new();
     for address in args.addresses()?.into_iter().cycle().take(args.value("connections")?) {
-        writers.push(A::connect(args, address).await?.writer(args.text("stream")?).await?);
+        writers.push(A::writer(args, address).await?);
     }
     let readers = open_readers::<A>(args, applications).await?;
 
@@ -85,7 +86,8 @@ pub async fn run<A: Api>(args: &Args) -> anyhow::Result<()> {
         reading.spawn(read(reader, application, Arc::clone(&progress)));
     }
     let writing = async {
-        let each = writers.into_iter().map(|writer| write(writer, &pool, records, &pace, &progress));
+        let each = writers.iter().cycle().take(writers.len() * callers);
+        let each = each.map(|writer| write(writer, &pool, records, &pace, &progress));
         let counts = try_join_all(each).await?;
         wait_for_backlog_below(1, &progress).await;
         anyhow::Ok(counts)
@@ -137,7 +139,7 @@ async fn read<R: Reader>(mut reader: R, application: usize, progress: Arc<Progre
 
 /// Counts only requests and failures. `progress` counts the records.
 async fn write(
-    mut writer: impl Writer,
+    writer: &impl Writer,
     pool: &[Bytes],
     records: usize,
     pace: &Pace,

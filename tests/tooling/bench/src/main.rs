@@ -13,8 +13,10 @@
 //! read               --shards N --count C           read a stream of C records once, with GetRecords
 //! follow             --shards N --count C           the same with gRPC Follow
 //!                    [--packed false]               request the records one by one, not in chunks
-//! job                --records N --events FILE      Produce over TLS, while A applications follow all S shards
+//! job                --records N --events FILE      our producer over TLS, while A applications follow all S shards
 //!                    --applications A --shards S --ca-file FILE
+//!                    [--callers N]                  each connection has N puts of --records in flight
+//!                    [--buffer-bytes B] [--buffer-ms T]    the producer's max_buffer_bytes and max_buffer_time
 //! aws-job                                           the same with PutRecords and SubscribeToShard
 //! poll               --shards S --ca-file FILE      empty GetRecords over TLS, with --connections and --seconds
 //! queue              --records N                    workers receive and acknowledge up to N records a call

@@ -6,7 +6,7 @@
 mod batches;
 mod credits;
 mod in_flight;
-pub mod response;
+mod response;
 mod session;
 
 use crate::args::Args;
@@ -65,7 +65,7 @@ pub async fn run(args: &Args) -> anyhow::Result<()> {
 }
 
 /// Calls Produce as a new idempotent writer.
-pub async fn open(connection: &Connection, stream: &str, packed: bool) -> anyhow::Result<Link> {
+async fn open(connection: &Connection, stream: &str, packed: bool) -> anyhow::Result<Link> {
     let open = ProduceOpen {
         stream: stream_ref(stream),
         record_timeout: None,

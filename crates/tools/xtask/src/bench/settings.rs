@@ -31,10 +31,16 @@ pub fn of(Load(system, work): Load) -> Vec<String> {
         (System::Kafka(codec) | System::SyncedKafka(codec), _) => return kafka(codec, work),
         (System::Disk, _) | (_, Work::Nothing) => return vec![String::new()],
         (_, Work::Job(Job::Native)) => {
-            return vec![setting(6, &["--records 3000"]), setting(18, &["--records 3000"]), setting(24, &[])];
+            // A full buffer gives a batch more records for each of its shards.
+            return vec![
+                setting(2, &["--callers 20 --records 2000 --buffer-bytes 50000000"]),
+                setting(1, &["--callers 40 --records 2000 --buffer-bytes 100000000"]),
+                setting(3, &["--callers 32"]),
+            ];
         }
+        (_, Work::Job(Job::PacedNative)) => return vec![setting(3, &["--callers 16 --buffer-ms 0"])],
         (_, Work::Job(Job::Aws)) => &[24, 6, 72],
-        (_, Work::Job(Job::PacedNative | Job::PacedAws)) => &[48],
+        (_, Work::Job(Job::PacedAws)) => &[48],
         (_, Work::Job(Job::EmptyPolls)) => &[18],
         (_, Work::Job(_)) => &[6],
         (_, Work::QueueLatency) => &[6],

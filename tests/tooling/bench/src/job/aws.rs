@@ -118,10 +118,12 @@ impl Api for Aws {
         Ok(Aws { connection: Client::new(config)?.connect().await?, address })
     }
 
-    async fn writer(self, stream: &str) -> anyhow::Result<Producer> {
+    async fn writer(args: &Args, address: SocketAddr) -> anyhow::Result<Producer> {
+        let node = Aws::connect(args, address).await?;
+        let stream = args.text("stream")?;
         // A node soon closes a connection that has made no call.
-        self.call("DescribeStreamSummary", json!({ "StreamName": stream })).await?;
-        Ok(Producer { node: self, stream: stream.to_owned() })
+        node.call("DescribeStreamSummary", json!({ "StreamName": stream })).await?;
+        Ok(Producer { node, stream: stream.to_owned() })
     }
 
     async fn register(&self, stream: &str, application: usize) -> anyhow::Result<String> {
@@ -144,7 +146,7 @@ impl Api for Aws {
 }
 
 impl Writer for Producer {
-    async fn put(&mut self, records: Vec<(String, Bytes)>) -> anyhow::Result<Vec<String>> {
+    async fn put(&self, records: Vec<(String, Bytes)>) -> anyhow::Result<Vec<String>> {
         let response = self.node.send("PutRecords", put_body(&self.stream, &records).into()).await?;
         if response.status() != 200 {
             return Ok(vec![error_text(response).await?; records.len()]);

@@ -1,29 +1,20 @@
-//! The job over gRPC: Produce and Follow, in the forms that our client uses.
+//! The job over gRPC: our client's producer, and Follow in the form that our client uses.
 
 use super::progress::due_us;
 use super::{Api, Reader, Writer, tls_config};
 use crate::args::Args;
-use crate::link::{Link, Responses, frame};
-use crate::produce::response::Response;
-use crate::{follow, produce};
-use anabranch_client::{Client, Connection};
-use anabranch_proto::packed_batch;
-use anabranch_proto::v1::produce_request::Step;
+use crate::follow;
+use crate::link::Responses;
+use anabranch_client::{Client, Connection, Producer, ProducerConfig, UserRecord};
+use anabranch_proto::v1::FollowResponse;
 use anabranch_proto::v1::starting_position::{Here, Start};
-use anabranch_proto::v1::{AcknowledgeFailure, FollowResponse, ProduceBatch, ProduceRecord, ProduceRequest, PutEntry};
 use anabranch_types::ChunkList;
 use anyhow::Context;
 use bytes::Bytes;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 pub struct Grpc(Connection);
-
-/// A Produce call with one batch in flight, which its credits always cover.
-pub struct Producer {
-    link: Link,
-    is_packed: bool,
-    next_number: u64,
-}
 
 impl Api for Grpc {
     type Writer = Producer;
@@ -33,10 +24,12 @@ impl Api for Grpc {
         Ok(Grpc(Client::new(tls_config(args, address)?)?.connect().await?))
     }
 
-    async fn writer(self, stream: &str) -> anyhow::Result<Producer> {
-        let mut link = produce::open(&self.0, stream, true).await?;
-        let first: Response = link.responses.message().await?.context("Produce ended before its first credits")?;
-        Ok(Producer { link, is_packed: first.packed, next_number: 1 })
+    async fn writer(args: &Args, address: SocketAddr) -> anyhow::Result<Producer> {
+        let mut config = ProducerConfig::new(args.text("stream")?);
+        config.max_buffer_bytes = args.value_or("buffer-bytes", config.max_buffer_bytes)?;
+        let default_ms = config.max_buffer_time.as_millis() as u64;
+        config.max_buffer_time = Duration::from_millis(args.value_or("buffer-ms", default_ms)?);
+        Ok(Producer::new(&Client::new(tls_config(args, address)?)?, config))
     }
 
     async fn register(&self, stream: &str, _application: usize) -> anyhow::Result<String> {
@@ -52,40 +45,16 @@ impl Api for Grpc {
     }
 }
 
-impl Producer {
-    async fn send(&self, step: Step) -> anyhow::Result<()> {
-        self.link.requests_tx.send(frame(&ProduceRequest { step: Some(step) })).await.context("Produce ended early")
-    }
-}
-
 impl Writer for Producer {
-    async fn put(&mut self, records: Vec<(String, Bytes)>) -> anyhow::Result<Vec<String>> {
-        let count = records.len();
-        let first = self.next_number;
-        self.next_number += count as u64;
-        let numbered = (first..).zip(records).map(|(number, (partition_key, data))| {
-            let entry = Some(PutEntry { partition_key, explicit_hash_key: None, data });
-            ProduceRecord { number, entry, ..Default::default() }
-        });
-        let mut batch =
-            ProduceBatch { batch: first, settled_below: first, records: numbered.collect(), ..Default::default() };
-        if self.is_packed {
-            packed_batch::pack(&mut batch);
+    async fn put(&self, records: Vec<(String, Bytes)>) -> anyhow::Result<Vec<String>> {
+        let mut receipts = Vec::with_capacity(records.len());
+        for (key, data) in records {
+            receipts.push(Producer::put(self, UserRecord::new(key, data)).await?);
         }
-        self.send(Step::Batch(batch)).await?;
 
-        let mut stored = 0;
         let mut errors = Vec::new();
-        while stored + errors.len() < count {
-            let response: Response = self.link.responses.message().await?.context("Produce ended early")?;
-            stored += response.stored.len();
-            stored += response.stored_ranges.iter().map(|range| range.numbers.len()).sum::<usize>();
-            for failed in response.failed {
-                if failed.blocked_by.is_none() {
-                    self.send(Step::AcknowledgeFailure(AcknowledgeFailure { number: failed.number })).await?;
-                }
-                errors.push(failed.error.unwrap_or_default().message);
-            }
+        for receipt in receipts {
+            errors.extend(receipt.await.err().map(|error| error.to_string()));
         }
         Ok(errors)
     }
