@@ -67,9 +67,9 @@ struct Harness<'a> {
 pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Result<()> {
     let is_shaped = options.links.are_shaped();
     ensure!(suite == Suite::Quick || !is_shaped, "the rivals' links cannot be shaped: use `bench quick`");
-    let is_published = page::follows_method(suite, &options);
+    let published = page::published_parts(suite, &options);
     ensure!(
-        !is_published || workspace::works(Command::new("ss").arg("-V")),
+        published.is_empty() || workspace::works(Command::new("ss").arg("-V")),
         "`ss` counts the bytes between nodes: install iproute2"
     );
     let rows = rows::select(suite, &options)?;
@@ -107,8 +107,8 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
     if harness.options.trial || is_shaped {
         return Ok(());
     }
-    if is_published {
-        page::publish(workspace.root(), &head, &samples)?;
+    for part in published {
+        page::publish(workspace.root(), part, &head, &samples)?;
     }
     let missed = rows.iter().filter(|row| row.is_missed(&rows, &samples)).count();
     ensure!(missed == 0, "missed targets: {missed}");

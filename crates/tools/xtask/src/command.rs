@@ -41,7 +41,7 @@ usage: cargo xtask <command>
   tidy                  check file sizes, indexes, links and documented metrics
 
 options of bench quick and bench compare:
-    --only ROW[,ROW]    measure only these rows of the table
+    --only ROW[,ROW]    measure only these rows, or the part whole-job or single-loads
     --repeats N         measure each load N times instead of 3
     --seconds N         write for N seconds instead of 60, or 10 in quick
     --resume            take only the samples that the last run lacks

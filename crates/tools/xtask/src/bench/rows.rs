@@ -31,6 +31,29 @@ pub enum Target {
     AtMost(f64),
 }
 
+/// A part of the comparison. Each starts its own servers, so it can be measured and published alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    WholeJob,
+    SingleLoads,
+}
+
+impl Part {
+    pub const ALL: [Part; 2] = [Part::WholeJob, Part::SingleLoads];
+
+    /// The name for `--only`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Part::WholeJob => "whole-job",
+            Part::SingleLoads => "single-loads",
+        }
+    }
+
+    pub fn rows(self) -> Vec<Row> {
+        comparison().into_iter().filter(|row| row.figure.load.1.is_job() == (self == Part::WholeJob)).collect()
+    }
+}
+
 /// The rows of the benchmarks page. A target against the baseline assumes that it is commit 7e1020c8. The chart needs
 /// the rivals of one figure in adjacent rows.
 fn comparison() -> Vec<Row> {
@@ -128,7 +151,7 @@ pub fn select(suite: Suite, options: &Options) -> anyhow::Result<Vec<Row>> {
         return Ok(comparison());
     }
     let all = [comparison(), tuning()].concat();
-    let names: BTreeSet<&str> = all.iter().map(|row| row.name).collect();
+    let names: BTreeSet<&str> = all.iter().map(|row| row.name).chain(Part::ALL.map(Part::name)).collect();
     for name in only {
         ensure!(names.contains(name.as_str()), "bench {} has no row {name:?}; use {names:?}", suite.name());
     }
@@ -137,7 +160,10 @@ pub fn select(suite: Suite, options: &Options) -> anyhow::Result<Vec<Row>> {
         let preferred = same_figure.min_by_key(|other| other.has_rival());
         suite == Suite::Compare || !row.has_rival() || preferred.is_some_and(|other| other.reference == row.reference)
     };
-    let is_named = |row: &&Row| only.is_empty() || only.iter().any(|name| name == row.name);
+    let is_listed = |name: &str| only.iter().any(|listed| listed == name);
+    let of_parts: Vec<Row> = Part::ALL.into_iter().filter(|part| is_listed(part.name())).flat_map(Part::rows).collect();
+    let is_in_part = |row: &Row| of_parts.iter().any(|own| (own.figure, own.reference) == (row.figure, row.reference));
+    let is_named = |row: &&Row| only.is_empty() || is_listed(row.name) || is_in_part(row);
     Ok(all.iter().filter(is_named).filter(is_shown).copied().collect())
 }
 
@@ -243,6 +269,14 @@ mod tests {
             assert!(quick.iter().any(|kept| kept.figure == row.figure && kept.name == row.name), "{row:?}");
         }
         assert_eq!(loads_of(Suite::Quick, "bulk"), [Load(ThreeNodes, Work::Bulk)]);
+    }
+
+    #[test]
+    fn the_parts_divide_the_loads_of_a_comparison() {
+        let mut divided = Part::ALL.map(|part| loads_of(Suite::Compare, part.name())).concat();
+        divided.sort();
+        assert_eq!(divided, Vec::from_iter(loads(&comparison(), Suite::Compare)));
+        assert!(loads_of(Suite::Compare, "whole-job").iter().all(|load| load.1.is_job()));
     }
 
     #[test]

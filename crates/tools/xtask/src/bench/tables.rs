@@ -113,7 +113,9 @@ pub fn settings(loads: &BTreeSet<Load>, samples: &Samples) -> String {
         let unit = Metric::deciding(work).field_and_unit().1;
         format!("## {}\n\n{}", work.title(), table(&["system", unit, "setting"], lines.into_iter()))
     });
-    let names = NAMED.iter().map(|(name, flags)| vec![format!("`{name}`"), format!("`{flags}`")]);
+    let tryouts = || loads.iter().flat_map(|load| samples.tryouts(*load));
+    let used = NAMED.iter().filter(|(_, flags)| tryouts().any(|sample| sample.step.setting.contains(flags)));
+    let names = used.map(|(name, flags)| vec![format!("`{name}`"), format!("`{flags}`")]);
     [table(&["name", "stands for"], names)].into_iter().chain(sections).collect::<Vec<_>>().join("\n")
 }
 
