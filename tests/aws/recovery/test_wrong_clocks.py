@@ -9,7 +9,7 @@ import clients
 import pytest
 import reading
 from clocks import confirm_clock, shifted_clock
-from cluster import page, wait_until
+from cluster import Member, free_address, page, wait_until
 from data_commands import Commands
 from node import Node, binary
 
@@ -28,6 +28,25 @@ limits = "off"
 credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
 """)
         return [binary(), "server", "--config", str(config), "--bootstrap"]
+
+
+def _add_server(cluster, environment):
+    data = cluster.directory / f"node-{len(cluster.nodes) + 1}"
+    peer = free_address()
+    origin = f'join = ["{cluster.nodes[1].peer}"]' if cluster.nodes else "bootstrap = true"
+    config = data.with_suffix(".toml")
+    config.write_text(f"""
+data_dir = "{data}"
+listen = "{free_address()}"
+limits = "off"
+credentials = [{{ access_key = "{clients.ACCESS_KEY}", secret_key = "{clients.SECRET_KEY}" }}]
+cluster = {{ peer_listen = "{peer}", {origin} }}
+telemetry = {{ log_filter = "{LOGS_EXPIRY["ANABRANCH_LOG_FILTER"]}" }}
+""")
+    place = SimpleNamespace(environment=environment)
+    member = Member([binary(), "server", "--config", str(config)], data, cluster.log, peer, place).start()
+    cluster.nodes[member.id] = member
+    return member
 
 
 def _put(api, data, stream="orders"):
@@ -119,6 +138,36 @@ def a_clock_that_is_corrected_after_the_start_costs_no_record(tmp_path, request,
     api = _restart(node, {"ANABRANCH_SERVER_TELEMETRY_LOG_FILTER": LOGS_EXPIRY["ANABRANCH_LOG_FILTER"]})
     _wait_for_expiry(api, lambda: capfd.readouterr().err)
     assert _hours_ahead(api) == ([-72, -72] if is_new else [0, 0])
+
+
+@pytest.mark.parametrize("confirmed_on", ["founder", "newcomer"])
+def nodes_that_join_after_a_clock_step_spare_the_misdated_records(make_cluster, tmp_path, monkeypatch, confirmed_on):
+    for name, value in KEYS.items():
+        monkeypatch.setenv(name, value)
+    corrected = tmp_path / "corrected"
+    behind = shifted_clock(tmp_path, -64) | {"CLOCK_CORRECTED_FILE": str(corrected)}
+    cluster = make_cluster()
+    api = _add_server(cluster, behind).api
+    run = Commands(api, **KEYS, **behind).output
+    run("stream", "create", "orders")
+    run("put", "orders", stdin=b"before")
+    corrected.touch()
+    run("put", "orders", stdin=b"after")
+
+    if confirmed_on == "founder":
+        run("node", "confirm-clock")
+    newcomers = [_add_server(cluster, {}) for _ in range(2)]
+    cluster.wait_settled()
+    if confirmed_on == "newcomer":
+        Commands(newcomers[0].api, **KEYS).output("node", "confirm-clock")
+    _wait_for_delay(api, 64)
+
+    with (cluster.directory / "stderr.log").open() as log:
+        log.read()
+        _wait_for_expiry(api, log.read)
+    for member in cluster.running():
+        assert _hours_ahead(member.api) == [-64, -64]
+        _wait_for_delay(member.api, 64)
 
 
 def dev_dates_records_by_the_clock_after_a_sleep_and_delays_deletion(start_node, tmp_path):

@@ -40,6 +40,8 @@ pub struct ExpiryDelay {
     pub deletion: Duration,
     /// For hiding records from new readers. At most `deletion`.
     pub hiding: Duration,
+    /// The age of the newest correction. Zero without one.
+    pub correction_age: Duration,
     /// An operator has just confirmed this node's clock.
     pub is_confirmed: bool,
 }
@@ -54,9 +56,11 @@ impl Timeline {
     }
 
     pub(crate) fn delay(&self) -> ExpiryDelay {
+        let corrections = || self.gaps.iter().filter(|gap| gap.is_correction);
         ExpiryDelay {
             deletion: self.gaps.iter().map(|gap| gap.length).sum(),
-            hiding: self.gaps.iter().filter(|gap| gap.is_correction).map(|gap| gap.length).sum(),
+            hiding: corrections().map(|gap| gap.length).sum(),
+            correction_age: corrections().map(|gap| gap.age).min().unwrap_or_default(),
             is_confirmed: false,
         }
     }
@@ -92,6 +96,7 @@ impl Timeline {
             && let Some(newest) = self.gaps.pop()
         {
             gap.length += newest.length;
+            gap.age = gap.age.min(newest.age);
             gap.is_correction |= newest.is_correction;
         }
         self.gaps.push(gap);
@@ -102,6 +107,16 @@ impl Timeline {
         let span = Duration::from_millis(time.millis_since(self.proven()));
         shorten(self.gaps.iter_mut().filter(|gap| !gap.is_correction), span);
         self.gaps.retain(|gap| gap.length > GAP_TOLERATED);
+    }
+
+    /// Turns downtime into a correction of this `age`, until the corrections add up to `length`.
+    pub(crate) fn inherit(&mut self, length: Duration, age: Duration) {
+        let own = self.delay();
+        let missed = length.min(own.deletion).saturating_sub(own.hiding);
+        if missed > GAP_TOLERATED {
+            self.prove(self.proven().plus(missed));
+            self.add(Gap { length: missed, age, is_correction: true });
+        }
     }
 
     /// Ends the waits that are over. A correction waits until every record from before it has had its `retention`.

@@ -91,6 +91,16 @@ impl TrustedWall {
         reading.confirmed_until = reading.monotonic + CONFIRMED_FOR;
     }
 
+    /// Adopts the corrections of other nodes that this node may have missed while it was down, or before it joined.
+    /// The wait ends together with theirs, so a chain of new nodes cannot prolong it.
+    pub fn inherit_correction(&self, clock: &dyn Clock, length: Duration, age: Duration) {
+        let mut reading = self.read(clock);
+        // A jump of this node's own clock becomes a correction when it settles.
+        if reading.timeline.now == reading.wall {
+            reading.timeline.inherit(length, age);
+        }
+    }
+
     /// Adopts what another node has proven, if its time `now` agrees with this node's clock.
     pub fn learn(&self, clock: &dyn Clock, now: Timestamp, delay: ExpiryDelay) {
         let mut reading = self.read(clock);

@@ -1,5 +1,6 @@
 //! Stores this node's timeline, and compares it with those of its peers while it is in doubt (D5).
 
+mod correction;
 mod file;
 
 pub use file::ClockFile;
@@ -76,6 +77,10 @@ async fn compare_with_peers(router: &Router, env: &Env) {
     let nodes = router.present();
     let count = nodes.len();
     let times = router.wall_times(nodes).await;
+    // First, because a peer's proof or confirmation ends the delay that the correction replaces.
+    if let Some(shared) = correction::shared_by(times.values(), env.clock.wall()) {
+        env.wall.inherit_correction(&*env.clock, shared.length, shared.age);
+    }
     for peer in times.values() {
         env.wall.learn(&*env.clock, peer.stamped, peer.delay);
     }

@@ -182,6 +182,42 @@ fn daily_confirmations_leave_misdated_records_their_whole_retention() {
 }
 
 #[test]
+fn an_inherited_correction_outlasts_a_confirmation_and_ends_with_the_original() {
+    let witness = Node::start(START);
+    witness.clock.set_wall(hour(64));
+    witness.wall.confirm(&witness.clock);
+    witness.run(hours(10));
+    let (now, delay) = witness.wall.now_and_delay(&witness.clock);
+
+    for node in [Node::start(now), Node::resume(Timeline::default(), now)] {
+        for _ in 0..2 {
+            node.wall.inherit_correction(&node.clock, delay.hiding, delay.correction_age);
+        }
+        node.wall.confirm(&node.clock);
+        node.run(hours(37));
+        assert_eq!(node.times(), [111, 47, 47].map(hour));
+        node.run(hours(1));
+        assert_eq!(node.times(), [hour(112); 3]);
+    }
+}
+
+#[test]
+fn a_node_inherits_no_more_than_its_downtime() {
+    let node = Node::start(hour(2));
+    node.wall.inherit_correction(&node.clock, hours(64), Duration::ZERO);
+    assert_eq!(node.times(), [2, 0, 0].map(hour));
+}
+
+#[test]
+fn a_node_does_not_inherit_a_step_that_it_has_seen() {
+    let node = Node::start(hour(100));
+    node.clock.set_wall(hour(164));
+    node.wall.inherit_correction(&node.clock, hours(64), Duration::ZERO);
+    node.wall.confirm(&node.clock);
+    assert_eq!(node.times(), [164, 100, 100].map(hour));
+}
+
+#[test]
 fn a_node_that_expects_sleep_treats_a_forward_jump_as_a_shutdown() {
     let node = Node::start(START);
     node.wall.expect_sleep();

@@ -74,7 +74,7 @@ pub(super) async fn run(command: NodeCommand) -> anyhow::Result<()> {
             let request = ConfirmClock { now_ms: now.as_millis() };
             let Empty {} = args.client()?.call(NODE_CONFIRM_CLOCK, &request).await?;
             let effect = "records now expire by it. Only `server`, not `dev`, still delays their expiry if its clock \
-                          was set forward within the last day";
+                          was set forward within the longest retention of any stream";
             args.print(&request, &format!("confirmed the time {}: {effect}", now.to_rfc3339()))
         }
     }

@@ -37,6 +37,7 @@ replies! {
             stamped_ms: stamped.as_millis(),
             deletion_delay_ms: delay.deletion.as_millis() as u64,
             hiding_delay_ms: delay.hiding.as_millis() as u64,
+            correction_age_ms: delay.correction_age.as_millis() as u64,
             is_confirmed: delay.is_confirmed,
         },
         |times| WallTimes {
@@ -45,6 +46,7 @@ replies! {
             delay: ExpiryDelay {
                 deletion: Duration::from_millis(times.deletion_delay_ms),
                 hiding: Duration::from_millis(times.hiding_delay_ms),
+                correction_age: Duration::from_millis(times.correction_age_ms),
                 is_confirmed: times.is_confirmed,
             },
         };
