@@ -75,9 +75,15 @@ impl VoteSyncs {
     ) -> io::Result<()> {
         *self.state.lock() = State::Saving;
         let began = Instant::now();
-        self.request_in_advance(vote, last);
+        let campaigns = !vote.committed && vote.leader_id.voted_for == self.replica.0;
+        if campaigns {
+            self.request_in_advance(vote, last);
+        }
         let saved = sync.await;
-        let pause = (began.elapsed() * PAUSE_SYNCS).min(self.election_timeout * PAUSE_TIMEOUTS_MAX);
+
+        // A candidate cannot win once its requests have timed out. If it wins, its committed vote renews the pause.
+        let pause_max = if campaigns { self.request_timeout() } else { self.election_timeout * PAUSE_TIMEOUTS_MAX };
+        let pause = (began.elapsed() * PAUSE_SYNCS).min(pause_max);
         *self.state.lock() = State::Saved { pause_until: Instant::now() + pause };
         saved
     }
@@ -95,10 +101,9 @@ impl VoteSyncs {
         self.election_timeout * REQUEST_TIMEOUTS_MAX
     }
 
-    /// If `vote` starts this replica's campaign, sends it to the other voters.
+    /// Sends the `vote` that starts this replica's campaign to the other voters.
     fn request_in_advance(&self, vote: RaftVote, last: Option<RaftLogId>) {
-        let campaigns = !vote.committed && vote.leader_id.voted_for == self.replica.0;
-        let Some(metrics) = self.metrics.get().filter(|_| campaigns) else { return };
+        let Some(metrics) = self.metrics.get() else { return };
         let members = Arc::clone(&metrics.borrow_watched().membership_config);
         let request = VoteRequest::new(vote, last);
         let within = self.request_timeout();

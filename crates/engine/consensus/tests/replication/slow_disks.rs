@@ -95,18 +95,24 @@ async fn a_new_leader_sends_its_first_entry_at_once_even_if_its_vote_took_longer
 #[tokio::test(start_paused = true)]
 async fn two_simultaneous_candidates_on_slow_disks_do_not_wait_for_each_other() {
     let _in_place = BlockingInPlace::on_this_thread();
-    let (cluster, leader) = settled().await;
-    let (term, survivors) = (cluster.group(leader).term(), others(leader));
-    for at in survivors {
-        cluster.set_sync_time(at, Duration::from_millis(300));
-        cluster.wires.cut(replica(leader), replica(at));
+    for sync_ms in [300, 1000] {
+        let (cluster, leader) = settled().await;
+        let (term, survivors) = (cluster.group(leader).term(), others(leader));
+        for at in survivors {
+            cluster.set_sync_time(at, Duration::from_millis(sync_ms));
+            cluster.wires.cut(replica(leader), replica(at));
+        }
+        cluster.wires.pair_pre_votes();
+        let began = Instant::now();
+        let next = acknowledged_by(&cluster, &survivors).await;
+        let took = began.elapsed();
+
+        // The random timeouts can also split later votes.
+        let further_splits = cluster.group(next).term().checked_sub(term + 2).expect("the first vote was split");
+        assert!(further_splits <= 2, "{further_splits} further split votes");
+        assert!(took < Duration::from_secs(9 + 4 * further_splits), "{took:?} with syncs of {sync_ms} ms");
+        cluster.stop().await;
     }
-    cluster.wires.pair_pre_votes();
-    let began = Instant::now();
-    let next = acknowledged_by(&cluster, &survivors).await;
-    assert!(began.elapsed() < 10 * SECOND, "{:?}", began.elapsed());
-    assert!(cluster.group(next).term() >= term + 2, "the first vote was split");
-    cluster.stop().await;
 }
 
 #[tokio::test(start_paused = true)]
