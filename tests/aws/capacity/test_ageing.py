@@ -49,6 +49,8 @@ class _Life:
         self.backups = cluster.directory / "backups"
         # The sequence number of each payload, and a time just before its arrival.
         self.written: dict[str, dict[bytes, tuple[str, datetime]]] = {name: {} for name in RETENTION_HOURS}
+        # A time just after each shard of `scaled` was closed.
+        self.closed: dict[str, datetime] = {}
 
         environment = time.environment | store.variables
         places = [Place(name, cluster.directory / name, environment=environment) for name in "abc"]
@@ -80,9 +82,11 @@ class _Life:
         return payloads
 
     def live_a_day(self, day: int) -> None:
+        parents = self.cluster.shard_groups("scaled").keys() - self.closed.keys()
         self.streams["scaled"].update(
             "update_shard_count", TargetShardCount=4 << day % 2, ScalingType="UNIFORM_SCALING"
         )
+        self.closed |= dict.fromkeys(parents, self.time.now())
         if day % PERIOD_DAYS == 1:
             self.commands.output("key", "new", "--file", self.cluster.key_file, "--id", f"day-{day}")
             for name in ("jobs", "scaled"):
@@ -95,10 +99,13 @@ class _Life:
 
         for _ in range(STEPS_PER_DAY):
             self.step()
-        # A skip ends the leaders' leases, so the tick that it causes can fail. The next one is ten seconds later.
-        self.time.skip(7)
+        # A skip ends the leaders' leases, so the periodic tasks that it starts can fail. The removal of shards runs
+        # again after a minute, and the tick after ten seconds. These skips end just before both.
+        self.time.skip(50)
         self.commands.output("backup", "create", self.backups, "--keep", 3)
+        self.time.skip(7)
         wait_until(lambda: self.has_only_unexpired(self.api, "ledger"), "the day's expiry")
+        wait_until(lambda: not self.expired_shards(), self.expired_shards)
 
     def step(self) -> None:
         self.put("ledger", 8)
@@ -121,6 +128,12 @@ class _Life:
         unexpired = {data: number for data, (number, at) in self.written[name].items() if at > horizon}.items()
         assert unexpired and not unexpired - found, f"{name} has lost records"
         return bool(found == unexpired)
+
+    def expired_shards(self) -> list[str]:
+        """The shards of `scaled` that the catalog keeps although their retention has ended."""
+        horizon = self.time.now() - timedelta(hours=RETENTION_HOURS["scaled"])
+        kept = self.cluster.shard_groups("scaled")
+        return [shard for shard, at in self.closed.items() if at < horizon and shard in kept]
 
     def check_records(self, api: str) -> None:
         wait_until(lambda: all(self.has_only_unexpired(api, name) for name in self.streams), "the expiry of records")
@@ -212,7 +225,8 @@ def three_nodes_keep_every_record_and_need_no_more_resources_after_ninety_days(
     assert not [name for name in old if old[name] > READ_KIB_MAX.get(name, 1.25 * young[name] + SLACK)]
     assert tiered.objects(life.tier)
     assert Path(cluster.log.name).read_text().count("rotated a data key") == DAYS // 30
-    life.commands.output("health")
+    # The last skip has broken the links between the nodes.
+    life.commands.output("health", "--wait")
 
     life.commands.output("backup", "create", life.backups)
     restored = start_node("--no-limits", f"--key-file={cluster.key_file}", environment=time.environment)
