@@ -55,6 +55,14 @@ def a_call_to_a_missing_service_names_it(node: Node, service: str, operation: st
         getattr(session.client(service, endpoint_url=node.api), operation)()
 
 
+@pytest.mark.parametrize("path", ["metrics", "status", "health/live", "console/index.html"])
+def a_bucket_is_not_taken_for_a_route_of_the_node(node: Node, path: str) -> None:
+    s3 = boto3.Session(clients.ACCESS_KEY, clients.SECRET_KEY).client("s3", endpoint_url=node.api)
+    bucket, _, key = path.partition("/")
+    with pytest.raises(ClientError, match="does not serve 's3'"):
+        s3.get_object(Bucket=bucket, Key=key) if key else s3.list_objects_v2(Bucket=bucket)
+
+
 def both_addresses_of_localhost_are_served(node: Node) -> None:
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()

@@ -42,6 +42,9 @@ def with_require_tls_the_plain_port_has_only_probes_and_metrics_and_the_status_n
             == "AccessDeniedException"
         )
         assert clients.send(server.api, "POST", b"{}", {}, "/metrics").status == 403
+        for service, expected in {"aps": 200, "s3": 403}.items():
+            signed = {"Authorization": f"AWS4-HMAC-SHA256 Credential=key/20260101/us-east-1/{service}/aws4_request"}
+            assert clients.send(server.api, "GET", None, signed, "/metrics").status == expected
         with grpc.insecure_channel(server.api.removeprefix("http://")) as channel:
             assert channel.unary_unary("/grpc.health.v1.Health/Check")(b"") == b"\x08\x01"
         trust = {"ANABRANCH_CA_FILE": str(server.certificate)}

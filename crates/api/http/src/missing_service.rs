@@ -20,13 +20,17 @@ pub(crate) fn error(service: &dyn Service, head: &Parts) -> Option<ApiError> {
     })
 }
 
+pub(crate) fn is_for_s3(head: &Parts) -> bool {
+    signing_name(head).as_deref() == Some("s3")
+}
+
 /// Renders the result of [`error`].
 pub(crate) fn reply(head: &Parts, error: &ApiError) -> Reply {
     let code = error.code.name();
     let message = &error.message;
     let xml = format!("<Error><Code>{code}</Code><Message>{message}</Message></Error>");
     let sent_type = head.headers.get(CONTENT_TYPE);
-    let (content_type, body) = if signing_name(head).as_deref() == Some("s3") {
+    let (content_type, body) = if is_for_s3(head) {
         ("application/xml", xml)
     } else if sent_type.is_some_and(|sent| sent.as_bytes().starts_with(b"application/x-www-form-urlencoded")) {
         ("text/xml", format!("<ErrorResponse>{xml}</ErrorResponse>"))

@@ -3,12 +3,12 @@
 use crate::connection::ConnectionState;
 use crate::request::random_ids;
 use crate::response::{ResponseBody, buffered, full_body};
-use crate::server::HttpServer;
+use crate::server::{HttpServer, reads_own_path};
 use anabranch_api::{ApiError, ErrorCode};
 use anabranch_types::RequestId;
 use bytes::Bytes;
 use http::request::Parts;
-use http::{HeaderValue, Method, Response, StatusCode};
+use http::{HeaderValue, Response, StatusCode};
 use hyper::body::Body;
 
 const USE_TLS: &str = "This port serves only health probes and metrics, because require_tls is set. Use the TLS port.";
@@ -30,8 +30,7 @@ impl HttpServer {
     ) -> Option<Response<ResponseBody>> {
         let path = head.uri.path();
         let endpoint = self.options.endpoints.find(path);
-        let is_read = head.method == Method::GET || head.method == Method::HEAD;
-        if is_read && endpoint.is_some() && (path == "/metrics" || path.starts_with("/health/")) {
+        if reads_own_path(head) && endpoint.is_some() && (path == "/metrics" || path.starts_with("/health/")) {
             return None;
         }
         if !connection.origin.is_tls {

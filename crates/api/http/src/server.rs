@@ -3,6 +3,7 @@
 use crate::body::BodyReader;
 use crate::connection::{ConnectionSlots, ConnectionState, MalformedHeads};
 use crate::cors;
+use crate::missing_service::is_for_s3;
 use crate::options::HttpOptions;
 use crate::protocol::Http2Protocol;
 use crate::response::{ResponseBody, full_body};
@@ -106,7 +107,7 @@ impl HttpServer {
     ) -> Response<ResponseBody> {
         let (head, mut body) = request.into_parts();
         let path = head.uri.path();
-        let is_read = head.method == Method::GET || head.method == Method::HEAD;
+        let is_read = reads_own_path(&head);
         let endpoint = if is_read { self.options.endpoints.find(path) } else { None };
         let admin = if head.method == Method::POST { self.options.admin_routes.find(path) } else { None };
         let page = if is_read { self.page(&head) } else { None };
@@ -150,4 +151,10 @@ impl HttpServer {
         let recognized = || self.services.iter().find(|service| service.recognizes(head));
         named.or_else(recognized).unwrap_or(&self.services[0]).as_ref()
     }
+}
+
+/// Whether a request may be for an endpoint or a page. The path of an S3 call is a bucket, such as `metrics`.
+/// Other signatures are ignored, because a scraper or a proxy may add one.
+pub(crate) fn reads_own_path(head: &Parts) -> bool {
+    (head.method == Method::GET || head.method == Method::HEAD) && !is_for_s3(head)
 }
