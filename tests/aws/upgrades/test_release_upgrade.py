@@ -23,6 +23,8 @@ KEYS = (clients.ACCESS_KEY, clients.SECRET_KEY)
 STREAM = "orders"
 COMPRESSIBLE = b"text " * 2_000
 DAY = 86_400
+# A put of these to many shards is compressed as a whole.
+SMALL = [f"small record {number} ".encode() * 8 for number in range(64)]
 
 
 @pytest.fixture
@@ -30,8 +32,12 @@ def release():
     return programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
 
 
+def _has_new_level(release):
+    """Without a new feature level an upgrade has no wait, and a rollback is possible at any time."""
+    return level_of(release) < level_of(nodes.binary())
+
+
 def _start(cluster, release, count):
-    assert level_of(release) < level_of(nodes.binary()), "give this version its own feature level"
     programs.run(release, "key", "new", "--file", cluster.key_file)
     tier = Path(cluster.key_file).with_name("tier")
     tier.mkdir()
@@ -89,6 +95,9 @@ def _write(member, name):
     client.split_shard(StreamName=name, ShardToSplit=shard, NewStartingHashKey=str(2**127))
     wait_until_active()
     _write_tiered(member, f"{name}-tiered")
+    anabranch.output("stream", "create", f"{name}-wide", "--shards", 32)
+    small = [{"PartitionKey": str(number), "Data": data} for number, data in enumerate(SMALL)]
+    assert client.put_records(StreamName=f"{name}-wide", Records=small)["FailedRecordCount"] == 0
     tables = _tables(member)
     tables.create_table(
         TableName=name,
@@ -111,6 +120,7 @@ def _check(member, name, tokens):
     assert client.list_tags_for_stream(StreamName=name)["Tags"] == [{"Key": "team", "Value": name}]
     assert anabranch.json("queue", "describe", name)["counts"]["visible"] == 2
     assert COMPRESSIBLE in anabranch.output("tail", f"{name}-jobs", "--exit-at-end")
+    assert sorted(anabranch.output("tail", f"{name}-wide", "--exit-at-end").splitlines()) == sorted(SMALL)
     assert b"second" in anabranch.output("consume", name, "--group", "billing", "--count", 1)
     assert _tables(member).scan(TableName=name)["Items"] == [{"k": {"S": name}}]
     assert list(tiered.read(member.api, f"{name}-tiered")) == [b"kept"]
@@ -118,10 +128,22 @@ def _check(member, name, tokens):
     assert (storage["cap_bytes"], storage["protected"]) == (2**30, True)
 
 
+def _assert_no_rollback(cluster, member, release):
+    member.stop()
+    rollback = programs.run(release, *member.start_command[1:], check=False, env=nodes.clean_environment())
+    member.start()
+    # The cluster rejects its level, or it finds an entry or a row that it cannot decode.
+    assert rollback.returncode == 1, rollback
+    cause = rollback.stderr.splitlines()[-1]
+    assert re.search("feature level|kind|version|row key .* is unknown", cause), rollback.stderr
+    cluster.wait_settled()
+
+
 def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(make_cluster, release, tmp_path):
     cluster = make_cluster()
     first, second, last = members = _start(cluster, release, 3)
     new = nodes.binary()
+    waits = _has_new_level(release)
     client = traffic.default_client(first.api, KEYS)
     client.create_stream(StreamName=STREAM, ShardCount=6)
 
@@ -133,18 +155,26 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(mak
                 assert not writers.take_errors(), f"after node {member.id} started {binary}"
                 assert cluster_level(member) == level_of(release)
 
+        def expect_wait(member, **fields):
+            if waits:
+                wait_for_upgrade(member, **fields)
+            else:
+                assert not member.status().get("upgrade")
+
         roll(new, first, second)
-        wait_for_upgrade(first, older_nodes=[last.id], remaining_seconds=DAY)
-        for member in (first, last):
-            assert f"node {last.id} runs an older build" in operator(member).error("upgrade", "finish")
+        expect_wait(first, older_nodes=[last.id], remaining_seconds=DAY)
+        if waits:
+            for member in (first, last):
+                assert f"node {last.id} runs an older build" in operator(member).error("upgrade", "finish")
         roll(new, last)
-        wait_for_upgrade(first, feature_level=level_of(new), older_nodes=[], down_nodes=[], warnings=[])
+        expect_wait(first, feature_level=level_of(new), older_nodes=[], down_nodes=[], warnings=[])
         tokens = _write(first, "waiting")
         operator(first).output("backup", "create", tmp_path / "backups")
-        wait_until(lambda: wait_for_upgrade(first)["remaining_seconds"] < DAY, "the count")
+        if waits:
+            wait_until(lambda: wait_for_upgrade(first)["remaining_seconds"] < DAY, "the count")
 
         roll(release, last)
-        wait_for_upgrade(first, older_nodes=[last.id], remaining_seconds=DAY)
+        expect_wait(first, older_nodes=[last.id], remaining_seconds=DAY)
         roll(release, second, first)
         _check(first, "waiting", tokens)
         programs.run(release, "backup", "verify", tmp_path / "backups")
@@ -152,7 +182,7 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(mak
         tokens = _write(first, "returned")
 
         roll(new, *members)
-        wait_for_upgrade(second, older_nodes=[], down_nodes=[])
+        expect_wait(second, older_nodes=[], down_nodes=[])
         assert operator(second).json("upgrade", "finish") == {"cluster_feature_level": level_of(new)}
         assert {cluster_level(member) for member in members} == {level_of(new)}
         _check(last, "returned", tokens)
@@ -160,14 +190,10 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(mak
         operator(first).output("backup", "create", tmp_path / "backups")
         programs.run(release, "backup", "verify", tmp_path / "backups")
 
-        first.stop()
-        rollback = programs.run(release, *first.start_command[1:], check=False, env=nodes.clean_environment())
-        first.start()
-        # The cluster rejects its level, or it finds an entry or a row that it cannot decode.
-        assert rollback.returncode == 1, rollback
-        cause = rollback.stderr.splitlines()[-1]
-        assert re.search("feature level|kind|version|row key .* is unknown", cause), rollback.stderr
-        cluster.wait_settled()
+        if waits:
+            _assert_no_rollback(cluster, first, release)
+        else:
+            roll(release, first)
         assert not writers.take_errors()
     writers.assert_stored(client)
 
@@ -176,7 +202,8 @@ def a_single_node_returns_to_the_release_after_a_crash_and_then_waits_again(make
     cluster = make_cluster()
     [member] = _start(cluster, release, 1)
     _restart(cluster, member, nodes.binary())
-    wait_until(lambda: wait_for_upgrade(member)["remaining_seconds"] <= DAY - 10, "ten seconds of uptime")
+    if _has_new_level(release):
+        wait_until(lambda: wait_for_upgrade(member)["remaining_seconds"] <= DAY - 10, "ten seconds of uptime")
     _restart(cluster, member, nodes.binary())
     tokens = _write(member, "waiting")
     member.kill()
@@ -185,12 +212,17 @@ def a_single_node_returns_to_the_release_after_a_crash_and_then_waits_again(make
     _check(member, "waiting", tokens)
     _restart(cluster, member, nodes.binary())
     status = cluster.status(member.id)
-    assert DAY - status["upgrade"]["remaining_seconds"] <= status["uptime_seconds"] + 1
+    if _has_new_level(release):
+        assert DAY - status["upgrade"]["remaining_seconds"] <= status["uptime_seconds"] + 1
+    else:
+        assert not status.get("upgrade")
 
 
 # On a busy machine, four unoptimised nodes keep losing their leaders.
 @pytest.mark.alone
 def changes_of_membership_do_not_end_the_wait_but_uptime_does(make_cluster, release):
+    if not _has_new_level(release):
+        pytest.skip("this version has the feature level of the last release")
     cluster = make_cluster()
     first, second, third, old = _start(cluster, release, 4)
     for member in (first, second, third):

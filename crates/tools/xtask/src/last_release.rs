@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 /// Names the binary for the tests. If it is already set, the full tier builds none.
 pub const VARIABLE: &str = "ANABRANCH_TEST_RELEASE_BIN";
-/// Version 0.3.0.
-const COMMIT: &str = "2cb9aadf045cd1f04b0eca2a359f3500b1450fe5";
+/// Version 0.4.0.
+const COMMIT: &str = "61039d76ee9f0fb8cf5eda35505b526ebe4fe3ee";
 
 /// Returns the path of the cached binary, after building it if necessary.
 ///
