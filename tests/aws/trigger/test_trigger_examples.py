@@ -31,7 +31,7 @@ def the_guide_runs_both_examples(triggers):
     assert worker.printed(r"shipped to (\w+)\n") == ["ana"]
 
 
-def powertools_passes_a_poison_record_a_split_and_a_killed_worker(triggers, tmp_path):
+def powertools_passes_a_poison_record_a_split_a_merge_and_a_killed_worker(triggers, tmp_path):
     [container] = yaml.safe_load((EXEC / "deployment.yaml").read_text())["spec"]["template"]["spec"]["containers"]
 
     def start(name):
@@ -59,6 +59,7 @@ def powertools_passes_a_poison_record_a_split_and_a_killed_worker(triggers, tmp_
     for worker in (victim, survivor):
         worker.logged("processing a shard")
     victim.process.kill()
+    triggers.commands.output("stream", "merge", "orders", 1, 2)
     put(range(2000, 3000))
     survivor.wait(lambda: len(billed()) == 2997 and len(poison()) >= 3)
     survivor.stop()

@@ -64,7 +64,7 @@ macro_rules! kinesis_operations {
             /// Enables shard-level metrics of a stream.
             EnableEnhancedMonitoring [Write, on Stream(request.stream), rate 5]
                 monitoring::enable_enhanced_monitoring(request) -> EnhancedMonitoringOutput;
-            /// Reads records at a shard iterator.
+            /// Reads records at a shard iterator. Only a response without records ends a shard.
             GetRecords [Read]
                 records::get_records(request) -> GetRecordsOutput;
             /// Returns a resource's policy as JSON, or `{}` if it has none.

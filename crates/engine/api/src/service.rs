@@ -60,7 +60,8 @@ macro_rules! service_trait {
                 None
             }
 
-            /// As `get_records`, but the records stay in their chunks unless they must be decrypted.
+            /// As `get_records`, for gRPC. The records stay in their chunks unless they must be decrypted, and a shard's
+            /// end can come with its last records.
             fn get_chunks<'a>(
                 &'a self,
                 context: &'a RequestContext,

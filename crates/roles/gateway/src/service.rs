@@ -4,6 +4,7 @@
 use crate::consumers::ShardReader;
 use crate::gateway::Gateway;
 use crate::records;
+use crate::records::get_records::Caller;
 use crate::target::Target;
 use anabranch_api::*;
 use anabranch_types::{StreamUid, Tags};
@@ -107,7 +108,7 @@ impl Kinesis for Gateway {
     ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
         Box::pin(async move {
             let position = records::get_records::decrypt_iterator(self, &request)?;
-            records::get_records::read(self, context, &request, position, None).await
+            records::get_records::read(self, context, &request, position, Caller::Grpc).await
         })
     }
 
@@ -120,7 +121,7 @@ impl Kinesis for Gateway {
         let reader: &mut ShardReader = state.get_or_default();
         Box::pin(async move {
             let position = records::get_records::decrypt_iterator(self, &request)?;
-            records::get_records::read(self, context, &request, position, Some(reader)).await
+            records::get_records::read(self, context, &request, position, Caller::Follow(reader)).await
         })
     }
 

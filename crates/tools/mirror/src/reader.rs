@@ -236,7 +236,9 @@ impl<'a> Reader<'a> {
     }
 
     fn pause(&self, records: &[Record], behind_ms: u64) -> Duration {
-        let has_more = behind_ms > 0 || records.len() >= self.limit;
+        // The end of a closed shard can follow its last records on a page of its own.
+        let is_ending = !records.is_empty() && self.stream.ending(self.shard).is_some();
+        let has_more = behind_ms > 0 || records.len() >= self.limit || is_ending;
         let pause = if has_more { Duration::ZERO } else { self.poll_interval };
         let is_paced = self.throttled.is_some_and(|at| at.elapsed() < PACED_TIME);
         if self.stream.endpoint.is_anabranch.get() && !is_paced && !records.is_empty() {

@@ -5,9 +5,8 @@
 
 use super::authorized_gateway::AuthorizedGateway;
 use super::revocation::{RevocableSubscription, Right};
-use crate::consumers::ShardReader;
 use crate::gateway::token_keys;
-use crate::records::get_records;
+use crate::records::get_records::{self, Caller};
 use crate::target::{Found, Target};
 use crate::tokens::page::{self, Cursor};
 use anabranch_api::*;
@@ -121,13 +120,13 @@ impl AuthorizedGateway {
         &'a self,
         context: &'a RequestContext,
         request: GetRecords,
-        reader: Option<&'a mut ShardReader>,
+        caller: Caller<'a>,
     ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
         Box::pin(async move {
             let position = get_records::decrypt_iterator(&self.gateway, &request)?;
             self.authorize(context, Operation::GetRecords, Target::StreamName(&position.name)).await?;
             let long_poll = (!request.wait_max.is_zero()).then(|| position.name.clone());
-            let read = pin!(get_records::read(&self.gateway, context, &request, position, reader));
+            let read = pin!(get_records::read(&self.gateway, context, &request, position, caller));
             match long_poll {
                 Some(stream) => self.until_revoked(context, Right::Read(&stream), read).await,
                 None => read.await,
@@ -205,7 +204,7 @@ impl Kinesis for AuthorizedGateway {
     }
 
     fn get_records<'a>(&'a self, context: &'a RequestContext, request: GetRecords) -> Call<'a, GetRecordsOutput> {
-        Box::pin(async move { self.get_chunks(context, request).await?.unpack() })
+        Box::pin(async move { self.read_chunks(context, request, Caller::Aws).await?.unpack() })
     }
 
     fn get_chunks<'a>(
@@ -213,7 +212,7 @@ impl Kinesis for AuthorizedGateway {
         context: &'a RequestContext,
         request: GetRecords,
     ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
-        self.read_chunks(context, request, None)
+        self.read_chunks(context, request, Caller::Grpc)
     }
 
     fn follow_chunks<'a>(
@@ -222,7 +221,7 @@ impl Kinesis for AuthorizedGateway {
         request: GetRecords,
         state: &'a mut FollowState,
     ) -> Call<'a, GetRecordsOutput<ReadRecords>> {
-        self.read_chunks(context, request, Some(state.get_or_default()))
+        self.read_chunks(context, request, Caller::Follow(state.get_or_default()))
     }
 
     fn subscribe_to_shard<'a>(

@@ -21,12 +21,21 @@ use anabranch_types::{GroupId, Monotonic, ShardId, StreamArn, limits};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The API that a read serves.
+pub(crate) enum Caller<'a> {
+    /// Sees a shard's end only on a page without records, because Telegraf discards a page that has no next iterator.
+    Aws,
+    Grpc,
+    /// Its long polls may be shared.
+    Follow(&'a mut ShardReader),
+}
+
 pub(crate) async fn get_records(
     gateway: &Gateway,
     context: &RequestContext,
     request: GetRecords,
 ) -> Result<GetRecordsOutput, ApiError> {
-    let output = read(gateway, context, &request, decrypt_iterator(gateway, &request)?, None).await?;
+    let output = read(gateway, context, &request, decrypt_iterator(gateway, &request)?, Caller::Aws).await?;
     output.unpack()
 }
 
@@ -37,13 +46,13 @@ pub(crate) async fn check(gateway: &Gateway, context: &RequestContext, request: 
     known_shard(gateway, context, map, position.shard).await.map(drop)
 }
 
-/// Reads from `position`, the decrypted iterator of `request`. With a `reader`, a long poll may be shared.
+/// Reads from `position`, the decrypted iterator of `request`.
 pub(crate) async fn read(
     gateway: &Gateway,
     context: &RequestContext,
     request: &GetRecords,
     mut position: Position,
-    reader: Option<&mut ShardReader>,
+    mut caller: Caller<'_>,
 ) -> Result<GetRecordsOutput<ReadRecords>, ApiError> {
     let map = stream_of(gateway, context, request, &position).await?;
     let map = resolve::with_shard(gateway, map, position.shard).await?;
@@ -52,7 +61,7 @@ pub(crate) async fn read(
     position.next = resume::from_iterator(gateway, context, &map, shard, &position).await?;
 
     let started = gateway.env.clock.monotonic();
-    let reply = read_shard(gateway, context, request, &position, shard.group, reader).await;
+    let reply = read_shard(gateway, context, request, &position, shard.group, &mut caller).await;
     record_read(gateway, &map, position.shard, &reply, request.wait_max.is_zero().then_some(started));
     let mut reply = reply.map_err(|error| match error {
         NodeError::NoSuchShard { .. } => absent(),
@@ -67,7 +76,8 @@ pub(crate) async fn read(
 
     let records = encryption::decrypt_records(gateway, position.stream, shard, &mut reply).await?;
     let waits_until = started.plus(request.wait_max);
-    let is_over = reply.ended && is_over(gateway, &position, &records, waits_until).await;
+    let may_end = records.last().is_none() || !matches!(caller, Caller::Aws);
+    let is_over = reply.ended && may_end && is_over(gateway, &position, &records, waits_until).await;
     output(gateway, &map, shard, position, reply, records, is_over)
 }
 
@@ -78,7 +88,7 @@ async fn read_shard(
     request: &GetRecords,
     position: &Position,
     group: GroupId,
-    reader: Option<&mut ShardReader>,
+    caller: &mut Caller<'_>,
 ) -> Result<ReadReply, NodeError> {
     let bytes_max = request.bytes_max.unwrap_or(limits::GET_RECORDS_BYTES_MAX).min(limits::GET_RECORDS_BYTES_MAX);
     let read = ReadRequest {
@@ -94,8 +104,8 @@ async fn read_shard(
 
     let timeout = gateway.options.read_timeout;
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
-    match reader {
-        Some(reader) if !read.wait_max.is_zero() => reader.read(gateway, read, deadline).await.map(|page| page.reply),
+    match caller {
+        Caller::Follow(reader) if !read.wait_max.is_zero() => Ok(reader.read(gateway, read, deadline).await?.reply),
         _ => gateway.read_until(read, deadline.minus(timeout), deadline).await,
     }
 }
