@@ -263,6 +263,19 @@ def a_stream_has_metrics_always_and_a_shard_with_enhanced_monitoring(node, cloud
     assert (total("OutgoingRecords", ShardId=shard), total("GetRecords.Records")) == (8, 8)
 
 
+def the_deprecated_count_of_put_records_is_served_under_its_own_name(cloudwatch, client, stream):
+    client.put_records(StreamName=stream, Records=[{"PartitionKey": "k", "Data": b"x"}] * 7)
+    name = "PutRecords.Records"
+    metric = {"Namespace": "AWS/Kinesis", "MetricName": name, "Dimensions": _dimensions(StreamName=stream)}
+    times = {"StartTime": _minutes_ago(30), "EndTime": _minutes_ago(-30)}
+
+    statistics = cloudwatch.get_metric_statistics(**metric, **times, Period=3600, Statistics=["Sum"])
+    assert (statistics["Label"], [point["Sum"] for point in statistics["Datapoints"]]) == (name, [7])
+    query = {"Id": "records", "MetricStat": {"Metric": metric, "Period": 3600, "Stat": "Sum"}}
+    [result] = cloudwatch.get_metric_data(MetricDataQueries=[query], **times)["MetricDataResults"]
+    assert (result["Label"], result["Values"]) == (name, [7])
+
+
 def a_deleted_consumer_queue_or_stream_leaves_prometheus_but_stays_in_cloudwatch(start_node):
     node = start_node()
     client = clients.kinesis(node.api)

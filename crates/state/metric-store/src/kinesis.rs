@@ -78,6 +78,19 @@ kinesis_metrics! {
     QueueUnreadable = ("UnreadableQueueRecords", COUNT);
 }
 
+impl Metric {
+    /// The stored metric that has this one's samples. AWS's scaling utility reads the deprecated `PutRecords.Records`.
+    ///
+    /// Apply it before a query goes to other nodes, because older ones know only the current name.
+    #[must_use]
+    pub fn under_current_name(mut self) -> Self {
+        if self.namespace == NAMESPACE && self.name == "PutRecords.Records" {
+            KinesisMetric::PutRecordsSuccessful.name().clone_into(&mut self.name);
+        }
+        self
+    }
+}
+
 impl From<ShardMetric> for KinesisMetric {
     fn from(metric: ShardMetric) -> Self {
         match metric {

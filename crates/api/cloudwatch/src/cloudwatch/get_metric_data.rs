@@ -73,7 +73,7 @@ fn query<'a>(input: &Input<'a>, (start, end): (Minute, Minute)) -> Result<(Prese
     input.get("Expression").not_served("metric math or Metrics Insights queries")?;
     input.get("AccountId").not_served("linked accounts")?;
     let (stat, named) = (input.get("MetricStat"), input.get("MetricStat").get("Metric"));
-    let metric = metric(named.get("Namespace").text()?, &named)?;
+    let metric = metric(named.get("Namespace").text()?, &named)?.under_current_name();
     let shown = Presentation {
         id: input.get("Id").text()?,
         label: input.get("Label").optional(Input::text)?.unwrap_or(named.get("MetricName").text()?),

@@ -16,6 +16,7 @@ pub(super) async fn serve(backend: &dyn MetricService, call: &Call<'_>, input: &
     input.get("ExtendedStatistics").not_served("percentiles")?;
     let metric = metric(input.get("Namespace").text()?, input)?;
     let (label, (start, end)) = (metric.name().into(), time_range(input)?);
+    let metric = metric.under_current_name();
     let selection =
         Selection { metric, unit: unit(input)?, splits_units: true, start, end, period_minutes: period(input)? };
     let mut statistics = input.get("Statistics").filled_list(5, statistic)?;
