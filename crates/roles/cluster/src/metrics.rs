@@ -1,4 +1,4 @@
-//! Metrics of the traffic between nodes, listed in docs/reference/metrics.md.
+//! Metrics of the traffic between nodes and roles, listed in docs/reference/metrics.md.
 
 anabranch_telemetry::declare_metrics! {
     gauge deletion_delay = "anabranch_clock_deletion_delay_seconds",
@@ -9,9 +9,11 @@ anabranch_telemetry::declare_metrics! {
         "Times that reads left a lagging or failed follower for the leader";
     counter overloaded_records = "anabranch_overload_throttled_records_total",
         "Records rejected because their replication group is overloaded";
+    counter records_read = "anabranch_storage_records_read_total", "records returned to readers";
+    counter read_bytes = "anabranch_storage_read_bytes_total", "data and key bytes returned to readers";
 }
 
-/// Registers the help texts, and exports the counters from zero. Call it once at startup.
+/// Registers the help texts, and exports the counters of failures from zero. Call it once at startup.
 pub fn register() {
     describe();
     for counter in [checksum_failures(), follower_fallbacks(), overloaded_records()] {
@@ -22,4 +24,10 @@ pub fn register() {
 /// Counts the `records` of a put that failed with [`crate::NodeError::overloaded`].
 pub fn overload_throttled(records: u64) {
     overloaded_records().increment(records);
+}
+
+/// Counts one reader's records. A replica counts the reads that it serves, and a gateway each further reader of one.
+pub fn read_served(records: usize, bytes: u64) {
+    records_read().increment(records as u64);
+    read_bytes().increment(bytes);
 }

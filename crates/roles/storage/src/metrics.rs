@@ -1,5 +1,6 @@
 //! Metrics of the storage role, listed in docs/reference/metrics.md.
 
+pub(crate) use anabranch_cluster::metrics::read_served;
 use anabranch_cluster::{PutReply, RecordResult};
 use anabranch_types::GroupId;
 
@@ -16,8 +17,6 @@ anabranch_telemetry::declare_metrics! {
     gauge idempotence_window(group) = "anabranch_storage_idempotence_window_seconds",
         "how far back a resent record is recognised, by group";
     gauge receipt_bytes(group) = "anabranch_storage_receipt_bytes", "memory for recognising resent records, by group";
-    counter records_read = "anabranch_storage_records_read_total", "records returned to readers";
-    counter read_bytes = "anabranch_storage_read_bytes_total", "data and key bytes returned to readers";
     counter follower_read_bytes = "anabranch_storage_follower_read_bytes_total",
         "the part of the read bytes that followers served";
     counter reads_throttled = "anabranch_storage_reads_throttled_total",
@@ -77,11 +76,6 @@ pub(crate) fn put_results(reply: &PutReply, is_lookup: bool) {
             records_rejected(reason).increment(count);
         }
     }
-}
-
-pub(crate) fn read_served(records: usize, bytes: u64) {
-    records_read().increment(records as u64);
-    read_bytes().increment(bytes);
 }
 
 pub(crate) fn bucket_usage(group: GroupId, count: usize, reclaimable_bytes: u64) {

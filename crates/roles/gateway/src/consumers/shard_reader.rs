@@ -90,7 +90,9 @@ impl ShardReader {
         let within = gateway.time_left(self.shares_until.min(waits_until));
         let place = place.filter(|_| !within.is_zero())?;
         let page = tokio::time::timeout(within, place.join(gateway, request)).await.ok()??;
-        self.owed_bytes += page.reply.records.counted_bytes();
+        let bytes = page.reply.records.counted_bytes();
+        anabranch_cluster::metrics::read_served(page.reply.records.len(), bytes);
+        self.owed_bytes += bytes;
         self.owed_since.get_or_insert(gateway.env.clock.monotonic());
         Some(page)
     }
