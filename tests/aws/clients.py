@@ -111,6 +111,9 @@ class Answer:
         body = self.json()
         return body["__type"].split("#")[-1], body.get("message", body.get("Message"))
 
+    def is_retryable(self):
+        return self.status >= 500 or self.error()[0] == "ProvisionedThroughputExceededException"
+
 
 def send(endpoint, method, body, headers, path="/"):
     """One request as it is, over a connection of its own."""

@@ -157,7 +157,9 @@ class Writer:
         answer = self.connections.call("PutRecords", {"StreamName": self.stream, "Records": [r for _, r in puts]})
         told = answer.json()["Records"] if answer is not None and answer.status == 200 else [None] * len(puts)
         if answer is not None and answer.status != 200:
-            assert answer.status >= 500, answer.error()
+            assert answer.is_retryable(), answer.error()
+            if answer.status < 500:
+                told = [{"ErrorCode": THROTTLED}] * len(puts)
         shards = {self._told(op, record) for (op, _), record in zip(puts, told)} - {None}
         if shards:
             self._note_stored(began, shards)

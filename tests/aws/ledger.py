@@ -62,6 +62,10 @@ class Written:
         assert answer["FailedRecordCount"] == failed, answer
         return left
 
+    def note_failed(self, code, entries):
+        """The same for a call that failed as a whole, with one of the codes that a record can have."""
+        return self.note({"Records": [{"ErrorCode": code}] * len(entries), "FailedRecordCount": len(entries)}, entries)
+
     def note_cut_off(self, entries):
         """Nobody knows what became of the call; returns its records as another attempt."""
         self.cut_off += 1

@@ -107,6 +107,8 @@ def put(connection, stream, entries, written):
         return None
     if answer.status != 200:
         kind, message = answer.error()
+        if kind in (ledger.THROTTLED, "InternalFailure"):
+            return written.note_failed(kind, entries)
         assert answer.status >= 500, f"{kind}: {message}"
         return None
     return written.note(answer.json(), entries)

@@ -66,7 +66,7 @@ class Pusher:
         records = [{"Data": data, "PartitionKey": "key"}] * RECORDS_PER_CALL
         answer = connection.call("PutRecords", {"StreamName": STREAM, "Records": records})
         if answer.status != 200:
-            assert answer.status >= 500, answer.body
+            assert answer.is_retryable(), answer.body
             return
         told = answer.json()["Records"]
         self.acknowledged_bytes += RECORD_BYTES * sum("SequenceNumber" in record for record in told)

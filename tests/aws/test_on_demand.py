@@ -83,8 +83,10 @@ class _Writer:
         self.written.sends(entries)
         records = [{"Data": base64.b64encode(e["Data"]).decode(), "PartitionKey": e["PartitionKey"]} for e in entries]
         answer = self.connection.call("PutRecords", {"StreamName": self.stream, "Records": records})
-        assert answer.status == 200, answer.body
-        self.left = self.written.note(answer.json(), entries) + later
+        if answer.status == 200:
+            self.left = self.written.note(answer.json(), entries) + later
+        else:
+            self.left = self.written.note_failed(answer.error()[0], entries) + later
 
 
 def _grows_until_nobody_is_refused(api, stream, trouble=lambda: None):

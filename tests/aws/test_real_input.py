@@ -97,7 +97,8 @@ def _write(service, batches):
             service.call_begins()
             try:
                 answer = client.put_records(StreamName=STREAM, Records=entries)
-            except (BotoCoreError, ClientError):
+            except (BotoCoreError, ClientError) as error:
+                written.unknown += "(InternalFailure)" in str(error)
                 entries = written.note_cut_off(entries)
                 client, generation = service.client(after=generation)
                 continue

@@ -66,7 +66,12 @@ def _attempt(api, name, records, invocation, may_fail=False, before_send=lambda:
 
     client = clients.kinesis(api)
     client.meta.events.register("before-send.kinesis.*", set_id)
-    response = client.put_records(StreamName=name, Records=records)
+    try:
+        response = client.put_records(StreamName=name, Records=records)
+    except client.exceptions.ClientError as error:
+        if may_fail and error.response["Error"]["Code"] == "InternalFailure":
+            return [{"ErrorCode": "InternalFailure"}] * len(records)
+        raise
     assert may_fail or response["FailedRecordCount"] == 0
     return response["Records"]
 

@@ -39,7 +39,7 @@ def _put(client, stream, key=None, count=10):
     try:
         response = client.put_records(StreamName=stream, Records=records)
     except ClientError as error:
-        if error.response["ResponseMetadata"]["HTTPStatusCode"] < 500:
+        if error.response["ResponseMetadata"]["HTTPStatusCode"] < 500 and "than it can replicate" not in str(error):
             raise
         return 0, False
     is_capped = CAUSE in response["Records"][0].get("ErrorMessage", "")

@@ -46,7 +46,7 @@ class Bulk:
                 records = [{"Data": _data(number), "PartitionKey": str(number)} for number in numbers]
                 response = connection.call("PutRecords", {"StreamName": self.stream, "Records": records})
                 if response.status != 200:
-                    assert response.status >= 500, response.body
+                    assert response.is_retryable(), response.body
                     continue
                 for number, result in zip(numbers, response.json()["Records"], strict=True):
                     if "ErrorCode" not in result:

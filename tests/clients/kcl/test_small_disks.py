@@ -96,7 +96,7 @@ class _Writers:
                     for number, data in zip(numbers, payloads, strict=True)
                 ]
                 response = connection.call("PutRecords", {"StreamName": STREAM, "Records": records})
-                assert response.status == 200 or response.status >= 500, response.body
+                assert response.status == 200 or response.is_retryable(), response.body
                 results = response.json().get("Records", [])
                 self.acknowledged.update(own for own, put in zip(numbers, results, strict=False) if "ShardId" in put)
                 if not any("ShardId" in put for put in results):

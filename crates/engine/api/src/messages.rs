@@ -235,6 +235,13 @@ pub fn rate_exceeded(
     ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message).with_retry_after(retry_after)
 }
 
+/// The error for a record that a slow replication group did not get. An outage looks the same in its first seconds.
+pub fn group_overloaded() -> ApiError {
+    let message = "Rate exceeded: the shard's replication group is getting more writes than it can replicate. Retry \
+                   with backoff.";
+    ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message).with_retry_after(Duration::from_millis(250))
+}
+
 /// Has the code of [`rate_exceeded`], after which every client backs off.
 pub fn disk_busy(shard: ShardId, stream: &StreamName, retry_after: Duration) -> ApiError {
     let message = format!(

@@ -16,6 +16,7 @@ const CONNECTIONS: usize = 3;
 const KEYS_PER_CONNECTION: usize = 20;
 const DATA_BYTES: usize = 10_000;
 const DISK_MEBIBYTES: u32 = 1_024;
+const NO_MOUNT: &str = "cannot mount a disk: run the tests as root, and in a container with --privileged";
 /// The number of calls that must succeed while there is space.
 const CALLS_WITH_SPACE: usize = 100;
 /// The number of rejected calls to wait for, so that one lucky moment cannot pass the test.
@@ -127,10 +128,10 @@ fn a_local_cluster_needs_space_for_all_of_its_nodes() {
     assert_eq!((end.code, data.exists()), (Some(1), false));
 }
 
-/// Mounts the disk, or prints why the test is skipped.
+/// Mounts the disk, or reports that the test is skipped.
 fn small_disk(folder: &Path) -> Option<SmallDisk> {
     let disk = SmallDisk::mount(&folder.join("disk"), DISK_MEBIBYTES);
-    disk.map_err(|why| settings::report(&format!("skipped: the full disk, which needs root: {why}"))).ok()
+    disk.map_err(|why| settings::skip(NO_MOUNT, &why)).ok()
 }
 
 /// A node on a small disk, its writers and their ledger.
@@ -175,11 +176,15 @@ impl Filling {
         self.write(|outcome| {
             match outcome {
                 Outcome::Acknowledged => {}
+                // These records were in flight when the disk filled up. Their outcome is unknown.
+                Outcome::Rejected(500, code) => {
+                    assert_eq!(code, "InternalFailure");
+                    failed.fetch_add(1, Ordering::Relaxed);
+                }
                 Outcome::Rejected(status, code) => {
                     assert_eq!((*status, code.as_str()), (503, "ServiceUnavailable"));
                     rejected.fetch_add(1, Ordering::Relaxed);
                 }
-                // These records were in flight when the disk filled up. Their outcome is unknown.
                 Outcome::Partly(codes) => {
                     assert!(codes.iter().all(|code| code == "InternalFailure"), "{codes:?}");
                     failed.fetch_add(1, Ordering::Relaxed);

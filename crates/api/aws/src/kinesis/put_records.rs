@@ -7,7 +7,9 @@ use super::record::{FastEntry, Object, Text, decode_fast, entry, object, stream_
 use super::{Operation, dry_run};
 use crate::encoding::{Encoded, Encoding};
 use crate::model::Fields;
-use anabranch_api::{ApiError, DryRun, ErrorCode, Kinesis, PutRecords, PutRecordsOutput, PutResult, RequestContext};
+use anabranch_api::{
+    ApiError, DryRun, ErrorCode, Kinesis, PutRecords, PutRecordsOutput, PutResult, RequestContext, messages,
+};
 use anabranch_types::{SequenceNumber, ShardId, limits};
 use bytes::Bytes;
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
@@ -31,7 +33,25 @@ pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body:
     drop(body);
 
     let written = service.put_records(context, request).await?;
-    Ok(encode(written, encoding))
+    match outage(&written.results) {
+        Some(error) => Err(error.clone()),
+        None => Ok(encode(written, encoding)),
+    }
+}
+
+/// The error for the whole call, if an outage has left all of its records unacknowledged.
+///
+/// SDKs retry only a failed call, and many log shippers drop the failed records of a successful one. A call with a
+/// stored record must succeed, because KPL would send that record again. Limits fail single records, as on AWS.
+fn outage(results: &[PutResult]) -> Option<&ApiError> {
+    if results.iter().any(Result::is_ok) {
+        return None;
+    }
+    let mut errors = results.iter().filter_map(|result| result.as_ref().err());
+    // It takes precedence, because the other errors promise that nothing was written.
+    let unknown = errors.clone().find(|error| error.code == ErrorCode::InternalFailure);
+    let overloaded = messages::group_overloaded();
+    unknown.or_else(|| errors.find(|error| error.code == ErrorCode::ServiceUnavailable || **error == overloaded))
 }
 
 #[derive(Deserialize)]
@@ -137,4 +157,37 @@ fn encode(written: PutRecordsOutput, encoding: Encoding) -> Bytes {
     let encryption_type = output::encryption_of(is_encrypted);
     let records = written.results.into_iter().map(WireResult::from).collect();
     output::encode(encoding, &Output { failed_record_count, records, encryption_type })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_api::PutRecordOutput;
+    use anabranch_types::ShardEpoch;
+
+    #[test]
+    fn a_call_fails_only_if_an_outage_leaves_no_record_acknowledged() {
+        let shard = ShardId(0);
+        let sequence_number = SequenceNumber::starting(ShardEpoch { created_s: 1, shard });
+        let stored: PutResult = Ok(PutRecordOutput { shard, sequence_number, is_encrypted: false });
+        let failed = |code| -> PutResult { Err(ApiError::new(code, "a cause")) };
+        let limited = failed(ErrorCode::ProvisionedThroughputExceeded);
+        let unavailable = failed(ErrorCode::ServiceUnavailable);
+        let unknown = failed(ErrorCode::InternalFailure);
+        let overloaded: PutResult = Err(messages::group_overloaded());
+
+        for (results, expected) in [
+            ([&limited, &limited], None),
+            ([&unknown, &stored], None),
+            ([&stored, &overloaded], None),
+            ([&overloaded, &overloaded], Some(&overloaded)),
+            ([&limited, &overloaded], Some(&overloaded)),
+            ([&limited, &unavailable], Some(&unavailable)),
+            ([&unavailable, &unknown], Some(&unknown)),
+            ([&overloaded, &unknown], Some(&unknown)),
+        ] {
+            let results = results.map(PutResult::clone);
+            assert_eq!(outage(&results), expected.and_then(|result| result.as_ref().err()), "{results:?}");
+        }
+    }
 }

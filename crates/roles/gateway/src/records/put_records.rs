@@ -20,10 +20,6 @@ use anabranch_types::{
     AccountId, GroupId, HashKey, Monotonic, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits,
 };
 use std::sync::Arc;
-use std::time::Duration;
-
-/// When a client should resend the records that an overloaded group did not get.
-const OVERLOAD_RETRY_AFTER: Duration = Duration::from_millis(250);
 
 pub(crate) async fn put_records(
     gateway: &Gateway,
@@ -55,7 +51,6 @@ pub(crate) async fn check_keys(
 ///
 /// # Errors
 /// `ServiceUnavailable` if nothing was written because the nodes accept no writes (disk full, draining, no leader).
-/// Failing the whole call makes clients retry even if they ignore per-record results, as Vector's sink does by default.
 /// A key service error if the stream's key is unavailable, or an error for a missing partition key. Nothing was
 /// written then either.
 pub(crate) async fn put(
@@ -330,8 +325,8 @@ fn check_counts(request: &PutRequest, reply: &PutReply) -> Result<(), NodeError>
     Err(NodeError::Unknown { reason: "the leader's reply does not have one result per record".to_owned() })
 }
 
-/// Returns an error for the whole call if every part failed and was certainly not written. Throttling is
-/// reported per record, as on AWS.
+/// Returns an error for the whole call if every part failed and was certainly not written. Overload and unknown
+/// outcomes are reported per record. The AWS frontend fails the call for those too.
 fn whole_call_error(parts: &[PartResult]) -> Option<&NodeError> {
     let mut failures = parts.iter().map(|part| part.reply.as_ref().err());
     let first = failures.next()??;
@@ -408,10 +403,7 @@ fn not_acknowledged(error: &NodeError) -> ApiError {
         return ApiError::new(ErrorCode::ServiceUnavailable, "planted");
     }
     match error {
-        NodeError::Unavailable(reason) if error.is_overloaded() => {
-            let message = format!("Rate exceeded: {reason}. Retry with backoff.");
-            ApiError::new(ErrorCode::ProvisionedThroughputExceeded, message).with_retry_after(OVERLOAD_RETRY_AFTER)
-        }
+        NodeError::Unavailable { .. } if error.is_overloaded() => messages::group_overloaded(),
         NodeError::Unavailable { .. } => resolve::node_failed(error),
         NodeError::NotLeader { group, .. } => {
             let message = format!("Service temporarily unavailable: group {group} has no leader. Retry.");
