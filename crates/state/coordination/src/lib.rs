@@ -17,7 +17,7 @@ mod unapplied;
 pub use message::{
     Command, DecodeError, Entry, EntryVersion, Executed, Query, Reply, Request, Snapshot, decode, encode, is_entry,
 };
-pub use snapshot_row::SnapshotRow;
+pub use snapshot_row::{Identity, SnapshotRow};
 pub use state::{CHANNEL_ROWS, ROWS_FROM, ROWS_TO, State};
 pub use unapplied::{Claim, Unapplied};
 

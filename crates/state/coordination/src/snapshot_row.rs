@@ -1,10 +1,35 @@
-//! Decodes the rows of a [`Snapshot`](crate::Snapshot).
+//! Decodes the rows of a [`Snapshot`].
 
-use crate::message::decode;
+use crate::message::{Snapshot, decode};
 use crate::state::{LEASES, TABLES};
-use anabranch_lease::{GroupKey, Lease, RowKey};
-use anabranch_table::{Item, kcl, table_of_item};
+use anabranch_lease::{Group, GroupKey, Lease, RowKey};
+use anabranch_table::{Item, kcl, table_of_definition, table_of_item};
 use anabranch_types::{SequenceNumber, ShardId};
+use std::collections::BTreeSet;
+
+/// Tells a table or a consumer group from a later one of the same name.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Identity {
+    Table { name: String, created_millis: u64 },
+    Group { id: u64 },
+}
+
+impl Snapshot {
+    pub fn identities(&self) -> BTreeSet<Identity> {
+        self.rows.iter().filter_map(|(key, value)| Identity::of_row(key, value)).collect()
+    }
+}
+
+impl Identity {
+    fn of_row(key: &[u8], value: &[u8]) -> Option<Self> {
+        if let Some(key) = key.strip_prefix(TABLES) {
+            let (name, created_millis) = table_of_definition(key, value)?;
+            return Some(Identity::Table { name: name.to_owned(), created_millis });
+        }
+        let RowKey::Group(_) = decode(key.strip_prefix(LEASES)?).ok()? else { return None };
+        Some(Identity::Group { id: decode::<Group>(value).ok()?.id })
+    }
+}
 
 /// A row that belongs to a stream, or may. [`encode`](crate::encode) turns its lease or item back into its value.
 #[derive(Debug)]

@@ -210,3 +210,30 @@ proptest! {
         prop_assert_eq!((state != State::default(), !changes.is_empty()), (is_applied, is_applied));
     }
 }
+
+#[test]
+fn a_table_or_group_keeps_its_identity_until_it_is_created_again() {
+    use anabranch_table::{KeySchema, TableDefinition, ValueType};
+    let name = || "t".to_owned();
+    let table = crate::Command::Table(TableCommand::CreateTable(TableDefinition {
+        name: name(),
+        attributes: [(name(), ValueType::String)].into(),
+        key: KeySchema { partition: name(), sort: None },
+        ..TableDefinition::default()
+    }));
+    let mut replica = Replica::default();
+    replica.execute(1, 0, table);
+    replica.execute(2, 0, join());
+    let first = replica.state.snapshot().identities();
+    let created = Identity::Table { name: name(), created_millis: 5 };
+    assert_eq!(first, [created.clone(), Identity::Group { id: 1 }].into());
+
+    replica.execute(3, 0, join());
+    assert_eq!(replica.state.snapshot().identities(), first);
+
+    replica.execute(4, 0, Command::FenceWorkers(1));
+    replica.execute(5, 0, lease(LeaseCommand::Delete));
+    replica.execute(6, 0, join());
+    let later = replica.state.snapshot().identities();
+    assert_eq!((later.len(), Vec::from_iter(later.intersection(&first))), (2, vec![&created]));
+}

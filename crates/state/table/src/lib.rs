@@ -39,7 +39,7 @@ pub use number::Number;
 pub use path::{Path, Step};
 pub use query::{Get, KeyCondition, Query, Read, Segment, Select};
 pub use response::{Page, Response, TableDescription, TableError, Usage};
-pub use row::{RowChange, table_of_item};
+pub use row::{RowChange, table_of_definition, table_of_item};
 pub use tables::Tables;
 pub use update::{Term, Update, UpdateAction};
 pub use value::{Item, Value, ValueType, item_size};

@@ -26,6 +26,12 @@ pub fn table_of_item(row_key: &[u8]) -> Option<&str> {
     str::from_utf8(row_key.strip_prefix(&[ITEM])?.split(|byte| *byte == 0).next()?).ok()
 }
 
+/// The name and the creation time in milliseconds of the table that this row defines, if it is a definition.
+pub fn table_of_definition<'k>(row_key: &'k [u8], value: &[u8]) -> Option<(&'k str, u64)> {
+    let name = str::from_utf8(row_key.strip_prefix(&[DEFINITION])?).ok()?;
+    Some((name, postcard::take_from_bytes(value).ok()?.0))
+}
+
 pub(crate) fn token_key(token: &str) -> Vec<u8> {
     [&[TOKEN], token.as_bytes()].concat()
 }
