@@ -132,6 +132,15 @@ def a_backup_of_format_version_3_is_restored_with_the_records_that_it_refers_to(
     assert run.output("tail", "orders", "--exit-at-end").decode().splitlines() == expected[5:]
 
 
+def a_manifest_with_histories_is_restored(start_node, tmp_path):
+    """The fixture's stream was trimmed and split, and the clock was in 2077."""
+    with tarfile.open(Path(__file__).parents[1] / "fixtures/backup-histories.tar.xz") as fixture:
+        fixture.extractall(tmp_path)
+    api = start_node().api
+    Commands(api).output("backup", "restore", tmp_path / "backups")
+    assert _data(api, "orders") == [b"child", b"kept"]
+
+
 def every_put_to_a_bucket_has_the_checksum_that_object_lock_requires(node):
     class Store(http.server.BaseHTTPRequestHandler):
         def do_PUT(self):
@@ -153,7 +162,7 @@ def every_put_to_a_bucket_has_the_checksum_that_object_lock_requires(node):
 
 def prune_frees_a_full_disk(start_node, tmp_path):
     if lacking := disks.lacking(tmp_path):
-        pytest.skip(f"cannot create a disk: {lacking}")
+        pytest.skip(lacking)
     node = start_node("--no-limits", "--stream", "deleted:1", "--stream", "kept:1")
     anabranch = Commands(node.api)
     with disks.Disk(tmp_path, mib=16) as disk:

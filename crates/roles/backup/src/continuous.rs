@@ -50,9 +50,9 @@ pub(crate) struct Merges {
 }
 
 impl Merges {
-    /// Notes the records that an upload starts from. After a repair, the earlier ones name a corrupt segment.
-    pub fn begin(&self, uid: StreamUid, records: &Records, is_repaired: bool) {
-        if is_repaired || !self.settled.borrow().contains_key(&uid) {
+    /// Notes the records that an upload starts from. The earlier ones are replaced after a repair or a divergence.
+    pub fn begin(&self, uid: StreamUid, records: &Records, is_replaced: bool) {
+        if is_replaced || !self.settled.borrow().contains_key(&uid) {
             self.settle(uid, records);
         }
     }
@@ -208,11 +208,9 @@ impl Job<'_> {
 
         let mut created = upload.created(&manifest);
         let objects = upload.shared.objects.take();
-        let Upload { retentions, has_diverged, .. } = upload;
-        if has_diverged {
-            self.pin_lost_records(&start).await?;
-        }
-        let backup = Backup { manifest, retentions };
+        let has_diverged = upload.shared.has_diverged.get();
+        let Upload { bounds, .. } = upload;
+        let backup = Backup { manifest, bounds, identities: start.coordination.identities() };
         let old = previous.as_ref().map(|previous| previous.as_old(lock));
         let new = New { backup: &backup, uploaded: &objects, has_diverged, is_kept };
         let succession = succession::decide(old.as_ref(), &new);

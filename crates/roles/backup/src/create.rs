@@ -59,7 +59,7 @@ pub(crate) struct Start {
     pub ids: Vec<String>,
     pub cluster: ClusterInfo,
     pub corrupt: CorruptObjects,
-    coordination: Snapshot,
+    pub coordination: Snapshot,
     /// Set if `coordination` is from an earlier backup: its time, or the epoch if no backup had it.
     outdated_tables: Option<Timestamp>,
     accounts: Bytes,
@@ -89,9 +89,7 @@ impl Job<'_> {
             let result = if manifest.is_complete() { "complete" } else { "incomplete" };
             (self.report)(&format!("backup {} is {result}", manifest.id));
             let mut created = upload.created(&manifest);
-            if upload.has_diverged {
-                self.pin_lost_records(&start).await?;
-            } else if !has_pinned && options.keep != Keep::default() {
+            if !upload.shared.has_diverged.get() && !has_pinned && options.keep != Keep::default() {
                 let (deleted, mut garbage) =
                     self.prune_own(lock, &mut Inventory::default(), manifest.cluster, options.keep).await?;
                 self.delete_objects(lock, &mut garbage, Monotonic::MAX).await?;
@@ -99,13 +97,6 @@ impl Job<'_> {
             }
             Ok(created)
         }))
-    }
-
-    /// Keeps the cluster's previous backup, which has the only copy of records that the cluster has lost.
-    pub(crate) async fn pin_lost_records(&self, start: &Start) -> Result<(), BackupError> {
-        let Some(previous) = self.admit(&start.cluster, &start.ids, true).await? else { return Ok(()) };
-        self.warn(format!("backup {} has records that the cluster has lost, and is kept for seven days", previous.id));
-        self.repository.touch(&pin_name(&previous.id, previous.cluster)).await
     }
 
     /// Keeps the cluster's previous backup if a recovery has followed it, and returns whether one has. Unlike a restore,
@@ -189,7 +180,10 @@ impl Job<'_> {
 
     /// Like [`Job::admitted`], without the streams that have lost an object or have unwanted references.
     pub(crate) async fn base(&self, start: &Start, options: CreateOptions) -> Result<Streams, BackupError> {
-        let (_, mut streams) = self.admitted(start, options.take_over).await?;
+        let (newest, mut streams) = self.admitted(start, options.take_over).await?;
+        if let Some(newest) = &newest {
+            self.add_histories(start, newest, &mut streams).await?;
+        }
         if !options.refers_to_tier && streams.values().any(|records| !records.tier.is_empty()) {
             (self.report)("the last backup refers to the tier; uploading those streams whole");
             streams.retain(|_, records| records.tier.is_empty());

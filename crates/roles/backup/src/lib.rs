@@ -7,11 +7,14 @@
 //!
 //! Start with `create.rs` and `restore.rs`. The objects are described in docs/internals/formats/backup.md.
 
+mod bounds;
 mod call;
 mod continuous;
 mod create;
+mod divergence;
 mod error;
 mod gap;
+mod history;
 mod import;
 mod inventory;
 mod job;

@@ -1,6 +1,7 @@
 //! The contents of a backup's objects, in the `postcard` encoding. A changed layout needs a new format version.
 
 use crate::error::{BackupError, unreadable};
+use crate::history::History;
 use crate::queues::QueueProgress;
 use crate::references::{Reference, TierReferences};
 use crate::salvage::Origin;
@@ -94,6 +95,10 @@ pub(crate) struct Records {
     /// The records that the segments may lack. Stored after the gaps, and only in format version 3.
     #[serde(skip)]
     pub tier: BTreeMap<ShardId, Reference>,
+    /// The stream that these records are of. Stored after the references, where older builds ignore it. `None` if one
+    /// of those or a salvage has written the records.
+    #[serde(skip)]
+    pub history: Option<History>,
 }
 
 /// A gap: the chunks of a shard that end in `from..until`, which no replica could read.
@@ -240,6 +245,11 @@ impl Unread {
 }
 
 impl Records {
+    /// The start of an upload of the whole stream.
+    pub fn none_of(stream: &StreamMap) -> Self {
+        Records { history: Some(History::of(stream)), ..Records::default() }
+    }
+
     /// Forgets the shards in which every record has expired, and the segments and gaps that no restore needs.
     pub fn forget_expired(&mut self) {
         self.shards.retain(|_, position| position.arrival >= position.visible_from);

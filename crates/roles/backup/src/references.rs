@@ -109,6 +109,7 @@ impl Records {
 
     /// Lets a merge start from these earlier records. The segments that `later` has dropped may be deleted.
     pub fn keep_only_from(&mut self, later: &Records) {
+        self.history.clone_from(&later.history);
         let kept: BTreeSet<&String> = later.segments.iter().map(|segment| &segment.object.name).collect();
         self.segments.retain(|segment| kept.contains(&segment.object.name));
         for (shard, reference) in &later.tier {

@@ -117,7 +117,7 @@ impl Repository {
             .await
     }
 
-    /// Writes a value that holds `streams`, and then their gaps, `problems` and references if there are any.
+    /// Writes a value that holds `streams`, and then their gaps, `problems`, references and histories.
     pub(crate) async fn write_with_gaps(
         &self,
         name: String,
@@ -129,13 +129,17 @@ impl Repository {
         let gaps: BTreeMap<_, _> = gaps.collect();
         let references = streams.iter().map(|(uid, records)| (uid, &records.tier));
         let references: BTreeMap<_, _> = references.filter(|(_, shards)| !shards.is_empty()).collect();
-        let (version, rest) = if !references.is_empty() {
-            (VERSION_WITH_REFERENCES, pack(&(gaps, problems, references), &[]))
+        let histories = streams.iter().filter_map(|(uid, records)| Some((uid, records.history.as_ref()?)));
+        let histories: BTreeMap<_, _> = histories.collect();
+        // A restore needs no history, so the histories raise no version.
+        let version = if !references.is_empty() {
+            VERSION_WITH_REFERENCES
         } else if gaps.is_empty() && problems.is_empty() {
-            (VERSION, Bytes::new())
+            VERSION
         } else {
-            (VERSION_WITH_GAPS, pack(&(gaps, problems), &[]))
+            VERSION_WITH_GAPS
         };
+        let rest = pack(&(gaps, problems, references, histories), &[]);
         self.write_as(version, name, pack(value, &rest)).await.map(drop)
     }
 
@@ -155,9 +159,17 @@ impl Repository {
         for (uid, gaps) in gaps {
             streams(&mut value).entry(uid).or_default().unread = gaps;
         }
-        if version == VERSION_WITH_REFERENCES || !rest.is_empty() {
-            for (uid, references) in self.decode::<BTreeMap<StreamUid, _>>(name, &rest)? {
-                streams(&mut value).entry(uid).or_default().tier = references;
+        if version != VERSION_WITH_REFERENCES && rest.is_empty() {
+            return Ok((value, problems));
+        }
+        let (references, rest) =
+            unpack::<BTreeMap<StreamUid, _>>(&rest).map_err(|_| self.corrupt(name, "it cannot be decoded"))?;
+        for (uid, references) in references {
+            streams(&mut value).entry(uid).or_default().tier = references;
+        }
+        if !rest.is_empty() {
+            for (uid, history) in self.decode::<BTreeMap<StreamUid, _>>(name, &rest)? {
+                streams(&mut value).entry(uid).or_default().history = Some(history);
             }
         }
         Ok((value, problems))

@@ -6,6 +6,7 @@
 pub(crate) mod checkpoints;
 mod holes;
 mod lost_files;
+mod lost_history;
 mod ranking;
 mod records;
 mod report;
@@ -83,7 +84,10 @@ impl Job<'_> {
             start.cluster.generation = generation.max(newest.as_ref().map_or(0, |newest| newest.generation));
             let backed_up: BTreeSet<StreamUid> = newest.iter().flat_map(|of| of.streams.keys().copied()).collect();
             let mut problems = survivors.problems.clone();
-            let base = self.salvage_base(newest, &mut problems).await?;
+            let mut base = self.salvage_base(newest, &mut problems).await?;
+            if let Some(base) = &mut base {
+                self.forget_lost_history(&survivors.catalog, base, &mut records)?;
+            }
             if base.is_none() && survivors.catalog.version() == MapVersion(0) {
                 problems.iter().for_each(|problem| self.warn(problem));
                 return failed("no survivor has a readable catalog: salvage another node first, and then this one");
@@ -95,6 +99,8 @@ impl Job<'_> {
             let mut inherited = self.inherit(&reader, &start, &backed_up).await?;
             records.append(&mut inherited.records);
             records.retain(|uid, _| reader.streams.contains_key(uid));
+            // A survivor may lag, so the union with it is no state that the stream has had.
+            records.values_mut().for_each(|records| records.history = None);
             start.corrupt = self.locate_corruption(&records).await?;
             let mut upload = Upload::new(self, &reader, &start, records);
             upload.refers_to_tier = survivors.refers_to_tier;

@@ -4,6 +4,7 @@ mod chosen_streams;
 mod concurrency;
 mod continuous;
 mod corruption;
+mod divergence;
 mod gaps;
 mod last_backup;
 mod lock;

@@ -1,11 +1,13 @@
 //! Copies the records that a location lacks from the cluster into segments.
 
+use crate::bounds::{Bounds, ExportBounds};
 use crate::call::Call;
 use crate::continuous::Merges;
 use crate::create::Start;
-use crate::error::{BackupError, unreadable};
+use crate::divergence::DIFFERS;
+use crate::error::{BackupError, failed, unreadable};
 use crate::job::{Job, mebibytes};
-use crate::manifest::{ObjectRef, Position, Records, Segment, Streams, Unread};
+use crate::manifest::{ObjectRef, Position, Records, Segment, Streams, Unread, stream_of};
 use crate::node::{Node, SHARDS_AT_ONCE, STREAMS_AT_ONCE};
 use crate::outage::available;
 use crate::queues::QueueProgress;
@@ -21,7 +23,6 @@ use futures::{StreamExt, TryStreamExt};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
-use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 /// Progress is saved after the size of so many segments, so that an interrupted backup does not upload them again.
@@ -45,9 +46,7 @@ pub(crate) struct Upload<'a> {
     pub unread_queues: Vec<(u128, ShardId)>,
     /// `Some` in a continuous backup.
     pub merges: Option<&'a Merges>,
-    pub retentions: BTreeMap<StreamUid, Duration>,
-    /// Whether the cluster lacked records of the base.
-    pub has_diverged: bool,
+    pub bounds: BTreeMap<StreamUid, ExportBounds>,
     /// A merge starts from fewer records than the location has, so its progress is not saved.
     is_merging: bool,
     pub shared: Rc<Shared>,
@@ -57,6 +56,8 @@ pub(crate) struct Upload<'a> {
 pub(crate) struct Shared {
     /// Whether the node lacks [`Call::ExportReadable`].
     is_old: Cell<bool>,
+    /// Whether a stream did not continue the base.
+    pub has_diverged: Cell<bool>,
     readers: Semaphore,
     /// Unlike [`Upload::streams`], it has only positions whose segments are stored.
     stored: RefCell<Streams>,
@@ -87,11 +88,11 @@ struct Cursor {
 impl<'a> Upload<'a> {
     /// `streams` are the records that the location has.
     pub fn new(job: &'a Job<'a>, node: &'a dyn Node, start: &'a Start, streams: Streams) -> Self {
-        let (is_old, objects, records, bytes, saved_at) = Default::default();
+        let (is_old, has_diverged, objects, records, bytes, saved_at) = Default::default();
         let readers = Semaphore::new(READERS_MAX);
         let stored = RefCell::new(streams.clone());
-        let shared = Rc::new(Shared { is_old, readers, stored, objects, records, bytes, saved_at });
-        let (refers_to_tier, queues, unread_queues, merges, retentions, has_diverged) = Default::default();
+        let shared = Rc::new(Shared { is_old, has_diverged, readers, stored, objects, records, bytes, saved_at });
+        let (refers_to_tier, queues, unread_queues, merges, bounds) = Default::default();
         Upload {
             job,
             node,
@@ -101,8 +102,7 @@ impl<'a> Upload<'a> {
             queues,
             unread_queues,
             merges,
-            retentions,
-            has_diverged,
+            bounds,
             is_merging: false,
             shared,
         }
@@ -120,13 +120,12 @@ impl<'a> Upload<'a> {
 
         let mut images = BTreeMap::new();
         while let Some((uid, image, part)) = parts.try_next().await? {
-            self.has_diverged |= part.has_diverged;
             let Some(image) = image else { continue };
             images.insert(uid, image.encode());
             self.streams.extend(part.streams);
             self.queues.extend(part.queues);
             self.unread_queues.extend(part.unread_queues);
-            self.retentions.extend(part.retentions);
+            self.bounds.extend(part.bounds);
         }
         Ok(images)
     }
@@ -152,7 +151,7 @@ impl<'a> Upload<'a> {
         let map = image.load().map_err(unreadable)?;
         let stream = map.stream(uid).ok_or_else(|| unreadable("an image lacks its stream"))?;
         let label = format!("stream {} of {} ({})", nth + 1, self.start.cluster.streams.len(), stream.stream.name);
-        self.retentions.insert(uid, stream.stream.retention);
+        let is_continued = self.continue_or_start_over(stream, &label).await?;
 
         let shared = Rc::clone(&self.shared);
         let reader = shared.reader().await;
@@ -160,13 +159,13 @@ impl<'a> Upload<'a> {
         let repaired = self.repair(stream, &label).await?;
         if repaired.is_none() {
             (self.job.report)(&format!("{label} has many corrupt objects; uploading it again"));
-            self.streams.remove(&uid);
+            self.streams.insert(uid, Records::none_of(stream));
         }
         let is_repaired = self.fill_gaps(stream).await? || repaired != Some(false);
         drop(reader);
 
         if let Some(merges) = self.merges {
-            merges.begin(uid, self.streams.entry(uid).or_default(), is_repaired);
+            merges.begin(uid, self.streams.entry(uid).or_default(), is_repaired || !is_continued);
         }
         self.extend_or_replace(stream, &label).await?;
         let segment_bytes = self.job.segment_bytes;
@@ -186,17 +185,21 @@ impl<'a> Upload<'a> {
                 merges.settle(uid, &self.streams[&uid]);
             }
         }
+
+        let Some(later) = self.image(uid).await? else { return Ok(None) };
+        let after = Bounds::of(&stream_of(uid, &later.encode())?.stream);
+        self.bounds.insert(uid, ExportBounds { before: Bounds::of(&stream.stream), after });
         // The newest records may be encrypted with a data key that was created after the image.
-        Ok(self.image(uid).await?.map(|later| image.with_keys_of(later)))
+        Ok(Some(image.with_keys_of(later)))
     }
 
     async fn extend_or_replace(&mut self, stream: &StreamMap, label: &str) -> Result<(), BackupError> {
         let uid = stream.stream.uid;
         if !self.extend(stream, |_| true, label).await? {
-            self.job.warn(format!("{label} differs from the last backup; uploading it again"));
-            self.has_diverged = true;
-            self.streams.remove(&uid);
-            self.extend(stream, |_| true, label).await?;
+            self.start_over(stream, label, DIFFERS).await?;
+            if !self.extend(stream, |_| true, label).await? {
+                return failed(format!("{label} was rolled back while it was read: run the command again"));
+            }
             self.merges.iter().for_each(|merges| merges.settle(uid, &self.streams[&uid]));
         }
         Ok(())
@@ -256,8 +259,8 @@ impl<'a> Upload<'a> {
     }
 
     /// Uploads the records that follow those of the last backup, in the shards that `is_wanted` selects. Returns false
-    /// if the cluster does not have the last record of that backup, as after its data directory was replaced by an
-    /// older copy.
+    /// if the cluster does not have the last record of that backup, or if expired records are visible again, as
+    /// after its data directory was replaced by an older copy.
     pub async fn extend(
         &mut self,
         stream: &StreamMap,
@@ -288,6 +291,9 @@ impl<'a> Upload<'a> {
             let cursors: Vec<Cursor> = pending.drain(..left.min(SHARDS_AT_ONCE)).collect();
             let pages = try_join_all(cursors.iter().map(|cursor| self.export(uid, cursor.shard, cursor.from))).await?;
             for (cursor, (ReadablePage { page, is_gap }, chunks)) in cursors.into_iter().zip(pages) {
+                if !is_gap && !self.follow_horizon(uid, cursor.shard, page.visible_from).await? {
+                    return Ok(false);
+                }
                 let records = self.streams.entry(uid).or_default();
                 if is_gap {
                     let from = records.shards.get(&cursor.shard).map_or(Counter::ZERO, |known| known.last.next());

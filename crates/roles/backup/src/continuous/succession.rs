@@ -1,15 +1,18 @@
 //! Decides what a series deletes once its next backup is stored.
 
+use crate::bounds::ExportBounds;
 use crate::manifest::{Manifest, ObjectRef, uploader_of};
 use crate::prune::Garbage;
+use anabranch_coordination::Identity;
 use anabranch_types::StreamUid;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 /// A stored backup of the series.
 pub(super) struct Backup {
     pub manifest: Manifest,
-    pub retentions: BTreeMap<StreamUid, Duration>,
+    pub bounds: BTreeMap<StreamUid, ExportBounds>,
+    /// Its tables and consumer groups.
+    pub identities: BTreeSet<Identity>,
 }
 
 /// The backup before the new one.
@@ -24,7 +27,7 @@ pub(super) struct New<'a> {
     pub backup: &'a Backup,
     /// Includes the segments that a merge replaced in the same upload.
     pub uploaded: &'a [ObjectRef],
-    /// Whether the cluster lacked records of the old backup.
+    /// Whether a stream did not continue the old backup.
     pub has_diverged: bool,
     /// Whether the next backup must not replace it.
     pub is_kept: bool,
@@ -69,15 +72,15 @@ impl Old<'_> {
 }
 
 impl Backup {
-    /// Whether a stream, table or consumer group was deleted, or a retention period shortened. That may be a mistake,
-    /// and this backup is then the way back. The last complete backup stays too.
+    /// Whether a stream, table or consumer group was deleted, a stream trimmed, or a retention period shortened. That
+    /// may be a mistake, and this backup is then the way back. The last complete backup stays too.
     fn has_more_than(&self, next: &Backup) -> bool {
-        let is_reduced =
-            |uid| !next.manifest.streams.contains_key(uid) || next.retentions.get(uid) < self.retentions.get(uid);
-        self.manifest.streams.keys().any(is_reduced)
+        let is_reduced = |(uid, own): (&StreamUid, &ExportBounds)| {
+            next.bounds.get(uid).is_none_or(|next| next.after.keeps_less_than(&own.before))
+        };
+        self.bounds.iter().any(is_reduced)
             || self.manifest.is_complete() && !next.manifest.is_complete()
-            || next.manifest.tables < self.manifest.tables
-            || next.manifest.consumer_groups < self.manifest.consumer_groups
+            || !self.identities.is_subset(&next.identities)
     }
 }
 

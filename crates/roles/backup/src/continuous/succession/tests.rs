@@ -1,7 +1,9 @@
 use super::*;
+use crate::bounds::Bounds;
 use crate::manifest::{Records, Segment, Unread, id_at};
 use anabranch_runtime::{Random, SeededRandom};
 use anabranch_types::{Counter, ShardEpoch, ShardId, Timestamp};
+use std::time::Duration;
 
 const STREAM: StreamUid = StreamUid(1);
 const DAY: Duration = Duration::from_secs(86_400);
@@ -35,7 +37,28 @@ fn backup(number: u64, segments: &[ObjectRef]) -> Backup {
         streams: [(STREAM, records)].into(),
         problems: Vec::new(),
     };
-    Backup { manifest, retentions: [(STREAM, DAY)].into() }
+    let own = Bounds { retention: DAY, cuts: [(ShardId(0), Counter::new(0, 1, 0))].into() };
+    let bounds = [(STREAM, ExportBounds { before: own.clone(), after: own })].into();
+    Backup { manifest, bounds, identities: [table(1), Identity::Group { id: 1 }].into() }
+}
+
+fn table(created_millis: u64) -> Identity {
+    Identity::Table { name: "leases".to_owned(), created_millis }
+}
+
+/// Changes the stream before the backup began.
+fn change(backup: &mut Backup, change: impl Fn(&mut Bounds)) {
+    let bounds = backup.bounds.get_mut(&STREAM).unwrap();
+    change(&mut bounds.before);
+    change(&mut bounds.after);
+}
+
+fn trim(bounds: &mut Bounds, shard: u32) {
+    bounds.cuts.insert(ShardId(shard), Counter::new(0, 2, 0));
+}
+
+fn stays(old: &Backup, new: &Backup) -> bool {
+    decide(Some(&Old { backup: old, kept: &id(1), is_pinned: false }), &ordinary(new)).replaced.is_none()
 }
 
 fn add_gap(backup: &mut Backup) {
@@ -77,16 +100,15 @@ fn a_backup_stays_whole_if_it_is_kept_or_pinned_or_the_cluster_lost_its_records(
 
 #[test]
 fn a_backup_stays_only_if_the_next_one_has_less() {
-    let reductions: [fn(&mut Backup); 5] = [
-        |backup| backup.manifest.streams.clear(),
-        |backup| backup.retentions = [(STREAM, DAY / 2)].into(),
-        |backup| backup.manifest.tables = 0,
-        |backup| backup.manifest.consumer_groups = 0,
+    let reductions: [fn(&mut Backup); 7] = [
+        |backup| backup.bounds.clear(),
+        |backup| change(backup, |bounds| bounds.retention = DAY / 2),
+        |backup| change(backup, |bounds| trim(bounds, 0)),
+        |backup| change(backup, |bounds| trim(bounds, 1)),
+        |backup| _ = backup.identities.remove(&table(1)),
+        |backup| _ = backup.identities.remove(&Identity::Group { id: 1 }),
         add_gap,
     ];
-    let stays = |old: &Backup, new: &Backup| {
-        decide(Some(&Old { backup: old, kept: &id(1), is_pinned: false }), &ordinary(new)).replaced.is_none()
-    };
     for (number, reduce) in reductions.into_iter().enumerate() {
         let mut old = backup(2, &[]);
         let mut new = backup(3, &[]);
@@ -96,6 +118,22 @@ fn a_backup_stays_only_if_the_next_one_has_less() {
         assert!(!stays(&old, &new), "reduction {number} in both");
         assert!(!stays(&old, &backup(3, &[])), "reduction {number} undone");
     }
+}
+
+#[test]
+fn a_backup_stays_if_the_next_one_has_another_table_or_group_of_the_same_name() {
+    for identities in [[table(2), Identity::Group { id: 1 }], [table(1), Identity::Group { id: 2 }]] {
+        assert!(stays(&backup(2, &[]), &Backup { identities: identities.into(), ..backup(3, &[]) }));
+    }
+}
+
+#[test]
+fn a_trim_during_a_backup_keeps_that_one_and_the_one_before() {
+    let mut during = backup(3, &[]);
+    trim(&mut during.bounds.get_mut(&STREAM).unwrap().after, 0);
+    let mut next = backup(4, &[]);
+    change(&mut next, |bounds| trim(bounds, 0));
+    assert!(stays(&backup(2, &[]), &during) && stays(&during, &next));
 }
 
 #[test]

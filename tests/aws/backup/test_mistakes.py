@@ -1,0 +1,66 @@
+"""A continuous backup keeps the way back from an operator's mistake."""
+
+import signal
+
+import boto3
+import clients
+from data_commands import Commands
+from restorable import DRILL
+from tiered import put, read
+
+STREAM = "orders"
+
+
+def the_last_backup_before_a_trim_or_a_recreated_table_or_group_is_kept(start_node, tmp_path):
+    node = start_node(f"--stream={STREAM}:1")
+    location = tmp_path / "backups"
+    keys = {"aws_access_key_id": clients.ACCESS_KEY, "aws_secret_access_key": clients.SECRET_KEY}
+    tables = boto3.client("dynamodb", endpoint_url=node.api, region_name="us-east-1", **keys)
+    anabranch = Commands(node.api)
+
+    def create_table():
+        tables.create_table(
+            TableName="leases",
+            KeySchema=[{"AttributeName": "k", "KeyType": "HASH"}],
+            AttributeDefinitions=[{"AttributeName": "k", "AttributeType": "S"}],
+            BillingMode="PAY_PER_REQUEST",
+        )
+
+    def create_group():
+        anabranch.output("consume", STREAM, "--group", "billing", "--count", 1)
+
+    def recreate_table():
+        tables.delete_table(TableName="leases")
+        create_table()
+
+    def recreate_group():
+        anabranch.output("consumer", "delete", STREAM, "billing")
+        create_group()
+
+    def trim():
+        anabranch.output("stream", "trim", STREAM, "--before", "now", "--yes", "--no-wait")
+
+    def nothing():
+        pass
+
+    records = put(node.api, STREAM)
+    create_table()
+    create_group()
+    ids = []
+    with anabranch:
+        series = anabranch.start("backup", "create", location, "--every", "5s")
+        for step in [nothing, recreate_table, recreate_group, trim, nothing, nothing]:
+            line = next(line for line in series.stdout if line.startswith(b"created backup"))
+            ids.append(line.split()[2].decode().rstrip(":,"))
+            # No backup may see a deletion without the creation that follows it.
+            series.send_signal(signal.SIGSTOP)
+            step()
+            series.send_signal(signal.SIGCONT)
+        series.terminate()
+        assert series.wait() == 0
+
+    *kept, newest = (backup["id"] for backup in anabranch.json("backup", "ls", location)["backups"])
+    assert kept == ids[:4] and newest >= ids[5]
+    target = start_node()
+    Commands(target.api).output("backup", "restore", location, "--id", ids[3], DRILL)
+    assert read(target.api, STREAM) == records
