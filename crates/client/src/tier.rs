@@ -33,6 +33,9 @@ pub struct TierVerified {
     pub next_position: Option<u64>,
     /// The range at which the step has ended, if it has found one.
     pub unreadable: Option<TierRange>,
+    /// In a shard's last step: a line for people for each range of objects that a recovery has left unused, with the time
+    /// of its deletion. The stream's first shard also reports the shards that the stream has lost.
+    pub unused_objects: Vec<String>,
 }
 
 /// Records of one shard whose object is missing or corrupt.
@@ -86,6 +89,7 @@ impl Client {
             repaired_bytes: response.repaired_bytes,
             next_position: response.next_position,
             unreadable: response.unreadable.map(range_in),
+            unused_objects: response.unused_objects,
         })
     }
 

@@ -39,6 +39,21 @@ pub struct RecoveryStatus {
     /// The planned groups whose survivors have no record from after that time. The backup may have more.
     #[serde(default)]
     pub behind_backup: Vec<u32>,
+    /// The folders in the tier whose streams or shards the planned catalog lacks. Their records stay unreadable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_folders: Vec<LostFolder>,
+    /// Whether `lost_folders` is unknown, because no survivor could list the tier.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_tier_unlisted: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostFolder {
+    /// Below the tier's location.
+    pub folder: String,
+    /// The stream that has lost a shard, and that shard. Both are `None` if a whole stream is lost.
+    pub stream: Option<String>,
+    pub shard: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

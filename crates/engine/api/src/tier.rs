@@ -40,6 +40,8 @@ pub struct TierVerified {
     /// Where the next call starts, unless the shard is complete.
     pub next: Option<Counter>,
     pub unreadable: Option<TierRange>,
+    /// A line for people for each range of objects that a recovery has left unused.
+    pub unused_objects: Vec<String>,
 }
 
 /// Records whose object is missing or corrupt.

@@ -41,7 +41,7 @@ pub use rate_window::RateWindow;
 pub use roles::backup::{Adoption, BackupCall, ChunkPage, ReadablePage, TierPart, TierRead, TierSpan, pack, unpack};
 pub use roles::joining::{JoinNode, JoinReply, JoinRequest, Welcome};
 pub use roles::metadata::{CreateStreamReply, MetadataNode, propose};
-pub use roles::recovery::{CatalogPosition, Fact, RecoveryNode, ReplicaFacts, Survivor};
+pub use roles::recovery::{CatalogPosition, Fact, RecoveryNode, ReplicaFacts, Survivor, UnknownFolder};
 pub use roles::referral::{GrantedRead, LeaderRead, ReadOutline, Referral};
 pub use roles::reports::{
     GroupReport, MemberReport, NodeUsage, ReplicaUsage, StoredShards, StreamLoad, UsageDetail, WallTimes,

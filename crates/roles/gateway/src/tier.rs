@@ -73,7 +73,13 @@ pub(crate) async fn verify_tier(
     let reply =
         call_leader(gateway, context, &map, &shard, TierCall::Verify(map.stream.uid, shard.id, request.from)).await?;
     let unreadable = reply.unreadable.map(|range| range_of(&shard, range));
-    Ok(TierVerified { bytes: reply.bytes, repaired_bytes: reply.backlog_bytes, next: reply.next, unreadable })
+    Ok(TierVerified {
+        bytes: reply.bytes,
+        repaired_bytes: reply.backlog_bytes,
+        next: reply.next,
+        unreadable,
+        unused_objects: reply.unused,
+    })
 }
 
 pub(crate) async fn give_up_tier_range(

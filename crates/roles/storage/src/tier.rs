@@ -23,6 +23,7 @@ mod replica;
 mod status;
 mod survey;
 mod sweep;
+mod unused;
 mod upload;
 mod verify;
 

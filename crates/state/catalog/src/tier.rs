@@ -115,6 +115,15 @@ impl ShardMap {
         sources.chain([TierFolder { cluster: None, stream, shard }]).collect()
     }
 
+    /// Whether the folder of a stream or a shard, below this cluster's id, is in use or waits for its deletion.
+    pub fn knows_tier_folder(&self, stream: StreamUid, shard: Option<ShardId>) -> bool {
+        let folder = |shard| TierFolder { cluster: None, stream, shard };
+        let own = self.stream(stream).or(self.hidden_stream(stream));
+        own.is_some_and(|own| shard.is_none_or(|shard| own.shard(shard).is_some()))
+            || [folder(shard), folder(None)].iter().any(|folder| self.tier_garbage.contains_key(folder))
+            || self.borrowed_folders().any(|borrowed| *borrowed == folder(None))
+    }
+
     /// Whether the tier may hold records. This takes time proportional to the number of streams.
     pub fn is_tier_used(&self) -> bool {
         let mut streams = self.streams().chain(self.hidden_streams());

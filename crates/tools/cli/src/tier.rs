@@ -19,7 +19,8 @@ pub struct TierArgs {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Read every object of a stream, and upload bad ones again from disk. Exit with 1 if one stays unreadable.
+    /// Read every object of a stream, upload bad ones again from disk, and list unused ones. Exit with 1 if one stays
+    /// unreadable.
     Verify {
         /// Name or ARN of the stream.
         stream: String,
@@ -74,6 +75,7 @@ async fn verify(client: &Client, stream: &str) -> anyhow::Result<()> {
     let spinner = progress("{spinner} {msg}, {elapsed}", None);
     let mut bytes = 0;
     let mut unreadable = 0;
+    let mut has_unused = false;
     for shard in client.list_shards(stream).await? {
         let mut next = Some(0);
         while let Some(position) = next {
@@ -84,6 +86,10 @@ async fn verify(client: &Client, stream: &str) -> anyhow::Result<()> {
                 let line = format!("repaired: {}: uploaded {} again", shard.shard_id, size(step.repaired_bytes));
                 spinner.suspend(|| print(&line))?;
             }
+            for objects in &step.unused_objects {
+                spinner.suspend(|| print(&escape(format!("unused: {objects}").as_bytes())))?;
+            }
+            has_unused |= !step.unused_objects.is_empty();
             next = step.next_position;
             if let Some(range) = step.unreadable {
                 unreadable += u64::from(!range.is_given_up);
@@ -93,6 +99,9 @@ async fn verify(client: &Client, stream: &str) -> anyhow::Result<()> {
     }
     spinner.finish_and_clear();
     print(&format!("verified {} of {stream} in the tier", size(bytes)))?;
+    if has_unused {
+        note("WARNING: the unused objects may have records that a recovery has lost. Copy them to keep them");
+    }
     ensure!(
         unreadable == 0,
         "{} cannot be read; restore the objects, or run `anabranch tier give-up {stream} --through NUMBER` for each",

@@ -46,6 +46,7 @@ pub(super) async fn verify_tier(call: &Call, request: VerifyTierRequest) -> Resu
         repaired_bytes: verified.repaired_bytes,
         next_position: verified.next.map(Counter::bits),
         unreadable: verified.unreadable.map(range_out),
+        unused_objects: verified.unused_objects,
     })
 }
 

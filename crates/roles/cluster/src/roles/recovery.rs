@@ -23,6 +23,18 @@ pub struct Survivor {
     pub replicas: BTreeMap<GroupId, ReplicaFacts>,
     /// The streams that have objects in the tier, although its catalog expects none.
     pub tier_folders: BTreeSet<StreamUid>,
+    /// `None` if it has not listed the tier, as in versions before 0.5.0.
+    pub unknown_folders: Option<Vec<UnknownFolder>>,
+}
+
+/// A folder of the tier that has objects of a stream or a shard which a catalog lacks.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct UnknownFolder {
+    pub stream: StreamUid,
+    /// `None` for the folder of a whole stream.
+    pub shard: Option<ShardId>,
+    /// Below the tier's location.
+    pub path: String,
 }
 
 /// Entries are given by term and index.

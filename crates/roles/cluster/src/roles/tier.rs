@@ -28,6 +28,10 @@ pub struct TierReply {
     pub unreadable: Option<UnreadableRange>,
     /// Whether some objects belong to another cluster.
     pub has_borrowed: bool,
+    /// In the last reply of a verification: a line for people for each range of objects that the stream does not use.
+    /// It is sent after the other fields, where versions before 0.5.0 neither send nor read it.
+    #[serde(skip)]
+    pub unused: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,8 +4,8 @@
 //! its start, and marks the rows that lack objects. So does a leader whose upload meets other records.
 
 use super::candidate::Candidate;
-use super::chain::Listed;
 use super::status::Activity;
+use super::unused::unused_part;
 use super::verify::confirmed_tier;
 use super::{FETCH_WAIT, Leader, RETRY_AFTER, ROUND, TierReplica};
 use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap, TakeGeneration, Tiering};
@@ -145,7 +145,7 @@ fn text(error: impl ToString) -> String {
 }
 
 /// The shard's row, and the group's generation.
-fn row_of(replica: TierReplica<'_>, key: ShardKey) -> (TierRow, u8) {
+pub(super) fn row_of(replica: TierReplica<'_>, key: ShardKey) -> (TierRow, u8) {
     let shared = replica.shared();
     let state = shared.state.read();
     let row = state.shard(key.stream, key.shard).and_then(|shard| shard.tier.as_deref().cloned());
@@ -265,10 +265,7 @@ async fn extend_row(leader: Leader<'_>, key: ShardKey) -> Result<(), String> {
     }
     let (extended, _) = row_of(replica, key);
     for folder in own {
-        let run = extended.runs().find(|(run, _)| (run.generation, run.source) == (folder.first.generation, None));
-        let unused = run.map_or(0, |(_, numbers)| numbers.end).max(folder.first.number);
-        if unused < folder.end {
-            let objects = Listed { first: folder.name(unused), ..folder };
+        if let Some(objects) = unused_part(folder, &extended) {
             tracing::warn!(stream, %shard, %objects, "the shard continues without these objects; copy them to keep them");
         }
     }

@@ -9,7 +9,7 @@ use crate::hosting::Hosting;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, NoteTierFolders, TierFolder, Tiering};
 use anabranch_cluster::{ViewWatch, propose};
 use anabranch_shard::tier_folder;
-use anabranch_types::{ShardId, StreamUid};
+use anabranch_types::StreamUid;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -54,28 +54,13 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
 
 /// Names the folders of a reshard that the catalog has lost. The next reshard reuses their ids.
 async fn warn_of_lost_shards(hosting: &Hosting, tier: &Tier, uid: StreamUid) -> Result<(), String> {
-    let cluster = tier.objects.cluster;
-    let lacking_stream = |shard: ShardId| {
-        let view = hosting.view.load();
-        view.map.stream(uid).filter(|own| shard >= own.stream.next_shard).map(|own| own.stream.name.clone())
-    };
-    for name in tier.objects.folders(&tier_folder(cluster, uid, None)).await? {
-        let Ok(shard) = name.parse().map(ShardId) else { continue };
-        let folder = tier_folder(cluster, uid, Some(shard));
-        if lacking_stream(shard).is_none() || tier.objects.list(&folder).await?.is_empty() {
-            continue;
-        }
-
-        // This node's replica of the catalog may only be behind.
-        let version = hosting.metadata.version().await.map_err(|error| error.to_string())?;
-        hosting.view.wait(|view| view.map.version() >= version).await;
-        if let Some(stream) = lacking_stream(shard) {
-            tracing::warn!(
-                %stream, %shard, folder,
-                "the tier has records of a shard that the recovery has lost; copy the folder before you reshard or \
-                 delete the stream"
-            );
-        }
+    let Some(stream) = hosting.view.load().map.stream(uid).map(|own| own.stream.name.clone()) else { return Ok(()) };
+    for (shard, folder) in tier.lost_shards(&*hosting.metadata, &hosting.view, uid).await? {
+        tracing::warn!(
+            %stream, %shard, folder,
+            "the tier has records of a shard that the recovery has lost; copy the folder before you reshard or delete \
+             the stream"
+        );
     }
     Ok(())
 }

@@ -5,6 +5,7 @@
 use super::lookup::{GAP_REASON, Lookup, unreachable_error};
 use super::objects::{Fault, PageChunks, READ_BACK_BYTES};
 use super::repair::repair;
+use super::unused;
 use super::upload::backlog_bytes;
 use super::{Tier, TierReplica};
 use anabranch_cluster::{NodeError, ShardKey, TierCall, TierReply, UnreadableRange};
@@ -42,7 +43,7 @@ pub(crate) async fn serve(replica: TierReplica<'_>, call: TierCall) -> Result<Ti
         TierCall::Measure(stream) => Ok(measure(replica, stream)),
         TierCall::Verify(stream, shard, from) => {
             let key = ShardKey { stream, shard };
-            replica.unless_moved(key, verify(replica, key, from, Check::Verify).await)
+            replica.unless_moved(key, verify_and_list(replica, key, from).await)
         }
         TierCall::GiveUp(stream, shard, through) => {
             let key = ShardKey { stream, shard };
@@ -78,6 +79,14 @@ pub(super) async fn confirmed_tier(replica: TierReplica<'_>) -> Result<&Tier, No
         return Err(unreachable_error("the leader's store lacks the cluster's marker; see `anabranch health`"));
     }
     Ok(tier)
+}
+
+async fn verify_and_list(replica: TierReplica<'_>, key: ShardKey, from: Counter) -> Result<TierReply, NodeError> {
+    let mut reply = verify(replica, key, from, Check::Verify).await?;
+    if reply.next.is_none() {
+        reply.unused = unused::describe(replica, key).await?;
+    }
+    Ok(reply)
 }
 
 /// Bypasses the cache, and includes the records that still have a local copy.

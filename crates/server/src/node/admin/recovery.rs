@@ -4,13 +4,14 @@ use super::NodeOperations;
 use crate::node::monitor::Survey;
 use crate::operations::OperationError;
 use anabranch_admin_api::{
-    AffectedStream, DeadGroup, LastRecord, PlannedCatalog, RecoverGroups, RecoveredGroup, RecoveryPlan, RecoveryStatus,
+    AffectedStream, DeadGroup, LastRecord, LostFolder, PlannedCatalog, RecoverGroups, RecoveredGroup, RecoveryPlan,
+    RecoveryStatus,
 };
 use anabranch_catalog::{
     BeginRecovery, CATALOG_RECOVERY_LEVEL, CHECKED_TIER_LEVEL, CommandKind, Group, LogEnd, NodeRole, ReplicaState,
     ShardMap, Tiering,
 };
-use anabranch_cluster::Survivor;
+use anabranch_cluster::{Survivor, UnknownFolder};
 use anabranch_metadata::{CatalogPlan, CatalogRequest, RecoveryPlanner, RecoveryRejected, latest_catalog};
 use anabranch_types::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -196,6 +197,18 @@ fn describe_with_catalog(plan: &CatalogPlan, survivors: &BTreeMap<NodeId, Surviv
 
     let recovery = &plan.command.recovery;
     status.catalog = Some(PlannedCatalog { generation: recovery.generation, is_restored: !recovery.marks.is_empty() });
+
+    let listings: Vec<_> = survivors.values().filter_map(|survivor| survivor.unknown_folders.as_ref()).collect();
+    status.is_tier_unlisted = listings.is_empty() && plan.map.active_tier().is_some();
+    let folders: BTreeSet<&UnknownFolder> = listings.into_iter().flatten().collect();
+    // A survivor's catalog may be behind the planned one.
+    let lost = folders.into_iter().filter(|folder| !plan.map.knows_tier_folder(folder.stream, folder.shard));
+    let describe = |folder: &UnknownFolder| LostFolder {
+        folder: folder.path.clone(),
+        stream: plan.map.stream(folder.stream).map(|own| own.stream.name.to_string()),
+        shard: folder.shard.map(|shard| shard.to_string()),
+    };
+    status.lost_folders = lost.map(describe).collect();
     status
 }
 

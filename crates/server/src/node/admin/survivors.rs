@@ -11,7 +11,7 @@ use anabranch_metadata::{CatalogRecoverer, CatalogStore, RecoveryRejected};
 use anabranch_storage::Storage;
 use anabranch_types::NodeId;
 use bytes::Bytes;
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, join, join_all};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -112,7 +112,13 @@ impl NodeOperations {
             ..Survivor::default()
         };
         if let Some(tier) = storage.own_tier().filter(|_| reads_stores) {
-            match tokio::time::timeout(TIER_TIMEOUT, tier.unexpected_folders(&self.view)).await {
+            let map = self.view.load().map.clone();
+            let streams = tokio::time::timeout(TIER_TIMEOUT, tier.unexpected_folders(&self.view));
+            let (streams, unknown) =
+                join(streams, tokio::time::timeout(TIER_TIMEOUT, tier.unknown_folders(&map))).await;
+            // The plan reports a failure.
+            survivor.unknown_folders = unknown.ok().and_then(Result::ok);
+            match streams {
                 Ok(Ok(folders)) => survivor.tier_folders = folders,
                 cause => tracing::warn!(?cause, "cannot look for streams that were tiered after the surviving catalog"),
             }

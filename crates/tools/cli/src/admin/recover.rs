@@ -5,7 +5,7 @@ use super::client::{AdminClient, CallError};
 use super::waiting::{Progress, wait_at_most};
 use crate::output::note;
 use anabranch_admin_api::{
-    AffectedStream, DeadGroup, GROUP_RECOVER, RecoverGroups, RecoveredGroup, RecoveryPlan, RecoveryStatus,
+    AffectedStream, DeadGroup, GROUP_RECOVER, LostFolder, RecoverGroups, RecoveredGroup, RecoveryPlan, RecoveryStatus,
 };
 use anabranch_backup::RestoredMark;
 use anabranch_runtime::Env;
@@ -14,10 +14,15 @@ use clap::{Args, value_parser};
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-/// The streams of a group that the text names.
+/// The streams of a group, or the folders, that the text names.
 const STREAMS_LISTED_MAX: usize = 20;
 const EXPIRY_ADVICE: &str = "No record expires for an hour from the start of the recovery. If a stream has lost a longer \
                              retention, set it again in that time.";
+const LOST_FOLDERS_ADVICE: &str = "Copy them to keep them. The folder of a lost shard is deleted with its stream, or with \
+                                   the first object of a new shard that reuses its ID, after the tier's grace period. \
+                                   That of a lost stream stays.";
+const VERIFY_ADVICE: &str = "After the recovery, `anabranch tier verify STREAM` lists all objects that a stream no longer \
+                             uses, and when they are deleted.";
 
 #[derive(Debug, Clone, Args)]
 pub struct RecoverArgs {
@@ -88,6 +93,7 @@ pub(super) async fn recover(args: &RecoverArgs) -> anyhow::Result<()> {
         lines.push(result_line(group, keeps_tier(&planned, group.group)));
         lines.extend(stream_lines(&planned, group.group));
     }
+    lines.extend(tier_lines(&planned));
     lines.extend(single_copy_line(&planned.plan));
     lines.push(
         "Take a backup now, and keep the earlier ones: they may have records that the cluster has lost.".to_owned(),
@@ -169,6 +175,7 @@ fn plan_lines(status: &RecoveryStatus) -> Vec<String> {
         }));
         lines.extend(stream_lines(status, dead.group));
     }
+    lines.extend(tier_lines(status));
     lines.extend(backup_lines(status));
     lines.extend(single_copy_line(&status.plan));
     lines
@@ -184,6 +191,30 @@ fn generation_warning(generation: u8) -> String {
         generation.saturating_add(4),
         generation.saturating_add(3),
     )
+}
+
+fn tier_lines(status: &RecoveryStatus) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !status.lost_folders.is_empty() {
+        lines
+            .push("WARNING: these folders in the tier have records that the recovered cluster cannot read:".to_owned());
+        let line = |own: &LostFolder| match own.stream.as_ref().zip(own.shard.as_ref()) {
+            Some((stream, shard)) => format!("  {}: the lost {shard} of stream {stream}", own.folder),
+            None => format!("  {}: a lost stream", own.folder),
+        };
+        let mut folders = status.lost_folders.iter();
+        lines.extend(folders.by_ref().take(STREAMS_LISTED_MAX).map(line));
+        if let more @ 1.. = folders.count() {
+            lines.push(format!("  and {more} more folders: `--output json` lists them all"));
+        }
+        lines.push(LOST_FOLDERS_ADVICE.to_owned());
+    }
+    if status.is_tier_unlisted {
+        lines
+            .push("WARNING: no node could list the tier, which may have records of lost streams or shards.".to_owned());
+    }
+    lines.extend(status.streams.iter().any(|stream| stream.keeps_tier).then(|| VERIFY_ADVICE.to_owned()));
+    lines
 }
 
 fn backup_lines(status: &RecoveryStatus) -> Vec<String> {

@@ -18,7 +18,6 @@ trait Packed: Serialize + DeserializeOwned {}
 
 impl Packed for PackedMark {}
 impl Packed for SplitVerdict {}
-impl Packed for TierReply {}
 
 impl<T: Packed> Reply for T {
     type Message = ProposeReply;
@@ -29,6 +28,22 @@ impl<T: Packed> Reply for T {
 
     fn reply_in(reply: ProposeReply) -> Decoded<Self> {
         Ok(Bytes::reply_in(reply)?.and_then(|output| Ok(unpack(&output)?.0)))
+    }
+}
+
+impl Reply for TierReply {
+    type Message = ProposeReply;
+
+    fn reply_out(reply: Result<Self, NodeError>) -> ProposeReply {
+        Bytes::reply_out(reply.map(|output| pack(&(&output, &output.unused), &[])))
+    }
+
+    fn reply_in(reply: ProposeReply) -> Decoded<Self> {
+        Ok(Bytes::reply_in(reply)?.and_then(|output| {
+            let (reply, rest) = unpack::<TierReply>(&output)?;
+            let unused = if rest.is_empty() { Vec::new() } else { unpack(&rest)?.0 };
+            Ok(TierReply { unused, ..reply })
+        }))
     }
 }
 

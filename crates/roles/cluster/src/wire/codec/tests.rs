@@ -548,3 +548,16 @@ fn a_range_that_ends_before_it_starts_is_rejected() {
     };
     assert!(create_shards_in(new).unwrap_err().to_string().starts_with("range is invalid"));
 }
+
+#[test]
+fn the_unused_objects_of_a_tier_reply_are_optional_in_both_directions() {
+    use crate::{TierReply, pack, unpack};
+    let without = TierReply { bytes: 7, ..TierReply::default() };
+    let with = TierReply { unused: vec!["a range".to_owned()], ..without.clone() };
+    let sent = TierReply::reply_out(Ok(with.clone()));
+    assert_eq!(TierReply::reply_in(sent.clone()).unwrap().unwrap(), with);
+
+    let read_by_older = unpack::<TierReply>(&Bytes::reply_in(sent).unwrap().unwrap()).unwrap().0;
+    let sent_by_older = Bytes::reply_out(Ok(pack(&without, &[])));
+    assert_eq!([read_by_older, TierReply::reply_in(sent_by_older).unwrap().unwrap()], [without.clone(), without]);
+}

@@ -1,0 +1,140 @@
+//! Finds the objects that a recovery or a restored directory has left unused, and tells when `removal` deletes them.
+
+use super::chain::Listed;
+use super::extension::{REQUESTS_AT_ONCE, row_of};
+use super::lookup::unreachable_error;
+use super::verify::confirmed_tier;
+use super::{Tier, TierReplica};
+use anabranch_catalog::ShardMap;
+use anabranch_cluster::{MetadataNode, NodeError, ShardKey, UnknownFolder, ViewWatch};
+use anabranch_shard::{TierRow, tier_folder};
+use anabranch_types::{ShardId, StreamUid};
+use futures::future::try_join_all;
+use std::sync::Weak;
+use std::time::Duration;
+
+const LOST_SHARD_DELETION: &str =
+    "deleted with the stream, or with the first object of a new shard that reuses the ID, after the grace period";
+const NEXT_OBJECT_DELETION: &str =
+    "deleted with the shard, or with the first object that it uploads next, after the retention and the grace period";
+
+/// The objects of `folder` after those that `row` has, or is uploading.
+pub(super) fn unused_part(folder: Listed, row: &TierRow) -> Option<Listed> {
+    let generation = folder.first.generation;
+    let run = row.runs().find(|(run, _)| (run.generation, run.source) == (generation, None));
+    let used = run.map_or(0, |(_, numbers)| numbers.end) + u64::from(row.pending_in(generation).is_some());
+    let first = used.max(folder.first.number);
+    (first < folder.end).then(|| Listed { first: folder.name(first), ..folder })
+}
+
+/// A line for each range of a shard's unused objects. The stream's first shard adds the folders of the lost ones.
+pub(super) async fn describe(replica: TierReplica<'_>, key: ShardKey) -> Result<Vec<String>, NodeError> {
+    let Some(view) = replica.view() else { return Ok(Vec::new()) };
+    let map = view.load().map.clone();
+    let Some((settings, stream)) = map.active_tier().zip(map.stream(key.stream)) else { return Ok(Vec::new()) };
+    let tier = confirmed_tier(replica).await?;
+    let unreachable = |cause: String| unreachable_error(&cause);
+
+    let own = (tier.objects.cluster, key.stream);
+    let listed = tier.objects.newer(own, key.shard, &TierRow::default()).await.map_err(unreachable)?;
+    // A row from after the listing has every upload in it.
+    replica.read_barrier().await?;
+    let (row, _) = row_of(replica, key);
+    let mut lines = Vec::new();
+    for objects in Vec::from_iter(listed.into_iter().filter_map(|folder| unused_part(folder, &row))) {
+        let periods = (stream.stream.retention, settings.grace());
+        let deletion = deletion(tier, key, &row, objects, periods).await.map_err(unreachable)?;
+        lines.push(format!("{}: {objects}: {deletion}", key.shard));
+    }
+
+    if stream.shards().first().is_some_and(|first| first.id == key.shard) {
+        let metadata = tier.metadata.get().and_then(Weak::upgrade);
+        let metadata = metadata.ok_or_else(|| NodeError::unavailable("the node is starting or stopping"))?;
+        for (shard, folder) in tier.lost_shards(&*metadata, view, key.stream).await.map_err(unreachable)? {
+            lines.push(format!("the lost {shard}: {folder}: {LOST_SHARD_DELETION}"));
+        }
+    }
+    Ok(lines)
+}
+
+/// Unused objects are deleted with the first object of a later generation.
+async fn deletion(
+    tier: &Tier,
+    key: ShardKey,
+    row: &TierRow,
+    objects: Listed,
+    (retention, grace): (Duration, Duration),
+) -> Result<String, String> {
+    if row.is_stale {
+        return Ok("kept while the shard is still looking for its objects; see `anabranch health`".to_owned());
+    }
+    let mut uploaded = row.runs().filter(|(_, numbers)| !numbers.is_empty()).map(|(run, _)| run);
+    let later = uploaded.find(|run| run.generation > objects.first.generation && run.first >= row.deleted);
+    let Some(run) = later else {
+        return Ok(NEXT_OBJECT_DELETION.to_owned());
+    };
+
+    let name = tier.objects.name(key, row, run.first);
+    let hidden_at = match row.removals.iter().find(|removal| removal.below > run.first) {
+        Some(removal) => Some(removal.at),
+        None => tier.objects.header(name).await?.ok().map(|header| header.last().arrival.plus(retention)),
+    };
+    let time = hidden_at.map(|at| format!(", from {} on", at.plus(grace).to_rfc3339())).unwrap_or_default();
+    Ok(format!("deleted with {}{time}; a trim or a shorter retention makes that earlier", name.key()))
+}
+
+impl Tier {
+    /// The folders of the streams and shards that `map` lacks.
+    ///
+    /// # Errors
+    /// The store's failure.
+    pub async fn unknown_folders(&self, map: &ShardMap) -> Result<Vec<UnknownFolder>, String> {
+        let names = self.objects.folders(&self.objects.cluster.to_string()).await?;
+        let streams = Vec::from_iter(names.iter().filter_map(|name| name.parse().ok().map(StreamUid)));
+        let mut folders = Vec::new();
+        for some in streams.chunks(REQUESTS_AT_ONCE) {
+            let found = try_join_all(Vec::from_iter(some.iter().map(|uid| self.unknown_folders_of(map, *uid)))).await?;
+            folders.extend(found.into_iter().flatten());
+        }
+        Ok(folders)
+    }
+
+    async fn unknown_folders_of(&self, map: &ShardMap, stream: StreamUid) -> Result<Vec<UnknownFolder>, String> {
+        let path_of = |shard| tier_folder(self.objects.cluster, stream, shard);
+        let mut candidates = vec![None];
+        if map.stream(stream).is_some() {
+            let names = self.objects.folders(&path_of(None)).await?;
+            candidates = Vec::from_iter(names.iter().filter_map(|name| name.parse().ok().map(ShardId)).map(Some));
+        }
+        candidates.retain(|shard| !map.knows_tier_folder(stream, *shard));
+
+        let mut folders = Vec::new();
+        for shard in candidates {
+            let path = path_of(shard);
+            // Some stores keep empty folders.
+            if !self.objects.list(&path).await?.is_empty() {
+                folders.push(UnknownFolder { stream, shard, path });
+            }
+        }
+        folders.sort();
+        Ok(folders)
+    }
+
+    /// The shards of a reshard that the catalog has lost, with their folders.
+    pub(super) async fn lost_shards(
+        &self,
+        metadata: &dyn MetadataNode,
+        view: &ViewWatch,
+        stream: StreamUid,
+    ) -> Result<Vec<(ShardId, String)>, String> {
+        let map = view.load().map.clone();
+        let mut folders = self.unknown_folders_of(&map, stream).await?;
+        if !folders.is_empty() {
+            // This node's replica of the catalog may only be behind.
+            let version = metadata.version().await.map_err(|error| error.to_string())?;
+            let view = view.wait(|view| view.map.version() >= version).await;
+            folders.retain(|folder| !view.map.knows_tier_folder(stream, folder.shard));
+        }
+        Ok(folders.into_iter().filter_map(|folder| Some((folder.shard?, folder.path))).collect())
+    }
+}
