@@ -20,6 +20,7 @@ from cluster import Cluster, page, wait_until
 from data_commands import Commands
 from majorities import recover_command, voters
 from node import binary, clean_environment
+from restorable import assert_restorable, back_up
 from tiered import payloads, put, read
 
 STREAM = "orders"
@@ -81,7 +82,7 @@ def _after(api, number):
 def three_nodes_continue_from_a_survivor_that_has_missed_a_stream(make_cluster, tmp_path):
     cluster = _start(make_cluster, 3)
     survivor, other, _ = cluster.nodes.values()
-    _commands(other).output("backup", "create", tmp_path / "backups")
+    back_up(other.api, tmp_path / "backups")
     kept = put(other.api, STREAM)
     _commands(other).output("group", "verify")
     survivor.kill()
@@ -106,12 +107,14 @@ def three_nodes_continue_from_a_survivor_that_has_missed_a_stream(make_cluster, 
     assert all(own == cluster.nodes.keys() for own in voters(cluster).values())
     assert read(joined[0].api, STREAM) == kept | later
     assert clients.kinesis(joined[1].api).list_streams()["StreamNames"] == [STREAM]
+    assert_restorable(survivor.api, tmp_path / "backups")
 
 
 def lost_nodes_remember_their_removal_until_their_directories_are_marked_as_restored(make_cluster, tmp_path):
     cluster = _start(make_cluster, 3)
     survivor, *lost = cluster.nodes.values()
     records = put(survivor.api, STREAM)
+    back_up(survivor.api, tmp_path / "backups")
     _commands(survivor).output("group", "verify")
     _lose(cluster, {2, 3})
     _recover(survivor, {2, 3})
@@ -141,14 +144,16 @@ def lost_nodes_remember_their_removal_until_their_directories_are_marked_as_rest
     cluster.start_all()
     _recover(lost[0], {1})
     assert read(lost[0].api, STREAM) == records
+    assert_restorable(lost[0].api, tmp_path / "backups")
     cluster.splits_groups = True
     cluster.add("--no-limits", "--key-file", str(cluster.key_file))
 
 
-def five_nodes_that_lose_three_continue_from_the_latest_catalog(make_cluster):
+def five_nodes_that_lose_three_continue_from_the_latest_catalog(make_cluster, tmp_path):
     cluster = _start(make_cluster, 5)
     assert voters(cluster)[0] == cluster.nodes.keys()
     behind, latest = cluster.nodes[1], cluster.nodes[2]
+    back_up(latest.api, tmp_path / "backups")
     behind.stop()
     client = clients.kinesis(latest.api, attempts=10)
     client.add_tags_to_stream(StreamName=STREAM, Tags={"late": "yes"})
@@ -163,6 +168,7 @@ def five_nodes_that_lose_three_continue_from_the_latest_catalog(make_cluster):
     assert _recover(behind, {3, 4, 5})["plan"]["groups"][0]["survivors"] == [latest.id]
     assert clients.kinesis(behind.api, attempts=10).list_tags_for_stream(StreamName=STREAM)["Tags"] == tags
     assert put(behind.api, STREAM) == read(latest.api, STREAM)
+    assert_restorable(latest.api, tmp_path / "backups")
     cluster.splits_groups = True
     cluster.add("--no-limits", "--key-file", str(cluster.key_file))
 
@@ -179,7 +185,7 @@ def a_recovery_of_the_catalog_finishes_a_waiting_upgrade(make_cluster):
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
-def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cluster, nodes):
+def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cluster, tmp_path, nodes):
     cluster = _start(make_cluster, nodes)
     first = cluster.nodes[1]
     kept = {}
@@ -190,6 +196,7 @@ def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cl
 
     for _ in range(2):
         checkpoint = max(number for _ in range(50) for number in put(first.api, STREAM, count=1).values())
+        back_up(first.api, tmp_path / "backups")
         _restore_images(cluster)
         assert page(first.api, "/health/ready") is None
         with pytest.raises(ClientError):
@@ -207,9 +214,10 @@ def sequence_numbers_keep_rising_when_the_same_images_are_restored_twice(make_cl
     cluster.start_all()
     _commands(first).output("health", "--wait", "--timeout", 100)
     assert min(put(first.api, STREAM).values()) > max(later.values())
+    assert_restorable(first.api, tmp_path / "backups")
 
 
-def a_restored_node_that_has_not_restarted_survives_the_loss_of_the_others(make_cluster):
+def a_restored_node_that_has_not_restarted_survives_the_loss_of_the_others(make_cluster, tmp_path):
     cluster = _start(make_cluster, 3)
     first = cluster.nodes[1]
     kept = put(first.api, STREAM)
@@ -217,10 +225,12 @@ def a_restored_node_that_has_not_restarted_survives_the_loss_of_the_others(make_
         _take_image(member)
     _restore_images(cluster)
     _recover(first)
+    back_up(first.api, tmp_path / "backups")
 
     _lose(cluster, {2, 3})
     assert not _recover(first, {2, 3})["catalog"]["is_restored"]
     assert read(first.api, STREAM) == kept
+    assert_restorable(first.api, tmp_path / "backups")
     cluster.splits_groups = True
 
 
@@ -237,6 +247,7 @@ def an_older_image_continues_if_the_newest_is_never_copied(request, tmp_path, is
     _take_image(first)
     _take_image(second)
     missed = put(first.api, STREAM)
+    back_up(first.api, tmp_path / "backups")
     wait_until(lambda: commands.run("group", "verify").returncode == 0, "equal replicas")
     newest.stop()
     corruption.flip(Path(shutil.copytree(newest.data, f"{newest.data}-image")), 0.5)
@@ -259,6 +270,7 @@ def an_older_image_continues_if_the_newest_is_never_copied(request, tmp_path, is
     later = put(first.api, STREAM)
     assert min(later.values()) > max(missed.values())
     assert read(first.api, STREAM) == kept | later
+    assert_restorable(first.api, tmp_path / "backups")
 
 
 @pytest.mark.parametrize(
@@ -303,18 +315,21 @@ def a_stale_catalog_keeps_the_objects_of_streams_that_were_tiered_or_created_lat
         _commands(other).output("stream", "retention", stream, "--local", "1s")
     records = tiered.put_object(other.api, STREAM)
     lost_records = tiered.put_object(other.api, "lost")
+    back_up(other.api, tmp_path / "backups")
     _lose(cluster, {2, 3})
     survivor.start()
 
-    _recover(survivor, {2, 3})
+    [lost] = _recover(survivor, {2, 3})["lost_folders"]
+    assert lost["stream"] is None and tiered.objects(tier)[-1].is_relative_to(tier / lost["folder"])
     assert read(survivor.api, STREAM) == records
     clients.kinesis(survivor.api).create_stream(StreamName="new", ShardCount=1)
     _commands(survivor).output("stream", "retention", "new", "--local", "1s")
     assert tiered.put_object(survivor.api, "new") == read(survivor.api, "new")
     assert tiered.in_tier(tier, lost_records) == lost_records
+    assert_restorable(survivor.api, tmp_path / "backups")
 
 
-def the_objects_of_a_lost_reshard_are_kept_and_named_in_the_log(make_cluster, tmp_path):
+def the_objects_of_a_lost_reshard_are_kept_and_named_by_the_plan_the_log_and_tier_verify(make_cluster, tmp_path):
     tier = tmp_path / "tier"
     cluster = _start(make_cluster, 1, f"--tier={tier}", tiered.LOCAL)
     member = cluster.nodes[1]
@@ -322,8 +337,10 @@ def the_objects_of_a_lost_reshard_are_kept_and_named_in_the_log(make_cluster, tm
     _take_image(member)
     _commands(member).output("stream", "scale", STREAM, "--shards", 2)
     lost = tiered.put_object(member.api, STREAM)
+    back_up(member.api, tmp_path / "backups")
     _restore_images(cluster)
-    _recover(member)
+    plan = wait_until(lambda: _commands(member).run("group", "recover").stdout, "the plan").decode()
+    planned = _recover(member)["lost_folders"]
     assert read(member.api, STREAM) == kept
     assert tiered.in_tier(tier, lost) == lost
 
@@ -333,6 +350,21 @@ def the_objects_of_a_lost_reshard_are_kept_and_named_in_the_log(make_cluster, tm
     _, *folders = sorted({path.parents[1].relative_to(tier) for path in tiered.objects(tier)})
     wait_until(lambda: len(warnings()) >= 2, "a warning for each child")
     assert sorted(line.rpartition("folder=")[2] for line in warnings()) == [f'"{folder}"' for folder in folders]
+
+    assert [(own["stream"], own["folder"]) for own in planned] == [(STREAM, str(folder)) for folder in folders]
+    verified = _commands(member).output("tier", "verify", STREAM).decode()
+    for shard, folder in enumerate(folders, 1):
+        assert f"{folder}: the lost shardId-{shard:012} of stream {STREAM}" in plan
+        assert f"unused: the lost shardId-{shard:012}: {folder}: deleted with the stream" in verified
+    assert "is deleted with its stream" in plan
+
+    # The new shards reuse the IDs.
+    _commands(member).output("stream", "scale", STREAM, "--shards", 2)
+    tiered.put_object(member.api, STREAM)
+    verified = _commands(member).output("tier", "verify", STREAM).decode()
+    for folder in folders:
+        assert f"{folder}/0/{0:012} to {0:012}: deleted with {folder}/3/{0:012}, from 20" in verified
+    assert_restorable(member.api, tmp_path / "backups")
 
 
 def a_longer_retention_that_no_image_has_can_be_set_again_before_records_expire(start_node, tmp_path, monkeypatch):

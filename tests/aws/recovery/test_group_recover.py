@@ -17,6 +17,7 @@ import servers
 import upgrading
 from cluster import wait_until
 from majorities import losses, recover_command, voters
+from restorable import assert_restorable, back_up
 
 RECOVERY_SECONDS = 300
 
@@ -106,10 +107,11 @@ def a_survivor_that_was_down_gets_the_splits_creations_and_deletions_that_it_mis
     assert len(kinesis.get_records(ShardIterator=iterator)["ChildShards"]) == 2
     assert _run(api, "group", "verify").returncode == 0
     assert _run(api, *recover_command(lost), "--yes").stdout == accepted.stdout
+    assert_restorable(api, tmp_path / "backups")
 
 
 @pytest.mark.alone
-def a_group_without_a_survivor_continues_empty(start_cluster):
+def a_group_without_a_survivor_continues_empty(start_cluster, tmp_path):
     cluster = start_cluster("--no-limits", nodes=6, groups=12)
     lost, dead = min(losses(cluster, 3), key=lambda loss: min(map(len, loss[1].values())))
     api = cluster.nodes[min(cluster.nodes.keys() - lost)].api
@@ -117,6 +119,7 @@ def a_group_without_a_survivor_continues_empty(start_cluster):
     kinesis.create_stream(StreamName="orders", ShardCount=48)
     early = _put_to_every_shard(kinesis, "orders", "early")
     groups = _shard_groups(cluster, "orders")
+    back_up(api, tmp_path / "backups")
     cluster.wait_settled(lag_entries_max=0)
     emptied = {group for group, own in voters(cluster).items() if own == lost} - {cluster.coordination}
     assert emptied, dead
@@ -132,6 +135,7 @@ def a_group_without_a_survivor_continues_empty(start_cluster):
     expected = {shard: ["later"] if group in emptied else ["early", "later"] for shard, group in groups.items()}
     assert _labels(kinesis, "orders") == expected
     assert operators.told(api, "health", "--wait", "--timeout", "100")["healthy"]
+    assert_restorable(api, tmp_path / "backups")
 
 
 def paused_nodes_that_resume_together_acknowledge_nothing(start_cluster):

@@ -13,6 +13,7 @@ import reading
 import tiered
 from data_commands import Commands
 from load import Load
+from restorable import assert_restorable, back_up
 
 STREAM = "kept"
 ERROR = "the data directory was restored from an old copy"
@@ -98,10 +99,11 @@ def a_restored_member_is_detected_and_no_acknowledged_record_is_lost(make_cluste
     ledger.check(reading.stream_to_tip(clients.kinesis(new.api), STREAM), load.written)
 
 
-def marked_nodes_wait_for_one_that_was_started_unmarked(make_cluster):
+def marked_nodes_wait_for_one_that_was_started_unmarked(make_cluster, tmp_path):
     cluster = make_cluster(groups=1).start_at([None] * 3, f"{STREAM}:1", "--no-limits")
     *marked, forgotten = cluster.nodes.values()
     records = tiered.put(forgotten.api, STREAM)
+    back_up(forgotten.api, tmp_path / "backups")
     clusters.wait_until(lambda: all(_epochs(forgotten.data, own.id)[1] for own in marked), "the first epochs")
     cluster.kill_all()
 
@@ -122,6 +124,7 @@ def marked_nodes_wait_for_one_that_was_started_unmarked(make_cluster):
     run(forgotten, "group", "recover", "--yes").check_returncode()
     run(forgotten, "health", "--wait", "--timeout", 100).check_returncode()
     assert tiered.read(forgotten.api, STREAM) == records
+    assert_restorable(forgotten.api, tmp_path / "backups")
 
 
 def a_single_node_starts_from_a_copy(start_node, tmp_path):
@@ -130,6 +133,7 @@ def a_single_node_starts_from_a_copy(start_node, tmp_path):
     node.stop()
     shutil.copytree(node.data_dir, copy)
     clients.kinesis(node.restart().api).put_record(StreamName=STREAM, PartitionKey="key", Data=b"after the copy")
+    back_up(node.api, tmp_path / "backups")
     node.stop()
     _restore(copy, node.data_dir)
 
@@ -137,3 +141,4 @@ def a_single_node_starts_from_a_copy(start_node, tmp_path):
     client.put_record(StreamName=STREAM, PartitionKey="key", Data=b"after the restore")
     records = reading.shard_to_tip(client, STREAM, reading.only_shard(client, STREAM))
     assert [record["Data"] for record in records] == [b"in the copy", b"after the restore"]
+    assert_restorable(node.api, tmp_path / "backups")

@@ -13,6 +13,7 @@ from data_commands import Commands, numbered
 from majorities import losses, recover_command
 from node import Node
 from queue_client import Queue, numbers
+from restorable import assert_restorable, back_up
 from splitting import group_ids, groups_of, split, status, stored, wait_for_verdicts
 
 STREAM = "orders"
@@ -158,11 +159,12 @@ def a_node_that_crashes_at_any_step_is_salvaged_and_restarts_with_every_record(s
 
 @pytest.mark.alone
 @pytest.mark.parametrize("stage", ["begun", "committed"])
-def a_group_that_loses_its_majority_around_a_split_is_recovered(start_cluster, stage):
+def a_group_that_loses_its_majority_around_a_split_is_recovered(start_cluster, tmp_path, stage):
     cluster = start_cluster("--no-limits", "--stream", f"{STREAM}:40", nodes=5, groups=10)
     cluster.splits_groups = True
     operators.told(cluster.apis()[0], "balance", "pause")
     expected = _put(cluster.apis()[0], 0)
+    back_up(cluster.apis()[0], tmp_path / "backups")
     cluster.wait_settled(lag_entries_max=0)
     controller = cluster.leader(0)
     api = controller.api
@@ -183,3 +185,4 @@ def a_group_that_loses_its_majority_around_a_split_is_recovered(start_cluster, s
     cluster.wait_settled()
     assert stored(api, STREAM) == expected
     _put(api, 200)
+    assert_restorable(api, tmp_path / "backups")

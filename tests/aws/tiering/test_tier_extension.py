@@ -2,6 +2,7 @@
 
 import re
 import shutil
+from datetime import UTC, datetime, timedelta
 
 import clients
 import pytest
@@ -13,6 +14,7 @@ from clocks import confirm_clock, shifted_clock
 from cluster import wait_until
 from data_commands import Commands
 from majorities import recover_command, voters
+from restorable import assert_restorable, back_up
 from seaweed import BUCKET, Seaweed
 from tiered import LOCAL, in_tier, payloads, put, put_object, read, wait_for_release
 
@@ -93,7 +95,14 @@ def a_restored_directory_that_has_accepted_puts_keeps_them_and_names_the_other_o
     wait_for_release(node.api, "orders")
     assert read(node.api, "orders") == records
     assert before.items() < _contents(tier).items()
-    assert f"{list(before)[1].relative_to(tier)} to {list(before)[-1].name}" in capfd.readouterr().err
+    unused = f"{list(before)[1].relative_to(tier)} to {list(before)[-1].name}"
+    assert unused in capfd.readouterr().err
+
+    # The default retention is a day, and the default grace period a week.
+    deletion = f"unused: {SHARD}: {unused}: deleted with {tiered.objects(tier)[-1].relative_to(tier)}, from "
+    line, _ = Commands(node.api).output("tier", "verify", "orders").decode().splitlines()
+    time = datetime.fromisoformat(line.removeprefix(deletion).split()[0])
+    assert timedelta(days=7, hours=23) < time - datetime.now(UTC) <= timedelta(days=8)
 
 
 @pytest.mark.parametrize("is_real", [True, False])
@@ -228,6 +237,7 @@ def objects_whose_data_key_was_lost_do_not_block_readers(node):
     node.stop()
     records |= put_object(restore(), "orders")
     assert read(node.api, "orders") == records
+    assert f"unused: {SHARD}: ".encode() in Commands(node.api).output("tier", "verify", "orders")
 
 
 def a_stream_that_is_newer_than_the_copy_keeps_its_folder_and_can_be_restored(node, tier, tmp_path):
@@ -244,7 +254,7 @@ def a_stream_that_is_newer_than_the_copy_keeps_its_folder_and_can_be_restored(no
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def a_shard_that_reuses_an_id_gets_no_records_of_the_lost_shard(node, tier, restarts):
+def a_shard_that_reuses_an_id_gets_no_records_of_the_lost_shard(node, tier, tmp_path, restarts):
     def split(key):
         client = clients.kinesis(node.api)
         client.split_shard(StreamName="orders", ShardToSplit=SHARD, NewStartingHashKey=str(key))
@@ -253,6 +263,7 @@ def a_shard_that_reuses_an_id_gets_no_records_of_the_lost_shard(node, tier, rest
     restore = _save(node)
     split(1 << 127)
     lost = put_object(node.api, "orders")
+    back_up(node.api, tmp_path / "backups")
     node.stop()
     restore()
     split(1 << 126)
@@ -262,6 +273,7 @@ def a_shard_that_reuses_an_id_gets_no_records_of_the_lost_shard(node, tier, rest
     records = put_object(node.api, "orders")
     assert read(node.api, "orders") == records
     assert in_tier(tier, lost) == lost
+    assert_restorable(node.api, tmp_path / "backups")
 
 
 def a_restore_gives_the_state_of_its_backup_and_names_newer_objects(node, start_node, tier, tmp_path):
@@ -277,6 +289,7 @@ def a_restore_gives_the_state_of_its_backup_and_names_newer_objects(node, start_
 
 @pytest.mark.parametrize("has_survivor", [False, True])
 def a_recovery_during_an_outage_accepts_puts_and_later_serves_the_untrimmed_objects(start_cluster, tier, has_survivor):
+    backups = tier.with_name("backups")
     cluster = start_cluster("--no-limits", f"--tier={tier}", LOCAL, "--stream=orders:1", nodes=6, groups=12)
     kept = sorted(voters(cluster)[0])[:3]
     api = cluster.nodes[kept[0]].api
@@ -299,6 +312,7 @@ def a_recovery_during_an_outage_accepts_puts_and_later_serves_the_untrimmed_obje
     records |= put_object(api, "orders") | put_object(api, "orders")
     records = dict(list(records.items())[25:])
     run.output("stream", "trim", "orders", "--before-sequence-number", min(records.values()), "--yes", "--no-wait")
+    back_up(api, backups)
     for number in lost:
         cluster.nodes.pop(number).kill()
     end_outage = _hide_marker(tier)
@@ -318,3 +332,4 @@ def a_recovery_during_an_outage_accepts_puts_and_later_serves_the_untrimmed_obje
     wait_for_release(api, "orders")
     assert read(api, "orders") == records | new
     run.output("tier", "verify", "orders")
+    assert_restorable(api, backups)

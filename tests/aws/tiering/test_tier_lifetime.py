@@ -11,6 +11,7 @@ from clocks import confirm_clock, shifted_clock
 from cluster import wait_until
 from data_commands import Commands
 from majorities import losses, recover_command
+from restorable import assert_restorable, back_up
 from tiered import LOCAL, in_tier, put, put_object, read, wait_for_release
 
 
@@ -134,7 +135,7 @@ def a_salvage_needs_the_tier_and_includes_its_records(start, start_node, tier, t
     assert read(api, "orders") == records
 
 
-def a_recovered_group_keeps_its_objects_and_reuses_none_of_their_names(start_cluster, tier):
+def a_recovered_group_keeps_its_objects_and_reuses_none_of_their_names(start_cluster, tier, tmp_path):
     cluster = start_cluster("--no-limits", f"--tier={tier}", LOCAL, "--stream=orders:40", nodes=5, groups=10)
     lost, dead = losses(cluster)[0]
     (behind,) = dead.popitem()[1]
@@ -143,6 +144,7 @@ def a_recovered_group_keeps_its_objects_and_reuses_none_of_their_names(start_clu
     cluster.wait_settled(lag_entries_max=0)
     cluster.nodes[behind].stop()
     put_object(api, "orders", count=400)
+    back_up(api, tmp_path / "backups")
     before = {path: path.read_bytes() for path in tiered.objects(tier)}
     for node in lost:
         cluster.nodes.pop(node).kill()
@@ -153,4 +155,5 @@ def a_recovered_group_keeps_its_objects_and_reuses_none_of_their_names(start_clu
     later = put_object(api, "orders", count=400)
     assert (early | later).items() <= read(api, "orders").items()
     assert {path: path.read_bytes() for path in before} == before
-    Commands(api).output("tier", "verify", "orders")
+    assert b"unused" not in Commands(api).output("tier", "verify", "orders")
+    assert_restorable(api, tmp_path / "backups")
