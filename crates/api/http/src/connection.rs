@@ -9,6 +9,7 @@ mod listener;
 mod malformed;
 mod slots;
 mod state;
+mod tracked_body;
 
 pub use listener::Listener;
 pub(crate) use malformed::MalformedHeads;
@@ -18,14 +19,13 @@ pub(crate) use state::ConnectionState;
 use crate::options::{HttpLimits, HttpTimeouts};
 use crate::protocol::ConnectionContext;
 use crate::server::HttpServer;
-use activity::{Activity, OpenRequest, Status, TrackedBody, TrackedIo};
+use activity::{Activity, OpenRequest, Status, TrackedIo};
 use anabranch_runtime::TaskGroup;
 use batching::BatchingIo;
-use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::OptionFuture;
 use http::{Request, Response, Version};
-use http_body_util::{BodyExt, Either, Full};
+use http_body_util::{BodyExt, Either};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -37,6 +37,7 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
+use tracked_body::TrackedBody;
 
 /// The read buffer of an HTTP/1.1 connection, which bounds a request head and a body chunk. It is also
 /// the maximum HTTP/2 frame size.
@@ -69,6 +70,13 @@ impl HttpServer {
         if state.opened_during_drain { &self.env.tasks } else { &self.api_env.tasks }
     }
 
+    fn lifetime_of(&self, state: &ConnectionState) -> Option<Lifetime> {
+        if state.opened_during_drain {
+            return Some(Lifetime::one_request());
+        }
+        self.options.timeouts.lifetime_max.map(|max| Lifetime::random(max, &*self.env.random))
+    }
+
     /// `client_name` comes from the client's verified certificate.
     async fn serve_http<T>(self: Arc<Self>, io: T, state: ConnectionState, client_name: Option<Arc<str>>)
     where
@@ -78,7 +86,7 @@ impl HttpServer {
         let malformed = self.malformed_heads.of_client(state.origin.address);
         let io = BatchingIo::new(TrackedIo { io, activity: activity.clone(), malformed });
         let timeouts = &self.options.timeouts;
-        let lifetime = timeouts.lifetime_max.map(|max| Arc::new(Lifetime::random(max, &*self.env.random)));
+        let lifetime = self.lifetime_of(&state).map(Arc::new);
         let service = service_fn(|request: Request<Incoming>| {
             let version = request.version();
             let open = activity.begin_request(version == Version::HTTP_2);
@@ -98,30 +106,31 @@ impl HttpServer {
         let mut connection = pin!(builder.serve_connection(TokioIo::new(io.clone()), service));
 
         let stopping = self.tasks_of(&state).stopping();
+        let mut stays_unused = pin!(activity.stays_unused_after(stopping.cancelled()));
         let mut goaway_due = pin!(OptionFuture::from(lifetime.as_ref().map(|it| it.goaway_due(&activity).fuse())));
         let mut check_at = Instant::now() + timeouts.header_read;
         // The deadline of a graceful shutdown, once one has begun.
         let mut close_at = None;
         loop {
             tokio::select! {
+                // The stop comes first, so that its ping precedes the last event of a subscription that it ends.
+                biased;
+                () = &mut stays_unused => return debug!("connection closed: it is unused, and the node stops"),
+                () = stopping.cancelled(), if close_at.is_none() => {
+                    connection.as_mut().graceful_shutdown();
+                    close_at = Some(Instant::now() + timeouts.drain);
+                }
                 result = io.drive(connection.as_mut(), || activity.open_requests() >= BATCHED_STREAMS_MIN) => {
                     if let Err(error) = result.unwrap_or_else(|error| Err(error.into())) {
                         debug!(%error, "connection failed");
                     }
                     return;
                 }
-                () = state.evicted() => {
-                    debug!("connection closed: other clients need its memory or slot");
-                    return;
-                }
+                () = state.evicted() => return debug!("connection closed: other clients need its memory or slot"),
                 // This sets no deadline, because a streaming call may stay open for as long as it needs.
                 Some(()) = &mut goaway_due => {
                     activity.linger();
                     connection.as_mut().graceful_shutdown();
-                }
-                () = stopping.cancelled(), if close_at.is_none() => {
-                    connection.as_mut().graceful_shutdown();
-                    close_at = Some(Instant::now() + timeouts.drain);
                 }
                 () = sleep_until(close_at.unwrap_or(check_at)) => {
                     if close_at.is_some() {
@@ -145,24 +154,22 @@ impl HttpServer {
     }
 
     /// Passes a request to the HTTP/2 protocol if it matches, and otherwise to [`HttpServer::handle_on`].
-    ///
-    /// A streaming response keeps `open`, so a client may pause reading for longer than the idle timeout.
     async fn dispatch(
         &self,
         request: Request<Incoming>,
         state: ConnectionState,
         client_name: Option<Arc<str>>,
         open: OpenRequest,
-    ) -> Response<Either<Full<Bytes>, TrackedBody>> {
+    ) -> Response<TrackedBody> {
         let (head, body) = request.into_parts();
         let protocol = self.protocol.as_ref().filter(|it| head.version == Version::HTTP_2 && it.matches(&head));
         let protocol = protocol.filter(|_| self.admits_protocol(&head, &state));
         let request = Request::from_parts(head, body);
         let Some(protocol) = protocol else {
             return self.handle_on(request, &state).await.map(|body| match body {
-                Either::Left(buffered) => Either::Left(buffered),
+                Either::Left(buffered) => TrackedBody::new(Either::Left(buffered), open),
                 Either::Right(stream) => {
-                    Either::Right(TrackedBody { body: stream.map_err(Into::into).boxed_unsync(), _open: open })
+                    TrackedBody::new(Either::Right(stream.map_err(Into::into).boxed_unsync()), open)
                 }
             });
         };
@@ -175,7 +182,7 @@ impl HttpServer {
             tasks: self.api_tasks(),
             state,
         };
-        protocol.serve(request, context).await.map(|body| Either::Right(TrackedBody { body, _open: open }))
+        protocol.serve(request, context).await.map(|body| TrackedBody::new(Either::Right(body), open))
     }
 }
 

@@ -11,9 +11,8 @@ use crate::service::Service;
 use crate::sigv4::{self, Verifier};
 use anabranch_runtime::{Env, MemoryBudget, TaskGroup};
 use bytes::Bytes;
-use http::header::CONNECTION;
 use http::request::Parts;
-use http::{HeaderValue, Method, Request, Response, Version};
+use http::{Method, Request, Response};
 use hyper::body::Body;
 use std::sync::Once;
 
@@ -126,10 +125,6 @@ impl HttpServer {
         if head.method == Method::HEAD {
             // hyper omits the body only in HTTP/1.1.
             *response.body_mut() = full_body(Bytes::new());
-        }
-        if connection.opened_during_drain && head.version < Version::HTTP_2 {
-            // The client's next connection may reach a node that is not draining.
-            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         response
     }

@@ -5,10 +5,12 @@ mod admin;
 mod compression;
 mod connections;
 mod fake_service;
+mod frame_client;
 mod lifetimes;
 mod pages;
 mod responses;
 mod routing;
+mod stops;
 mod transports;
 
 use crate::testing::{ACCESS_KEY, ClientSigner, NOW, OneKey, SECRET, read, unsigned};

@@ -4,31 +4,36 @@
 //! request.
 
 use super::MalformedHeads;
-use crate::protocol::ProtocolBody;
-use bytes::Bytes;
-use hyper::body::{Body, Frame, SizeHint};
+use anabranch_runtime::{BUFFER_DRAIN_MAX, TRANSFER_BYTES_PER_SECOND_MIN};
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 /// An HTTP/2 write up to this size holds only control frames: a few pings (17 bytes) or window updates (13 bytes).
 /// Source: RFC 9113, section 6.
 const CONTROL_BYTES_MAX: usize = 100;
+/// How long a stopping node waits for a request that was sent before its client received GOAWAY.
+const LAST_REQUEST_WAIT: Duration = Duration::from_secs(1);
 
 /// A connection's activity. Clones share it.
 #[derive(Debug, Clone)]
 pub(super) struct Activity {
     state: Arc<Mutex<State>>,
+    /// Each request has a token in it until the last byte of its response is written.
+    unsent: TaskTracker,
 }
 
 #[derive(Debug)]
 struct State {
     /// Requests without a complete response.
     open_requests: usize,
+    requests_begun: u64,
     /// When the first bytes of an incomplete head arrived. HTTP/2 receives control frames at any time, so there this
     /// is tracked only before the first request.
     head_since: Option<Instant>,
@@ -36,6 +41,10 @@ struct State {
     multiplexed: Option<bool>,
     /// The last time that a request began or ended, or bytes were written.
     active_at: Instant,
+    /// When a client that reads at the minimum rate has all written bytes. They may be in sockets and proxies until then.
+    read_by: Instant,
+    /// Whether the last write or flush waits for the client.
+    is_blocked: bool,
     /// See [`Activity::linger`].
     lingers: bool,
 }
@@ -53,28 +62,70 @@ pub(super) enum Status {
 
 /// Counts as an open request until it is dropped.
 #[derive(Debug)]
-pub(super) struct OpenRequest(Activity);
+pub(super) struct OpenRequest {
+    state: Arc<Mutex<State>>,
+    pub(super) unsent: TaskTrackerToken,
+}
 
 impl Activity {
     pub(super) fn new() -> Self {
         let now = Instant::now();
-        let state =
-            State { open_requests: 0, head_since: Some(now), multiplexed: None, active_at: now, lingers: false };
-        Activity { state: Arc::new(Mutex::new(state)) }
+        let state = State {
+            open_requests: 0,
+            requests_begun: 0,
+            head_since: Some(now),
+            multiplexed: None,
+            active_at: now,
+            read_by: now,
+            is_blocked: false,
+            lingers: false,
+        };
+        // A closed tracker still issues tokens, and its `wait` ends whenever it has none.
+        let unsent = TaskTracker::new();
+        unsent.close();
+        Activity { state: Arc::new(Mutex::new(state)), unsent }
     }
 
     /// Records that a request head is complete.
     pub(super) fn begin_request(&self, multiplexed: bool) -> OpenRequest {
         let mut state = self.state.lock();
         state.open_requests += 1;
+        state.requests_begun += 1;
         state.head_since = None;
         state.multiplexed = Some(multiplexed);
         state.active_at = Instant::now();
-        OpenRequest(self.clone())
+        OpenRequest { state: Arc::clone(&self.state), unsent: self.unsent.token() }
     }
 
     pub(super) fn open_requests(&self) -> usize {
         self.state.lock().open_requests
+    }
+
+    /// Completes when every request has had its whole response written.
+    pub(super) async fn responses_written(&self) {
+        self.unsent.wait().await;
+    }
+
+    /// Completes if the connection is unused at `stop`, and stays so until its client has had the time to read everything.
+    ///
+    /// A graceful HTTP/2 shutdown waits for the reply to a ping, which clients such as curl send only during a call. If the
+    /// connection is in use, that ping precedes the end of a response, so a client that reads also replies.
+    pub(super) async fn stays_unused_after(&self, stop: impl Future<Output = ()>) {
+        stop.await;
+        if let Some(requests) = self.requests_if_unused() {
+            let read_by = self.state.lock().read_by;
+            sleep_until(read_by.max(Instant::now()) + LAST_REQUEST_WAIT).await;
+            if self.requests_if_unused() == Some(requests) {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// The number of requests so far, unless a request is open or bytes are unsent.
+    fn requests_if_unused(&self) -> Option<u64> {
+        let state = self.state.lock();
+        (self.unsent.is_empty() && !state.is_blocked).then_some(state.requests_begun)
     }
 
     /// Lets the client close first, within the idle timeout. If its window update reached a closed socket, the kernel
@@ -105,16 +156,19 @@ impl Activity {
 
     /// HTTP/2 control frames do not count as activity. They would keep an unused connection open forever.
     fn bytes_written(&self, bytes: usize) {
+        let now = Instant::now();
         let mut state = self.state.lock();
         if state.multiplexed != Some(true) || bytes > CONTROL_BYTES_MAX {
-            state.active_at = Instant::now();
+            state.active_at = now;
         }
+        let read_time = Duration::from_secs(bytes as u64) / TRANSFER_BYTES_PER_SECOND_MIN;
+        state.read_by = (state.read_by.max(now) + read_time).min(now + BUFFER_DRAIN_MAX);
     }
 }
 
 impl Drop for OpenRequest {
     fn drop(&mut self) {
-        let mut state = self.0.state.lock();
+        let mut state = self.state.lock();
         state.open_requests -= 1;
         state.active_at = Instant::now();
     }
@@ -128,10 +182,16 @@ pub(super) struct TrackedIo<T> {
 }
 
 impl<T> TrackedIo<T> {
-    /// Records a write of `bytes`, which began with `first`.
-    fn wrote(&self, first: &[u8], bytes: usize) {
+    /// Records the result of a write that began with `first`.
+    fn wrote(&self, first: &[u8], result: &Poll<std::io::Result<usize>>) {
+        let multiplexed = {
+            let mut state = self.activity.state.lock();
+            state.is_blocked = result.is_pending();
+            state.multiplexed
+        };
+        let Poll::Ready(Ok(bytes)) = *result else { return };
         self.activity.bytes_written(bytes);
-        if self.activity.state.lock().multiplexed.is_none() {
+        if multiplexed.is_none() {
             self.malformed.inspect(&first[..bytes.min(first.len())]);
         }
     }
@@ -155,9 +215,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for TrackedIo<T> {
 impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<std::io::Result<usize>> {
         let result = Pin::new(&mut self.io).poll_write(cx, bytes);
-        if let Poll::Ready(Ok(written)) = result {
-            self.wrote(bytes, written);
-        }
+        self.wrote(bytes, &result);
         result
     }
 
@@ -167,9 +225,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
         pieces: &[std::io::IoSlice<'_>],
     ) -> Poll<std::io::Result<usize>> {
         let result = Pin::new(&mut self.io).poll_write_vectored(cx, pieces);
-        if let Poll::Ready(Ok(written)) = result {
-            self.wrote(pieces.first().map_or(&[], |piece| piece), written);
-        }
+        self.wrote(pieces.first().map_or(&[], |piece| piece), &result);
         result
     }
 
@@ -178,7 +234,9 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        Pin::new(&mut self.io).poll_flush(cx)
+        let result = Pin::new(&mut self.io).poll_flush(cx);
+        self.activity.state.lock().is_blocked = result.is_pending();
+        result
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
@@ -190,29 +248,6 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
             is_reading = !discarded.filled().is_empty();
         }
         Pin::new(&mut self.io).poll_shutdown(cx)
-    }
-}
-
-/// A response body that counts as an open request until it is dropped.
-pub(super) struct TrackedBody {
-    pub(super) body: ProtocolBody,
-    pub(super) _open: OpenRequest,
-}
-
-impl Body for TrackedBody {
-    type Data = Bytes;
-    type Error = <ProtocolBody as Body>::Error;
-
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        Pin::new(&mut self.body).poll_frame(cx)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
     }
 }
 

@@ -1,6 +1,7 @@
-//! Makes the client of an old connection reconnect, so that its load balancer chooses a node again.
+//! Makes the client of an old connection, or of a stopping node, reconnect. Its load balancer then chooses a node again.
 //!
-//! The signal is sent only while the client waits for a response. Between two requests, it would race with the second.
+//! For age, the signal is sent only while the client waits for a response. Between two requests, it would race with the
+//! second.
 
 use super::activity::Activity;
 use anabranch_runtime::Random;
@@ -16,12 +17,18 @@ const LIFETIME_HEADER: &str = "anabranch-connection-lifetime-ms";
 /// The oldest minor version of the JavaScript SDK 3 that is known to finish its open calls after GOAWAY. Release
 /// 3.1186.0 reports this number.
 const JAVASCRIPT_MINOR_MIN: u32 = 1185;
+/// Parts of the `User-Agent` of the other clients that are known to do so: the AWS SDKs for Java and Go, and the official
+/// gRPC libraries. Most of those are built on the C core.
+const TOLERANT_AGENTS: [&str; 7] =
+    ["aws-sdk-java/", "aws-sdk-go", "grpc-c/", "grpc-go/", "grpc-java-", "grpc-node-js/", "grpc-dotnet/"];
 
 pub(super) struct Lifetime {
     millis: u64,
     ends_at: Instant,
+    /// Whether every client must leave, even one that does not tolerate GOAWAY.
+    is_forced: bool,
     /// Set by the first request.
-    gets_goaway: OnceLock<bool>,
+    tolerates_goaway: OnceLock<bool>,
     late_request: Notify,
 }
 
@@ -29,14 +36,25 @@ impl Lifetime {
     /// Between half of `max` and `max`, so that clients that connected together do not reconnect together.
     pub(super) fn random(max: Duration, random: &dyn Random) -> Self {
         let half = max.as_millis() as u64 / 2;
-        let millis = half + random.u64() % (half + 1);
+        Lifetime::of_millis(half + random.u64() % (half + 1))
+    }
+
+    /// For a connection that opens during a drain, and therefore serves no calls.
+    pub(super) fn one_request() -> Self {
+        Lifetime { is_forced: true, ..Lifetime::of_millis(0) }
+    }
+
+    fn of_millis(millis: u64) -> Self {
         let ends_at = Instant::now() + Duration::from_millis(millis);
-        Lifetime { millis, ends_at, gets_goaway: OnceLock::new(), late_request: Notify::new() }
+        Lifetime { millis, ends_at, is_forced: false, tolerates_goaway: OnceLock::new(), late_request: Notify::new() }
     }
 
     pub(super) fn begin_request<B>(&self, request: &Request<B>) {
-        let decide = || request.version() == Version::HTTP_2 && tolerates_goaway(request.headers());
-        if *self.gets_goaway.get_or_init(decide) && self.ends_at <= Instant::now() {
+        if request.version() != Version::HTTP_2 {
+            return;
+        }
+        let tolerates = *self.tolerates_goaway.get_or_init(|| tolerates_goaway(request.headers()));
+        if (tolerates || self.is_forced) && self.ends_at <= Instant::now() {
             self.late_request.notify_one();
         }
     }
@@ -51,21 +69,28 @@ impl Lifetime {
 
     /// Completes when GOAWAY is to be sent, which may be never.
     pub(super) async fn goaway_due(&self, activity: &Activity) {
-        sleep_until(self.ends_at).await;
-        if self.gets_goaway.get() != Some(&true) || activity.open_requests() == 0 {
+        let tolerates = || self.tolerates_goaway.get() == Some(&true);
+        if !self.is_forced {
+            sleep_until(self.ends_at).await;
+        }
+        if !tolerates() || activity.open_requests() == 0 {
             self.late_request.notified().await;
+        }
+        if !tolerates() {
+            activity.responses_written().await;
         }
     }
 }
 
-/// These clients fail calls after a graceful GOAWAY:
+/// Whether a client is known to finish its open calls after a graceful GOAWAY, and to reconnect for the next. Many do not:
 ///
 /// - tonic queues its next call on the old connection, and cancels it. Our client follows [`LIFETIME_HEADER`] instead.
-/// - httpx and grpclib use Python's h2, which accepts no response after it.
+/// - httpx, grpclib and the Ruby SDK accept no response after it.
 /// - Older JavaScript SDKs destroy the connection with its open calls. By default they open one for each call anyway.
+///
+/// Applications such as KCL and Flink add their own names around that of their library.
 fn tolerates_goaway(headers: &HeaderMap) -> bool {
     let agent = String::from_utf8_lossy(headers.get(USER_AGENT).map_or(&[], HeaderValue::as_bytes));
     let minor = agent.split_once("aws-sdk-js/3.").and_then(|(_, rest)| rest.split('.').next()?.parse::<u32>().ok());
-    !["tonic/", "python-httpx/", "grpclib/"].iter().any(|name| agent.contains(name))
-        && minor.is_none_or(|minor| minor >= JAVASCRIPT_MINOR_MIN)
+    TOLERANT_AGENTS.iter().any(|name| agent.contains(name)) || minor.is_some_and(|minor| minor >= JAVASCRIPT_MINOR_MIN)
 }

@@ -317,7 +317,7 @@ impl Listener for ChannelListener {
 }
 
 /// Returns a listening server, its service, and the channel for new connections.
-fn listening(options: HttpOptions) -> (Arc<HttpServer>, FakeService, mpsc::Sender<DuplexStream>) {
+pub(super) fn listening(options: HttpOptions) -> (Arc<HttpServer>, FakeService, mpsc::Sender<DuplexStream>) {
     let service = FakeService::named("kinesis");
     let server = Arc::new(HttpServer::new(service.clone(), options, Env::simulated(NOW, 1)));
     let (sender, receiver) = mpsc::channel(1);
@@ -325,7 +325,7 @@ fn listening(options: HttpOptions) -> (Arc<HttpServer>, FakeService, mpsc::Sende
     (server, service, sender)
 }
 
-async fn dial(sender: &mpsc::Sender<DuplexStream>) -> DuplexStream {
+pub(super) async fn dial(sender: &mpsc::Sender<DuplexStream>) -> DuplexStream {
     let (client, server) = tokio::io::duplex(256 << 10);
     sender.send(server).await.expect("the server accepts");
     client

@@ -1,13 +1,14 @@
 //! The lifetime of connections.
 
 use super::connections::{closed_after, head_of, read_until};
+use super::frame_client::{FrameClient, GOAWAY, TOLERANT_AGENT};
 use super::transports::signed_with_authority;
 use super::*;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep};
 
 const LIFETIME: Duration = Duration::from_secs(20);
@@ -41,16 +42,26 @@ async fn http1_closes_only_after_a_response_that_announces_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn goaway_comes_with_the_next_request_unless_the_client_would_fail_calls() {
+async fn goaway_comes_with_the_next_request_only_to_clients_that_are_known_to_tolerate_it() {
     let server = with_lifetime(&FakeService::named("kinesis"));
     let mut lifetimes = BTreeSet::new();
-    for (agent, gets_goaway) in [
+    let agents = [
         ("aws-sdk-java/2.41.21", true),
+        ("Apache Flink 1.19.1 (a1b2c3) Kinesis Connector, aws-sdk-java/2.20.144 Linux/6.1", true),
+        ("aws-sdk-go-v2/1.41.1 ua/2.1", true),
         ("aws-sdk-js/3.1185.0 ua/2.1", true),
+        ("grpc-python/1.86.1 grpc-c/50.0.0 (linux; chttp2)", true),
+        ("orders grpc-go/1.72.0", true),
+        ("grpc-java-netty/1.72.0", true),
         ("aws-sdk-js/3.600.0 ua/2.0", false),
+        ("aws-sdk-ruby3/3.211.0 ua/2.1", false),
         ("python-httpx/0.28.1", false),
+        ("grpc-python-grpclib/0.4.8 (linux; cpython/3.11.2)", false),
         ("orders tonic/0.14.9", false),
-    ] {
+        ("an unknown client", false),
+        ("", false),
+    ];
+    for (agent, gets_goaway) in agents {
         let mut sender = connect_http2(&server).await;
         for _ in 0..2 {
             let mut request = signed_with_authority();
@@ -62,7 +73,7 @@ async fn goaway_comes_with_the_next_request_unless_the_client_would_fail_calls()
         }
         assert_eq!(sender.is_closed(), gets_goaway, "{agent}");
     }
-    assert_eq!(lifetimes.range(LIFETIME / 2..=LIFETIME).count(), 5, "{lifetimes:?}");
+    assert_eq!(lifetimes.range(LIFETIME / 2..=LIFETIME).count(), agents.len(), "{lifetimes:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -71,6 +82,7 @@ async fn an_open_call_outlasts_goaway_and_the_drain_timeout() {
     let mut sender = connect_http2(&with_lifetime(&service)).await;
     let mut request = signed("Block", "{}");
     *request.uri_mut() = "http://broker/".parse().expect("a URI");
+    request.headers_mut().insert("user-agent", TOLERANT_AGENT.parse().expect("ASCII"));
     let open = sender.send_request(request);
     service.entered.notified().await;
 
@@ -82,29 +94,15 @@ async fn an_open_call_outlasts_goaway_and_the_drain_timeout() {
 
 #[tokio::test(start_paused = true)]
 async fn after_goaway_the_client_has_the_idle_timeout_to_close_first() {
-    const PING: u8 = 6;
-    const GOAWAY: u8 = 7;
-    // A HEADERS frame with `GET http://a/`.
-    let request = |stream: u8| [0, 0, 6, 1, 5, 0, 0, 0, stream, 0x82, 0x86, 0x84, 1, 1, b'a'];
-    let mut io = connect(&with_lifetime(&FakeService::named("kinesis")));
-    io.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.expect("written");
-    io.write_all(&request(1)).await.expect("written");
+    let mut client = FrameClient::new(connect(&with_lifetime(&FakeService::named("kinesis"))), TOLERANT_AGENT).await;
+    client.get("/").await;
     sleep(LIFETIME).await;
-    io.write_all(&request(3)).await.expect("written");
+    client.get("/").await;
 
     let begun = Instant::now();
-    let mut goaways = 0;
-    while goaways < 2 {
-        let mut head = [0; 9];
-        io.read_exact(&mut head).await.expect("a frame");
-        let mut payload = vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))];
-        io.read_exact(&mut payload).await.expect("its payload");
-        if head[3] == PING {
-            head[4] = 1;
-            io.write_all(&[&head[..], &payload].concat()).await.expect("acknowledged");
-        }
-        goaways += usize::from(head[3] == GOAWAY);
+    for _ in 0..2 {
+        while client.next().await.expect("a frame").kind != GOAWAY {}
     }
     assert_eq!(begun.elapsed().as_secs(), 0);
-    assert!((90..=100).contains(&closed_after(&mut io).await));
+    assert!((90..=100).contains(&closed_after(&mut client.io).await));
 }
