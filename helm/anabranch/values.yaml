@@ -43,12 +43,12 @@ gateway:
     limits: {memory: 1Gi}
 
 # Keys of the configuration file, such as {limits: "off", telemetry: {log_format: json}}.
-# {quotas: {stream_stored_bytes: 10737418240}} caps each stream at 10 GiB, unless it has its own cap.
+# {quotas: {stream_stored_bytes: 10GiB}} caps each stream at 10 GiB, unless it has its own cap.
 # {tier: {location: "s3://records/production", instance_credentials: true}} lets streams move older records there.
 config: {}
 # Before an upgrade replaces a pod, check the configuration, and wait for the pods that a quorum needs.
 configCheck: true
-# How long an upgrade to a higher feature level can be rolled back, in seconds of uptime. null is 24 hours.
+# How long an upgrade to a higher feature level can be rolled back, in seconds of uptime or with a unit. null is 24 hours.
 upgradeWaitSeconds: null
 extraEnv: []
 

@@ -32,6 +32,29 @@
 {{- include "anabranch.toml" (dict "prefix" "" "table" (mergeOverwrite $config (deepCopy .Values.config))) -}}
 {{- end -}}
 
+{{/* The seconds in a number, or in a duration as the node reads it. Takes a list of the value's name and the value. */}}
+{{- define "anabranch.seconds" -}}
+{{- if not (kindIs "string" (last .)) -}}
+  {{- last . | int64 -}}
+{{- else -}}
+  {{- $text := regexReplaceAll `^[0-9]+$` (regexReplaceAll `[\s\pZ]` (last . | lower) "") "${0}s" -}}
+  {{- $units := dict "nanos|nsec|ns" 1e-9 "usec|us|µs" 1e-6 "millis|msec|ms" 1e-3 "s|secs?|seconds?" 1 "m|mins?|minutes?" 60 "h|hrs?|hours?" 3600 "d|days?" 86400 "w|wks?|weeks?" 604800 "months?" 2630016 "y|yrs?|years?" 31557600 -}}
+  {{- /* The node rejects a capital M, which could mean months. */ -}}
+  {{- if or (contains "M" (last .)) (not (regexMatch (printf `^([0-9]+(\.[0-9]+)?(%s))+$` (keys $units | join "|")) $text)) -}}
+    {{- fail (printf "%s is %q: use seconds, or a duration such as 90s or 2m" (first .) (last .)) -}}
+  {{- end -}}
+  {{- $sum := 0 -}}
+  {{- range $part := regexFindAll `[0-9.]+[^0-9]+` $text -1 -}}
+    {{- range $names, $seconds := $units -}}
+      {{- if regexMatch (printf `[0-9](%s)$` $names) $part -}}
+        {{- $sum = regexFind `[0-9.]+` $part | mulf $seconds | addf $sum -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
+  {{- ceil $sum | int64 -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Writes `table` as dotted TOML keys. Helm's toToml would turn the integers of a values file into floats. */}}
 {{- define "anabranch.toml" -}}
 {{- range $key, $value := .table -}}

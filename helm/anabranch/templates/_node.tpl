@@ -33,7 +33,7 @@ spec:
   {{- with include "anabranch.serviceAccountName" $root }}
   serviceAccountName: {{ quote . }}
   {{- end }}
-  terminationGracePeriodSeconds: {{ add 15 ($root.Values.config.drain_timeout_seconds | default 30) }}
+  terminationGracePeriodSeconds: {{ include "anabranch.seconds" (list "config.drain_timeout_seconds" ($root.Values.config.drain_timeout_seconds | default 30)) | add 15 }}
   topologySpreadConstraints:
     - topologyKey: topology.kubernetes.io/zone
       maxSkew: 1
@@ -95,7 +95,7 @@ spec:
         {{- /* A variable, because an image before 0.3.0 ignores it but would reject the key. */}}
         {{- if not (kindIs "invalid" $root.Values.upgradeWaitSeconds) }}
         - name: ANABRANCH_SERVER_CLUSTER_UPGRADE_WAIT_SECONDS
-          value: {{ $root.Values.upgradeWaitSeconds | int64 | quote }}
+          value: {{ include "anabranch.seconds" (list "upgradeWaitSeconds" $root.Values.upgradeWaitSeconds) | quote }}
         {{- end }}
         {{- with $root.Values.extraEnv }}
         {{- toYaml . | nindent 8 }}

@@ -557,6 +557,7 @@ def the_longest_release_name_gives_valid_object_names():
         (OWN_SECRETS | {"backup": {"enabled": True, "s3": {"location": "s3://a"}}}, "backup.s3.existingSecret"),
         ({"backup": {"s3": {"location": "bucket/prefix"}}}, "location"),
         ({"streams": [{"name": "a b"}]}, "streams"),
+        (OWN_SECRETS | {"upgradeWaitSeconds": "soon"}, "upgradeWaitSeconds"),
         (OWN_SECRETS | {"streams": [{"name": "a", "shards": 2, "onDemand": True}]}, "both shards and onDemand"),
         (OWN_SECRETS | {"podTemplate": {"spec": {"containers": [{"name": "proxy"}]}}}, 'the container "proxy"'),
     ],

@@ -92,3 +92,11 @@ def settings_that_the_older_build_rejects_are_reported_as_the_files_change(make_
     wait_for_upgrade(member, warnings=[setting, warning("roles", "users")])
     assert setting in operator(member).output("status").decode()
     assert Path(member.log.name).read_text().count(setting) == 1
+
+    users.write_text("users = []")
+    config.write_text(f'drain_timeout_seconds = "45s"\n{config.read_text()}')
+    unit = (
+        "the older build rejects the quoted value of drain_timeout_seconds in the configuration file: "
+        "replace it with a plain number before a rollback"
+    )
+    wait_for_upgrade(member, warnings=[setting, unit])

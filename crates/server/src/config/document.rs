@@ -186,7 +186,8 @@ fn value_of(text: &str, kind: Kind) -> Result<DeValue<'_>, String> {
     })
 }
 
-fn in_unit_of(key: &str, text: &str) -> Option<u128> {
+/// Converts `text` to the unit that `key` ends with.
+pub(super) fn in_unit_of(key: &str, text: &str) -> Option<u128> {
     match key.trim_end_matches("_per_second").rsplit('_').next()? {
         "bytes" => size(text).map(u128::from),
         // A capital M would mean months, where people mean minutes.

@@ -4,10 +4,11 @@
 //! release. Variables need no check, because a build ignores those that it does not know.
 
 use super::NodeConfig;
+use super::document::in_unit_of;
 use super::typed_files::read_text;
 use anabranch_catalog::POLICY_LANGUAGE_LEVEL;
 use anabranch_policy::is_extended;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
@@ -43,6 +44,7 @@ const CONFIGURATION_KEYS: &Keys = &[
     (22, "quotas", "stream_stored_bytes"),
     (22, "tier", "location endpoint region access_key secret_key instance_credentials grace_seconds"),
     (22, "tier", "local_retention_seconds"),
+    (27, "cluster", "connection_lifetime_seconds"),
 ];
 
 const USERS_KEYS: &Keys = &[
@@ -57,6 +59,10 @@ const USERS_KEYS: &Keys = &[
 
 /// From this level, `cluster.nodes` accepts plain addresses, and a policy may start with a byte order mark.
 const LENIENT_VALUES_LEVEL: u16 = 11;
+/// From this level, a size or a duration may be a string with a unit.
+const UNITS_LEVEL: u16 = 27;
+
+const REMOVE: &str = "remove it";
 
 /// The files that an older build would read after a rollback.
 #[derive(Clone)]
@@ -77,8 +83,8 @@ impl SettingFiles {
         let mut warnings = Vec::new();
         for (name, path, keys) in files {
             let Some(file) = path.as_deref().and_then(read) else { continue };
-            warnings.extend(rejected(&file, keys, level).iter().map(|setting| {
-                format!("the older build rejects {setting} in the {name} file: remove it before a rollback")
+            warnings.extend(rejected(&file, keys, level).iter().map(|(setting, remedy)| {
+                format!("the older build rejects {setting} in the {name} file: {remedy} before a rollback")
             }));
         }
         warnings
@@ -90,20 +96,24 @@ fn read(path: &Path) -> Option<Table> {
     path.is_file().then(|| toml::from_str(&read_text(path).ok()?).ok())?
 }
 
-fn rejected(file: &Table, keys: &Keys, level: u16) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
+/// Returns each rejected setting with its remedy.
+fn rejected(file: &Table, keys: &Keys, level: u16) -> BTreeMap<String, &'static str> {
+    let mut found = BTreeMap::new();
     let mut tables = vec![(String::new(), file)];
     while let Some((parent, table)) = tables.pop() {
         for (name, value) in table {
             let path = if parent.is_empty() { name.clone() } else { format!("{parent}.{name}") };
             let added = level_of(keys, &parent, name).or_else(|| level_of(keys, &parent, "*"));
             if added.is_none_or(|added| added > level) {
-                found.insert(format!("the key {}", path.escape_debug()));
+                found.insert(format!("the key {}", path.escape_debug()), REMOVE);
                 continue;
+            }
+            if level < UNITS_LEVEL && value.as_str().is_some_and(|text| in_unit_of(name, text).is_some()) {
+                found.insert(format!("the quoted value of {}", path.escape_debug()), "replace it with a plain number");
             }
             for item in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
                 tables.extend(item.as_table().map(|inner| (path.clone(), inner)));
-                found.extend(rejected_value(&path, item, level).map(str::to_owned));
+                found.extend(rejected_value(&path, item, level).map(|setting| (setting.to_owned(), REMOVE)));
             }
         }
     }
@@ -133,7 +143,7 @@ mod tests {
     use super::*;
 
     fn check(text: &str, keys: &Keys, level: u16) -> Vec<String> {
-        rejected(&toml::from_str(text).expect("TOML"), keys, level).into_iter().collect()
+        rejected(&toml::from_str(text).expect("TOML"), keys, level).into_keys().collect()
     }
 
     #[test]
@@ -145,6 +155,24 @@ mod tests {
         assert_eq!(check(text, CONFIGURATION_KEYS, 11), all[1..]);
         assert_eq!(check(text, CONFIGURATION_KEYS, 16), all[1..2]);
         assert!(check(text, CONFIGURATION_KEYS, 17).is_empty());
+    }
+
+    #[test]
+    fn a_size_or_duration_in_a_string_is_reported_by_its_key() {
+        let text = "drain_timeout_seconds = '45s'\nlog.segment_bytes = '67108864'\nmemory.budget_bytes = 1073741824\n\
+            [cluster]\nzone = '1h'\nelection_timeout_ms = '1.5s'\nsnapshot_bytes_per_second = '8MiB'";
+        let keys =
+            "cluster.election_timeout_ms cluster.snapshot_bytes_per_second drain_timeout_seconds log.segment_bytes";
+        let expected: Vec<_> = keys.split(' ').map(|key| format!("the quoted value of {key}")).collect();
+        assert_eq!(check(text, CONFIGURATION_KEYS, 22), expected);
+        assert!(check(text, CONFIGURATION_KEYS, UNITS_LEVEL).is_empty());
+    }
+
+    #[test]
+    fn the_connection_lifetime_needs_level_27() {
+        let text = "cluster.connection_lifetime_seconds = '1m'";
+        assert_eq!(check(text, CONFIGURATION_KEYS, 22), ["the key cluster.connection_lifetime_seconds"]);
+        assert!(check(text, CONFIGURATION_KEYS, 27).is_empty());
     }
 
     #[test]
