@@ -41,6 +41,12 @@ def a_command_passes_a_stopped_node_and_names_the_one_that_responded(start_node,
     assert stopped in Commands(stopped).error("status")
 
 
+def health_prints_one_line_for_a_development_node(own_node):
+    anabranch = Commands(own_node.api)
+    assert re.fullmatch(rb"healthy: 1 node, \d+ groups\n", anabranch.output("health", "--wait"))
+    assert anabranch.json("health")["missing_redundancy"] == []
+
+
 def every_output_shows_the_feature_level_before_and_after_an_upgrade(capfd, start_node):
     version = Commands("").output("--version").decode()
     printed = re.fullmatch(r"anabranch \d+\.\d+\.\d+ \(feature level (\d+)\)\n", version)

@@ -98,7 +98,7 @@ def an_unfinished_or_corrupt_export_is_not_imported(source, target, mirror):
     for path, content, cause in [
         (file, records[:-8] + bytes(8), "checksum"),
         (file, records[:-100], file.name),
-        (file, gzip.compress(gzip.decompress(records).splitlines()[0]), "it has 1 records"),
+        (file, gzip.compress(gzip.decompress(records).splitlines()[0]), "its record count is 1,"),
         (manifest, listing.replace(b'"version": 1', b'"version": 2'), "newer Anabranch"),
         (manifest, listing.replace(b"shardId-", b"../"), "not a shard id"),
     ]:

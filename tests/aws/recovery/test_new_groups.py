@@ -126,7 +126,7 @@ def health_warns_of_one_copy_and_of_two_zones_but_passes(make_cluster):
     cluster = make_cluster()
     anabranch = Commands(cluster.add("--zone=a", first=True).api)
     output = anabranch.output("health", "--wait")
-    assert output.startswith(b"healthy: 1 nodes, 7 groups\n")
+    assert output.startswith(b"healthy: 1 node, 7 groups\n")
     assert b"\nwarning: replication groups have only one copy" in output
 
     cluster.add("--zone=a")

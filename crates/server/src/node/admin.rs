@@ -56,6 +56,8 @@ pub(super) struct NodeOperations {
     pub own_metadata: Metadata,
     pub upgrade: Arc<Upgrade>,
     pub recovery: RecoveryParts,
+    /// False for a development node that no other node can join.
+    pub expects_redundancy: bool,
     pub env: Env,
 }
 
@@ -67,7 +69,9 @@ impl Operations for NodeOperations {
             let mut health = Diagnosis::new(self.this, &survey.map, self.own_metadata.vitals(), now).health(&survey);
             health.problems.extend(survey.stalled_reshards(self.env.now()));
             survey.add_aged_groups(&mut health);
-            health.missing_redundancy = survey.missing_redundancy();
+            if self.expects_redundancy {
+                health.missing_redundancy = survey.missing_redundancy();
+            }
             health.cancelled_splits = balancing::cancelled_splits(&survey.map, self.env.now());
             if let Some(problem) = self.unfinished_restore(&survey).await {
                 // The other problems follow from the hold, and their remedies do not apply.

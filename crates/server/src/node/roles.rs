@@ -98,7 +98,7 @@ impl Roles {
     }
 
     /// Returns the implementation of the admin operations.
-    pub fn operations(&self, upgrade: &Arc<Upgrade>, recovery: RecoveryParts) -> NodeOperations {
+    pub fn operations(&self, config: &NodeConfig, upgrade: &Arc<Upgrade>, recovery: RecoveryParts) -> NodeOperations {
         NodeOperations {
             this: self.identity.node,
             view: self.view.clone(),
@@ -107,6 +107,7 @@ impl Roles {
             own_metadata: self.own_metadata.clone(),
             upgrade: Arc::clone(upgrade),
             recovery,
+            expects_redundancy: !config.is_dev || config.peer_listen.is_some(),
             env: self.env.clone(),
         }
     }

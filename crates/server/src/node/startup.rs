@@ -227,7 +227,7 @@ impl Startup<'_> {
         };
 
         roles.monitor(self.config, &reporter).start(&roles.env).await;
-        let operations = roles.operations(&reporter.upgrade, recovery);
+        let operations = roles.operations(self.config, &reporter.upgrade, recovery);
         roles.net.served.recovery.started(Arc::new(operations.clone()));
         frontends.set_operations(operations);
         VitalsWatch::start(&reporter, log, &memory.requests, frontends.users_file(self.config));

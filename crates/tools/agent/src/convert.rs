@@ -26,7 +26,7 @@ pub(crate) enum Problem {
     MatchAbandoned,
     #[error("the record is not valid CSV: {0}")]
     InvalidCsv(&'static str),
-    #[error("the row has {found} fields and customFieldNames has {expected}; check the delimiter")]
+    #[error("the row's field count is {found} and that of customFieldNames is {expected}; check the delimiter")]
     FieldCount { found: usize, expected: usize },
     #[error("the record is not valid UTF-8, so some characters became U+FFFD")]
     InvalidUtf8,

@@ -168,7 +168,10 @@ fn is_on_majority(group: &Group, holds: impl Fn(NodeId) -> bool) -> bool {
 /// The first of `paths`, and the number of the others, which are in `state` too.
 fn listed(mut paths: impl Iterator<Item = String>, state: &str) -> Vec<String> {
     let mut lines: Vec<String> = paths.by_ref().take(PATHS_LISTED_MAX).collect();
-    let more = paths.count();
-    lines.extend((more > 0).then(|| format!("{more} more paths are {state}")));
+    match paths.count() {
+        0 => {}
+        1 => lines.push(format!("1 more path is {state}")),
+        more => lines.push(format!("{more} more paths are {state}")),
+    }
     lines
 }

@@ -44,7 +44,7 @@ fn an_invalid_flow_option_is_named_with_its_cause() {
         (processing(json!({"optionName": "ADDEC2METADATA"})), "ADDEC2METADATA is not supported"),
         (processing(json!({"optionName": "USINGPLUGGIN"})), "\"USINGPLUGGIN\" is not supported"),
         (processing(json!({"optionName": "CSVTOJSON"})), "dataProcessingOptions[0].customFieldNames is required"),
-        (processing(json!({"optionName": "LOGTOJSON", "logFormat": "SYSLOG", "matchPattern": "(a)"})), "1 groups"),
+        (processing(json!({"optionName": "LOGTOJSON", "logFormat": "SYSLOG", "matchPattern": "(a)"})), "1 group,"),
     ] {
         let error = flow(extra).unwrap_err();
         assert!(error.contains(cause), "{error}");

@@ -84,7 +84,8 @@ impl LogParser {
         let names = names.unwrap_or_else(|| format.names.split(' ').map(str::to_owned).collect());
         let groups = pattern.groups();
         if groups != names.len() {
-            return Err(format!("the pattern has {groups} groups, so customFieldNames must have {groups} names"));
+            let s = if groups == 1 { "" } else { "s" };
+            return Err(format!("the pattern has {groups} group{s}, so customFieldNames must have {groups} name{s}"));
         }
         Ok(LogParser { pattern, names, dash_is_null: format.dash_is_null })
     }

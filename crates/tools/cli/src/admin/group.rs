@@ -142,6 +142,7 @@ fn progress(groups: &[GroupStatus], replica: MoveReplica, begun_ago: Duration) -
     Ok(Progress::At(match (state(from), state(to)) {
         (None, Some(ReplicaState::Voter)) => return Ok(Progress::Finished),
         (_, Some(ReplicaState::Learner)) => match on(to).and_then(|new| new.lag_entries) {
+            Some(1) => format!("group {group}: the replica on node {to} is 1 entry behind"),
             Some(lag) => format!("group {group}: the replica on node {to} is {lag} entries behind"),
             None => format!("group {group}: the replica on node {to} is catching up"),
         },

@@ -3,6 +3,7 @@
 use super::ClientArgs;
 use super::client::{AdminClient, CallError};
 use super::waiting::{Progress, wait_at_most};
+use crate::output::counted;
 use crate::values::any_seconds;
 use anabranch_admin_api::{CLUSTER_HEALTH, ClusterHealth, Empty};
 use anabranch_client::{Client, Producer, ProducerConfig, Reader, Start, UserRecord};
@@ -44,7 +45,7 @@ pub(super) async fn run(args: HealthArgs) -> anyhow::Result<()> {
     let is_healthy = health.problems.is_empty();
     let mut text = health.problems.join("\n");
     if is_healthy {
-        text = format!("healthy: {} nodes, {} groups", health.nodes, health.groups);
+        text = format!("healthy: {}, {}", counted(health.nodes as u64, "node"), counted(health.groups as u64, "group"));
         if args.round_trip {
             round_trip(&client.client, &env).await?;
             text += ", and a record was put and read";

@@ -10,7 +10,7 @@ use super::client::{AdminClient, CallError};
 use super::node::{drain_notes, warn_if_crowded};
 use super::pods::{Pods, ordinal, resolve};
 use super::waiting::{Progress, wait_at_most};
-use crate::output::note;
+use crate::output::{counted, note};
 use crate::values::any_seconds;
 use anabranch_admin_api::{
     Empty, NODE_LIST, NODE_SCALE_IN, NODE_STATE, NodeEntry, NodeList, NodeState, ScaleInNode, SetNodeState,
@@ -97,7 +97,10 @@ pub(super) async fn scale_in(args: &ScaleInArgs) -> anyhow::Result<()> {
         result => result?,
     }
 
-    let text = format!("{} nodes have left the cluster", removal.removed.len());
+    let text = match removal.removed.len() {
+        1 => "1 node has left the cluster".to_owned(),
+        count => format!("{count} nodes have left the cluster"),
+    };
     args.client.print(&serde_json::json!({ "removed": removal.removed }), &text)
 }
 
@@ -150,7 +153,8 @@ impl Removal {
             warn_if_crowded(client, &removed).await;
         }
 
-        let left = leaving.iter().map(|node| format!("{} has {} replicas left", node.name, node.replicas.unwrap_or(0)));
+        let replicas = |node: &NodeEntry| counted(node.replicas.unwrap_or(0).into(), "replica");
+        let left = leaving.iter().map(|node| format!("{} has {} left", node.name, replicas(node)));
         let down = list.nodes.iter().filter(|node| node.down).map(|node| format!("{} is down", node.name));
         let text = left.chain(down).collect::<Vec<_>>().join(", ") + &drain_notes(&list.nodes, &removed);
         Ok(if leaving.is_empty() { Progress::Finished } else { Progress::At(text) })
@@ -210,8 +214,9 @@ fn select(nodes: &[NodeEntry], prefix: &str, keep: u32) -> Result<Vec<NodeEntry>
         };
         let (after, before, needed) = (count(&staying), count(&staying) + count(&leaving), needed as usize);
         if after < needed && before >= needed {
+            let remaining = counted(after as u64, &format!("{role} node"));
             return Err(CallError::Aborted(format!(
-                "only {after} {role} nodes would remain, and groups need {needed}: nothing was changed. \
+                "only {remaining} would remain, and groups need {needed}: nothing was changed. \
                  To give up replicas on purpose, use `anabranch node decommission`"
             )));
         }

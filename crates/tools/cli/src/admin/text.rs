@@ -152,6 +152,7 @@ pub(super) fn hot_shards_to_text(report: &HotShards) -> String {
     let head = ["STREAM", "SHARD", "LOAD", "REFUSED/S", "HOT KEY", "ITS LOAD", "PARTITION KEY"];
     let unknown = match report.unknown {
         0 => String::new(),
+        1 => "\nload unknown for 1 shard: its group does not respond, or shard limits are off\n".to_owned(),
         count => format!("\nload unknown for {count} shards: their groups do not respond, or shard limits are off\n"),
     };
     table(head, report.shards.iter().map(row)) + &unknown

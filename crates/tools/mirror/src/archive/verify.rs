@@ -96,7 +96,7 @@ struct Check<'a> {
 impl Check<'_> {
     /// `None` for an intact file. An invalid line under a valid checksum was edited, and is an error.
     fn file(&mut self, path: &Path, listed: &ShardFile) -> anyhow::Result<Option<Salvage>> {
-        let miscount = |count| format!("it has {count} records, but {MANIFEST} lists {}", listed.records);
+        let miscount = |count| format!("its record count is {count}, but {MANIFEST} lists {}", listed.records);
         let mut cause = match self.read(path, listed.whole()) {
             Ok((count, _)) if count == listed.records => return Ok(None),
             Ok((count, _)) => miscount(count),
