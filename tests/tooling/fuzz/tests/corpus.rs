@@ -1,47 +1,32 @@
-//! What searches have found, given to the targets again.
+//! Replays the inputs that searches have found.
 
-use anabranch_fuzz::{TARGETS, Target, target};
+use anabranch_fuzz::{TARGETS, Target, corpus, target};
 use std::fs;
 use std::panic::catch_unwind;
-use std::path::{Path, PathBuf};
 
-/// All corpora together, in bytes: they are in the repository, and every test run reads them.
-const CORPORA_BYTES_MAX: u64 = 1 << 20;
-
-fn corpora() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus")
-}
-
-/// The files of a folder by name, folders among them.
-fn listing(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
-    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("a folder can be listed").path()).collect();
-    paths.sort();
-    paths
-}
+/// The limit of all corpora together. They are in the repository, and every run of the full tier reads them.
+const CORPORA_BYTES_MAX: usize = 1 << 20;
 
 /// The inputs with which `target` fails.
 fn failures(target: &Target) -> Vec<String> {
-    let inputs = listing(&corpora().join(target.name));
+    let inputs = corpus::of(target.name);
     assert!(!inputs.is_empty(), "{} has no inputs: cargo xtask fuzz --grow {0}", target.name);
-    let failing = inputs.iter().filter(|path| {
-        let bytes = fs::read(path).expect("an input can be read");
-        catch_unwind(|| (target.run)(&bytes)).is_err()
-    });
-    failing.map(|path| path.display().to_string()).collect()
+    let failing = inputs.iter().filter(|(_, bytes)| catch_unwind(|| (target.run)(bytes)).is_err());
+    failing.map(|(name, _)| format!("{}.txt: {name}", target.name)).collect()
 }
 
 #[test]
 fn every_input_that_was_ever_found_passes_its_target() {
     let failing: Vec<String> = TARGETS.iter().flat_map(failures).collect();
-    assert!(failing.is_empty(), "what failed is told above; the inputs: {failing:#?}");
+    assert!(failing.is_empty(), "the failures are printed above; their inputs: {failing:#?}");
 }
 
 #[test]
-fn every_folder_of_the_corpus_has_a_target() {
-    for folder in listing(&corpora()) {
-        let name = folder.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        assert!(target(name).is_some(), "{} belongs to no target", folder.display());
+fn every_corpus_has_a_target() {
+    for entry in fs::read_dir(corpus::FOLDER).expect("the corpora can be listed") {
+        let file = entry.expect("the corpora can be listed").file_name();
+        let name = file.to_str().and_then(|name| name.strip_suffix(".txt"));
+        assert!(name.and_then(target).is_some(), "{} belongs to no target", file.display());
     }
 }
 
@@ -55,7 +40,7 @@ fn targets_have_names_of_their_own() {
 
 #[test]
 fn the_corpora_stay_small() {
-    let inputs = TARGETS.iter().flat_map(|target| listing(&corpora().join(target.name)));
-    let bytes: u64 = inputs.map(|path| path.metadata().expect("an input has a length").len()).sum();
+    let inputs = TARGETS.iter().flat_map(|target| corpus::of(target.name).into_values());
+    let bytes: usize = inputs.map(|input| input.len()).sum();
     assert!(bytes <= CORPORA_BYTES_MAX, "{bytes} bytes, at most {CORPORA_BYTES_MAX}");
 }

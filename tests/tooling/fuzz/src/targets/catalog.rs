@@ -168,7 +168,8 @@ mod tests {
 
     #[test]
     fn the_corpus_cancels_and_commits_a_split_and_retires_a_group() {
-        let mut input = Input::new(include_bytes!("../../corpus/catalog-commands/split"));
+        let corpus = crate::corpus::of("catalog-commands");
+        let mut input = Input::new(&corpus["split"]);
         let mut replica = Replica::initial(input.byte());
         replica.apply_all(&mut input);
         let groups: Vec<u32> = replica.catalog.shard_map().data_groups().map(|group| group.id.0).collect();

@@ -327,7 +327,8 @@ mod tests {
 
     #[test]
     fn the_corpus_finishes_a_split() {
-        let mut input = Input::new(include_bytes!("../../corpus/shard-commands/split-finished"));
+        let corpus = crate::corpus::of("shard-commands");
+        let mut input = Input::new(&corpus["split-finished"]);
         let mut replica = Replica::initial(input.byte());
         replica.apply_all(&mut input);
         assert!(replica.state.has_moved(StreamUid(1), ShardId(0)));
