@@ -22,6 +22,7 @@ COMMIT_SECONDS = 300
 MIB = 1 << 20
 # Of the image, which is sparse: it takes what the node writes.
 DISK_MIB = 8 << 10
+NO_MOUNT = "cannot mount a disk: run the tests as root, and in a container with --privileged"
 # What `fill` asks for at a time, down to the last block.
 PIECES_BYTES = 64 * MIB, MIB, 4096
 
@@ -39,7 +40,7 @@ def _run(*command):
 def lacking(folder):
     """What this machine lacks for such disks below `folder`; None where it has all."""
     if os.geteuid() != 0:
-        return "only root may mount disks"
+        return NO_MOUNT
     for tool in ("mkfs.ext4", "mount", "umount"):
         if shutil.which(tool) is None:
             return f"there is no `{tool}`: install e2fsprogs and mount"
@@ -47,7 +48,8 @@ def lacking(folder):
         with Disk(Path(folder) / "probe", mib=16) as disk:
             disk.cut_power()
     except (Failed, OSError) as failure:
-        return str(failure)
+        print(failure)
+        return NO_MOUNT
     return None
 
 

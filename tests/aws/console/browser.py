@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import pytest
 from playwright import sync_api
 from playwright.sync_api import Browser, ConsoleMessage, Locator, LocatorAssertions, Request, sync_playwright
 
@@ -35,7 +36,8 @@ def expect(locator: Locator) -> LocatorAssertions:
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
     program = shutil.which("chromium")
-    assert program, "chromium is not on the PATH; `cargo xtask test aws` installs or names it"
+    if not program or not AXE.is_file():
+        pytest.skip("cannot test the web console: put chromium and npm on the PATH")
     sync_api.expect.set_options(timeout=PATIENCE_MILLIS)
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=program, args=FLAGS)

@@ -5,6 +5,7 @@ import functools
 import os
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -77,7 +78,7 @@ def kinesalite():
 
 def moto():
     """Never from the PATH: moto installs this command even without the packages that it needs."""
-    return _find("bin/moto_server", "moto-5.2.7", ".", "python3", _install_moto)
+    return _find("bin/moto_server", "moto-5.2.7", ".", sys.executable, _install_moto)
 
 
 def logrotate():
@@ -96,7 +97,7 @@ def _find(name, folder, bin_folder, installer, install):
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not path.is_file():
             if not shutil.which(installer):
-                pytest.skip(f"neither {name} nor {installer} is on the PATH")
+                pytest.skip(f"{name} is missing: put it on the PATH, or {installer}, with which the tests fetch it")
             install(tools / folder)
     return str(path)
 
@@ -114,7 +115,7 @@ def _install_from_npm(prefix):
 
 def _install_moto(prefix):
     """An environment of its own, with only what its server needs for Kinesis and DynamoDB."""
-    run("python3", "-m", "venv", prefix)
+    run(sys.executable, "-m", "venv", prefix)
     run(prefix / "bin/pip", "install", prefix.name.replace("-", "[dynamodb]=="), "flask==3.1.3", "flask-cors==6.0.5")
 
 
@@ -135,7 +136,10 @@ def _install_logrotate(prefix):
 
 
 def _unpack(package, prefix):
-    run("apt-get", "download", package, cwd=prefix)
+    download = run("apt-get", "download", package, cwd=prefix, check=False)
+    if download.returncode:
+        print(download.stderr)
+        pytest.skip(f"cannot download {package}: put {prefix.name} on the PATH, or run `sudo apt-get update`")
     [archive] = prefix.glob("*.deb")
     run("dpkg", "--extract", archive, prefix)
     archive.unlink()

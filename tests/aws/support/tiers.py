@@ -1,4 +1,4 @@
-"""A pytest plugin for the test tiers: it rejects unlisted skips, and prints each failure as it happens."""
+"""A pytest plugin for the test tiers: it lists skips, rejects unlisted ones, and prints each failure as it happens."""
 
 import gc
 from collections.abc import Generator
@@ -12,6 +12,7 @@ Report = pytest.TestReport | pytest.CollectReport
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--permitted-skips", type=Path, metavar="FILE", help="fail on a skip that FILE does not list")
+    parser.addoption("--skips-to", type=Path, metavar="FILE", help="append the reason of each skip to FILE")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -24,6 +25,29 @@ def pytest_configure(config: pytest.Config) -> None:
         config.addinivalue_line("filterwarnings", "error:SKIPPED")
     if not hasattr(config, "workerinput"):
         config.pluginmanager.register(FailurePrinter(config))
+        if file := config.getoption("skips_to"):
+            config.pluginmanager.register(SkipList(file.resolve()))
+
+
+def _skip_reason(report: Report) -> str | None:
+    # An expected failure also counts as skipped, but has no such tuple.
+    if report.skipped and isinstance(report.longrepr, tuple):
+        return report.longrepr[2].removeprefix("Skipped: ")
+    return None
+
+
+class SkipList:
+    """Writes one line for each skip, from which `cargo xtask test` prints its summary."""
+
+    def __init__(self, file: Path) -> None:
+        self.file = file
+
+    def pytest_runtest_logreport(self, report: Report) -> None:
+        if reason := _skip_reason(report):
+            with self.file.open("a") as file:
+                print(*reason.splitlines(), file=file)
+
+    pytest_collectreport = pytest_runtest_logreport
 
 
 class SkipCheck:
@@ -42,9 +66,7 @@ class SkipCheck:
         return self._check(collector.path, (yield))
 
     def _check(self, path: Path, report: Report) -> Report:
-        # An expected failure also counts as skipped, but has no such tuple.
-        if report.skipped and isinstance(report.longrepr, tuple):
-            reason = report.longrepr[2].removeprefix("Skipped: ")
+        if (reason := _skip_reason(report)) is not None:
             line = f"{path.resolve().relative_to(self.listing.parent)}: {reason}"
             if line not in self.permitted:
                 report.outcome = "failed"

@@ -9,8 +9,10 @@ use crate::{
 pub const USAGE: &str = "\
 usage: cargo xtask <command>
 
-  run [-- ARGS]         build an optimised server and run `anabranch dev ARGS`
+  run [-- ARGS]         build an unoptimised server and run `anabranch dev ARGS`
+    --optimised         build a faster server, which takes longer
   test [--full] [PART]  run the fast or the full test tier, or one part: rust, aws, sim, chaos, clients or macos
+    --no-skips          fail if this machine lacks what a test needs, as the full tier does
   build [--release]     build the server; its path is the last line of stdout
   build --last-release  the same for the last release, which the upgrade tests start from
   dist [--server PATH]  package a release build, or that binary, and the chart into target/dist
@@ -55,8 +57,8 @@ options of bench quick and bench compare:
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {
-    Run { args: Vec<String> },
-    Test { part: Option<test::Part>, full: bool },
+    Run { optimised: bool, args: Vec<String> },
+    Test { part: Option<test::Part>, tier: test::Tier },
     Build { release: bool },
     BuildLastRelease,
     Dist { server: Option<String> },
@@ -94,14 +96,27 @@ impl Command {
         let words: Vec<&str> = args.iter().map(String::as_str).collect();
         match words.as_slice() {
             [] | ["help" | "--help" | "-h"] => Ok(Command::Help),
-            ["run"] => Ok(Command::Run { args: Vec::new() }),
-            ["run", "--", ..] => Ok(Command::Run { args: args[2..].to_vec() }),
-            ["run", other, ..] => Err(format!("run: put arguments of `anabranch dev` after `--`, found {other:?}")),
+            ["run", rest @ ..] => {
+                let options = rest.strip_prefix(&["--optimised"]);
+                let args = match options.unwrap_or(rest) {
+                    [] => Vec::new(),
+                    ["--", args @ ..] => args.iter().map(|word| (*word).to_owned()).collect(),
+                    [other, ..] => {
+                        return Err(format!("run: put arguments of `anabranch dev` after `--`, found {other:?}"));
+                    }
+                };
+                Ok(Command::Run { optimised: options.is_some(), args })
+            }
             ["test", rest @ ..] => {
-                let full = rest.contains(&"--full");
-                match rest.iter().filter(|word| **word != "--full").collect::<Vec<_>>().as_slice() {
-                    [] => Ok(Command::Test { part: None, full }),
-                    [name] if let Some(part) = test::Part::parse(name) => Ok(Command::Test { part: Some(part), full }),
+                let tier = match ["--full", "--no-skips"].map(|option| rest.contains(&option)) {
+                    [true, _] => test::Tier::Full,
+                    [false, true] => test::Tier::FastWithoutSkips,
+                    [false, false] => test::Tier::Fast,
+                };
+                let parts: Vec<_> = rest.iter().filter(|word| !["--full", "--no-skips"].contains(word)).collect();
+                match parts.as_slice() {
+                    [] => Ok(Command::Test { part: None, tier }),
+                    [name] if let Some(part) = test::Part::parse(name) => Ok(Command::Test { part: Some(part), tier }),
                     other => Err(format!("test: unknown part {other:?}")),
                 }
             }
@@ -141,8 +156,8 @@ impl Command {
 
     pub fn execute(self, workspace: &Workspace) -> anyhow::Result<()> {
         match self {
-            Command::Run { args } => run::run(workspace, &args),
-            Command::Test { part, full } => test::test(workspace, part, full),
+            Command::Run { optimised, args } => run::run(workspace, optimised, &args),
+            Command::Test { part, tier } => test::test(workspace, part, tier),
             Command::Build { release } => build::build(workspace, release),
             Command::BuildLastRelease => last_release::server(workspace).map(|path| println!("{}", path.display())),
             Command::Dist { server } => dist::dist(workspace, server.as_deref()),
@@ -201,15 +216,18 @@ mod tests {
     #[test]
     fn run_passes_on_the_arguments_after_the_dashes() {
         let args = vec!["--listen".to_owned(), "127.0.0.1:0".to_owned()];
-        assert_eq!(parse("run -- --listen 127.0.0.1:0"), Ok(Command::Run { args }));
+        assert_eq!(parse("run -- --listen 127.0.0.1:0"), Ok(Command::Run { optimised: false, args: args.clone() }));
+        assert_eq!(parse("run --optimised -- --listen 127.0.0.1:0"), Ok(Command::Run { optimised: true, args }));
+        assert_eq!(parse("run --optimised"), Ok(Command::Run { optimised: true, args: Vec::new() }));
         assert!(parse("run --listen 127.0.0.1:0").is_err());
     }
 
     #[test]
     fn a_tier_and_a_part_are_read_in_any_order() {
-        assert_eq!(parse("test"), Ok(Command::Test { part: None, full: false }));
-        assert_eq!(parse("test --full"), Ok(Command::Test { part: None, full: true }));
-        assert_eq!(parse("test aws --full"), Ok(Command::Test { part: Some(test::Part::Aws), full: true }));
+        assert_eq!(parse("test"), Ok(Command::Test { part: None, tier: test::Tier::Fast }));
+        assert_eq!(parse("test --no-skips"), Ok(Command::Test { part: None, tier: test::Tier::FastWithoutSkips }));
+        assert_eq!(parse("test --full --no-skips"), Ok(Command::Test { part: None, tier: test::Tier::Full }));
+        assert_eq!(parse("test aws --full"), Ok(Command::Test { part: Some(test::Part::Aws), tier: test::Tier::Full }));
         assert_eq!(parse("test --full aws"), parse("test aws --full"));
         assert!(parse("test --ful").is_err());
     }

@@ -3,14 +3,6 @@
 use crate::workspace::{self, Workspace, works};
 use std::path::PathBuf;
 
-/// The RocksDB version that `librocksdb-sys` bundles. The bindings come from the bundled headers, so the two must match.
-const ROCKSDB: &str = "11.8.1";
-
-/// The directory of the prebuilt RocksDB library.
-pub fn rocksdb(workspace: &Workspace) -> Option<PathBuf> {
-    Some(install(workspace, "rocksdb", ROCKSDB, "lib/librocksdb.so")?.join("lib"))
-}
-
 /// The path of the program `name`, from the package of the same name.
 pub fn program(workspace: &Workspace, name: &str, version: &str) -> Option<PathBuf> {
     let file = format!("bin/{name}");
@@ -28,12 +20,12 @@ pub fn install(workspace: &Workspace, name: &str, version: &str, file: &str) -> 
 }
 
 fn install_all(workspace: &Workspace, packages: &[&str], version: &str, file: &str) -> Option<PathBuf> {
-    if !cfg!(target_os = "linux") || !works(workspace.command("micromamba").arg("--version")) {
-        return None;
-    }
     let name = packages.join("+");
     let prefix = workspace.target().join("tools").join(format!("{name}-{version}"));
     if !prefix.join(file).is_file() {
+        if !cfg!(target_os = "linux") || !works(workspace.command("micromamba").arg("--version")) {
+            return None;
+        }
         eprintln!("   installing {name} {version} from conda-forge");
         let mut micromamba = workspace.command("micromamba");
         micromamba.args(["create", "--quiet", "--yes", "--channel", "conda-forge", "--prefix"]).arg(&prefix);
@@ -45,14 +37,4 @@ fn install_all(workspace: &Workspace, packages: &[&str], version: &str, file: &s
         }
     }
     Some(prefix)
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn the_prebuilt_rocksdb_is_the_bundled_version() {
-        let lock = include_str!("../../../../Cargo.lock");
-        let version = lock.lines().skip_while(|line| *line != r#"name = "librocksdb-sys""#).nth(1).unwrap();
-        assert!(version.ends_with(&format!("+{}\"", super::ROCKSDB)), "{version}");
-    }
 }

@@ -29,14 +29,14 @@ const INPUT_SECONDS_MAX: u32 = 10;
 const MEMORY_MIB_MAX: u32 = 1024;
 const REPORT_INTERVAL: Duration = Duration::from_secs(20);
 /// Enables libFuzzer's edge coverage and overflow checks, for our code and its dependencies.
-const INSTRUMENTED: &str = "--cfg tokio_unstable -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
+const INSTRUMENTED: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
     -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
     -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=1 -Cdebug-assertions -Coverflow-checks";
 
 /// Runs the fuzzers selected by the command-line arguments. Fails if any target fails.
 pub fn fuzz(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
     let options = parse_options(words)?;
-    prerequisites::ensure(workspace, Purpose::Test)?;
+    prerequisites::ensure(workspace, Purpose::Build)?;
     let program = build(workspace)?;
     let known = targets(workspace, &program)?;
     let chosen = if options.targets.is_empty() { known.clone() } else { options.targets };
@@ -58,8 +58,8 @@ pub fn fuzz(workspace: &Workspace, words: &[String]) -> anyhow::Result<()> {
     if found.is_empty() {
         return Ok(());
     }
-    for path in &found {
-        eprintln!("   FOUND {}", path.display());
+    for input in &found {
+        eprintln!("   FOUND {input}");
     }
     bail!("{} inputs fail their targets; reproduce them with `cargo xtask test --full rust`", found.len())
 }

@@ -2,7 +2,7 @@
 //!
 //! They are installed in the target directory, so that the checkout stays free of `node_modules`.
 
-use crate::workspace::{self, Workspace};
+use crate::workspace::{self, Workspace, works};
 use anyhow::Context;
 use std::fs;
 use std::path::PathBuf;
@@ -19,6 +19,10 @@ pub fn check(workspace: &Workspace) -> anyhow::Result<()> {
     workspace::run(workspace.command("rm").arg("-rf").arg(environment.join("web")))?;
     workspace::run(workspace.command("cp").arg("-R").arg(format!("{CONSOLE}/.")).arg(&environment))?;
     workspace::run(workspace.command("npm").current_dir(environment).args(["run", "--silent", "check"]))
+}
+
+pub fn has_npm(workspace: &Workspace) -> bool {
+    works(workspace.command("npm").arg("--version"))
 }
 
 /// Installs the packages, or installs them again when the pins have changed.

@@ -18,8 +18,7 @@ const FENCES: &[(&str, &[&str])] = &[
     ("rocksdb", &["anabranch-store"]),
     ("librocksdb-sys", &["anabranch-store"]),
     ("tonic", &["anabranch-client", "anabranch-cluster", "anabranch-grpc-api", "anabranch-proto", "anabranch-server"]),
-    // xtask only selects a feature.
-    ("opentelemetry", &["anabranch-telemetry", "xtask"]),
+    ("opentelemetry", &["anabranch-telemetry"]),
     ("tracing-opentelemetry", &["anabranch-telemetry"]),
     ("object_store", &["anabranch-backup", "anabranch-s3"]),
     ("hyper-rustls", &["anabranch-https"]),

@@ -1,6 +1,7 @@
 //! System packages that commands need. Missing ones are installed when running as root, and named otherwise.
 
 use crate::workspace::{self, Workspace, works};
+use crate::{javascript, python};
 use anyhow::bail;
 use std::path::{Path, PathBuf};
 
@@ -8,10 +9,13 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     Build,
+    /// Runs Python tests.
     Test,
     Lint,
     /// Drives the web console in a browser.
     Browse,
+    /// The same, but skips those tests without a browser.
+    BrowseIfPossible,
 }
 
 /// Something the build or the tests need from the system.
@@ -20,9 +24,9 @@ struct Prerequisite {
     why: &'static str,
     /// The Debian package that has it.
     package: &'static str,
-    purposes: &'static [Purpose],
-    /// Whether the command fails without it.
-    required: bool,
+    required_for: &'static [Purpose],
+    /// These commands continue without it.
+    optional_for: &'static [Purpose],
     present: fn(&Workspace) -> bool,
 }
 
@@ -31,129 +35,160 @@ const PREREQUISITES: &[Prerequisite] = &[
         what: "libclang",
         why: "bindgen reads RocksDB's header with it",
         package: "libclang-dev",
-        purposes: &[Purpose::Build],
-        required: true,
+        required_for: &[Purpose::Build],
+        optional_for: &[],
         present: has_libclang,
     },
     Prerequisite {
         what: "a C++ compiler",
         why: "RocksDB is C++",
         package: "g++",
-        purposes: &[Purpose::Build],
-        required: true,
+        required_for: &[Purpose::Build],
+        optional_for: &[],
         present: |workspace| works(workspace.command("c++").arg("--version")),
     },
     Prerequisite {
         what: "make",
         why: "jemalloc is configured and built with it",
         package: "make",
-        purposes: &[Purpose::Build],
-        required: true,
+        required_for: &[Purpose::Build],
+        optional_for: &[],
         present: |workspace| works(workspace.command("make").arg("--version")),
     },
     Prerequisite {
-        what: "Python's venv",
-        why: "the AWS clients and the Python linters run in their own environment",
+        what: "Python 3.11 or newer",
+        why: "the tests' AWS clients and the Python linters need it",
+        package: "python3.11-venv",
+        required_for: &[Purpose::Test, Purpose::Lint, Purpose::Browse],
+        optional_for: &[],
+        present: |workspace| !python::is_too_old(workspace),
+    },
+    Prerequisite {
+        what: "Python 3 with venv",
+        why: "the tests' AWS clients and the Python linters run in their own environment",
         package: "python3-venv",
-        purposes: &[Purpose::Test, Purpose::Lint, Purpose::Browse],
-        required: true,
-        present: |workspace| works(workspace.command("python3").args(["-c", "import ensurepip, venv"])),
+        required_for: &[Purpose::Test, Purpose::Lint, Purpose::Browse],
+        optional_for: &[],
+        present: |workspace| python::is_too_old(workspace) || python::interpreter(workspace).is_some(),
+    },
+    Prerequisite {
+        what: "openssl",
+        why: "the tests create certificates and tokens with it",
+        package: "openssl",
+        required_for: &[Purpose::Test],
+        optional_for: &[],
+        present: |workspace| works(workspace.command("openssl").arg("version")),
     },
     Prerequisite {
         what: "shellcheck",
         why: "it lints the shell scripts",
         package: "shellcheck",
-        purposes: &[Purpose::Lint],
-        required: true,
+        required_for: &[Purpose::Lint],
+        optional_for: &[],
         present: |workspace| works(workspace.command("shellcheck").arg("--version")),
     },
     Prerequisite {
         what: "npm",
         why: "it installs the web console's linter, type checker and accessibility rules",
         package: "npm",
-        purposes: &[Purpose::Lint, Purpose::Browse],
-        required: true,
-        present: |workspace| works(workspace.command("npm").arg("--version")),
+        required_for: &[Purpose::Lint, Purpose::Browse],
+        optional_for: &[Purpose::BrowseIfPossible],
+        present: javascript::has_npm,
     },
     Prerequisite {
         what: "Chromium",
         why: "the tests of the web console drive it",
         package: "chromium",
-        purposes: &[Purpose::Browse],
-        required: true,
+        required_for: &[Purpose::Browse],
+        optional_for: &[Purpose::BrowseIfPossible],
         present: |workspace| works(workspace.command("chromium").arg("--version")),
     },
     Prerequisite {
         what: "the Inter font",
         why: "the README's screenshot uses it",
         package: "fonts-inter",
-        purposes: &[Purpose::Browse],
-        required: false,
+        required_for: &[],
+        optional_for: &[Purpose::Browse],
         present: |workspace| works(workspace.command("fc-list").args(["--quiet", "Inter"])),
-    },
-    Prerequisite {
-        what: "ccache",
-        why: "it speeds up repeated builds of C and C++ dependencies",
-        package: "ccache",
-        purposes: &[Purpose::Test],
-        required: false,
-        present: |workspace| works(workspace.command("ccache").arg("--version")),
     },
     Prerequisite {
         what: "ip",
         why: "partition tests use network namespaces",
         package: "iproute2",
-        purposes: &[Purpose::Test],
-        required: false,
+        required_for: &[],
+        optional_for: &[Purpose::Test],
         present: |workspace| works(workspace.command("ip").arg("-Version")),
     },
     Prerequisite {
         what: "mkfs.ext4",
         why: "power-loss and full-disk tests use loop devices",
         package: "e2fsprogs",
-        purposes: &[Purpose::Test],
-        required: false,
+        required_for: &[],
+        optional_for: &[Purpose::Test],
         present: |workspace| works(workspace.command("mkfs.ext4").arg("-V")),
     },
 ];
 
-/// Finds what is missing; installs it where this is root, else names it.
+/// Finds what is missing. Installs it where this is root, and names it otherwise.
 ///
 /// # Errors
 /// Names the one command that installs what is missing.
 pub fn ensure(workspace: &Workspace, purpose: Purpose) -> anyhow::Result<()> {
-    if purpose == Purpose::Lint {
+    ensure_all(workspace, &[purpose])
+}
+
+/// Like [`ensure`], for a command with several purposes.
+///
+/// # Errors
+/// Names the one command that installs what is missing.
+pub fn ensure_all(workspace: &Workspace, purposes: &[Purpose]) -> anyhow::Result<()> {
+    if purposes.contains(&Purpose::Lint) {
         ensure_toolchain(workspace)?;
     }
-    let missing: Vec<&Prerequisite> = needed(purpose).filter(|one| !(one.present)(workspace)).collect();
-    if missing.is_empty() {
+    let find_missing = || -> (Vec<&Prerequisite>, Vec<&Prerequisite>) {
+        needed(purposes).filter(|one| !(one.present)(workspace)).partition(|one| one.is_required(purposes))
+    };
+    let (mut required, mut optional) = find_missing();
+    if required.is_empty() && optional.is_empty() {
         return Ok(());
     }
-    for one in &missing {
-        let weight = if one.required { "missing" } else { "missing, optional" };
-        eprintln!("   {weight}: {} ({})", one.what, one.why);
+    for (label, missing) in [("missing", &required), ("missing, optional", &optional)] {
+        for one in missing {
+            eprintln!("   {label}: {} ({})", one.what, one.why);
+        }
     }
+
     let has_apt = works(workspace.command("apt-get").arg("--version"));
     if has_apt && rustix::process::geteuid().is_root() {
-        install(workspace, &missing);
+        install(workspace, &required, &optional);
+        (required, optional) = find_missing();
     }
-    let lacking: Vec<&str> = missing
-        .iter()
-        .filter(|one| one.required && !(one.present)(workspace))
-        .map(|one| if has_apt { one.package } else { one.what })
-        .collect();
-    match (lacking.is_empty(), has_apt) {
-        (true, _) => Ok(()),
-        (false, true) => bail!("install what is missing, then run this again:\n\n    {}\n", apt_line(&lacking)),
-        (false, false) if cfg!(target_os = "macos") && purpose == Purpose::Build => {
-            bail!("install Apple's command line tools, then run this again:\n\n    xcode-select --install\n")
+    if required.is_empty() {
+        if has_apt && !optional.is_empty() {
+            eprintln!("   continuing without the optional ones. To add them: {}", apt_line(&optional));
         }
-        (false, false) => bail!("this system has no apt-get; install: {}", lacking.join(", ")),
+        return Ok(());
+    }
+
+    if has_apt {
+        bail!("install what is missing, then run this again:\n\n    {}\n", apt_line(&required));
+    }
+    if cfg!(target_os = "macos") && purposes == [Purpose::Build] {
+        bail!("install Apple's command line tools, then run this again:\n\n    xcode-select --install\n");
+    }
+    let names: Vec<&str> = required.iter().map(|one| one.what).collect();
+    bail!("this system has no apt-get; install: {}", names.join(", "))
+}
+
+impl Prerequisite {
+    fn is_required(&self, purposes: &[Purpose]) -> bool {
+        self.required_for.iter().any(|purpose| *purpose == Purpose::Build || purposes.contains(purpose))
     }
 }
 
-fn needed(purpose: Purpose) -> impl Iterator<Item = &'static Prerequisite> {
-    PREREQUISITES.iter().filter(move |one| one.purposes.contains(&purpose) || one.purposes.contains(&Purpose::Build))
+fn needed(purposes: &[Purpose]) -> impl Iterator<Item = &'static Prerequisite> {
+    let is_useful = |one: &Prerequisite| one.optional_for.iter().any(|purpose| purposes.contains(purpose));
+    PREREQUISITES.iter().filter(move |one| one.is_required(purposes) || is_useful(one))
 }
 
 /// rustfmt and clippy, which a minimal toolchain leaves out.
@@ -170,8 +205,7 @@ fn ensure_toolchain(workspace: &Workspace) -> anyhow::Result<()> {
 }
 
 /// Installs all that is missing; an optional one that cannot be had must not stop the others.
-fn install(workspace: &Workspace, missing: &[&Prerequisite]) {
-    let (required, optional): (Vec<&Prerequisite>, Vec<&Prerequisite>) = missing.iter().partition(|one| one.required);
+fn install(workspace: &Workspace, required: &[&Prerequisite], optional: &[&Prerequisite]) {
     let apt = |args: &[&str]| {
         let mut apt = workspace.command("apt-get");
         apt.env("DEBIAN_FRONTEND", "noninteractive").args(["-qq", "-o", "DPkg::Lock::Timeout=300"]).args(args);
@@ -189,7 +223,8 @@ fn install(workspace: &Workspace, missing: &[&Prerequisite]) {
     }
 }
 
-fn apt_line(packages: &[&str]) -> String {
+fn apt_line(missing: &[&Prerequisite]) -> String {
+    let packages: Vec<&str> = missing.iter().map(|one| one.package).collect();
     format!("sudo apt-get update && sudo apt-get install --yes {}", packages.join(" "))
 }
 
@@ -242,15 +277,30 @@ mod tests {
         assert!(is_libclang("libclang.dylib") && !is_libclang("libclang-cpp.dylib"));
     }
 
-    #[test]
-    fn running_needs_only_the_build_tools() {
-        let packages: Vec<&str> = needed(Purpose::Build).map(|one| one.package).collect();
-        assert_eq!(packages, ["libclang-dev", "g++", "make"]);
+    fn required(purposes: &[Purpose]) -> Vec<&'static Prerequisite> {
+        needed(purposes).filter(|one| one.is_required(purposes)).collect()
     }
 
     #[test]
-    fn the_install_line_can_be_pasted() {
-        let line = "sudo apt-get update && sudo apt-get install --yes libclang-dev g++";
-        assert_eq!(apt_line(&["libclang-dev", "g++"]), line);
+    fn running_needs_only_the_build_tools_and_their_install_line_can_be_pasted() {
+        let line = "sudo apt-get update && sudo apt-get install --yes libclang-dev g++ make";
+        assert_eq!(apt_line(&needed(&[Purpose::Build]).collect::<Vec<_>>()), line);
+    }
+
+    #[test]
+    fn the_readme_installs_all_that_the_tests_require() {
+        let readme = include_str!("../../../../README.md");
+        let line = readme.lines().find(|line| line.contains("apt-get install")).unwrap();
+        // The README names Python's version in words, because its package depends on the distribution.
+        for one in required(&[Purpose::Test, Purpose::BrowseIfPossible]) {
+            let is_named = line.split_whitespace().any(|word| word == one.package);
+            assert!(is_named || one.what.starts_with("Python") && readme.contains(one.what), "{}", one.what);
+        }
+    }
+
+    #[test]
+    fn a_browser_is_required_only_if_its_tests_may_not_be_skipped() {
+        let has_browser = |purpose| required(&[Purpose::Test, purpose]).iter().any(|one| one.package == "chromium");
+        assert_eq!([Purpose::Browse, Purpose::BrowseIfPossible].map(has_browser), [true, false]);
     }
 }

@@ -1,13 +1,16 @@
 //! The Python environment with pinned clients and linters, and pytest against the real server.
 
 use crate::build::{Builder, Profile};
-use crate::workspace::{self, Workspace};
+use crate::workspace::{self, Workspace, works};
 use anyhow::Context;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const REQUIREMENTS: &str = "tests/aws/requirements.txt";
+/// The programs that may be Python 3.11 or newer. An older distribution installs one in addition to its `python3`.
+const INTERPRETERS: [&str; 5] = ["python3", "python3.11", "python3.12", "python3.13", "python3.14"];
+const CHECK_VERSION: &str = "import sys; sys.exit(sys.version_info < (3, 11))";
 /// Checks the histories that clients record (`tests/checker`).
 const CHECKER: &str = "anabranch-checker";
 /// Injects network faults between nodes (`tests/proxy`).
@@ -38,7 +41,29 @@ pub fn pytest_with(
     args: &[&str],
     variables: &[(&str, &str)],
 ) -> anyhow::Result<()> {
-    builder.build(&["--bin", CHECKER, "--bin", FAULT_PROXY])?;
+    build_tools(builder)?;
+    pytest_as_built(workspace, builder, server, args, variables)
+}
+
+/// Builds the programs that the tests need in addition to the server.
+///
+/// # Errors
+/// When the build fails.
+pub fn build_tools(builder: &Builder) -> anyhow::Result<()> {
+    builder.build(&["--bin", CHECKER, "--bin", FAULT_PROXY])
+}
+
+/// Like [`pytest_with`], but builds nothing.
+///
+/// # Errors
+/// When a test fails.
+pub fn pytest_as_built(
+    workspace: &Workspace,
+    builder: &Builder,
+    server: &Path,
+    args: &[&str],
+    variables: &[(&str, &str)],
+) -> anyhow::Result<()> {
     let mut pytest = module(workspace, "pytest")?;
     pytest.args(["-p", "no:cacheprovider"]).args(args);
     pytest.env("ANABRANCH_BIN", server).env("ANABRANCH_CHECKER", builder.program(CHECKER));
@@ -61,8 +86,23 @@ pub fn module(workspace: &Workspace, name: &str) -> anyhow::Result<Command> {
     Ok(python)
 }
 
+/// The first Python that is new enough and can create an environment.
+pub fn interpreter(workspace: &Workspace) -> Option<&'static str> {
+    let check = format!("import ensurepip, venv; {CHECK_VERSION}");
+    INTERPRETERS.into_iter().find(|program| works(workspace.command(program).args(["-c", &check])))
+}
+
+/// Whether the system's own Python is too old, and no other can replace it.
+pub fn is_too_old(workspace: &Workspace) -> bool {
+    let passes = |code| works(workspace.command("python3").args(["-c", code]));
+    passes("") && !passes(CHECK_VERSION) && interpreter(workspace).is_none()
+}
+
 /// Creates the environment, or re-creates it when the pins have changed.
-fn environment(workspace: &Workspace) -> anyhow::Result<PathBuf> {
+///
+/// # Errors
+/// When Python or pip fails.
+pub fn environment(workspace: &Workspace) -> anyhow::Result<PathBuf> {
     let environment = workspace.target().join("aws-clients");
     let stamp = environment.join("made-from.txt");
     let requirements = workspace.root().join(REQUIREMENTS);
@@ -71,7 +111,7 @@ fn environment(workspace: &Workspace) -> anyhow::Result<PathBuf> {
         return Ok(environment);
     }
     eprintln!("   creating the Python environment from {REQUIREMENTS}");
-    let mut venv = workspace.command("python3");
+    let mut venv = workspace.command(interpreter(workspace).context("install Python 3.11 or newer, with venv")?);
     workspace::run(venv.args(["-m", "venv", "--clear"]).arg(&environment))?;
     let mut pip = workspace.command(environment.join("bin/python"));
     pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--requirement"]).arg(&requirements);

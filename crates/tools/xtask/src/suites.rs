@@ -1,9 +1,10 @@
 //! The pytest suites of the test tiers: which tests run, against which build, and in how many processes.
 
-use crate::build::Profile;
-use crate::prerequisites::{self, Purpose};
+use crate::build::{Builder, Profile};
+use crate::skips::Skips;
+use crate::test::Tier;
 use crate::workspace::Workspace;
-use crate::{javascript, last_release, python};
+use crate::{last_release, python};
 use anyhow::Context;
 use std::{env, fs, thread};
 
@@ -16,13 +17,14 @@ const PROCESSES_MAX: usize = 8;
 
 pub struct Suites<'a> {
     workspace: &'a Workspace,
-    full: bool,
+    tier: Tier,
+    skips: &'a Skips,
     last_release: Option<String>,
 }
 
 impl<'a> Suites<'a> {
-    pub fn new(workspace: &'a Workspace, full: bool) -> Suites<'a> {
-        Suites { workspace, full, last_release: None }
+    pub fn new(workspace: &'a Workspace, tier: Tier, skips: &'a Skips) -> Suites<'a> {
+        Suites { workspace, tier, skips, last_release: None }
     }
 
     /// Gives later suites the last release's binary, unless the environment names one.
@@ -33,9 +35,8 @@ impl<'a> Suites<'a> {
         Ok(())
     }
 
-    pub fn fast_aws(&self) -> anyhow::Result<()> {
-        prerequisites::ensure(self.workspace, Purpose::Browse)?;
-        javascript::environment(self.workspace)?;
+    /// `dev` must have built its programs.
+    pub fn fast_aws(&self, dev: &Builder) -> anyhow::Result<()> {
         // Each process imports a file that is only deselected.
         let omit = |test: &String| {
             if test.contains("::") { format!("--deselect={test}") } else { format!("--ignore=tests/aws/{test}") }
@@ -44,7 +45,7 @@ impl<'a> Suites<'a> {
         let processes = processes(|cores| cores * PROCESSES_PER_CORE + 1);
         let mut args = vec!["tests/aws", "--numprocesses", &processes, "--dist", "worksteal"];
         args.extend(omitted.iter().map(String::as_str));
-        self.pytest(Profile::Dev, &args)
+        self.pytest_as_built(dev, &args)
     }
 
     pub fn slow_aws_in_parallel(&self) -> anyhow::Result<()> {
@@ -61,7 +62,6 @@ impl<'a> Suites<'a> {
     }
 
     pub fn clients(&self) -> anyhow::Result<()> {
-        prerequisites::ensure(self.workspace, Purpose::Browse)?;
         let processes = slow_processes();
         let parallel = ["tests/clients", "-m", "not alone", "--numprocesses", &processes, "--dist", "loadgroup"];
         let result = self.pytest(Profile::Optimised, &parallel);
@@ -82,11 +82,19 @@ impl<'a> Suites<'a> {
     }
 
     fn pytest(&self, profile: Profile, args: &[&str]) -> anyhow::Result<()> {
+        let builder = Builder::new(self.workspace, profile);
+        builder.server()?;
+        python::build_tools(&builder)?;
+        self.pytest_as_built(&builder, args)
+    }
+
+    fn pytest_as_built(&self, builder: &Builder, args: &[&str]) -> anyhow::Result<()> {
+        let skips_to = format!("--skips-to={}", self.skips.file().display());
         let mut args = args.to_vec();
-        args.extend(["--durations=40", "--durations-min=5"]);
-        args.extend(self.full.then_some("--permitted-skips=tests/skips.txt"));
+        args.extend(["--durations=40", "--durations-min=5", &skips_to]);
+        args.extend((self.tier != Tier::Fast).then_some("--permitted-skips=tests/skips.txt"));
         let release = self.last_release.as_deref().map(|path| (last_release::VARIABLE, path));
-        python::pytest(self.workspace, profile, &args, release.as_slice())
+        python::pytest_as_built(self.workspace, builder, &builder.program("anabranch"), &args, release.as_slice())
     }
 }
 

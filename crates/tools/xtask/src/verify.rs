@@ -4,10 +4,13 @@ use crate::build::{Builder, Profile};
 use crate::prerequisites::{self, Purpose};
 use crate::steps::Steps;
 use crate::workspace::{self, Workspace};
-use crate::{deny, javascript, layers, scripts, tidy};
+use crate::{deny, javascript, layers, scripts, sim, tidy};
 use std::process::Command;
 
-/// Runs every check. `quick` omits the tooling workspace, the scripts, the JavaScript and the dependencies.
+/// All targets that need no feature.
+const ALL: [&str; 2] = ["--workspace", "--all-targets"];
+
+/// Runs every check. `quick` omits the simulator, the tooling workspace, the scripts, the JavaScript and the dependencies.
 ///
 /// # Errors
 /// Names the checks that failed.
@@ -29,9 +32,10 @@ pub fn verify(workspace: &Workspace, quick: bool) -> anyhow::Result<()> {
     };
     steps.overlap(check_text, |steps| {
         dev.announce_rocksdb();
-        steps.run("clippy", "cargo xtask fix, then edit by hand", || clippy(dev.cargo()));
+        steps.run("clippy", "cargo xtask fix, then edit by hand", || clippy(dev.cargo(), &ALL));
         if !quick {
-            steps.run("clippy on tooling", "cargo xtask fix, then edit by hand", || clippy(dev.tooling_cargo()));
+            steps.run("clippy on sim", "cargo xtask fix, then edit by hand", || clippy(dev.cargo(), &sim::TARGET));
+            steps.run("clippy on tooling", "cargo xtask fix, then edit by hand", || clippy(dev.tooling_cargo(), &ALL));
             steps.run("scripts", "edit the files named above", || scripts::check(workspace));
             steps.run("javascript", "edit the files named above, in crates/api/console", || {
                 javascript::check(workspace)
@@ -42,6 +46,6 @@ pub fn verify(workspace: &Workspace, quick: bool) -> anyhow::Result<()> {
     steps.finish()
 }
 
-fn clippy(mut cargo: Command) -> anyhow::Result<()> {
-    workspace::run(cargo.args(["clippy", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings"]))
+fn clippy(mut cargo: Command, targets: &[&str]) -> anyhow::Result<()> {
+    workspace::run(cargo.arg("clippy").args(targets).args(["--locked", "--", "-D", "warnings"]))
 }

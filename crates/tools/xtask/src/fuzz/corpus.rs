@@ -1,21 +1,26 @@
-//! The folders of one fuzz target: its corpus in the repository, and its search state outside it.
+//! The inputs of one fuzz target: a file in the repository, and the folders that libFuzzer needs outside it.
+//!
+//! The file has a line `NAME=HEX` for each input.
 
 use crate::workspace::Workspace;
 use anyhow::Context;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The corpora, relative to the repository root.
-const KEPT: &str = "tests/tooling/fuzz/corpus";
+const CORPORA: &str = "tests/tooling/fuzz/corpus";
 /// The name prefixes that libFuzzer gives failing inputs.
 const FINDINGS: [&str; 4] = ["crash-", "timeout-", "oom-", "leak-"];
 /// The length of libFuzzer's names for other inputs: a SHA-1 in hex.
 const FOUND_NAME_CHARS: usize = 40;
 
-/// The folders, all of which exist.
+type Inputs = BTreeMap<String, Vec<u8>>;
+
+/// All its folders exist.
 pub struct Corpus {
     target: String,
+    file: PathBuf,
     kept: PathBuf,
     /// Inputs that searches have found interesting. They persist between searches.
     work: PathBuf,
@@ -23,17 +28,25 @@ pub struct Corpus {
 }
 
 impl Corpus {
-    /// Creates the folders of `target`.
+    /// Creates the folders of `target`, and unpacks its file.
     pub fn of(workspace: &Workspace, target: &str) -> anyhow::Result<Self> {
-        let left = workspace.target().join("fuzz/searches").join(target);
+        let file = workspace.root().join(CORPORA).join(format!("{target}.txt"));
+        Self::unpack(target, file, &workspace.target().join("fuzz/searches").join(target))
+    }
+
+    fn unpack(target: &str, file: PathBuf, folder: &Path) -> anyhow::Result<Self> {
         let corpus = Self {
             target: target.to_owned(),
-            kept: workspace.root().join(KEPT).join(target),
-            work: left.join("inputs"),
-            findings: left.join("findings"),
+            file,
+            kept: empty_folder(folder.join("kept"))?,
+            work: folder.join("inputs"),
+            findings: folder.join("findings"),
         };
-        for folder in [&corpus.kept, &corpus.work, &corpus.findings] {
+        for folder in [&corpus.work, &corpus.findings] {
             fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
+        }
+        for (name, input) in corpus.read()? {
+            fs::write(corpus.kept.join(name), input)?;
         }
         Ok(corpus)
     }
@@ -42,7 +55,7 @@ impl Corpus {
         &self.target
     }
 
-    /// The corpus in the repository.
+    /// The inputs of the repository, unpacked.
     pub fn kept(&self) -> &Path {
         &self.kept
     }
@@ -59,72 +72,89 @@ impl Corpus {
 
     /// Creates an empty folder for the result of a merge.
     pub fn merged(&self) -> anyhow::Result<PathBuf> {
-        let merged = self.findings.with_file_name("merged");
-        if merged.exists() {
-            fs::remove_dir_all(&merged)?;
-        }
-        fs::create_dir_all(&merged)?;
-        Ok(merged)
+        empty_folder(self.findings.with_file_name("merged"))
     }
 
     /// Whether the target has failed.
     pub fn has_findings(&self) -> anyhow::Result<bool> {
-        Ok(files(&self.findings)?.iter().any(|path| is_finding(path)))
+        Ok(inputs_in(&self.findings)?.keys().any(|name| is_finding(name)))
     }
 
-    /// Moves the failing inputs into the repository and returns their new paths.
-    pub fn take_findings(&self) -> anyhow::Result<Vec<PathBuf>> {
-        let mut taken = Vec::new();
-        for path in files(&self.findings)?.into_iter().filter(|path| is_finding(path)) {
-            let to = self.kept.join(path.file_name().context("the input has no file name")?);
-            // Copy instead of renaming, because the folders may be on different file systems.
-            fs::copy(&path, &to).with_context(|| format!("write {}", to.display()))?;
-            fs::remove_file(&path)?;
-            taken.push(to);
+    /// Moves the failing inputs into the repository, and returns `FILE: NAME` for each.
+    pub fn take_findings(&self) -> anyhow::Result<Vec<String>> {
+        let mut findings = inputs_in(&self.findings)?;
+        findings.retain(|name, _| is_finding(name));
+        let mut inputs = self.read()?;
+        inputs.extend(findings.clone());
+        self.write(&inputs)?;
+
+        for name in findings.keys() {
+            fs::remove_file(self.findings.join(name))?;
         }
-        Ok(taken)
+        Ok(findings.keys().map(|name| format!("{}: {name}", self.file.display())).collect())
     }
 
     /// Replaces the results of earlier merges with the inputs in `merged`. Hand-named and failing inputs stay. Returns
-    /// the corpus's file count and size in bytes.
-    pub fn keep(&self, merged: &Path) -> anyhow::Result<(usize, u64)> {
-        let (found, named): (Vec<PathBuf>, Vec<PathBuf>) =
-            files(&self.kept)?.into_iter().partition(|path| is_found(path));
-        let mut contents = named.iter().map(fs::read).collect::<Result<BTreeSet<Vec<u8>>, _>>()?;
-        for path in found {
-            fs::remove_file(path)?;
-        }
-        for path in files(merged)? {
-            let content = fs::read(&path)?;
-            if !contents.contains(&content) {
-                fs::write(self.kept.join(path.file_name().context("the input has no file name")?), &content)?;
-                contents.insert(content);
+    /// the corpus's input count and size in bytes.
+    pub fn keep(&self, merged: &Path) -> anyhow::Result<(usize, usize)> {
+        let mut inputs = self.read()?;
+        inputs.retain(|name, _| !is_found(name));
+        for (name, input) in inputs_in(merged)? {
+            if !inputs.values().any(|kept| *kept == input) {
+                inputs.insert(name, input);
             }
         }
-        Ok((files(&self.kept)?.len(), contents.iter().map(|content| content.len() as u64).sum()))
+        self.write(&inputs)?;
+        Ok((inputs.len(), inputs.values().map(Vec::len).sum()))
+    }
+
+    /// A new target has no file.
+    fn read(&self) -> anyhow::Result<Inputs> {
+        if !self.file.exists() {
+            return Ok(Inputs::new());
+        }
+        let text = fs::read_to_string(&self.file).with_context(|| format!("read {}", self.file.display()))?;
+        let malformed = |line| format!("{}: {line:?} is not NAME=HEX", self.file.display());
+        text.lines().map(|line| parse(line).with_context(|| malformed(line))).collect()
+    }
+
+    fn write(&self, inputs: &Inputs) -> anyhow::Result<()> {
+        let hex = |input: &[u8]| input.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        let text: String = inputs.iter().map(|(name, input)| format!("{name}={}\n", hex(input))).collect();
+        fs::write(&self.file, text).with_context(|| format!("write {}", self.file.display()))
     }
 }
 
-fn files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
+fn parse(line: &str) -> Option<(String, Vec<u8>)> {
+    let (name, hex) = line.trim_end().split_once('=')?;
+    let bytes = (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
+    Some((name.to_owned(), bytes.collect::<Option<_>>()?))
+}
+
+fn empty_folder(folder: PathBuf) -> anyhow::Result<PathBuf> {
+    if folder.exists() {
+        fs::remove_dir_all(&folder).with_context(|| format!("remove {}", folder.display()))?;
+    }
+    fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
+    Ok(folder)
+}
+
+fn inputs_in(folder: &Path) -> anyhow::Result<Inputs> {
+    let mut inputs = Inputs::new();
     for entry in fs::read_dir(folder).with_context(|| format!("list {}", folder.display()))? {
-        files.push(entry?.path());
+        let entry = entry?;
+        inputs.insert(entry.file_name().to_string_lossy().into_owned(), fs::read(entry.path())?);
     }
-    files.sort();
-    Ok(files)
+    Ok(inputs)
 }
 
-fn name(path: &Path) -> &str {
-    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
-}
-
-fn is_finding(path: &Path) -> bool {
-    FINDINGS.iter().any(|start| name(path).starts_with(start))
+fn is_finding(name: &str) -> bool {
+    FINDINGS.iter().any(|start| name.starts_with(start))
 }
 
 /// Whether libFuzzer named it because it reached new code.
-fn is_found(path: &Path) -> bool {
-    name(path).len() == FOUND_NAME_CHARS && name(path).bytes().all(|letter| letter.is_ascii_hexdigit())
+fn is_found(name: &str) -> bool {
+    name.len() == FOUND_NAME_CHARS && name.bytes().all(|letter| letter.is_ascii_hexdigit())
 }
 
 #[cfg(test)]
@@ -132,14 +162,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fuzzer_files_are_classified_by_name() {
-        let found = format!("searches/{}", "a".repeat(FOUND_NAME_CHARS));
-        assert!(is_found(Path::new(&found)) && !is_finding(Path::new(&found)));
-        for name in ["crash-00ff", "timeout-1", "oom-2"] {
-            assert!(is_finding(Path::new(name)) && !is_found(Path::new(name)), "{name}");
-        }
-        for name in ["slow-unit-00ff", "a-roster", ""] {
-            assert!(!is_finding(Path::new(name)) && !is_found(Path::new(name)), "{name}");
+    fn a_search_adds_its_findings_and_a_merge_replaces_only_the_inputs_of_earlier_merges() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("example.txt");
+        let [old, new, copy] = ["a", "b", "c"].map(|digit| digit.repeat(FOUND_NAME_CHARS));
+        fs::write(&file, format!("{old}=00ff\r\nempty=\r\n")).unwrap();
+        let corpus = Corpus::unpack("example", file.clone(), folder.path()).unwrap();
+        assert_eq!(inputs_in(corpus.kept()).unwrap(), [(old, vec![0, 255]), ("empty".to_owned(), vec![])].into());
+
+        fs::write(corpus.findings().join("crash-1"), "\n").unwrap();
+        fs::write(corpus.findings().join("slow-unit-2"), "x").unwrap();
+        assert_eq!(corpus.take_findings().unwrap(), [format!("{}: crash-1", file.display())]);
+        assert!(!corpus.has_findings().unwrap());
+
+        let merged = corpus.merged().unwrap();
+        fs::write(merged.join(&new), [1]).unwrap();
+        fs::write(merged.join(copy), "\n").unwrap();
+        assert_eq!(corpus.keep(&merged).unwrap(), (3, 2));
+        assert_eq!(fs::read_to_string(file).unwrap(), format!("{new}=01\ncrash-1=0a\nempty=\n"));
+    }
+
+    #[test]
+    fn a_malformed_line_is_no_input() {
+        for line in ["name", "name=0", "name=zz"] {
+            assert_eq!(parse(line), None, "{line}");
         }
     }
 }

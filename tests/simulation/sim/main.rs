@@ -8,6 +8,9 @@
 #![allow(clippy::disallowed_methods, reason = "this crate provides the simulated clock, randomness and tasks")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command-line program")]
 
+#[cfg(not(tokio_unstable))]
+compile_error!("a seed determines a run only with `--cfg tokio_unstable`: use `cargo xtask sim`");
+
 mod args;
 mod bandwidth;
 mod bucket;

@@ -1,0 +1,161 @@
+//! RocksDB as a shared library, for all builds except releases. It is prebuilt, or else compiled once.
+//!
+//! The build script of `librocksdb-sys` compiles 340 files, and spends most of that time on the headers that they
+//! share. RocksDB also supports a unity build, in which one file includes many. This module runs that build.
+
+use crate::conda;
+use crate::workspace::{self, Workspace};
+use anyhow::Context;
+use serde_json::Value;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+
+/// The version that `librocksdb-sys` bundles. The bindings come from the bundled headers, so the two must match.
+const VERSION: &str = "11.8.1";
+const LIBRARY: &str = "librocksdb.so";
+/// Larger units save little more time, and need more memory.
+const FILES_PER_UNIT: usize = 30;
+/// A compiler needs up to 2 GB.
+const COMPILERS_MAX: usize = 4;
+/// What that build script defines on Linux, with the crate's features that we enable.
+const DEFINES: [&str; 11] = [
+    "NDEBUG",
+    "LZ4",
+    "HAVE_ALIGNED_NEW",
+    "HAVE_UINT128_EXTENSION",
+    "OS_LINUX",
+    "ROCKSDB_PLATFORM_POSIX",
+    "ROCKSDB_LIB_IO_POSIX",
+    "ROCKSDB_SCHED_GETCPU_PRESENT",
+    "ROCKSDB_AUXV_GETAUXVAL_PRESENT",
+    "ROCKSDB_FALLOCATE_PRESENT",
+    "ROCKSDB_RANGESYNC_PRESENT",
+];
+const CODE_FLAGS: [&str; 5] = ["-O2", "-w", "-fPIC", "-fno-semantic-interposition", "-fvisibility-inlines-hidden"];
+
+/// The directory of the library. With `None`, Cargo compiles its own.
+pub fn library(workspace: &Workspace) -> Option<PathBuf> {
+    static DIRECTORY: OnceLock<Option<PathBuf>> = OnceLock::new();
+    let find = || {
+        if !cfg!(all(target_os = "linux", target_pointer_width = "64")) {
+            return None;
+        }
+        // Keep the library that is there, because a switch rebuilds every crate.
+        let folder = workspace.target().join("tools").join(format!("rocksdb-{VERSION}-compiled"));
+        if folder.join(LIBRARY).is_file() {
+            return Some(folder);
+        }
+        if let Some(prefix) = conda::install(workspace, "rocksdb", VERSION, &format!("lib/{LIBRARY}")) {
+            return Some(prefix.join("lib"));
+        }
+        compiled(workspace, folder).inspect_err(|error| eprintln!("   {error:#}; Cargo compiles RocksDB instead")).ok()
+    };
+    DIRECTORY.get_or_init(find).clone()
+}
+
+fn compiled(workspace: &Workspace, folder: PathBuf) -> anyhow::Result<PathBuf> {
+    fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
+    // Several checkouts can share the target directory.
+    let lock = File::create(folder.join("lock"))?;
+    lock.lock()?;
+    if folder.join(LIBRARY).is_file() {
+        return Ok(folder);
+    }
+
+    eprintln!("   compiling RocksDB, once. With `micromamba` on the PATH, a prebuilt one is used instead");
+    let work = folder.join("work");
+    fs::create_dir_all(&work)?;
+    let units = write_units(workspace, &work)?;
+    compile(workspace, &work, &units)?;
+
+    let mut linker = workspace.command("c++");
+    linker.current_dir(&work).args(["-shared", "-pthread", "-Wl,--no-undefined,-Bsymbolic-functions", "-o", LIBRARY]);
+    workspace::run(linker.args(units.iter().map(|unit| unit.with_extension("o"))).arg("-ldl"))?;
+    fs::rename(work.join(LIBRARY), folder.join(LIBRARY))?;
+    fs::remove_dir_all(&work)?;
+    Ok(folder)
+}
+
+/// Writes the files that include the sources, and returns their names.
+fn write_units(workspace: &Workspace, work: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let [bundle, lz4] = package_folders(workspace, ["librocksdb-sys", "lz4-sys"])?;
+    for (link, folder) in [("bundle", &bundle), ("lz4", &lz4.join("liblz4/lib"))] {
+        if !work.join(link).is_symlink() {
+            std::os::unix::fs::symlink(folder, work.join(link))?;
+        }
+    }
+
+    let listing = fs::read_to_string(bundle.join("rocksdb_lib_sources.txt")).context("read RocksDB's file list")?;
+    // The crate has its own copy of that generated file.
+    let source = |file| if file == "util/build_version.cc" { "bundle/build_version.cc" } else { file };
+    let sources: Vec<&str> = listing.split_whitespace().map(source).collect();
+    let units = sources.chunks(FILES_PER_UNIT).map(|files| ("cc", files));
+    let mut names = Vec::new();
+    for (number, (language, files)) in units.chain([("c", &["lz4.c", "lz4hc.c"][..])]).enumerate() {
+        let name = PathBuf::from(format!("unit-{number}.{language}"));
+        fs::write(work.join(&name), files.iter().map(|file| format!("#include \"{file}\"\n")).collect::<String>())?;
+        names.push(name);
+    }
+    Ok(names)
+}
+
+fn package_folders<const N: usize>(workspace: &Workspace, names: [&str; N]) -> anyhow::Result<[PathBuf; N]> {
+    let mut cargo = workspace.cargo();
+    cargo.args(["metadata", "--locked", "--format-version", "1", "--filter-platform", "host-tuple"]);
+    let metadata: Value = serde_json::from_str(&workspace::stdout_of(&mut cargo)?)?;
+    let packages = metadata["packages"].as_array().context("Cargo lists no packages")?;
+    let folder = |name| {
+        let package = packages.iter().find(|package| package["name"] == name)?;
+        Some(Path::new(package["manifest_path"].as_str()?).parent()?.to_owned())
+    };
+    let folders: Vec<PathBuf> = names.into_iter().filter_map(folder).collect();
+    folders.try_into().ok().with_context(|| format!("Cargo does not list all of {names:?}"))
+}
+
+fn compile(workspace: &Workspace, work: &Path, units: &[PathBuf]) -> anyhow::Result<()> {
+    let next = AtomicUsize::new(0);
+    let compile_next_units = || {
+        loop {
+            let number = next.fetch_add(1, Ordering::Relaxed);
+            let Some(unit) = units.get(number) else { return anyhow::Ok(()) };
+            eprintln!("   compiling RocksDB: part {} of {}", number + 1, units.len());
+            // After a failure, the other threads take no further unit.
+            workspace::run(compiler(workspace, unit).current_dir(work))
+                .inspect_err(|_| next.store(units.len(), Ordering::Relaxed))?;
+        }
+    };
+    let count = thread::available_parallelism().map_or(1, usize::from).min(COMPILERS_MAX);
+    thread::scope(|scope| {
+        let threads: Vec<_> = (0..count).map(|_| scope.spawn(compile_next_units)).collect();
+        threads.into_iter().try_for_each(|thread| thread.join().expect("compiling does not panic"))
+    })
+}
+
+fn compiler(workspace: &Workspace, unit: &Path) -> Command {
+    let is_c = unit.extension().is_some_and(|extension| extension == "c");
+    let mut compiler = workspace.command(if is_c { "cc" } else { "c++" });
+    if is_c {
+        compiler.args(["-O3", "-w", "-fPIC", "-fno-semantic-interposition"]);
+    } else {
+        compiler.args(CODE_FLAGS).args(["-std=c++20", "-include", "cstdint"]);
+        compiler.args(DEFINES.map(|name| format!("-D{name}")));
+    }
+    let includes =
+        ["bundle/rocksdb/include", "bundle/rocksdb", "bundle/rocksdb/third-party/gtest-1.8.1/fused-src", "lz4"];
+    compiler.args(includes.map(|folder| format!("-I{folder}"))).arg("-c").arg(unit);
+    compiler
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_version_is_the_bundled_one() {
+        let lock = include_str!("../../../../Cargo.lock");
+        let version = lock.lines().skip_while(|line| *line != r#"name = "librocksdb-sys""#).nth(1).unwrap();
+        assert!(version.ends_with(&format!("+{}\"", super::VERSION)), "{version}");
+    }
+}
