@@ -4,7 +4,7 @@
 //! request.
 
 use super::MalformedHeads;
-use anabranch_runtime::{BUFFER_DRAIN_MAX, TRANSFER_BYTES_PER_SECOND_MIN};
+use anabranch_runtime::TRANSFER_BYTES_PER_SECOND_MIN;
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,6 +20,9 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 const CONTROL_BYTES_MAX: usize = 100;
 /// How long a stopping node waits for a request that was sent before its client received GOAWAY.
 const LAST_REQUEST_WAIT: Duration = Duration::from_secs(1);
+/// How long it waits for written bytes to be read. It cannot tell a slow client from one that has read everything, and
+/// the slow one can repeat its call.
+const READ_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// A connection's activity. Clones share it.
 #[derive(Debug, Clone)]
@@ -33,7 +36,8 @@ pub(super) struct Activity {
 struct State {
     /// Requests without a complete response.
     open_requests: usize,
-    requests_begun: u64,
+    /// Whether a response has been a stream, such as a subscription.
+    has_streamed: bool,
     /// When the first bytes of an incomplete head arrived. HTTP/2 receives control frames at any time, so there this
     /// is tracked only before the first request.
     head_since: Option<Instant>,
@@ -72,7 +76,7 @@ impl Activity {
         let now = Instant::now();
         let state = State {
             open_requests: 0,
-            requests_begun: 0,
+            has_streamed: false,
             head_since: Some(now),
             multiplexed: None,
             active_at: now,
@@ -90,7 +94,6 @@ impl Activity {
     pub(super) fn begin_request(&self, multiplexed: bool) -> OpenRequest {
         let mut state = self.state.lock();
         state.open_requests += 1;
-        state.requests_begun += 1;
         state.head_since = None;
         state.multiplexed = Some(multiplexed);
         state.active_at = Instant::now();
@@ -106,26 +109,29 @@ impl Activity {
         self.unsent.wait().await;
     }
 
-    /// Completes if the connection is unused at `stop`, and stays so until its client has had the time to read everything.
+    /// Completes after `stop`, once the connection is unused and its client has had the time to read everything.
     ///
-    /// A graceful HTTP/2 shutdown waits for the reply to a ping, which clients such as curl send only during a call. If the
-    /// connection is in use, that ping precedes the end of a response, so a client that reads also replies.
+    /// A graceful HTTP/2 shutdown waits for the reply to a ping. Clients such as curl send it only during a call, and httpx
+    /// not at all. A subscriber replies when it reaches its last event, so its connection is left to that shutdown.
     pub(super) async fn stays_unused_after(&self, stop: impl Future<Output = ()>) {
         stop.await;
-        if let Some(requests) = self.requests_if_unused() {
-            let read_by = self.state.lock().read_by;
-            sleep_until(read_by.max(Instant::now()) + LAST_REQUEST_WAIT).await;
-            if self.requests_if_unused() == Some(requests) {
+        if !self.unsent.is_empty() && self.state.lock().has_streamed {
+            return std::future::pending().await;
+        }
+
+        let stopped_at = Instant::now();
+        loop {
+            self.responses_written().await;
+            let used_until = {
+                let state = self.state.lock();
+                if state.is_blocked { Instant::now() } else { state.read_by.max(state.active_at) }
+            };
+            let close_at = used_until.max(stopped_at) + LAST_REQUEST_WAIT;
+            if close_at <= Instant::now() {
                 return;
             }
+            sleep_until(close_at).await;
         }
-        std::future::pending().await
-    }
-
-    /// The number of requests so far, unless a request is open or bytes are unsent.
-    fn requests_if_unused(&self) -> Option<u64> {
-        let state = self.state.lock();
-        (self.unsent.is_empty() && !state.is_blocked).then_some(state.requests_begun)
     }
 
     /// Lets the client close first, within the idle timeout. If its window update reached a closed socket, the kernel
@@ -162,7 +168,13 @@ impl Activity {
             state.active_at = now;
         }
         let read_time = Duration::from_secs(bytes as u64) / TRANSFER_BYTES_PER_SECOND_MIN;
-        state.read_by = (state.read_by.max(now) + read_time).min(now + BUFFER_DRAIN_MAX);
+        state.read_by = (state.read_by.max(now) + read_time).min(now + READ_TIME_MAX);
+    }
+}
+
+impl OpenRequest {
+    pub(super) fn mark_streaming(&self) {
+        self.state.lock().has_streamed = true;
     }
 }
 

@@ -26,6 +26,9 @@ pub(super) struct TrackedBytes {
 impl TrackedBody {
     /// A streaming response keeps `open`, so a client may pause reading for longer than the idle timeout.
     pub(super) fn new(body: Either<Full<Bytes>, ProtocolBody>, open: OpenRequest) -> Self {
+        if matches!(body, Either::Right(_)) {
+            open.mark_streaming();
+        }
         let is_streaming = matches!(body, Either::Right(_));
         TrackedBody { body, unsent: open.unsent.clone(), _open: is_streaming.then_some(open) }
     }

@@ -116,13 +116,15 @@ async fn an_idle_client_that_replies_to_no_ping_is_closed_after_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_written_response_gets_the_time_to_be_read_at_the_minimum_rate() {
-    let mut served = Served::new(1 << 20).await;
-    served.client.get(&format!("/{}", 160 << 10)).await;
-    served.client.widen_window(1 << 20).await;
-    sleep(Duration::from_secs(3)).await;
-    served.stop();
-    assert_eq!(served.seconds_until_closed().await, 10 - 3 + 1);
+async fn a_written_response_gets_the_time_to_be_read_at_the_minimum_rate_up_to_a_limit() {
+    for (bytes, read_seconds) in [(32 << 10, 2), (900 << 10, 4)] {
+        let mut served = Served::new(1 << 20).await;
+        served.client.get(&format!("/{bytes}")).await;
+        served.client.widen_window(1 << 20).await;
+        sleep(Duration::from_secs(1)).await;
+        served.stop();
+        assert_eq!(served.seconds_until_closed().await, read_seconds - 1 + 1, "{bytes} bytes");
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -146,11 +148,21 @@ async fn the_last_event_of_a_subscription_waits_for_a_paused_client() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_crosses_goaway_keeps_its_connection() {
+async fn a_request_that_crosses_goaway_gets_its_whole_response() {
+    let mut served = Served::new(1 << 20).await;
+    sleep(Duration::from_secs(1)).await;
+    served.stop();
+    sleep(Duration::from_millis(500)).await;
+    served.client.get(&format!("/{}", WINDOW_BYTES + 1)).await;
+    served.assert_response_outlasts_a_pause(WINDOW_BYTES + 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_falls_idle_after_goaway_is_closed_a_second_after_its_response() {
     let mut served = Served::new(1 << 20).await;
     sleep(Duration::from_secs(1)).await;
     served.stop();
     sleep(Duration::from_millis(500)).await;
     served.client.get("/100").await;
-    served.assert_response_outlasts_a_pause(100).await;
+    assert_eq!(served.seconds_until_closed().await, 1);
 }
