@@ -1,7 +1,9 @@
 //! The injected environment: time, randomness, disk and tasks.
 
 use crate::fs::{Fs, StdFs};
-use crate::{Clock, DiskSpace, OsRandom, Random, SeededRandom, SimulatedClock, SystemClock, TaskGroup, TrustedWall};
+use crate::{
+    Clock, DiskSpace, OsRandom, Pools, Random, SeededRandom, SimulatedClock, SystemClock, TaskGroup, TrustedWall,
+};
 use anabranch_types::Timestamp;
 use std::fmt;
 use std::sync::Arc;
@@ -19,6 +21,8 @@ pub struct Env {
     pub fs: Arc<dyn Fs>,
     /// The free space on the data disk.
     pub disk_space: DiskSpace,
+    /// Where shared pools report their shortages.
+    pub pools: Pools,
     /// Where tasks are started.
     pub tasks: TaskGroup,
 }
@@ -32,6 +36,7 @@ impl Env {
             random: Arc::new(OsRandom),
             fs: Arc::new(StdFs),
             disk_space: DiskSpace::new(),
+            pools: Pools::default(),
             tasks: TaskGroup::root("node"),
         }
     }
@@ -45,6 +50,7 @@ impl Env {
             random: Arc::new(SeededRandom::new(seed)),
             fs: Arc::new(StdFs),
             disk_space: DiskSpace::new(),
+            pools: Pools::default(),
             tasks: TaskGroup::root("node"),
         }
     }

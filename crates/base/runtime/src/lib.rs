@@ -1,7 +1,7 @@
-//! Injectable time, randomness, disk and tasks, and the node's memory budget (D12).
+//! Injectable time, randomness, disk and tasks, and the pools that a node's clients share (D12).
 //!
 //! Higher layers get these only from this crate, which lints enforce. That lets a whole cluster run in the
-//! deterministic simulator. This crate opens no sockets and knows nothing about streams. Start with [`Env`].
+//! deterministic simulator. This crate opens no sockets and knows streams only by id. Start with [`Env`].
 #![allow(
     clippy::disallowed_methods,
     reason = "this crate wraps the real clock, randomness and tasks for all other crates"
@@ -18,6 +18,7 @@ pub mod fs;
 mod memory;
 #[cfg(feature = "planted-bugs")]
 pub mod planted;
+mod pool;
 mod progress;
 mod random;
 mod tasks;
@@ -35,6 +36,7 @@ pub use memory::{
     BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, ReceiveBuffer, SLOW_AFTER,
     charge_ahead, response_cost,
 };
+pub use pool::{Holder, Holding, Pool, PoolReport, PoolUnit, Pools, Pressure, PressureKind, Share, leaves_room};
 pub use progress::{BUFFER_DRAIN_MAX, Progress, Stalled, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};
 pub use random::{OsRandom, Random, SeededRandom};
 pub use tasks::{FailureCause, OnFailure, Stragglers, TASK_SPAN_TARGET, TaskFailure, TaskGroup, TaskOutcome};

@@ -53,6 +53,18 @@ impl Principal {
     pub fn anonymous(origin: Origin) -> Self {
         Principal { auth_method: AuthMethod::Anonymous, origin, ..Principal::of_access_key("anonymous") }
     }
+
+    /// The name of the caller's role or user, or else its access key. `None` if the caller is not authenticated.
+    pub fn user(&self) -> Option<Arc<str>> {
+        let user = || user_name(&self.access_key, self.key.as_ref(), self.session.as_deref());
+        (self.auth_method != AuthMethod::Anonymous).then(user)
+    }
+}
+
+/// The name of the role or user that has these credentials, or else `access_key`.
+pub fn user_name(access_key: &str, key: Option<&SecretKey>, session: Option<&Session>) -> Arc<str> {
+    let role = session.map(|session| session.role.as_str());
+    role.or_else(|| key?.user()).unwrap_or(access_key).into()
 }
 
 /// The identities of a put's records, by which a client's retry is recognised (I13).

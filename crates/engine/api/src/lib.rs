@@ -44,7 +44,7 @@ pub use browse::*;
 pub use cloudwatch::*;
 pub use consumer_groups::*;
 pub use consumers::*;
-pub use context::{AuthMethod, Numbering, Origin, Principal, RequestContext};
+pub use context::{AuthMethod, Numbering, Origin, Principal, RequestContext, user_name};
 pub use delivery::{ChannelDelivery, ChannelDescription};
 pub use dry_run::DryRun;
 pub use encryption::*;

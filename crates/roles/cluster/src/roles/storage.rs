@@ -9,6 +9,7 @@ use crate::roles::tier::{TierCall, TierReply};
 use crate::roles::trim::TrimCall;
 use anabranch_catalog::{Ending, Shard, StreamMap};
 use anabranch_limiter::Bucket;
+use anabranch_runtime::Holder;
 use anabranch_shard::{Bundle, PutChunks, PutRecordRef};
 use anabranch_types::{
     AccountId, Chunks, Counter, GroupId, HashKey, MapVersion, NodeId, PartitionKey, RecordDistribution, RecordId,
@@ -200,6 +201,12 @@ pub struct ReadRequest {
 }
 
 impl ReadRequest {
+    /// The account that the read counts against in the pools of a node.
+    pub fn holder(&self) -> Holder {
+        let stream = self.shard.stream;
+        self.subscription.map_or(Holder::Stream(stream), |read| Holder::Consumer(stream, read.consumer))
+    }
+
     /// Whether the caller needs only the age of the first record. A reply from the tier may then have no record, and
     /// estimate that age in `millis_behind_latest`.
     pub fn is_for_lag(&self) -> bool {

@@ -1,0 +1,44 @@
+//! Who holds a share of a pool.
+
+use anabranch_types::{MapVersion, StreamUid};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+/// The account that a share counts against. It never depends on an address, because a fleet would get hundreds.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Holder {
+    /// The node's own work. Only the capacity limits it.
+    #[default]
+    Node,
+    /// The reads of a stream. They do not count against a user, because many clusters have only one key.
+    Stream(StreamUid),
+    /// The reads of a stream's registered consumer, which has this id.
+    Consumer(StreamUid, MapVersion),
+    /// An authenticated user or role, by name.
+    User(Arc<str>),
+    /// A client that names this user's key, and has not proved it yet. All of these together also count as one holder.
+    /// The name must be that of a known user, so that clients cannot invent accounts.
+    Claimed(Arc<str>),
+    /// All clients without credentials.
+    Anonymous,
+}
+
+impl Holder {
+    /// The holder for a caller that has the name `user`, or is not authenticated.
+    pub fn of_user(user: Option<Arc<str>>) -> Self {
+        user.map_or(Holder::Anonymous, Holder::User)
+    }
+
+    pub fn is_claimed(&self) -> bool {
+        matches!(self, Holder::Claimed(_))
+    }
+}
+
+/// What one holder has of a pool.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Holding {
+    pub holder: Holder,
+    pub amount: u64,
+    /// A recent address of its clients, if one is known.
+    pub address: Option<IpAddr>,
+}
