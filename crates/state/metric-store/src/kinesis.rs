@@ -67,6 +67,7 @@ kinesis_metrics! {
     QueueInFlight = ("InFlightQueueRecords", COUNT);
     DeadLettersVisible = ("VisibleDeadLetterQueueRecords", COUNT);
     // These names are our own.
+    RejectedPuts = ("RejectedPuts", COUNT);
     DeadLettersInFlight = ("InFlightDeadLetterQueueRecords", COUNT);
     DeadLettersReceived = ("ReceivedDeadLetterQueueRecords", COUNT);
     DeadLettersAcknowledged = ("AcknowledgedDeadLetterQueueRecords", COUNT);

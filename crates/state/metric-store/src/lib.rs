@@ -10,6 +10,7 @@ pub mod limits;
 mod metric;
 mod prometheus;
 mod query;
+mod rank;
 mod store;
 mod table;
 #[cfg(test)]

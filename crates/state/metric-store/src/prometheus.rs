@@ -3,8 +3,10 @@
 use crate::kinesis::{KinesisMetric, Scope, Source};
 use crate::limits::EXPORT_BYTES_MAX;
 use crate::metric::{Metric, Minute, Unit};
+use crate::rank::Rank;
 use crate::store::MetricStore;
 use crate::table::Summary;
+use std::cmp::Reverse;
 
 const CLIENT: [&str; 2] = ["anabranch_client_metric", "anabranch_client_metric_max"];
 const STREAM: [&str; 2] = ["anabranch_stream_metric", "anabranch_stream_metric_max"];
@@ -19,13 +21,13 @@ impl MetricStore {
         self.sweep(now);
         let mut text = String::new();
         let mut clients = self.clients.lock().summaries(now);
-        clients.sort_by_key(|(.., summary)| rank(summary));
+        clients.sort_by_key(|(.., summary)| position(summary));
         let clients = clients.into_iter().map(|(metric, unit, summary)| (client_labels(&metric, unit), summary));
         let clients_omitted = push_series(&mut text, CLIENT, "Samples that clients sent with PutMetricData.", clients);
         let mut kinesis = self.streams.lock().summaries(now);
         let exists = self.existing();
         kinesis.retain(|(source, ..)| exists(source));
-        kinesis.sort_by_key(|(.., summary)| rank(summary));
+        kinesis.sort_by_key(|(.., summary)| position(summary));
         let (queues, streams): (Vec<_>, Vec<_>) =
             kinesis.into_iter().partition(|(source, ..)| matches!(source, Source::Queue(..)));
         let [queues, streams] = [queues, streams].map(|series| series.into_iter().map(kinesis_series));
@@ -51,9 +53,9 @@ impl MetricStore {
     }
 }
 
-/// Idle sources come last. The active ones rank alike, so that the start of a minute does not change which of them fit.
-fn rank(summary: &Summary) -> u32 {
-    summary.idle_minutes.max(1)
+/// Within a rank, idle sources come last. The start of a minute makes none idle, so it does not change which of them fit.
+fn position(summary: &Summary) -> (Reverse<Rank>, u32) {
+    (Reverse(summary.rank), summary.idle_minutes.max(1))
 }
 
 /// These names contain nothing that a label would have to escape.

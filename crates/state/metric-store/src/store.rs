@@ -108,8 +108,7 @@ impl MetricStore {
             let is_new = |datum: &&Datum| table.row(&datum.metric).iter().all(|(unit, _)| *unit != datum.unit);
             data.iter().filter(is_new).map(|datum| (&datum.metric, datum.unit)).collect::<BTreeSet<_>>().len()
         };
-        // A full table evicts on the next write. That must happen before the series are counted.
-        if needed(&table) >= table.free() {
+        if needed(&table) > table.free() {
             table.evict(now);
             let (needed, free) = (needed(&table), table.free());
             if needed > free {
@@ -118,7 +117,7 @@ impl MetricStore {
             }
         }
         for Datum { metric, unit, minute, statistics } in data {
-            table.add(Arc::new(metric), [(unit, statistics)], minute, now);
+            table.add(Arc::new(metric), std::iter::once((unit, statistics)), minute, now);
         }
         Ok(())
     }
@@ -129,7 +128,7 @@ impl MetricStore {
         &self,
         stream: &StreamName,
         scope: Scope,
-        samples: impl IntoIterator<Item = (KinesisMetric, f64)>,
+        samples: impl IntoIterator<Item = (KinesisMetric, f64), IntoIter: Clone>,
         now: Minute,
     ) {
         self.add(Source::Stream(stream.clone(), scope), samples, now);
@@ -140,13 +139,18 @@ impl MetricStore {
         &self,
         id: AttachmentId,
         name: &ConsumerName,
-        samples: impl IntoIterator<Item = (KinesisMetric, f64)>,
+        samples: impl IntoIterator<Item = (KinesisMetric, f64), IntoIter: Clone>,
         now: Minute,
     ) {
         self.add(Source::Queue(id, name.clone()), samples, now);
     }
 
-    fn add(&self, source: Source, samples: impl IntoIterator<Item = (KinesisMetric, f64)>, now: Minute) {
+    fn add(
+        &self,
+        source: Source,
+        samples: impl IntoIterator<Item = (KinesisMetric, f64), IntoIter: Clone>,
+        now: Minute,
+    ) {
         let samples = samples.into_iter().map(|(metric, value)| (metric, Statistics::of(value, 1.0)));
         self.sweep(now);
         self.table_of(&source).lock().add(source, samples, now, now);

@@ -3,6 +3,7 @@ use crate::*;
 use anabranch_types::{ConsumerName, ShardId, StreamName};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 
 const NOW: Minute = Minute(30_000_000);
@@ -94,7 +95,7 @@ fn clients_and_shards_cannot_crowd_out_a_stream() {
     fill(&store, SERIES_MAX);
     (0..=SERIES_MAX as u32).for_each(|shard| record(&store, Scope::Shard(ShardId(shard)), NOW));
     record(&store, Scope::Stream, NOW);
-    let incoming = Metric::new("AWS/Kinesis", "IncomingBytes", &[("StreamName", "orders")]).unwrap();
+    let incoming = incoming("orders");
     assert_eq!(sums(&store, incoming, NOW), [7.0]);
     assert!(store.render(NOW).contains("\nanabranch_cloudwatch_dropped_samples_total{table=\"shards\"} 1\n"));
 }
@@ -123,7 +124,7 @@ fn the_series_of_streams_grow_with_the_budget() {
 #[test]
 fn streams_keep_more_points_until_the_other_tables_need_their_memory() {
     let store = MetricStore::default();
-    let incoming = Metric::new("AWS/Kinesis", "IncomingBytes", &[("StreamName", "orders")]).unwrap();
+    let incoming = incoming("orders");
     (0..100).for_each(|minute| record(&store, Scope::Stream, after(minute)));
     record_consumers(&store, 5_000, after(99));
     assert_eq!(sums(&store, incoming.clone(), after(100)).len(), 50);
@@ -173,10 +174,120 @@ fn idle_sources_are_the_first_to_be_omitted() {
     let store = MetricStore::default();
     record_consumers(&store, 4_000, NOW);
     let last = StreamName::new("z").unwrap();
-    store.record(&last, Scope::Stream, [(KinesisMetric::IncomingBytes, 7.0)], after(2));
+    store.record(&last, Scope::Stream, [(KinesisMetric::IncomingBytes, 0.0)], after(2));
     let text = store.render(after(2));
     assert!(!text.contains("omitted_series{table=\"streams\"} 0"));
     assert!(text.contains("stream=\"z\""));
+}
+
+/// The streams of [`crowd`] need more series than a table has.
+const CROWD: usize = 2_600;
+
+/// Records a put of `bytes` with ten series. `other` replaces the sample of its metric, or adds a series.
+fn put(store: &MetricStore, stream: &str, bytes: f64, other: Option<(KinesisMetric, f64)>, now: Minute) {
+    use KinesisMetric::*;
+    let zeros = [WriteThrottled, PutRecordsThrottled, PutRecordsFailed, PutRecordsLatency].map(|metric| (metric, 0.0));
+    let ones = [IncomingRecords, PutRecordsSuccess, PutRecordsTotal, PutRecordsSuccessful].map(|metric| (metric, 1.0));
+    let usual = [(IncomingBytes, bytes), (PutRecordsBytes, bytes)].into_iter().chain(zeros).chain(ones);
+    let samples = usual.filter(|(metric, _)| other.is_none_or(|(own, _)| own != *metric)).chain(other);
+    store.record(&StreamName::new(stream).unwrap(), Scope::Stream, samples, now);
+}
+
+fn crowd(store: &MetricStore, bytes: f64, other: Option<(KinesisMetric, f64)>, now: Minute) {
+    (0..CROWD).for_each(|nth| put(store, &format!("crowd-{nth}"), bytes, other, now));
+}
+
+fn incoming(stream: &str) -> Metric {
+    Metric::new("AWS/Kinesis", "IncomingBytes", &[("StreamName", stream)]).unwrap()
+}
+
+fn exported(store: &MetricStore, now: Minute) -> BTreeSet<String> {
+    let text = store.render(now);
+    assert!(text.len() < EXPORT_BYTES_MAX + (32 << 10) && store.streams.lock().len <= STREAM_SERIES);
+    let labels = text.lines().filter_map(|line| line.strip_prefix("anabranch_stream_metric_sum{stream=\""));
+    labels.filter_map(|rest| Some(rest.split_once('"')?.0.to_owned())).collect()
+}
+
+#[test]
+fn the_busiest_streams_get_series_in_a_full_table_by_one_call_or_by_many() {
+    let store = MetricStore::default();
+    crowd(&store, 100.0, None, NOW);
+    put(&store, "large-call", 5e3, None, NOW);
+    (0..50).for_each(|_| put(&store, "small-calls", 100.0, None, NOW));
+
+    assert!(exported(&store, NOW).is_superset(&["large-call", "small-calls"].map(String::from).into()));
+    assert_eq!(sums(&store, incoming("large-call"), NOW), [5e3]);
+    assert_eq!(
+        sums(&store, incoming("small-calls"), NOW),
+        [4e3],
+        "from the call that reaches 1,024 bytes, two levels higher"
+    );
+}
+
+#[test]
+fn a_stream_in_trouble_gets_and_keeps_its_series_among_busier_ones() {
+    use KinesisMetric::*;
+    let troubles = [
+        (PutRecordsFailed, 1.0),
+        (PutRecordSuccess, 0.0),
+        (RejectedPuts, 1.0),
+        (WriteThrottled, 1.0),
+        (GetRecordsIteratorAge, 60_000.0),
+        (EventMillisBehindLatest, 60_000.0),
+        (QueueRetentionUsed, 25.0),
+    ];
+    let names = troubles.map(|(metric, _)| format!("trouble-{}", metric.name()));
+    let store = MetricStore::default();
+    crowd(&store, 1e6, None, NOW);
+    names.iter().zip(troubles).for_each(|(name, trouble)| put(&store, name, 0.0, Some(trouble), NOW));
+    put(&store, "healthy", 0.0, Some((GetRecordsIteratorAge, 59_999.0)), NOW);
+
+    let later = after(IDLE_MINUTES - 1);
+    crowd(&store, 1e6, None, later);
+    (0..CROWD).for_each(|nth| put(&store, &format!("larger-{nth}"), 1e9, None, later));
+    let shown = exported(&store, later);
+    assert!(names.iter().all(|name| shown.contains(name)) && !shown.contains("healthy"), "{shown:?}");
+}
+
+#[test]
+fn an_outage_of_all_other_streams_does_not_hide_the_busiest() {
+    let store = MetricStore::default();
+    crowd(&store, 0.0, Some((KinesisMetric::PutRecordsFailed, 1.0)), NOW);
+    put(&store, "the-busiest", 1e6, None, NOW);
+    assert!(exported(&store, NOW).contains("the-busiest"));
+}
+
+#[test]
+fn steady_streams_keep_their_places_whatever_the_order_and_the_size_of_their_calls() {
+    let store = MetricStore::default();
+    // The sizes lie on both sides of a level, which starts at 1,024 bytes.
+    let round = |minute: usize, streams: std::ops::Range<usize>| {
+        for nth in streams.map(|nth| (nth + minute * 1_000) % CROWD) {
+            let bytes = [1_000.0, 1_100.0][(nth + minute) % 2];
+            put(&store, &format!("crowd-{nth}"), bytes, None, after(minute as u32));
+        }
+    };
+    (0..2).for_each(|minute| round(minute, 0..CROWD));
+    let stored = |now| Vec::from_iter(store.streams.lock().summaries(now).into_iter().map(|(source, ..)| source));
+    let choice = |now| (exported(&store, now), stored(now));
+    let first = choice(after(1));
+    for minute in 2..5 {
+        for half in [0..CROWD / 2, CROWD / 2..CROWD] {
+            round(minute, half);
+            assert!(choice(after(minute as u32)) == first, "minute {minute}");
+        }
+    }
+}
+
+#[test]
+fn a_stream_that_has_become_quiet_loses_its_place() {
+    let store = MetricStore::default();
+    put(&store, "once-busy", 1e5, None, NOW);
+    crowd(&store, 2e3, None, after(3));
+    assert!(exported(&store, after(3)).contains("once-busy"));
+    put(&store, "once-busy", 1.0, None, after(12));
+    crowd(&store, 2e3, None, after(12));
+    assert!(!exported(&store, after(12)).contains("once-busy"));
 }
 
 #[test]
@@ -189,7 +300,7 @@ fn deleted_sources_are_not_exported_and_cost_a_live_one_no_points() {
     assert_eq!(list(&store, Filter::default(), after(100)).len(), 6, "CloudWatch keeps them while there is space");
 
     record_consumers(&store, 5_000, after(100));
-    let incoming = Metric::new("AWS/Kinesis", "IncomingBytes", &[("StreamName", "orders")]).unwrap();
+    let incoming = incoming("orders");
     assert_eq!(sums(&store, incoming.clone(), after(101)).len(), 100);
     assert_eq!(list(&store, Filter::default(), after(101)), [incoming]);
 }
