@@ -109,21 +109,24 @@ secret_key = "store-secret"
     node.end()
 
 
-def requests_that_hang_for_one_stream_leave_room_for_another(small_node, store):
+def requests_that_hang_for_two_streams_leave_room_for_another(small_node, store):
     api = small_node.api
     run = Commands(api, **tiered.KEYS)
-    for stream, shards in [("orders", 40), ("other", 1)]:
+    replayed = ["orders", "refunds"]
+    for stream, shards in [*((stream, 20) for stream in replayed), ("other", 1)]:
         run.output("stream", "create", stream, "--shards", shards)
         wait_until(lambda own=stream: not run.run("stream", "retention", own, "--local=1s").returncode, "the tier")
-    put_object(api, "orders", count=400)
+    for stream in replayed:
+        put_object(api, stream, count=200)
     hanging = {key for key in store.objects if tiered.RECORDS_KEY.search(key)}
     others = put_object(api, "other")
     resumed = threading.Event()
     store.before = lambda _method, key: key in hanging and resumed.wait(SECONDS_MAX)
     client = clients.kinesis(api)
-    iterators = [reading.iterator(client, "orders", f"shardId-{number:012}") for number in range(40)]
-    with ThreadPoolExecutor(len(iterators)) as readers:
-        list(readers.map(lambda iterator: _failure(client, iterator), iterators))
+    for stream in replayed:
+        iterators = [reading.iterator(client, stream, f"shardId-{number:012}") for number in range(20)]
+        with ThreadPoolExecutor(len(iterators)) as readers:
+            list(readers.map(lambda iterator: _failure(client, iterator), iterators))
     response = client.get_records(ShardIterator=reading.iterator(client, "other", SHARD))
     resumed.set()
     assert payloads(response["Records"]) == others

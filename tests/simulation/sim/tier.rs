@@ -5,7 +5,7 @@ use crate::client::{RESPONSE_TIMEOUT, World, context, stream};
 use crate::cluster::Cluster;
 use crate::tier_store::{Contents, STORE};
 use anabranch_api::{Kinesis, UpdateLocalRetention};
-use anabranch_runtime::{Env, OnFailure};
+use anabranch_runtime::{Env, Holder, OnFailure};
 use anabranch_s3::{TierRequest, TierStore};
 use anabranch_storage::{StorageOptions, Tier, TierObjects, TierOptions};
 use anabranch_types::{ClusterId, Counter, GroupId, RequestId};
@@ -42,14 +42,13 @@ pub fn with_tier(options: StorageOptions, cluster: ClusterId, env: &Env) -> Stor
 /// A simulated scan takes no time. Without a wait for its permit, no release could overtake a read.
 fn delay_scans(options: &StorageOptions, env: &Env) {
     for permits in [&options.scans, &options.tip_scans] {
-        let permits = Arc::clone(permits);
-        let count = permits.available_permits() as u32;
+        let permits = permits.clone();
         let task_env = env.clone();
         env.tasks.spawn("busy disk", OnFailure::ShutDown, async move {
             while !task_env.tasks.stopping().is_cancelled() {
                 task_env.sleep(PAUSE).await;
                 if HAS_FAULTS.load(Ordering::Relaxed) {
-                    let _all = permits.acquire_many(count).await;
+                    let _all = permits.take(Holder::Node, None, permits.capacity()).await;
                     task_env.sleep(BUSY_FOR).await;
                 }
             }

@@ -7,14 +7,14 @@ use crate::usage::ShardTraffic;
 use anabranch_cluster::ViewWatch;
 use anabranch_limiter::ShardLimits;
 use anabranch_metric_store::MetricStore;
-use anabranch_runtime::MemoryBudget;
+use anabranch_runtime::{MemoryBudget, Pool, PoolUnit, Pools, Pressure};
 use anabranch_shard::{Policy, ReceiptLimits};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// The concurrent scans of a small node.
+/// The concurrent scans of one stream on a small node.
 const SCANS_MIN: usize = 8;
 /// A scan either uses a CPU or waits for the disk.
 const SCANS_PER_CORE: usize = 2;
@@ -68,9 +68,9 @@ pub struct StorageOptions {
     pub memory: MemoryBudget,
     /// Limits concurrent store scans across all groups. Each scan holds a store block, up to the size of the largest
     /// put, before its copy is charged.
-    pub scans: Arc<Semaphore>,
+    pub scans: Pool,
     /// Separate permits for reads at the tip, so that they do not queue behind lagging readers.
-    pub tip_scans: Arc<Semaphore>,
+    pub tip_scans: Pool,
     /// A read that is expected to return this much is granted to a follower without a scan on the leader. At least 1. A
     /// smaller scan costs less than a further call to the leader.
     pub follower_read_bytes_min: u64,
@@ -96,12 +96,13 @@ impl StorageOptions {
         self.metrics = Arc::new(MetricStore::of_budget(budget_bytes));
     }
 
-    /// Scales the concurrent scans to the node's cores, as far as its memory budget allows.
-    pub fn set_scans(&mut self, cores: usize, budget_bytes: u64) {
+    /// Scales the concurrent scans of one stream to the node's cores, as far as its memory budget allows.
+    pub fn set_scans(&mut self, cores: usize, budget_bytes: u64, pools: &Pools) {
         let affordable = (budget_bytes / BUDGET_BYTES_PER_SCAN) as usize;
         let scans = (cores * SCANS_PER_CORE).min(affordable).max(SCANS_MIN);
-        self.scans = Arc::new(Semaphore::new(scans));
-        self.tip_scans = Arc::new(Semaphore::new(scans));
+        let slots = || Pool::new(Pool::capacity_for(scans), pools.pressure("scan_slots", PoolUnit::Slots));
+        self.scans = slots();
+        self.tip_scans = slots();
     }
 }
 
@@ -119,8 +120,8 @@ impl Default for StorageOptions {
             receipts: ReceiptLimits::default(),
             queues: Arc::new(QueueMemory::of_budget(u64::MAX)),
             memory: MemoryBudget::unbounded(),
-            scans: Arc::new(Semaphore::new(SCANS_MIN)),
-            tip_scans: Arc::new(Semaphore::new(SCANS_MIN)),
+            scans: Pool::new(Pool::capacity_for(SCANS_MIN), Pressure::default()),
+            tip_scans: Pool::new(Pool::capacity_for(SCANS_MIN), Pressure::default()),
             follower_read_bytes_min: 128 << 10,
             rewrites: Arc::new(Semaphore::new(1)),
             shard_traffic: Arc::default(),
@@ -139,9 +140,9 @@ mod tests {
     fn more_scans_need_both_cores_and_memory() {
         let scans = [(2, 4_096), (32, 176), (32, 960), (32, 4_096)].map(|(cores, budget_mib)| {
             let mut options = StorageOptions::default();
-            options.set_scans(cores, budget_mib << 20);
-            options.scans.available_permits()
+            options.set_scans(cores, budget_mib << 20, &Pools::default());
+            options.scans.capacity()
         });
-        assert_eq!(scans, [8, 8, 20, 64]);
+        assert_eq!(scans, [8, 8, 20, 64].map(Pool::capacity_for));
     }
 }

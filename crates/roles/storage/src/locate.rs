@@ -58,7 +58,7 @@ async fn resume(
         return Ok(next);
     }
 
-    let permit = scan_permits::next(permits_for(replica, next)).await.ok_or_else(busy)?;
+    let permit = scan_permits::next(permits_for(replica, next), key.stream).await.ok_or_else(busy)?;
     let needs_search = match last_below(replica, key, next, Some(permit)).await {
         Ok(last) => last.is_some_and(|last| last.arrival >= unread_from),
         // A corrupt record must not stop a reader that has passed it.
@@ -104,7 +104,7 @@ async fn find_local(replica: &LocalReplica, shard: ShardKey, at: Timestamp) -> R
         let shard = state.shard(shard.stream, shard.shard).ok_or_else(no_such_shard)?;
         (shard.no, state.time_search(shard.no, at).ok_or_else(no_such_shard)?)
     };
-    let permit = scan_permits::next(&replica.options().scans).await.ok_or_else(busy)?;
+    let permit = scan_permits::next(&replica.options().scans, shard.stream).await.ok_or_else(busy)?;
     let store = Arc::clone(&shared.store);
     // Dropped with this future, which signals the detached search to stop.
     let caller = Arc::new(());

@@ -7,13 +7,13 @@ use crate::locate::locate;
 use crate::queues::expiry::Undelivered;
 use crate::tier::{FETCH_WAIT, Lookup};
 use anabranch_cluster::{NodeError, ReadStart, ShardKey, TrimCall, TrimStep};
+use anabranch_runtime::Share;
 use anabranch_shard::{ChunkKey, Extent, Shard, ShardCut, ShardNo, StoredChunk, Trim, plain_chunk_bytes};
 use anabranch_store::{Direction, Family, Store, StoreError};
 use anabranch_types::{Counter, RecordMark, Timestamp};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
 
 const AWAIT_CHECKS: u32 = 50;
 const AWAIT_PAUSE: Duration = Duration::from_millis(20);
@@ -49,7 +49,7 @@ pub(crate) async fn last_below(
     host: &LocalReplica,
     key: ShardKey,
     below: Counter,
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<Share>,
 ) -> Result<Option<RecordMark>, NodeError> {
     let local = find_local_below(host, key, below, permit).await?;
     // This follows the local search, which takes a bucket for empty if it is released meanwhile.
@@ -65,7 +65,7 @@ async fn find_local_below(
     host: &LocalReplica,
     key: ShardKey,
     below: Counter,
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<Share>,
 ) -> Result<Option<RecordMark>, NodeError> {
     let shared = host.shared();
     if shared.state.read().unindexed_buckets().next().is_some() {

@@ -77,7 +77,7 @@ impl Export {
             return unless_gone(read(&export));
         }
         let busy = || NodeError::unavailable("the disk is busy with other reads");
-        let permit = scan_permits::next(&replica.options().scans).await.ok_or_else(busy)?;
+        let permit = scan_permits::next(&replica.options().scans, stream).await.ok_or_else(busy)?;
         let read = move || {
             let _permit = permit;
             read(&export)

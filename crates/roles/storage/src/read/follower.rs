@@ -69,7 +69,7 @@ async fn scan(host: &HostedGroup, request: ReadRequest, grant: &ReadGrant) -> Re
         return Ok(None);
     }
 
-    let permit = scan_permits::next(permits_for(host, request.from)).await;
+    let permit = scan_permits::next(permits_for(host, request.from), request.shard.stream).await;
     let permit = permit.ok_or_else(|| NodeError::unavailable("the replica's disk is busy"))?;
     match scan_with_permit(host, &shared, no, request, grant.now, permit).await {
         // The leader reports the gap.

@@ -7,11 +7,11 @@ use crate::metrics;
 use crate::shared_state::SharedState;
 use anabranch_cluster::{Cause, NodeError, ReadReply, ReadRequest};
 use anabranch_limiter::Bucket;
+use anabranch_runtime::{Pool, Share};
 use anabranch_shard::ShardNo;
 use anabranch_types::{Counter, Timestamp};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// How long a read polls for memory before it is rejected. Reads do not queue for memory, so that puts get it first.
 const MEMORY_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -51,7 +51,7 @@ pub(super) async fn read_own_copy(
     loop {
         // Report a saturated disk as throttling, which every client knows how to handle.
         let busy = NodeError::Throttled { bucket: Bucket::DiskReads, retry_after: scan_permits::WAIT_MAX };
-        let permit = scan_permits::next(permits).await.ok_or(busy)?;
+        let permit = scan_permits::next(permits, request.shard.stream).await.ok_or(busy)?;
 
         match scan_with_permit(replica, shared, no, request, now, permit).await {
             // Not even one record fits in memory. Other responses will free some soon.
@@ -63,7 +63,7 @@ pub(super) async fn read_own_copy(
     }
 }
 
-pub(crate) fn permits_for(replica: &LocalReplica, from: Counter) -> &Arc<Semaphore> {
+pub(crate) fn permits_for(replica: &LocalReplica, from: Counter) -> &Pool {
     if replica.tip().holds(from) { &replica.options().tip_scans } else { &replica.options().scans }
 }
 
@@ -73,7 +73,7 @@ pub(super) async fn scan_with_permit(
     no: ShardNo,
     request: ReadRequest,
     now: Timestamp,
-    permit: OwnedSemaphorePermit,
+    permit: Share,
 ) -> Result<Option<ReadReply>, NodeError> {
     // Dropped with this future, which signals the detached scan to stop.
     let caller = Arc::new(());

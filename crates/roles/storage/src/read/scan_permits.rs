@@ -1,17 +1,22 @@
 //! Permits to scan the store, shared by all groups of a node.
 //!
-//! A consumer that restarts from the beginning reads all its shards at once and can saturate the disk. With an
-//! unbounded wait, callers would time out and join the same queue again.
+//! A consumer that restarts from the beginning reads all its shards at once and can saturate the disk. Its stream
+//! leaves slots to the others. With an unbounded wait, callers would time out and join the same queue again.
 
-use std::sync::Arc;
+use anabranch_runtime::{Holder, Pool, PressureKind, Share};
+use anabranch_types::StreamUid;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum wait for a permit. Wait and scan together stay below the router's two-second attempt timeout.
 pub(crate) const WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// Acquires a permit, or returns `None` after [`WAIT_MAX`]. Cancel-safe.
-pub(crate) async fn next(permits: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
-    let permit = tokio::time::timeout(WAIT_MAX, Arc::clone(permits).acquire_owned()).await.ok()?;
-    Some(permit.expect("the semaphore is never closed"))
+/// Acquires a permit for `stream`, or returns `None` after [`WAIT_MAX`]. Cancel-safe.
+pub(crate) async fn next(permits: &Pool, stream: StreamUid) -> Option<Share> {
+    let holder = Holder::Stream(stream);
+    let permit = tokio::time::timeout(WAIT_MAX, permits.take(holder.clone(), None, 1)).await.ok();
+    if permit.is_none() {
+        // A stream whose other scans are running is only slowed.
+        permits.note(if permits.held_by(&holder) > 0 { PressureKind::Shortened } else { PressureKind::Rejected });
+    }
+    permit
 }

@@ -9,23 +9,24 @@
 use super::lookup::Lookup;
 use super::objects::{Fault, TierObjects};
 use anabranch_cluster::ShardKey;
-use anabranch_runtime::{Charge, Env, MemoryBudget, OnFailure};
+use anabranch_runtime::{Charge, Env, Holder, MemoryBudget, OnFailure, Pool, PoolUnit, PressureKind, Share};
 use anabranch_shard::{ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, Target};
 use anabranch_types::{Counter, Monotonic, RecordMark, StreamUid};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::{Semaphore, SetOnce};
+use tokio::sync::SetOnce;
 
 /// The cached pages have this part of the request memory, and so have those in flight.
 const MEMORY_DIVISOR: u64 = 8;
 const BYTES_MIN: u64 = 4 << 20;
 const BYTES_MAX: u64 = 256 << 20;
-/// A stream has this part of the bytes in flight. Requests that hang for its objects then leave room for other streams.
-const SHARE_DIVISOR: usize = 2;
+/// One stream leaves at least this part of the bytes in flight free. A larger first page counts as only that much.
+const LEFT_DIVISOR: usize = 8;
 /// A fetch counts as at least this much, which bounds the concurrent requests.
 const FETCH_BYTES_MIN: usize = 256 << 10;
 /// A cached page counts as at least this much, which bounds their number.
@@ -34,7 +35,7 @@ const PAGE_BYTES_MIN: usize = 64 << 10;
 const EXCERPTS_DIVISOR: usize = 3;
 const EXCERPT_BYTES_MIN: usize = 4 << 10;
 const HEADERS_MAX: usize = 4_096;
-/// The fetches that run or wait. Further readers wait without one.
+/// The fetches of one stream that run or wait. Further readers wait without one.
 const FETCHES_MAX: usize = 1_024;
 /// The weight of a replay's current page and the later ones in memory. It permits two requests ahead.
 const WINDOW_WEIGHT_MAX: usize = 7 << 20;
@@ -158,8 +159,6 @@ struct Contents {
     fetches: BTreeMap<FetchKey, Outcome>,
     /// The pages of all running fetches, each with its cost and an outcome that is never a fault.
     loading: BTreeMap<PageKey, (usize, Outcome)>,
-    /// Each stream's part of the bytes in flight.
-    shares: BTreeMap<StreamUid, Arc<Semaphore>>,
 }
 
 impl Contents {
@@ -239,8 +238,10 @@ pub(super) struct Cache {
     objects: TierObjects,
     contents: Mutex<Contents>,
     bytes_max: usize,
-    /// One permit per byte in flight.
-    in_flight: Semaphore,
+    /// The fetches that run or wait.
+    fetch_slots: Pool,
+    /// The bytes of those that run.
+    in_flight: Pool,
     memory: MemoryBudget,
     env: Env,
 }
@@ -248,7 +249,10 @@ pub(super) struct Cache {
 impl Cache {
     pub fn new(objects: TierObjects, memory: MemoryBudget, env: Env) -> Self {
         let bytes_max = (memory.usage().bytes_max / MEMORY_DIVISOR).clamp(BYTES_MIN, BYTES_MAX) as usize;
-        Cache { objects, contents: Mutex::default(), bytes_max, in_flight: Semaphore::new(bytes_max), memory, env }
+        let fetch_slots =
+            Pool::new(Pool::capacity_for(FETCHES_MAX), env.pools.pressure("tier_fetches", PoolUnit::Slots));
+        let in_flight = Pool::new(bytes_max, env.pools.pressure("tier_fetch_bytes", PoolUnit::Bytes));
+        Cache { objects, contents: Mutex::default(), bytes_max, fetch_slots, in_flight, memory, env }
     }
 
     /// Frees what no reader uses.
@@ -259,17 +263,24 @@ impl Cache {
             let mut contents = self.contents.lock();
             contents.evict_idle(now);
             contents.headers.retain(|_, (_, used_at)| now < *used_at + HEADER_IDLE_MAX);
-            contents.shares.retain(|_, share| Arc::strong_count(share) > 1);
         }
     }
 
-    /// Waits until `bytes` more may be in flight for `stream`. They count until the result is dropped.
-    async fn admit(&self, stream: StreamUid, bytes: usize) -> impl Sized {
-        let share_bytes = self.bytes_max / SHARE_DIVISOR;
-        let new = || Arc::new(Semaphore::new(share_bytes));
-        let share = Arc::clone(self.contents.lock().shares.entry(stream).or_insert_with(new));
-        let own = share.acquire_many_owned(bytes.clamp(FETCH_BYTES_MIN, share_bytes) as u32).await;
-        (own, self.in_flight.acquire_many(bytes.clamp(FETCH_BYTES_MIN, self.bytes_max) as u32).await)
+    /// Waits until more bytes may be in flight for `stream`. They count until the result is dropped.
+    ///
+    /// A stream that has none in flight does not wait for all that it wants, because the others' requests may hang.
+    async fn admit(&self, stream: StreamUid, wanted: RangeInclusive<usize>) -> Share {
+        let holder = Holder::Stream(stream);
+        let mut bytes = *wanted.end();
+        if self.in_flight.held_by(&holder) == 0 {
+            let least = (*wanted.start()).min(self.bytes_max / LEFT_DIVISOR).max(FETCH_BYTES_MIN);
+            let free = self.in_flight.free();
+            if free < least {
+                self.in_flight.note(PressureKind::Shortened);
+            }
+            bytes = bytes.min(least.max(free / 2));
+        }
+        self.in_flight.take(holder, None, bytes.clamp(FETCH_BYTES_MIN, self.bytes_max / 2)).await
     }
 
     /// The page with the record of `lookup`. `None` if it has not arrived within `wait`.
@@ -375,7 +386,7 @@ impl Cache {
         }
         let (cache, key, row) = (Arc::clone(self), *key, row.clone());
         Err(self.start(contents, FetchKey::Search(key, target), async move {
-            let _permit = cache.admit(key.stream, 0).await;
+            let _permit = cache.admit(key.stream, 0..=0).await;
             let keep = |header: &ObjectHeader| {
                 cache.contents.lock().add_header(header.clone(), cache.env.clock.monotonic());
             };
@@ -434,7 +445,8 @@ impl Cache {
     /// then start over.
     async fn load(&self, header: &ObjectHeader, run: &[Page], needed: usize) -> Result<(), Fault> {
         let now = || self.env.clock.monotonic();
-        let _permit = self.admit(header.name.stream, run.iter().map(Page::list_bytes).sum()).await;
+        let permit = self.admit(header.name.stream, run[0].list_bytes()..=run.iter().map(Page::list_bytes).sum()).await;
+        let run = &run[..count_within(run, Page::list_bytes, permit.amount()).max(1)];
         // Each reservation ends by itself.
         while self.contents.lock().bytes_of(|cached| cached.is_reserved(now())) >= self.bytes_max {
             self.env.sleep(PAUSE).await;
@@ -470,8 +482,14 @@ impl Cache {
         key: FetchKey,
         work: impl Future<Output = Result<(), Fault>> + Send + 'static,
     ) -> Option<Outcome> {
-        if contents.fetches.len() >= FETCHES_MAX || contents.fetches.contains_key(&key) {
-            return contents.fetches.get(&key).cloned();
+        if let Some(running) = contents.fetches.get(&key) {
+            return Some(Arc::clone(running));
+        }
+        let (FetchKey::Search(ShardKey { stream, .. }, _) | FetchKey::Page((ObjectName { stream, .. }, ..))) = key;
+        let mut slot = self.fetch_slots.open(Holder::Stream(stream), None);
+        if !slot.try_grow_to(1) {
+            self.fetch_slots.note(PressureKind::Shortened);
+            return None;
         }
         let outcome = Outcome::default();
         contents.fetches.insert(key.clone(), Arc::clone(&outcome));
@@ -486,8 +504,12 @@ impl Cache {
             cache.env.tasks.until_stopped(fetch).await;
             // In this order, so that a woken caller that starts over gets a new fetch.
             cache.contents.lock().fetches.remove(&key);
+            drop(slot);
             let _ = own.set(Ok(()));
         });
         Some(outcome)
     }
 }
+
+#[cfg(test)]
+mod tests;

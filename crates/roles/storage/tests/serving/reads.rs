@@ -6,7 +6,7 @@ use crate::world::{
 };
 use anabranch_cluster::{Attempt, NodeError, ReadRequest, ReadStart, ShardKey, StorageNode, SubscriptionRead};
 use anabranch_limiter::Bucket;
-use anabranch_runtime::{Env, ManualClock};
+use anabranch_runtime::{Env, Holder, ManualClock};
 use anabranch_store::{Batch, Direction, Family, MemoryStore};
 use anabranch_types::{Counter, ENCRYPTION_OVERHEAD_BYTES, MapVersion, RequestId, ShardId, StreamUid};
 use bytes::Bytes;
@@ -99,14 +99,36 @@ async fn a_read_without_a_scan_permit_is_throttled_unless_it_is_at_the_tip() {
     // Wait for a flush: records at the tip need not be in memory.
     world.pass(Duration::from_secs(20)).await;
     assert_eq!(world.store.unflushed_bytes(), 0);
-    let taken = world.scans.forget_permits(world.scans.available_permits());
+    let taken = world.take_scans().await;
     let rejected = timeout(Duration::from_secs(1), world.storage.read(read_of(FIRST, old))).await;
     let rejected = rejected.expect("it is throttled before its caller times out");
     assert!(matches!(rejected, Err(NodeError::Throttled { bucket: Bucket::DiskReads, .. })), "{rejected:?}");
     let at_tip = timeout(Duration::from_secs(1), world.read(FIRST, tip)).await;
     assert_eq!(texts(&at_tip.expect("it gets a permit")), ["new"]);
-    world.scans.add_permits(taken);
+    drop(taken);
     assert_eq!(world.texts(FIRST).await, ["old", "new"]);
+    world.crash().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replay_whose_scans_hang_throttles_only_its_own_stream() {
+    let dir = tempfile::tempdir().unwrap();
+    let world = World::fresh(dir.path()).await;
+    world.put(1, FIRST, &["old"]).await;
+    for _ in 0..3 {
+        world.pass(Duration::from_secs(20)).await;
+    }
+    let replay = |stream| Vec::from_iter(std::iter::from_fn(|| world.scans.try_take(Holder::Stream(stream), None, 1)));
+
+    let of_other = replay(StreamUid(8));
+    assert_eq!(of_other.len(), 8, "a stream that is alone has the node's concurrent scans");
+    assert_eq!(world.texts(FIRST).await, ["old"]);
+    world.storage.locate(GROUP, FIRST, ReadStart::AtTimestamp(START)).await.unwrap();
+    drop(of_other);
+
+    let _own = replay(STREAM);
+    let rejected = world.storage.read(read_of(FIRST, Counter::ZERO)).await;
+    assert!(matches!(rejected, Err(NodeError::Throttled { bucket: Bucket::DiskReads, .. })), "{rejected:?}");
     world.crash().await;
 }
 
@@ -115,7 +137,7 @@ async fn a_long_poll_stays_at_the_tip_while_it_waits() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     let latest = world.storage.locate(GROUP, FIRST, ReadStart::Latest).await.unwrap();
-    world.scans.forget_permits(world.scans.available_permits());
+    let _taken = world.take_scans().await;
     let (woken, ()) = tokio::join!(world.follow(FIRST, latest, Duration::from_secs(3_600)), async {
         // The log advances through writes to another shard.
         world.put(1, SECOND, &["other"]).await;
@@ -177,13 +199,13 @@ async fn a_cancelled_scan_releases_its_permit() {
         world.put(id, FIRST, &["a"]).await;
     }
     store.visited();
-    let permits = world.scans.available_permits();
+    let permits = world.scans.free();
     let mut read = world.storage.read(read_of(FIRST, Counter::ZERO));
-    while futures::poll!(&mut read).is_pending() && world.scans.available_permits() == permits {
+    while futures::poll!(&mut read).is_pending() && world.scans.free() == permits {
         tokio::task::yield_now().await;
     }
     drop(read);
-    while world.scans.available_permits() < permits {
+    while world.scans.free() < permits {
         tokio::task::yield_now().await;
     }
     assert_eq!(store.visited(), 1);
@@ -370,11 +392,11 @@ async fn a_timestamp_search_is_rejected_without_a_scan_permit() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::fresh(dir.path()).await;
     world.put(1, FIRST, &["x"]).await;
-    let taken = world.scans.forget_permits(world.scans.available_permits());
+    let taken = world.take_scans().await;
     let rejected = world.storage.locate(GROUP, FIRST, ReadStart::AtTimestamp(START)).await;
     assert!(matches!(rejected, Err(NodeError::Unavailable { .. })), "{rejected:?}");
     world.storage.locate(GROUP, FIRST, ReadStart::Latest).await.unwrap();
-    world.scans.add_permits(taken);
+    drop(taken);
     world.storage.locate(GROUP, FIRST, ReadStart::AtTimestamp(START)).await.unwrap();
     world.crash().await;
 }

@@ -11,7 +11,7 @@ use anabranch_cluster::{
 use anabranch_consensus::{GroupOptions, InFlight};
 use anabranch_limiter::ShardLimits;
 use anabranch_runtime::fs::StdFs;
-use anabranch_runtime::{BlockingInPlace, Env, MemoryBudget, OnFailure, SimulatedClock};
+use anabranch_runtime::{BlockingInPlace, Env, Holder, MemoryBudget, OnFailure, Pool, Share, SimulatedClock};
 use anabranch_storage::{HostParts, Storage, StorageOptions};
 use anabranch_store::{MemoryStore, Store};
 use anabranch_types::{
@@ -26,7 +26,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 pub const GROUP: GroupId = GroupId(1);
 pub const STREAM: StreamUid = StreamUid(7);
@@ -54,7 +53,7 @@ pub struct World {
     /// The budget that read responses are charged to.
     pub budget: MemoryBudget,
     /// The scan permits of reads behind the tip.
-    pub scans: Arc<Semaphore>,
+    pub scans: Pool,
     /// Runs blocking work inline, because the log task advances time without waiting for other threads.
     /// Take it to give blocking work its own threads.
     pub in_place: Option<BlockingInPlace>,
@@ -171,7 +170,7 @@ impl World {
         };
         let budget = MemoryBudget::new(READ_MEMORY_BYTES);
         let options = StorageOptions { limits, memory: budget.clone(), view, ..StorageOptions::default() };
-        let scans = Arc::clone(&options.scans);
+        let scans = options.scans.clone();
         let group_options = GroupOptions { in_flight, ..GroupOptions::default() };
         let storage = Arc::new(Storage::new(env.clone(), options, group_options));
         let mut nodes = BTreeMap::from([(NodeId(1), Arc::clone(&storage) as Arc<dyn StorageNode>)]);
@@ -223,6 +222,11 @@ impl World {
         self.env.tasks.shutdown(Duration::from_secs(60)).await.unwrap();
         self.log.close();
         (left, now)
+    }
+
+    /// Holds every permit of reads behind the tip.
+    pub async fn take_scans(&self) -> Share {
+        self.scans.take(Holder::Node, None, self.scans.capacity()).await
     }
 
     pub async fn pass(&self, span: Duration) {

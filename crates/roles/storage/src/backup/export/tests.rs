@@ -7,8 +7,8 @@ use crate::config::StorageOptions;
 use crate::hosted_group::{HostParts, HostedGroup};
 use anabranch_cluster::{NodeError, ShardKey, Writable};
 use anabranch_consensus::GroupOptions;
-use anabranch_runtime::Env;
 use anabranch_runtime::fs::StdFs;
+use anabranch_runtime::{Env, Holder};
 use anabranch_shard::{CreateShards, DropStream, EnableExtents, NewShard, Parents, PutBuilder, Split};
 use anabranch_store::MemoryStore;
 use anabranch_types::{
@@ -20,14 +20,13 @@ use bytes::Bytes;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 const GROUP: GroupId = GroupId(1);
 const CHILD: GroupId = GroupId(2);
 const KEY: ShardKey = ShardKey { stream: StreamUid(7), shard: ShardId(0) };
 const NOW: Timestamp = Timestamp::from_millis(1_742_000_000_000);
 
-/// Starts the only replica of a group. It has one scan permit, and no background tasks.
+/// Starts the only replica of a group. It has no background tasks.
 async fn start(log: &Walog) -> HostedGroup {
     let parts = HostParts {
         group: GROUP,
@@ -38,7 +37,7 @@ async fn start(log: &Walog) -> HostedGroup {
         home: None,
         writable: Writable::new(),
     };
-    let options = StorageOptions { scans: Arc::new(Semaphore::new(1)), ..StorageOptions::default() };
+    let options = StorageOptions::default();
     let env = Env::simulated(NOW, 1);
     HostedGroup::start(parts, Weak::new(), env, options, &GroupOptions::default()).await.expect("started")
 }
@@ -82,7 +81,8 @@ async fn export_across(commands: Vec<Bytes>) -> Result<usize, NodeError> {
     let host = start(&log).await;
     create_shard_with_record(&host).await;
 
-    let permit = host.options().scans.acquire().await.expect("the semaphore is never closed");
+    let scans = &host.options().scans;
+    let permit = scans.take(Holder::Node, None, scans.capacity()).await;
     let mut export = pin!(read_page(&host, KEY, Counter::ZERO));
     assert!(futures::poll!(export.as_mut()).is_pending(), "the export has its plan, and waits for the permit");
     for command in commands {
