@@ -22,6 +22,9 @@ anabranch_telemetry::declare_metrics! {
     counter surveys = "anabranch_cluster_surveys_total", "periodic surveys of all nodes that this node made itself";
     gauge disk_available_bytes = "anabranch_disk_available_bytes",
         "available space on the data directory's file system";
+    gauge disk_free_for_puts_bytes = "anabranch_disk_free_for_puts_bytes",
+        "space that can fill before the node rejects puts";
+    gauge disk_size_bytes = "anabranch_disk_size_bytes", "size of the data directory's file system";
     gauge disk_puts_rejected = "anabranch_disk_puts_refused", "1 while puts are rejected because the disk is full";
     gauge disk_slow = "anabranch_disk_slow", "1 while the node should not lead because its disk is slow";
     gauge issuers_failing = "anabranch_issuers_failing",
@@ -37,6 +40,10 @@ anabranch_telemetry::declare_metrics! {
     gauge memory_requests_bytes_max = "anabranch_memory_requests_bytes_max",
         "limit of the memory for requests and responses";
     gauge node_feature_level = "anabranch_node_feature_level", "highest feature level that this node supports";
+    gauge node_info(version) = "anabranch_node_info", "1, with the version of this node";
+    gauge start_time = "process_start_time_seconds", "when the process started, in Unix time";
+    counter pool_pressure(pool, kind) = "anabranch_pool_pressure_total",
+        "times that a shared pool was short, by what a client lost";
     gauge users_file_rejected = "anabranch_users_file_refused", "1 while the users file is invalid";
 }
 

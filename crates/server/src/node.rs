@@ -7,6 +7,7 @@
 mod admin;
 mod certificate_expiry;
 mod clock;
+mod connection_memory;
 mod delivery;
 mod disk_space;
 mod disk_watch;
@@ -97,8 +98,8 @@ impl Node {
         }
         let work = env.in_group("work");
         let frontend_env = env.in_group("frontends");
-        let memory = MemoryShares::of(config);
-        memory.export_metrics(&frontend_env);
+        let memory = MemoryShares::of(config, &env.pools);
+        memory.watch(&frontend_env);
 
         let frontends = Frontends::open(config, frontend_env, listeners, &memory.requests, health, render_metrics)?;
         let transport = PeerTransport::open(config, listeners.bound()?, &work)?;

@@ -105,13 +105,12 @@ pub struct AppliedState {
     pub hash: String,
 }
 
-/// The overloaded shards of on-demand streams.
+/// The overloaded shards.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HotShards {
     /// Ordered by stream, then by hash key range.
     pub shards: Vec<HotShard>,
-    /// The number of open on-demand shards with an unknown load, because their group did not respond or shard limits
-    /// are off.
+    /// The number of open shards with an unknown load, because their group did not respond or shard limits are off.
     pub unknown: u32,
 }
 
@@ -123,7 +122,7 @@ pub struct HotShard {
     pub load_percent: u64,
     /// Throttled records per second.
     pub refused_per_second: u64,
-    /// A key that exceeds a shard's capacity on its own. With `None`, an automatic split will relieve the shard.
+    /// A key that exceeds a shard's capacity on its own. With `None`, a split would relieve the shard.
     pub hot_key: Option<HotKey>,
 }
 
@@ -158,7 +157,7 @@ pub struct ClusterHealth {
     /// The names of the streams that have a shard in a group without a majority.
     #[serde(default)]
     pub unavailable_streams: Vec<String>,
-    /// One sentence per slow path or disk. The cluster is healthy despite them.
+    /// One sentence per slow path or disk, and per pool that is short. The cluster is healthy despite them.
     #[serde(default)]
     pub slow: Vec<String>,
     /// One sentence for each group whose latest split was recently cancelled. The cluster is healthy despite them.

@@ -35,6 +35,7 @@ pub(crate) use subscribe_to_shard::{EventEncoder, encode_exception};
 
 use crate::encoding::{Encoded, Encoding};
 use anabranch_api::{ApiError, Kinesis, RequestContext, Subscription};
+use anabranch_types::Holder;
 use bytes::Bytes;
 use input::checked;
 use serde::Serialize;
@@ -44,6 +45,8 @@ use serde::Serialize;
 pub enum Output {
     /// A complete body.
     Buffered(Bytes),
+    /// A complete body with a stream's records, and the account for its memory.
+    Page(Bytes, Holder),
     /// A subscription, whose events are fetched one at a time.
     Events(Box<dyn Subscription>),
 }
@@ -83,6 +86,9 @@ pub async fn dispatch(
         };
         (PutRecords records $method:ident) => {
             $method::serve(service, context, body).await.map(Output::Buffered)
+        };
+        (GetRecords records $method:ident) => {
+            $method::serve(call, checked(operation, &body)?).await
         };
         (SubscribeToShard consumers $method:ident) => {
             $method::serve(call, checked(operation, &body)?).await.map(Output::Events)

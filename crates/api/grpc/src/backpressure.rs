@@ -17,8 +17,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The budget divided by this is the share in message bytes. A byte is charged twice, so they take two thirds.
-const SHARE_DIVISOR: u64 = 3;
+/// The budget divided by this is the share in message bytes. A byte is charged twice, so they take half of the budget,
+/// which is two thirds of what one user may have.
+const SHARE_DIVISOR: u64 = 4;
 /// The share divided by this is what the producers of one data stream leave to the others, in case it is throttled.
 const RESERVE_DIVISOR: usize = 4;
 /// The pending bytes that a stream may have without a turn, so that a light producer never queues behind heavy ones.

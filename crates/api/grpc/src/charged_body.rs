@@ -6,7 +6,7 @@
 //! Bytes that wait for the client can be evicted: an incomplete message or an unread response. Records that Produce
 //! has accepted are being written, and cannot.
 
-use anabranch_runtime::{BudgetExhausted, Charge, ClientWait, MemoryBudget, charge_ahead};
+use anabranch_runtime::{BudgetExhausted, Charge, ClientWait, Holder, MemoryBudget, charge_ahead};
 use anabranch_types::StreamName;
 use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming};
@@ -32,13 +32,13 @@ const COST_PER_ELEMENT: usize = 192;
 #[derive(Debug, Clone)]
 pub(crate) struct CallMemory {
     state: Arc<Mutex<State>>,
-    memory: MemoryBudget,
     /// Cancelled when a slow client holds memory that others need.
     pub evict: CancellationToken,
 }
 
 #[derive(Debug)]
 struct State {
+    /// It also has the holder of all new charges.
     charge: Charge,
     held: usize,
     /// The part of `held` that belongs to messages that have not been taken.
@@ -73,7 +73,14 @@ impl CallMemory {
             is_writing: false,
             data_stream: None,
         }));
-        CallMemory { state, memory, evict }
+        CallMemory { state, evict }
+    }
+
+    /// Charges the call to `holder` from now on: first to its user, and then to the stream whose records it returns.
+    pub fn set_holder(&self, holder: Holder) {
+        let mut state = self.state.lock();
+        state.elements.transfer(holder.clone());
+        state.charge.transfer(holder);
     }
 
     /// Charges received bytes. They are evictable until their message is taken or the request is complete.
@@ -85,9 +92,12 @@ impl CallMemory {
 
     /// Makes the request evictable, because the client owes the rest of a message.
     pub fn await_rest(&self) {
-        let mut state = self.state.lock();
-        let taken = state.charge.bytes();
-        state.wait.get_or_insert_with(|| self.wait_for_client(taken)).set_bytes(taken);
+        let State { charge, wait, .. } = &mut *self.state.lock();
+        wait.get_or_insert_with(|| self.wait_for_request(charge)).set_bytes(charge.bytes());
+    }
+
+    fn wait_for_request(&self, charge: &Charge) -> ClientWait {
+        charge.budget().wait_for_client(charge.bytes(), self.evict.clone())
     }
 
     pub fn set_data_stream(&self, name: Option<StreamName>) {
@@ -130,12 +140,12 @@ impl CallMemory {
 
     /// The budget that the call is charged to.
     pub fn budget(&self) -> MemoryBudget {
-        self.memory.clone()
+        self.state.lock().charge.budget().clone()
     }
 
     /// Opens a separate charge for a call's other state. It cannot be evicted.
     pub fn open_charge(&self) -> Charge {
-        self.memory.open()
+        self.state.lock().charge.budget().open()
     }
 
     /// Returns the bytes that a message is charged for, including its prefix. Call it once per message, after decoding
@@ -146,8 +156,7 @@ impl CallMemory {
         state.untaken = state.untaken.saturating_sub(message_bytes);
         state.elements.shrink_to(0);
         let waits_for_next = state.wait.take().is_some() && state.untaken > 0;
-        let taken = state.charge.bytes();
-        state.wait = waits_for_next.then(|| self.wait_for_client(taken));
+        state.wait = waits_for_next.then(|| self.wait_for_request(&state.charge));
         message_bytes
     }
 
@@ -163,7 +172,7 @@ impl CallMemory {
 
     /// Marks `bytes` as waiting for the client, and thus evictable, until the guard is dropped.
     pub fn wait_for_client(&self, bytes: usize) -> ClientWait {
-        self.memory.wait_for_client(bytes, self.evict.clone())
+        self.budget().wait_for_client(bytes, self.evict.clone())
     }
 
     /// Charges a response chunk until the client has read it.
@@ -171,7 +180,7 @@ impl CallMemory {
         if part.len() <= SMALL_PART_BYTES {
             return Ok(part);
         }
-        Ok(self.memory.charge(part.len())?.hold_for_client(part, self.evict.clone()))
+        Ok(self.budget().charge(part.len())?.hold_for_client(part, self.evict.clone()))
     }
 
     /// Like [`CallMemory::outgoing`], for a chunk that the client must receive. It takes over the charge of a
@@ -193,7 +202,8 @@ impl CallMemory {
         state.untaken = 0;
         state.elements.shrink_to(0);
         state.wait = None;
-        std::mem::replace(&mut state.charge, self.open_charge())
+        let empty = state.charge.budget().open();
+        std::mem::replace(&mut state.charge, empty)
     }
 
     /// Releases the whole charge.

@@ -99,6 +99,7 @@ pub(crate) async fn run(call: Call, mut cursor: Cursor, messages: mpsc::Sender<M
             Err(error) => return Err(CallError::from(error).to_status()),
         };
 
+        call.bytes.set_holder(page.holder.clone());
         cursor.last = page.records.last().or(cursor.last);
         let next = page.next.clone();
         is_behind = page.millis_behind_latest > 0;

@@ -12,8 +12,9 @@ use crate::options::GrpcOptions;
 use crate::reflection::Reflection;
 use crate::request_messages::RequestMessages;
 use crate::services::METHODS;
+use crate::streaming::StreamingCalls;
 use anabranch_api::{ApiError, Kinesis};
-use anabranch_http::{Backend, ConnectionContext, Http2Protocol, ProtocolFuture, transfer_grace};
+use anabranch_http::{Backend, ConnectionContext, Http2Protocol, Pieces, ProtocolFuture, transfer_grace};
 use anabranch_proto::health::v1::health_server::HealthServer;
 use anabranch_proto::latest::account_server::AccountServer;
 use anabranch_proto::latest::channels_server::ChannelsServer;
@@ -25,7 +26,7 @@ use anabranch_proto::latest::records_server::RecordsServer;
 use anabranch_proto::latest::resources_server::ResourcesServer;
 use anabranch_proto::latest::streams_server::StreamsServer;
 use anabranch_proto::timeout;
-use anabranch_runtime::{Env, Stalled};
+use anabranch_runtime::{Env, Holder, Stalled};
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced};
 use anabranch_types::RequestId;
@@ -33,7 +34,7 @@ use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, Uri};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::pin;
@@ -94,7 +95,7 @@ impl GrpcApi {
     /// Creates the API. Its tasks run in the server's API task group, not in that of `env`.
     pub fn new(backend: Backend<dyn Kinesis>, options: GrpcOptions, env: Env) -> Self {
         let semaphore = |max: usize| Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
-        let long_streams = semaphore(options.limits.long_streams_max);
+        let long_streams = StreamingCalls::new(options.limits.long_streams_max, &env.pools);
         let public_streams = semaphore(options.limits.public_streams_max);
         let catch_ups = semaphore(options.limits.catch_ups_max);
         let authenticator = Authenticator::new(&options);
@@ -186,7 +187,8 @@ impl GrpcApi {
             self.authenticator.verifier.audit_rejection(&parts, id, connection.origin, &action, error.code.name());
             to_status(error)
         })?;
-        connection.set_authenticated();
+        connection.authenticate(&caller.principal);
+        bytes.set_holder(Holder::of_user(caller.principal.user()));
 
         let granted = parts.headers.get(timeout::HEADER).and_then(|value| timeout::read(value.to_str().ok()?));
         let call = Call {
@@ -235,7 +237,8 @@ impl Http2Protocol for GrpcApi {
                 // this call.
                 CallMemory::new(connection.unauthenticated_memory.clone(), connection.tasks.stopping().child_token())
             } else {
-                CallMemory::new(connection.memory.clone(), connection.close.clone())
+                let memory = connection.memory.of_client(Holder::Anonymous, connection.origin.address);
+                CallMemory::new(memory, connection.close.clone())
             };
             let result = match self.permit_for(method) {
                 Ok(permit) => {
@@ -254,8 +257,9 @@ impl Http2Protocol for GrpcApi {
             // to a response that reports writes.
             let request_charge = (!matches!(method, PRODUCE | REFLECT | REFLECT_ALPHA)).then(|| bytes.take_charge());
             let request_charge = request_charge.filter(|_| reports_writes);
+            let evict = bytes.evict.clone();
             response.map(|body| {
-                ObservedBody {
+                let body = ObservedBody {
                     body,
                     bytes,
                     request_charge,
@@ -264,7 +268,11 @@ impl Http2Protocol for GrpcApi {
                     is_out_of_memory: false,
                     observation,
                 }
-                .boxed_unsync()
+                .boxed_unsync();
+                if matches!(method, REFLECT | REFLECT_ALPHA) && !body.is_end_stream() {
+                    return Pieces::of(body, evict, &self.env.tasks, || ()).boxed_unsync();
+                }
+                body
             })
         })
     }

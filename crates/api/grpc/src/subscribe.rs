@@ -33,6 +33,7 @@ pub(crate) async fn run(
     mut subscription: Box<dyn Subscription>,
     messages: mpsc::Sender<SubscribeToShardResponse>,
 ) -> Result<(), Status> {
+    call.bytes.set_holder(subscription.holder());
     loop {
         let next = while_open(&call, &messages, subscription.next_event()).await?;
         let Some(next) = next else { return Ok(()) };

@@ -10,11 +10,11 @@ use crate::endpoints::{EndpointFuture, EndpointResponse};
 use crate::request::random_ids;
 use crate::response::ResponseBody;
 use crate::server::HttpServer;
-use crate::sigv4::OWN_SIGNING_NAME;
+use crate::sigv4::{Claim, OWN_SIGNING_NAME};
 use crate::unauthenticated::head_bytes;
 use anabranch_api::audit::{Entry, Outcome};
 use anabranch_api::{ApiError, ErrorCode, Principal};
-use anabranch_types::RequestId;
+use anabranch_types::{Holder, RequestId};
 use bytes::Bytes;
 use http::header::ORIGIN;
 use http::request::Parts;
@@ -107,8 +107,8 @@ impl HttpServer {
                 response.into_http()
             }
             Err(error) => {
-                let body = self.hold_if_unauthenticated(error.body, head, connection).await;
-                EndpointResponse { body, ..error }.into_http()
+                let body = self.hold_if_unauthenticated(error.body.clone(), head, connection).await;
+                error.into_http().map(|_| body)
             }
         };
         let uuid = HeaderValue::try_from(uuid.to_string()).expect("a UUID is ASCII");
@@ -148,11 +148,16 @@ impl HttpServer {
         let claim =
             needs_signature.then(|| self.verifier.check_head_in(None, head, OWN_SIGNING_NAME, self.env.clock.wall()));
         let claim = claim.transpose().map_err(unauthenticated)?;
-        let collected = self.reader.collect(body).await.map_err(unreadable)?;
+        let holder = connection.last_signer.holder_for(claim.as_ref().and_then(Claim::user));
+        let mut collected =
+            self.reader.of_client(holder, connection.origin.address).collect(body).await.map_err(unreadable)?;
         let mut caller = Principal::anonymous(connection.origin);
         if let Some(claim) = claim {
-            let signer = self.verifier.verify_claim(head, claim, &collected.hash).map_err(unauthenticated)?;
-            caller = signer.into_caller(connection.origin).0;
+            let user = claim.user();
+            let signer = self.verifier.verify_claim(head, claim, &collected.hash);
+            connection.last_signer.set(user.filter(|_| signer.is_ok()));
+            caller = signer.map_err(unauthenticated)?.into_caller(connection.origin).0;
+            collected.charge.transfer(Holder::of_user(caller.user()));
             if !self.verifier.is_operator(&caller, head) {
                 Entry::of_principal(id, &caller, action, "*".to_owned())
                     .finish(Outcome::Denied(ErrorCode::AccessDenied.name()));
@@ -166,7 +171,7 @@ impl HttpServer {
             let message = format!("The body is larger than {BODY_BYTES_MAX} bytes.");
             return Err(admin_error(StatusCode::PAYLOAD_TOO_LARGE, "BodyTooLarge", &message));
         }
-        connection.authenticated.set();
+        connection.authenticate(&caller);
         Ok((caller, collected))
     }
 }

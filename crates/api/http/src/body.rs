@@ -5,11 +5,12 @@
 
 use crate::options::{HttpLimits, HttpTimeouts};
 use crate::sigv4::BodyHash;
-use anabranch_runtime::{Charge, MemoryBudget, ReceiveBuffer, charge_ahead};
+use anabranch_runtime::{Charge, Holder, MemoryBudget, ReceiveBuffer, charge_ahead};
 use aws_lc_rs::digest::{Context, SHA256};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Body;
+use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -68,6 +69,11 @@ impl BodyReader {
             bytes_per_second_min: timeouts.body_bytes_per_second_min.max(1),
             hashing,
         }
+    }
+
+    /// The same reader, whose bodies count against `holder` and a client at `address`.
+    pub(crate) fn of_client(&self, holder: Holder, address: Option<IpAddr>) -> Self {
+        BodyReader { memory: self.memory.of_client(holder, address), ..*self }
     }
 
     /// Reads `body` to its end. A body of one frame is not copied. Any other is usually copied once. Not cancel-safe.

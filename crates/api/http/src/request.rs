@@ -6,14 +6,14 @@ use crate::body::{self, BodyError, Collected};
 use crate::connection::ConnectionState;
 use crate::gzip::{GzipError, gunzip, is_gzip};
 use crate::metrics;
-use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES, full_body};
+use crate::response::{NO_MEMORY, ResponseBody, SMALL_RESPONSE_BYTES};
 use crate::server::HttpServer;
 use crate::service::{Call, OperationInfo, RETRY_AFTER, Rejection, Reply, Service, transfer_grace};
-use crate::sigv4::{BodyHash, Signer};
+use crate::sigv4::{BodyHash, Claim, Signer};
 use crate::unauthenticated::head_bytes;
 use crate::{backend, cors, dates, missing_service};
 use anabranch_api::{ApiError, ErrorCode, Numbering, Principal, RequestContext};
-use anabranch_runtime::{Charge, Env};
+use anabranch_runtime::{Charge, Env, Holder};
 use anabranch_telemetry::GaugeGuard;
 use anabranch_telemetry::fields::SPAN_KIND;
 use anabranch_telemetry::{continue_trace, keep_if_traced, record_failure};
@@ -129,7 +129,7 @@ impl HttpServer {
 
         let is_body_consumed = self.discard_rest(exchange, body, progress).await;
         let mut response = Response::new(match reply.body {
-            Either::Left(bytes) => full_body(self.hold_if_unauthenticated(bytes, head, connection).await),
+            Either::Left(bytes) => self.hold_if_unauthenticated(bytes, head, connection).await,
             Either::Right(stream) => Either::Right(stream),
         });
         *response.status_mut() = reply.status;
@@ -158,8 +158,10 @@ impl HttpServer {
 
         let claim = self.verifier.check_head(head, service.signing_name(), self.env.clock.wall());
         let has_length = body.size_hint().exact().is_some();
+        let user = claim.as_ref().ok().and_then(Claim::user);
         let collected = if claim.is_ok() {
-            self.reader.collect(body).await
+            let holder = connection.last_signer.holder_for(user.clone());
+            self.reader.of_client(holder, connection.origin.address).collect(body).await
         } else {
             self.collect_unauthenticated(head, body, connection).await
         };
@@ -181,11 +183,16 @@ impl HttpServer {
         };
 
         let progress = BodyProgress::Complete { bytes: bytes.len() };
-        let reply = match claim.and_then(|claim| self.verifier.verify_claim(head, claim, &hash)) {
-            Ok(signer) => match self.decompress(exchange, bytes, &mut charge) {
-                Ok(bytes) => self.call(exchange, signer, bytes, &hash, charge).await,
-                Err(error) => exchange.reject(Rejection::Other(error)),
-            },
+        let signer = claim.and_then(|claim| self.verifier.verify_claim(head, claim, &hash));
+        connection.last_signer.set(user.clone().filter(|_| signer.is_ok()));
+        let reply = match signer {
+            Ok(signer) => {
+                charge.transfer(Holder::of_user(user));
+                match self.decompress(exchange, bytes, &mut charge) {
+                    Ok(bytes) => self.call(exchange, signer, bytes, &hash, charge).await,
+                    Err(error) => exchange.reject(Rejection::Other(error)),
+                }
+            }
             // A compressed body would look malformed to the service, and that error could hide this one.
             Err(error) if is_gzip(&head.headers) => exchange.reject(Rejection::Other(self.audited(exchange, error))),
             Err(error) => self.call_unauthenticated(exchange, error, bytes),
@@ -277,9 +284,9 @@ impl HttpServer {
         charge: Charge,
     ) -> Reply {
         let Exchange { service, head, connection, request_id, operation } = *exchange;
-        connection.authenticated.set();
         let timeout = self.options.timeouts.request;
         let (principal, region) = signer.into_caller(connection.origin);
+        connection.authenticate(&principal);
         let context = RequestContext {
             request_id,
             principal,
@@ -291,10 +298,11 @@ impl HttpServer {
         };
 
         let env = &self.api_env;
-        let memory = &self.options.memory;
+        let memory = charge.budget();
         let body_hash = self.verifier.needs_body_hash().then_some(hash);
         let call = service.call(Call { head, body, body_hash, context, env, memory, connection: &connection.close });
-        match tokio::time::timeout(timeout + transfer_grace(operation.name) + DEADLINE_GRACE, call).await {
+        let reply = tokio::time::timeout(timeout + transfer_grace(operation.name) + DEADLINE_GRACE, call).await;
+        match reply {
             Ok(reply) => charge_reply(exchange, reply, charge),
             Err(_) => exchange.reject(Rejection::Other(timed_out(operation))),
         }
@@ -349,6 +357,9 @@ fn charge_reply(exchange: &Exchange<'_>, mut reply: Reply, mut charge: Charge) -
         return reply;
     }
     let operation = reply.operation.unwrap_or(exchange.operation);
+    if let Some(holder) = reply.holder.take() {
+        charge.transfer(holder);
+    }
     if charge.grow_to(bytes.len()).is_err() && operation.is_read {
         let error = ApiError::new(ErrorCode::ServiceUnavailable, NO_MEMORY);
         return exchange.reject(Rejection::Other(error)).with_operation(operation);

@@ -2,7 +2,7 @@
 
 use crate::response::{StreamingBody, buffered};
 use anabranch_api::{ApiError, ErrorCode, RequestContext};
-use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_runtime::{Env, Holder, MemoryBudget};
 use anabranch_types::{RequestId, Timestamp};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
@@ -106,7 +106,7 @@ pub struct Call<'a> {
     pub context: RequestContext,
     /// The clock and randomness. Its task group starts stopping when the node drains.
     pub env: &'a Env,
-    /// The server's memory budget. The server charges `body` and a buffered reply. The service charges
+    /// The caller's memory budget. The server charges `body` and a buffered reply. The service charges
     /// anything larger that it allocates, and the messages of a streaming reply.
     pub memory: &'a MemoryBudget,
     /// Closes the connection when cancelled. Pass it to `Charge::hold_for_client`.
@@ -172,6 +172,8 @@ pub struct Reply {
     /// `ok` or the error code.
     pub(crate) code: &'static str,
     pub(crate) operation: Option<OperationInfo>,
+    /// The account for the memory of a buffered body, unless it is the caller's.
+    pub(crate) holder: Option<Holder>,
 }
 
 impl Reply {
@@ -191,7 +193,7 @@ impl Reply {
             // Otherwise nginx holds events back until its buffer is full.
             (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no")),
         ]);
-        Reply { status: StatusCode::OK, headers, body: Either::Right(body), code: "ok", operation: None }
+        Reply { status: StatusCode::OK, headers, body: Either::Right(body), code: "ok", operation: None, holder: None }
     }
 
     pub fn status(&self) -> StatusCode {
@@ -217,8 +219,14 @@ impl Reply {
         Reply { operation: Some(operation), ..self }
     }
 
+    /// Charges a buffered body to `holder` instead of the caller.
+    #[must_use]
+    pub fn held_by(self, holder: Holder) -> Self {
+        Reply { holder: Some(holder), ..self }
+    }
+
     fn buffered(status: StatusCode, code: &'static str, content_type: &'static str, body: Bytes) -> Self {
         let (head, body) = buffered(status, content_type, body).into_parts();
-        Reply { status, headers: head.headers, body: Either::Left(body), code, operation: None }
+        Reply { status, headers: head.headers, body: Either::Left(body), code, operation: None, holder: None }
     }
 }

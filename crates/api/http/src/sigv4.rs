@@ -18,7 +18,7 @@ pub(crate) use authorization::signing_name;
 pub use credentials::{Credentials, SecretKey, Verification};
 
 use crate::dates::format_basic;
-use anabranch_api::{ApiError, AuthMethod, Origin, Principal, Session, audit};
+use anabranch_api::{ApiError, AuthMethod, Origin, Principal, Session, audit, user_name};
 use anabranch_sigv4::hex;
 use anabranch_types::{Region, RequestId, Timestamp};
 use authorization::{Authorization, Location};
@@ -84,6 +84,14 @@ pub(crate) struct Claim {
     /// The secret of the access key. `None` if any credentials are accepted.
     secret: Option<SecretKey>,
     session: Option<Arc<Session>>,
+}
+
+impl Claim {
+    /// The user or role that has the access key. `None` if any credentials are accepted.
+    pub(crate) fn user(&self) -> Option<Arc<str>> {
+        let secret = self.secret.as_ref()?;
+        Some(user_name(&self.scope.access_key, Some(secret), self.session.as_deref()))
+    }
 }
 
 /// The authenticated signer of a request.

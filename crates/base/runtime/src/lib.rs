@@ -33,8 +33,8 @@ pub use clock_jump::{ClockJump, DRIFT_TOLERATED, JUMP_TOLERATED, Jump, SETTLED_A
 pub use disk_space::DiskSpace;
 pub use env::Env;
 pub use memory::{
-    BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, ReceiveBuffer, SLOW_AFTER,
-    charge_ahead, response_cost,
+    BATCH_BYTES_MIN, BudgetExhausted, Charge, ClientWait, ExpectedResponse, MemoryBudget, MemoryUse, ReceiveBuffer,
+    SLOW_AFTER, charge_ahead, response_cost,
 };
 pub use pool::{Holder, Holding, Pool, PoolReport, PoolUnit, Pools, Pressure, PressureKind, Share, leaves_room};
 pub use progress::{BUFFER_DRAIN_MAX, Progress, Stalled, TRANSFER_BYTES_PER_SECOND_MIN, transfer_time};

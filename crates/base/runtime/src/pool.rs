@@ -4,14 +4,13 @@
 //! therefore leaves a quarter of a pool, and a holder without another share may take whatever is free.
 
 mod accounts;
-mod holder;
 mod pressure;
 
-pub use accounts::leaves_room;
-pub use holder::{Holder, Holding};
+pub(crate) use accounts::{Accounts, room};
+pub use accounts::{Holding, leaves_room};
+pub use anabranch_types::Holder;
 pub use pressure::{PoolReport, PoolUnit, Pools, Pressure, PressureKind};
 
-use accounts::Accounts;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -79,6 +78,10 @@ impl Pool {
     /// Every holder that has a share, in the order of [`Holder`].
     pub fn holdings(&self) -> Vec<Holding> {
         self.shared.state.lock().accounts.holdings().collect()
+    }
+
+    pub(crate) fn inspect<T>(&self, read: impl FnOnce(&Accounts) -> T) -> T {
+        read(&self.shared.state.lock().accounts)
     }
 
     /// Creates an empty share that can grow. `address` is that of the client, for the log.

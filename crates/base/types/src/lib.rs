@@ -10,6 +10,7 @@ mod bom;
 mod channel_settings;
 mod chunks;
 mod hash_key;
+mod holder;
 mod ids;
 mod kms_key_id;
 pub mod limits;
@@ -40,6 +41,7 @@ pub use chunks::{CHUNK_BYTES_MAX, CompressedRecords, InvalidChunk, RecordMark, R
 pub use chunks::{CHUNK_LIST_BYTES_MAX, CheckedChunk, Chunk, ChunkList, Chunks, ChunksBuilder};
 pub use chunks::{expand_frames, write_frame};
 pub use hash_key::{HashKey, HashKeyRange, InvalidHashKey, InvalidHashKeyRange};
+pub use holder::Holder;
 pub use ids::{
     ClusterId, DATA_LOSS_REMEDY, DataKeyId, GroupId, Incarnation, MapVersion, NodeId, ReplicaId, RequestId, StreamUid,
 };

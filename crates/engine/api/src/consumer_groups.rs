@@ -3,7 +3,7 @@
 use crate::trim::TrimGap;
 use crate::{ApiError, Call, ReadRecords, RequestContext, StreamSelector};
 pub use anabranch_lease::{Checkpoint, Epoch, GroupSummary, Release, WorkerId, limits as group_limits};
-use anabranch_types::{ConsumerName, ShardId, Timestamp};
+use anabranch_types::{ConsumerName, Holder, ShardId, Timestamp};
 use futures::stream::BoxStream;
 use std::time::Duration;
 
@@ -62,6 +62,8 @@ pub enum GroupEvent {
         records: ReadRecords,
         /// How far the last record is behind the newest one.
         millis_behind_latest: u64,
+        /// The account for the memory of the response.
+        holder: Holder,
     },
     /// The worker should hand the lease over.
     Revoked(LeaseId),
@@ -96,6 +98,8 @@ pub struct GroupDescription {
     pub generation: u64,
     /// Absent for a KCL application.
     pub lease_time: Option<Duration>,
+    /// The stream's retention period. Records are lost once a lag reaches it.
+    pub retention: Duration,
     pub workers: Vec<String>,
     /// The unfinished shards.
     pub shards: Vec<ShardProgress>,

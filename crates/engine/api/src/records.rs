@@ -5,8 +5,8 @@ use crate::stream_selector::StreamSelector;
 use crate::trim::TrimGap;
 use anabranch_types::limits::RECORD_BYTES_MAX;
 use anabranch_types::{
-    AGGREGATE_MAGIC, Chunks, HashKey, HashKeyRange, InvalidChunk, PartitionKey, RecordDistribution, SequenceNumber,
-    ShardEpoch, ShardId, StreamArn, Timestamp, aggregate_message,
+    AGGREGATE_MAGIC, Chunks, HashKey, HashKeyRange, Holder, InvalidChunk, PartitionKey, RecordDistribution,
+    SequenceNumber, ShardEpoch, ShardId, StreamArn, Timestamp, aggregate_message,
 };
 use bytes::Bytes;
 use std::time::Duration;
@@ -60,6 +60,8 @@ pub struct GetRecordsOutput<R = Vec<Record>> {
     pub child_shards: Vec<ChildShard>,
     /// Set if the read has passed over trimmed records.
     pub trimmed: Option<TrimGap>,
+    /// The account for the memory of the response.
+    pub holder: Holder,
 }
 
 impl GetRecordsOutput<ReadRecords> {
@@ -73,8 +75,8 @@ impl GetRecordsOutput<ReadRecords> {
 
 impl<R> GetRecordsOutput<R> {
     pub fn map_records<T>(self, map: impl FnOnce(R) -> T) -> GetRecordsOutput<T> {
-        let GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed } = self;
-        GetRecordsOutput { records: map(records), next, millis_behind_latest, child_shards, trimmed }
+        let GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed, holder } = self;
+        GetRecordsOutput { records: map(records), next, millis_behind_latest, child_shards, trimmed, holder }
     }
 }
 

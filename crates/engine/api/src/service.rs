@@ -1,7 +1,7 @@
 //! The service trait, derived from the table of operations.
 
 use crate::*;
-use anabranch_types::{StreamUid, Tags};
+use anabranch_types::{Holder, StreamUid, Tags};
 use futures::future::BoxFuture;
 use std::any::Any;
 use std::sync::Arc;
@@ -14,6 +14,9 @@ pub trait Subscription: Send {
     /// Waits for the next event. `None` or an error ends the subscription. Cancel-safe: an undelivered event is
     /// returned by the next call.
     fn next_event(&mut self) -> Call<'_, Option<SubscribeToShardEvent>>;
+
+    /// The account for the memory of its events.
+    fn holder(&self) -> Holder;
 }
 
 impl std::fmt::Debug for dyn Subscription {

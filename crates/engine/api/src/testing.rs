@@ -2,8 +2,8 @@
 
 use crate::*;
 use anabranch_types::{
-    AttachmentArn, AttachmentId, AttachmentKind, ConsumerName, QueuePosition, QueueSettings, S3Bucket, StreamArn,
-    StreamUid, Tags, Timestamp,
+    AttachmentArn, AttachmentId, AttachmentKind, ConsumerName, Holder, QueuePosition, QueueSettings, S3Bucket,
+    StreamArn, StreamUid, Tags, Timestamp,
 };
 use futures::future::{pending, ready};
 use parking_lot::Mutex;
@@ -212,6 +212,10 @@ pub fn subscription(events: Events) -> Box<dyn Subscription> {
 struct Playback(Events);
 
 impl Subscription for Playback {
+    fn holder(&self) -> Holder {
+        Holder::Stream(StreamUid(1))
+    }
+
     fn next_event(&mut self) -> Call<'_, Option<SubscribeToShardEvent>> {
         Box::pin(async move {
             match self.0.pop_front() {

@@ -59,7 +59,9 @@ pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};
 pub use timekeeper::{CONFIRM_CLOCK_ADVICE, ClockFile, keep_time};
 pub use view::{ClusterView, ViewWatch};
-pub use vitals::{NodeCondition, NodeVitals, PeerPath, SurveySummary, TierAccess, UsersFileState, Vitals};
+pub use vitals::{
+    NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState, Vitals,
+};
 pub use wire::{
     JoinFailed, KnownPeers, PeerAddress, PeerLinks, PeerListener, PeerNetwork, PeerOptions, PeerServer, PeerServices,
     PeerStream, Peers, RejectedField, Rejection, RemoteMetadata, RemoteStorage, Replicas, Role, SecretTooShort,

@@ -21,7 +21,9 @@ pub struct NodeCondition {
     pub sync_latency: Option<Duration>,
     /// Whether its disk is much slower than those of the other replicas, so that it should not lead.
     pub is_disk_slow: bool,
+    /// The only shortage that an older version reports or understands.
     pub is_memory_exhausted: bool,
+    pub shortages: Vec<PoolShortage>,
     /// The groups that it leads, and whose entries are not being committed.
     pub stalled_groups: BTreeSet<GroupId>,
     /// The replicas of other nodes that differ from its own (I9).
@@ -32,6 +34,16 @@ pub struct NodeCondition {
     pub tier_fault: Option<String>,
     /// `None` for an older version, and for a node that needs no tier.
     pub tier_access: Option<TierAccess>,
+}
+
+/// A shared pool that has been short for a while.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PoolShortage {
+    pub pool: String,
+    /// Whether requests keep failing for it.
+    pub is_exhausted: bool,
+    /// It can name a user, so only callers with credentials may see it.
+    pub largest_holder: Option<String>,
 }
 
 /// What a node may do with the tier.

@@ -15,7 +15,7 @@ use anabranch_cluster::{Attempt, NodeError, ReadGrant, ReadRequest, ShardKey, Vi
 use anabranch_coordination::{Command, Query, Reply};
 use anabranch_metric_store::{KinesisMetric, Minute, Scope};
 use anabranch_types::{
-    AccountId, AttachmentId, ChannelSettings, Chunks, Counter, Monotonic, Region, RequestId, limits,
+    AccountId, AttachmentId, ChannelSettings, Chunks, Counter, Holder, Monotonic, Region, RequestId, limits,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -142,7 +142,7 @@ impl ChannelHandle {
         // Before the clone, so that one charge covers one buffer.
         reply.records = reply.records.expand()?;
         let stored = reply.records.clone();
-        match decrypt_records(&self.gateway, self.map.stream.uid, shard, &mut reply).await {
+        match decrypt_records(&self.gateway, self.map.stream.uid, shard, read.holder(), &mut reply).await {
             Ok(records) => {
                 let records = records.unpack()?;
                 // Pass the unused counters before an undecryptable record, so that a range that ends there completes.
@@ -151,13 +151,18 @@ impl ChannelHandle {
                 Ok((ChannelRead::Records(records), unread.map_or(reply.next, |record| record.counter)))
             }
             Err(error) if !may_skip => Err(error),
-            Err(error) => self.skip_undecryptable(shard, stored).await.ok_or(error),
+            Err(error) => self.skip_undecryptable(shard, read.holder(), stored).await.ok_or(error),
         }
     }
 
     /// Skips the leading records that can no longer wait for their key, if there are any. A lost key looks
     /// like one that will return, so they wait for as long as they can.
-    async fn skip_undecryptable(&self, shard: &Shard, records: Chunks) -> Option<(ChannelRead, Counter)> {
+    async fn skip_undecryptable(
+        &self,
+        shard: &Shard,
+        holder: Holder,
+        records: Chunks,
+    ) -> Option<(ChannelRead, Counter)> {
         // In whole minutes, or a step could follow this time through a busy shard without end.
         let due = Minute::of(self.gateway.env.proven_time().plus(SKIP_MARGIN).minus(self.map.stream.retention));
         let mut skipped = None;
@@ -166,7 +171,7 @@ impl ChannelHandle {
                 break;
             }
             let after = record.counter.next();
-            match decrypt_prefix(&self.gateway, self.map.stream.uid, shard, vec![record]).await {
+            match decrypt_prefix(&self.gateway, self.map.stream.uid, shard, holder.clone(), vec![record]).await {
                 Ok((_, Some(error))) if error.code != ErrorCode::ServiceUnavailable => {
                     skipped = Some((ChannelRead::Skipped { counted }, after))
                 }

@@ -13,7 +13,6 @@ pub(crate) mod parking;
 mod plaintext;
 pub(crate) mod put_record;
 pub(crate) mod put_records;
-pub(crate) mod read_ahead;
 pub(crate) mod resume;
 pub(crate) mod route;
 pub(crate) mod routes;

@@ -7,9 +7,11 @@
 use crate::config::{LogConfig, NodeConfig};
 use crate::metrics;
 use anabranch_consensus::InFlight;
-use anabranch_runtime::{Env, MemoryBudget, OnFailure};
+use anabranch_runtime::{Env, MemoryBudget, OnFailure, PoolUnit, Pools};
 use std::time::Duration;
 
+/// The name of the request share among the node's pools.
+pub(super) const REQUEST_MEMORY: &str = "request_memory";
 /// The share of the budget for the log's entry cache, which serves lagging followers.
 const CACHE_DIVISOR: u64 = 8;
 /// The entry cache keeps this share and this size when it yields memory to the memtables.
@@ -23,7 +25,7 @@ const SMALL_DISK_BYTES: u64 = 8 << 30;
 const QUOTA_DIVISOR: u64 = 32;
 /// The share for commands that are being written to disk.
 const IN_FLIGHT_DIVISOR: u64 = 16;
-/// The share for untracked memory: connection buffers, unauthenticated clients, blocks pinned by scans, the log index,
+/// The share for untracked memory: idle connections, unauthenticated clients, blocks pinned by scans, the log index,
 /// deduplication state and allocator overhead.
 const UNTRACKED_DIVISOR: u64 = 8;
 /// The part of the clients' share that is for encrypted copies of records. Puts wait for it while holding request
@@ -31,8 +33,8 @@ const UNTRACKED_DIVISOR: u64 = 8;
 const ENCRYPTION_DIVISOR: u64 = 4;
 /// An in-flight command counts once as proposed, and twice for the log's write buffers, which may be half empty.
 const COPIES_IN_FLIGHT: u64 = 3;
-/// How often the gauges are set.
-const METRICS_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the gauges are set and the reserve is restored.
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The shares in bytes. Together with the untracked share they add up to the budget.
 #[derive(Debug, Clone)]
@@ -53,7 +55,7 @@ pub(super) struct MemoryShares {
 
 impl MemoryShares {
     /// Divides the budget of `config`.
-    pub fn of(config: &NodeConfig) -> Self {
+    pub fn of(config: &NodeConfig, pools: &Pools) -> Self {
         let budget = config.memory.budget_bytes;
         let memtable_bytes = config.memory.memtable_bytes;
         let log_cache_bytes = budget / CACHE_DIVISOR;
@@ -65,14 +67,15 @@ impl MemoryShares {
         let fixed = memtable_bytes + log_cache_bytes + in_flight_copies + budget / UNTRACKED_DIVISOR;
         let clients = budget.saturating_sub(fixed);
         let encryption = clients / ENCRYPTION_DIVISOR;
-        let share = |bytes: u64| MemoryBudget::new(usize::try_from(bytes).unwrap_or(usize::MAX));
+        let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
+        let pressure = pools.pressure(REQUEST_MEMORY, PoolUnit::Bytes);
         MemoryShares {
             memtable_bytes,
             log_cache_bytes,
             log_index_bytes: budget / UNTRACKED_DIVISOR,
             in_flight: InFlight::new(in_flight_bytes.min(InFlight::bytes_for_segments(config.log.segment_bytes))),
-            requests: share(clients - encryption),
-            encryption: share(encryption),
+            requests: MemoryBudget::reporting(size(clients - encryption), pressure),
+            encryption: MemoryBudget::new(size(encryption)),
         }
     }
 
@@ -99,24 +102,21 @@ impl MemoryShares {
         usize::try_from(self.requests.usage().bytes_max / 2 * 3 / 10).unwrap_or(usize::MAX)
     }
 
-    /// Exports the usage of the request share as metrics until `env` stops.
-    pub fn export_metrics(&self, env: &Env) {
-        env.tasks.spawn_until_stopped(
-            "memory_metrics",
-            OnFailure::Log,
-            export_usage(self.requests.clone(), env.clone()),
-        );
+    /// Exports the usage of the request share as metrics, and evicts what stalls in its reserve, until `env` stops.
+    pub fn watch(&self, env: &Env) {
+        env.tasks.spawn_until_stopped("memory", OnFailure::Log, watch(self.requests.clone(), env.clone()));
     }
 }
 
-async fn export_usage(requests: MemoryBudget, env: Env) {
+async fn watch(requests: MemoryBudget, env: Env) {
     loop {
         let usage = requests.usage();
         metrics::memory_requests_bytes().set(usage.taken_bytes as f64);
         metrics::memory_requests_bytes_max().set(usage.bytes_max as f64);
         metrics::memory_rejected().absolute(usage.rejected);
         metrics::memory_reclaimed().absolute(usage.reclaimed);
-        env.sleep(METRICS_INTERVAL).await;
+        requests.restore_reserve();
+        env.sleep(WATCH_INTERVAL).await;
     }
 }
 
@@ -136,7 +136,7 @@ mod tests {
     fn shares(memory: MemoryConfig) -> MemoryShares {
         let example = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
         let config = NodeConfig { memory, ..example };
-        MemoryShares::of(&config.validated().expect("a good configuration"))
+        MemoryShares::of(&config.validated().expect("a good configuration"), &Pools::default())
     }
 
     /// The memtables and the entry cache in MiB.
@@ -144,7 +144,7 @@ mod tests {
         let mut config = NodeConfig::from_toml(Path::new("node.toml"), EXAMPLE).expect("the example");
         config.memory.budget_bytes = budget_mib << 20;
         change(&mut config);
-        let mut shares = MemoryShares::of(&config);
+        let mut shares = MemoryShares::of(&config, &Pools::default());
         shares.grow_memtables(&config, available_gib << 30);
         (shares.memtable_bytes >> 20, shares.log_cache_bytes >> 20)
     }

@@ -5,6 +5,7 @@
 
 mod diagnosis;
 mod outage;
+mod pools;
 mod readiness;
 mod redundancy;
 mod repairs;

@@ -15,6 +15,7 @@ use anabranch_backup::RestoredMark;
 use anabranch_catalog::PlacementOptions;
 use anabranch_cluster::ViewWatch;
 use anabranch_gateway::{Gateway, GatewayOptions};
+use anabranch_kms::Kms;
 use anabranch_metadata::{CatalogMachine, FirstNode, ListedPeers, Metadata};
 use anabranch_metric_store::MetricStore;
 use anabranch_storage::{Storage, StorageOptions, Tier};
@@ -89,8 +90,10 @@ impl Startup<'_> {
         }
 
         let recovery = RecoveryParts::new(&roles, catalog_store, mark, config.feature_level);
-        let reporter = self.watch_cluster(&roles, upgrade, recovery, &log).await;
-        self.serve_clients(&roles, reporter, metrics);
+        let kms = roles.net.options.kms.get_or_init(|| keys::open(config, directory, &roles.view.load(), &roles.env));
+        let gateway = self.gateway(&roles, kms, metrics);
+        let reporter = self.watch_cluster(&roles, upgrade, recovery, gateway.clone(), &log).await;
+        self.node.frontends.serve_calls(gateway, Arc::clone(kms), config, &roles, reporter);
         membership_watch::check_secret_at_start(&roles.net, &roles.metadata, &self.node.health).await;
         Ok(())
     }
@@ -189,7 +192,7 @@ impl Startup<'_> {
         };
         options.policy.bucket_bytes = config.storage.bucket_bytes;
         options.set_memory_budget(config.memory.budget_bytes);
-        options.set_scans(crate::workers::own_cores(), config.memory.budget_bytes);
+        options.set_scans(crate::workers::own_cores(), config.memory.budget_bytes, &self.node.env.pools);
         options.scrub = stores.scrub_options(config);
         options
     }
@@ -210,9 +213,10 @@ impl Startup<'_> {
         roles: &Roles,
         upgrade: Arc<Upgrade>,
         recovery: RecoveryParts,
+        gateway: Gateway,
         log: &Walog,
     ) -> Reporter {
-        let Node { frontends, memory, health, .. } = &*self.node;
+        let Node { frontends, health, .. } = &*self.node;
         let reporter = Reporter {
             identity: roles.identity,
             bound: self.bound,
@@ -227,18 +231,16 @@ impl Startup<'_> {
         };
 
         roles.monitor(self.config, &reporter).start(&roles.env).await;
-        let operations = roles.operations(self.config, &reporter.upgrade, recovery);
+        let operations = roles.operations(self.config, &reporter.upgrade, recovery, gateway);
         roles.net.served.recovery.started(Arc::new(operations.clone()));
         frontends.set_operations(operations);
-        VitalsWatch::start(&reporter, log, &memory.requests, frontends.users_file(self.config));
+        VitalsWatch::start(&reporter, log, frontends.users_file(self.config));
         reporter
     }
 
-    fn serve_clients(&self, roles: &Roles, reporter: Reporter, metrics: Arc<MetricStore>) {
+    fn gateway(&self, roles: &Roles, kms: &Arc<dyn Kms>, metrics: Arc<MetricStore>) -> Gateway {
         let config = self.config;
         let memory = &self.node.memory;
-        let kms =
-            roles.net.options.kms.get_or_init(|| keys::open(config, self.directory, &roles.view.load(), &roles.env));
         let options = GatewayOptions {
             group_bytes_max: memory.stalled_group_bytes_max(),
             region: config.region.clone(),
@@ -260,7 +262,6 @@ impl Startup<'_> {
         };
 
         let metadata = Arc::new(roles.metadata.clone());
-        let gateway = Gateway::new(roles.view.clone(), roles.router.clone(), metadata, roles.env.clone(), options);
-        self.node.frontends.serve_calls(gateway, Arc::clone(kms), config, roles, reporter);
+        Gateway::new(roles.view.clone(), roles.router.clone(), metadata, roles.env.clone(), options)
     }
 }

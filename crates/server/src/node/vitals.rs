@@ -1,25 +1,26 @@
-//! Evaluates this node's disk, memory and groups for the probes of its peers, and turns it unready while it is cut off.
+//! Evaluates this node's disk, pools and groups for the probes of its peers, and turns it unready while it is cut off.
 
 mod disk_speed;
 mod divergence;
-mod exhaustion;
+mod shortages;
 mod stalls;
 
 use super::admin::Reporter;
+use super::memory::REQUEST_MEMORY;
 use super::monitor::Diagnosis;
 use crate::health::Health;
 use crate::metrics;
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{NodeCondition, UsersFileState};
 use anabranch_metadata::Metadata;
-use anabranch_runtime::{Env, MemoryBudget, OnFailure};
+use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::Storage;
 use anabranch_types::{GroupId, Monotonic, NodeId};
 use anabranch_walog::Walog;
 use disk_speed::DiskSpeed;
 use divergence::Comparer;
-use exhaustion::Exhaustion;
 use parking_lot::Mutex;
+use shortages::Shortages;
 use stalls::Stalls;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,7 +37,6 @@ pub(super) type UsersFileProbe = Box<dyn Fn(Monotonic) -> Option<UsersFileState>
 pub(super) struct VitalsWatch {
     this: NodeId,
     log: Walog,
-    memory: MemoryBudget,
     metadata: Metadata,
     storage: Arc<Storage>,
     health: Health,
@@ -46,7 +46,7 @@ pub(super) struct VitalsWatch {
 
 impl VitalsWatch {
     /// Watches `node` until it stops.
-    pub fn start(node: &Reporter, log: &Walog, memory: &MemoryBudget, users_file: UsersFileProbe) {
+    pub fn start(node: &Reporter, log: &Walog, users_file: UsersFileProbe) {
         let comparer = Comparer {
             this: node.identity.node,
             view: node.metadata.view().clone(),
@@ -58,7 +58,6 @@ impl VitalsWatch {
         let watch = VitalsWatch {
             this: node.identity.node,
             log: log.clone(),
-            memory: memory.clone(),
             metadata: node.metadata.clone(),
             storage: Arc::clone(&node.storage),
             health: node.health.clone(),
@@ -71,7 +70,7 @@ impl VitalsWatch {
 
     async fn run(self, env: Env) {
         let mut disk = DiskSpeed::default();
-        let mut memory = Exhaustion::default();
+        let mut pools = Shortages::default();
         let mut stalls = Stalls::default();
         loop {
             let now = env.clock.monotonic();
@@ -83,10 +82,12 @@ impl VitalsWatch {
             let positions = hosted.chain([self.metadata.group().status()]).map(Into::into);
             let tier = self.storage.own_tier();
             let (tier_access, tier_fault) = super::tier::condition(&self.storage, self.this, &map);
+            let shortages = pools.observe(&env.pools.report(), &map, now);
             let condition = NodeCondition {
                 sync_latency: disk.latency(),
                 is_disk_slow: disk.is_slow(),
-                is_memory_exhausted: memory.observe(self.memory.usage(), now),
+                is_memory_exhausted: shortages.iter().any(|one| one.is_exhausted && one.pool == REQUEST_MEMORY),
+                shortages,
                 stalled_groups: stalls.observe(positions, now),
                 diverged: self.diverged.lock().clone(),
                 users_file: (self.users_file)(now),

@@ -297,6 +297,7 @@ impl Script {
             millis_behind_latest: input.u64(),
             child_shards: many(input, child),
             trimmed: None,
+            holder: anabranch_types::Holder::Anonymous,
         });
         if let Ok(output) = &result {
             *self.last_output.lock() = ApiOutput::Records(output.clone());

@@ -4,23 +4,26 @@ pub(super) mod cbor;
 pub(super) mod json;
 
 use super::input::{count, stream_arn};
-use super::{Call, dry_run};
+use super::{Call, Output, dry_run};
 use crate::encoding::Encoding;
 use crate::model::Fields;
 use anabranch_api::{ApiError, DryRun, GetRecords, ShardIterator};
 use bytes::Bytes;
 use std::time::Duration;
 
-pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Bytes, ApiError> {
+pub(super) async fn serve(call: Call<'_>, fields: Fields) -> Result<Output, ApiError> {
     if dry_run::is_requested(&fields) {
-        return dry_run::serve(call.service, call.context, DryRun::GetRecords(read(fields)?)).await;
+        return dry_run::serve(call.service, call.context, DryRun::GetRecords(read(fields)?))
+            .await
+            .map(Output::Buffered);
     }
     let slice = call.service.get_records(call.context, read(fields)?).await?;
+    let holder = slice.holder.clone();
     let response = match call.encoding {
         Encoding::Json => json::encode(slice),
         Encoding::Cbor => cbor::encode(slice),
     };
-    Ok(Bytes::from(response))
+    Ok(Output::Page(Bytes::from(response), holder))
 }
 
 fn read(mut fields: Fields) -> Result<GetRecords, ApiError> {

@@ -37,6 +37,9 @@ async fn send_events(
 ) -> Result<(), Status> {
     while let Some(Some(event)) = while_open(&call, &messages, events.next()).await? {
         let event = event.map_err(|error| CallError::from(error).to_status())?;
+        if let api::GroupEvent::Records { holder, .. } = &event {
+            call.bytes.set_holder(holder.clone());
+        }
         let plain_bytes = match &event {
             api::GroupEvent::Records { records: api::ReadRecords::Packed { chunks, .. }, .. } => chunks.plain_bytes(),
             _ => 0,

@@ -77,6 +77,7 @@ pub(super) async fn get_records(call: &Call, request: GetRecordsRequest) -> Resu
     let iterator = ShardIterator(request.shard_iterator);
     let input = GetRecords { iterator, limit, stream_arn: None, bytes_max: Some(bytes_max), wait_max: Duration::ZERO };
     let page = call.service.get_chunks(&call.context(), input).await?;
+    call.bytes.set_holder(page.holder);
     let (records, packed) = wire::records_out(page.records, call.accepts_compressed)?;
     Ok(GetRecordsResponse {
         records,
@@ -95,7 +96,7 @@ pub(super) async fn produce(call: &Call, request: Request<Streaming<ProduceReque
 }
 
 pub(super) async fn follow(call: &Call, request: Request<FollowRequest>) -> StreamResult<FollowResponse> {
-    let permit = streaming::admit(call)?;
+    let permit = streaming::admit_shard_read(call)?;
     let cursor = follow::locate(call, request).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
     let run = |messages| follow::run(call.clone(), cursor, messages);

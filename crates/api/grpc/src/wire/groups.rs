@@ -121,7 +121,7 @@ pub(crate) fn event_out(
             let checkpoint = checkpoint.map(checkpoint_out).or(start.filter(|_| reports_start).map(start_out));
             Event::Granted(Granted { lease: Some(out(lease)), generation, checkpoint })
         }
-        GroupEvent::Records { lease, records, millis_behind_latest } => {
+        GroupEvent::Records { lease, records, millis_behind_latest, .. } => {
             let is_too_dense = matches!(&records, ReadRecords::Packed { chunks, .. }
                 if chunks.plain_bytes() > chunks.list_bytes() * COMPRESSION_RATIO_MAX);
             let (records, packed) = records_out(records, accepts_compressed && !is_too_dense)?;

@@ -11,7 +11,7 @@ use anabranch_types::{
 use bytes::Bytes;
 use futures::FutureExt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 pub const ARN: &str = "arn:aws:kinesis:eu-west-1:000000000042:stream/orders";
@@ -120,14 +120,8 @@ fn describe_streams(fake: &FakeKinesis, env: Env) {
         }
         .boxed()
     });
-    let calls = AtomicUsize::new(0);
     fake.describe_stream_summary.respond(move |request| {
-        let is_first = calls.fetch_add(1, Ordering::Relaxed) == 0;
         let name = request.stream.name.unwrap_or_else(|| arn().name);
-        if name.as_str() == "sought-after" && is_first {
-            let wait = Duration::from_secs(1);
-            return Err(messages::too_many_calls("DescribeStreamSummary", Some(&name), account(), 20, wait));
-        }
         if name.as_str() == "absent" {
             return Err(messages::stream_not_found(&name, account()));
         }
@@ -195,6 +189,7 @@ fn respond_about_records(fake: &FakeKinesis) {
             millis_behind_latest: 7,
             child_shards: if ended { vec![child()] } else { Vec::new() },
             trimmed: None,
+            holder: anabranch_types::Holder::Anonymous,
         })
     });
 }

@@ -60,6 +60,7 @@ impl Shard {
             millis_behind_latest: (all.len() - next) as u64,
             child_shards: if ended { vec![child()] } else { Vec::new() },
             trimmed: None,
+            holder: anabranch_types::Holder::Anonymous,
         })
     }
 

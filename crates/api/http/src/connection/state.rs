@@ -1,11 +1,12 @@
 //! The state that all requests of one connection share.
 
-use anabranch_api::Origin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use super::last_signer::LastSigner;
+use super::slots::Slot;
+use anabranch_api::{Origin, Principal};
+use anabranch_runtime::Holder;
 use tokio_util::sync::CancellationToken;
 
-/// Where a connection comes from and how to close it. Clones share the flag and the tokens.
+/// Where a connection comes from and how to close it. Clones share the slot and the token.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ConnectionState {
     /// Such a connection serves no API calls.
@@ -13,10 +14,8 @@ pub(crate) struct ConnectionState {
     pub(crate) origin: Origin,
     /// Cancelled when other clients need this connection's memory or slot.
     pub(crate) close: CancellationToken,
-    /// Cancelled when other clients need the public memory that this connection holds.
-    pub(crate) close_if_unauthenticated: CancellationToken,
-    /// Set by the first authenticated request. The connection then keeps its slot.
-    pub(crate) authenticated: Flag,
+    pub(crate) slot: Slot,
+    pub(crate) last_signer: LastSigner,
 }
 
 impl ConnectionState {
@@ -25,25 +24,16 @@ impl ConnectionState {
         self.origin.address.is_some_and(|address| address.is_loopback())
     }
 
-    /// Completes when the connection must close to free its memory or slot.
-    pub(super) async fn evicted(&self) {
-        self.close.run_until_cancelled(self.close_if_unauthenticated.cancelled()).await;
-        if self.authenticated.is_set() {
-            self.close.cancelled().await;
+    /// Records a request of `caller`. The connection counts against its first caller.
+    pub(crate) fn authenticate(&self, caller: &Principal) {
+        // A node that accepts any credentials has no users, but its callers must still outrank silent connections.
+        self.slot.authenticate(|| Holder::User(caller.user().unwrap_or_else(|| "anonymous".into())));
+    }
+
+    /// Closes the connection, unless authenticated clients use it.
+    pub(crate) fn close_if_unauthenticated(&self) {
+        if !self.slot.is_authenticated() {
+            self.close.cancel();
         }
-    }
-}
-
-/// A shared flag that is never cleared.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Flag(Arc<AtomicBool>);
-
-impl Flag {
-    pub(crate) fn set(&self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-
-    pub(crate) fn is_set(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
     }
 }

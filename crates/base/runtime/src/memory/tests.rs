@@ -1,5 +1,53 @@
+use super::eviction::{GROWING_WITHIN, STALLED_AFTER};
 use super::*;
+use anabranch_types::StreamUid;
 use futures::FutureExt;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use tokio::time::Instant;
+
+const MIB: usize = 1 << 20;
+/// The request memory of a node with the default budget.
+const DEFAULT_BYTES: usize = 96 * MIB;
+
+fn stream(budget: &MemoryBudget, uid: u64) -> MemoryBudget {
+    budget.of(Holder::Stream(StreamUid(uid)))
+}
+
+fn claimed(budget: &MemoryBudget, user: &str) -> MemoryBudget {
+    budget.of(Holder::Claimed(user.into()))
+}
+
+/// Reads up to 10 MiB in chunks of 64 KiB. Returns the page's charge and size.
+fn page(budget: &MemoryBudget) -> (Charge, usize) {
+    let (mut charge, mut bytes) = (budget.open(), 0);
+    while bytes < 10 * MIB && charge.grow_response(64 << 10, bytes).is_ok() {
+        bytes += 64 << 10;
+    }
+    (charge, bytes)
+}
+
+/// A charge that waits on its client.
+struct Stalled {
+    cancel: CancellationToken,
+    _held: Bytes,
+}
+
+impl Stalled {
+    fn new(charge: Charge) -> Self {
+        let cancel = CancellationToken::new();
+        Stalled { _held: charge.hold_for_client(Bytes::from_static(b"unread"), cancel.clone()), cancel }
+    }
+
+    /// As many transfers of `bytes` as the holder gets, up to `count_max`.
+    fn many(budget: &MemoryBudget, bytes: usize, count_max: usize) -> Vec<Self> {
+        std::iter::from_fn(|| budget.charge(bytes).ok().map(Stalled::new)).take(count_max).collect()
+    }
+
+    fn evicted(transfers: &[Self]) -> usize {
+        transfers.iter().filter(|transfer| transfer.cancel.is_cancelled()).count()
+    }
+}
 
 #[test]
 fn a_charge_grows_until_the_budget_is_exhausted_and_is_released_on_drop() {
@@ -57,36 +105,139 @@ fn bytes_are_charged_until_the_last_part_of_them_is_dropped() {
 }
 
 #[test]
-fn concurrent_responses_get_shorter_and_none_is_rejected() {
-    let budget = MemoryBudget::new(1 << 20);
-    let mut responses: Vec<Vec<Bytes>> = (0..16).map(|_| Vec::new()).collect();
-    let grow = |response: &mut Vec<Bytes>| {
-        let held = response.iter().map(Bytes::len).sum();
-        let mut charge = budget.open();
-        charge.grow_response(1_000, held).map(|()| response.push(charge.hold(vec![7; 1_000].into()))).is_ok()
-    };
-    while responses.iter_mut().map(grow).filter(|has_grown| *has_grown).count() > 0 {}
-    let (minimum, most) = (responses.iter().map(Vec::len).min(), responses.iter().map(Vec::len).max());
-    assert!(minimum >= Some(30) && most <= Some(50), "{minimum:?} {most:?}");
-    assert!(grow(&mut Vec::new()), "another response can still start");
+fn concurrent_pages_get_shorter_and_none_is_rejected() {
+    let budget = stream(&MemoryBudget::new(DEFAULT_BYTES), 1);
+    let pages = Vec::from_iter((0..64).map(|_| page(&budget)));
+    assert_eq!((pages[0].1, pages[63].1), (10 * MIB, 64 << 10));
+    assert_eq!(budget.usage().rejected, 0);
 }
 
 #[test]
-fn an_expected_response_gets_a_share_of_the_free_bytes_and_charges_nothing() {
-    let budget = MemoryBudget::new(9_000);
-    let expect = || budget.expect_response(10_000, 10);
-    let small = budget.expect_response(1_000, 10).expect("it fits");
-    let large = expect().expect("a part of it fits");
-    assert_eq!((small.bytes(), large.bytes()), (1_000, 1_666));
-    let silent: Vec<_> = (0..100).map(|_| expect().expect("none of them is charged")).collect();
-    assert_eq!(silent.last().map(ExpectedResponse::bytes), Some(46), "a small share remains however many are expected");
-    assert_eq!(budget.free_bytes(), 9_000);
-    drop((small, large, silent));
-    assert_eq!(expect().map(|response| response.bytes()), Ok(2_000));
-    let _others = budget.charge(9_000 - 20).expect("it fits");
-    assert_eq!(expect().map(|response| response.bytes()), Ok(10), "the minimum");
-    let _all = budget.charge(20).expect("it fits");
-    assert_eq!(expect().err(), Some(BudgetExhausted));
+fn the_largest_page_and_body_fit_the_smallest_budget() {
+    let budget = MemoryBudget::new(41 * MIB);
+    assert_eq!(page(&stream(&budget, 1)).1, 10 * MIB);
+    let mut body = claimed(&budget, "alice").open();
+    assert!((1..=40).all(|mib| body.grow_to(mib * MIB).is_ok()));
+}
+
+#[test]
+fn a_quiet_stream_gets_full_pages_during_twenty_replays() {
+    let budget = MemoryBudget::new(DEFAULT_BYTES);
+    let mut replays = Vec::from_iter((0..100).map(|nth| page(&stream(&budget, nth % 20))));
+    for nth in (0..100).cycle().take(500) {
+        replays[nth].0.shrink_to(0);
+        replays[nth] = page(&stream(&budget, nth as u64 % 20));
+    }
+    assert!(page(&stream(&budget, 99)).1 >= 2 * MIB);
+}
+
+#[test]
+fn only_a_page_below_a_shards_limit_counts_as_shortened() {
+    let pressure = Pressure::default();
+    let budget = stream(&MemoryBudget::reporting(DEFAULT_BYTES, pressure.clone()), 1);
+    let pages = Vec::from_iter((0..20).map(|_| page(&budget)));
+    let below = |limit| pages.iter().filter(|(_, bytes)| *bytes < limit).count() as u64;
+    assert!(0 < below(2 * MIB) && below(2 * MIB) < below(10 * MIB));
+    assert_eq!(pressure.count(PressureKind::Shortened), below(2 * MIB));
+}
+
+#[test]
+fn five_hundred_batches_fit_their_account_and_do_not_shrink_those_of_another() {
+    let budget = MemoryBudget::new(DEFAULT_BYTES);
+    let (slow, quiet) = (stream(&budget, 1), stream(&budget, 2));
+    let batch = || slow.charge(response_cost(slow.batch_bytes(512 << 10) as usize)).expect("it fits");
+    let batches = Vec::from_iter((0..500).map(|_| batch()));
+    assert_eq!(batches[0].bytes(), response_cost(512 << 10));
+    assert_eq!((slow.is_short(), quiet.is_short(), quiet.batch_bytes(512 << 10)), (true, false, 512 << 10));
+}
+
+#[test]
+fn an_expected_response_charges_nothing_and_shrinks_only_those_of_its_holder() {
+    let budget = MemoryBudget::new(DEFAULT_BYTES);
+    let expect = |uid| stream(&budget, uid).expect_response(10 * MIB, 64 << 10);
+    let bytes = |uid| expect(uid).map(|response| response.bytes());
+    let silent = Vec::from_iter((0..100).map(|_| expect(1).expect("none of them is charged")));
+    assert_eq!((silent[0].bytes(), silent[99].bytes()), (10 * MIB, 512 << 10));
+    assert_eq!((budget.free_bytes(), bytes(2)), (DEFAULT_BYTES, Ok(10 * MIB)));
+    drop(silent);
+    assert_eq!(bytes(1), Ok(10 * MIB));
+
+    let _others = budget.charge(DEFAULT_BYTES - 100_000).expect("it fits");
+    assert_eq!(bytes(1), Ok(64 << 10), "the minimum");
+    let _all = budget.charge(100_000).expect("it fits");
+    assert_eq!(bytes(1), Err(BudgetExhausted));
+    assert!(budget.shared.expected.lock().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_account_at_its_limit_evicts_only_its_own_transfers() {
+    let budget = MemoryBudget::new(1_000);
+    let quiet = Stalled::many(&stream(&budget, 1), 10, 2);
+    let noisy = Stalled::many(&stream(&budget, 2), 10, usize::MAX);
+    tokio::time::advance(SLOW_AFTER).await;
+    assert!(stream(&budget, 2).charge(10).is_err());
+    assert_eq!((Stalled::evicted(&quiet), Stalled::evicted(&noisy)), (0, 1));
+    assert!(stream(&budget, 2).charge(1_001).is_err());
+    assert_eq!(Stalled::evicted(&quiet), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_exhausted_budget_evicts_from_the_largest_account_and_not_the_oldest() {
+    let budget = MemoryBudget::new(1_000);
+    let old = Stalled::many(&stream(&budget, 1), 100, 2);
+    let large = Stalled::many(&stream(&budget, 2), 100, 5);
+    tokio::time::advance(SLOW_AFTER).await;
+    assert!(stream(&budget, 3).charge(500).is_err());
+    assert_eq!((Stalled::evicted(&old), Stalled::evicted(&large)), (0, 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unverified_bodies_never_evict_verified_work() {
+    let budget = MemoryBudget::new(1_000);
+    let unverified = Stalled::many(&claimed(&budget, "alice"), 100, 3);
+    let verified = Stalled::many(&budget, 100, 7);
+    tokio::time::advance(STALLED_AFTER).await;
+    assert!(claimed(&budget, "bob").charge(400).is_err());
+    budget.restore_reserve();
+    assert_eq!((Stalled::evicted(&unverified), Stalled::evicted(&verified)), (3, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn frozen_readers_of_many_streams_yield_the_reserve_without_a_failed_charge() {
+    let budget = MemoryBudget::new(DEFAULT_BYTES);
+    let mut frozen = Vec::from_iter((0..200).map(|uid| Stalled::new(page(&stream(&budget, uid)).0)));
+    assert!(page(&stream(&budget, 999)).1 < MIB);
+    tokio::time::advance(STALLED_AFTER - Duration::from_millis(1)).await;
+    budget.restore_reserve();
+    assert_eq!(Stalled::evicted(&frozen), 0);
+
+    tokio::time::advance(Duration::from_millis(1)).await;
+    budget.restore_reserve();
+    assert_eq!(Stalled::evicted(&frozen), 1, "the largest one is enough");
+    frozen.retain(|transfer| !transfer.cancel.is_cancelled());
+    assert!(page(&stream(&budget, 999)).1 >= 2 * MIB);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn whatever_one_holder_does_another_stream_gets_a_full_page_and_a_body(
+        is_claimed: bool,
+        steps in prop::collection::vec((0..24_usize, prop::option::of(0..8 * MIB)), 0..60),
+    ) {
+        let budget = MemoryBudget::new(DEFAULT_BYTES);
+        let noisy = if is_claimed { claimed(&budget, "noisy") } else { stream(&budget, 1) };
+        let mut charges = Vec::from_iter((0..24).map(|_| noisy.open()));
+        for (nth, body_bytes) in steps {
+            charges[nth].shrink_to(0);
+            charges[nth] = body_bytes.and_then(|bytes| noisy.charge(bytes).ok()).unwrap_or_else(|| page(&noisy).0);
+            let charged: usize = charges.iter().map(Charge::bytes).sum();
+            prop_assert_eq!(budget.shared.pool.held_by(&noisy.holder), charged);
+            prop_assert!(page(&stream(&budget, 2)).1 >= 3 * MIB);
+            prop_assert!(claimed(&budget, "quiet").charge(16 * MIB).is_ok());
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 //! The amount of each holder, and the rule that limits it.
 
-use super::{Holder, Holding};
+use anabranch_types::Holder;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -13,12 +13,21 @@ pub fn leaves_room(held: usize, free: usize) -> bool {
 }
 
 /// How much a holder that has `held` can add in small shares.
-fn room(held: usize, free: usize) -> usize {
+pub(crate) fn room(held: usize, free: usize) -> usize {
     free.saturating_mul(HELD_PER_FREE).saturating_sub(held) / (HELD_PER_FREE + 1)
 }
 
-#[derive(Debug)]
-pub(super) struct Accounts {
+/// What one holder has of a pool.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Holding {
+    pub holder: Holder,
+    pub amount: u64,
+    /// A recent address of its clients, if one is known.
+    pub address: Option<IpAddr>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Accounts {
     free: usize,
     /// The sum of all [`Holder::Claimed`].
     claimed: usize,
@@ -26,7 +35,7 @@ pub(super) struct Accounts {
     by_holder: BTreeMap<Holder, Account>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Account {
     held: usize,
     address: Option<IpAddr>,
@@ -39,6 +48,10 @@ impl Accounts {
 
     pub fn free(&self) -> usize {
         self.free
+    }
+
+    pub fn claimed(&self) -> usize {
+        self.claimed
     }
 
     pub fn held_by(&self, holder: &Holder) -> usize {
@@ -57,14 +70,15 @@ impl Accounts {
     /// Whether a share of `holder` that has `own` may grow by `more`.
     pub fn allows(&self, holder: &Holder, own: usize, more: usize) -> bool {
         let Some(free) = self.free.checked_sub(more) else { return false };
+        let others = || self.held_by(holder).saturating_sub(own);
         match holder {
             Holder::Node => true,
             // The claimed holders are one holder of the pool, and share its allowance by the same rule.
             Holder::Claimed(_) => {
-                let claimed = self.claimed - own;
-                leaves_room(claimed, free) && leaves_room(self.held_by(holder) - own, room(claimed, free))
+                let claimed = self.claimed.saturating_sub(own);
+                leaves_room(claimed, free) && leaves_room(others(), room(claimed, free))
             }
-            _ => leaves_room(self.held_by(holder) - own, free),
+            _ => leaves_room(others(), free),
         }
     }
 
@@ -90,12 +104,13 @@ impl Accounts {
         }
     }
 
+    /// Removes `amount`, which `holder` must have.
     pub fn remove(&mut self, holder: &Holder, amount: usize) {
+        let Some(account) = self.by_holder.get_mut(holder) else { return };
         self.free += amount;
         if holder.is_claimed() {
             self.claimed -= amount;
         }
-        let account = self.by_holder.get_mut(holder).expect("a share's holder has an account");
         account.held -= amount;
         if account.held == 0 {
             self.by_holder.remove(holder);

@@ -7,6 +7,7 @@ use super::authorized_gateway::AuthorizedGateway;
 use super::coordination::WORKER_ACTIONS;
 use crate::target::Target;
 use anabranch_api::*;
+use anabranch_runtime::Holder;
 use anabranch_types::{AttachmentArn, ConsumerArn, StreamName};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -116,5 +117,9 @@ impl Subscription for RevocableSubscription {
             self.gateway.recheck(&self.context, right).await?;
             self.gateway.until_revoked(&self.context, right, self.events.next_event()).await
         })
+    }
+
+    fn holder(&self) -> Holder {
+        self.events.holder()
     }
 }

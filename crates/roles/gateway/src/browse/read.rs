@@ -7,6 +7,7 @@ use crate::{encryption, resolve};
 use anabranch_api::{ApiError, Browse, BrowseStart, Browsed, IteratorStart, RequestContext, StreamSelector};
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
+use anabranch_runtime::Holder;
 use anabranch_types::Counter;
 use std::time::Duration;
 
@@ -37,7 +38,9 @@ pub(crate) async fn read(gateway: &Gateway, context: &RequestContext, request: B
     // A retry is never throttled. So only scans are paced, and a page or a record opens at once.
     let attempt = if matches!(request.start, BrowseStart::Counter(_)) { Attempt::First } else { Attempt::Retry };
     let mut reply = reader.read(from, request.records_max, attempt).await?;
-    let records = encryption::decrypt_records(gateway, map.stream.uid, &shard, &mut reply).await?.unpack()?;
+    let stream = map.stream.uid;
+    let records =
+        encryption::decrypt_records(gateway, stream, &shard, Holder::Stream(stream), &mut reply).await?.unpack()?;
     // A shard is sealed before it has children, and until then it reads like an idle one.
     let children = if reply.ended { map.children(shard.id).map(|child| child.id).collect() } else { Vec::new() };
     Ok(Browsed { records, range: shard.range, next: reply.next, is_at_tip: reply.millis_behind_latest == 0, children })

@@ -3,7 +3,6 @@
 //! No reader waits for another's client. Any of them drives a shared read, and each keeps its own position.
 
 use crate::gateway::Gateway;
-use crate::records::read_ahead::is_short;
 use anabranch_api::EncodedEvent;
 use anabranch_cluster::{NodeError, ReadReply, ReadRequest, ShardKey};
 use anabranch_types::{Chunks, Counter, InvalidChunk, MapVersion, Monotonic};
@@ -100,7 +99,8 @@ impl Place {
             read.downgrade().map(|read| Offer { consumer, version, progress: Progress::Running(read) });
 
         let page = read.await?;
-        if (1..=KEPT_BYTES_MAX).contains(&page.reply.records.plain_bytes()) && !is_short(&gateway.options.memory) {
+        let is_small = (1..=KEPT_BYTES_MAX).contains(&page.reply.records.plain_bytes());
+        if is_small && !gateway.options.memory.of(request.holder()).is_short() {
             let progress = Progress::Finished(page.clone());
             *self.offer.lock() = Some(Offer { consumer, version, progress });
         }

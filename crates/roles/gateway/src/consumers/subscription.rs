@@ -10,7 +10,6 @@ use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_event;
 use crate::records::get_records::children;
-use crate::records::read_ahead::batch_bytes;
 use crate::resolve::shard_read_failed;
 use crate::shard_calls::WAIT_MIN;
 use anabranch_api::{
@@ -20,7 +19,7 @@ use anabranch_api::{
 use anabranch_catalog::{CONTINUATION_LEVEL, Shard};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_types::{
-    ConsumerArn, Counter, MapVersion, Monotonic, RequestId, SequenceNumber, StreamUid, Timestamp, limits,
+    ConsumerArn, Counter, Holder, MapVersion, Monotonic, RequestId, SequenceNumber, StreamUid, Timestamp, limits,
 };
 use futures::future::{Either, select};
 use std::error::Error;
@@ -72,6 +71,10 @@ pub(crate) struct ShardSubscription {
 impl Subscription for ShardSubscription {
     fn next_event(&mut self) -> Call<'_, Option<SubscribeToShardEvent>> {
         Box::pin(self.next())
+    }
+
+    fn holder(&self) -> Holder {
+        Holder::Consumer(self.target.stream, self.target.consumer)
     }
 }
 
@@ -188,16 +191,16 @@ impl ShardSubscription {
     fn request(&self, wait: Duration, begins: bool) -> ReadRequest {
         let SubscriptionTarget { consumer, stream, shard, .. } = &self.target;
         let subscription = SubscriptionRead { consumer: *consumer, subscription: self.id, begun: self.started, begins };
-        ReadRequest {
+        self.gateway.as_batch(ReadRequest {
             group: shard.group,
             shard: ShardKey { stream: *stream, shard: shard.id },
             from: self.next,
             records_max: limits::GET_RECORDS_COUNT_MAX,
-            bytes_max: batch_bytes(&self.gateway.options.memory, self.gateway.options.event_bytes_max),
+            bytes_max: self.gateway.options.event_bytes_max,
             wait_max: wait,
             subscription: Some(subscription),
             attempt: Attempt::First,
-        }
+        })
     }
 
     /// Turns a read into an event, and advances the position.
@@ -212,7 +215,9 @@ impl ShardSubscription {
         }
 
         // Decrypt before advancing, so that the records are read again if this future is dropped.
-        let records = match encryption::decrypt_records(&self.gateway, self.target.stream, &shard, &mut reply).await {
+        let decrypted =
+            encryption::decrypt_records(&self.gateway, self.target.stream, &shard, self.holder(), &mut reply);
+        let records = match decrypted.await {
             Ok(records) => records.unpack()?,
             // Memory or the key service is temporarily unavailable.
             Err(error) if error.code == ErrorCode::ServiceUnavailable => {

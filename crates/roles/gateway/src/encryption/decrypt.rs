@@ -9,7 +9,7 @@ use crate::resolve::node_failed;
 use anabranch_api::{ApiError, ReadRecords, Record, messages};
 use anabranch_catalog::{Shard, StreamKey};
 use anabranch_cluster::{NodeError, ReadReply, RecordOut};
-use anabranch_runtime::{BudgetExhausted, MemoryBudget, blocking, response_cost};
+use anabranch_runtime::{BudgetExhausted, Holder, MemoryBudget, blocking, response_cost};
 use anabranch_types::{Counter, DataKeyId, SequenceNumber, StreamUid};
 use bytes::Bytes;
 use std::collections::{BTreeMap, HashMap};
@@ -29,6 +29,7 @@ pub(crate) async fn decrypt_records(
     gateway: &Gateway,
     stream: StreamUid,
     shard: &Shard,
+    holder: Holder,
     reply: &mut ReadReply,
 ) -> Result<ReadRecords, ApiError> {
     let chunks = std::mem::take(&mut reply.records);
@@ -36,7 +37,7 @@ pub(crate) async fn decrypt_records(
         return Ok(ReadRecords::Packed { epoch: shard.epoch(), chunks });
     }
     let records = chunks.into_records()?.collect();
-    let (decrypted, failure) = decrypt_prefix(gateway, stream, shard, records).await?;
+    let (decrypted, failure) = decrypt_prefix(gateway, stream, shard, holder, records).await?;
     let Some(error) = failure else { return Ok(ReadRecords::Unpacked(decrypted)) };
     let Some(last) = decrypted.last() else { return Err(error) };
     reply.next = last.sequence_number.counter.next();
@@ -50,6 +51,7 @@ pub(crate) async fn decrypt_prefix(
     gateway: &Gateway,
     stream: StreamUid,
     shard: &Shard,
+    holder: Holder,
     mut records: Vec<RecordOut>,
 ) -> Result<(Vec<Record>, Option<ApiError>), ApiError> {
     let mut keys = BTreeMap::new();
@@ -64,7 +66,7 @@ pub(crate) async fn decrypt_prefix(
         records.truncate(index);
         error
     });
-    let (decrypted, failure) = decrypt_all(gateway, shard, keys, records).await?;
+    let (decrypted, failure) = decrypt_all(gateway.options.memory.of(holder), shard, keys, records).await?;
     let failure = failure.map(|failure| match failure {
         DecryptFailure::NoMemory(spent) => messages::not_yet(spent),
         DecryptFailure::Corrupt { counter, reason } => corrupt(stream, shard, counter, reason),
@@ -96,13 +98,12 @@ async fn find_key(
 
 /// Decrypts records up to the first failure, and also returns that failure.
 async fn decrypt_all(
-    gateway: &Gateway,
+    memory: MemoryBudget,
     shard: &Shard,
     keys: BTreeMap<DataKeyId, Arc<PlaintextKey>>,
     records: Vec<RecordOut>,
 ) -> Result<(Vec<Record>, Option<DecryptFailure>), ApiError> {
-    let decryptor =
-        Decryptor { shard: *shard, keys, record_keys: HashMap::new(), memory: gateway.options.memory.clone() };
+    let decryptor = Decryptor { shard: *shard, keys, record_keys: HashMap::new(), memory };
     let encrypted = records.iter().filter(|record| record.partition_key.is_none());
     if encrypted.map(|record| record.data.len()).sum::<usize>() <= IN_PLACE_BYTES_MAX {
         return Ok(decryptor.all(records));

@@ -6,7 +6,6 @@ use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_read;
 use crate::records::get_shard_iterator::{first_counter, known_shard};
-use crate::records::read_ahead::{batch_bytes, is_short};
 use crate::records::resume;
 use crate::resolve::shard_read_failed;
 use anabranch_api::{
@@ -15,7 +14,7 @@ use anabranch_api::{
 use anabranch_catalog::{Shard, StreamMap};
 use anabranch_cluster::{Attempt, ClusterView, NodeError, ReadRequest, ShardKey, SubscriptionRead};
 use anabranch_lease::Position;
-use anabranch_types::{Counter, MapVersion, RequestId, Timestamp, limits};
+use anabranch_types::{Counter, Holder, MapVersion, RequestId, Timestamp, limits};
 use futures::SinkExt;
 use futures::channel::mpsc;
 use futures::future::{Either, select};
@@ -143,7 +142,7 @@ impl Reader {
                 }
                 return Ok(Some((event, turn.ok())));
             }
-            if is_short(&shared.gateway.options.memory) {
+            if shared.gateway.options.memory.of(self.holder()).is_short() {
                 break;
             }
         }
@@ -163,6 +162,10 @@ impl Reader {
         Ok(event?.map(|event| (event, turn)))
     }
 
+    fn holder(&self) -> Holder {
+        Holder::Consumer(self.shared.group.key.stream, read_budget(self.group_id, self.lease.epoch.0).consumer)
+    }
+
     /// One read. The position moves only once its records can be delivered.
     async fn read(&mut self, not_before: Timestamp) -> Result<Option<GroupEvent>, ApiError> {
         let Shared { gateway, context, group, batch_bytes_max, .. } = &*self.shared;
@@ -170,16 +173,16 @@ impl Reader {
         let map = gateway.current_map(&group.map);
         let (map, shard) = known_shard(gateway, context, map, self.lease.shard).await?;
         let from = next_counter(gateway, context, &map, &shard, self.position).await?;
-        let read = ReadRequest {
+        let read = gateway.as_batch(ReadRequest {
             group: shard.group,
             shard: ShardKey { stream, shard: shard.id },
             from,
             records_max: limits::GET_RECORDS_COUNT_MAX,
-            bytes_max: batch_bytes(&gateway.options.memory, batch_bytes_max.load(Ordering::Relaxed)),
+            bytes_max: batch_bytes_max.load(Ordering::Relaxed),
             wait_max: READ_WAIT,
             subscription: Some(read_budget(self.group_id, self.lease.epoch.0)),
             attempt: Attempt::First,
-        };
+        });
         let deadline = gateway.deadline(context, READ_WAIT + gateway.options.read_timeout);
         let reply = self.reads.read(gateway, read, deadline).await.map(|page| page.reply);
         // Throttling only paces a group. Its workers never see that as an error.
@@ -207,7 +210,7 @@ impl Reader {
             return Ok(Some(GroupEvent::Trimmed(self.lease, TrimGap::new(shard.epoch(), last))));
         }
         let has_early = reply.records.first().is_some_and(|first| first.arrival < not_before);
-        let mut records = encryption::decrypt_records(gateway, stream, &shard, &mut reply).await?;
+        let mut records = encryption::decrypt_records(gateway, stream, &shard, read.holder(), &mut reply).await?;
         if has_early {
             let due = records.unpack()?.into_iter().filter(|record| record.arrival >= not_before);
             records = ReadRecords::Unpacked(due.collect());
@@ -217,7 +220,7 @@ impl Reader {
         if records.last().is_some() {
             let lease = self.lease;
             let millis_behind_latest = reply.millis_behind_latest;
-            return Ok(Some(GroupEvent::Records { lease, records, millis_behind_latest }));
+            return Ok(Some(GroupEvent::Records { lease, records, millis_behind_latest, holder: read.holder() }));
         }
         // A shard is sealed before the catalog closes it, and only a closed shard can be finished.
         let is_closed = |view: &ClusterView| {

@@ -9,6 +9,7 @@ use anabranch_api::{ApiError, ErrorCode, QueueRecord, ReceiveQueueRecords, Recor
 use anabranch_cluster::ClusterView;
 use anabranch_metric_store::KinesisMetric as Metric;
 use anabranch_queue::{Call, Delivered, Kind, Receive};
+use anabranch_runtime::Holder;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -69,7 +70,7 @@ async fn receive(gateway: &Gateway, context: &RequestContext, request: ReceiveQu
             found = watch.next(gateway, &queue, records_max) => found,
             _ = gateway.view.wait_within(left, is_changed) => continue,
         };
-        let memory = &gateway.options.memory;
+        let memory = gateway.options.memory.of(Holder::Stream(key.stream));
         let expected = memory.expect_response(RESPONSE_BYTES_MAX, RESPONSE_BYTES_LEAST).map_err(messages::not_yet)?;
         let settings = queue.attachment.queue().expect("the ARN is a queue's");
         let timeout_ms = millis(request.visibility_timeout.unwrap_or(settings.visibility_timeout));
@@ -168,7 +169,9 @@ async fn decrypt(
         let shard = map.shard(first.shard).ok_or_else(|| messages::not_yet("the records have just expired"))?;
         let run: Vec<_> = rest.iter().take_while(|one| one.shard == shard.id).map(|one| one.record.clone()).collect();
         rest = &rest[run.len()..];
-        let (records, failure) = encryption::decrypt_prefix(gateway, map.stream.uid, shard, run).await?;
+        let stream = map.stream.uid;
+        let (records, failure) =
+            encryption::decrypt_prefix(gateway, stream, shard, Holder::Stream(stream), run).await?;
         plain.extend(records);
         failure.map_or(Ok(()), Err)?;
     }

@@ -2,7 +2,6 @@
 
 use super::get_shard_iterator::known_shard;
 use super::parking;
-use super::read_ahead::batch_bytes;
 use super::resume;
 use crate::consumers::ShardReader;
 use crate::encryption;
@@ -17,7 +16,7 @@ use anabranch_api::{
 use anabranch_catalog::{Shard, StreamMap, StreamStatus};
 use anabranch_cluster::{Attempt, NodeError, ReadReply, ReadRequest, ShardKey};
 use anabranch_limiter::Bucket;
-use anabranch_types::{GroupId, Monotonic, ShardId, StreamArn, limits};
+use anabranch_types::{GroupId, Holder, Monotonic, ShardId, StreamArn, limits};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,7 +73,8 @@ pub(crate) async fn read(
         error => resolve::shard_read_failed(&error, &position.name, shard, position.next),
     })?;
 
-    let records = encryption::decrypt_records(gateway, position.stream, shard, &mut reply).await?;
+    let holder = Holder::Stream(position.stream);
+    let records = encryption::decrypt_records(gateway, position.stream, shard, holder, &mut reply).await?;
     let waits_until = started.plus(request.wait_max);
     let may_end = records.last().is_none() || !matches!(caller, Caller::Aws);
     let is_over = reply.ended && may_end && is_over(gateway, &position, &records, waits_until).await;
@@ -96,11 +96,12 @@ async fn read_shard(
         shard: ShardKey { stream: position.stream, shard: position.shard },
         from: position.next,
         records_max: request.limit.unwrap_or(limits::GET_RECORDS_COUNT_MAX).min(limits::GET_RECORDS_COUNT_MAX),
-        bytes_max: if request.wait_max.is_zero() { bytes_max } else { batch_bytes(&gateway.options.memory, bytes_max) },
+        bytes_max,
         wait_max: request.wait_max,
         subscription: None,
         attempt: Attempt::First,
     };
+    let read = if read.wait_max.is_zero() { read } else { gateway.as_batch(read) };
 
     let timeout = gateway.options.read_timeout;
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
@@ -176,6 +177,7 @@ fn output(
     // Reload the view: keys may have rotated and children may have opened while the read waited.
     let view = gateway.view.load();
     let now = gateway.now();
+    let holder = Holder::Stream(position.stream);
     let (next, child_shards) = if is_over {
         let map = view.map.stream(position.stream).map_or(map, |map| &**map);
         (None, children(map, shard.id))
@@ -185,7 +187,8 @@ fn output(
     };
 
     let trimmed = reply.trimmed.map(|last| TrimGap::new(shard.epoch(), last));
-    Ok(GetRecordsOutput { records, next, millis_behind_latest: reply.millis_behind_latest, child_shards, trimmed })
+    let millis_behind_latest = reply.millis_behind_latest;
+    Ok(GetRecordsOutput { records, next, millis_behind_latest, child_shards, trimmed, holder })
 }
 
 /// The shards that a reader continues with at the end of `shard`.

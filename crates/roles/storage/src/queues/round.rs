@@ -6,7 +6,7 @@ use crate::metrics;
 use anabranch_cluster::{NodeError, ShardKey};
 use anabranch_queue::limits::ENTRY_RECORDS_MAX;
 use anabranch_queue::{Batch, Claim, Delivered, Kind, Outcome, Receive, RecordKey, Settlement, encode};
-use anabranch_runtime::{MemoryBudget, response_cost};
+use anabranch_runtime::{Holder, MemoryBudget, response_cost};
 use anabranch_types::{RecordOut, ShardId, StreamUid, Timestamp};
 use std::collections::BTreeSet;
 
@@ -150,7 +150,7 @@ impl Round {
             }
             metrics::read_served(list.len(), bytes);
             let message = Delivered::encode_list(&list);
-            let mut charge = replica.options().memory.open();
+            let mut charge = replica.options().memory.of(Holder::Stream(stream)).open();
             // The copy replaces records that were charged, and a rejection would now waste their delivery.
             drop(list);
             let _is_charged = charge.grow_to(response_cost(message.len()));

@@ -62,8 +62,8 @@ pub(super) struct Found {
 }
 
 impl Found {
-    pub fn new(memory: &MemoryBudget, from: Counter) -> Self {
-        Found { records: Collected::new(memory), count: 0, bytes: 0, passed: from, stopped: None }
+    pub fn new(memory: &MemoryBudget, request: &ReadRequest, from: Counter) -> Self {
+        Found { records: Collected::new(memory.of(request.holder())), count: 0, bytes: 0, passed: from, stopped: None }
     }
 }
 
@@ -96,7 +96,7 @@ pub(super) fn scan(
     let sealed = ends_below(shard, published);
     drop(state);
 
-    let mut found = Found::new(memory, from);
+    let mut found = Found::new(memory, &request, from);
     Scan { plan, request, published, limit }.read_buckets(&*shared.store, &mut found)?;
     into_reply(found, &request, published, sealed, now).map(Some)
 }
@@ -122,7 +122,7 @@ pub(super) fn scan_held(
     drop(state);
 
     let [step] = &scan.plan.steps[..] else { return None };
-    let mut found = Found::new(memory, request.from);
+    let mut found = Found::new(memory, &request, request.from);
     let mut visited_bytes = 0;
     let is_held = shared.store.scan_held(Family::Bucket(step.bucket.0), &step.from, &step.to, &mut |key, value| {
         // The size above is only an estimate.

@@ -102,7 +102,7 @@ async fn read(
         }));
     }
 
-    let mut copied = Copied { found: Found::new(&replica.options().memory, request.from), is_whole: true };
+    let mut copied = Copied { found: Found::new(&replica.options().memory, &request, request.from), is_whole: true };
     let mut fetched =
         first.page(replica.for_tier(), need(&request, &copied.found, wait), ends_at.saturating_sub(now())).await?;
     let ends_at = ends_at.min(now() + FILL_TIME);

@@ -1,5 +1,6 @@
 //! The faults that the vitals of all nodes show, although those nodes are up.
 
+use super::pools::{self, Holders};
 use super::survey::{Survey, describe_group};
 use anabranch_admin_api::ClusterHealth;
 use anabranch_catalog::{Group, ShardMap};
@@ -88,8 +89,12 @@ impl<'a> Diagnosis<'a> {
         groups
     }
 
-    /// One sentence per fault.
+    /// One sentence per fault. They name no user, so they need no credentials.
     pub fn faults(&self) -> Vec<String> {
+        self.faults_with(Holders::Hidden)
+    }
+
+    fn faults_with(&self, holders: Holders) -> Vec<String> {
         let broken = self.broken_paths().map(|(from, to, path)| {
             let relay = path.relay.map(|relay| format!(", so node {relay} relays it")).unwrap_or_default();
             format!("the path from node {from} to node {to} is broken{relay}: check the network between them")
@@ -105,10 +110,7 @@ impl<'a> Diagnosis<'a> {
                 "each may have acknowledged records, so see docs/operations/runbook.md#anabranchreplicasdiffer";
             format!("the replicas of {} differ {}: {remedy}", describe_group(group), pairs.join(", and "))
         }));
-        let exhausted = self.nodes.iter().filter(|(_, vitals)| vitals.condition.is_memory_exhausted);
-        faults.extend(exhausted.map(|(node, _)| {
-            format!("the request memory of node {node} stays exhausted: raise memory.budget_bytes, or add gateways")
-        }));
+        faults.extend(self.nodes.iter().flat_map(|(node, vitals)| pools::faults(*node, &vitals.condition, holders)));
         let tiers = self.nodes.iter().filter_map(|(node, vitals)| Some((node, vitals.condition.tier_fault.as_ref()?)));
         faults.extend(tiers.map(|(node, fault)| format!("the tier fails on node {node}: {fault}")));
         let files = self.nodes.iter().filter_map(|(node, vitals)| Some((*node, vitals.condition.users_file?)));
@@ -135,7 +137,7 @@ impl<'a> Diagnosis<'a> {
         slow
     }
 
-    /// The health according to `survey`, with these faults added.
+    /// The health according to `survey`, with these faults added. It can name users.
     pub fn health(&self, survey: &Survey) -> ClusterHealth {
         let mut health = ClusterHealth { slow: self.slow(), ..survey.health() };
         let responds = |node| node == self.this || survey.reports.contains_key(&node);
@@ -155,7 +157,8 @@ impl<'a> Diagnosis<'a> {
                 health.problems.push(format!("{} accepts no writes, because {cause}", describe_group(group.id)));
             }
         }
-        health.problems.extend(self.faults());
+        health.problems.extend(self.faults_with(Holders::Named));
+        health.slow.extend(self.nodes.iter().flat_map(|(node, vitals)| pools::warnings(*node, &vitals.condition)));
         health
     }
 }

@@ -144,6 +144,7 @@ mod tests {
             millis_behind_latest: u64::MAX,
             child_shards: Vec::new(),
             trimmed: None,
+            holder: anabranch_types::Holder::Anonymous,
         };
         let expected = response_bytes(&slice);
         let response = encode(slice);
@@ -159,6 +160,7 @@ mod tests {
             millis_behind_latest: 0,
             child_shards: Vec::new(),
             trimmed: None,
+            holder: anabranch_types::Holder::Anonymous,
         };
         let json: serde_json::Value = serde_json::from_slice(&encode(slice)).expect("json");
         assert_eq!(json["Records"][0]["PartitionKey"], "\"\\\n\u{1}");

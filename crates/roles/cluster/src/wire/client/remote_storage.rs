@@ -66,7 +66,7 @@ impl RemoteStorage {
         encode: impl FnOnce(ReadRequest) -> Q,
         decode: impl FnOnce(proto::ReadReply, &MessageCharge) -> Decoded<T>,
     ) -> Result<T, NodeError> {
-        let memory = &self.links.common.options.memory;
+        let memory = self.links.common.options.memory.of(request.holder());
         let link = self.links.link(self.node);
         let waits = !request.wait_max.is_zero();
 
@@ -89,6 +89,11 @@ impl RemoteStorage {
         let read = |reply: proto::ReadReply| {
             if let Some(timed) = timed {
                 timed.finish(reply.encoded_len());
+            }
+            if let (Some(expected), Some(Outcome::Records(records))) = (&expected, &reply.outcome)
+                && records.millis_behind_latest > 0
+            {
+                expected.note_cut();
             }
             decode(reply, &charge)
         };
@@ -151,7 +156,7 @@ impl StorageNode for RemoteStorage {
 
     fn read_replica(&self, request: ReadRequest) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
         Box::pin(async move {
-            let charge = MessageCharge::new(self.links.common.options.memory.open());
+            let charge = MessageCharge::new(self.links.common.options.memory.of(request.holder()).open());
             let mut call = self.prepare("ReadReplica", request.group, codec::read_out(request))?;
             call.charge = Some(charge.clone());
             call.run(&self.links.link(self.node).reads, |reply| charged(reply, &charge)).await

@@ -1,6 +1,6 @@
 //! The response to a probe.
 
-use crate::vitals::{NodeCondition, NodeVitals, PeerPath, SurveySummary, TierAccess, UsersFileState};
+use crate::vitals::{NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{GroupId, NodeId};
 use std::time::Duration;
@@ -31,6 +31,9 @@ impl From<NodeVitals> for proto::ProbeReply {
             Some(TierAccess::Copy) => proto::TierAccess::Copy,
         };
         let diverged = condition.diverged.into_iter();
+        let shortages = condition.shortages.into_iter().map(|PoolShortage { pool, is_exhausted, largest_holder }| {
+            proto::PoolShortage { pool, is_exhausted, largest_holder }
+        });
         proto::ProbeReply {
             survey,
             diverged: diverged.map(|(group, node)| proto::DivergedReplica { group: group.0, node: node.0 }).collect(),
@@ -38,6 +41,7 @@ impl From<NodeVitals> for proto::ProbeReply {
             sync_micros: condition.sync_latency.map(micros),
             is_disk_slow: condition.is_disk_slow,
             is_memory_exhausted: condition.is_memory_exhausted,
+            shortages: shortages.collect(),
             tier_fault: condition.tier_fault,
             tier_access: tier_access.into(),
             stalled_groups: condition.stalled_groups.into_iter().map(|group| group.0).collect(),
@@ -64,10 +68,15 @@ impl From<proto::ProbeReply> for NodeVitals {
             let lasted = Duration::from_micros(path.lasted_micros);
             (NodeId(path.node), PeerPath { round_trip, lasted, relay: path.relay.map(NodeId) })
         });
+        let shortages =
+            reply.shortages.into_iter().map(|proto::PoolShortage { pool, is_exhausted, largest_holder }| {
+                PoolShortage { pool, is_exhausted, largest_holder }
+            });
         let condition = NodeCondition {
             sync_latency: reply.sync_micros.map(Duration::from_micros),
             is_disk_slow: reply.is_disk_slow,
             is_memory_exhausted: reply.is_memory_exhausted,
+            shortages: shortages.collect(),
             tier_fault: reply.tier_fault,
             tier_access,
             stalled_groups: reply.stalled_groups.into_iter().map(GroupId).collect(),
@@ -101,7 +110,7 @@ mod tests {
             paths: BTreeMap<u64, (Option<u64>, u64, Option<u64>)>,
             sync_micros: Option<u64>,
             is_disk_slow: bool,
-            is_memory_exhausted: bool,
+            (is_memory_exhausted, shortages) in any::<(bool, Vec<(String, bool, Option<String>)>)>(),
             stalled: BTreeSet<u32>,
             diverged: BTreeSet<(u32, u64)>,
             survey: Option<(BTreeSet<u64>, u64, u64, Vec<String>)>,
@@ -120,10 +129,14 @@ mod tests {
                 let down = down.into_iter().collect();
                 proto::SurveySummary { down, groups_under_replicated, replica_lag_entries, repairs }
             });
+            let shortages = shortages.into_iter().map(|(pool, is_exhausted, largest_holder)| {
+                proto::PoolShortage { pool, is_exhausted, largest_holder }
+            });
             let reply = proto::ProbeReply {
                 paths, sync_micros, is_disk_slow, is_memory_exhausted, stalled_groups, users_file, survey, tier_fault,
                 diverged: diverged.into_iter().map(|(group, node)| proto::DivergedReplica { group, node }).collect(),
                 tier_access,
+                shortages: shortages.collect(),
             };
             prop_assert_eq!(proto::ProbeReply::from(NodeVitals::from(reply.clone())), reply);
         }

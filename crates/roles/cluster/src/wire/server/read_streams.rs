@@ -1,14 +1,14 @@
 //! Serves the streams on which other nodes send reads. Each read runs the handler of its unary call.
 
 use super::PeerServices;
-use super::role_calls::storage_handler;
+use super::role_calls::{read_holder, storage_handler};
 use crate::node_identity::NodeIdentity;
 use crate::wire::coalesce::coalesced;
 use crate::wire::config::{PeerOptions, REPLY_PIECE_BYTES_MAX, STREAMED_READS};
 use crate::wire::peers::Peers;
 use anabranch_proto::peer::v1::storage_reads_server::StorageReads;
 use anabranch_proto::peer::v1::{ForwardedRead, ReadOutcome, ReplyPiece};
-use anabranch_runtime::{OnFailure, TaskGroup};
+use anabranch_runtime::{OnFailure, TaskGroup, leaves_room};
 use anabranch_types::NodeId;
 use bytes::Bytes;
 use futures::future::{AbortHandle, AbortRegistration, Abortable};
@@ -90,7 +90,10 @@ impl OpenStream {
                         is_accepting &= self.node.peers.peer(self.caller).is_some();
                         let (abort, registration) = AbortHandle::new_pair();
                         aborts.insert(read.tag, abort);
-                        running.push(self.run(read, is_accepting, registration).right_future());
+                        // Waiting reads must not take the memory of puts. A declined read becomes a unary call.
+                        let free_bytes = self.node.options.memory.free_bytes();
+                        let fits = leaves_room(running.len() * READ_OVERHEAD_BYTES, free_bytes);
+                        running.push(self.run(read, is_accepting && fits, registration).right_future());
                     }
                 }
             }
@@ -130,9 +133,12 @@ impl OpenStream {
         let mut charge = options.memory.charge(READ_OVERHEAD_BYTES).map_err(|_| ReadOutcome::Declined)?;
 
         let within = Duration::from_millis(read.timeout_ms.into()).min(options.transfer_max);
-        let replied = tokio::time::timeout(within, handler(Arc::clone(&self.node.served), read.request)).await;
+        let replied = tokio::time::timeout(within, handler(Arc::clone(&self.node.served), read.request.clone())).await;
         // A handler fails only before it calls the role.
         let reply = replied.map_err(|_| ReadOutcome::Late)?.map_err(|_| ReadOutcome::Declined)?.to_bytes();
+        if reply.len() > READ_OVERHEAD_BYTES {
+            charge.transfer(read_holder(&read.method, read.request).unwrap_or_default());
+        }
         charge.grow_to(reply.len()).map_err(|_| ReadOutcome::NoMemory)?;
         Ok(charge.hold(reply))
     }

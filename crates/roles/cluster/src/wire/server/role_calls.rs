@@ -7,7 +7,7 @@ use crate::roles::upgrade::UpgradeCall;
 use crate::wire::codec::{self, Field, Reply};
 use crate::wire::untyped::{AnyMessage, UntypedCodec, decode};
 use anabranch_proto::peer::v1 as proto;
-use anabranch_types::NodeId;
+use anabranch_types::{Holder, NodeId};
 use bytes::Bytes;
 use futures::TryFutureExt;
 use futures::future::BoxFuture;
@@ -91,6 +91,16 @@ pub(super) fn storage_handler(method: &str) -> Option<Handler> {
         "Usage" => handler!(usage),
         _ => storage_calls!(plain_handler storage method),
     }
+}
+
+/// The account of a call that returns records.
+pub(super) fn read_holder(method: &str, message: Bytes) -> Option<Holder> {
+    let request = match method {
+        "Read" => codec::read_in(decode(message).ok()?).ok()?,
+        "ReadGranted" => codec::granted_read_in(decode(message).ok()?).ok()?.request,
+        _ => return None,
+    };
+    Some(request.holder())
 }
 
 pub(super) fn metadata_handler(method: &str) -> Option<Handler> {

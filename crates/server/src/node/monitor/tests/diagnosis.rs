@@ -86,6 +86,31 @@ fn every_node_names_a_stalled_group_and_exhausted_memory_and_only_reports_slowne
 }
 
 #[test]
+fn only_health_names_the_largest_holder_of_a_pool() {
+    let survey = survey(&catalog(3), [Some(9); 3]);
+    let mut diagnosis = at(1, &survey.map, &[]);
+    let shortage = |(pool, is_exhausted): (&str, bool)| anabranch_cluster::PoolShortage {
+        pool: pool.to_owned(),
+        is_exhausted,
+        largest_holder: Some("user alice".to_owned()),
+    };
+    let condition = &mut diagnosis.nodes.get_mut(&NodeId(2)).expect("it responds").condition;
+    condition.is_memory_exhausted = true;
+    condition.shortages = [("connections", true), ("request_memory", true), ("scans", false)].map(shortage).into();
+
+    let health = diagnosis.health(&survey);
+    let causes = health.problems.iter().chain(&health.slow).filter_map(|line| line.split(':').next());
+    let expected = [
+        "the request memory of node 2 stays exhausted, and its largest holder is user alice",
+        "the pool connections of node 2 stays exhausted, and its largest holder is user alice",
+        "the pool scans of node 2 stays short, and its largest holder is user alice",
+    ];
+    assert_eq!((Vec::from_iter(causes), health.problems.len()), (expected.to_vec(), 2));
+    let public = [diagnosis.faults(), diagnosis.slow()].concat();
+    assert!(public.len() == 2 && !public.concat().contains("alice"), "{public:?}");
+}
+
+#[test]
 fn full_disks_are_a_problem_once_they_are_a_majority() {
     let mut survey = survey(&catalog(3), [Some(9); 3]);
     let counts = [2, 3].map(|node| {

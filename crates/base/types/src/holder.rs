@@ -1,7 +1,6 @@
-//! Who holds a share of a pool.
+//! Who holds a share of something that a node's clients have in common, such as its memory.
 
-use anabranch_types::{MapVersion, StreamUid};
-use std::net::IpAddr;
+use crate::{MapVersion, StreamUid};
 use std::sync::Arc;
 
 /// The account that a share counts against. It never depends on an address, because a fleet would get hundreds.
@@ -32,13 +31,4 @@ impl Holder {
     pub fn is_claimed(&self) -> bool {
         matches!(self, Holder::Claimed(_))
     }
-}
-
-/// What one holder has of a pool.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holding {
-    pub holder: Holder,
-    pub amount: u64,
-    /// A recent address of its clients, if one is known.
-    pub address: Option<IpAddr>,
 }

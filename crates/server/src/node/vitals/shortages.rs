@@ -1,0 +1,177 @@
+//! Reports the pools that are short to the metrics, the log and `health`, and names their largest holders.
+
+use crate::metrics;
+use crate::node::memory::REQUEST_MEMORY;
+use anabranch_catalog::ShardMap;
+use anabranch_cluster::PoolShortage;
+use anabranch_runtime::{Holder, Holding, PoolReport, PoolUnit, PressureKind};
+use anabranch_types::Monotonic;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A shorter shortage is a burst, which `health` does not report.
+const LASTING_AFTER: Duration = Duration::from_secs(10);
+/// A shortage ends after this long without an event.
+const ENDED_AFTER: Duration = Duration::from_secs(3);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(super) struct Shortages {
+    pools: BTreeMap<&'static str, Watched>,
+}
+
+#[derive(Default)]
+struct Watched {
+    events: Streak,
+    failures: Streak,
+    /// The counts at the last line in the log.
+    logged: [u64; PressureKind::ALL.len()],
+    next_log_at: Monotonic,
+}
+
+/// A counter, and the times of the first and the last of its recent increases.
+#[derive(Default)]
+struct Streak {
+    count: u64,
+    span: Option<(Monotonic, Monotonic)>,
+}
+
+impl Streak {
+    /// Records the `count` at `now`. Returns whether it has kept rising for [`LASTING_AFTER`].
+    fn observe(&mut self, count: u64, now: Monotonic) -> bool {
+        self.span = self.span.filter(|(_, last)| now <= *last + ENDED_AFTER);
+        if std::mem::replace(&mut self.count, count) != count {
+            self.span = Some((self.span.map_or(now, |(first, _)| first), now));
+        }
+        self.span.is_some_and(|(first, last)| first + LASTING_AFTER <= last)
+    }
+}
+
+impl Watched {
+    /// The events that are not in the log yet, if a line is due.
+    fn take_unlogged(&mut self, report: &PoolReport, now: Monotonic) -> Option<[u64; PressureKind::ALL.len()]> {
+        if report.counts == self.logged || now < self.next_log_at {
+            return None;
+        }
+        self.next_log_at = now + LOG_INTERVAL;
+        let before = std::mem::replace(&mut self.logged, report.counts);
+        Some(std::array::from_fn(|kind| report.counts[kind] - before[kind]))
+    }
+}
+
+impl Shortages {
+    /// Exports and logs the `reports` at `now`. Returns the shortages that have lasted.
+    pub fn observe(&mut self, reports: &[PoolReport], map: &ShardMap, now: Monotonic) -> Vec<PoolShortage> {
+        let mut lasting = Vec::new();
+        for report in reports {
+            for (kind, count) in PressureKind::ALL.into_iter().zip(report.counts) {
+                metrics::pool_pressure(report.name, kind.as_str()).absolute(count);
+            }
+
+            let watched = self.pools.entry(report.name).or_default();
+            if let Some([shortened, rejected, evicted]) = watched.take_unlogged(report, now) {
+                let largest = report.largest.iter().map(|holding| describe(holding, report.unit, map));
+                let largest = Vec::from_iter(largest).join(", ");
+                tracing::warn!(pool = report.name, shortened, rejected, evicted, largest, "a shared pool is short");
+            }
+
+            let is_exhausted = watched.failures.observe(failures(report), now);
+            if watched.events.observe(report.counts.iter().sum(), now) {
+                let largest_holder = report.largest.first().map(|holding| name(&holding.holder, map));
+                lasting.push(PoolShortage { pool: report.name.to_owned(), is_exhausted, largest_holder });
+            }
+        }
+        lasting
+    }
+}
+
+/// The events that cost a client its request. Other pools evict what is idle.
+fn failures(report: &PoolReport) -> u64 {
+    let [_, rejected, evicted] = report.counts;
+    match report.unit {
+        PoolUnit::Calls => 0,
+        _ if report.name == REQUEST_MEMORY => rejected + evicted,
+        PoolUnit::Bytes | PoolUnit::Slots => rejected,
+    }
+}
+
+fn describe(holding: &Holding, unit: PoolUnit, map: &ShardMap) -> String {
+    let amount = match unit {
+        PoolUnit::Bytes => format!("{:.1} MiB", holding.amount as f64 / f64::from(1 << 20)),
+        PoolUnit::Slots => holding.amount.to_string(),
+        PoolUnit::Calls => format!("{} calls", holding.amount),
+    };
+    let address = holding.address.map(|address| format!(" from {address}")).unwrap_or_default();
+    format!("{} ({amount}{address})", name(&holding.holder, map))
+}
+
+/// A user's name can come from a certificate, so it is escaped.
+fn name(holder: &Holder, map: &ShardMap) -> String {
+    let stream =
+        |uid| map.stream(uid).map_or("a deleted stream".to_owned(), |map| format!("stream {}", map.stream.name));
+    match holder {
+        Holder::Node => "the node itself".to_owned(),
+        Holder::Stream(uid) => stream(*uid),
+        Holder::Consumer(uid, id) => {
+            match map.stream(*uid).and_then(|map| map.consumers().find(|consumer| consumer.id == *id)) {
+                Some(consumer) => format!("consumer {} of {}", consumer.name, stream(*uid)),
+                None => format!("a consumer group or channel of {}", stream(*uid)),
+            }
+        }
+        Holder::User(user) => format!("user {}", user.escape_debug()),
+        Holder::Claimed(user) => format!("claimed user {}", user.escape_debug()),
+        Holder::Anonymous => "clients without credentials".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_catalog::Catalog;
+
+    fn report(name: &'static str, unit: PoolUnit, counts: [u64; 3]) -> PoolReport {
+        let holding =
+            Holding { holder: Holder::Claimed("a\nb".into()), amount: 3 << 19, address: Some([192, 0, 2, 7].into()) };
+        PoolReport { name, unit, counts, largest: vec![holding] }
+    }
+
+    /// The seconds at which the pool is short, each with whether it is exhausted. `at` gives its counts.
+    fn short(name: &'static str, unit: PoolUnit, at: impl Fn(u64) -> [u64; 3]) -> Vec<(u64, bool)> {
+        let map = Catalog::default().shard_map();
+        let mut shortages = Shortages::default();
+        let shortage = |second| {
+            let lasting = shortages.observe(&[report(name, unit, at(second))], &map, Monotonic::from_secs(second));
+            Some((second, lasting.first()?.is_exhausted))
+        };
+        (0..40).filter_map(shortage).collect()
+    }
+
+    #[test]
+    fn only_a_lasting_shortage_is_reported_and_only_failures_make_it_exhaustion() {
+        let rising = |second: u64| second.min(11);
+        let seconds = |is_exhausted| Vec::from_iter((11..=14).map(|second| (second, is_exhausted)));
+        assert_eq!(short("slots", PoolUnit::Slots, |at| [0, rising(at), 0]), seconds(true));
+        assert_eq!(short("slots", PoolUnit::Slots, |at| [rising(at), 1, rising(at)]).last(), Some(&(14, false)));
+        assert_eq!(short("rates", PoolUnit::Calls, |at| [0, rising(at), 0]), seconds(false));
+        assert_eq!(short(REQUEST_MEMORY, PoolUnit::Bytes, |at| [0, 0, rising(at)]), seconds(true));
+        assert_eq!(short("slots", PoolUnit::Slots, |at| [0, at.min(9), 0]), []);
+        assert_eq!(short("slots", PoolUnit::Slots, |at| [0, at / 5, 0]), []);
+    }
+
+    #[test]
+    fn a_pool_is_logged_at_most_once_a_minute_with_all_events_since_its_last_line() {
+        let mut watched = Watched::default();
+        let line = |second: u64| {
+            let report = report("slots", PoolUnit::Slots, [0, second.min(70), 0]);
+            Some((second, watched.take_unlogged(&report, Monotonic::from_secs(second))?[1]))
+        };
+        assert_eq!(Vec::from_iter((0..300).filter_map(line)), [(1, 1), (61, 60), (121, 9)]);
+    }
+
+    #[test]
+    fn a_holder_is_described_on_one_line() {
+        let report = report(REQUEST_MEMORY, PoolUnit::Bytes, [0; 3]);
+        let text = describe(&report.largest[0], report.unit, &Catalog::default().shard_map());
+        assert_eq!(text, r"claimed user a\nb (1.5 MiB from 192.0.2.7)");
+    }
+}
