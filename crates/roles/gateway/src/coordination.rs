@@ -7,6 +7,7 @@ use anabranch_api::{ApiError, ErrorCode, RequestContext, messages};
 use anabranch_catalog::{CommandKind, CreateCoordinationGroup, NodeRole};
 use anabranch_cluster::{Attempt, Cause, ClusterView, NodeError};
 use anabranch_coordination::{Command, Executed, Query, Reply, Request, State, decode, encode};
+use anabranch_runtime::Holder;
 use anabranch_types::{GroupId, Monotonic, NodeId};
 use bytes::Bytes;
 use futures::future::select_ok;
@@ -76,7 +77,7 @@ async fn admit(gateway: &Gateway, group: GroupId, bytes: usize, deadline: Monoto
         return Ok(None);
     }
     let left = gateway.time_left(deadline);
-    let slot = gateway.pacing.admit(group, bytes, left / 2).await;
+    let slot = gateway.pacing.admit(group, &Holder::Node, bytes, left / 2).await;
     slot.map(Some).map_err(|error| throttled_or(&error, node_failed))
 }
 

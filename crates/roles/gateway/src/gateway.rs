@@ -18,7 +18,7 @@ use anabranch_channel::PermittedBucket;
 use anabranch_cluster::{ClusterView, MetadataNode, PeerLinks, Router, ViewWatch};
 use anabranch_kms::{Kms, NoKeys};
 use anabranch_metric_store::{MetricStore, Minute};
-use anabranch_runtime::{Env, MemoryBudget};
+use anabranch_runtime::{Env, MemoryBudget, PoolUnit};
 use anabranch_types::{AccountId, MapVersion, Monotonic, Region, StreamName, Timestamp, limits};
 use futures::future::{Either, select};
 use std::num::NonZeroU64;
@@ -137,7 +137,7 @@ pub struct GatewayState {
     rates: CallRates,
     pub(crate) data_keys: DataKeys,
     pub(crate) coordination: CoordinationCache,
-    pub(crate) lag_metrics: LagMetrics,
+    pub(crate) lag_metrics: Arc<LagMetrics>,
     pub(crate) queue_watches: QueueWatches,
     pub(crate) shared_reads: SharedReads,
     pub(crate) spacing: Spacing,
@@ -158,13 +158,13 @@ impl Gateway {
         let catalog = view.clone();
         options.metrics.follow_catalog(move || sources_in(Arc::clone(&catalog.load().map)));
 
-        let rates = CallRates::new(options.limits_call_rates, &options.calls_per_second, env.clock.monotonic());
+        let rates = CallRates::new(options.limits_call_rates, &options.calls_per_second, &env.pools);
         Gateway(Arc::new(GatewayState {
             view,
             router,
             metadata,
             refresh: Refresh::default(),
-            pacing: Pacing::new(options.group_bytes_max),
+            pacing: Pacing::new(options.group_bytes_max, env.pools.pressure("group_backlog", PoolUnit::Bytes)),
             caps: Caps::default(),
             failures: FailureLog::default(),
             meters: ShardMeters::default(),
@@ -190,10 +190,10 @@ impl Gateway {
         move || meters.render(&view.load().map, clock.monotonic())
     }
 
-    /// Returns a function that renders the lag of consumer groups as Prometheus text.
+    /// Returns a function that renders the lag of consumer groups and KCL applications as Prometheus text.
     pub fn lag_metrics(&self) -> impl Fn() -> String + Send + Sync + use<> {
         let metrics = Arc::clone(&self.lag_metrics);
-        move || metrics.lock().clone()
+        move || metrics.render()
     }
 
     /// Returns a function that renders this node's client and stream metrics as Prometheus text.
@@ -226,7 +226,7 @@ impl Gateway {
         let Some(per_second) = self.options.calls_per_second.of(operation) else { return Ok(()) };
         let uid_of = |name| self.view.load().map.stream_named(context.account, name).map(|map| map.stream.uid);
         let uid = stream.filter(|_| operation.has_rate_per_stream()).and_then(uid_of);
-        self.rates.admit(operation, uid, self.env.clock.monotonic()).map_err(|exceeded| {
+        self.rates.admit(operation, uid, &context.principal, self.env.clock.monotonic()).map_err(|exceeded| {
             let per_second = u64::from(per_second.get());
             messages::too_many_calls(operation.name(), stream, context.account, per_second, exceeded.retry_after)
         })

@@ -4,13 +4,18 @@
 //!   group gets a bounded share, so that it cannot use up the memory that puts to other groups need (D16).
 //! - A [`Slot`] counts the bytes sent, during the call to the leader. A group gets only as many as it commits in about
 //!   a second and a half. Whether the network, a disk or a CPU is the limit, more would only queue until it times out.
+//!
+//! The streams that hold the most yield first. Neither rule limits a stream that is within its [fair part](Holdings).
+
+mod holdings;
 
 use anabranch_cluster::{NodeError, RateWindow};
+use anabranch_runtime::{Holder, Holding, Pressure, PressureKind};
 use anabranch_types::GroupId;
+use holdings::Holdings;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -26,6 +31,8 @@ const LATE_AFTER: Duration = Duration::from_secs(2);
 /// A group with a put of this age gets no more while the open calls hold too much memory.
 const SLOW_AFTER: Duration = Duration::from_millis(400);
 const QUIET_BYTES_MAX: usize = 32 << 10;
+/// The smaller streams share this part of the memory limit in addition to it.
+const RESERVE_DIVISOR: usize = 4;
 /// The measured rate is forgotten after a pause of this length.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 /// How long a put waits for the window. That absorbs a burst or an election.
@@ -36,13 +43,15 @@ const OVERLOAD_WAIT_MAX: Duration = Duration::from_millis(250);
 pub(crate) struct Pacing {
     groups: Mutex<HashMap<GroupId, Arc<GroupPacing>>>,
     /// The record bytes of all open calls. A call holds all of its memory until its slowest part ends.
-    call_bytes: AtomicUsize,
+    calls: Mutex<Holdings>,
     bytes_max: usize,
+    pressure: Pressure,
 }
 
 /// Counts a call's records until it is dropped.
 pub(crate) struct OpenCall<'a> {
     pacing: &'a Pacing,
+    holder: Holder,
     bytes: usize,
 }
 
@@ -59,6 +68,8 @@ struct State {
     backlog: InFlight,
     /// The puts with a [`Slot`].
     sent: InFlight,
+    /// The same bytes by stream.
+    senders: Holdings,
     /// A running total.
     stored_bytes: usize,
     finished_at: Instant,
@@ -87,6 +98,7 @@ pub(crate) struct BacklogPermit {
 /// A put's share of the window, until it is dropped.
 pub(crate) struct Slot {
     group: Arc<GroupPacing>,
+    holder: Holder,
     number: u64,
     bytes: usize,
     stored_before: usize,
@@ -98,13 +110,18 @@ pub(crate) struct Slot {
 impl Pacing {
     /// `bytes_max` bounds the backlog of each stalled group. Once all open calls together exceed it, slow groups are
     /// throttled at once, so that memory remains for other requests.
-    pub fn new(bytes_max: usize) -> Self {
-        Pacing { groups: Mutex::default(), call_bytes: AtomicUsize::new(0), bytes_max }
+    pub fn new(bytes_max: usize, pressure: Pressure) -> Self {
+        Pacing { groups: Mutex::default(), calls: Mutex::default(), bytes_max, pressure }
     }
 
-    pub fn open_call(&self, bytes: usize) -> OpenCall<'_> {
-        self.call_bytes.fetch_add(bytes, Ordering::Relaxed);
-        OpenCall { pacing: self, bytes }
+    pub fn open_call(&self, holder: Holder, bytes: usize) -> OpenCall<'_> {
+        self.calls.lock().add(&holder, bytes);
+        OpenCall { pacing: self, holder, bytes }
+    }
+
+    /// Whether the open calls of `holder` are not among those that use up the memory.
+    fn holds_little(&self, holder: &Holder) -> bool {
+        self.calls.lock().is_within_part(holder, 0, self.bytes_max / RESERVE_DIVISOR)
     }
 
     fn of(&self, group: GroupId) -> Arc<GroupPacing> {
@@ -115,11 +132,14 @@ impl Pacing {
     ///
     /// # Errors
     /// `Unavailable` if the group is stalled and the put would exceed its limit.
-    pub fn enter(&self, group: GroupId, plain_bytes: usize) -> Result<BacklogPermit, NodeError> {
+    pub fn enter(&self, group: GroupId, holder: &Holder, plain_bytes: usize) -> Result<BacklogPermit, NodeError> {
         let now = Instant::now();
         let pacing = self.of(group);
         let backlog = &mut pacing.state.lock().backlog;
-        if backlog.oldest_age(now) >= STALLED_AFTER && backlog.bytes + plain_bytes > self.bytes_max {
+        if backlog.oldest_age(now) >= STALLED_AFTER
+            && backlog.bytes + plain_bytes > self.bytes_max
+            && !self.holds_little(holder)
+        {
             let reason = format!("group {group} is not responding and already has {} bytes in flight", backlog.bytes);
             return Err(NodeError::unavailable(reason));
         }
@@ -130,17 +150,27 @@ impl Pacing {
     ///
     /// # Errors
     /// [`NodeError::overloaded`], or another `Unavailable` if the group's puts are failing.
-    pub async fn admit(&self, group: GroupId, bytes: usize, within: Duration) -> Result<Slot, NodeError> {
+    pub async fn admit(
+        &self,
+        group: GroupId,
+        holder: &Holder,
+        bytes: usize,
+        within: Duration,
+    ) -> Result<Slot, NodeError> {
         let pacing = self.of(group);
-        if self.call_bytes.load(Ordering::Relaxed) > self.bytes_max && pacing.is_slow_for(bytes) {
-            return Err(pacing.reject(group));
+        let is_short = self.calls.lock().total() > self.bytes_max;
+        if is_short && pacing.is_slow_for(bytes) && !self.holds_little(holder) {
+            return Err(self.reject(group, || self.calls.lock().list()));
+        }
+        if let Some(slot) = pacing.overtake(holder, bytes) {
+            return Ok(slot);
         }
 
         let is_overloaded = Instant::now() < pacing.state.lock().overloaded_until;
         let admitted = async {
             let _turn = pacing.turn.lock().await;
             loop {
-                if let Some(slot) = pacing.try_admit(bytes) {
+                if let Some(slot) = pacing.try_admit(holder, bytes) {
                     return slot;
                 }
                 pacing.freed.notified().await;
@@ -149,8 +179,16 @@ impl Pacing {
         let wait_max = if is_overloaded { OVERLOAD_WAIT_MAX } else { WAIT_MAX };
         timeout(wait_max.min(within), admitted).await.map_err(|_| {
             pacing.state.lock().overloaded_until = Instant::now() + WAIT_MAX;
-            pacing.reject(group)
+            self.reject(group, || pacing.state.lock().senders.list())
         })
+    }
+
+    fn reject(&self, group: GroupId, holdings: impl FnOnce() -> Vec<Holding>) -> NodeError {
+        if self.of(group).state.lock().is_failing {
+            return NodeError::unavailable(format!("group {group} is not responding"));
+        }
+        self.pressure.note(PressureKind::Rejected, holdings);
+        NodeError::overloaded()
     }
 }
 
@@ -161,6 +199,7 @@ impl GroupPacing {
             window: FIRST_WINDOW,
             backlog: InFlight::default(),
             sent: InFlight::default(),
+            senders: Holdings::default(),
             stored_bytes: 0,
             finished_at: now,
             overloaded_until: now,
@@ -179,34 +218,43 @@ impl GroupPacing {
         !is_quiet && (state.sent.oldest_age(now) >= SLOW_AFTER || now < state.slow_until)
     }
 
-    fn reject(&self, group: GroupId) -> NodeError {
-        if self.state.lock().is_failing {
-            return NodeError::unavailable(format!("group {group} is not responding"));
-        }
-        NodeError::overloaded()
-    }
-
-    fn try_admit(self: &Arc<Self>, bytes: usize) -> Option<Slot> {
+    /// Admits a put ahead of those that wait, and into a full window, if its stream stays within its part. The larger
+    /// streams then wait longer.
+    fn overtake(self: &Arc<Self>, holder: &Holder, bytes: usize) -> Option<Slot> {
         let now = Instant::now();
         let mut state = self.state.lock();
-        if now - state.finished_at >= IDLE_MAX {
-            state.window = FIRST_WINDOW;
-        }
-        let is_late = state.sent.oldest_age(now) >= LATE_AFTER;
-        let window_bytes = if is_late { WINDOW_BYTES_MIN } else { state.window.bytes() };
-        if state.sent.bytes >= window_bytes {
-            return None;
-        }
+        let window_bytes = state.window_bytes(now);
+        state.senders.is_within_part(holder, bytes, window_bytes).then(|| self.send(&mut state, holder, bytes, now))
+    }
 
+    fn try_admit(self: &Arc<Self>, holder: &Holder, bytes: usize) -> Option<Slot> {
+        let now = Instant::now();
+        let mut state = self.state.lock();
+        let window_bytes = state.window_bytes(now);
+        (state.sent.bytes < window_bytes).then(|| self.send(&mut state, holder, bytes, now))
+    }
+
+    fn send(self: &Arc<Self>, state: &mut State, holder: &Holder, bytes: usize, now: Instant) -> Slot {
         let number = state.sent.add(bytes, now);
-        Some(Slot {
+        state.senders.add(holder, bytes);
+        Slot {
             group: Arc::clone(self),
+            holder: holder.clone(),
             number,
             bytes,
             stored_before: state.stored_bytes,
             is_stored: false,
             queued_bytes: state.sent.bytes,
-        })
+        }
+    }
+}
+
+impl State {
+    fn window_bytes(&mut self, now: Instant) -> usize {
+        if now - self.finished_at >= IDLE_MAX {
+            self.window = FIRST_WINDOW;
+        }
+        if self.sent.oldest_age(now) >= LATE_AFTER { WINDOW_BYTES_MIN } else { self.window.bytes() }
     }
 }
 
@@ -233,7 +281,7 @@ impl InFlight {
 
 impl Drop for OpenCall<'_> {
     fn drop(&mut self) {
-        self.pacing.call_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.pacing.calls.lock().remove(&self.holder, self.bytes);
     }
 }
 
@@ -256,6 +304,7 @@ impl Drop for Slot {
         let now = Instant::now();
         let mut state = self.group.state.lock();
         let took = state.sent.remove(self.number, self.bytes).map_or(Duration::ZERO, |begun| now - begun);
+        state.senders.remove(&self.holder, self.bytes);
         state.finished_at = now;
         if took >= SLOW_AFTER {
             state.slow_until = now + TARGET;
@@ -275,96 +324,4 @@ impl Drop for Slot {
 
 #[cfg(test)]
 #[allow(clippy::disallowed_methods, reason = "time is paused, so a sleep only advances it")]
-mod tests {
-    use super::*;
-    use futures::future::join_all;
-    use tokio::time::sleep;
-
-    const PUT_BYTES: usize = 100_000;
-    const GROUP: GroupId = GroupId(1);
-
-    /// Offers puts for a minute to a group that commits 20 a second. Returns the latency of each that was admitted.
-    async fn offer(per_second: u32) -> Vec<Duration> {
-        let pacing = &Pacing::new(usize::MAX);
-        let link = &tokio::sync::Mutex::new(());
-        let puts = (0..60 * per_second).map(|nth| async move {
-            sleep(Duration::from_secs(1) * nth / per_second).await;
-            let begun = Instant::now();
-            let slot = pacing.admit(GROUP, PUT_BYTES, Duration::MAX).await;
-            let slot = slot.inspect_err(|error| assert!(error.is_overloaded())).ok()?;
-            let _link = link.lock().await;
-            sleep(Duration::from_millis(50)).await;
-            slot.finish(Ok(true));
-            Some(begun.elapsed())
-        });
-        tokio::task::unconstrained(join_all(puts)).await.into_iter().flatten().collect()
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn an_overloaded_group_stays_busy_and_its_puts_do_not_time_out() {
-        for per_second in [40, 200] {
-            let latencies = offer(per_second).await;
-            assert!((1_200..1_300).contains(&latencies.len()), "{} at {per_second}", latencies.len());
-            assert!(latencies.iter().all(|took| *took < Duration::from_secs(4)));
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn only_a_stalled_group_is_limited_in_plain_bytes() {
-        let pacing = Pacing::new(100);
-        let first = pacing.enter(GROUP, 90).expect("the first");
-        sleep(Duration::from_millis(999)).await;
-        let second = pacing.enter(GROUP, 90).expect("it is not stalled yet");
-
-        sleep(Duration::from_millis(1)).await;
-        let rejection = pacing.enter(GROUP, 90).err();
-        assert!(matches!(rejection, Some(NodeError::Unavailable { .. })), "{rejection:?}");
-        assert!(pacing.enter(GroupId(2), 90).is_ok(), "another group is unaffected");
-        drop(first);
-        assert!(pacing.enter(GROUP, 90).is_ok(), "it has responded");
-
-        sleep(STALLED_AFTER).await;
-        assert!(pacing.enter(GROUP, 10).is_ok(), "its share is not used up");
-        assert!(pacing.enter(GROUP, 11).is_err());
-        drop(second);
-        assert!(pacing.enter(GROUP, 1_000).is_ok());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_parked_put_takes_none_of_the_window() {
-        let pacing = Pacing::new(0);
-        let _parked = pacing.enter(GROUP, 10 << 20).unwrap();
-        assert_eq!(pacing.admit(GROUP, 1, Duration::ZERO).await.unwrap().queued_bytes, 1);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_load_within_the_capacity_is_never_throttled() {
-        assert_eq!(offer(19).await.len(), 60 * 19);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn only_a_slow_and_busy_group_is_throttled_for_the_memory_of_open_calls() {
-        let pacing = Pacing::new(1 << 20);
-        let busy = pacing.admit(GROUP, WINDOW_BYTES_MIN, Duration::ZERO).await.unwrap();
-        let _quiet = pacing.admit(GroupId(2), 1, Duration::ZERO).await.unwrap();
-        let call = pacing.open_call(2 << 20);
-        assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_ok(), "it is not slow yet");
-        sleep(SLOW_AFTER).await;
-        assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_err_and(|error| error.is_overloaded()));
-        assert!(pacing.admit(GroupId(2), 1, Duration::MAX).await.is_ok());
-        drop(busy);
-        assert!(pacing.admit(GROUP, PUT_BYTES, Duration::MAX).await.is_err(), "its last put was slow");
-        drop(call);
-        assert!(pacing.admit(GROUP, PUT_BYTES, Duration::MAX).await.is_ok());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_full_group_delays_no_other_and_recovers_with_its_puts() {
-        let pacing = Pacing::new(usize::MAX);
-        let large = pacing.admit(GROUP, 10 << 20, Duration::ZERO).await.unwrap();
-        assert!(pacing.admit(GROUP, 1, Duration::MAX).await.is_err_and(|error| error.is_overloaded()));
-        assert!(pacing.admit(GroupId(2), 1, Duration::ZERO).await.is_ok());
-        drop(large);
-        assert!(pacing.admit(GROUP, 1, Duration::ZERO).await.is_ok());
-    }
-}
+mod tests;

@@ -8,7 +8,7 @@ use super::route::{IndexedRecord, Part};
 use super::{cap, compression, distribution, identities, plaintext};
 use crate::encryption;
 use crate::gateway::Gateway;
-use crate::monitoring::PutMeter;
+use crate::monitoring::{PutMeter, record_rejected_put};
 use crate::resolve;
 use anabranch_api::{
     ApiError, ErrorCode, Numbering, Operation, PutEntry, PutRecordOutput, PutRecords, PutRecordsOutput, PutResult,
@@ -16,6 +16,7 @@ use anabranch_api::{
 };
 use anabranch_catalog::StreamMap;
 use anabranch_cluster::{Attempt, NodeError, PutReply, PutRequest, RecordResult, StorageNode};
+use anabranch_runtime::Holder;
 use anabranch_types::{
     AccountId, GroupId, HashKey, Monotonic, RecordId, RequestId, SequenceNumber, ShardEpoch, ShardId, limits,
 };
@@ -27,7 +28,7 @@ pub(crate) async fn put_records(
     request: PutRecords,
 ) -> Result<PutRecordsOutput, ApiError> {
     let map = resolve::served_stream(gateway, context, &request.stream).await?;
-    check_sizes(&map, &request.entries)?;
+    check_sizes(&map, &request.entries).inspect_err(|_| record_rejected_put(gateway, &map))?;
 
     let mut meter = PutMeter::start(gateway, request.entries.len());
     let results = put(gateway, context, &map, Operation::PutRecords, request.entries, &mut meter).await;
@@ -61,7 +62,9 @@ pub(crate) async fn put(
     entries: Vec<PutEntry>,
     meter: &mut PutMeter,
 ) -> Result<Vec<PutResult>, ApiError> {
-    let _open = gateway.pacing.open_call(entries.iter().map(|entry| entry.data.len()).sum());
+    let holder = Holder::Stream(map.stream.uid);
+    let bytes = entries.iter().map(|entry| entry.data.len() + entry.partition_key.as_bytes().len()).sum();
+    let _open = gateway.pacing.open_call(holder.clone(), bytes);
     let mut put = Put::prepare(gateway, context, map, entries).await?;
     #[cfg(feature = "planted-bugs")]
     planted::use_writer_as_request_id(&mut put);
@@ -88,7 +91,8 @@ pub(crate) async fn put(
         if let Ok(Some(stream)) = &capped {
             stream.charge(parts.iter().map(Part::plain_bytes).sum());
         }
-        let sent = futures::future::join_all(parts.iter_mut().map(|part| send(gateway, part, put.deadline))).await;
+        let sends = parts.iter_mut().map(|part| send(gateway, &holder, part, put.deadline));
+        let sent = futures::future::join_all(sends).await;
         count(gateway, &put.map, &parts, &sent, meter);
 
         check_overloaded_retry(context, &put.ids, &sent)?;
@@ -228,13 +232,13 @@ struct PartResult {
     parked: Option<BacklogPermit>,
 }
 
-async fn send(gateway: &Gateway, part: &mut Part, deadline: Monotonic) -> PartResult {
-    let mut sent = try_send(gateway, part, deadline).await;
+async fn send(gateway: &Gateway, holder: &Holder, part: &mut Part, deadline: Monotonic) -> PartResult {
+    let mut sent = try_send(gateway, holder, part, deadline).await;
     while sent.reply.as_ref().is_err_and(NodeError::is_plaintext_rejected)
         && let Some(request) = Box::pin(plaintext::next_attempt(gateway, &part.request, deadline)).await
     {
         part.request = request;
-        sent = try_send(gateway, part, deadline).await;
+        sent = try_send(gateway, holder, part, deadline).await;
     }
 
     if let Err(error) = &sent.reply
@@ -249,13 +253,13 @@ async fn send(gateway: &Gateway, part: &mut Part, deadline: Monotonic) -> PartRe
     sent
 }
 
-async fn try_send(gateway: &Gateway, part: &Part, deadline: Monotonic) -> PartResult {
-    let permit = match gateway.pacing.enter(part.request.group, part.plain_bytes()) {
+async fn try_send(gateway: &Gateway, holder: &Holder, part: &Part, deadline: Monotonic) -> PartResult {
+    let permit = match gateway.pacing.enter(part.request.group, holder, part.plain_bytes()) {
         Ok(permit) => permit,
         Err(error) => return PartResult { reply: Err(error), parked: None },
     };
 
-    let reply = paced_write(gateway, part, deadline).await;
+    let reply = paced_write(gateway, holder, part, deadline).await;
     let is_parked = match &reply {
         Ok(reply) => reply.results.iter().flatten().any(|result| *result == RecordResult::Closed),
         Err(error) => error.is_stale_routing(),
@@ -263,9 +267,14 @@ async fn try_send(gateway: &Gateway, part: &Part, deadline: Monotonic) -> PartRe
     PartResult { reply, parked: is_parked.then_some(permit) }
 }
 
-async fn paced_write(gateway: &Gateway, part: &Part, deadline: Monotonic) -> Result<PutReply, NodeError> {
+async fn paced_write(
+    gateway: &Gateway,
+    holder: &Holder,
+    part: &Part,
+    deadline: Monotonic,
+) -> Result<PutReply, NodeError> {
     let left = gateway.time_left(deadline);
-    let slot = gateway.pacing.admit(part.request.group, part.bytes(), left / 2).await?;
+    let slot = gateway.pacing.admit(part.request.group, holder, part.bytes(), left / 2).await?;
     let reply = write(gateway, &part.request, deadline, slot.queued_bytes).await;
     let is_stored = |result: &RecordResult| matches!(result, RecordResult::Stored { .. });
     slot.finish(reply.as_ref().map(|reply| reply.results.iter().flatten().any(is_stored)));

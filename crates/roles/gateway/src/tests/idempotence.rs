@@ -151,9 +151,11 @@ async fn only_the_records_that_a_fence_rejects_are_routed_by_the_new_distributio
 #[tokio::test(start_paused = true)]
 async fn overload_throttles_a_first_attempt_and_leaves_the_outcome_of_a_retry_unknown() {
     let mut world = World::new();
-    let group = world.active("orders", 1).shards()[0].group;
+    let stream = world.active("orders", 1);
+    let group = stream.shards()[0].group;
     put(&world, "orders", 1, &[1]).await.expect("stored");
-    let _full = world.gateway.pacing.admit(group, 1 << 40, Duration::ZERO).await.expect("the group is idle");
+    let own = anabranch_runtime::Holder::Stream(stream.stream.uid);
+    let _full = world.gateway.pacing.admit(group, &own, 1 << 40, Duration::ZERO).await.expect("the group is idle");
     let attempt = async |numbering| {
         let partition_key = PartitionKey::new("key".to_owned()).expect("valid");
         let entries = vec![PutEntry { data: Bytes::new(), partition_key, explicit_hash_key: Some(HashKey(1)) }];
