@@ -16,8 +16,12 @@ const STUCK: GroupId = GroupId(2);
 
 /// A caller with an open stream for `request`, and a callee that accepts no unary read.
 async fn streaming_pair(script: Arc<Script>, memory: MemoryBudget, request: ReadRequest) -> (Node, Node) {
-    let caller = PeerOptions { memory, ..PeerOptions::default() };
-    let callee = PeerOptions { call_bytes_max: 8, drain_max: Duration::ZERO, ..PeerOptions::default() };
+    streaming_pair_with(script, [memory, MemoryBudget::unbounded()], request).await
+}
+
+async fn streaming_pair_with(script: Arc<Script>, memories: [MemoryBudget; 2], request: ReadRequest) -> (Node, Node) {
+    let [caller, callee] = memories.map(|memory| PeerOptions { memory, ..PeerOptions::default() });
+    let callee = PeerOptions { call_bytes_max: 8, drain_max: Duration::ZERO, ..callee };
     let (caller, callee, _) = pair_with(storing(script), [caller, callee]).await;
     let remote = caller.links.storage(NodeId(2));
     soon("the stream to open", async { while remote.read(request).await.is_err() {} }).await;
@@ -69,6 +73,27 @@ async fn a_waiting_read_delays_no_other_and_ends_with_its_caller_or_its_stream()
     let error = soon("the end of the stream", stuck).await.unwrap_err();
     assert!(matches!(&error, NodeError::Unknown { reason } if reason.contains("stream")), "{error}");
     caller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn any_number_of_waiting_reads_leaves_memory_for_puts() {
+    const MEMORY_BYTES: usize = 1 << 20;
+    const READS: usize = 300;
+    let (cancelled, _cancellations) = mpsc::channel(READS);
+    let script = Script { holds_reads_of: Some((STUCK, cancelled)), ..Script::default() };
+    let memory = MemoryBudget::new(MEMORY_BYTES);
+    let (caller, callee) =
+        streaming_pair_with(Arc::new(script), [MemoryBudget::unbounded(), memory.clone()], read()).await;
+    let remote = caller.links.storage(NodeId(2));
+    let mut waiting = Vec::from_iter((0..READS).map(|_| remote.read(ReadRequest { group: STUCK, ..read() })));
+    assert!(waiting.iter_mut().all(|read| tokio::task::unconstrained(read).now_or_never().is_none()));
+
+    // The stream keeps its order, so the callee has seen them all.
+    assert!(remote.read(read()).await.is_err(), "a further read is a unary call");
+    assert!((MEMORY_BYTES / 5..MEMORY_BYTES / 3).contains(&memory.free_bytes()), "{}", memory.free_bytes());
+    drop(waiting);
+    caller.stop().await;
+    callee.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
