@@ -72,8 +72,8 @@ impl HttpServer {
         if is_small && !is_charged(head, connection) {
             return response.into_http();
         }
-        match self.hold_until_read(response.body.clone(), connection).await {
-            Ok(body) => EndpointResponse { body, ..response }.into_http(),
+        match self.hold_until_read(response.body.clone(), head, connection).await {
+            Ok(body) => response.into_http().map(|_| body),
             Err(BudgetExhausted) if is_small => response.into_http(),
             Err(BudgetExhausted) => {
                 buffered(StatusCode::SERVICE_UNAVAILABLE, "text/plain", NO_MEMORY.into()).map(full_body)

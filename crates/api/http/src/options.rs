@@ -61,8 +61,7 @@ pub struct HttpLimits {
     pub body_bytes_max: usize,
     /// The largest request head, including its path and query.
     pub header_bytes_max: u32,
-    /// The most connections across all listeners. At the limit, a new connection evicts the oldest unauthenticated
-    /// one. If there is none, the new connection is closed.
+    /// The most connections across all listeners. At the limit, a new connection replaces another.
     pub connections_max: usize,
     /// The most open requests on one HTTP/2 connection.
     pub concurrent_streams_max: u32,

@@ -4,7 +4,7 @@
 
 use crate::backend::{self, Backend};
 use crate::connection::ConnectionState;
-use anabranch_api::{ApiError, Origin};
+use anabranch_api::{ApiError, Origin, Principal};
 use anabranch_runtime::{MemoryBudget, TaskGroup};
 use bytes::Bytes;
 use http::request::Parts;
@@ -59,8 +59,8 @@ impl ConnectionContext {
         if self.state.opened_during_drain { Err(backend::draining()) } else { backend.get().cloned() }
     }
 
-    /// Records that a caller has authenticated. The connection limit then no longer evicts this connection.
-    pub fn set_authenticated(&self) {
-        self.state.authenticated.set();
+    /// Records that `caller` has authenticated. The connection counts against its first caller.
+    pub fn authenticate(&self, caller: &Principal) {
+        self.state.authenticate(caller);
     }
 }

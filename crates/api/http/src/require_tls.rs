@@ -70,7 +70,7 @@ impl HttpServer {
             return response.map(full_body);
         }
         let body = serde_json::json!({ "__type": code, "error": code, "message": error.message }).to_string();
-        let body = self.hold_if_unauthenticated(body.into(), head, connection).await;
-        buffered(StatusCode::FORBIDDEN, "application/json", body).map(full_body)
+        let (parts, body) = buffered(StatusCode::FORBIDDEN, "application/json", body.into()).into_parts();
+        Response::from_parts(parts, self.hold_if_unauthenticated(body, head, connection).await)
     }
 }

@@ -1,5 +1,6 @@
 //! Response bodies and the headers that describe them.
 
+use crate::pieces::Pieces;
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
@@ -16,8 +17,11 @@ pub(crate) const NO_MEMORY: &str = "Too many bytes of requests and responses are
 /// A response body of unknown length.
 pub type StreamingBody = StreamBody<BoxStream<'static, Result<Frame<Bytes>, Infallible>>>;
 
+/// A response body of known length.
+pub type BufferedBody = Either<Full<Bytes>, Pieces>;
+
 /// A response body, buffered or streaming.
-pub type ResponseBody = Either<Full<Bytes>, StreamingBody>;
+pub type ResponseBody = Either<BufferedBody, StreamingBody>;
 
 /// Builds a response with `Content-Type` and `Content-Length`.
 pub(crate) fn buffered(status: StatusCode, content_type: &'static str, body: Bytes) -> Response<Bytes> {
@@ -30,5 +34,5 @@ pub(crate) fn buffered(status: StatusCode, content_type: &'static str, body: Byt
 }
 
 pub(crate) fn full_body(bytes: Bytes) -> ResponseBody {
-    Either::Left(Full::new(bytes))
+    Either::Left(Either::Left(Full::new(bytes)))
 }

@@ -1,7 +1,7 @@
 //! The server's shared state, and the routing of a request by method, path and signature.
 
 use crate::body::BodyReader;
-use crate::connection::{ConnectionSlots, ConnectionState, MalformedHeads};
+use crate::connection::{ConnectionMemory, ConnectionSlots, ConnectionState, MalformedHeads};
 use crate::cors;
 use crate::missing_service::is_for_s3;
 use crate::options::HttpOptions;
@@ -9,7 +9,7 @@ use crate::protocol::Http2Protocol;
 use crate::response::{ResponseBody, full_body};
 use crate::service::Service;
 use crate::sigv4::{self, Verifier};
-use anabranch_runtime::{Env, MemoryBudget, TaskGroup};
+use anabranch_runtime::{Env, MemoryBudget, Pool, PoolUnit, TaskGroup};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{Method, Request, Response};
@@ -18,8 +18,8 @@ use std::sync::Once;
 
 /// The budget for all unauthenticated request bodies. It comes out of the node's uncounted reserve (D16).
 const UNAUTHENTICATED_BODY_BYTES: usize = 8 << 20;
-/// The budget for unread endpoint responses, and for the heads and error responses of unauthenticated
-/// requests. It comes out of the same reserve.
+/// What one user, or all unauthenticated clients together, may hold in unread endpoint responses, and in the heads and
+/// error responses of unauthenticated requests. It comes out of the same reserve.
 pub(crate) const PUBLIC_BYTES: usize = 8 << 20;
 
 /// The HTTP server. One instance serves all listeners, and its limits apply to their sum.
@@ -54,16 +54,18 @@ impl HttpServer {
     pub fn new(default_service: impl Service, options: HttpOptions, env: Env) -> Self {
         let verifier = Verifier::new(options.verification.clone(), options.region.clone());
         let reader = |memory, hashing| BodyReader::new(&options.limits, &options.timeouts, memory, hashing);
+        let slots = ConnectionSlots::new(options.limits.connections_max, &env.pools);
+        let public_pressure = env.pools.pressure("endpoint_memory", PoolUnit::Bytes);
         HttpServer {
             api_env: Env { tasks: env.tasks.child("calls"), ..env.clone() },
             env,
             services: vec![Box::new(default_service)],
             protocol: None,
-            slots: ConnectionSlots::new(options.limits.connections_max),
+            slots,
             malformed_heads: MalformedHeads::default(),
             reader: reader(options.memory.clone(), verifier.needs_body_hash()),
             unauthenticated_reader: reader(MemoryBudget::new(UNAUTHENTICATED_BODY_BYTES), false),
-            public_memory: MemoryBudget::new(PUBLIC_BYTES),
+            public_memory: MemoryBudget::reporting(Pool::capacity_for(PUBLIC_BYTES), public_pressure),
             slow_drain_logged: Once::new(),
             verifier,
             options,
@@ -86,6 +88,16 @@ impl HttpServer {
     /// Changes the connection limit. Connections that are already open stay open.
     pub fn set_connections_max(&self, max: usize) {
         self.slots.set_max(max);
+    }
+
+    /// The estimated memory of the open connections, without their requests and responses.
+    pub fn connection_bytes(&self) -> u64 {
+        self.slots.bytes()
+    }
+
+    /// Changes the limits on [`HttpServer::connection_bytes`], and closes the connections that exceed them.
+    pub fn set_connection_memory(&self, memory: ConnectionMemory) {
+        self.slots.set_memory(memory);
     }
 
     /// The tasks that serve API calls. Shutting them down drains the server: open requests finish,
@@ -116,7 +128,7 @@ impl HttpServer {
             (Some(response), ..) => response,
             (None, Some(page), ..) => {
                 let (parts, body) = page.into_parts();
-                Response::from_parts(parts, full_body(self.hold_if_unauthenticated(body, &head, connection).await))
+                Response::from_parts(parts, self.hold_if_unauthenticated(body, &head, connection).await)
             }
             (None, None, Some(endpoint), _) => self.handle_endpoint(endpoint, &head, connection).await,
             (None, None, None, Some(handler)) => self.handle_admin(handler, &head, &mut body, connection).await,

@@ -7,6 +7,7 @@ mod connections;
 mod fake_service;
 mod frame_client;
 mod lifetimes;
+mod limits;
 mod pages;
 mod responses;
 mod routing;

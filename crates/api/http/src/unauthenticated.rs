@@ -2,16 +2,19 @@
 //!
 //! Anyone can open an HTTP/2 connection with hundreds of requests and then stall each of them. Their
 //! heads and unread responses are therefore charged to the public budget. HTTP/1.1 needs no charge: it
-//! has one request at a time, which fits the connection's buffers. A connection that has authenticated
-//! is never closed to free this budget.
+//! has one request at a time, which fits the connection's buffers. An HTTP/2 connection that has
+//! authenticated is never closed to free this budget. Only the evicted response fails.
 
 use crate::body::{BodyError, Collected};
 use crate::connection::ConnectionState;
+use crate::pieces::Pieces;
+use crate::response::{ResponseBody, full_body};
 use crate::server::{HttpServer, PUBLIC_BYTES};
-use anabranch_runtime::BudgetExhausted;
+use anabranch_runtime::{BudgetExhausted, MemoryBudget};
 use bytes::Bytes;
 use http::Version;
 use http::request::Parts;
+use http_body_util::{BodyExt, Either, Full};
 use hyper::body::Body;
 use std::future::Future;
 use tokio_util::sync::CancellationToken;
@@ -30,7 +33,7 @@ pub(crate) fn head_bytes(head: &Parts) -> usize {
 
 /// Whether a request is charged to the public budget.
 pub(crate) fn is_charged(head: &Parts, connection: &ConnectionState) -> bool {
-    head.version >= Version::HTTP_2 && !connection.authenticated.is_set()
+    head.version >= Version::HTTP_2 && !connection.slot.is_authenticated()
 }
 
 impl HttpServer {
@@ -69,10 +72,11 @@ impl HttpServer {
             return Some(read.await);
         }
         let bytes = REQUEST_OVERHEAD_BYTES + head_bytes(head) + head.headers.len() * HEADER_OVERHEAD_BYTES;
-        let mut charge = self.public_memory.open();
+        let memory = self.public_memory_of(connection);
+        let mut charge = memory.open();
         charge.grow_to_reclaiming(bytes).await.ok()?;
         let reclaimed = CancellationToken::new();
-        let _wait = self.public_memory.wait_for_client(charge.bytes(), reclaimed.clone());
+        let _wait = memory.wait_for_client(charge.bytes(), reclaimed.clone());
         reclaimed.run_until_cancelled(read).await
     }
 
@@ -84,13 +88,13 @@ impl HttpServer {
         body: Bytes,
         head: &Parts,
         connection: &ConnectionState,
-    ) -> Bytes {
+    ) -> ResponseBody {
         if !is_charged(head, connection) {
-            return body;
+            return full_body(body);
         }
-        self.hold_until_read(body.clone(), connection).await.unwrap_or_else(|BudgetExhausted| {
-            connection.close_if_unauthenticated.cancel();
-            body
+        self.hold_until_read(body.clone(), head, connection).await.unwrap_or_else(|BudgetExhausted| {
+            connection.close_if_unauthenticated();
+            full_body(body)
         })
     }
 
@@ -102,10 +106,25 @@ impl HttpServer {
     pub(crate) async fn hold_until_read(
         &self,
         body: Bytes,
+        head: &Parts,
         connection: &ConnectionState,
-    ) -> Result<Bytes, BudgetExhausted> {
-        let mut charge = self.public_memory.open();
+    ) -> Result<ResponseBody, BudgetExhausted> {
+        let mut charge = self.public_memory_of(connection).open();
         charge.grow_to_reclaiming(PUBLIC_BYTES.min(REQUEST_OVERHEAD_BYTES + body.len())).await?;
-        Ok(charge.hold_for_client(body, connection.close_if_unauthenticated.clone()))
+        // HTTP/1.1 can fail a response only by closing its connection, which has no other open request. A stopping
+        // server starts no task, and closes all connections soon.
+        if head.version < Version::HTTP_2 || body.is_empty() || self.env.tasks.is_stopping() {
+            return Ok(full_body(charge.hold_for_client(body, connection.close.clone())));
+        }
+
+        let evict = CancellationToken::new();
+        let body = Full::new(charge.hold_for_client(body, evict.clone())).map_err(Into::into).boxed_unsync();
+        let connection = connection.clone();
+        let pieces = Pieces::of(body, evict, &self.env.tasks, move || connection.close_if_unauthenticated());
+        Ok(Either::Left(Either::Right(pieces)))
+    }
+
+    fn public_memory_of(&self, connection: &ConnectionState) -> MemoryBudget {
+        self.public_memory.of_client(connection.slot.holder(), connection.origin.address)
     }
 }

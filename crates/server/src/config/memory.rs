@@ -120,7 +120,8 @@ impl MemoryConfig {
         allowances
     }
 
-    fn total_bytes(&self, roles: NodeRoles) -> u64 {
+    /// The sum of the allowances.
+    pub(crate) fn total_bytes(&self, roles: NodeRoles) -> u64 {
         self.allowances(roles).iter().fold(0, |total, allowance| total.saturating_add(allowance.bytes))
     }
 

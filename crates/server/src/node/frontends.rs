@@ -139,6 +139,7 @@ impl Frontends {
         }
         let server = Arc::new(server.with_protocol(grpc));
         accept(config, &server, listener, None, &env);
+        super::connection_memory::start(config, Arc::clone(&server), &env);
 
         let callers = watched_users.as_ref().map(|(callers, _)| Arc::clone(callers));
         if let Some((callers, file)) = watched_users {
@@ -214,9 +215,13 @@ impl Frontends {
         let lag_metrics = gateway.lag_metrics();
         let cloudwatch_metrics = gateway.cloudwatch_metrics();
         let cap_metrics = gateway.cap_metrics();
+        let storage = Arc::clone(&roles.storage);
+        let leads = move |group| storage.hosted(group).is_some_and(|host| host.group().is_leader());
+        let catalog_metrics = gateway.catalog_metrics(leads.clone());
         self.endpoints.add_metrics(Arc::new(move || {
             shard_metrics()
                 + &lag_metrics()
+                + &catalog_metrics()
                 + &cap_metrics()
                 + &channel_metrics()
                 + &cloudwatch_metrics()
@@ -238,9 +243,7 @@ impl Frontends {
             self.backends.disable("This node does not have the gateway role; send the request to a gateway.");
         }
 
-        let storage = Arc::clone(&roles.storage);
         env.tasks.spawn_until_stopped("consumer_lag", OnFailure::ShutDown, async move {
-            let leads = |group| storage.hosted(group).is_some_and(|host| host.group().is_leader());
             gateway.measure_lag(&leads).await;
         });
     }

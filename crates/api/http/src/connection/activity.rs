@@ -4,7 +4,10 @@
 //! request.
 
 use super::MalformedHeads;
+use super::slots::Slot;
+use crate::options::HttpTimeouts;
 use anabranch_runtime::TRANSFER_BYTES_PER_SECOND_MIN;
+use anabranch_types::limits::SUBSCRIPTION_DURATION;
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -18,8 +21,9 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 /// An HTTP/2 write up to this size holds only control frames: a few pings (17 bytes) or window updates (13 bytes).
 /// Source: RFC 9113, section 6.
 const CONTROL_BYTES_MAX: usize = 100;
-/// How long a stopping node waits for a request that was sent before its client received GOAWAY.
-const LAST_REQUEST_WAIT: Duration = Duration::from_secs(1);
+/// How long a connection must be quiet to count as unused. A stopping node thus waits for a request that was sent before
+/// its client received GOAWAY.
+const UNUSED_AFTER: Duration = Duration::from_secs(1);
 /// How long it waits for written bytes to be read. It cannot tell a slow client from one that has read everything, and
 /// the slow one can repeat its call.
 const READ_TIME_MAX: Duration = Duration::from_secs(4);
@@ -47,7 +51,7 @@ struct State {
     active_at: Instant,
     /// When a client that reads at the minimum rate has all written bytes. They may be in sockets and proxies until then.
     read_by: Instant,
-    /// Whether the last write or flush waits for the client.
+    /// Whether the last write, flush or shutdown waits for the client.
     is_blocked: bool,
     /// See [`Activity::linger`].
     lingers: bool,
@@ -62,6 +66,8 @@ pub(super) enum Status {
     Idle,
     /// A request head has timed out. Drop the connection.
     HeadOverdue,
+    /// An HTTP/1.1 client has read nothing until well after the end of its subscription. Drop the connection.
+    Unread,
 }
 
 /// Counts as an open request until it is dropped.
@@ -118,19 +124,24 @@ impl Activity {
         if !self.unsent.is_empty() && self.state.lock().has_streamed {
             return std::future::pending().await;
         }
+        self.unused().await;
+    }
 
-        let stopped_at = Instant::now();
+    /// Completes once the connection has been unused for a moment from now on, and its client has had the time to read
+    /// everything. At that moment it has no open request and nothing to write. Cancel-safe.
+    pub(super) async fn unused(&self) {
+        let begun = Instant::now();
         loop {
             self.responses_written().await;
             let used_until = {
                 let state = self.state.lock();
                 if state.is_blocked { Instant::now() } else { state.read_by.max(state.active_at) }
             };
-            let close_at = used_until.max(stopped_at) + LAST_REQUEST_WAIT;
-            if close_at <= Instant::now() {
+            let unused_at = used_until.max(begun) + UNUSED_AFTER;
+            if unused_at <= Instant::now() && self.unsent.is_empty() {
                 return;
             }
-            sleep_until(close_at).await;
+            sleep_until(unused_at).await;
         }
     }
 
@@ -140,10 +151,14 @@ impl Activity {
         self.state.lock().lingers = true;
     }
 
-    pub(super) fn status(&self, now: Instant, head_read: Duration, idle: Duration) -> Status {
+    pub(super) fn status(&self, now: Instant, timeouts: &HttpTimeouts) -> Status {
+        let HttpTimeouts { header_read: head_read, idle, drain, .. } = *timeouts;
         let state = self.state.lock();
         if state.open_requests > 0 {
-            return Status::CheckAgainAt(now + head_read);
+            // HTTP/2 detects such a client by its pings.
+            let is_stalled = state.is_blocked && state.multiplexed == Some(false);
+            let is_unread = is_stalled && state.active_at + SUBSCRIPTION_DURATION + drain <= now;
+            return if is_unread { Status::Unread } else { Status::CheckAgainAt(now + head_read) };
         }
         if let Some(since) = state.head_since {
             let due = since + head_read;
@@ -186,10 +201,11 @@ impl Drop for OpenRequest {
     }
 }
 
-/// A byte stream that reports its reads and writes to an [`Activity`].
+/// A byte stream that reports its reads and writes to an [`Activity`], and its reads to a [`Slot`].
 pub(super) struct TrackedIo<T> {
     pub(super) io: T,
     pub(super) activity: Activity,
+    pub(super) slot: Slot,
     pub(super) malformed: MalformedHeads,
 }
 
@@ -219,6 +235,7 @@ impl<T: AsyncRead + Unpin> AsyncRead for TrackedIo<T> {
         let result = Pin::new(&mut self.io).poll_read(cx, buffer);
         if buffer.filled().len() > before {
             self.activity.bytes_read();
+            self.slot.received(buffer.filled().len() - before);
         }
         result
     }
@@ -259,7 +276,10 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TrackedIo<T> {
             ready!(Pin::new(&mut self.io).poll_read(cx, &mut discarded))?;
             is_reading = !discarded.filled().is_empty();
         }
-        Pin::new(&mut self.io).poll_shutdown(cx)
+        let result = Pin::new(&mut self.io).poll_shutdown(cx);
+        // A connection that is closing must never count as unused, or it would read another request.
+        self.activity.state.lock().is_blocked = result.is_pending();
+        result
     }
 }
 
@@ -268,11 +288,10 @@ mod tests {
     use super::*;
 
     const HEAD: Duration = Duration::from_secs(10);
-    const IDLE: Duration = Duration::from_secs(90);
 
     async fn after(activity: &Activity, seconds: u64) -> Status {
         tokio::time::advance(Duration::from_secs(seconds)).await;
-        activity.status(Instant::now(), HEAD, IDLE)
+        activity.status(Instant::now(), &HttpTimeouts::default())
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 //! The accept loop and the TLS handshake.
 
-use super::slots::Slot;
+use super::slots::SlotGuard;
 use super::state::ConnectionState;
 use crate::metrics;
 use crate::server::HttpServer;
@@ -18,6 +18,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 /// The pause after a failed accept. The usual cause, too many open files, takes time to clear.
@@ -79,12 +81,11 @@ impl HttpServer {
                 }
             };
             let origin = Origin { address: L::client_address(&io), is_tls: tls.is_some() };
+            let close = CancellationToken::new();
+            let slot = self.slots.acquire(origin, close.clone());
+            let opened_during_drain = self.api_env.tasks.is_stopping();
             let state =
-                ConnectionState { opened_during_drain: self.api_env.tasks.is_stopping(), origin, ..Default::default() };
-            let Some(slot) = self.slots.acquire(&state) else {
-                debug!("connection closed: the connection limit is reached");
-                continue;
-            };
+                ConnectionState { opened_during_drain, origin, close, slot: slot.0.clone(), ..Default::default() };
             let tasks = self.tasks_of(&state);
             tasks.spawn(
                 "aws_connection",
@@ -111,29 +112,42 @@ impl HttpServer {
         });
     }
 
-    async fn serve_accepted<T>(self: Arc<Self>, io: T, tls: Option<TlsIdentity>, _slot: Slot, state: ConnectionState)
-    where
+    async fn serve_accepted<T>(
+        self: Arc<Self>,
+        io: T,
+        tls: Option<TlsIdentity>,
+        _slot: SlotGuard,
+        state: ConnectionState,
+    ) where
         T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         let _open = GaugeGuard::enter(metrics::connections_open());
-        let Some(identity) = tls else { return self.serve_http(io, state, None).await };
-        let handshake = TlsAcceptor::from(identity.config()).accept(io);
-        let handshake = timeout(self.options.timeouts.handshake, handshake);
-        let Some(result) = state.close.run_until_cancelled(handshake).await else { return };
-        match result {
-            Ok(Ok(encrypted)) => {
-                let certificates = encrypted.get_ref().1.peer_certificates();
-                let client_name = certificates.and_then(|chain| chain.first()).and_then(tls::client_name);
-                self.serve_http(encrypted, state, client_name).await;
-            }
-            Ok(Err(error)) => {
-                metrics::handshakes_failed().increment(1);
-                debug!(%error, "tls handshake failed");
-            }
-            Err(_) => {
-                metrics::handshakes_failed().increment(1);
-                debug!("tls handshake timed out");
-            }
+        let Some(identity) = tls else {
+            let io = self.tracked(io, &state);
+            return self.serve_http(io, state, None).await;
+        };
+        // Boxed, so that the connection keeps no space for it afterwards.
+        let handshake = Box::pin(async {
+            let encrypted = self.handshake(io, &identity, &state).await?;
+            let certificates = encrypted.get_ref().1.peer_certificates();
+            let client_name = certificates.and_then(|chain| chain.first()).and_then(tls::client_name);
+            Some((self.tracked(encrypted, &state), client_name))
+        });
+        let Some((io, client_name)) = handshake.await else { return };
+        self.serve_http(io, state, client_name).await;
+    }
+
+    async fn handshake<T>(&self, io: T, identity: &TlsIdentity, state: &ConnectionState) -> Option<TlsStream<T>>
+    where
+        T: AsyncRead + AsyncWrite + Unpin,
+    {
+        let handshake = timeout(self.options.timeouts.handshake, TlsAcceptor::from(identity.config()).accept(io));
+        match state.close.run_until_cancelled(handshake).await? {
+            Ok(Ok(encrypted)) => return Some(encrypted),
+            Ok(Err(error)) => debug!(%error, "tls handshake failed"),
+            Err(_) => debug!("tls handshake timed out"),
         }
+        metrics::handshakes_failed().increment(1);
+        None
     }
 }

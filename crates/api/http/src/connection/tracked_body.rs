@@ -5,15 +5,16 @@
 
 use super::activity::OpenRequest;
 use crate::protocol::ProtocolBody;
+use crate::response::BufferedBody;
 use bytes::{Buf, Bytes};
-use http_body_util::{Either, Full};
+use http_body_util::Either;
 use hyper::body::{Body, Frame, SizeHint};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 pub(super) struct TrackedBody {
-    body: Either<Full<Bytes>, ProtocolBody>,
+    body: Either<BufferedBody, ProtocolBody>,
     unsent: TaskTrackerToken,
     _open: Option<OpenRequest>,
 }
@@ -25,7 +26,7 @@ pub(super) struct TrackedBytes {
 
 impl TrackedBody {
     /// A streaming response keeps `open`, so a client may pause reading for longer than the idle timeout.
-    pub(super) fn new(body: Either<Full<Bytes>, ProtocolBody>, open: OpenRequest) -> Self {
+    pub(super) fn new(body: Either<BufferedBody, ProtocolBody>, open: OpenRequest) -> Self {
         if matches!(body, Either::Right(_)) {
             open.mark_streaming();
         }

@@ -1,11 +1,11 @@
-//! Slow, silent and malformed clients, the connection limit, and draining.
+//! Slow, silent and malformed clients, and draining.
 
 use super::transports::signed_with_authority;
 use super::*;
-use anabranch_runtime::{BudgetExhausted, SLOW_AFTER};
+use anabranch_runtime::SLOW_AFTER;
 use futures::StreamExt;
 use futures::stream::{self, Pending};
-use http_body_util::StreamBody;
+use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Body, Frame};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -187,7 +187,7 @@ async fn an_endless_head_is_rejected() {
     assert!(response.starts_with("HTTP/1.1 431 "), "{response}");
 }
 
-/// Two responses of this size exceed the public budget.
+/// Two responses of this size exceed what one holder gets of the public budget.
 const LARGE_BYTES: usize = 5 << 20;
 
 /// A server that returns [`LARGE_BYTES`] at every path.
@@ -229,16 +229,37 @@ async fn an_unread_endpoint_response_is_evicted_for_the_next_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_authenticated_connection_is_not_evicted_for_an_endpoint_response() {
+async fn an_unread_endpoint_response_is_evicted_although_its_connection_has_authenticated() {
     let server = server_with_large_endpoints();
     let mut authenticated = connect(&server);
     call(&mut authenticated, "ListStreams", "{}").await;
     read_until(&mut authenticated, "}").await;
     get_endpoint(&mut authenticated).await;
+    let mut second = connect(&server);
+    call(&mut second, "ListStreams", "{}").await;
+    read_until(&mut second, "}").await;
     tokio::time::advance(SLOW_AFTER).await;
-    let head = get_endpoint(&mut connect(&server)).await;
-    assert!(head.starts_with("HTTP/1.1 503 "), "{head}");
-    authenticated.read_exact(&mut vec![0; LARGE_BYTES]).await.expect("all of it");
+
+    let head = get_endpoint(&mut second).await;
+    assert!(head.starts_with("HTTP/1.1 200 "), "{head}");
+    assert!(authenticated.read_exact(&mut vec![0; LARGE_BYTES]).await.is_err(), "its connection has ended");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unread_http2_endpoint_response_fails_without_its_authenticated_connection() {
+    let server = server_with_large_endpoints();
+    let mut client = http2::Builder::new(TokioExecutor::new());
+    client.initial_stream_window_size(64 << 10);
+    let (mut sender, connection) = client.handshake(TokioIo::new(connect(&server))).await.expect("handshake");
+    tokio::spawn(connection);
+    sender.send_request(signed_with_authority()).await.expect("the call is authenticated");
+    let unread = sender.send_request(health_probe()).await.expect("a head");
+    tokio::time::sleep(SLOW_AFTER).await;
+
+    let (status, text) = read(sender.send_request(health_probe()).await.expect("a head")).await;
+    assert_eq!((status, text.len()), (200, LARGE_BYTES));
+    assert!(unread.into_body().collect().await.is_err(), "it must not look complete");
+    assert_eq!(sender.send_request(signed_with_authority()).await.expect("it stays open").status(), 200);
 }
 
 /// An HTTP/2 client with a zero window. It receives response heads but no bodies.
@@ -289,14 +310,14 @@ async fn a_health_probe_succeeds_when_the_public_budget_is_exhausted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unread_error_does_not_evict_a_connection_that_has_since_authenticated() {
+async fn an_unread_error_is_evicted_without_a_connection_that_has_since_authenticated() {
     let server = server(options());
     let mut sender = connect_for_heads(&server).await;
     let _unread = sender.send_request(unsigned_http2()).await.expect("its head needs no window");
     sender.send_request(signed_with_authority()).await.expect("the call is authenticated");
     let free = server.public_memory.free_bytes();
     tokio::time::advance(SLOW_AFTER).await;
-    assert_eq!(server.public_memory.open().grow_to_reclaiming(free + 1).await, Err(BudgetExhausted));
+    assert_eq!(server.public_memory.open().grow_to_reclaiming(free + 1).await, Ok(()));
     sender.send_request(signed_with_authority()).await.expect("the connection stays open");
 }
 
@@ -331,62 +352,9 @@ pub(super) async fn dial(sender: &mpsc::Sender<DuplexStream>) -> DuplexStream {
     client
 }
 
-async fn call(io: &mut DuplexStream, operation: &str, body: &str) {
+pub(super) async fn call(io: &mut DuplexStream, operation: &str, body: &str) {
     let text = format!("{}{body}", head_of(&signed(operation, body.to_owned()), body.len(), ""));
     io.write_all(text.as_bytes()).await.expect("written");
-}
-
-#[tokio::test(start_paused = true)]
-async fn connections_beyond_the_limit_are_closed_until_one_is_free() {
-    let limits = HttpLimits { connections_max: 1, ..HttpLimits::default() };
-    let (_server, _, sender) = listening(HttpOptions { limits, ..options() });
-    let mut first = dial(&sender).await;
-    call(&mut first, "ListStreams", "{}").await;
-    assert!(read_until(&mut first, "}").await.starts_with("HTTP/1.1 200 "));
-    assert_eq!(closed_after(&mut dial(&sender).await).await, 0);
-    drop(first);
-    let mut third = loop {
-        let mut io = dial(&sender).await;
-        if io.write_all(head_of(&signed("ListStreams", "{}"), 2, "").as_bytes()).await.is_ok() {
-            break io;
-        }
-        tokio::task::yield_now().await;
-    };
-    third.write_all(b"{}").await.expect("written");
-    assert!(read_until(&mut third, "}").await.starts_with("HTTP/1.1 200 "));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_changed_limit_applies_only_to_new_connections() {
-    let (server, _, sender) = listening(options());
-    let mut first = dial(&sender).await;
-    call(&mut first, "ListStreams", "{}").await;
-    read_until(&mut first, "}").await;
-
-    server.set_connections_max(0);
-    assert_eq!(closed_after(&mut dial(&sender).await).await, 0);
-
-    server.set_connections_max(2);
-    for io in [&mut first, &mut dial(&sender).await] {
-        call(io, "ListStreams", "{}").await;
-        assert!(read_until(io, "}").await.starts_with("HTTP/1.1 200 "));
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_new_connection_evicts_the_oldest_unauthenticated_one() {
-    let limits = HttpLimits { connections_max: 2, ..HttpLimits::default() };
-    let (_server, _, sender) = listening(HttpOptions { limits, ..options() });
-    let mut authenticated = dial(&sender).await;
-    call(&mut authenticated, "ListStreams", "{}").await;
-    read_until(&mut authenticated, "}").await;
-    let (mut silent, mut next) = (dial(&sender).await, dial(&sender).await);
-    assert_eq!(closed_after(&mut silent).await, 0);
-    for io in [&mut authenticated, &mut next] {
-        call(io, "ListStreams", "{}").await;
-        assert!(read_until(io, "}").await.starts_with("HTTP/1.1 200 "));
-    }
-    assert_eq!(closed_after(&mut dial(&sender).await).await, 0, "both connections are authenticated");
 }
 
 #[tokio::test(start_paused = true)]

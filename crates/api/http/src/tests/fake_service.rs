@@ -3,13 +3,17 @@
 use super::JSON;
 use crate::{Call, OperationInfo, Rejection, Reply, ReplyFuture, Service};
 use anabranch_types::RequestId;
+use bytes::Bytes;
+use futures::{StreamExt, stream};
 use http::StatusCode;
 use http::request::Parts;
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use serde_json::json;
 use std::sync::Arc;
 use tokio::sync::Notify;
 
-/// The operation `Block` waits for `release` and then fails. All others succeed at once.
+/// The operation `Block` waits for `release` and then fails. `Subscribe` streams without end. All others succeed at once.
 #[derive(Clone)]
 pub(super) struct FakeService {
     name: &'static str,
@@ -48,6 +52,10 @@ impl Service for FakeService {
                 self.entered.notify_one();
                 self.release.notified().await;
                 return self.error(StatusCode::BAD_REQUEST, "ResourceNotFoundException", "released");
+            }
+            if call.head.headers["x-amz-target"] == "Subscribe" {
+                let events = stream::repeat_with(|| Ok(Frame::data(Bytes::from_static(&[b'.'; 1024]))));
+                return Reply::streaming(JSON, StreamBody::new(events.boxed()));
             }
             let body = json!({"service": self.name, "caller": &*call.context.principal.access_key});
             Reply::ok(JSON, body.to_string().into())
