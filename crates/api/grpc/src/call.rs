@@ -3,6 +3,7 @@
 use crate::auth::Caller;
 use crate::charged_body::{CallMemory, RequestBody};
 use crate::options::GrpcOptions;
+use crate::streaming::StreamingCalls;
 use anabranch_api::{Kinesis, Numbering, RequestContext};
 use anabranch_runtime::Env;
 use anabranch_types::{Monotonic, RequestId};
@@ -31,7 +32,7 @@ pub(crate) struct Call {
 /// The state that all calls share.
 pub(crate) struct Shared {
     pub options: GrpcOptions,
-    pub long_streams: Arc<Semaphore>,
+    pub long_streams: StreamingCalls,
     /// Permits for the large reads of Follow streams.
     pub catch_ups: Arc<Semaphore>,
 }

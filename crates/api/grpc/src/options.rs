@@ -34,7 +34,8 @@ impl GrpcOptions {
 pub struct GrpcLimits {
     /// The largest request message, compressed or not. The default of 12 MiB fits 10 MiB of data in 5,000 records.
     pub message_bytes_max: usize,
-    /// The most Produce, Follow and SubscribeToShard streams across all connections.
+    /// The Follow and SubscribeToShard streams that a user gets while it is alone, across all connections. The limits
+    /// for several users, and for Produce and Consume, follow from it.
     pub long_streams_max: usize,
     /// The most health watches and reflection calls across all connections. They need no credentials and have no time
     /// limit.

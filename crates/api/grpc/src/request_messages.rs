@@ -89,6 +89,13 @@ impl RequestMessages {
         }
     }
 
+    /// A reflection call keeps its charge until its client has read the responses, so that must stay evictable.
+    fn complete(&self) {
+        if self.inbox.is_some() {
+            self.memory.complete();
+        }
+    }
+
     /// Can be called again after it has failed for lack of memory.
     fn poll_charged(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, BoxError>> {
         loop {
@@ -97,7 +104,7 @@ impl RequestMessages {
                 self.is_chunk_charged = true;
                 self.backpressure.iter_mut().for_each(Backpressure::resume);
                 if self.body.is_end_stream() {
-                    self.memory.complete();
+                    self.complete();
                 }
             }
             if self.unprepared.is_none()
@@ -122,7 +129,7 @@ impl RequestMessages {
                 ready!(backpressure.poll_turn(cx, self.framing.declared()));
             }
             let Some(frame) = ready!(self.body.poll_frame(cx)).transpose()? else {
-                self.memory.complete();
+                self.complete();
                 // Nothing polls it from now on, so it would keep its share.
                 self.backpressure = None;
                 if self.framing.is_partial() {

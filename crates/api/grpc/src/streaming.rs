@@ -5,12 +5,11 @@
 use crate::call::Call;
 use crate::errors::CallError;
 use anabranch_api::expired_token;
-use anabranch_runtime::OnFailure;
+use anabranch_runtime::{Holder, OnFailure, Pool, PoolUnit, Pools, Share};
 use anabranch_telemetry::keep_if_traced;
 use futures::stream::{self, BoxStream, StreamExt};
 use std::future::Future;
-use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tonic::{Response, Status};
 use tracing::{Instrument, Span};
 
@@ -25,23 +24,61 @@ pub(crate) type StreamResult<T> = Result<Response<ResponseStream<T>>, Status>;
 /// Receives the task's final status.
 type Ended = oneshot::Receiver<Result<(), Status>>;
 
-/// Acquires a permit for a streaming call. Call it before the call has any effect.
+/// The open streaming calls of all connections, by user.
+pub(crate) struct StreamingCalls {
+    all: Pool,
+    /// A part of `all`. Readers need a call for each shard, and can poll instead. Producers and workers cannot, and may
+    /// have the same user.
+    shard_reads: Pool,
+}
+
+/// The place of one call.
+pub(crate) struct Permit {
+    _of_all: Share,
+    _of_shard_reads: Option<Share>,
+}
+
+impl StreamingCalls {
+    /// A user that is alone gets `shard_reads` calls that read one shard each.
+    pub fn new(shard_reads: usize, pools: &Pools) -> Self {
+        let pressure = pools.pressure("streaming_calls", PoolUnit::Slots);
+        let shard_reads = Pool::new(Pool::capacity_for(shard_reads), pressure.clone());
+        StreamingCalls { all: Pool::new(Pool::capacity_for(shard_reads.capacity()), pressure), shard_reads }
+    }
+}
+
+/// Acquires a permit for a Produce or Consume call. Call it before the call has any effect.
 ///
 /// # Errors
 /// UNAVAILABLE if the node is draining, RESOURCE_EXHAUSTED at the stream limit.
-pub(crate) fn admit(call: &Call) -> Result<OwnedSemaphorePermit, Status> {
+pub(crate) fn admit(call: &Call) -> Result<Permit, Status> {
+    Ok(Permit { _of_all: take(&call.shared.long_streams.all, call)?, _of_shard_reads: None })
+}
+
+/// [`admit`] for a call that reads one shard.
+///
+/// # Errors
+/// Those of [`admit`].
+pub(crate) fn admit_shard_read(call: &Call) -> Result<Permit, Status> {
+    let StreamingCalls { all, shard_reads } = &call.shared.long_streams;
+    let of_shard_reads = take(shard_reads, call)?;
+    Ok(Permit { _of_all: take(all, call)?, _of_shard_reads: Some(of_shard_reads) })
+}
+
+fn take(pool: &Pool, call: &Call) -> Result<Share, Status> {
     if call.env.tasks.is_stopping() {
         return Err(draining());
     }
-    let permit = Arc::clone(&call.shared.long_streams).try_acquire_owned();
-    permit.map_err(|_| Status::resource_exhausted("This node has reached its limit of streaming calls; retry."))
+    let principal = &call.caller.principal;
+    let share = pool.try_take(Holder::of_user(principal.user()), principal.origin.address, 1);
+    share.ok_or_else(|| Status::resource_exhausted("This node has reached its limit of streaming calls; retry."))
 }
 
 /// Spawns `run` as a task that holds `permit`. Its messages form the response, and its result is the status. `run`
 /// must return once the receiver of its messages is gone.
 pub(crate) fn open<T, Run>(
     call: &Call,
-    permit: OwnedSemaphorePermit,
+    permit: Permit,
     name: &'static str,
     run: impl FnOnce(mpsc::Sender<T>) -> Run,
 ) -> Response<ResponseStream<T>>

@@ -130,13 +130,8 @@ impl Kinesis for Gateway {
     }
 
     fn open_puts<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, StreamUid> {
-        Box::pin(async move {
-            // A producer reopens its call with each new connection. Thousands of them would use up the call rate.
-            if context.stream_uid.is_some() {
-                return Ok(crate::resolve::stream(self, context, &stream).await?.stream.uid);
-            }
-            Ok(self.describe_stream_summary(context, DescribeStreamSummary { stream }).await?.uid)
-        })
+        // This has no call rate, because thousands of producers reconnect at once after a node fails.
+        Box::pin(async move { Ok(crate::resolve::stream(self, context, &stream).await?.stream.uid) })
     }
 
     fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64> {

@@ -110,21 +110,8 @@ async fn open(call: &Call, inbound: &mut Streaming<ProduceRequest>) -> Result<Op
         let writer = writer.transpose()?.map(|id| CallWriter { id, has_unique_numbers: unique_numbers });
         let mut context = call.context_until(call.request_id, call.env.clock.monotonic() + call.request_timeout());
         context.stream_uid = (stream_uid != 0).then_some(StreamUid(stream_uid));
-        loop {
-            match call.service.open_puts(&context, stream.clone()).await {
-                // Many clients reconnect at once after a node fails, so wait out the rate limit.
-                Err(ApiError { code: ErrorCode::LimitExceeded, retry_after: Some(wait), .. })
-                    if call.env.clock.monotonic() + wait < context.deadline =>
-                {
-                    call.env.sleep(wait).await;
-                }
-                result => {
-                    return result
-                        .map(|uid| Opened { stream, uid, record_timeout, writer, is_packed: packed })
-                        .map_err(CallError::from);
-                }
-            }
-        }
+        let uid = call.service.open_puts(&context, stream.clone()).await?;
+        Ok(Opened { stream, uid, record_timeout, writer, is_packed: packed })
     };
     opened.await.map_err(|error: CallError| error.to_status())
 }

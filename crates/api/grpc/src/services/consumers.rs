@@ -65,7 +65,7 @@ pub(super) async fn subscribe_to_shard(
     request: Request<SubscribeToShardRequest>,
 ) -> StreamResult<SubscribeToShardResponse> {
     // Acquire the permit first, because subscribing ends the consumer's running subscription.
-    let permit = streaming::admit(call)?;
+    let permit = streaming::admit_shard_read(call)?;
     let subscription = subscribe::begin(call, request.into_inner()).await.map_err(|error| error.to_status())?;
     call.bytes.release_all();
     let run = |messages| subscribe::run(call.clone(), subscription, messages);

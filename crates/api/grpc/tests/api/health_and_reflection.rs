@@ -156,6 +156,33 @@ async fn a_reflection_call_whose_memory_others_need_ends_without_its_connection(
 }
 
 #[tokio::test(start_paused = true)]
+async fn unread_reflection_responses_yield_their_memory_and_fail_alone() {
+    let harness = Harness::open();
+    let frozen = harness.link_with_window(1 << 10).await;
+    // A response repeats its request.
+    let message_request = Some(MessageRequest::ListServices(String::new()));
+    let large = || {
+        stream::iter([ServerReflectionRequest { host: "h".repeat(1 << 20), message_request: message_request.clone() }])
+    };
+    let mut unread = Vec::new();
+    for _ in 0..8 {
+        let results = ServerReflectionClient::new(frozen.clone()).server_reflection_info(large()).await;
+        unread.push(results.expect("sent").into_inner());
+        tokio::time::sleep(SLOW_AFTER).await;
+    }
+
+    // The first attempts may only start the eviction.
+    let mut client = ServerReflectionClient::new(harness.link().await);
+    let mut is_served = false;
+    for _ in 0..3 {
+        is_served |= client.server_reflection_info(large()).await.expect("sent").into_inner().message().await.is_ok();
+    }
+    assert!(is_served);
+    assert!(unread[0].message().await.is_err(), "the oldest response was evicted");
+    HealthClient::new(frozen).check(of("")).await.expect("its connection stays open");
+}
+
+#[tokio::test(start_paused = true)]
 async fn v1alpha_reflection_is_served_without_credentials() {
     use anabranch_http::testing::OneKey;
     use tonic_reflection::pb::v1alpha::{self, server_reflection_request, server_reflection_response};

@@ -23,7 +23,7 @@ const DATE: &str = "20150830T123600Z";
 const LIST: &str = "/anabranch.v1.Streams/ListStreams";
 
 /// The `authorization` header for a call of `path` at `host`, as docs/reference/grpc.md describes it.
-fn authorization(path: &str, secret: &str, host: &str) -> String {
+pub fn authorization(path: &str, secret: &str, host: &str) -> String {
     let signer = ClientSigner { secret, date: DATE, region: "eu-west-1", service: "kinesis" };
     let names = "host;x-amz-content-sha256;x-amz-date";
     let headers = format!("host:{host}\nx-amz-content-sha256:UNSIGNED-PAYLOAD\nx-amz-date:{DATE}\n");
@@ -40,7 +40,7 @@ async fn list(link: Link, headers: &[(&'static str, &str)]) -> Result<(), Status
     StreamsClient::new(link).list_streams(ListStreamsRequest::default()).await.map(|_| ())
 }
 
-fn signed(authorization: &str) -> [(&'static str, &str); 3] {
+pub fn signed(authorization: &str) -> [(&'static str, &str); 3] {
     [("authorization", authorization), ("x-amz-date", DATE), ("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]
 }
 

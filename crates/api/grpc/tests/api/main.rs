@@ -15,4 +15,5 @@ mod produce;
 mod resources;
 mod settings;
 mod slow_links;
+mod streaming_calls;
 mod unary;

@@ -872,13 +872,3 @@ async fn the_number_of_streams_is_limited() {
         tokio::task::yield_now().await;
     }
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_stream_that_is_opened_with_too_many_others_waits_for_its_turn() {
-    let harness = Harness::open();
-    let stream = Some(StreamRef { by: Some(stream_ref::By::Name("sought-after".to_owned())) });
-    let opening = produce_request(Step::Open(ProduceOpen { stream, record_timeout: None, ..Default::default() }));
-    let mut producer = Producer::begin(harness.link().await, opening).await;
-    producer.receive().await.expect("credits");
-    assert_eq!(harness.fake.count("DescribeStreamSummary"), 2);
-}

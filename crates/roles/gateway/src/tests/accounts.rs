@@ -102,12 +102,13 @@ async fn each_stream_has_its_own_rate_of_consumer_listings() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_producer_that_reopens_its_call_uses_no_call_rate() {
+async fn a_producer_that_opens_or_reopens_its_call_uses_no_call_rate() {
     let options = GatewayOptions { limits_call_rates: true, ..GatewayOptions::default() };
     let mut world = World::of_groups(1, FEATURE_LEVEL, Arc::new(FakeStorage::default()), options);
     let uid = world.active("orders", 1).stream.uid;
     let reopening = RequestContext { stream_uid: Some(uid), ..context() };
     for _ in 0..100 {
+        assert_eq!(world.gateway.open_puts(&context(), named("orders")).await.ok(), Some(uid));
         assert_eq!(world.gateway.open_puts(&reopening, named("orders")).await.ok(), Some(uid));
     }
 }
