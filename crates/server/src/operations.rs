@@ -58,7 +58,7 @@ pub trait Operations: Send + Sync {
     /// Compares the replicas of every data group, within [`anabranch_admin_api::COMPARE_MAX`].
     fn compare(&self) -> OperationFuture<'_, Vec<Comparison>>;
 
-    /// Lists the overloaded shards of on-demand streams, as their leaders see them now.
+    /// Lists the overloaded shards, as their leaders see them now.
     fn hot_shards(&self) -> OperationFuture<'_, HotShards>;
 
     /// Lets data expire by this node's clock, if that agrees with the caller's time `now`. Its peers follow.

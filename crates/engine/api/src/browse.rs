@@ -5,8 +5,8 @@ use crate::{
     StreamStatus,
 };
 use anabranch_types::{
-    AttachmentArn, ConsumerName, Counter, GroupId, HashKeyRange, ShardId, StreamLimits, StreamMode, StreamName,
-    Timestamp,
+    AttachmentArn, ConsumerName, Counter, GroupId, HashKey, HashKeyRange, ShardId, StreamLimits, StreamMode,
+    StreamName, Timestamp,
 };
 use std::time::Duration;
 
@@ -120,4 +120,13 @@ pub trait BrowseService: Send + Sync + 'static {
 
     /// Reads records with a byte budget that only browsing uses.
     fn browse<'a>(&'a self, context: &'a RequestContext, request: Browse) -> Call<'a, Browsed>;
+
+    /// Searches a shard's newest records for the partition key of `hash`.
+    fn partition_key<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        stream: StreamName,
+        shard: ShardId,
+        hash: HashKey,
+    ) -> Call<'a, Option<String>>;
 }

@@ -1,7 +1,9 @@
 //! The views and reads of the web console. `authorization/browse.rs` authorizes them.
 
+mod partition_key;
 mod read;
 
+pub(crate) use partition_key::partition_key;
 pub(crate) use read::read;
 
 use crate::convert;

@@ -23,6 +23,7 @@ use anabranch_cluster::{
     MetadataNode, MetadataRouter, NodeError, Router, StateHash, UsageDetail, ViewWatch, collect_reports, collect_usage,
     leaders_of, propose,
 };
+use anabranch_gateway::Gateway;
 use anabranch_metadata::Metadata;
 use anabranch_runtime::{Env, GAP_TOLERATED};
 use anabranch_types::{GroupId, NodeId, Timestamp};
@@ -52,6 +53,7 @@ pub(super) struct NodeOperations {
     pub this: NodeId,
     pub view: ViewWatch,
     pub router: Router,
+    pub gateway: Gateway,
     pub metadata: MetadataRouter,
     pub own_metadata: Metadata,
     pub upgrade: Arc<Upgrade>,
@@ -166,7 +168,7 @@ impl Operations for NodeOperations {
     fn hot_shards(&self) -> OperationFuture<'_, HotShards> {
         Box::pin(async move {
             let map = &self.view.load().map;
-            Ok(hot_shards(map, &self.router, &self.env, REPORT_TIMEOUT).await)
+            Ok(hot_shards(map, &self.router, &self.gateway, &self.env, REPORT_TIMEOUT).await)
         })
     }
 

@@ -12,7 +12,7 @@ use crate::data_dir::Identity;
 use anabranch_backup::BackupService;
 use anabranch_catalog::{LabelNode, NodeLimits, SetNodeLimits, Zone};
 use anabranch_cluster::{JoinNode, MetadataNode, MetadataRouter, Router, StorageNode, ViewWatch, reconcile_members};
-use anabranch_gateway::AuthorizedGateway;
+use anabranch_gateway::{AuthorizedGateway, Gateway};
 use anabranch_kms::Kms;
 use anabranch_metadata::{Joining, Metadata, MetadataService, announce_label, announce_limits};
 use anabranch_runtime::{Env, OnFailure};
@@ -98,11 +98,18 @@ impl Roles {
     }
 
     /// Returns the implementation of the admin operations.
-    pub fn operations(&self, config: &NodeConfig, upgrade: &Arc<Upgrade>, recovery: RecoveryParts) -> NodeOperations {
+    pub fn operations(
+        &self,
+        config: &NodeConfig,
+        upgrade: &Arc<Upgrade>,
+        recovery: RecoveryParts,
+        gateway: Gateway,
+    ) -> NodeOperations {
         NodeOperations {
             this: self.identity.node,
             view: self.view.clone(),
             router: self.router.clone(),
+            gateway,
             metadata: self.metadata.clone(),
             own_metadata: self.own_metadata.clone(),
             upgrade: Arc::clone(upgrade),

@@ -31,7 +31,7 @@ pub(crate) const QUIET_FOR: Duration = Duration::from_secs(24 * 3600);
 /// The maximum number of splits or merges per plan, which keeps the pause for sealing short.
 const STEPS_MAX: usize = 64;
 
-/// An open shard of an on-demand stream.
+/// An open shard with its load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OpenShard {
     pub id: ShardId,
@@ -111,6 +111,11 @@ impl OpenShard {
         let Some(load) = &self.load else { return false };
         let is_full = load.short.per_mille(&self.limits) >= FULL_PER_MILLE && load.measured_for >= FULL_FOR;
         is_full || (load.long.per_mille(&self.limits) >= HALF_FULL_PER_MILLE && load.measured_for >= HALF_FULL_FOR)
+    }
+
+    /// Whether the shard rejects records, and has been measured for long enough to show a hot key.
+    pub fn is_throttled(&self) -> bool {
+        self.load.is_some_and(|load| load.refused_per_second > 0 && load.measured_for >= FULL_FOR)
     }
 
     /// The key that alone saturates the shard, if any.

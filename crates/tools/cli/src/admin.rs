@@ -56,7 +56,7 @@ pub enum AdminCommand {
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum ShardCommand {
-    /// List the overloaded shards of on-demand streams, and keys that exceed a shard's capacity on their own.
+    /// List the overloaded shards, and keys that exceed a shard's capacity on their own.
     Hot(ClientArgs),
 }
 

@@ -1,10 +1,8 @@
 //! GetLoad: the write load of a stream's open shards, with their best split points and their hot keys.
 
-use super::records::user_records;
 use crate::input::OfStream;
 use crate::service::ConsoleBackend;
-use anabranch_api::{ApiError, Browse, BrowseStart, MeasureShardLoad, RequestContext, StreamSelector};
-use anabranch_types::{HashKey, PartitionKey, ShardId, StreamName};
+use anabranch_api::{ApiError, MeasureShardLoad, RequestContext, StreamSelector};
 use serde::Serialize;
 use std::cmp::Reverse;
 
@@ -14,8 +12,6 @@ const HOT_SHARE_PER_MILLE: u32 = 300;
 const HOT_SHARD_PER_MILLE: u64 = 100;
 /// Naming a key costs reads, so only this many of the busiest shards get names.
 const NAMED_KEYS_MAX: usize = 4;
-/// How many of a shard's newest records are searched for a hot key's name.
-const SAMPLE_RECORDS: usize = 100;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -56,7 +52,8 @@ pub(crate) async fn measure(
         if let Some((hash, per_mille)) = load.heaviest_key.filter(|key| is_busy && key.1 >= HOT_SHARE_PER_MILLE) {
             named += 1;
             let name = if named <= NAMED_KEYS_MAX {
-                key_name(backend, context, &stream, load.shard, hash).await
+                // A caller that may not read records gets no name.
+                backend.partition_key(context, stream.clone(), load.shard, hash).await.ok().flatten()
             } else {
                 None
             };
@@ -73,19 +70,4 @@ pub(crate) async fn measure(
         });
     }
     Ok(output)
-}
-
-/// Leaders measure only hashes. The name comes from a record, so a caller that may not read records gets none.
-async fn key_name(
-    backend: &dyn ConsoleBackend,
-    context: &RequestContext,
-    stream: &StreamName,
-    shard: ShardId,
-    hash: HashKey,
-) -> Option<String> {
-    let start = BrowseStart::Newest(SAMPLE_RECORDS);
-    let read = backend.browse(context, Browse { stream: stream.clone(), shard, start, records_max: SAMPLE_RECORDS });
-    let read = read.await.ok()?;
-    let mut records = read.records.iter().flat_map(|record| user_records(record, read.range));
-    records.find(|record| PartitionKey::hash_key_of(record.key.as_bytes()) == hash).map(|record| record.key.to_string())
 }

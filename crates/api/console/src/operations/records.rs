@@ -100,10 +100,10 @@ struct RecordOut {
 }
 
 /// A record as its producer wrote it.
-pub(super) struct UserRecord {
+struct UserRecord {
     /// Its index, if it is in an aggregate.
     part: Option<u64>,
-    pub key: Arc<str>,
+    key: Arc<str>,
     data: Bytes,
 }
 
@@ -230,7 +230,7 @@ fn select(request: &ReadRecords, mut slice: Slice, browsed: &Browsed) -> Slice {
 }
 
 /// The records in `record` that a consumer of a shard with the hash keys `range` gets.
-pub(super) fn user_records(record: &Record, range: HashKeyRange) -> Vec<UserRecord> {
+fn user_records(record: &Record, range: HashKeyRange) -> Vec<UserRecord> {
     let data = Some(&record.data).filter(|data| data.len() <= AGGREGATE_BYTES_MAX);
     let Some(parts) = data.and_then(|data| anabranch_client::unpack_aggregate(data, range)) else {
         let key = String::from_utf8_lossy(&record.partition_key).into();

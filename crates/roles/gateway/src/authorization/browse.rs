@@ -6,7 +6,7 @@ use crate::{attachments, browse, coordination, groups, resolve};
 use anabranch_api::*;
 use anabranch_coordination::{Query, Reply};
 use anabranch_table::{Query as TableQuery, Read, Response};
-use anabranch_types::StreamName;
+use anabranch_types::{HashKey, ShardId, StreamName};
 
 const TABLES_PER_PAGE: u32 = 100;
 /// How many items of a table are examined to find the streams of a KCL application.
@@ -93,15 +93,31 @@ impl BrowseService for AuthorizedGateway {
 
     fn browse<'a>(&'a self, context: &'a RequestContext, request: Browse) -> Call<'a, Browsed> {
         Box::pin(async move {
-            for operation in [Operation::GetShardIterator, Operation::GetRecords] {
-                self.authorize(context, operation, Target::StreamName(&request.stream)).await?;
-            }
+            self.authorize_browsing(context, &request.stream).await?;
             browse::read(&self.gateway, context, request).await
+        })
+    }
+
+    fn partition_key<'a>(
+        &'a self,
+        context: &'a RequestContext,
+        stream: StreamName,
+        shard: ShardId,
+        hash: HashKey,
+    ) -> Call<'a, Option<String>> {
+        Box::pin(async move {
+            self.authorize_browsing(context, &stream).await?;
+            Ok(browse::partition_key(&self.gateway, context, stream, shard, hash).await)
         })
     }
 }
 
 impl AuthorizedGateway {
+    async fn authorize_browsing(&self, context: &RequestContext, stream: &StreamName) -> Result<(), ApiError> {
+        self.authorize(context, Operation::GetShardIterator, Target::StreamName(stream)).await?;
+        self.authorize(context, Operation::GetRecords, Target::StreamName(stream)).await
+    }
+
     async fn kcl_applications(&self, context: &RequestContext) -> Result<Vec<Application>, ApiError> {
         let (mut applications, mut after) = (Vec::new(), None);
         loop {

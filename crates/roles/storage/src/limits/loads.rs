@@ -1,7 +1,7 @@
-//! Measures the write load of on-demand streams at their group's leader (D6).
+//! Measures the write load of streams at their group's leader (D6).
 //!
-//! A stream is measured only while its load is being queried. Other streams cost nothing, and storage does not need to
-//! know which streams are on demand.
+//! A stream is measured only while its load is being queried, or while it is throttled. Other streams cost nothing, and
+//! storage does not need to know which streams are on demand.
 
 use crate::hosted_group::HostedGroup;
 use anabranch_cluster::{NodeError, PutItem, RecordResult, ShardKey, StreamLoad};
@@ -14,8 +14,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How long a stream stays measured after the last query. A new catalog leader resumes querying within seconds.
+/// How long a stream stays measured after a query or a throttled put. A new catalog leader queries within seconds.
 const WATCH_EXPIRY: Duration = Duration::from_secs(60);
+/// A renewal visits all measured streams, which is too much work for every throttled put.
+const THROTTLED_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The load of one group's shards.
 #[derive(Default)]
@@ -35,7 +37,7 @@ struct TermState {
 struct Watched {
     limits: ShardLimits,
     since: Monotonic,
-    last_query: Monotonic,
+    renewed: Monotonic,
     shards: HashMap<ShardId, Meter>,
 }
 
@@ -49,9 +51,40 @@ struct WatchSnapshot {
     shards: Vec<(ShardId, Meter)>,
 }
 
+impl TermState {
+    fn expire(&mut self, term: u64, now: Monotonic) {
+        if self.term != term {
+            *self = TermState { term, streams: HashMap::new() };
+        }
+        self.streams.retain(|_, watched| now.saturating_sub(watched.renewed) <= WATCH_EXPIRY);
+    }
+
+    fn renew(&mut self, stream: StreamUid, limits: ShardLimits, now: Monotonic) -> &Watched {
+        let new = || Watched { limits, since: now, renewed: now, shards: HashMap::new() };
+        let watched = self.streams.entry(stream).or_insert_with(new);
+        // A shard that was quiet under the old limits may be busy under the new ones.
+        if watched.limits != limits {
+            *watched = new();
+        }
+        watched.renewed = now;
+        watched
+    }
+}
+
 impl Loads {
+    /// Starts or renews the measurement of a throttled stream, so that the first query can already show the cause.
+    fn watch_throttled(&self, term: u64, stream: StreamUid, limits: ShardLimits, now: Monotonic) {
+        let mut term_state = self.term_state.lock();
+        let is_recent = |watched: &Watched| now.saturating_sub(watched.renewed) < THROTTLED_RENEWAL_INTERVAL;
+        if term_state.term != term || !term_state.streams.get(&stream).is_some_and(is_recent) {
+            term_state.expire(term, now);
+            term_state.renew(stream, limits, now);
+            self.any.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Counts the admitted and the throttled records of a first attempt. Other records are not this shard's load.
-    pub fn record(&self, item: &PutItem, results: &[Option<RecordResult>], now: Monotonic) {
+    fn record(&self, item: &PutItem, results: &[Option<RecordResult>], now: Monotonic) {
         if !self.any.load(Ordering::Relaxed) {
             return;
         }
@@ -71,7 +104,7 @@ impl Loads {
     fn meter(&self, shard: ShardKey, now: Monotonic) -> Option<Meter> {
         let mut term_state = self.term_state.lock();
         let watched = term_state.streams.get_mut(&shard.stream)?;
-        if now.saturating_sub(watched.last_query) > WATCH_EXPIRY {
+        if now.saturating_sub(watched.renewed) > WATCH_EXPIRY {
             term_state.streams.remove(&shard.stream);
             self.any.store(!term_state.streams.is_empty(), Ordering::Relaxed);
             return None;
@@ -112,18 +145,9 @@ impl Loads {
     /// Starts or renews the measurement of `streams`, and returns their meters.
     fn watch(&self, term: u64, streams: &[(StreamUid, ShardLimits)], now: Monotonic) -> Vec<WatchSnapshot> {
         let mut term_state = self.term_state.lock();
-        if term_state.term != term {
-            *term_state = TermState { term, streams: HashMap::new() };
-        }
-        term_state.streams.retain(|_, watched| now.saturating_sub(watched.last_query) <= WATCH_EXPIRY);
+        term_state.expire(term, now);
         let snapshots = streams.iter().map(|(stream, limits)| {
-            let new = || Watched { limits: *limits, since: now, last_query: now, shards: HashMap::new() };
-            let watched = term_state.streams.entry(*stream).or_insert_with(new);
-            // A shard that was quiet under the old limits may be busy under the new ones.
-            if watched.limits != *limits {
-                *watched = new();
-            }
-            watched.last_query = now;
+            let watched = term_state.renew(*stream, *limits, now);
             let shards = watched.shards.iter().map(|(shard, meter)| (*shard, Arc::clone(meter))).collect();
             WatchSnapshot { stream: *stream, watched_for: now.saturating_sub(watched.since), shards }
         });
@@ -146,6 +170,17 @@ impl Loads {
             }
         }
     }
+}
+
+/// Counts the records of a first attempt, if their stream is measured or is being throttled.
+pub(crate) fn record_load(host: &HostedGroup, item: &PutItem, results: &[Option<RecordResult>], now: Monotonic) {
+    // A shard admits a prefix of a put's records.
+    if matches!(results.last(), Some(Some(RecordResult::Throttled { .. })))
+        && let Some(limits) = host.limits_of(item.shard.stream)
+    {
+        host.loads().watch_throttled(host.group().term(), item.shard.stream, limits, now);
+    }
+    host.loads().record(item, results, now);
 }
 
 /// Reports the load of `streams`. Omits those without limits, because their shards are never full.
@@ -205,6 +240,21 @@ mod tests {
         let (shard, load) = load.shards[0];
         assert!(shard == ShardId(1) && (40..60).contains(&load.short.records_per_second), "{load:?}");
         assert!((400..600).contains(&load.short.bytes_per_second), "ten bytes each: {load:?}");
+    }
+
+    #[test]
+    fn a_stream_is_measured_without_a_query_for_as_long_as_it_is_throttled() {
+        let loads = Loads::default();
+        let times = (0..5).map(|nth| START + WATCH_EXPIRY * nth / 2);
+        for now in times {
+            loads.watch_throttled(1, STREAM, ShardLimits::default(), now);
+            loads.record(&item(STREAM, 1, 50), &[None; 50], now);
+        }
+        let end = START + WATCH_EXPIRY * 2;
+        assert_eq!(reported(&loads, 1, end).shards[0].1.measured_for, end - START);
+
+        loads.watch_throttled(2, STREAM, ShardLimits::default(), end);
+        assert_eq!(reported(&loads, 2, end).shards, [], "another replica may have led in between");
     }
 
     #[test]

@@ -122,7 +122,7 @@ pub(crate) fn admit(
         let results = &mut results[index];
         let shard = admit_item(host, item, shard, results, attempt, now);
         if attempt == Attempt::First {
-            host.loads().record(item, results, now);
+            crate::limits::loads::record_load(host, item, results, now);
         }
 
         let (records, bytes) = undecided(item.records.infos(), results)
