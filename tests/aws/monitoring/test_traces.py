@@ -9,9 +9,12 @@ import clients
 import grpc
 import grpc_stubs  # noqa: F401 (generates the modules below)
 import pytest
+import syncs
+import tiered
 from cluster import Cluster
 from google.protobuf.empty_pb2 import Empty
 from google.protobuf.unknown_fields import UnknownFieldSet
+from queue_client import Queue
 
 records = importlib.import_module("anabranch.v1.records_pb2")
 records_rpc = importlib.import_module("anabranch.v1.records_pb2_grpc")
@@ -21,6 +24,7 @@ SERVER, CLIENT = 2, 3
 ERROR = 2
 CALLER_SPAN = "00f067aa0ba902b7"
 STREAM = "traced"
+STAGES = ["log.sync", "group.replicate", "group.apply"]
 
 
 def _all(message, number):
@@ -32,6 +36,11 @@ def _one(message, number, default=b""):
     return next(iter(_all(message, number)), default)
 
 
+def _texts(pairs):
+    """The attributes by name. Those that are not strings are empty."""
+    return {_one(pair, 1).decode(): _one(_one(pair, 2), 1).decode() for pair in pairs}
+
+
 @dataclass
 class Span:
     trace: str
@@ -41,6 +50,10 @@ class Span:
     kind: int
     error: str | None
     resource: dict
+    attributes: dict
+    # In nanoseconds.
+    start: int
+    end: int
 
 
 class Collector:
@@ -56,12 +69,12 @@ class Collector:
     def _export(self, request, context):
         self.headers |= dict(context.invocation_metadata())
         for of_resource in _all(request, 1):
-            pairs = _all(_one(of_resource, 1), 1)
-            resource = {_one(pair, 1).decode(): _one(_one(pair, 2), 1).decode() for pair in pairs}
+            resource = _texts(_all(_one(of_resource, 1), 1))
             for span in (span for scope in _all(of_resource, 2) for span in _all(scope, 2)):
                 ids, status = [_one(span, number).hex() for number in (1, 2, 4)], _one(span, 15)
                 error = _one(status, 2).decode() if _one(status, 3, 0) == ERROR else None
-                self.spans.append(Span(*ids, _one(span, 5).decode(), _one(span, 6, 0), error, resource))
+                details = resource, _texts(_all(span, 9)), _one(span, 7), _one(span, 8)
+                self.spans.append(Span(*ids, _one(span, 5).decode(), _one(span, 6, 0), error, *details))
         return b""
 
     def named(self, name, trace=None):
@@ -151,6 +164,63 @@ def a_grpc_call_continues_the_callers_trace_and_reports_its_error(start_node, co
     assert [span.error for span in collector.named("grpc_request", bad)] == ["NotFound"]
 
 
+def _put_over_grpc(api, **headers):
+    with grpc.insecure_channel(api.removeprefix("http://")) as channel:
+        request = records.PutRecordsRequest(stream={"name": STREAM}, entries=[{"partition_key": "key"}])
+        records_rpc.RecordsStub(channel).PutRecords(request, metadata=list(headers.items()))
+
+
+def _produce(api, **headers):
+    batch = {"records": [{"number": 0, "entry": {"partition_key": "key"}}]}
+    requests = [records.ProduceRequest(open={"stream": {"name": STREAM}}), records.ProduceRequest(batch=batch)]
+    with grpc.insecure_channel(api.removeprefix("http://")) as channel:
+        list(records_rpc.RecordsStub(channel).Produce(iter(requests), metadata=list(headers.items())))
+
+
+def every_put_names_its_stream_and_shows_a_slow_sync_even_in_a_shared_entry(start_node, collector, tmp_path):
+    sync_millis = 300
+    disk = syncs.Syncs(syncs.build(tmp_path), tmp_path / "syncs")
+    node = _start(start_node, collector, **disk.environment)
+    traces = dict(_new_trace() for _ in range(12))
+    disk.take(sync_millis)
+    with ThreadPoolExecutor(len(traces)) as pool:
+        puts = zip([_put, _put_over_grpc, _produce] * 4, traces.values(), strict=True)
+        for done in [pool.submit(put, node.api, traceparent=parent) for put, parent in puts]:
+            done.result()
+    disk.heal()
+    assert tiered.metric(node.api, "anabranch_storage_put_entries_total") < len(traces)
+    node.stop()
+
+    for trace in traces:
+        [sync], [replicate], [apply] = (collector.named(name, trace) for name in STAGES)
+        _, proposal, stored, put, _ = collector.ancestry(sync)
+        assert [proposal.name, stored.name, put.name] == ["group.propose", "storage.put", "gateway.put"]
+        assert (put.attributes["stream"], put.error) == (STREAM, None)
+        assert replicate.parent == apply.parent == proposal.id
+        assert sync.end - sync.start >= sync_millis * 10**6
+        assert put.start <= replicate.start <= sync.start < sync.end <= replicate.end <= apply.start
+        assert apply.start <= apply.end <= proposal.end <= put.end
+
+
+def a_put_with_a_failed_record_has_the_error_status(start_node, collector):
+    node = _start(start_node, collector)
+    batch = [{"PartitionKey": "key", "Data": bytes(900_000)}] * 5
+    response = clients.kinesis(node.api).put_records(StreamName=STREAM, Records=batch)
+    node.stop()
+    assert response["FailedRecordCount"]
+    assert [span.error for span in collector.named("gateway.put")] == ["ProvisionedThroughputExceededException"]
+
+
+@pytest.mark.parametrize("sampler", ["parentbased_always_on", "always_on"])
+def only_a_request_starts_a_trace(start_node, collector, sampler):
+    node = _start(start_node, collector, OTEL_TRACES_SAMPLER=sampler)
+    queue = Queue(node.api).create()
+    queue.put(range(3))
+    assert queue.acknowledge(queue.take(3)) == []
+    node.stop()
+    assert {collector.ancestry(span)[-1].name for span in collector.spans} == {"aws_request"}
+
+
 def the_sampler_follows_the_caller_and_its_ratio(start_node, collector):
     node = _start(start_node, collector, OTEL_TRACES_SAMPLER="parentbased_traceidratio", OTEL_TRACES_SAMPLER_ARG="0")
     sampled, sampled_parent = _new_trace()
@@ -186,7 +256,8 @@ def a_forwarded_put_stays_in_its_trace(cluster, collector):
 
     chains = [collector.ancestry(put) for put in collector.named("storage.put", trace)]
     forwarded = max(chains, key=len)
-    assert [span.name for span in forwarded] == ["storage.put", "peer_request", "peer_call", "aws_request"]
-    _, served, sent, request = forwarded
+    names = [span.name for span in forwarded]
+    assert names == ["storage.put", "peer_request", "peer_call", "gateway.put", "aws_request"]
+    _, served, sent, _, request = forwarded
     assert (served.kind, sent.kind, request.parent) == (SERVER, CLIENT, CALLER_SPAN)
     assert served.resource["service.instance.id"] != sent.resource["service.instance.id"]

@@ -18,6 +18,7 @@ mod otlp_endpoint;
 mod panics;
 mod process;
 mod rate_limit;
+mod sampler;
 mod trace_context;
 mod trace_settings;
 mod traces;

@@ -3,6 +3,7 @@
 //! The SDK reads the variables for the sampler and the headers, and `trace_settings.rs` those for the collector.
 //! `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` override the options.
 
+use crate::sampler::RequestSampler;
 use crate::{OtlpEndpoint, TelemetryError, TelemetryOptions};
 use opentelemetry::KeyValue;
 use opentelemetry::trace::TracerProvider;
@@ -59,6 +60,7 @@ pub(crate) fn start(
     let batches = BatchConfigBuilder::default().with_max_queue_size(QUEUED_SPANS_MAX).build();
     let provider = SdkTracerProvider::builder()
         .with_span_processor(BatchSpanProcessor::builder(exporter).with_batch_config(batches).build())
+        .with_sampler(RequestSampler::from_environment())
         .with_resource(resource(options, Box::new(Environment)))
         .build();
     Ok(Traces { provider })
@@ -101,7 +103,7 @@ impl Traces {
         S: Subscriber + for<'span> LookupSpan<'span>,
     {
         tracing_opentelemetry::layer().with_tracer(self.provider.tracer("anabranch")).with_filter(
-            filter_fn(move |metadata| is_traced(metadata, untraced_targets)).with_max_level_hint(Level::INFO),
+            filter_fn(move |metadata| is_traced(metadata, untraced_targets)).with_max_level_hint(Level::DEBUG),
         )
     }
 
@@ -114,11 +116,14 @@ impl Traces {
 }
 
 /// Selects the spans and events at INFO and above, except untraced targets and the exporter's own.
+///
+/// It also selects our spans at DEBUG. Logs skip those by default, so they cost nothing without an exporter.
 fn is_traced(metadata: &Metadata<'_>, untraced_targets: &[&str]) -> bool {
     let of_crate = |name: &&str| {
         metadata.target().strip_prefix(*name).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '_']))
     };
-    *metadata.level() <= Level::INFO
+    let level_max = if metadata.is_span() && of_crate(&"anabranch") { Level::DEBUG } else { Level::INFO };
+    *metadata.level() <= level_max
         && !untraced_targets.contains(&metadata.target())
         && !EXPORTER_TARGETS.iter().any(of_crate)
 }
@@ -183,8 +188,9 @@ mod tests {
         let names = exported(|| {
             let _task = tracing::info_span!(target: "anabranch::task", "task").entered();
             let _own = tracing::info_span!(target: "tonic::transport", "connect").entered();
-            let _sync = tracing::info_span!("walog.sync").entered();
+            let _detail = tracing::debug_span!(target: "openraft", "append").entered();
+            let _sync = tracing::debug_span!("log.sync").entered();
         });
-        assert_eq!(names, ["walog.sync"]);
+        assert_eq!(names, ["log.sync"]);
     }
 }

@@ -29,6 +29,7 @@ use crate::network::commit_delay::AwaitedCommits;
 use crate::raft_types::{Command, CommittedLeader, Member, RaftTypes};
 use crate::slow_disk::{AppendSyncs, VoteSyncs};
 use crate::snapshot::{Incoming, Outgoing, clear};
+use crate::trace::{Spans, TracingResponder};
 use anabranch_types::{GroupId, Monotonic, NodeId, ReplicaId};
 use anabranch_walog::{GroupLog, LogError, LogId};
 use bytes::Bytes;
@@ -213,10 +214,9 @@ impl Group {
     /// # Errors
     /// [`ProposeError::NotLeader`] or [`ProposeError::LogFull`] if it was not appended. [`ProposeError::Unknown`] if it
     /// may have been.
-    #[tracing::instrument(name = "group.propose", skip_all, fields(group = %self.id, bytes = command.len()))]
     pub async fn propose(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let admission = self.admit(command.len()).await?;
-        self.write(command, admission, None).await
+        self.write(command, admission, None, Spans::current()).await
     }
 
     /// Waits for in-flight capacity for a command of up to `bytes_max`. For callers that build the command only after
@@ -236,17 +236,19 @@ impl Group {
     /// The command is appended only in `term`. No other leader's entry can then lie between it and the state that the
     /// caller checked in that term, even if this replica was deposed and re-elected meanwhile.
     ///
+    /// The proposal's stages appear as children of `callers`.
+    ///
     /// # Errors
     /// Those of [`Group::propose`], except [`ProposeError::LogFull`].
-    #[tracing::instrument(name = "group.propose", skip_all, fields(group = %self.id, bytes = command.len()))]
     pub async fn propose_admitted(
         &self,
         command: Bytes,
         admission: Admission,
         term: u64,
+        callers: Spans,
     ) -> Result<Proposed, ProposeError> {
         let admission = admission.shrunk_to(command.len());
-        self.write(command, admission, Some(term)).await
+        self.write(command, admission, Some(term), callers).await
     }
 
     /// Like [`Group::propose`], for the few commands that free space. They use the reserve of a full log.
@@ -255,13 +257,22 @@ impl Group {
     /// Those of [`Group::propose`], except [`ProposeError::LogFull`].
     pub async fn propose_freeing(&self, command: Bytes) -> Result<Proposed, ProposeError> {
         let admission = self.in_flight.admit(command.len()).await;
-        self.write(command, admission, None).await
+        self.write(command, admission, None, Spans::current()).await
     }
 
-    async fn write(&self, command: Bytes, admission: Admission, term: Option<u64>) -> Result<Proposed, ProposeError> {
+    async fn write(
+        &self,
+        command: Bytes,
+        admission: Admission,
+        term: Option<u64>,
+        callers: Spans,
+    ) -> Result<Proposed, ProposeError> {
         let unknown = |reason: String| ProposeError::Unknown { reason };
         let (responder, response) = ProgressResponder::complete_only();
-        let mut request = self.raft.write(Command { bytes: command, admission: Some(admission) }).responder(responder);
+        let proposal = callers.begin_proposal(self.id, command.len());
+        let responder = TracingResponder::new(responder, proposal.clone());
+        let command = Command { bytes: command, admission: Some(admission), proposal };
+        let mut request = self.raft.write(command).responder(responder);
         if let Some(term) = term {
             request = request.with_leader(CommittedLeader::new(term));
         }

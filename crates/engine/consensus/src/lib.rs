@@ -22,6 +22,7 @@ mod raft_types;
 mod replica;
 mod slow_disk;
 mod snapshot;
+mod trace;
 mod transport;
 
 pub use error::{BarrierError, LogFull, MachineError, MembersError, ProposeError, StartError, TransferError};
@@ -39,6 +40,7 @@ pub use message::MessageError;
 pub use pipeline::Pipeline;
 pub use replica::{Replica, ReplicaError, ReplicaResponses};
 pub use snapshot::{ReservedSpace, SnapshotOptions, Snapshots};
+pub use trace::Spans;
 pub use transport::{
     AppendMessage, AppendResponses, FETCH_RESPONSE_BYTES_MAX, InTransit, MessageKind, NoPeers, Peer, Transport,
     TransportError,

@@ -1,6 +1,7 @@
 //! The types openraft is configured with.
 
 use crate::log::in_flight::Admission;
+use crate::trace::{Spans, TracingResponder};
 use anabranch_types::NodeId;
 use bytes::Bytes;
 use openraft::impls::leader_id_std;
@@ -12,6 +13,14 @@ pub(crate) struct Command {
     pub bytes: Bytes,
     /// Its share of the in-flight limit. `None` if it was read from the log.
     pub admission: Option<Admission>,
+    /// The spans of its proposal, on the leader.
+    pub proposal: Spans,
+}
+
+impl From<Bytes> for Command {
+    fn from(bytes: Bytes) -> Self {
+        Command { bytes, admission: None, proposal: Spans::default() }
+    }
 }
 
 impl fmt::Debug for Command {
@@ -40,6 +49,7 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = Member,
         LeaderId = leader_id_std::LeaderId<u64, u64>,
+        Responder<T> = TracingResponder<T>,
 );
 
 pub(crate) type RaftEntry = openraft::alias::EntryOf<RaftTypes>;

@@ -88,9 +88,6 @@ impl Driver {
     /// Makes the first batch durable and then completes its requests in order.
     fn write(&self, disk: &mut Disk, in_progress: &mut InProgress<'_>) -> Result<(), DiskError> {
         let Some(batch) = in_progress.batches.front_mut() else { return Ok(()) };
-        // One span for the whole batch, since its requests share the write and the sync.
-        let bytes = batch.buffer.len();
-        let span = tracing::info_span!("walog.sync", batch = batch.ordinal, frames = batch.frames, bytes).entered();
         // A direct write waits for the disk too, and so does the start of a segment.
         let timer = self.shared.options.on_sync.as_ref().map(|on_sync| (on_sync, on_sync.clock.monotonic()));
         let file = disk.write(batch)?;
@@ -106,7 +103,6 @@ impl Driver {
             (on_sync.hook)(took);
             took
         });
-        drop(span);
         if let Some(batch) = in_progress.batches.pop_front() {
             in_progress.completions = self.shared.finish(batch, file, took).into();
         }

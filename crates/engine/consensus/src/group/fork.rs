@@ -113,8 +113,7 @@ impl Fork {
         let members: BTreeMap<_, _> = members.into_iter().map(|(id, node)| (id.0, Member { node })).collect();
         let voters = members.keys().copied().collect();
         let membership = RaftMembership::new(vec![voters], members).map_err(io::Error::other)?;
-        let own =
-            [EntryPayload::Normal(Command { bytes: command, admission: None }), EntryPayload::Membership(membership)];
+        let own = [EntryPayload::Normal(Command::from(command)), EntryPayload::Membership(membership)];
         for (payload, index) in own.into_iter().zip(next..) {
             let entry = encode_entry(RaftEntry::new(to_raft_log_id(LogId { index, ..last }), payload));
             submit(|done| log.append(vec![entry], done))?;

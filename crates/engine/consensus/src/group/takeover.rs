@@ -87,7 +87,7 @@ impl Group {
                 return Ok(false);
             }
 
-            let commands = commands.into_iter().map(|bytes| EntryPayload::Normal(Command { bytes, admission: None }));
+            let commands = commands.into_iter().map(|bytes| EntryPayload::Normal(Command::from(bytes)));
             // After a torn write, the replica must not lead without the commands.
             let payloads = commands.chain([EntryPayload::Membership(sole_member(self.replica, node)?)]);
             let entry = |(index, payload)| RaftEntry::new(to_raft_log_id(LogId { term, index }), payload);

@@ -44,7 +44,7 @@ pub(crate) fn decode_entry(entry: Entry) -> io::Result<RaftEntry> {
     let payload = match entry.kind {
         KIND_BLANK if entry.body.is_empty() => EntryPayload::Blank,
         KIND_BLANK => return Err(malformed("blank entry: it has a body")),
-        KIND_COMMAND => EntryPayload::Normal(Command { bytes: entry.body, admission: None }),
+        KIND_COMMAND => EntryPayload::Normal(Command::from(entry.body)),
         KIND_MEMBERSHIP => EntryPayload::Membership(decode_membership(entry.body)?),
         kind => return Err(malformed(&format!("entry of unknown kind {kind}"))),
     };

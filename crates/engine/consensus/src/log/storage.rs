@@ -6,6 +6,7 @@ use crate::log::codec::{
 use crate::log::in_flight::Admission;
 use crate::raft_types::{RaftEntry, RaftLogId, RaftTypes, RaftVote};
 use crate::slow_disk::{AppendSyncs, VoteSyncs};
+use crate::trace::Spans;
 use anabranch_walog::{Done, Entry, GroupLog, LogError, LogId};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -239,10 +240,9 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
             callback.io_completed(Ok(()));
             return self.submit(entries.into_iter().map(encode_entry).collect(), Box::new(|_| {})).await;
         }
-        // The admissions are held until the entries are durable.
-        let admissions = entries.iter().filter_map(admission).collect();
+        let held = entries.iter().filter_map(held_until_durable).collect();
         let entries: Vec<Entry> = entries.into_iter().map(encode_entry).collect();
-        let waiting = Arc::new(Mutex::new(Some((callback, admissions))));
+        let waiting = Arc::new(Mutex::new(Some((callback, held))));
         self.append_syncs.begin();
         loop {
             let (full_reason, done) = completion_for(&waiting, self.append_syncs.clone());
@@ -270,15 +270,16 @@ impl RaftLogStorage<RaftTypes> for LogStorage {
     }
 }
 
-fn admission(entry: &RaftEntry) -> Option<Admission> {
+/// The entry's admission, and the spans that time its sync.
+fn held_until_durable(entry: &RaftEntry) -> Option<(Admission, Spans)> {
     match &entry.payload {
-        EntryPayload::Normal(command) => command.admission.clone(),
+        EntryPayload::Normal(command) => Some((command.admission.clone()?, command.proposal.begin_sync())),
         EntryPayload::Blank | EntryPayload::Membership(_) => None,
     }
 }
 
-/// The callback of an append, and the admissions to release with it.
-type PendingAppend = Arc<Mutex<Option<(IOFlushed<RaftTypes>, Vec<Admission>)>>>;
+/// The callback of an append, and the admissions and spans to release with it.
+type PendingAppend = Arc<Mutex<Option<(IOFlushed<RaftTypes>, Vec<(Admission, Spans)>)>>>;
 
 /// Set if the log rejected an append because it is full.
 type FullReason = Arc<Mutex<Option<String>>>;
@@ -291,7 +292,7 @@ fn completion_for(waiting: &PendingAppend, syncs: AppendSyncs) -> (FullReason, D
     let done: Done = Box::new(move |result| match result {
         Err(LogError::Full(reason)) => *of_done.lock() = Some(reason),
         result => {
-            let (callback, _admissions) = waiting.lock().take().expect("an append completes once");
+            let (callback, _held) = waiting.lock().take().expect("an append completes once");
             syncs.end();
             callback.io_completed(result.map_err(log_failed));
         }

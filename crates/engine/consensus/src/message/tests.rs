@@ -49,7 +49,7 @@ fn append_requests() -> impl Strategy<Value = AppendEntriesRequest<RaftTypes>> {
         for payload in payloads {
             let payload = match payload {
                 None => EntryPayload::Blank,
-                Some(bytes) => EntryPayload::Normal(Command { bytes: bytes.into(), admission: None }),
+                Some(bytes) => EntryPayload::Normal(Command::from(Bytes::from(bytes))),
             };
             entries.push(RaftEntry::new(id(first + entries.len() as u64), payload));
         }
@@ -153,7 +153,7 @@ proptest! {
 const ENVELOPE: Envelope = Envelope { group: GroupId(1), from: ReplicaId(2), to: ReplicaId(3) };
 
 fn command(term: u64, index: u64, bytes: &'static [u8]) -> RaftEntry {
-    let command = Command { bytes: Bytes::from_static(bytes), admission: None };
+    let command = Command::from(Bytes::from_static(bytes));
     RaftEntry::new(to_raft_log_id(LogId { term, index }), EntryPayload::Normal(command))
 }
 
@@ -207,10 +207,8 @@ fn an_unknown_entry_kind_is_rejected_and_named() {
 #[test]
 fn bodies_are_neither_copied_into_a_message_nor_out_of_one() {
     let body = Bytes::from(vec![7; 100]);
-    let entry = RaftEntry::new(
-        to_raft_log_id(LogId { term: 5, index: 0 }),
-        EntryPayload::Normal(Command { bytes: body.clone(), admission: None }),
-    );
+    let entry =
+        RaftEntry::new(to_raft_log_id(LogId { term: 5, index: 0 }), EntryPayload::Normal(Command::from(body.clone())));
     let message = append_request(ENVELOPE, KIND_APPEND, with_entries(vec![entry]));
     assert!(message.parts().any(|part| part.as_ptr() == body.as_ptr()), "the body is a separate part");
     let whole = message.into_bytes();

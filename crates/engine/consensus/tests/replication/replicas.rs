@@ -210,7 +210,7 @@ async fn i13_a_re_elected_leader_does_not_append_a_command_that_it_checked_in_it
     let group = cluster.group(leader);
     let propose = async |command: &'static str, term| {
         let admission = group.admit(command.len()).await.unwrap();
-        group.propose_admitted(Bytes::from(command), admission, term).await
+        group.propose_admitted(Bytes::from(command), admission, term, anabranch_consensus::Spans::default()).await
     };
     let earlier = group.term();
     cluster.hand_over(other).await;

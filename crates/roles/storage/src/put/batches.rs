@@ -14,7 +14,7 @@ use crate::put::admission::{self, AdmittedPut};
 use crate::put::replication_lag::ReplicationLag;
 use crate::put::{plaintext, routing};
 use anabranch_cluster::{Attempt, NodeError};
-use anabranch_consensus::{Admission, Pipeline};
+use anabranch_consensus::{Admission, Pipeline, Spans};
 use anabranch_runtime::OnFailure;
 use anabranch_shard::{FROZEN_OUTCOME, PUT_RECORDS_MAX, RequestOutcome, decode_put_outcome};
 use anabranch_types::{Monotonic, RequestId};
@@ -74,6 +74,7 @@ struct QueuedPut {
     bytes: u64,
     records: u64,
     command_bytes_max: usize,
+    caller: Spans,
     reply: oneshot::Sender<PutResult>,
 }
 
@@ -154,6 +155,7 @@ impl QueuedPut {
             bytes: put.bytes(),
             records: put.records(),
             command_bytes_max: put.command_bytes_max(),
+            caller: Spans::current(),
             reply,
         }
     }
@@ -274,13 +276,15 @@ async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
     let caught_up = if host.view().is_some() { plaintext::catch_up(host).await } else { Ok(()) };
     let mut batch = Vec::with_capacity(queued.len());
     let mut puts = Vec::with_capacity(queued.len());
-    for waiting in queued {
+    let mut callers = Spans::default();
+    for mut waiting in queued {
         // Drop abandoned puts only now: on a stalled disk the reservation can outlast their callers.
         let Some(put) = waiting.put() else { continue };
         // A fence may have been set while the put was queued.
         if let Err(error) = caught_up.clone().and_then(|()| routing::check(host, &put.request)) {
             let _ = waiting.reply.send(Err(error));
         } else {
+            callers.append(&mut waiting.caller);
             batch.push(waiting);
             puts.push(put);
         }
@@ -290,7 +294,7 @@ async fn write(host: &HostedGroup, queued: Vec<QueuedPut>) {
     }
 
     let outcomes = match reservation {
-        Ok(reservation) => propose_entry(host, puts, reservation, term).await,
+        Ok(reservation) => propose_entry(host, puts, reservation, term, callers).await,
         Err(full) => Err(NodeError::unavailable(full)),
     };
     match outcomes {
@@ -313,6 +317,7 @@ async fn propose_entry(
     puts: Vec<Arc<AdmittedPut>>,
     reservation: Admission,
     term: u64,
+    callers: Spans,
 ) -> Result<(u64, Vec<RequestOutcome>), NodeError> {
     let command = admission::pack(host, puts.iter().map(|put| put.as_ref()));
     let count = puts.len();
@@ -321,7 +326,7 @@ async fn propose_entry(
     // The command holds a copy, so the callers can free their records.
     drop(puts);
 
-    let proposed = host.group().propose_admitted(command, reservation, term).await;
+    let proposed = host.group().propose_admitted(command, reservation, term, callers).await;
     host.puts().batches.state.lock().last_progress = host.monotonic();
     let proposed = proposed.map_err(|error| host.propose_failed(error))?;
     if proposed.outcome == FROZEN_OUTCOME {
