@@ -207,6 +207,62 @@ tests:
               summary: The disk of a will be full within six hours at its current rate.
               runbook: docs/operations/runbook.md#anabranchdiskfillingup
 
+  - name: a disk with little space is reported although it does not fill
+    interval: 1m
+    input_series:
+      - series: anabranch_disk_size_bytes{job="anabranch", instance="a"}
+        values: 30720x40
+      - series: anabranch_disk_free_for_puts_bytes{job="anabranch", instance="a"}
+        values: 2048x40
+    alert_rule_test:
+      - {alertname: AnabranchDiskSpaceLow, eval_time: 29m}
+      - alertname: AnabranchDiskSpaceLow
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, severity: warning}
+            exp_annotations:
+              summary: "a has 2kiB left for puts: under a tenth of its disk, or a day's growth."
+              runbook: docs/operations/runbook.md#anabranchdiskspacelow
+
+  - name: failed, throttled and rejected puts each have their own share
+    interval: 1m
+    input_series:
+      - series: anabranch_stream_metric_sum{job="anabranch", stream="orders", metric="PutRecords.TotalRecords"}
+        values: 0+100x20
+      - series: anabranch_stream_metric_sum{job="anabranch", stream="orders", metric="PutRecords.SuccessfulRecords"}
+        values: 0+50x20
+      - series: anabranch_stream_metric_sum{job="anabranch", stream="orders", metric="WriteProvisionedThroughputExceeded"}
+        values: 0+30x20
+      - series: anabranch_stream_metric_count{job="anabranch", stream="orders", metric="PutRecords.Success"}
+        values: 0+3x20
+      - series: anabranch_stream_metric_count{job="anabranch", stream="orders", metric="RejectedPuts"}
+        values: 0+1x20
+    alert_rule_test:
+      - {alertname: AnabranchStreamPutsFailing, eval_time: 10m}
+      - {alertname: AnabranchStreamPutsRejected, eval_time: 10m}
+      - {alertname: AnabranchStreamThrottled, eval_time: 10m}
+      - alertname: AnabranchStreamPutsFailing
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: anabranch, stream: orders, severity: critical}
+            exp_annotations:
+              summary: "20% of the records put to stream orders fail."
+              runbook: docs/operations/runbook.md#anabranchstreamputsfailing
+      - alertname: AnabranchStreamPutsRejected
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: anabranch, stream: orders, severity: warning}
+            exp_annotations:
+              summary: "25% of the puts to stream orders are denied or invalid."
+              runbook: docs/operations/runbook.md#anabranchstreamputsrejected
+      - alertname: AnabranchStreamThrottled
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {job: anabranch, stream: orders, severity: warning}
+            exp_annotations:
+              summary: "30% of the records put to stream orders are throttled."
+              runbook: docs/operations/runbook.md#anabranchstreamthrottled
+
   - name: slow syncs are reported
     interval: 1m
     input_series:
@@ -240,6 +296,23 @@ tests:
             exp_annotations:
               summary: a rejects requests because its memory budget is exhausted.
               runbook: docs/operations/runbook.md#anabranchmemoryexhausted
+
+  - name: lasting short pages are reported, and a burst or a trickle of rejections is not
+    interval: 1m
+    input_series:
+      - series: anabranch_pool_pressure_total{job="anabranch", instance="a", pool="request_memory", kind="shortened"}
+        values: 0x9 60+60x20
+      - series: anabranch_pool_pressure_total{job="anabranch", instance="a", pool="connections", kind="rejected"}
+        values: 0 5000+1x30
+    alert_rule_test:
+      - {alertname: AnabranchPoolShort, eval_time: 15m}
+      - alertname: AnabranchPoolShort
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {job: anabranch, instance: a, pool: request_memory, severity: warning}
+            exp_annotations:
+              summary: The pool request_memory of a is short. The node's log names its largest holders.
+              runbook: docs/operations/runbook.md#anabranchpoolshort
 
   - name: a clock may be off by five seconds
     interval: 1m
@@ -584,3 +657,35 @@ tests:
               summary: The peer port of a has a certificate with less than 14 days left.
               runbook: docs/operations/runbook.md#anabranchcertificateexpiring
       - {alertname: AnabranchCertificateExpiring, eval_time: 15m}
+
+  # tests/aws/monitoring/test_reader_alerts.py has the samples of a real node.
+  - name: a reader's alerts name it, also if its stream is unknown
+    interval: 1m
+    input_series:
+      - series: anabranch_kcl_lag_seconds{job="anabranch", instance="a", stream="", application="billing"}
+        values: 0+60x70
+      - series: anabranch_kcl_retention_seconds{job="anabranch", instance="a", application="billing"}
+        values: 7200x70
+      - series: anabranch_stream_metric_max{job="anabranch", instance="a", stream="orders", metric="GetRecords.IteratorAgeMilliseconds"}
+        values: 0+60000x40 stale
+    alert_rule_test:
+      - {alertname: AnabranchReaderLagging, eval_time: 20m}
+      - alertname: AnabranchReaderLagging
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {job: anabranch, kind: kcl, reader: billing, severity: warning}
+            exp_annotations:
+              summary: Reader billing (kcl) of stream unknown is 30m 0s behind, and does not catch up.
+              runbook: docs/operations/runbook.md#anabranchreaderlagging
+          - exp_labels: {job: anabranch, kind: poller, stream: orders, severity: warning}
+            exp_annotations:
+              summary: Reader (poller) of stream orders is 30m 0s behind, and does not catch up.
+              runbook: docs/operations/runbook.md#anabranchreaderlagging
+      - {alertname: AnabranchReaderLosingRecords, eval_time: 60m}
+      - alertname: AnabranchReaderLosingRecords
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {job: anabranch, kind: kcl, reader: billing, severity: critical}
+            exp_annotations:
+              summary: Reader billing (kcl) of stream unknown has 50m 0s left until it loses records.
+              runbook: docs/operations/runbook.md#anabranchreaderlosingrecords

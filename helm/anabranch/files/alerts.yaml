@@ -91,6 +91,48 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.job }} fail with a server error."
           runbook: docs/operations/runbook.md#anabranchrequestsfailing
 
+      # The share of the records that were neither stored nor throttled. A PutRecord call is one record.
+      - alert: AnabranchStreamPutsFailing
+        expr: |
+          1 - sum by (job, namespace, stream) (rate(anabranch_stream_metric_sum{job="anabranch",
+                metric=~"PutRecord.Success|PutRecords.SuccessfulRecords|WriteProvisionedThroughputExceeded"}[5m]))
+            / sum by (job, namespace, stream) (
+                rate(anabranch_stream_metric_count{job="anabranch", metric="PutRecord.Success"}[5m])
+                or rate(anabranch_stream_metric_sum{job="anabranch", metric="PutRecords.TotalRecords"}[5m])
+              ) > 0.05
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the records put to stream {{ $labels.stream }} fail."
+          runbook: docs/operations/runbook.md#anabranchstreamputsfailing
+
+      # Only a warning, because any user of the cluster can cause it.
+      - alert: AnabranchStreamPutsRejected
+        expr: |
+          sum by (job, namespace, stream) (rate(anabranch_stream_metric_count{job="anabranch", metric="RejectedPuts"}[5m]))
+            / sum by (job, namespace, stream) (
+                rate(anabranch_stream_metric_count{job="anabranch", metric=~"RejectedPuts|PutRecords?.Success"}[5m])
+              ) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the puts to stream {{ $labels.stream }} are denied or invalid."
+          runbook: docs/operations/runbook.md#anabranchstreamputsrejected
+
+      - alert: AnabranchStreamThrottled
+        expr: |
+          sum by (job, namespace, stream) (
+            rate(anabranch_stream_metric_sum{job="anabranch", metric="WriteProvisionedThroughputExceeded"}[5m])
+          ) / sum by (job, namespace, stream) (
+            rate(anabranch_stream_metric_count{job="anabranch", metric="PutRecord.Success"}[5m])
+            or rate(anabranch_stream_metric_sum{job="anabranch", metric="PutRecords.TotalRecords"}[5m])
+          ) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the records put to stream {{ $labels.stream }} are throttled."
+          runbook: docs/operations/runbook.md#anabranchstreamthrottled
+
       - alert: AnabranchDiskFull
         expr: anabranch_disk_puts_refused{job="anabranch"} == 1
         for: 1m
@@ -99,13 +141,28 @@ groups:
           summary: "{{ $labels.instance }} rejects puts because its disk is full."
           runbook: docs/operations/runbook.md#anabranchdiskfull
 
+      # Nodes before 0.5.0 export only the available bytes.
       - alert: AnabranchDiskFillingUp
-        expr: predict_linear(anabranch_disk_available_bytes{job="anabranch"}[1h], 6 * 3600) < 0
+        expr: >-
+          predict_linear(anabranch_disk_free_for_puts_bytes{job="anabranch"}[1h], 6 * 3600) < 0
+          or predict_linear(anabranch_disk_available_bytes{job="anabranch"}[1h], 6 * 3600) < 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: The disk of {{ $labels.instance }} will be full within six hours at its current rate.
           runbook: docs/operations/runbook.md#anabranchdiskfillingup
+
+      # Records expire in steps, which disturb a trend. The fixed share holds whatever the trend is.
+      - alert: AnabranchDiskSpaceLow
+        expr: >-
+          anabranch_disk_free_for_puts_bytes{job="anabranch"} < 0.1 * anabranch_disk_size_bytes{job="anabranch"}
+          or anabranch_disk_free_for_puts_bytes{job="anabranch"}
+          and predict_linear(anabranch_disk_free_for_puts_bytes{job="anabranch"}[6h], 25 * 3600) < 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left for puts: under a tenth of its disk, or a day's growth."
+          runbook: docs/operations/runbook.md#anabranchdiskspacelow
 
       - alert: AnabranchDiskSlow
         expr: histogram_quantile(0.99, rate(anabranch_log_sync_seconds_bucket{job="anabranch"}[5m])) > 0.5
@@ -122,6 +179,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} rejects requests because its memory budget is exhausted."
           runbook: docs/operations/runbook.md#anabranchmemoryexhausted
+
+      - alert: AnabranchPoolShort
+        expr: sum without (kind) (rate(anabranch_pool_pressure_total{job="anabranch"}[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The pool {{ $labels.pool }} of {{ $labels.instance }} is short. The node's log names its largest holders.
+          runbook: docs/operations/runbook.md#anabranchpoolshort
 
       - alert: AnabranchClockSkew
         expr: max by (job, namespace) (anabranch_metadata_clock_difference_seconds{job="anabranch"}) > 5
@@ -302,3 +367,160 @@ groups:
         annotations:
           summary: The continuous backup of {{ $labels.job }} has had no complete backup for {{ $value | humanizeDuration }}.
           runbook: docs/operations/runbook.md#anabranchbackupstalled
+
+  # The lag of every kind of reader, and the time until it loses records. Each rule uses the ones before it.
+  - name: anabranch-readers
+    rules:
+      # The ranges of ten minutes bridge a restart of the node that reports a series.
+      - record: anabranch:stream_retention_seconds
+        expr: >-
+          max by (job, namespace, stream) (anabranch_stream_retention_seconds{job="anabranch"})
+          or max by (job, namespace, stream) (last_over_time(anabranch_stream_retention_seconds{job="anabranch"}[10m]))
+
+      - record: anabranch:reader_reported_lag_seconds
+        labels: {kind: kcl}
+        expr: >-
+          max by (job, namespace, stream, reader) (
+            label_replace(anabranch_kcl_lag_seconds{job="anabranch"}, "reader", "$1", "application", "(.*)")
+          )
+
+      - record: anabranch:reader_reported_lag_seconds
+        labels: {kind: group}
+        expr: >-
+          max by (job, namespace, stream, reader) (
+            label_replace(anabranch_consumer_group_lag_seconds{job="anabranch"}, "reader", "$1", "group", "(.*)")
+          )
+
+      - record: anabranch:reader_reported_lag_seconds
+        labels: {kind: channel}
+        expr: >-
+          max by (job, namespace, stream, reader) (
+            label_replace(anabranch_channel_lag_seconds{job="anabranch"}, "reader", "$1", "channel", "(.*)")
+          )
+
+      - record: anabranch:reader_reported_lag_seconds
+        labels: {kind: queue}
+        expr: >-
+          max by (job, namespace, stream, reader) (label_replace(
+            anabranch_queue_metric_max{job="anabranch", metric="OldestQueueRecordAgeMilliseconds"} / 1000
+            * on (job, namespace, queue_id) group_left (stream)
+            max by (job, namespace, queue_id, stream) (anabranch_queue_info{job="anabranch"}),
+            "reader", "$1", "queue", "(.*)"
+          ))
+
+      - record: anabranch:reader_reported_lag_seconds
+        labels: {kind: subscriber}
+        expr: >-
+          max by (job, namespace, stream, reader) (label_replace(
+            anabranch_stream_metric_max{job="anabranch", metric="SubscribeToShardEvent.MillisBehindLatest"} / 1000,
+            "reader", "$1", "consumer", "(.*)"
+          ))
+
+      - record: anabranch:reader_reported_lag_seconds
+        labels: {kind: poller}
+        expr: >-
+          max by (job, namespace, stream) (
+            anabranch_stream_metric_max{job="anabranch", metric="GetRecords.IteratorAgeMilliseconds"} / 1000
+          )
+
+      # Subscribers and pollers report a lag only while they read. These are the ones that are expected to continue.
+      - record: anabranch:reader_expected
+        labels: {kind: subscriber}
+        expr: >-
+          group by (job, namespace, stream, reader) (
+            label_replace(last_over_time(anabranch_stream_consumer_info{job="anabranch"}[10m]), "reader", "$1", "consumer", "(.*)")
+          )
+
+      # A poller has no name, and may be a person's `tail` or a finished job. It must have followed the tip for six hours,
+      # or for half an hour as the only reader, or have raised the warning. KCL and groups poll too, but have checkpoints.
+      - record: anabranch:reader_expected
+        labels: {kind: poller}
+        expr: >-
+          group by (job, namespace, stream) (
+            count_over_time((anabranch:reader_reported_lag_seconds{job="anabranch", kind="poller"} < 60)[6h:5m]) > 66
+            or count_over_time((anabranch:reader_reported_lag_seconds{job="anabranch", kind="poller"} < 60)[30m:1m]) > 27
+              unless on (job, namespace, stream) anabranch:reader_lag_seconds{job="anabranch", kind!="poller"}
+            or ALERTS{job="anabranch", alertname="AnabranchReaderLagging", alertstate="firing", kind="poller"}
+            or last_over_time(anabranch:reader_unread_since_timestamp_seconds{job="anabranch", kind="poller"}[1h])
+              > on (job, namespace, stream) time() - 2 * anabranch:stream_retention_seconds{job="anabranch"}
+          )
+          and on (job, namespace, stream) anabranch:stream_retention_seconds{job="anabranch"}
+          unless on (job, namespace, stream) anabranch:reader_lag_seconds{job="anabranch", kind=~"kcl|group"}
+
+      # When the oldest unread record of such a reader arrived, or +Inf. The alternatives are, in order:
+      # 1. It reads and is behind. A lag is the maximum of two minutes, so one that has just halved may be over.
+      # 2. It reads and keeps up.
+      # 3. It has stopped, and a record has arrived since. That is unknown while a node omits series.
+      # 4. It has stopped.
+      - record: anabranch:reader_unread_since_timestamp_seconds
+        expr: >-
+          (
+            time() - (
+              anabranch:reader_reported_lag_seconds{job="anabranch", kind=~"poller|subscriber"} > 60
+              > min_over_time(anabranch:reader_reported_lag_seconds{job="anabranch", kind=~"poller|subscriber"}[30m] offset 5m) / 2
+            )
+            or anabranch:reader_reported_lag_seconds{job="anabranch", kind=~"poller|subscriber"} + Inf
+            or clamp_max(last_over_time(anabranch:reader_unread_since_timestamp_seconds{job="anabranch"}[1h]), time())
+              and on (job, namespace, stream) anabranch_stream_metric_max{job="anabranch", metric="IncomingRecords"} > 0
+              unless last_over_time(anabranch:reader_reported_lag_seconds{job="anabranch"}[3m])
+              unless on (job, namespace) anabranch_cloudwatch_omitted_series{job="anabranch", table="streams"} > 0
+            or last_over_time(anabranch:reader_unread_since_timestamp_seconds{job="anabranch"}[1h])
+          )
+          and anabranch:reader_expected{job="anabranch"}
+
+      - record: anabranch:reader_lag_seconds
+        expr: >-
+          anabranch:reader_reported_lag_seconds{job="anabranch"}
+          or clamp_min(time() - anabranch:reader_unread_since_timestamp_seconds{job="anabranch"}, 0)
+          or last_over_time(anabranch:reader_reported_lag_seconds{job="anabranch", kind!~"poller|subscriber"}[10m])
+
+      - record: anabranch:reader_time_left_seconds
+        expr: >-
+          clamp_min(
+            anabranch:stream_retention_seconds{job="anabranch"}
+            - on (job, namespace, stream) group_right () anabranch:reader_lag_seconds{job="anabranch"}
+            or max by (job, namespace, reader) (
+              label_replace(last_over_time(anabranch_kcl_retention_seconds{job="anabranch"}[10m]), "reader", "$1", "application", "(.*)")
+            ) - on (job, namespace, reader) group_right () anabranch:reader_lag_seconds{job="anabranch", stream=""},
+            0
+          )
+
+      # The lags above 15 minutes that have not just jumped, as at the start of a replay, and do not fall. Maxima hide
+      # the steps between checkpoints. The reads of KCL and of groups must not raise a second alert.
+      - record: anabranch:reader_stalled_lag_seconds
+        expr: >-
+          anabranch:reader_lag_seconds{job="anabranch"} > 900
+          < 4 * max_over_time(anabranch:reader_lag_seconds{job="anabranch"}[10m] offset 15m)
+          < 1800 + max_over_time(anabranch:reader_lag_seconds{job="anabranch"}[10m] offset 15m)
+          and max_over_time(anabranch:reader_lag_seconds{job="anabranch"}[10m])
+          > max_over_time(anabranch:reader_lag_seconds{job="anabranch"}[10m] offset 15m) - 120
+          unless (
+            anabranch:reader_lag_seconds{job="anabranch", kind="subscriber"}
+            and ignoring (kind) anabranch:reader_lag_seconds{job="anabranch", kind="kcl"}
+          )
+          unless (
+            anabranch:reader_lag_seconds{job="anabranch", kind="poller"} < on (job, namespace, stream) group_left ()
+            300 + max by (job, namespace, stream) (anabranch:reader_lag_seconds{job="anabranch", kind=~"kcl|group"})
+          )
+
+      # Groups and channels have their own warnings.
+      - alert: AnabranchReaderLagging
+        expr: anabranch:reader_stalled_lag_seconds{job="anabranch", kind!~"group|channel"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Reader {{ with $labels.reader }}{{ . }} {{ end }}({{ $labels.kind }}) of stream {{ or $labels.stream "unknown" }}
+            is {{ $value | humanizeDuration }} behind, and does not catch up.
+          runbook: docs/operations/runbook.md#anabranchreaderlagging
+
+      # It has used half of the retention period.
+      - alert: AnabranchReaderLosingRecords
+        expr: anabranch:reader_time_left_seconds{job="anabranch"} < anabranch:reader_stalled_lag_seconds{job="anabranch"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Reader {{ with $labels.reader }}{{ . }} {{ end }}({{ $labels.kind }}) of stream {{ or $labels.stream "unknown" }}
+            has {{ $value | humanizeDuration }} left until it loses records.
+          runbook: docs/operations/runbook.md#anabranchreaderlosingrecords

@@ -14,8 +14,8 @@ from node import Node
 from skipped_time import MINUTE, SkippedTime
 
 RULES = programs.ROOT / "deploy/prometheus/alerts.yaml"
-# Each rate over five minutes must include a scrape and its predecessor.
-STEP_MINUTES_MAX = 4
+# With longer steps, a rate over five minutes is zero at times, so no alert on such a rate can fire.
+STEP_MINUTES = 4
 
 _NAME = re.compile(r"[a-zA-Z_:][\w:]*")
 _LABEL = r'(\w+)=("(?:[^"\\]|\\.)*")'
@@ -51,12 +51,11 @@ class Recording:
         """The minute of the latest scrape."""
         return len(self._minutes) - 1
 
-    def run(self, minutes: int, work: Callable[[], object] = lambda: None, step: int = STEP_MINUTES_MAX) -> None:
+    def run(self, minutes: int, work: Callable[[], object] = lambda: None, step: int = STEP_MINUTES) -> None:
         """Skips `step` minutes, calls `work` and scrapes, until at least `minutes` have passed.
 
         A node updates some gauges in periodic tasks. They can be a step old, unless `work` waits for them.
         """
-        assert 1 <= step <= STEP_MINUTES_MAX
         for _ in range(math.ceil(minutes / step)):
             # The real time that has passed counts too, so the nodes' clocks stay in step with the minutes.
             due = self._began + (self.minute + step) * MINUTE

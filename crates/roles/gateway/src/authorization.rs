@@ -11,6 +11,7 @@ mod coordination;
 mod identity;
 mod policy_cache;
 mod probe;
+mod puts;
 mod revocation;
 mod service;
 mod tables;

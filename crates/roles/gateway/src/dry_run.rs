@@ -11,7 +11,8 @@ pub(crate) async fn check(gateway: &Gateway, context: &RequestContext, request: 
         DryRun::GetRecords(request) => get_records::check(gateway, context, &request).await,
         DryRun::GetShardIterator(request) => get_shard_iterator(gateway, context, request).await.map(drop),
         DryRun::PutRecord(request) => {
-            let map = put_record::checked_stream(gateway, context, &request).await?;
+            let map = resolve::served_stream(gateway, context, &request.stream).await?;
+            put_record::check(gateway, context, &map, &request).await?;
             put_records::check_keys(gateway, context, &map, Operation::PutRecord, vec![request.entry]).await
         }
         DryRun::PutRecords(request) => {

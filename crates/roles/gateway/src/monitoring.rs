@@ -1,10 +1,12 @@
 //! The metrics of streams and shards, and the operations of enhanced monitoring.
 
+mod catalog_gauges;
 mod shard_meters;
 mod traffic;
 
+pub(crate) use catalog_gauges::Gauge;
 pub(crate) use shard_meters::ShardMeters;
-pub(crate) use traffic::{PutMeter, record_event, record_read, record_subscribe};
+pub(crate) use traffic::{PutMeter, record_event, record_read, record_rejected_put, record_subscribe};
 
 use crate::gateway::Gateway;
 use crate::{convert, resolve};

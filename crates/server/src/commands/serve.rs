@@ -92,6 +92,8 @@ async fn run_in(
 
     crate::metrics::register();
     crate::metrics::node_feature_level().set(config.feature_level);
+    crate::metrics::node_info(env!("CARGO_PKG_VERSION")).set(1);
+    crate::metrics::start_time().set(env.clock.wall().as_millis() as f64 / 1e3);
     env.tasks.spawn("metrics", OnFailure::Log, fold_histograms(env.clone(), metrics.clone()));
     let render = Arc::new(move || metrics.render());
     let mut node = Node::new(env.clone(), config, &listeners, &health, render)?;

@@ -22,6 +22,7 @@ const SMALL_DISK_MEMTABLE_BYTES: u64 = 16 << 20;
 /// The free space of a file system.
 pub(super) struct FileSystem {
     pub available: u64,
+    pub size: u64,
     /// One percent of its size, or 0 if no share of it must stay free.
     percent_bytes: u64,
 }
@@ -31,8 +32,9 @@ impl FileSystem {
     pub(super) fn of(dir: &Path, ignores_size: bool) -> rustix::io::Result<Self> {
         let stat = rustix::fs::statvfs(dir)?;
         let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
-        let percent_bytes = if ignores_size { 0 } else { bytes(stat.f_blocks) / 100 };
-        Ok(FileSystem { available: bytes(stat.f_bavail), percent_bytes })
+        let size = bytes(stat.f_blocks);
+        let percent_bytes = if ignores_size { 0 } else { size / 100 };
+        Ok(FileSystem { available: bytes(stat.f_bavail), size, percent_bytes })
     }
 
     /// Returns the free space required to accept puts: at least `flush_reserve`, and more while `rejecting`.

@@ -102,7 +102,10 @@ impl DiskWatch {
             Err(error) => return Some(format!("cannot read the free space of the data directory: {error}")),
         };
         metrics::disk_available_bytes().set(disk.available as f64);
+        metrics::disk_size_bytes().set(disk.size as f64);
         let flush_reserve = self.log.keep_free_bytes();
+        let least = disk.required_for_puts(flush_reserve, self.writable.check().is_err());
+        metrics::disk_free_for_puts_bytes().set(disk.available.saturating_sub(least) as f64);
         self.log.set_low_on_space(disk.is_low(flush_reserve));
         self.env
             .disk_space
@@ -110,7 +113,6 @@ impl DiskWatch {
         if let Space::Full { reason } = self.log.stats().space {
             return Some(format!("the log is full: {reason}"));
         }
-        let least = disk.required_for_puts(flush_reserve, self.writable.check().is_err());
         let mebibytes = |bytes: u64| bytes >> 20;
         (disk.available < least).then(|| {
             let available = mebibytes(disk.available);

@@ -4,6 +4,7 @@
 //! Source: AWS service authorization reference, actions defined by Amazon Kinesis Data Streams.
 
 use super::authorized_gateway::AuthorizedGateway;
+use super::puts;
 use super::revocation::{RevocableSubscription, Right};
 use crate::gateway::token_keys;
 use crate::records::get_records::{self, Caller};
@@ -40,12 +41,14 @@ macro_rules! details {
 
 /// Defines one method that authorizes the call and passes it to the gateway.
 macro_rules! authorized_method {
-    // These need more than one check, must decode a token first, or look up users. They are written out below.
+    // These need more than one check, must decode a token first, look up users, or count denials.
     (CreateChannel $($row:tt)*) => {};
     (CreateQueue $($row:tt)*) => {};
     (CreateStream $($row:tt)*) => {};
     (GetRecords $($row:tt)*) => {};
     (ListShards $($row:tt)*) => {};
+    (PutRecord $($row:tt)*) => {};
+    (PutRecords $($row:tt)*) => {};
     (PutResourcePolicy $($row:tt)*) => {};
     (ReceiveDeadLetterQueueRecords $($row:tt)*) => {};
     (ReceiveQueueRecords $($row:tt)*) => {};
@@ -145,6 +148,24 @@ impl AuthorizedGateway {
 
 impl Kinesis for AuthorizedGateway {
     all_operations!(authorized_methods);
+
+    fn put_record<'a>(&'a self, context: &'a RequestContext, request: PutRecord) -> Call<'a, PutRecordOutput> {
+        let span = puts::span(&request.stream, 1);
+        let put = async move {
+            self.authorize_put(context, Operation::PutRecord, &request.stream).await?;
+            self.gateway.put_record(context, request).await
+        };
+        puts::traced(span, put, |_| None)
+    }
+
+    fn put_records<'a>(&'a self, context: &'a RequestContext, request: PutRecords) -> Call<'a, PutRecordsOutput> {
+        let span = puts::span(&request.stream, request.entries.len());
+        let put = async move {
+            self.authorize_put(context, Operation::PutRecords, &request.stream).await?;
+            self.gateway.put_records(context, request).await
+        };
+        puts::traced(span, put, |output| output.results.iter().find_map(|result| result.as_ref().err()))
+    }
 
     /// Creating a stream with tags also requires permission to add tags.
     fn create_stream<'a>(&'a self, context: &'a RequestContext, request: CreateStream) -> Call<'a, ()> {
@@ -318,7 +339,7 @@ impl Kinesis for AuthorizedGateway {
 
     fn open_puts<'a>(&'a self, context: &'a RequestContext, stream: StreamSelector) -> Call<'a, StreamUid> {
         Box::pin(async move {
-            self.authorize(context, Operation::PutRecords, Target::Stream(&stream)).await?;
+            self.authorize_put(context, Operation::PutRecords, &stream).await?;
             self.gateway.open_puts(context, stream).await
         })
     }

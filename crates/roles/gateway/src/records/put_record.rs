@@ -3,7 +3,7 @@
 use super::arrival::is_genuine;
 use super::put_records::put;
 use crate::gateway::Gateway;
-use crate::monitoring::PutMeter;
+use crate::monitoring::{PutMeter, record_rejected_put};
 use crate::resolve;
 use anabranch_api::{ApiError, Operation, PutRecord, PutRecordOutput, RequestContext, messages};
 use anabranch_catalog::StreamMap;
@@ -14,20 +14,22 @@ pub(crate) async fn put_record(
     context: &RequestContext,
     request: PutRecord,
 ) -> Result<PutRecordOutput, ApiError> {
-    let map = checked_stream(gateway, context, &request).await?;
+    let map = resolve::served_stream(gateway, context, &request.stream).await?;
+    check(gateway, context, &map, &request).await.inspect_err(|_| record_rejected_put(gateway, &map))?;
+
     let mut meter = PutMeter::start(gateway, 1);
     let results = put(gateway, context, &map, Operation::PutRecord, vec![request.entry], &mut meter).await;
     meter.finish(gateway, &map, Operation::PutRecord);
     results?.pop().expect("one result per entry")
 }
 
-/// Finds the stream, and checks the request against it.
-pub(crate) async fn checked_stream(
+/// Checks the request against its stream.
+pub(crate) async fn check(
     gateway: &Gateway,
     context: &RequestContext,
+    map: &Arc<StreamMap>,
     request: &PutRecord,
-) -> Result<Arc<StreamMap>, ApiError> {
-    let map = resolve::served_stream(gateway, context, &request.stream).await?;
+) -> Result<(), ApiError> {
     let limit = map.stream.max_record_bytes;
     if !request.entry.fits(limit) {
         return Err(messages::record_too_large("data", limit));
@@ -35,9 +37,9 @@ pub(crate) async fn checked_stream(
     // Sequence numbers increase from a shard to its children, and from a stream to its successor of the same name.
     // Every issued number is thus below all future ones, and the ordering needs no further work.
     if let Some(above) = request.above
-        && !is_genuine(gateway, context, &map, above).await?
+        && !is_genuine(gateway, context, map, above).await?
     {
         return Err(messages::invalid_minimum_sequence_number(&above.to_string(), &map.stream.name, context.account));
     }
-    Ok(map)
+    Ok(())
 }
