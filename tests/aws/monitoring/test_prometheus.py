@@ -1,17 +1,20 @@
 """The dashboards and alert rules against a real Prometheus that scrapes three nodes."""
 
 import json
-import math
-import subprocess
-from urllib.parse import urlencode
 
 import clients
 import cluster as clusters
 import programs
+import prometheus_server
 import pytest
 import reading
 import traffic
 import yaml
+from botocore.exceptions import ClientError
+from channels import archive
+from data_commands import Commands
+from places import Place
+from queue_client import Queue
 
 KEYS = (clients.ACCESS_KEY, clients.SECRET_KEY)
 STREAM = "orders"
@@ -21,8 +24,15 @@ OUTAGE_ALERTS = {"AnabranchNodeDown", "AnabranchGroupWithoutLeader", "AnabranchC
 
 
 @pytest.fixture
-def cluster(start_cluster):
-    return start_cluster("--stream", f"{STREAM}:3")
+def store():
+    with archive.Store() as store:
+        yield store
+
+
+@pytest.fixture
+def cluster(store, make_cluster, tmp_path):
+    places = [Place(name, tmp_path / name, environment=store.variables) for name in "abc"]
+    return make_cluster().start_at(places, f"{STREAM}:3", f"--tier={tmp_path / 'tier'}")
 
 
 @pytest.fixture
@@ -32,28 +42,8 @@ def query(cluster, tmp_path):
     # The unit tests check the real durations. This one still outlasts an election.
     for rule in rules["groups"][0]["rules"]:
         rule["for"] = "10s"
-    (tmp_path / "alerts.yaml").write_text(yaml.safe_dump(rules))
-    targets = [api.removeprefix("http://") for api in cluster.apis()]
-    config = {
-        "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-        "rule_files": ["alerts.yaml"],
-        "scrape_configs": [{"job_name": "anabranch", "static_configs": [{"targets": targets}]}],
-    }
-    (tmp_path / "prometheus.yaml").write_text(yaml.safe_dump(config))
-    address = clusters.free_address()
-    options = ["--config.file=prometheus.yaml", "--storage.tsdb.path=series", f"--web.listen-address={address}"]
-
-    def series(expression):
-        path = f"/api/v1/query?{urlencode({'query': expression})}"
-        response = clusters.wait_until(lambda: clusters.page(f"http://{address}", path), f"a result of {expression}")
-        return [each for each in json.loads(response)["data"]["result"] if not math.isnan(float(each["value"][1]))]
-
-    with subprocess.Popen([programs.prometheus(), *options, "--log.level=warn"], cwd=tmp_path) as process:
-        try:
-            clusters.wait_until(lambda: len(series("up == 1")) == len(targets), "a scrape of every node")
-            yield series
-        finally:
-            process.kill()
+    with prometheus_server.serve(cluster.apis(), yaml.safe_dump(rules), tmp_path) as series:
+        yield series
 
 
 def _dashboard_queries():
@@ -75,11 +65,25 @@ def every_dashboard_query_returns_data(cluster, query, tmp_path):
     api = cluster.apis()[0]
     client = traffic.default_client(api, KEYS)
     client.enable_enhanced_monitoring(StreamName=STREAM, ShardLevelMetrics=["ALL"])
+    Commands(api).output("backup", "create", tmp_path / "backups")
+    queue = Queue(api).create()
+    archive.create_channel(api, queue.stream)
+    consumer = client.register_stream_consumer(StreamARN=queue.stream_arn, ConsumerName="audit")["Consumer"]
+    start = {"ShardId": "shardId-000000000000", "StartingPosition": {"Type": "TRIM_HORIZON"}}
+    events = client.subscribe_to_shard(ConsumerARN=consumer["ConsumerARN"], **start)["EventStream"]
+    next(iter(events))
+    events.close()
     empty = list(_dashboard_queries())
     assert empty
 
     def all_have_data():
         reading.stream_to_tip(client, STREAM)
+        queue.put([1])
+        queue.acknowledge(queue.take(1))
+        # The counts come over gRPC.
+        queue.counts()
+        with pytest.raises(ClientError, match="ValidationException"):
+            client.put_record(StreamName=STREAM, PartitionKey="key", Data=bytes(2 << 20))
         empty[:] = [expression for expression in empty if not query(expression)]
         return not empty
 
@@ -87,6 +91,11 @@ def every_dashboard_query_returns_data(cluster, query, tmp_path):
         assert not writers.take_errors()
         group.wait_for(writers.acknowledged)
         clusters.wait_until(all_have_data, lambda: f"data of {empty}")
+
+    # A worker's long polls would flatten the other lines.
+    [latency] = [expression for expression in _dashboard_queries() if "anabranch_aws_request_seconds" in expression]
+    operations = {series["metric"]["operation"] for series in query(latency)}
+    assert "PutRecord" in operations and "ReceiveQueueRecords" not in operations
 
 
 def alerts_fire_for_a_lost_node_and_a_lost_quorum_and_then_resolve(cluster, query):
