@@ -13,7 +13,7 @@ pub const SERIES_MAX: usize = 5_000;
 pub const CLIENT_TABLE_BYTES: usize = 32 << 20;
 /// The memory of the table of shards, and the least of that of streams.
 pub const KINESIS_TABLE_BYTES: usize = 16 << 20;
-/// Series of streams per [`KINESIS_TABLE_BYTES`]: 1,000 streams with all their 19 series, and a consumer's 6 each.
+/// Series of streams per [`KINESIS_TABLE_BYTES`]: 1,000 streams with all their 20 series, and a consumer's 6 each.
 pub const STREAM_SERIES: usize = 25_000;
 /// The table of streams grows once the node's budget exceeds its default of 384 MiB.
 const BUDGET_DIVISOR: u64 = 24;
