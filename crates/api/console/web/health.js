@@ -1,7 +1,7 @@
 // Decides what needs attention.
 
 import { queueLag } from './api/attachments.js';
-import { knownLag } from './api/consumers.js';
+import { knownLag, timeLeftOf } from './api/consumers.js';
 import { currentRate, seriesOf } from './api/traffic.js';
 import { bytes, duration, plural, rate } from './format.js';
 import { consumerHref, href } from './router.js';
@@ -62,10 +62,13 @@ export function trafficFindings({ streams, now }) {
 export function consumerFindings(consumers) {
   return consumers.flatMap(consumer => {
     const lag = knownLag(consumer.progress?.shards ?? []);
+    const left = consumer.progress ? timeLeftOf(consumer.progress) : null;
+    const workers = plural(consumer.progress?.workers.length ?? 0, 'worker');
+    const loss = left === null ? '' : ` Without progress, it loses records within ${duration(left)}.`;
     return lag < LAG_WARNING_MILLIS ? [] : [{
-      tone: 'warn',
+      tone: left !== null && left < lag ? 'bad' : 'warn',
       title: `${consumer.name} is ${consumer.lag === null ? 'at least ' : ''}${duration(lag)} behind`,
-      detail: `It reads ${consumer.stream} with ${plural(consumer.progress?.workers.length ?? 0, 'worker')}.`,
+      detail: `It reads ${consumer.stream} with ${workers}.${loss}`,
       href: consumerHref(consumer),
     }];
   });

@@ -3,6 +3,7 @@
 mod describe;
 mod kcl;
 mod lag_metrics;
+mod largest_lag;
 mod reader;
 mod session;
 

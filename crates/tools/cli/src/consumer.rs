@@ -33,7 +33,7 @@ enum Command {
         #[command(flatten)]
         listing: Listing,
     },
-    /// Show the owner, checkpoint and lag of each shard, for a group or a KCL application.
+    /// Show the time until a group or a KCL application loses records, and the owner, checkpoint and lag of each shard.
     Describe {
         #[command(flatten)]
         group: GroupName,
@@ -102,7 +102,18 @@ struct Group {
     workers: Vec<String>,
     /// The largest lag of a shard. `None` if any is unknown.
     lag_millis: Option<u64>,
+    /// The stream's retention period. `None` if the caller may not read it.
+    retention_millis: Option<u64>,
+    /// The time until a record expires unprocessed, if the workers make no progress.
+    time_left_millis: Option<u64>,
     shards: Vec<GroupShard>,
+}
+
+impl Group {
+    fn with_retention(self, retention_millis: Option<u64>) -> Self {
+        let time_left_millis = retention_millis.zip(self.lag_millis).map(|(kept, lag)| kept.saturating_sub(lag));
+        Group { retention_millis, time_left_millis, ..self }
+    }
 }
 
 #[derive(Serialize)]
@@ -127,7 +138,8 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
                 }
                 described => described,
             };
-            output::list(listing, &described?, to_text)
+            let described = described?.with_retention(retention_millis(client, &group.stream).await);
+            output::list(listing, &described, to_text)
         }
         Command::Reset { group, from, kcl } => {
             let from = from.at(times::now(client, &group.stream).await?)?;
@@ -180,10 +192,20 @@ async fn list(client: &Client, stream: &str, listing: Listing) -> anyhow::Result
     let mut groups = join_all(listed.groups.iter().map(|group| describe(client, stream, &group.name, false))).await;
     // A group can be deleted after the listing.
     groups.retain(|group| !matches!(group, Err(error) if error.kind() == ErrorKind::NotFound));
-    output::list(listing, &Groups { groups: groups.into_iter().collect::<Result<_, _>>()? }, |Groups { groups }| {
+    let groups: Vec<Group> = groups.into_iter().collect::<Result<_, _>>()?;
+    let retention = retention_millis(client, stream).await;
+    let groups = groups.into_iter().map(|group| group.with_retention(retention)).collect();
+    output::list(listing, &Groups { groups }, |Groups { groups }| {
         let row = |group: &Group| [group.name.clone(), group.workers.len().to_string(), lag(group.lag_millis)];
         table(["GROUP", "WORKERS", "LAG"], groups.iter().map(row))
     })
+}
+
+/// The right to describe a group does not include this call, so its failure is no error.
+async fn retention_millis(client: &Client, stream: &str) -> Option<u64> {
+    let request = DescribeStreamSummaryRequest { stream: stream_ref(stream) };
+    let summary = client.call(request, |c, request| async move { c.streams().describe_stream_summary(request).await });
+    Some(Duration::try_from(summary.await.ok()?.retention?).ok()?.as_millis() as u64)
 }
 
 async fn describe(client: &Client, stream: &str, name: &str, kcl: bool) -> Result<Group, Error> {
@@ -206,6 +228,8 @@ async fn describe(client: &Client, stream: &str, name: &str, kcl: bool) -> Resul
         workers: group.workers,
         // Without leases, an application's position in the stream is unknown.
         lag_millis: if kcl && shards.is_empty() { None } else { lag_millis },
+        retention_millis: None,
+        time_left_millis: None,
         shards,
     })
 }
@@ -220,5 +244,16 @@ fn to_text(group: &Group) -> String {
         [shard.shard_id.clone(), cell(shard.owner.as_ref()), lag(shard.lag_millis), cell(checkpoint)]
     };
     let shards = table(["SHARD", "OWNER", "LAG", "CHECKPOINT"], group.shards.iter().map(row));
-    format!("name     {}\nkind     {kind}\nworkers  {workers}\n\n{shards}", group.name)
+    format!("name     {}\nkind     {kind}\nworkers  {workers}\nexpiry   {}\n\n{shards}", group.name, expiry(group))
+}
+
+/// A shard whose lag is unknown may lose records sooner.
+fn expiry(group: &Group) -> String {
+    let known_lag = group.shards.iter().filter_map(|shard| shard.lag_millis).max();
+    let Some((retention, known_lag)) = group.retention_millis.zip(known_lag) else { return "-".to_owned() };
+    let bound = if group.lag_millis.is_none() { "at most " } else { "" };
+    match retention.saturating_sub(known_lag) / 60_000 {
+        0 => "it loses records now".to_owned(),
+        minutes => format!("without progress, it loses records in {bound}{}", lag(Some(minutes * 60_000))),
+    }
 }

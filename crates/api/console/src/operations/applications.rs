@@ -46,7 +46,9 @@ pub(crate) struct ApplicationOut {
 }
 
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct ProgressOut {
+    retention_millis: u128,
     workers: Vec<String>,
     shards: Vec<LeaseOut>,
 }
@@ -119,7 +121,11 @@ pub(crate) async fn describe(
         checkpoint: progress.checkpoint.map(|checkpoint| checkpoint.sequence_number.to_string()),
         lag_millis: progress.lag.map(|lag| lag.as_millis()),
     };
-    Ok(ProgressOut { workers: description.workers, shards: description.shards.into_iter().map(out).collect() })
+    Ok(ProgressOut {
+        retention_millis: description.retention.as_millis(),
+        workers: description.workers,
+        shards: description.shards.into_iter().map(out).collect(),
+    })
 }
 
 pub(crate) async fn reset(

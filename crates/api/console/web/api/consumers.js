@@ -27,6 +27,16 @@ export function lagOf({ shards }) {
 }
 
 /**
+ * The time until a record expires unprocessed. It is an upper bound if the lag of a shard is unknown.
+ * An older node does not report the retention.
+ * @param {Progress} progress
+ */
+export function timeLeftOf({ retentionMillis, shards }) {
+  if (!retentionMillis || shards.every(lease => lease.lagMillis === null)) return null;
+  return Math.max(retentionMillis - knownLag(shards), 0);
+}
+
+/**
  * Returns the consumers of `stream` or of all streams, furthest behind first.
  * @param {string} [stream]
  */

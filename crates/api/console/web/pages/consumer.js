@@ -11,7 +11,7 @@ import { Card, Page, Stats, badge } from '../ui/parts.js';
 import { Empty, Stale, when } from '../ui/states.js';
 import { pagedTable } from '../ui/table.js';
 import { html, useState } from '../view.js';
-import { kindOf, lagMeter } from './consumers.js';
+import { kindOf, lagMeter, timeLeft } from './consumers.js';
 
 function PositionFields() {
   const [to, setTo] = useState('oldest');
@@ -108,6 +108,7 @@ function Leases({ application, params }) {
     ];
     return html`<${Stats} items=${[
         ['Lag', lag === null ? 'Unknown' : lag ? duration(lag) : 'None', 'age of the oldest unprocessed record'],
+        ['Time left', timeLeft(data), 'until it loses records, without progress'],
         ['Workers', count(data.workers.length), application.isKcl ? 'named in leases' : 'in the group'],
         ['Shards', count(data.shards.length), `${count(unowned)} without an owner`],
         ['Stream', html`<a href=${href(stream)}>${application.stream}</a>`],

@@ -1,6 +1,6 @@
 // The list of consumer groups and KCL applications.
 
-import { listConsumers } from '../api/consumers.js';
+import { lagOf, listConsumers, timeLeftOf } from '../api/consumers.js';
 import { count, duration, plural } from '../format.js';
 import { LAG_WARNING_MILLIS } from '../health.js';
 import { consumerHref, href } from '../router.js';
@@ -15,6 +15,14 @@ export function lagMeter(lag, most) {
   if (lag === null) return html`<span class="muted">Unknown</span>`;
   const share = lag / Math.max(most, LAG_WARNING_MILLIS);
   return meter(share, lag < LAG_WARNING_MILLIS ? 'load-2' : 'load-4', lag ? duration(lag) : 'None');
+}
+
+/** @param {Progress} [progress] */
+export function timeLeft(progress) {
+  const left = progress ? timeLeftOf(progress) : null;
+  if (!progress || left === null) return 'Unknown';
+  if (left < 60_000) return 'None';
+  return `${lagOf(progress) === null ? 'At most ' : ''}${duration(left)}`;
 }
 
 /** @param {boolean} isKcl */
@@ -35,6 +43,7 @@ export const consumerColumns = consumers => [
     cell: ({ progress }) => (progress?.workers.length === 0 ? badge('plain', 'None') : count(progress?.workers.length)),
   },
   { title: 'Shards', style: 'number wide', cell: one => count(one.progress?.shards.length) },
+  { title: 'Time left', style: 'number wide', cell: one => timeLeft(one.progress) },
   { title: 'Lag', style: 'gauge', cell: one => lagMeter(one.lag, consumers[0].lag ?? 0) },
 ];
 

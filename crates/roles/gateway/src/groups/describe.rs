@@ -14,7 +14,7 @@ use futures::StreamExt;
 use std::time::Duration;
 
 /// Shards whose lag is measured at the same time.
-const CONCURRENT_READS: usize = 8;
+pub(super) const CONCURRENT_READS: usize = 8;
 
 /// A shard without its lag, and the position to measure that from, if it is known.
 pub(super) type Unmeasured = (ShardProgress, Option<Position>);
@@ -41,7 +41,14 @@ pub(crate) async fn describe(
     });
     let shards = with_lag(gateway, context, &map, progress.collect()).await;
     let workers = group.workers.into_values().collect();
-    Ok(GroupDescription { generation: group.generation, lease_time: Some(group.lease_time), workers, shards })
+    let retention = map.stream.retention;
+    Ok(GroupDescription {
+        generation: group.generation,
+        lease_time: Some(group.lease_time),
+        retention,
+        workers,
+        shards,
+    })
 }
 
 pub(super) async fn with_lag(
@@ -57,7 +64,7 @@ pub(super) async fn with_lag(
 }
 
 /// Reads the first unprocessed record and returns its age.
-async fn lag(
+pub(super) async fn lag(
     gateway: &Gateway,
     context: &RequestContext,
     map: &StreamMap,

@@ -3,6 +3,9 @@
 mod identify;
 mod position;
 mod reset;
+mod survey;
+
+pub(super) use survey::{ApplicationLag, Survey};
 
 use super::describe::{Unmeasured, with_lag};
 use crate::coordination::{self, unexpected_reply};
@@ -10,12 +13,12 @@ use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{ApiError, Checkpoint, ErrorCode, GroupDescription, RequestContext, ShardProgress, StreamSelector};
 use anabranch_api::{BrowseService, TableService};
-use anabranch_catalog::{ShardMap, StreamMap};
+use anabranch_catalog::{Parents, ShardMap, StreamMap};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
 use anabranch_table::kcl::{self, Lease};
 use anabranch_table::{Page, Query as TableQuery, Read, Response};
-use anabranch_types::{AccountId, Counter, StreamName, Timestamp};
+use anabranch_types::{AccountId, Counter, ShardId, StreamName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A caller that is authorized to scan a lease table. Its reads of records and its writes go through the services that
@@ -53,21 +56,67 @@ pub(crate) async fn describe_kcl(
 ) -> Result<GroupDescription, ApiError> {
     gateway.refresh().await?;
     let map = resolve::served_stream(gateway, context, stream).await?;
-    let mut matches: BTreeMap<StreamMatch, Vec<Unmeasured>> = BTreeMap::new();
-    for lease in read_leases(gateway, context, &table).await? {
-        if lease.shard().is_some() && lease.may_belong_to(map.stream.name.as_str()) {
-            matches.entry(StreamMatch::of(&lease, &map)).or_default().extend(progress(lease, &map));
-        }
-    }
-    let mut shards = matches.into_values().next_back().unwrap_or_default();
-    shards.sort_by_key(|(progress, _)| progress.shard);
+    let shards = unfinished(&read_leases(gateway, context, &table).await?, &map);
     let workers: BTreeSet<String> = shards.iter().filter_map(|(progress, _)| progress.owner.clone()).collect();
     let shards = with_lag(gateway, context, &map, shards).await;
-    Ok(GroupDescription { workers: workers.into_iter().collect(), shards, ..GroupDescription::default() })
+    let retention = map.stream.retention;
+    Ok(GroupDescription { retention, workers: workers.into_iter().collect(), shards, ..GroupDescription::default() })
+}
+
+/// The shards of `map` that the application has yet to finish, by id.
+fn unfinished(leases: &[Lease], map: &StreamMap) -> Vec<Unmeasured> {
+    let mut matches: BTreeMap<StreamMatch, Vec<&Lease>> = BTreeMap::new();
+    for lease in leases {
+        if lease.shard().is_some() && lease.may_belong_to(map.stream.name.as_str()) {
+            matches.entry(StreamMatch::of(lease, map)).or_default().push(lease);
+        }
+    }
+    let Some(leases) = matches.into_values().next_back() else { return Vec::new() };
+
+    let leased = leases.iter().filter_map(|lease| lease.shard()).collect();
+    let lineage = map.shards().iter().map(|shard| (shard.id, shard.parents)).collect();
+    let waiting = not_reached(&lineage, &leased).into_iter().map(|shard| {
+        let progress = ShardProgress { shard, owner: None, epoch: 0, checkpoint: None, lag: None };
+        (progress, Some(Position::Counter(Counter::ZERO)))
+    });
+    let mut shards: Vec<_> = leases.iter().filter_map(|lease| progress(lease, map)).chain(waiting).collect();
+    shards.sort_by_key(|(progress, _)| progress.shard);
+    shards
+}
+
+/// The shards that have no lease yet. KCL creates the lease of a child only when a worker finishes its parent, and later
+/// deletes the parent's. So a stopped application has none for the shards of a newer reshard.
+fn not_reached(lineage: &BTreeMap<ShardId, Parents>, leased: &BTreeSet<ShardId>) -> BTreeSet<ShardId> {
+    let ids = |parents: &Parents| parents.parent().into_iter().chain(parents.adjacent());
+    // A child has a higher id than its parents.
+    let mut reached = leased.clone();
+    for (shard, parents) in lineage.iter().rev() {
+        if reached.contains(shard) {
+            reached.extend(ids(parents));
+        }
+    }
+
+    let mut waiting = BTreeSet::new();
+    for (shard, parents) in lineage {
+        let precedes = |id: ShardId| leased.contains(&id) || waiting.contains(&id) || !lineage.contains_key(&id);
+        if !reached.contains(shard) && ids(parents).any(precedes) {
+            waiting.insert(*shard);
+        }
+    }
+    waiting
 }
 
 /// The leases of all streams in a table. The caller must have authorized `dynamodb:Scan`.
 async fn read_leases(gateway: &Gateway, context: &RequestContext, table: &str) -> Result<Vec<Lease>, ApiError> {
+    Ok(read_table(gateway, context, table).await?.leases)
+}
+
+struct LeaseTable {
+    created_millis: u64,
+    leases: Vec<Lease>,
+}
+
+async fn read_table(gateway: &Gateway, context: &RequestContext, table: &str) -> Result<LeaseTable, ApiError> {
     let Response::Table(described) = query(gateway, context, TableQuery::DescribeTable(table.to_owned())).await? else {
         return Err(unexpected_reply());
     };
@@ -89,7 +138,7 @@ async fn read_leases(gateway: &Gateway, context: &RequestContext, table: &str) -
         leases.extend(leases_in(&page));
         read.start_after = page.last_key;
         if read.start_after.is_none() {
-            return Ok(leases);
+            return Ok(LeaseTable { created_millis: described.created_millis, leases });
         }
     }
 }
@@ -131,7 +180,7 @@ fn stream_of(lease: &Lease, map: &ShardMap, account: AccountId) -> Option<Stream
 }
 
 /// `None` for a finished or unknown shard.
-fn progress(lease: Lease, map: &StreamMap) -> Option<Unmeasured> {
+fn progress(lease: &Lease, map: &StreamMap) -> Option<Unmeasured> {
     let shard = map.shard(lease.shard()?)?;
     let sub_sequence_number = lease.sub_sequence_number;
     let sequence_number = lease.sequence_number().filter(|number| number.epoch == shard.epoch());
@@ -144,5 +193,27 @@ fn progress(lease: Lease, map: &StreamMap) -> Option<Unmeasured> {
         _ => checkpoint.map(Position::Checkpoint),
     };
     let epoch = lease.counter.unwrap_or(0);
-    Some((ShardProgress { shard: shard.id, owner: lease.owner, epoch, checkpoint, lag: None }, position))
+    Some((ShardProgress { shard: shard.id, owner: lease.owner.clone(), epoch, checkpoint, lag: None }, position))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_shards_after_the_leased_ones_wait_for_a_lease() {
+        // 0 was split into 2 and 3. Then 3 and 1 were merged into 4.
+        let split = Parents::Split { parent: ShardId(0) };
+        let merge = Parents::Merge { parent: ShardId(3), adjacent: ShardId(1) };
+        let all = [Parents::None, Parents::None, split, split, merge];
+        let waiting = |expired: usize, leased: &[u32]| -> Vec<u32> {
+            let lineage = (0..).map(ShardId).zip(all).skip(expired).collect();
+            not_reached(&lineage, &leased.iter().copied().map(ShardId).collect()).iter().map(|id| id.0).collect()
+        };
+        assert_eq!(waiting(0, &[0, 1]), [2, 3, 4]);
+        assert_eq!(waiting(0, &[1, 2, 3]), [4]);
+        assert_eq!(waiting(0, &[0, 2, 4]), [0; 0], "the lease of 3 was deleted");
+        assert_eq!(waiting(2, &[0, 1]), [2, 3, 4], "the leased shards have expired");
+        assert_eq!(waiting(2, &[2, 4]), [0; 0]);
+    }
 }

@@ -1,62 +1,142 @@
-//! The lag of all consumer groups as Prometheus gauges. It is measured from checkpoints, so it grows when every worker is
-//! down.
+//! The lag of all consumer groups and KCL applications as Prometheus gauges. It is measured from checkpoints, so it
+//! grows when every worker is down.
+//!
+//! No name of a stream, group or table contains a character that a label would have to escape.
 
+use super::kcl::{ApplicationLag, Survey};
 use crate::coordination;
 use crate::gateway::Gateway;
+use crate::monitoring::Gauge;
 use anabranch_api::{GroupSelector, GroupSummary, Principal, RequestContext, StreamSelector};
 use anabranch_coordination::{Query, Reply};
-use anabranch_types::{AccountId, ConsumerName, GroupId, Monotonic, Region, RequestId};
+use anabranch_types::{AccountId, ConsumerName, GroupId, Monotonic, Region, RequestId, StreamName};
 use parking_lot::Mutex;
-use std::fmt::Write;
-use std::sync::Arc;
+use std::cmp::Reverse;
 use std::time::Duration;
 
-const LAG: &str = "anabranch_consumer_group_lag_seconds";
-const WORKERS: &str = "anabranch_consumer_group_workers";
-const MEASURE_EVERY: Duration = Duration::from_secs(5);
+const MEASURE_GROUPS_EVERY: Duration = Duration::from_secs(5);
+const MEASURE_TABLES_EVERY: Duration = Duration::from_secs(60);
+/// As many as a cluster can have groups.
+const KCL_SERIES_MAX: usize = anabranch_lease::limits::GROUPS_MAX;
 
-/// The latest measurement as Prometheus text. It is replaced whole, so the series of a deleted group disappear.
-pub(crate) type LagMetrics = Arc<Mutex<String>>;
+/// The latest measurements as Prometheus text. Each is replaced whole, so the series of a deleted reader disappear.
+#[derive(Default)]
+pub(crate) struct LagMetrics {
+    groups: Mutex<String>,
+    applications: Mutex<String>,
+}
 
-/// Measures while this node leads the coordination group, so that one node reports each group.
-pub(crate) async fn measure_lag(gateway: &Gateway, leads: impl Fn(GroupId) -> bool) {
-    loop {
-        gateway.env.sleep(MEASURE_EVERY).await;
-        let is_leader = gateway.view.load().map.coordination_group().is_some_and(&leads);
-        let text = if is_leader { measure(gateway).await } else { None };
-        *gateway.lag_metrics.lock() = text.unwrap_or_default();
+impl LagMetrics {
+    pub fn render(&self) -> String {
+        let groups = self.groups.lock().clone();
+        groups + self.applications.lock().as_str()
     }
 }
 
-async fn measure(gateway: &Gateway) -> Option<String> {
-    // Only the account matters: nothing is authorized, and no ARN is printed.
-    let mut context = RequestContext {
+/// Measures while this node leads the coordination group, so that one node reports each reader.
+pub(crate) async fn measure_lag(gateway: &Gateway, leads: &(dyn Fn(GroupId) -> bool + Sync)) {
+    let is_leader = || gateway.view.load().map.coordination_group().is_some_and(leads);
+    futures::future::join(watch_groups(gateway, &is_leader), watch_applications(gateway, &is_leader)).await;
+}
+
+async fn watch_groups(gateway: &Gateway, is_leader: &(dyn Fn() -> bool + Sync)) {
+    loop {
+        gateway.env.sleep(MEASURE_GROUPS_EVERY).await;
+        let text = if is_leader() { measure_groups(gateway).await } else { None };
+        *gateway.lag_metrics.groups.lock() = text.unwrap_or_default();
+    }
+}
+
+/// A new leader measures within seconds, and so does one whose last attempt failed.
+async fn watch_applications(gateway: &Gateway, is_leader: &(dyn Fn() -> bool + Sync)) {
+    let context = own_context();
+    let mut survey = Survey::default();
+    let mut due = Monotonic::ZERO;
+    loop {
+        gateway.env.tick(MEASURE_GROUPS_EVERY).await;
+        let now = gateway.env.clock.monotonic();
+        let lags = if !is_leader() || gateway.view.load().map.is_restoring() {
+            None
+        } else if now < due {
+            continue;
+        } else {
+            survey.measure(gateway, &context).await.ok()
+        };
+        // Half a tick early, so that the round does not slip to the next tick.
+        let next = (now + MEASURE_TABLES_EVERY).minus(MEASURE_GROUPS_EVERY / 2);
+        due = if lags.is_some() { next } else { Monotonic::ZERO };
+        *gateway.lag_metrics.applications.lock() = render_applications(lags.unwrap_or_default());
+    }
+}
+
+/// Only the account matters: nothing is authorized, and no ARN is printed.
+fn own_context() -> RequestContext {
+    RequestContext {
         request_id: RequestId(0),
         principal: Principal::of_access_key(""),
         account: AccountId::DEFAULT,
-        region: Region::parse("us-east-1")?,
+        region: Region::parse("us-east-1").expect("it is a region"),
         deadline: Monotonic::MAX,
         numbering: anabranch_api::Numbering::None,
         stream_uid: None,
-    };
+    }
+}
+
+async fn measure_groups(gateway: &Gateway) -> Option<String> {
+    let mut context = own_context();
     let Ok(Reply::Groups(groups)) = coordination::query(gateway, &context, Query::ListGroups(None)).await else {
         return None;
     };
     let mut lags =
-        format!("# HELP {LAG} Age of the oldest record after the group's checkpoints.\n# TYPE {LAG} gauge\n");
-    let mut counts = format!("# HELP {WORKERS} Workers in the group.\n# TYPE {WORKERS} gauge\n");
+        Gauge::new("anabranch_consumer_group_lag_seconds", "Age of the oldest record after the group's checkpoints.");
+    let mut counts = Gauge::new("anabranch_consumer_group_workers", "Workers in the group.");
     for GroupSummary { key, workers, .. } in groups {
         let Some(map) = gateway.view.load().map.stream(key.stream).cloned() else { continue };
         context.account = map.stream.account;
-        let (stream, name) =
-            (StreamSelector { name: Some(map.stream.name.clone()), arn: None }, ConsumerName::new(&key.name).ok()?);
-        // Neither name can contain a character that a label would have to escape.
-        let labels = format!("{{stream=\"{}\",group=\"{name}\"}}", map.stream.name);
-        writeln!(counts, "{WORKERS}{labels} {workers}").ok()?;
+        let stream = StreamSelector::by_name(map.stream.name.clone());
+        let name = ConsumerName::new(&key.name).ok()?;
+        let labels = format!(r#"stream="{}",group="{name}""#, map.stream.name);
+        counts.set(labels.clone(), workers.into());
         let Ok(group) = super::describe(gateway, &context, &GroupSelector { stream, name }).await else { continue };
         if let Some(lag) = group.shards.iter().filter_map(|shard| shard.lag).max() {
-            writeln!(lags, "{LAG}{labels} {}", lag.as_secs_f64()).ok()?;
+            lags.set(labels, lag.as_secs_f64());
         }
     }
-    Some(lags + &counts)
+    Some([lags, counts].map(|gauge| gauge.render()).concat())
+}
+
+fn render_applications(mut measured: Vec<ApplicationLag>) -> String {
+    let mut lags =
+        Gauge::new("anabranch_kcl_lag_seconds", "Age of the oldest record after the application's checkpoints.");
+    let mut retentions = Gauge::new(
+        "anabranch_kcl_retention_seconds",
+        "For an application whose stream is unknown, the longest retention of the streams that it may read.",
+    );
+    measured.sort_by_key(|application| Reverse(application.lag));
+    for ApplicationLag { table, stream, lag, retention } in measured.into_iter().take(KCL_SERIES_MAX) {
+        let name = stream.as_ref().map_or("", StreamName::as_str);
+        lags.set(format!(r#"stream="{name}",application="{table}""#), lag.as_secs_f64());
+        if stream.is_none() {
+            retentions.set(format!(r#"application="{table}""#), retention.as_secs_f64());
+        }
+    }
+    [lags, retentions].map(|gauge| gauge.render()).concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_applications_that_are_furthest_behind_get_series() {
+        let application = |number: usize| ApplicationLag {
+            table: format!("table-{number}"),
+            stream: StreamName::new("orders").ok(),
+            lag: Duration::from_secs(number as u64),
+            retention: Duration::MAX,
+        };
+        let text = render_applications((0..=KCL_SERIES_MAX).map(application).collect());
+        assert_eq!(text.lines().filter(|line| !line.starts_with('#')).count(), KCL_SERIES_MAX);
+        assert!(text.contains("\"table-1\"") && !text.contains("\"table-0\""));
+    }
 }

@@ -1,7 +1,9 @@
 //! Finds the stream of an application that has only one, and so does not store its name.
 
 use super::{Caller, read_leases, stream_of};
-use anabranch_api::{ApiError, Browse, BrowseStart, ErrorCode, IteratorStart};
+use crate::browse;
+use crate::gateway::Gateway;
+use anabranch_api::{ApiError, Browse, BrowseService, BrowseStart, ErrorCode, IteratorStart, RequestContext};
 use anabranch_catalog::StreamMap;
 use anabranch_table::kcl::Lease;
 use anabranch_types::{SequenceNumber, StreamName};
@@ -9,7 +11,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 /// Each probed checkpoint costs a read of each candidate.
-const CANDIDATES_MAX: usize = 100;
+pub(super) const CANDIDATES_MAX: usize = 100;
 const PROBES_MAX: usize = 8;
 
 /// Whether no lease contradicts the stream's shards.
@@ -42,8 +44,32 @@ impl Caller<'_> {
         }
         let candidates: Vec<Arc<StreamMap>> =
             view.map.streams().filter(|map| map.stream.account == account && fits(leases, map)).cloned().collect();
-        if let [only] = &candidates[..] {
-            return Ok(Some(only.stream.name.clone()));
+        let probe = Probe { gateway: self.gateway, context: self.context, records: Some(self.records) };
+        Ok(probe.choose(&candidates, leases).await?.map(|map| map.stream.name.clone()))
+    }
+}
+
+/// Looks for the records of checkpoints in streams.
+pub(super) struct Probe<'a> {
+    gateway: &'a Gateway,
+    context: &'a RequestContext,
+    /// Authorizes the reads of a caller. `None` if the node reads for itself.
+    records: Option<&'a dyn BrowseService>,
+}
+
+impl<'a> Probe<'a> {
+    pub fn of_node(gateway: &'a Gateway, context: &'a RequestContext) -> Self {
+        Probe { gateway, context, records: None }
+    }
+
+    /// The only candidate that the leases can belong to.
+    pub async fn choose(
+        &self,
+        candidates: &[Arc<StreamMap>],
+        leases: &[Lease],
+    ) -> Result<Option<Arc<StreamMap>>, ApiError> {
+        if let [only] = candidates {
+            return Ok(Some(Arc::clone(only)));
         }
         if candidates.len() > CANDIDATES_MAX {
             return Ok(None);
@@ -53,8 +79,8 @@ impl Caller<'_> {
         checkpoints.sort_by_key(|number| Reverse(number.arrival_s));
         checkpoints.truncate(PROBES_MAX);
         for checkpoint in checkpoints {
-            if let Some(name) = self.only_holder(&candidates, checkpoint).await? {
-                return Ok(Some(name));
+            if let Some(holder) = self.only_holder(candidates, checkpoint).await? {
+                return Ok(Some(holder));
             }
         }
         Ok(None)
@@ -65,12 +91,12 @@ impl Caller<'_> {
         &self,
         candidates: &[Arc<StreamMap>],
         checkpoint: SequenceNumber,
-    ) -> Result<Option<StreamName>, ApiError> {
+    ) -> Result<Option<Arc<StreamMap>>, ApiError> {
         let mut holder = None;
         for map in candidates {
             match self.has_record(map, checkpoint).await? {
                 Some(false) => {}
-                Some(true) if holder.is_none() => holder = Some(map.stream.name.clone()),
+                Some(true) if holder.is_none() => holder = Some(Arc::clone(map)),
                 Some(true) | None => return Ok(None),
             }
         }
@@ -81,7 +107,12 @@ impl Caller<'_> {
     async fn has_record(&self, map: &StreamMap, checkpoint: SequenceNumber) -> Result<Option<bool>, ApiError> {
         let start = BrowseStart::Iterator(IteratorStart::AtSequenceNumber(checkpoint));
         let read = Browse { stream: map.stream.name.clone(), shard: checkpoint.epoch.shard, start, records_max: 1 };
-        let browsed = match self.records.browse(self.context, read).await {
+        let context = RequestContext { account: map.stream.account, ..self.context.clone() };
+        let browsed = match self.records {
+            Some(records) => records.browse(&context, read).await,
+            None => browse::read(self.gateway, &context, read).await,
+        };
+        let browsed = match browsed {
             Ok(browsed) => browsed,
             Err(error) if error.code == ErrorCode::InvalidArgument => return Ok(Some(false)),
             Err(error) if error.code == ErrorCode::AccessDenied => return Err(error),
