@@ -16,12 +16,13 @@ def the_rules_pass_their_unit_tests():
 
 
 def every_alert_has_a_unit_test_and_a_runbook_entry():
-    [group] = yaml.safe_load(RULES.read_text())["groups"]
+    groups = yaml.safe_load(RULES.read_text())["groups"]
+    alerts = [rule for group in groups for rule in group["rules"] if "alert" in rule]
     cases = [case for test in yaml.safe_load(RULE_TESTS.read_text())["tests"] for case in test["alert_rule_test"]]
     entries = re.findall(r"^## (\w+)$", (programs.ROOT / "docs/operations/runbook.md").read_text(), re.MULTILINE)
-    assert [rule["alert"] for rule in group["rules"]] == entries
+    assert [rule["alert"] for rule in alerts] == entries
     assert {case["alertname"] for case in cases if "exp_alerts" in case} == set(entries)
-    for rule in group["rules"]:
+    for rule in alerts:
         assert rule["annotations"]["runbook"] == f"docs/operations/runbook.md#{rule['alert'].lower()}"
 
 

@@ -1,0 +1,29 @@
+"""The time until a consumer loses records."""
+
+import clients
+from browser import expect
+from lease_tables import LeaseTable
+from skipped_time import HOUR, SkippedTime
+
+
+def a_stopped_application_shows_its_time_left_on_every_page(monkeypatch, start_node, new_tab, tmp_path):
+    time = SkippedTime(tmp_path, monkeypatch)
+    node = start_node("--stream=orders:2", environment=time.environment)
+    client = clients.kinesis(node.api)
+    first, last = (
+        client.put_record(StreamName="orders", PartitionKey="k", ExplicitHashKey="0", Data=data)["SequenceNumber"]
+        for data in "ab"
+    )
+    LeaseTable(node.api, "billing").checkpoint(first)
+    LeaseTable(node.api, "shipping").checkpoint(last)
+    LeaseTable(node.api, "partial").checkpoint(first).checkpoint("LATEST", "shardId-000000000001")
+    time.skip(19 * HOUR)
+
+    tab = new_tab(node.api)
+    tab.open("consumers")
+    for name, left in {"billing": "5 h", "shipping": "24 h", "partial": "At most 5 h"}.items():
+        expect(tab.page.get_by_role("row", name=name).get_by_role("cell", name=left, exact=True)).to_be_visible()
+    tab.open("consumers/kcl/billing?stream=orders")
+    expect(tab.page.get_by_role("definition").nth(1)).to_have_text("5 huntil it loses records, without progress")
+    tab.open()
+    expect(tab.link("billing is 19 h behind")).to_contain_text("it loses records within 5 h")
