@@ -19,7 +19,7 @@ async fn the_last_spans_are_sent_when_telemetry_ends() {
         untraced_targets: &[],
     };
     let telemetry = anabranch_telemetry::init(&options).expect("the first start");
-    tracing::info_span!("put_records").in_scope(|| ());
+    tracing::info_span!("aws_request", otel.kind = "server").in_scope(|| ());
     tokio::task::spawn_blocking(move || drop(telemetry)).await.expect("dropping does not panic");
 
     let (mut connection, _) = collector.accept().expect("the exporter has connected");

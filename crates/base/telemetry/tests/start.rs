@@ -18,13 +18,15 @@ async fn telemetry_starts_once_and_a_missing_collector_does_not_block_shutdown()
     };
     let telemetry = anabranch_telemetry::init(&options).expect("the first start");
     assert!(matches!(anabranch_telemetry::init(&options), Err(TelemetryError::AlreadyStarted)));
-    assert_eq!(LevelFilter::current(), LevelFilter::INFO, "call sites of lower levels are skipped");
+    assert_eq!(LevelFilter::current(), LevelFilter::DEBUG, "call sites of lower levels are skipped");
+    assert!(!tracing::debug_span!(target: "anabranch_gateway", "gateway.put").is_disabled());
+    assert!(tracing::debug_span!(target: "openraft", "append").is_disabled());
 
     metrics::counter!("anabranch_test_calls_total").increment(2);
     assert!(telemetry.metrics().render().contains("anabranch_test_calls_total 2\n"));
 
     for _ in 0..10_000 {
-        tracing::info_span!("put_records").in_scope(|| ());
+        tracing::info_span!("aws_request", otel.kind = "server").in_scope(|| ());
     }
     let started = std::time::Instant::now();
     tokio::task::spawn_blocking(move || drop(telemetry)).await.expect("dropping does not panic");
