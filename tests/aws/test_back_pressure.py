@@ -11,12 +11,15 @@ import sys
 import threading
 import time
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
 import clients
 import ledger
 import node
 import pytest
 import reading
+import subscriptions
+from cluster import wait_until
 from load import Load
 
 GREEDY = int(os.environ.get("ANABRANCH_GREEDY", "60"))
@@ -32,6 +35,8 @@ STEADY, COVETED = "steady", "coveted"
 WRITERS, CALLS_PER_SECOND, BATCH, RECORD_BYTES = 4, 5, 10, 1000
 # How much of it they still get when the processors are not theirs alone.
 SHARE_MIN = 0.9
+# A page of the steady stream that ends before the newest record has at least this much: a quarter of a MiB.
+FULL_PAGE_RECORDS = 250
 # What there is to read at once.
 COVETED_CALLS = 8
 LOOK_EVERY_SECONDS = 0.1
@@ -79,6 +84,55 @@ class Sizes:
                 self.largest[pid] = max(self.largest[pid], node.resident_bytes(pid))
 
 
+class Readers:
+    """Polls each shard of the steady stream once a second, as KCL does, and subscribes to each."""
+
+    def __init__(self, apis):
+        self.client = clients.kinesis(apis[0], attempts=5)
+        shards = reading.shard_ids(self.client, STEADY)
+        stream = self.client.describe_stream_summary(StreamName=STEADY)["StreamDescriptionSummary"]["StreamARN"]
+        consumer = self.client.register_stream_consumer(StreamARN=stream, ConsumerName="steady")["Consumer"]["ConsumerARN"]
+        self.iterators = {shard: reading.iterator(self.client, STEADY, shard) for shard in shards}
+        self.subscriptions = [
+            subscriptions.Subscription(apis, nth, consumer, shard, "TRIM_HORIZON") for nth, shard in enumerate(shards)
+        ]
+        self.polled = {shard: [] for shard in shards}
+        # The sizes of the pages that ended before the newest record.
+        self.short_pages = []
+        self.stopping = threading.Event()
+        self.pool = ThreadPoolExecutor(2)
+
+    def __enter__(self):
+        self.running = [self.pool.submit(self._poll), self.pool.submit(subscriptions.read_all, self.subscriptions, self.stopping)]
+        return self
+
+    def __exit__(self, *_):
+        self.stopping.set()
+        self.pool.shutdown()
+        for running in self.running:
+            running.result()
+
+    def _poll(self):
+        while not self.stopping.wait(1):
+            for shard, iterator in self.iterators.items():
+                page = self.client.get_records(ShardIterator=iterator)
+                self.iterators[shard] = page["NextShardIterator"]
+                self.polled[shard] += reading.numbers(page["Records"])
+                if page["MillisBehindLatest"]:
+                    self.short_pages.append(len(page["Records"]))
+
+    def pushed(self):
+        return {each.shard: [int(number) for number, _ in each.records] for each in self.subscriptions}
+
+    def wait_for(self, count):
+        """Until the pollers and the subscribers each have `count` records."""
+
+        def have_all():
+            return self.running[0].done() or all(sum(map(len, got.values())) >= count for got in (self.polled, self.pushed()))
+
+        wait_until(have_all, "the readers of the steady stream")
+
+
 def _rate(load, seconds):
     before, began = load.acknowledged(), time.monotonic()
     load.stopping.wait(seconds)
@@ -115,16 +169,18 @@ def a_thousand_greedy_clients_take_neither_memory_nor_throughput_from_the_others
     due = WRITERS * CALLS_PER_SECOND * BATCH
     stalled.signal(signal.SIGSTOP)
     try:
-        with Load(Up(members), STEADY, WRITERS, BATCH, RECORD_BYTES, calls_per_second=CALLS_PER_SECOND) as load:
-            undisturbed = _rate(load, SECONDS / 2)
-            with Sizes(pids) as sizes:
-                greedy = _greedy([member.api for member in members], iterator)
-                try:
-                    disturbed = _rate(load, SECONDS)
-                    told, _ = greedy.communicate(timeout=END_SECONDS_MAX)
-                finally:
-                    greedy.kill()
-                    greedy.wait()
+        with Readers(Up(members).apis()) as readers:
+            with Load(Up(members), STEADY, WRITERS, BATCH, RECORD_BYTES, calls_per_second=CALLS_PER_SECOND) as load:
+                undisturbed = _rate(load, SECONDS / 2)
+                with Sizes(pids) as sizes:
+                    greedy = _greedy([member.api for member in members], iterator)
+                    try:
+                        disturbed = _rate(load, SECONDS)
+                        told, _ = greedy.communicate(timeout=END_SECONDS_MAX)
+                    finally:
+                        greedy.kill()
+                        greedy.wait()
+            readers.wait_for(load.acknowledged())
     finally:
         stalled.signal(signal.SIGCONT)
     assert greedy.returncode == 0
@@ -145,4 +201,8 @@ def a_thousand_greedy_clients_take_neither_memory_nor_throughput_from_the_others
         assert sum(refused.values()) > 0, "nobody was refused: the budget was not used up"
         assert disturbed >= SHARE_MIN * undisturbed, (disturbed, undisturbed)
     cluster.wait_settled()
-    ledger.check(reading.stream_to_tip(clients.kinesis(members[0].api, attempts=20), STEADY), load.written)
+    stored = reading.stream_to_tip(clients.kinesis(members[0].api, attempts=20), STEADY)
+    ledger.check(stored, load.written)
+    assert all(size >= FULL_PAGE_RECORDS for size in readers.short_pages), readers.short_pages
+    for got in readers.polled, readers.pushed():
+        assert all(numbers == reading.numbers(stored[shard])[: len(numbers)] for shard, numbers in got.items())
