@@ -1,6 +1,6 @@
 //! Keeps client connections within the node's memory limit.
 //!
-//! Ten thousand connections can take more than all allowances together, so no allowance can hold them. They use the
+//! Ten thousand connections can take more than the default budget, so they have no allowance of their own. They use the
 //! memory that the node leaves unused, and yield it as the resident memory nears the limit.
 
 use crate::config::{Environment, NodeConfig};

@@ -3,11 +3,13 @@
 //! Source of the sizes: `tests/aws/capacity/bench_connections.py`.
 
 const TASK_BYTES: u64 = 6 << 10;
-const TLS_BYTES: u64 = 10 << 10;
+const TLS_BYTES: u64 = 8 << 10;
 const HTTP1_BYTES: u64 = 26 << 10;
-const HTTP2_BYTES: u64 = 34 << 10;
-/// A read buffer doubles as large bodies arrive, up to this size, and never shrinks.
-const GROWTH_BYTES_MAX: u64 = 128 << 10;
+const HTTP2_BYTES: u64 = 22 << 10;
+/// An HTTP/1.1 read buffer doubles as large bodies arrive, up to this size, and never shrinks.
+const HTTP1_GROWTH_BYTES_MAX: u64 = 128 << 10;
+/// What HTTP/2 keeps depends on the sizes of the last frames.
+const HTTP2_GROWTH_BYTES_MAX: u64 = 32 << 10;
 /// Growth is counted in these steps, so that few reads change the estimate.
 const GROWTH_STEP_BYTES: u64 = 16 << 10;
 
@@ -44,12 +46,11 @@ impl Footprint {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        let growth = self.received_bytes.saturating_mul(2).min(GROWTH_BYTES_MAX);
-        let growth = growth - growth % GROWTH_STEP_BYTES;
+        let growth = self.received_bytes.saturating_mul(2) / GROWTH_STEP_BYTES * GROWTH_STEP_BYTES;
         let buffers = match self.buffers {
             Buffers::None => 0,
-            Buffers::Http1 => HTTP1_BYTES + growth,
-            Buffers::Http2 => HTTP2_BYTES + growth,
+            Buffers::Http1 => HTTP1_BYTES + growth.min(HTTP1_GROWTH_BYTES_MAX),
+            Buffers::Http2 => HTTP2_BYTES + growth.min(HTTP2_GROWTH_BYTES_MAX),
         };
         TASK_BYTES + buffers + if self.is_tls { TLS_BYTES } else { 0 }
     }
