@@ -135,6 +135,34 @@ def load_beyond_the_links_is_throttled_and_most_of_their_capacity_is_stored(clus
     _wait_writable(gateways, 5)
 
 
+def a_flood_of_one_stream_costs_a_quiet_stream_of_its_group_no_put(cluster, proxy):
+    def put_until_done(client, flood):
+        outcomes = Counter()
+        while not flood.done():
+            try:
+                client.put_record(StreamName="quiet", PartitionKey="k", ExplicitHashKey=key, Data=os.urandom(4 << 10))
+                outcomes[STORED] += 1
+            except ClientError as error:
+                outcomes[error.response["Error"]["Code"]] += 1
+        return outcomes
+
+    gateways = _gateways(cluster)
+    # A new stream begins in the emptiest groups, so only a wide one reaches those of the flood.
+    gateways[0].create_stream(StreamName="quiet", ShardCount=8 * cluster.groups)
+    for client in gateways:
+        client.get_waiter("stream_exists").wait(StreamName="quiet", WaiterConfig={"Delay": 1})
+    flooded = set(cluster.shard_groups(STREAM).values())
+    groups = cluster.shard_groups("quiet")
+    shards = gateways[0].list_shards(StreamName="quiet")["Shards"]
+    key = next(shard["HashKeyRange"]["StartingHashKey"] for shard in shards if groups[shard["ShardId"]] in flooded)
+    proxy.shape(mbit_per_second=10)
+    with ThreadPoolExecutor(1 + len(gateways)) as pool:
+        flood = pool.submit(_offer, gateways, 2 * _capacity(10), seconds=15)
+        quiet = sum(pool.map(lambda client: put_until_done(client, flood), _gateways(cluster)), Counter())
+    assert THROTTLED in flood.result()
+    assert quiet.keys() == {STORED}, (quiet, flood.result())
+
+
 def table_writes_beyond_the_links_are_throttled_and_fail_no_other_call(cluster, proxy):
     def tables_at(api):
         config = Config(retries={"total_max_attempts": 1}, max_pool_connections=64)
