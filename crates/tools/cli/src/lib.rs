@@ -9,6 +9,7 @@ mod args;
 mod attachment;
 mod channel;
 mod consumer;
+mod hints;
 mod lines;
 mod mirror;
 mod multilang;
@@ -146,75 +147,10 @@ fn explain(error: &anyhow::Error) -> Failure {
         _ => FAILED,
     };
     let mut message = output::escape(format!("{error:#}").as_bytes());
-    if let Some(hint) = cause.and_then(hint) {
+    if let Some(hint) = cause.and_then(hints::of) {
         message = format!("{message}\nhint: {hint}");
     }
     Failure { message, exit_code }
-}
-
-fn hint(error: &Error) -> Option<&'static str> {
-    // The server has one code for each missing resource, and only its message names the kind.
-    let text = error.to_string();
-    Some(match error.kind() {
-        // These are about the server's master keys, whatever their kind.
-        _ if temporary::is_key_unavailable(error) => {
-            "every gateway needs that master key, enabled, in its key file (--key-file). The server's log has the cause"
-        }
-        ErrorKind::NotFound if text.starts_with("Consumer group") => {
-            "`anabranch consumer ls STREAM` lists the groups, and `anabranch consume` creates one"
-        }
-        ErrorKind::NotFound if text.contains("not found: Table") => {
-            "a KCL application's lease table has its name by default. `aws dynamodb list-tables` lists the tables"
-        }
-        ErrorKind::InUse if text.starts_with("KCL application") => {
-            "`anabranch consumer describe STREAM APPLICATION --kcl` shows the owners of its leases"
-        }
-        ErrorKind::NotFound if text.starts_with("Stream") => {
-            "`anabranch stream ls` lists the streams, and `anabranch stream create NAME` creates one"
-        }
-        ErrorKind::NotFound | ErrorKind::InUse
-            if ["The queue ", "The channel ", "queue named", "channel named", "queues and channels"]
-                .iter()
-                .any(|phrase| text.contains(phrase)) =>
-        {
-            "`anabranch queue ls` and `anabranch channel ls` list the queues and channels"
-        }
-        ErrorKind::NotFound | ErrorKind::InUse => "`anabranch stream describe STREAM` shows the status and the shards",
-        ErrorKind::Denied if text.contains("credentials of an operator") => {
-            "no policy can allow this. Use a key with full access, or a role with operator = true and no session policy"
-        }
-        ErrorKind::Denied if error.code() == Some("AccessDeniedException") => {
-            "use an access key whose policies allow this action"
-        }
-        ErrorKind::Denied if text.starts_with("cannot assume") => {
-            "check the credentials or the token, and the role's trust policy in the users file"
-        }
-        ErrorKind::Denied => {
-            "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION to values that the server accepts, or use \
-             --profile. AWS_PROFILE has no effect"
-        }
-        ErrorKind::Unavailable
-            if text.contains("HTTP/2 was not negotiated") || text.contains("NoApplicationProtocol") =>
-        {
-            "this server lacks HTTP/2, so it is not an Anabranch node. Use the URL of a node, or of a proxy for gRPC"
-        }
-        ErrorKind::Unavailable
-            if text.contains("certificate expired") || text.contains("certificate not valid yet") =>
-        {
-            "renew the server's certificate, or correct this machine's clock"
-        }
-        ErrorKind::Unavailable if text.contains("certificate") => {
-            "give the server's certificate authority with --ca-file, and use a host name that its certificate has"
-        }
-        ErrorKind::Unavailable | ErrorKind::UnknownOutcome if error.code().is_none() => {
-            "check --endpoint or ANABRANCH_ENDPOINT, including http or https. `anabranch dev` starts a local node"
-        }
-        ErrorKind::Unavailable | ErrorKind::UnknownOutcome | ErrorKind::TimedOut => {
-            "`anabranch health` checks the cluster, and `anabranch stream describe STREAM` shows the load"
-        }
-        ErrorKind::Throttled => "run the command again later",
-        _ => return None,
-    })
 }
 
 /// Returns a token that SIGINT or SIGTERM cancels. A second signal ends the process at once.

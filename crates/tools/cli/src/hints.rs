@@ -1,0 +1,104 @@
+//! The remedy that a data command prints after an error.
+
+use crate::temporary;
+use anabranch_client::Error;
+use anabranch_client::ErrorKind::{self, Denied, InUse, NotFound, Throttled, TimedOut, Unavailable, UnknownOutcome};
+
+/// What selects a hint among those for one kind of error.
+enum Sign {
+    /// The server has one code for each missing resource, and only its message names the kind.
+    Starts(&'static str),
+    Contains(&'static [&'static str]),
+    Code(Option<&'static str>),
+    Any,
+}
+
+/// The first row that matches applies.
+const HINTS: &[(&[ErrorKind], Sign, &str)] = &[
+    (
+        &[NotFound],
+        Sign::Starts("Consumer group"),
+        "`anabranch consumer ls STREAM` lists the groups, and `anabranch consume` creates one",
+    ),
+    (
+        &[NotFound],
+        Sign::Contains(&["not found: Table"]),
+        "a KCL application's lease table has its name by default. `aws dynamodb list-tables` lists the tables",
+    ),
+    (
+        &[InUse],
+        Sign::Starts("KCL application"),
+        "`anabranch consumer describe STREAM APPLICATION --kcl` shows the owners of its leases",
+    ),
+    (
+        &[NotFound],
+        Sign::Starts("Stream"),
+        "`anabranch stream ls` lists the streams, and `anabranch stream create NAME` creates one",
+    ),
+    (
+        &[NotFound, InUse],
+        Sign::Contains(&["The queue ", "The channel ", "queue named", "channel named", "queues and channels"]),
+        "`anabranch queue ls` and `anabranch channel ls` list the queues and channels",
+    ),
+    (&[NotFound, InUse], Sign::Any, "`anabranch stream describe STREAM` shows the status and the shards"),
+    (
+        &[Denied],
+        Sign::Contains(&["credentials of an operator"]),
+        "no policy can allow this. Use a key with full access, or a role with operator = true and no session policy",
+    ),
+    (&[Denied], Sign::Code(Some("AccessDeniedException")), "use an access key whose policies allow this action"),
+    (
+        &[Denied],
+        Sign::Starts("cannot assume"),
+        "check the credentials or the token, and the role's trust policy in the users file",
+    ),
+    (
+        &[Denied],
+        Sign::Any,
+        "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION to values that the server accepts, or use \
+         --profile. AWS_PROFILE has no effect",
+    ),
+    (
+        &[Unavailable],
+        Sign::Contains(&["HTTP/2 was not negotiated", "NoApplicationProtocol"]),
+        "this server lacks HTTP/2, so it is not an Anabranch node. Use the URL of a node, or of a proxy for gRPC",
+    ),
+    (
+        &[Unavailable],
+        Sign::Contains(&["certificate expired", "certificate not valid yet"]),
+        "renew the server's certificate, or correct this machine's clock",
+    ),
+    (
+        &[Unavailable],
+        Sign::Contains(&["certificate"]),
+        "give the server's certificate authority with --ca-file, and use a host name that its certificate has",
+    ),
+    (
+        &[Unavailable, UnknownOutcome],
+        Sign::Code(None),
+        "check --endpoint or ANABRANCH_ENDPOINT, including http or https. `anabranch dev` starts a local node",
+    ),
+    (
+        &[Unavailable, UnknownOutcome, TimedOut],
+        Sign::Any,
+        "`anabranch health` checks the cluster, and `anabranch stream describe STREAM` shows the load",
+    ),
+    (&[Throttled], Sign::Any, "run the command again later"),
+];
+
+pub(crate) fn of(error: &Error) -> Option<&'static str> {
+    // These are about the server's master keys, whatever their kind.
+    if temporary::is_key_unavailable(error) {
+        return Some(
+            "every gateway needs that master key, enabled, in its key file (--key-file). The server's log has the cause",
+        );
+    }
+    let text = error.to_string();
+    let is_shown = |sign: &Sign| match sign {
+        Sign::Starts(phrase) => text.starts_with(phrase),
+        Sign::Contains(phrases) => phrases.iter().any(|phrase| text.contains(phrase)),
+        Sign::Code(code) => error.code() == *code,
+        Sign::Any => true,
+    };
+    HINTS.iter().find(|(kinds, sign, _)| kinds.contains(&error.kind()) && is_shown(sign)).map(|row| row.2)
+}
