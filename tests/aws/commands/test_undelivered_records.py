@@ -1,13 +1,11 @@
 """The reading commands report the records that they skip, and wait for those that can come back."""
 
 import re
-import subprocess
 import sys
 
 import clients
-import programs
 import pytest
-from clocks import confirm_clock
+from clocks import confirm_clock, shifted_clock
 from cluster import wait_until
 from data_commands import SECONDS_MAX, Commands
 from mirroring import aggregate, hashed
@@ -63,9 +61,6 @@ def dropped_parts_of_aggregates_are_counted_in_a_warning(node, client, new_name,
 
 
 def a_reader_warns_only_if_it_may_have_missed_expired_records(start_node, tmp_path):
-    library = tmp_path / "shifted_clock.so"
-    source = programs.ROOT / "tests/aws/support/shifted_clock.c"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
     names = ["lost", "raised", "split", "kept", "silent"]
     node = start_node("--groups=1", *(f"--stream={name}:1" for name in names))
     commands = Commands(node.api)
@@ -78,7 +73,7 @@ def a_reader_warns_only_if_it_may_have_missed_expired_records(start_node, tmp_pa
     read = {name: commands.records(name, 1)[0]["sequence_number"] for name in ("lost", "kept")}
 
     node.stop()
-    node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}
+    node.environment = shifted_clock(tmp_path, 25)
     commands = Commands(node.restart().api)
     confirm_clock(node.api, node.environment)
     wait_until(lambda: not commands.output("tail", "raised", "--exit-at-end"), "the expiry", SECONDS_MAX)

@@ -1,20 +1,15 @@
 """The data commands on a machine whose clock differs from the node's."""
 
-import subprocess
 import time
-from pathlib import Path
 
 import pytest
+from clocks import shifted_clock
 from data_commands import Commands
-
-SOURCE = Path(__file__).parents[1] / "support" / "shifted_clock.c"
 
 
 @pytest.fixture(params=[-200, 200], ids=["slow", "fast"])
 def anabranch(request, node, tmp_path):
-    library = tmp_path / "shifted_clock.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, SOURCE], check=True)
-    with Commands(node.api, LD_PRELOAD=str(library), CLOCK_SHIFT_SECONDS=str(request.param)) as commands:
+    with Commands(node.api, **shifted_clock(tmp_path, request.param / 3600)) as commands:
         yield commands
 
 

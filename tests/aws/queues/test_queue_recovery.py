@@ -2,7 +2,6 @@
 
 import copy
 import itertools
-import subprocess
 import tarfile
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -12,7 +11,7 @@ import clients
 import corruption
 import pytest
 from botocore.exceptions import ClientError
-from clocks import confirm_clock
+from clocks import confirm_clock, shifted_clock
 from cluster import page, wait_until
 from data_commands import Commands
 from queue_client import Queue, numbers, pb
@@ -40,9 +39,7 @@ def _check_restored(queue):
 
 @pytest.fixture
 def clock_ahead(tmp_path):
-    library = tmp_path / "shifted_clock.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, TESTS / "support/shifted_clock.c"], check=True)
-    return lambda seconds: {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(seconds)}
+    return lambda seconds: shifted_clock(tmp_path, seconds / 3600)
 
 
 @pytest.mark.parametrize("end", ["kill", "stop"])

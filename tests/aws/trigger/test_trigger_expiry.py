@@ -1,28 +1,18 @@
 """`anabranch trigger` after retention has removed records that it had not read."""
 
 import json
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import grpc
-import programs
-import pytest
-from clocks import confirm_clock
+from clocks import confirm_clock, shifted_clock
 from cluster import wait_until
 from data_commands import SECONDS_MAX, Commands
 from mirroring import Stream, hash_keys, shard_id
 from triggers import Endpoint, Triggers
 
 
-@pytest.fixture
-def library(tmp_path):
-    library, source = tmp_path / "shifted_clock.so", programs.ROOT / "tests/aws/support/shifted_clock.c"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, source], check=True)
-    return library
-
-
-def a_gap_is_recorded_only_if_the_group_may_have_missed_records(start_node, library, tmp_path):
+def a_gap_is_recorded_only_if_the_group_may_have_missed_records(start_node, tmp_path):
     gaps = {"lost": 1, "raised": 1, "split": 2, "kept": 0, "new": 0}
     node = start_node("--groups=1", *(f"--stream={name}:1" for name in [*gaps, "failed"]))
     run = Commands(node.api).output
@@ -35,7 +25,7 @@ def a_gap_is_recorded_only_if_the_group_may_have_missed_records(start_node, libr
     read = Commands(node.api).records("lost", 1)[0]["sequence_number"]
 
     node.stop()
-    node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}
+    node.environment = shifted_clock(tmp_path, 25)
     run = Commands(node.restart().api).output
     confirm_clock(node.api, node.environment)
     wait_until(lambda: not run("tail", "lost", "--from=start", "--exit-at-end"), "the expiry", SECONDS_MAX)
@@ -57,7 +47,7 @@ def a_gap_is_recorded_only_if_the_group_may_have_missed_records(start_node, libr
     assert set(streams) == {"raised", "split"} and streams.count("raised") == 1
 
 
-def a_gap_is_recorded_if_the_previous_worker_never_finished_a_record(start_node, library, tmp_path):
+def a_gap_is_recorded_if_the_previous_worker_never_finished_a_record(start_node, tmp_path):
     node = start_node("--groups=1", "--stream=orders:1")
     with Endpoint() as endpoint, Triggers(node.api, "orders", tmp_path) as triggers:
         options = endpoint.option, "--worker=only", "--lease-time=3600"
@@ -66,7 +56,7 @@ def a_gap_is_recorded_if_the_previous_worker_never_finished_a_record(start_node,
         worker.logged("the handler is unavailable")
         worker.process.kill()
         node.stop()
-        node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}
+        node.environment = shifted_clock(tmp_path, 25)
         triggers.commands = Commands(node.restart().api)
         confirm_clock(node.api, node.environment)
         worker.wait(lambda: not triggers.commands.output("tail", "orders", "--from=start", "--exit-at-end"))
@@ -102,7 +92,7 @@ def _unavailable(api, shards):
             server.stop(None)
 
 
-def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, library, tmp_path):
+def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, tmp_path):
     node, jump = start_node("--groups=1"), tmp_path / "jump"
     stream, (checkpointed, unstarted, idle) = Stream(node.api).create(3), map(shard_id, range(3))
 
@@ -115,7 +105,7 @@ def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, library,
     put(0, b"unread")
     put(1, b"unread")
     node.stop()
-    node.environment = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(24 * 3600 - 20 * 60)}
+    node.environment = shifted_clock(tmp_path, 24 - 20 / 60)
     with (
         _unavailable(node.restart().api, [checkpointed, unstarted]) as api,
         Endpoint() as endpoint,
@@ -136,14 +126,14 @@ def an_unavailable_shard_has_a_gap_and_an_idle_one_has_none(start_node, library,
     assert worker.stderr.read_text().count("processing a shard") == 3
 
 
-def an_unavailable_shard_has_no_gap_within_a_longer_retention(start_node, library, tmp_path):
+def an_unavailable_shard_has_no_gap_within_a_longer_retention(start_node, tmp_path):
     node = start_node("--groups=1", "--stream=orders:1")
     run = Commands(node.api).output
     run("stream", "retention", "orders", "48h")
     run("put", "orders", "--key=k", stdin=b"read\nunread")
     run("consume", "orders", "--group=app", "--count=1")
     node.stop()
-    node.environment, jump = {"LD_PRELOAD": str(library), "CLOCK_SHIFT_SECONDS": str(25 * 3600)}, tmp_path / "jump"
+    node.environment, jump = shifted_clock(tmp_path, 25), tmp_path / "jump"
     with (
         _unavailable(node.restart().api, [shard_id(0)]) as api,
         Endpoint() as endpoint,
