@@ -51,7 +51,8 @@ def _deletions():
 
 
 def a_request_past_the_work_limit_is_rejected_and_changes_nothing(own_node):
-    db = _with_items(own_node, {"S": "x" * 400_000})
+    # Bytes count as much as text, whose length a slow build on a busy machine may not compute in time.
+    db = _with_items(own_node, {"B": bytes(400_000)})
     _rejected("work limit of 64 MiB", db.transact_write_items, TransactItems=_deletions())
     _rejected("work limit of 64 MiB", db.scan, **_examining("FilterExpression", 2))
     assert db.describe_table(TableName=TABLE)["Table"]["ItemCount"] == len(KEYS)

@@ -166,6 +166,11 @@ def survivors_are_merged_in_any_order_and_a_later_leader_wins(start_node, tmp_pa
 def a_catalog_that_lags_is_reported_and_checkpoints_ahead_of_it_are_reset(start_node, tmp_path):
     node, location = start_node("--stream", f"{STREAM}:1"), tmp_path / "backups"
     last = _put(node, "plain")
+    # The catalog is flushed every few seconds, so its store is put back as it is now.
+    node.stop()
+    catalog = node.data_dir / "groups/00000"
+    earlier = shutil.copytree(catalog, tmp_path / "catalog")
+    node.start()
     client, anabranch, tables = clients.kinesis(node.api), Commands(node.api), _tables(node)
     client.start_stream_encryption(StreamName=STREAM, EncryptionType="KMS", KeyId="alias/aws/kinesis")
     client.get_waiter("stream_exists").wait(StreamName=STREAM, WaiterConfig=ACTIVE)
@@ -177,6 +182,8 @@ def a_catalog_that_lags_is_reported_and_checkpoints_ahead_of_it_are_reset(start_
     for shard, checkpoint in [(SHARD_0, "SHARD_END"), (in_child["ShardId"], in_child["SequenceNumber"])]:
         tables.put_item(TableName="kcl", Item={"leaseKey": {"S": shard}, "checkpoint": {"S": checkpoint}})
     node.kill()
+    shutil.rmtree(catalog)
+    earlier.rename(catalog)
     # The catalog then ends before the entry that starts the encryption.
     _corrupt_log(node, b"alias/aws/kinesis")
 
