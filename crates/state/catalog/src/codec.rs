@@ -1,8 +1,8 @@
 //! The encoding of commands, outcomes and rows. Numbers are fixed-width big-endian, strings and lists have a length
 //! prefix, and enums have a tag.
 //!
-//! `docs/internals/formats/catalog.md` lists the layouts. Adding a field to a type changes its layout and requires a
-//! new version.
+//! `docs/internals/formats/catalog.md` has the rules for versions. Adding a field to a type changes its layout and
+//! requires a new version.
 
 use anabranch_types::{
     AccountId, AttachmentId, ClusterId, ConsumerName, Counter, DataKeyId, GroupId, HashKey, HashKeyRange, Incarnation,
