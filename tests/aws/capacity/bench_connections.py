@@ -79,7 +79,7 @@ class Client:
         }
         state.send_headers(1, list((head | self.headers).items()))
         rest = self.body
-        events = []
+        events: list[h2.events.Event] = []
         while not any(isinstance(event, h2.events.StreamEnded) for event in events):
             while size := min(len(rest), state.local_flow_control_window(1), state.max_outbound_frame_size):
                 state.send_data(1, rest[:size], end_stream=size == len(rest))
