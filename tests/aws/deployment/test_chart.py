@@ -524,8 +524,8 @@ def existing_secrets_replace_the_generated_ones():
 def the_rules_select_the_job_that_the_service_monitor_sets():
     objects = _render(EVERYTHING)
     [job, _] = objects["ServiceMonitor/anabranch"]["spec"]["endpoints"][0]["relabelings"]
-    [group] = objects["PrometheusRule/anabranch"]["spec"]["groups"]
-    jobs = [set(re.findall(r'job="(.*?)"', rule["expr"])) for rule in group["rules"]]
+    groups = objects["PrometheusRule/anabranch"]["spec"]["groups"]
+    jobs = [set(re.findall(r'job="(.*?)"', rule["expr"])) for group in groups for rule in group["rules"]]
     assert jobs and all(each == {job["replacement"]} for each in jobs)
     dashboards = objects["ConfigMap/anabranch-dashboards"]["data"].values()
     assert {json.loads(text)["uid"] for text in dashboards} == {"anabranch-cluster", "anabranch-streams"}
@@ -533,8 +533,8 @@ def the_rules_select_the_job_that_the_service_monitor_sets():
 
 def the_age_at_which_a_backup_is_reported_can_be_set():
     objects = _render(OWN_SECRETS | {"monitoring": {"prometheusRule": True, "backupAgeMinutes": 15}})
-    [group] = objects["PrometheusRule/anabranch"]["spec"]["groups"]
-    [rule] = [rule for rule in group["rules"] if rule["alert"] == "AnabranchBackupTooOld"]
+    groups = objects["PrometheusRule/anabranch"]["spec"]["groups"]
+    [rule] = [rule for group in groups for rule in group["rules"] if rule.get("alert") == "AnabranchBackupTooOld"]
     assert rule["expr"].endswith("> 15 * 60")
 
 
