@@ -21,12 +21,14 @@ usage: cargo xtask <command>
   release draft         attach the assembled files to a draft release on GitHub
   bench quick           measure throughput, latency and CPU on one and three nodes (30 minutes)
   bench compare         the same against ferrokinesis, JetStream and Kafka (over 2 hours; alias: full)
+  bench connections     measure the memory of idle connections (10 minutes)
   bench consumers       measure consumer groups and conditional writes on three nodes (2 minutes)
   bench clients         compare our clients with KPL and MultiLangDaemon (2 minutes)
   bench agent           measure the agent's memory with 100 files (1 minute)
   bench catalog         compare the CPU time of CreateStream at 100 and 10,000 streams (up to 5 minutes)
   bench backup          measure the lag of a continuous backup, and two restores
   bench mirror          measure the rate, memory and lag of a mirror (2 minutes)
+  bench isolation       measure a quiet team beside every mistake of a noisy one (5 minutes)
   bench scale           measure a stream on 3, 6 and 12 nodes (12 minutes); takes --server and --megabits
   bench tier            measure uploads to object storage and reads from it (12 minutes); takes --server and --client
   show [NAME]           run one long-running test, or list them
@@ -55,6 +57,18 @@ options of bench quick and bench compare:
     --as-built          use the server and the load generator of the last build
     --trial             run each load and setting for a few seconds";
 
+/// The benchmarks that are one file for pytest, by name.
+const BENCH_SCRIPTS: [(&str, &str); 8] = [
+    ("agent", "tests/aws/agent/bench_agent.py"),
+    ("backup", "tests/aws/backup/bench_backup.py"),
+    ("catalog", "tests/aws/capacity/bench_catalog.py"),
+    ("clients", "tests/clients/bench/bench_clients.py"),
+    ("connections", "tests/aws/capacity/bench_connections.py"),
+    ("consumers", "tests/aws/consumer_groups/bench_consumers.py"),
+    ("isolation", "tests/aws/capacity/bench_isolation.py"),
+    ("mirror", "tests/aws/mirror/bench_mirror.py"),
+];
+
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {
     Run { optimised: bool, args: Vec<String> },
@@ -66,12 +80,7 @@ pub enum Command {
     ReleaseAssemble,
     ReleaseDraft,
     Bench { what: bench::Suite, options: bench::Options },
-    BenchConsumers,
-    BenchClients,
-    BenchAgent,
-    BenchCatalog,
-    BenchBackup,
-    BenchMirror,
+    BenchScript { path: &'static str },
     BenchScale { options: bench::Options },
     BenchTier { options: bench::Options },
     Show { name: Option<String> },
@@ -128,12 +137,9 @@ impl Command {
             ["release", "build"] => Ok(Command::ReleaseBuild),
             ["release", "assemble"] => Ok(Command::ReleaseAssemble),
             ["release", "draft"] => Ok(Command::ReleaseDraft),
-            ["bench", "agent"] => Ok(Command::BenchAgent),
-            ["bench", "catalog"] => Ok(Command::BenchCatalog),
-            ["bench", "backup"] => Ok(Command::BenchBackup),
-            ["bench", "mirror"] => Ok(Command::BenchMirror),
-            ["bench", "consumers"] => Ok(Command::BenchConsumers),
-            ["bench", "clients"] => Ok(Command::BenchClients),
+            ["bench", name] if let Some(&(_, path)) = BENCH_SCRIPTS.iter().find(|script| script.0 == *name) => {
+                Ok(Command::BenchScript { path })
+            }
             ["bench", "scale", options @ ..] => Ok(Command::BenchScale { options: bench::scale::parse(options)? }),
             ["bench", "tier", options @ ..] => Ok(Command::BenchTier { options: bench::tier::parse(options)? }),
             ["bench", what, options @ ..] => {
@@ -167,27 +173,7 @@ impl Command {
             Command::Bench { what, options } => bench::bench(workspace, what, options),
             Command::BenchScale { options } => bench::scale::run(workspace, options),
             Command::BenchTier { options } => bench::tier::run(workspace, options),
-            Command::BenchAgent => {
-                python::pytest(workspace, build::Profile::Release, &["tests/aws/agent/bench_agent.py", "-s"], &[])
-            }
-            Command::BenchCatalog => {
-                python::pytest(workspace, build::Profile::Release, &["tests/aws/capacity/bench_catalog.py", "-s"], &[])
-            }
-            Command::BenchBackup => {
-                python::pytest(workspace, build::Profile::Release, &["tests/aws/backup/bench_backup.py", "-s"], &[])
-            }
-            Command::BenchMirror => {
-                python::pytest(workspace, build::Profile::Release, &["tests/aws/mirror/bench_mirror.py", "-s"], &[])
-            }
-            Command::BenchClients => {
-                python::pytest(workspace, build::Profile::Release, &["tests/clients/bench/bench_clients.py", "-s"], &[])
-            }
-            Command::BenchConsumers => python::pytest(
-                workspace,
-                build::Profile::Release,
-                &["tests/aws/consumer_groups/bench_consumers.py", "-s"],
-                &[],
-            ),
+            Command::BenchScript { path } => python::pytest(workspace, build::Profile::Release, &[path, "-s"], &[]),
             Command::Show { name } => show::show(workspace, name.as_deref()),
             Command::Sim { words } => sim::sim(workspace, &words),
             Command::Chaos { words } => chaos::chaos(workspace, &words),
