@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import programs
-from cluster import PATIENCE_SECONDS, Member, page
+from cluster import PATIENCE_SECONDS, Member, page, wait_until
 from node import Node
 from skipped_time import MINUTE, SkippedTime
 
@@ -36,13 +36,20 @@ class Recording:
     """The samples that a Prometheus would hold. The nodes are the instances `node-0`, `node-1` and so on.
 
     The rules run once a minute. In the minutes between two scrapes, they see the earlier one again.
+    A scrape is repeated until `is_settled` accepts its samples, by series.
     Creating a recording skips the test on a machine without promtool.
     """
 
-    def __init__(self, time: SkippedTime, nodes: Sequence[Node | Member]) -> None:
+    def __init__(
+        self,
+        time: SkippedTime,
+        nodes: Sequence[Node | Member],
+        is_settled: Callable[[dict[str, float]], bool] = lambda _samples: True,
+    ) -> None:
         self._promtool = programs.promtool()
         self._time = time
         self._nodes = list(nodes)
+        self._is_settled = is_settled
         self._began = time.now().timestamp()
         self._minutes = [self._scrape()]
 
@@ -100,6 +107,9 @@ class Recording:
         ]
 
     def _scrape(self) -> dict[str, float]:
+        return wait_until(lambda: self._is_settled(samples := self._samples()) and samples, "settled samples")
+
+    def _samples(self) -> dict[str, float]:
         samples = {}
         for number, node in enumerate(self._nodes):
             target = f'job="anabranch",instance="node-{number}"'
