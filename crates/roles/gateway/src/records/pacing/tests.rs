@@ -1,4 +1,3 @@
-
 use super::*;
 use anabranch_types::StreamUid;
 use futures::future::join_all;
