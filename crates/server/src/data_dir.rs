@@ -287,9 +287,20 @@ pub(crate) fn nearest_existing(path: &Path) -> &Path {
     path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."))
 }
 
+/// The maximum size of a local cluster.
+pub(crate) const LOCAL_NODES_MAX: u8 = 9;
+
+/// The data directory of node `number` within the directory of a local cluster.
+pub(crate) fn local_node(cluster: &Path, number: u8) -> PathBuf {
+    cluster.join(format!("node-{number}"))
+}
+
 /// Rejects a directory that has data but no identity (D8). With a new identity, the cluster that owns the data would
 /// not recognize the node.
 fn reject_existing_data(path: &Path) -> Result<(), DataDirError> {
+    if let Some(nodes) = (1..=LOCAL_NODES_MAX).rfind(|number| DataDir::has_identity(&local_node(path, *number))) {
+        return Err(DataDirError::LocalCluster { path: path.to_owned(), nodes });
+    }
     let failed = |source| DataDirError::io("list", path, source);
     for entry in fs::read_dir(path).map_err(failed)? {
         let name = entry.map_err(failed)?.file_name();

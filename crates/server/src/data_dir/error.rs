@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
     /// Another process uses it.
-    #[error("directory {path} is locked by {}", holder(*pid), path = path.display())]
+    #[error("directory {path} is locked by {}: stop that process, or use another directory", holder(*pid), path = path.display())]
     Locked {
         path: PathBuf,
         /// The holder's pid, if it could be read.
@@ -29,6 +29,8 @@ pub enum DataDirError {
         path: PathBuf,
         reason: String,
     },
+    #[error("directory {path} holds a local cluster: start it with `anabranch dev --nodes {nodes}`, or use another directory", path = path.display())]
+    LocalCluster { path: PathBuf, nodes: u8 },
     /// The directory has files but no identity. Either the identity was lost or this is not a data directory.
     #[error("directory {path} contains {found:?} but no {missing}: restore the file, or keep this directory and use an empty one", path = path.display())]
     NoIdentity {

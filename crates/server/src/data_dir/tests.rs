@@ -80,7 +80,8 @@ fn a_second_process_is_rejected_with_the_pid_of_the_first() {
     let locked = open(scratch.path(), 1).expect("created");
     let error = open(scratch.path(), 1).expect_err("it is locked");
     let pid = std::process::id();
-    assert_eq!(error.to_string(), format!("directory {} is locked by pid {pid}", scratch.path().display()));
+    let expected = format!("directory {} is locked by pid {pid}: stop that process", scratch.path().display());
+    assert!(error.to_string().starts_with(&expected), "{error}");
     drop(locked);
     assert!(open(scratch.path(), 1).is_ok());
 }

@@ -106,7 +106,7 @@ impl Command {
         match words.as_slice() {
             [] | ["help" | "--help" | "-h"] => Ok(Command::Help),
             ["run", rest @ ..] => {
-                let options = rest.strip_prefix(&["--optimised"]);
+                let options = rest.strip_prefix(&["--optimised"]).or_else(|| rest.strip_prefix(&["--optimized"]));
                 let args = match options.unwrap_or(rest) {
                     [] => Vec::new(),
                     ["--", args @ ..] => args.iter().map(|word| (*word).to_owned()).collect(),

@@ -42,7 +42,7 @@ fn main() -> ExitCode {
     let command = match Command::parse(std::env::args().skip(1)) {
         Ok(command) => command,
         Err(misuse) => {
-            eprintln!("{misuse}\n\n{}", command::USAGE);
+            eprintln!("{}\n\nerror: {misuse}", command::USAGE);
             return ExitCode::from(2);
         }
     };

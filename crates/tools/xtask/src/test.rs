@@ -165,6 +165,7 @@ fn rust(workspace: &Workspace, dev: &Builder, tier: Tier, skips: &Skips) -> anyh
     };
     cargo.args(["--workspace", "--bins", "--tests", "--no-fail-fast"]).env(skips::VARIABLE, skips.file());
 
+    eprintln!("   if Cargo waits for a file lock, the simulator is still being built");
     let earlier_skips = skips.summary()?;
     workspace::run(&mut cargo)?;
     if tier != Tier::Fast && skips.summary()? != earlier_skips {

@@ -9,13 +9,10 @@
 
 use super::error::ClusterError;
 use super::start_command::absolute;
-use crate::data_dir::{DataDir, DataDirError, is_held, lock, mark_ephemeral};
+use crate::data_dir::{DataDir, DataDirError, LOCAL_NODES_MAX, is_held, local_node, lock, mark_ephemeral};
 use anabranch_runtime::{Random, durable};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-
-/// The maximum size of a local cluster.
-pub(super) const NODES_MAX: u8 = 9;
 
 /// A locked cluster directory. An ephemeral one is deleted on drop, unless a node still uses it.
 #[derive(Debug)]
@@ -39,7 +36,7 @@ impl ClusterDir {
         durable::create_dir(&path).map_err(|source| ClusterError::Directory { path: path.clone(), source })?;
         let locks = vec![lock(&path)?];
         let directory = ClusterDir { path, ephemeral: false, locks };
-        match (nodes + 1..=NODES_MAX).rfind(|number| directory.has_node(*number)) {
+        match (nodes + 1..=LOCAL_NODES_MAX).rfind(|number| directory.has_node(*number)) {
             Some(found) => Err(ClusterError::TooFew { path: directory.path.clone(), found, nodes }),
             None => Ok(directory),
         }
@@ -63,7 +60,7 @@ impl ClusterDir {
 
     /// The data directory of node `number`. The path is known to be UTF-8.
     pub(super) fn node(&self, number: u8) -> String {
-        node_path(&self.path, number).display().to_string()
+        local_node(&self.path, number).display().to_string()
     }
 
     /// Whether node `number` has ever started here.
@@ -82,11 +79,7 @@ impl ClusterDir {
 
 /// Like [`ClusterDir::has_node`], for a directory that may not exist.
 pub(super) fn has_node(cluster: &Path, number: u8) -> bool {
-    DataDir::has_identity(&node_path(cluster, number))
-}
-
-fn node_path(cluster: &Path, number: u8) -> PathBuf {
-    cluster.join(format!("node-{number}"))
+    DataDir::has_identity(&local_node(cluster, number))
 }
 
 impl Drop for ClusterDir {
@@ -94,7 +87,7 @@ impl Drop for ClusterDir {
         if !self.ephemeral {
             return;
         }
-        if let Some(node) = (1..=NODES_MAX).find(|number| self.is_node_running(*number).unwrap_or(false)) {
+        if let Some(node) = (1..=LOCAL_NODES_MAX).find(|number| self.is_node_running(*number).unwrap_or(false)) {
             let path = self.path.display();
             tracing::warn!(%path, node, "a node still runs: stop it, and the next ephemeral start deletes its directory");
             return;
@@ -132,6 +125,8 @@ mod tests {
         assert_eq!([1, 2, 3].map(|number| directory.is_node_running(number).expect("looked at")), [false, false, true]);
         drop((running, directory));
         let error = ClusterDir::open(scratch.path(), 2).expect_err("there are three").to_string();
+        assert!(error.contains("--nodes 3"), "{error}");
+        let error = DataDir::open(scratch.path(), &SeededRandom::new(1)).expect_err("it is no node's").to_string();
         assert!(error.contains("--nodes 3"), "{error}");
         assert!(ClusterDir::open(scratch.path(), 4).is_ok());
     }

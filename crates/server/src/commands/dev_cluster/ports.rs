@@ -1,7 +1,7 @@
 //! Assigns ports to nodes: at fixed offsets from the first node's ports, or at random.
 
-use super::directory::NODES_MAX;
 use crate::config::ConfigError;
+use crate::data_dir::LOCAL_NODES_MAX;
 use anabranch_runtime::Random;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
@@ -122,7 +122,7 @@ impl PortPlan {
     fn fixed(&self) -> BTreeSet<u16> {
         let kinds = [self.api, self.tls, self.peer].into_iter();
         let first = kinds.filter_map(|kind| if let Choice::Fixed(first) = kind { Some(first) } else { None });
-        first.flat_map(|first| (1..=NODES_MAX).filter_map(move |number| of_node(first, number))).collect()
+        first.flat_map(|first| (1..=LOCAL_NODES_MAX).filter_map(move |number| of_node(first, number))).collect()
     }
 }
 
@@ -191,7 +191,7 @@ mod tests {
     fn a_random_port_never_collides_with_a_later_nodes_fixed_port() {
         // The port that the first node gets if nothing conflicts.
         let (chosen, _, _) = all(plan(0, None, 1).expect("any"), 1)[0];
-        for later in 2..=NODES_MAX {
+        for later in 2..=LOCAL_NODES_MAX {
             let clashing = plan(0, Some(chosen - STEP * u16::from(later - 1)), 1).expect("they fit");
             let (api, _, peer) = all(clashing, 1)[0];
             assert!(api != chosen && peer != chosen, "node {later} is to have {chosen}");
