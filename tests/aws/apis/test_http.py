@@ -123,6 +123,11 @@ def _http2(api):
 def calls_that_time_out_during_a_pause_do_not_end_their_connection(own_node):
     with _http2(own_node.api) as connection:
         assert isinstance(connection.outcome(connection.begin()), h2.events.ResponseReceived)
+        # That response's body can arrive after its head, and its stream counts against the limit until then.
+        while connection.state.open_outbound_streams:
+            data = connection.socket.recv(1 << 16)
+            assert data, "the node closed the connection"
+            connection.state.receive_data(data)
         own_node.process.send_signal(signal.SIGSTOP)
         try:
             # Every stream that the node allows times out, and so do two retries of each.

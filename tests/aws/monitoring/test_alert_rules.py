@@ -11,6 +11,10 @@ RULES = programs.ROOT / "deploy/prometheus/alerts.yaml"
 RULE_TESTS = RULES.with_name("alerts.test.yaml")
 
 
+def the_rules_are_valid():
+    assert "SUCCESS" in programs.run(programs.promtool(), "check", "rules", RULES).stdout
+
+
 def the_rules_pass_their_unit_tests():
     assert "SUCCESS" in programs.run(programs.promtool(), "test", "rules", RULE_TESTS).stdout
 
