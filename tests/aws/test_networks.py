@@ -152,7 +152,7 @@ def a_flood_of_one_stream_costs_a_quiet_stream_of_its_group_no_put(cluster, prox
     for client in gateways:
         client.get_waiter("stream_exists").wait(StreamName="quiet", WaiterConfig={"Delay": 1})
     flooded = set(cluster.shard_groups(STREAM).values())
-    groups = cluster.shard_groups("quiet")
+    groups = wait_until(lambda: cluster.shard_groups("quiet"), "a status with the new stream")
     shards = gateways[0].list_shards(StreamName="quiet")["Shards"]
     key = next(shard["HashKeyRange"]["StartingHashKey"] for shard in shards if groups[shard["ShardId"]] in flooded)
     proxy.shape(mbit_per_second=10)
