@@ -2,7 +2,7 @@
 
 /// The highest feature level that this build supports. Level 1 is a single node. The constants below describe the
 /// others.
-pub const FEATURE_LEVEL: u16 = 27;
+pub const FEATURE_LEVEL: u16 = 28;
 
 /// The remedy in every error about a feature above the cluster's level.
 pub const UPGRADE_ADVICE: &str = "upgrade all nodes, then run `anabranch upgrade finish`";
@@ -139,3 +139,11 @@ pub const SCALE_IN_LEVEL: u16 = 26;
 
 /// The forward and the log carry the small chunks of a put as one compressed bundle.
 pub const BUNDLES_LEVEL: u16 = 27;
+
+/// A stream uses one data group per node until it needs more.
+pub const GROUP_PER_NODE_LEVEL: u16 = 28;
+/// Stored blocks of records can use Zstandard, which older builds cannot read.
+pub const ZSTANDARD_BLOCKS_LEVEL: u16 = 28;
+
+/// A record expires only if its group's running time also exceeds the retention.
+pub const RUNNING_TIME_LEVEL: u16 = 28;
