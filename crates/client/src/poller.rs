@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// A node allows 4,096 streaming calls to all its clients together, producers included.
+/// A node allows 4,096 of these calls to all clients of one user together.
 const FOLLOWS_MAX: usize = 1_000;
 /// The polls in flight. With `POLL_BYTES_MAX`, it bounds the memory.
 const POLLS_MAX: usize = 64;

@@ -77,7 +77,7 @@ pub struct PeerOptions {
     /// Maximum total size of a call's headers.
     pub header_bytes_max: u32,
     /// Maximum concurrent calls per connection; further calls wait. It exceeds the long polls that clients can hold:
-    /// 4,096 gRPC streams, and one subscription on each of 10,000 connections.
+    /// 5,461 gRPC calls that read a shard, and one subscription on each of 10,000 connections.
     pub streams_max: u32,
     /// Maximum authenticated connections, in addition to [`PeerOptions::CONNECTIONS_PER_MEMBER`] for each member. The
     /// same number may be unauthenticated, and beyond that a new connection evicts the oldest.
