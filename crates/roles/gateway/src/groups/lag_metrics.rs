@@ -15,6 +15,10 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 const MEASURE_GROUPS_EVERY: Duration = Duration::from_secs(5);
+/// A group's lag costs one read for each shard. This pause keeps all of them near a hundredth of a core.
+const PAUSE_PER_SHARD: Duration = Duration::from_millis(24);
+/// The alert rules ignore a change of a lag that is smaller than this.
+const PAUSE_MAX: Duration = Duration::from_secs(120);
 const MEASURE_TABLES_EVERY: Duration = Duration::from_secs(60);
 /// As many as a cluster can have groups.
 const KCL_SERIES_MAX: usize = anabranch_lease::limits::GROUPS_MAX;
@@ -40,11 +44,32 @@ pub(crate) async fn measure_lag(gateway: &Gateway, leads: &(dyn Fn(GroupId) -> b
 }
 
 async fn watch_groups(gateway: &Gateway, is_leader: &(dyn Fn() -> bool + Sync)) {
+    let mut lags = String::new();
+    let mut due = Monotonic::ZERO;
     loop {
         gateway.env.sleep(MEASURE_GROUPS_EVERY).await;
-        let text = if is_leader() { measure_groups(gateway).await } else { None };
-        *gateway.lag_metrics.groups.lock() = text.unwrap_or_default();
+        let groups = if is_leader() { list_groups(gateway).await } else { None };
+        let Some(groups) = groups else {
+            due = Monotonic::ZERO;
+            gateway.lag_metrics.groups.lock().clear();
+            continue;
+        };
+
+        if due <= gateway.env.clock.monotonic() {
+            let (text, shards) = measure_groups(gateway, &groups).await;
+            lags = text;
+            due = gateway.env.clock.monotonic() + pause_after(shards);
+        }
+        let mut workers = Gauge::new("anabranch_consumer_group_workers", "Workers in the group.");
+        for group in groups {
+            workers.set(group.labels, group.workers);
+        }
+        *gateway.lag_metrics.groups.lock() = format!("{lags}{}", workers.render());
     }
+}
+
+fn pause_after(shards: usize) -> Duration {
+    PAUSE_PER_SHARD.saturating_mul(u32::try_from(shards).unwrap_or(u32::MAX)).min(PAUSE_MAX)
 }
 
 /// A new leader measures within seconds, and so does one whose last attempt failed.
@@ -82,27 +107,42 @@ fn own_context() -> RequestContext {
     }
 }
 
-async fn measure_groups(gateway: &Gateway) -> Option<String> {
-    let mut context = own_context();
-    let Ok(Reply::Groups(groups)) = coordination::query(gateway, &context, Query::ListGroups(None)).await else {
+struct ListedGroup {
+    selector: GroupSelector,
+    account: AccountId,
+    labels: String,
+    workers: f64,
+}
+
+async fn list_groups(gateway: &Gateway) -> Option<Vec<ListedGroup>> {
+    let Ok(Reply::Groups(groups)) = coordination::query(gateway, &own_context(), Query::ListGroups(None)).await else {
         return None;
     };
+    let view = gateway.view.load();
+    let listed = groups.into_iter().filter_map(|GroupSummary { key, workers, .. }| {
+        let stream = &view.map.stream(key.stream)?.stream;
+        let name = ConsumerName::new(&key.name).ok()?;
+        let labels = format!(r#"stream="{}",group="{name}""#, stream.name);
+        let selector = GroupSelector { stream: StreamSelector::by_name(stream.name.clone()), name };
+        Some(ListedGroup { selector, account: stream.account, labels, workers: workers.into() })
+    });
+    Some(listed.collect())
+}
+
+/// Returns the gauge, and the number of shards that were read.
+async fn measure_groups(gateway: &Gateway, groups: &[ListedGroup]) -> (String, usize) {
     let mut lags =
         Gauge::new("anabranch_consumer_group_lag_seconds", "Age of the oldest record after the group's checkpoints.");
-    let mut counts = Gauge::new("anabranch_consumer_group_workers", "Workers in the group.");
-    for GroupSummary { key, workers, .. } in groups {
-        let Some(map) = gateway.view.load().map.stream(key.stream).cloned() else { continue };
-        context.account = map.stream.account;
-        let stream = StreamSelector::by_name(map.stream.name.clone());
-        let name = ConsumerName::new(&key.name).ok()?;
-        let labels = format!(r#"stream="{}",group="{name}""#, map.stream.name);
-        counts.set(labels.clone(), workers.into());
-        let Ok(group) = super::describe(gateway, &context, &GroupSelector { stream, name }).await else { continue };
-        if let Some(lag) = group.shards.iter().filter_map(|shard| shard.lag).max() {
-            lags.set(labels, lag.as_secs_f64());
+    let mut shards = 0;
+    for group in groups {
+        let context = RequestContext { account: group.account, ..own_context() };
+        let Ok(described) = super::describe(gateway, &context, &group.selector).await else { continue };
+        shards += described.shards.len();
+        if let Some(lag) = described.shards.iter().filter_map(|shard| shard.lag).max() {
+            lags.set(group.labels.clone(), lag.as_secs_f64());
         }
     }
-    Some([lags, counts].map(|gauge| gauge.render()).concat())
+    (lags.render(), shards)
 }
 
 fn render_applications(mut measured: Vec<ApplicationLag>) -> String {
@@ -126,6 +166,12 @@ fn render_applications(mut measured: Vec<ApplicationLag>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_groups_of_many_shards_are_measured_less_often() {
+        assert!(pause_after(200) < MEASURE_GROUPS_EVERY);
+        assert_eq!([1_000, 5_000, usize::MAX].map(|shards| pause_after(shards).as_secs()), [24, 120, 120]);
+    }
 
     #[test]
     fn only_the_applications_that_are_furthest_behind_get_series() {
