@@ -7,7 +7,7 @@ use crate::error::{BackupError, failed, survivable, unreadable};
 use crate::import::Skipped;
 use crate::job::Job;
 use crate::manifest::{Manifest, MissingRange, Records, State, Unread, stream_of};
-use crate::node::{Node, SHARDS_AT_ONCE};
+use crate::node::Node;
 use crate::restore::{RestoreOptions, Restored};
 use crate::verify::Verified;
 use anabranch_catalog::StreamMap;
@@ -16,12 +16,17 @@ use anabranch_s3::{S3Options, open_tier};
 use anabranch_shard::{Target, counter_after};
 use anabranch_storage::TierObjects;
 use anabranch_types::{ClusterId, Counter, ShardId, StreamUid};
+use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use futures::future::try_join_all;
+use futures::{StreamExt, TryFutureExt, TryStreamExt};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// How many shards, of any streams, are served at once. Their calls are small, and mostly wait for the store.
+const CALLS_AT_ONCE: usize = 64;
 
 /// What is left of the references of a backup.
 #[derive(Default)]
@@ -106,20 +111,19 @@ impl ReferenceImport<'_> {
     }
 
     async fn warn_of_newer_objects(&self, shards: &BTreeMap<(StreamUid, ShardId), Remains>) {
-        let mut ranges = Vec::new();
-        for some in Vec::from_iter(shards).chunks(SHARDS_AT_ONCE) {
-            let reads = some.iter().map(|((_, id), of)| self.tier.read::<Vec<String>>(*id, &of.row, TierRead::Newer));
-            match try_join_all(reads).await {
-                Ok(replies) => ranges.extend(replies.into_iter().flat_map(|(ranges, _)| ranges)),
-                Err(error) => return self.job.warn(format!("cannot list the objects after the backup: {error}")),
-            }
-        }
-        if !ranges.is_empty() {
-            self.job.warn(format!(
-                "these objects in the tier are newer than the backup, and are not restored. A cluster that owns or \
-                 adopts their folder deletes them with the restored ones, so copy them to keep them: {}",
+        let lists =
+            self.job.each("looking for newer objects of shard", Vec::from_iter(shards), |((uid, shard), of)| {
+                let last = self.manifest.streams[uid].shards.get(shard).map_or(Counter::ZERO, |position| position.last);
+                self.tier.objects_beyond(*shard, &of.row, last)
+            });
+        match lists.await.map(|lists| lists.concat()) {
+            Ok(ranges) if ranges.is_empty() => {}
+            Ok(ranges) => self.job.warn(format!(
+                "these objects in the tier have records that are newer than the backup, and are not restored. A cluster \
+                 that owns or adopts their folder deletes them later, so copy them to keep them: {}",
                 ranges.join(", ")
-            ));
+            )),
+            Err(error) => self.job.warn(format!("cannot list the objects after the backup: {error}")),
         }
     }
 
@@ -152,22 +156,24 @@ impl ReferenceImport<'_> {
         if let Some((shard, first)) = referring(manifest).find_map(|(_, records)| records.tier.first_key_value())
             && tier.surviving(*shard, &first.row).await?.is_some()
         {
-            for (source, records) in referring(manifest) {
-                node.run(Call::BorrowTier(uids[source], sources_of(records)), &[]).await?;
-            }
+            let calls =
+                referring(manifest).map(|(source, records)| Call::BorrowTier(uids[source], sources_of(records)));
+            job.each("borrowing the objects of stream", calls.collect(), |call| node.run(call, &[])).await?;
         }
         let surviving = job.check_references(tier, (manifest, state), options).await?;
 
+        let mut imports = Vec::new();
         for (source, records) in referring(manifest) {
             let stream = stream_of(*source, &state.streams[source])?;
             for (shard, position) in &records.shards {
                 let Some(Remains { row, .. }) = surviving.shards.get(&(*source, *shard)) else { continue };
-                job.progress(|| format!("giving {shard} of {} its objects", stream.stream.name));
                 let cut = stream.stream.cuts.get(shard).map(|cut| (cut.counter, cut.arrival));
-                node.run(Call::ImportTier(uids[source], *shard), &pack(&(position.visible_from, cut), &row.encode()))
-                    .await?;
+                imports
+                    .push((Call::ImportTier(uids[source], *shard), pack(&(position.visible_from, cut), &row.encode())));
             }
         }
+        let import = |(call, payload): (Call, Bytes)| async move { node.run(call, &payload).await };
+        job.each("giving its objects to shard", imports, import).await?;
         Ok(surviving)
     }
 }
@@ -177,42 +183,62 @@ fn referring(manifest: &Manifest) -> impl Iterator<Item = (&StreamUid, &Records)
 }
 
 impl Job<'_> {
+    /// Runs `work` for many items at once, and reports its progress as `step`. The results are in the items' order.
+    async fn each<I, T, F: Future<Output = Result<T, BackupError>>>(
+        &self,
+        step: &str,
+        items: Vec<I>,
+        work: impl Fn(I) -> F,
+    ) -> Result<Vec<T>, BackupError> {
+        let count = items.len();
+        let numbered = items.into_iter().enumerate().map(|(nth, item)| work(item).map_ok(move |result| (nth, result)));
+        // Unordered, so that one large shard does not hold up the queue.
+        let mut running = futures::stream::iter(numbered).buffer_unordered(CALLS_AT_ONCE);
+
+        let mut results = BTreeMap::new();
+        while let Some((nth, result)) = running.try_next().await? {
+            results.insert(nth, result);
+            self.progress(|| format!("{step} {} of {count}", results.len()));
+        }
+        Ok(results.into_values().collect())
+    }
+
     async fn surviving(
         &self,
         tier: &TierReader<'_>,
         (manifest, state): (&Manifest, &State),
         retention_min: Duration,
     ) -> Result<Surviving, BackupError> {
-        let mut surviving = Surviving::default();
-        let mut has_tier = true;
+        let mut shards = Vec::new();
         for (uid, records) in referring(manifest) {
             let stream =
                 stream_of(*uid, state.streams.get(uid).ok_or_else(|| unreadable("the state lacks a stream"))?)?;
+            shards.extend(records.tier.keys().map(|shard| (Arc::clone(&stream), records, *shard)));
+        }
+
+        // A node waits before it reports that it has no tier.
+        let has_tier = &Cell::new(true);
+        let checks = self.each("looking for the objects of shard", shards, |(stream, records, shard)| async move {
+            let reference = &records.tier[&shard];
             let now = self.env.clock.wall();
             let horizon = now.minus(stream.stream.retention.max(retention_min));
-            let target = |shard: &ShardId, reference: &Reference| Target {
-                from: counter_after(reference.row.hidden).max(stream.stream.kept_from(*shard)),
-                at: records.shards.get(shard).map_or(horizon, |known| known.visible_from.max(horizon)),
+            let target = Target {
+                from: counter_after(reference.row.hidden).max(stream.stream.kept_from(shard)),
+                at: records.shards.get(&shard).map_or(horizon, |known| known.visible_from.max(horizon)),
             };
-            for some in Vec::from_iter(&records.tier).chunks(SHARDS_AT_ONCE) {
-                self.progress(|| format!("looking for the objects of {} in the tier", stream.stream.name));
-                let checks = some.iter().filter(|_| has_tier);
-                let checks = checks.map(|(shard, of)| tier.remains(**shard, of, target(shard, of), now));
-                let mut results = try_join_all(checks).await?.into_iter();
-                for (shard, reference) in some {
-                    if let Some(remains) = results.next().flatten() {
-                        surviving.note(&stream, **shard, &remains.missing);
-                        surviving.shards.insert((*uid, **shard), remains);
-                    } else {
-                        has_tier = false;
-                        surviving.note(
-                            &stream,
-                            **shard,
-                            &missing(&[], target(shard, reference), reference.row.uploaded),
-                        );
-                    }
-                }
+            if has_tier.get()
+                && let Some(remains) = tier.remains(shard, reference, target, now).await?
+            {
+                return Ok((stream, shard, remains.missing.clone(), Some(remains)));
             }
+            has_tier.set(false);
+            Ok((stream, shard, missing(&[], target, reference.row.uploaded), None))
+        });
+
+        let mut surviving = Surviving::default();
+        for (stream, shard, missing, remains) in checks.await? {
+            surviving.note(&stream, shard, &missing);
+            surviving.shards.extend(remains.map(|remains| ((stream.stream.uid, shard), remains)));
         }
         Ok(surviving)
     }

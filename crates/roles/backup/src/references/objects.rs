@@ -3,19 +3,23 @@
 use super::Reference;
 use crate::call::Call;
 use crate::error::{BackupError, failed, unreadable};
-use crate::node::Node;
+use crate::node::{Node, SHARDS_AT_ONCE};
 use anabranch_cluster::{TierPart, TierRead, TierSpan, unpack};
 use anabranch_shard::{ObjectName, StoredChunk, Target, TierRow, counter_after};
 use anabranch_storage::TierObjects;
 use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
 use serde::de::DeserializeOwned;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use tokio::sync::Semaphore;
 
 /// Calls start at multiples of this, so that the backups of a series share most of them.
 const HEADERS_PER_CALL: u64 = 128;
+/// The reads of headers in flight, over all shards. Each needs a connection to the store.
+const HEADERS_IN_FLIGHT: usize = 256;
 
 pub(super) enum Access<'a> {
     Cluster(&'a dyn Node),
@@ -29,6 +33,9 @@ pub(crate) struct TierReader<'a> {
     headers: RefCell<BTreeMap<[ObjectName; 2], Vec<TierSpan>>>,
     /// By the object, and the first counter that the backup keeps.
     bodies: RefCell<BTreeMap<(ObjectName, Counter), Vec<TierSpan>>>,
+    header_reads: Semaphore,
+    /// A body has megabytes.
+    body_reads: Semaphore,
     /// Whether a node has rejected [`Call::ReadTier`].
     pub(super) is_outdated: Cell<bool>,
 }
@@ -92,10 +99,17 @@ impl<'a> TierReader<'a> {
     }
 
     pub(super) fn new(access: Access<'a>) -> Self {
-        TierReader { access, headers: RefCell::default(), bodies: RefCell::default(), is_outdated: Cell::new(false) }
+        TierReader {
+            access,
+            headers: RefCell::default(),
+            bodies: RefCell::default(),
+            header_reads: Semaphore::new(HEADERS_IN_FLIGHT),
+            body_reads: Semaphore::new(SHARDS_AT_ONCE),
+            is_outdated: Cell::new(false),
+        }
     }
 
-    pub(super) async fn read<T: DeserializeOwned>(
+    async fn read<T: DeserializeOwned>(
         &self,
         shard: ShardId,
         row: &TierRow,
@@ -151,6 +165,7 @@ impl<'a> TierReader<'a> {
         if now >= *kept_until && row.first < row.next {
             let key = (name_of(shard, &row, row.first), target.from);
             if !self.bodies.borrow().contains_key(&key) {
+                let _memory = self.body_reads.acquire().await.expect("the semaphore is never closed");
                 let object = self.object(shard, &row, row.first, target.from).await?;
                 self.bodies.borrow_mut().insert(key, object.spans);
             }
@@ -160,21 +175,39 @@ impl<'a> TierReader<'a> {
         Ok(Some(Remains { row, spans, missing: ranges, target }))
     }
 
+    /// The ranges of objects that have records after `last`. Version 0.4.0 lists all that follow the row.
+    pub(super) async fn objects_beyond(
+        &self,
+        shard: ShardId,
+        row: &TierRow,
+        last: Counter,
+    ) -> Result<Vec<String>, BackupError> {
+        let reply = match self.read(shard, row, TierRead::Beyond(last)).await {
+            Err(BackupError::UnknownCall(_)) => self.read(shard, row, TierRead::Newer).await,
+            reply => reply,
+        };
+        Ok(reply?.0)
+    }
+
     /// Reads every header.
     async fn spans(&self, shard: ShardId, row: &TierRow) -> Result<Vec<TierSpan>, BackupError> {
-        let mut spans = Vec::new();
-        let mut first = row.first;
-        while first < row.next {
-            let end = (first + 1).next_multiple_of(HEADERS_PER_CALL).min(row.next);
-            let key = [first, end - 1].map(|number| name_of(shard, row, number));
-            if !self.headers.borrow().contains_key(&key) {
-                let (found, _) = self.read(shard, row, TierRead::Headers { first, count: (end - first) as u8 }).await?;
-                self.headers.borrow_mut().insert(key, found);
-            }
-            spans.extend_from_slice(&self.headers.borrow()[&key]);
-            first = end;
+        let end_of = |first: u64| (first + 1).next_multiple_of(HEADERS_PER_CALL).min(row.next);
+        let starts = std::iter::successors(Some(row.first), |first| Some(end_of(*first)));
+        let calls =
+            starts.take_while(|first| *first < row.next).map(|first| self.spans_of(shard, row, first..end_of(first)));
+        futures::stream::iter(calls).buffered(HEADERS_IN_FLIGHT / TierRead::HEADERS_AT_ONCE).try_concat().await
+    }
+
+    async fn spans_of(&self, shard: ShardId, row: &TierRow, numbers: Range<u64>) -> Result<Vec<TierSpan>, BackupError> {
+        let key = [numbers.start, numbers.end - 1].map(|number| name_of(shard, row, number));
+        if !self.headers.borrow().contains_key(&key) {
+            let count = (numbers.end - numbers.start) as u8;
+            let at_once = TierRead::HEADERS_AT_ONCE.min(count.into()) as u32;
+            let _reads = self.header_reads.acquire_many(at_once).await.expect("the semaphore is never closed");
+            let (found, _) = self.read(shard, row, TierRead::Headers { first: numbers.start, count }).await?;
+            self.headers.borrow_mut().insert(key, found);
         }
-        Ok(spans)
+        Ok(self.headers.borrow()[&key].clone())
     }
 
     /// Reads a whole object. The backup needs no record below `kept_from`.

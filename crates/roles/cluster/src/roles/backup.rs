@@ -55,6 +55,13 @@ pub enum TierRead {
     Pages { number: u64, from: Counter },
     /// Lists the objects that were uploaded after the row. The reply is a `Vec<String>` with their ranges, for people.
     Newer,
+    /// Like `Newer`, without the ranges that have no record after this one. Version 0.4.0 does not know it.
+    Beyond(Counter),
+}
+
+impl TierRead {
+    /// One call has at most so many requests to the store in flight.
+    pub const HEADERS_AT_ONCE: usize = 32;
 }
 
 /// Consecutive records that the tier has.

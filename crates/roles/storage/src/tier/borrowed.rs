@@ -9,8 +9,6 @@ use anabranch_types::{Counter, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::future::try_join_all;
 
-const HEADERS_AT_ONCE: usize = 32;
-
 fn span_of(page: &Page) -> TierSpan {
     let previous = page.previous.map(|last| (last.counter, last.arrival));
     TierSpan { number: page.object.number, previous, last: page.last().counter }
@@ -25,11 +23,8 @@ impl TierObjects {
         let referenced = Referenced { objects: self, shard, row };
         match read {
             TierRead::Headers { first, count } => Ok(pack(&referenced.spans(first, count).await?, &[])),
-            TierRead::Newer => {
-                let source = row.run_of(row.next).source.ok_or("the row names no folder")?;
-                let newer = self.newer(source, shard, row).await?;
-                Ok(pack(&Vec::from_iter(newer.iter().map(ToString::to_string)), &[]))
-            }
+            TierRead::Newer => Ok(pack(&referenced.beyond(Counter::ZERO).await?, &[])),
+            TierRead::Beyond(last) => Ok(pack(&referenced.beyond(last).await?, &[])),
             TierRead::Pages { number, from } => referenced.part(number, from).await,
         }
     }
@@ -50,7 +45,7 @@ impl Referenced<'_> {
 
     async fn spans(&self, first: u64, count: u8) -> Result<Vec<TierSpan>, String> {
         let mut spans: Vec<TierSpan> = Vec::new();
-        for some in Vec::from_iter((first..self.row.next).take(count.into())).chunks(HEADERS_AT_ONCE) {
+        for some in Vec::from_iter((first..self.row.next).take(count.into())).chunks(TierRead::HEADERS_AT_ONCE) {
             let headers = try_join_all(Vec::from_iter(some.iter().map(|number| self.header(*number)))).await?;
             for page in headers.iter().flatten().flat_map(ObjectHeader::pages).filter(|page| !page.is_gap()) {
                 match spans.last_mut() {
@@ -60,6 +55,19 @@ impl Referenced<'_> {
             }
         }
         Ok(spans)
+    }
+
+    /// The ranges of objects after the row that may have a record after `last`.
+    async fn beyond(&self, last: Counter) -> Result<Vec<String>, String> {
+        let source = self.row.run_of(self.row.next).source.ok_or("the row names no folder")?;
+        let mut ranges = Vec::new();
+        for listed in self.objects.newer(source, self.shard, self.row).await? {
+            let newest = self.objects.header(listed.name(listed.end - 1)).await?.ok();
+            if newest.is_none_or(|header| header.last().counter > last) {
+                ranges.push(listed.to_string());
+            }
+        }
+        Ok(ranges)
     }
 
     async fn part(&self, number: u64, from: Counter) -> Result<Bytes, String> {

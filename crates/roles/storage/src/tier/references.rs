@@ -6,7 +6,7 @@ use super::verify::confirmed_tier;
 use crate::backup::PAGE_BYTES;
 use crate::error::corrupt;
 use anabranch_cluster::{NodeError, ShardKey, TierRead, pack, unpack};
-use anabranch_shard::{GroupState, ImportRow, TierRow, TierStep};
+use anabranch_shard::{GroupState, HEADER_BYTES_MAX, ImportRow, TierRow, TierStep};
 use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
 use bytes::Bytes;
 
@@ -32,7 +32,9 @@ pub(crate) async fn read(
     row: &[u8],
 ) -> Result<Bytes, NodeError> {
     let tier = confirmed_tier(replica).await?;
-    let _charge = tier.memory.charge(PAGE_BYTES)?;
+    let headers_bytes = TierRead::HEADERS_AT_ONCE * HEADER_BYTES_MAX as usize;
+    let _charge =
+        tier.memory.charge(if matches!(read, TierRead::Pages { .. }) { PAGE_BYTES } else { headers_bytes })?;
     tier.objects.read_referenced(shard, &decode(row)?, read).await.map_err(|cause| unreachable_error(&cause))
 }
 
