@@ -35,7 +35,7 @@ pub(crate) enum Call {
     FinishRestore { backup: String },
     /// Unwraps the data keys of the image in the payload. The reply is an `Option<String>`: why one of them failed.
     CheckKeys,
-    /// The reply is a [`RestoreInfo`].
+    /// The reply is a [`RestoreInfo`]. From version 0.5.0, its payload is the feature level, as a `u16`.
     DescribeRestore,
     /// Fails unless the cluster can take streams of these names, with so many open shards and on-demand streams.
     CheckStreams { names: BTreeSet<String>, shards: u32, on_demand: u32 },

@@ -2,6 +2,7 @@
 //! interrupted restore can be run again.
 
 mod choice;
+mod rename;
 mod target;
 
 pub use target::{Cancelled, cancel_restore};
@@ -19,7 +20,7 @@ use crate::repository::{PIN, SKIPPED};
 use anabranch_catalog::{Image, RESTORE_REMEDY};
 use anabranch_cluster::pack;
 use anabranch_coordination::{Snapshot, SnapshotRow, encode};
-use anabranch_types::{StreamMode, StreamUid};
+use anabranch_types::{StreamMode, StreamName, StreamUid};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use serde::Serialize;
@@ -38,12 +39,21 @@ pub struct RestoreOptions {
     pub id: Option<String>,
     /// The names of the chosen streams. Without any, the whole cluster is restored.
     pub streams: BTreeSet<String>,
+    /// Restores the one chosen stream as a copy with this name.
+    pub new_name: Option<StreamName>,
     /// The recovery generation. The default is the next one that the repository has not recorded.
     pub generation: Option<u8>,
     /// Shorter retention periods are raised to this one.
     pub retention_min: Duration,
     /// Continue past unreadable segments and data keys.
     pub allow_gaps: bool,
+}
+
+impl RestoreOptions {
+    /// The names that the chosen streams get in the cluster.
+    fn names(&self) -> BTreeSet<String> {
+        self.new_name.as_ref().map_or_else(|| self.streams.clone(), |name| [name.to_string()].into())
+    }
 }
 
 /// A finished restore.
@@ -89,7 +99,7 @@ fn pin_of(id: &str, target: &Target, options: &RestoreOptions) -> String {
     if options.streams.is_empty() {
         pin
     } else {
-        format!("{pin}-{:08x}", crc_fast::crc32_iscsi(&encode(&options.streams)))
+        format!("{pin}-{:08x}", crc_fast::crc32_iscsi(&encode(&options.names())))
     }
 }
 
@@ -106,6 +116,7 @@ impl Job<'_> {
     ) -> LocalBoxFuture<'a, Result<Restored, BackupError>> {
         Box::pin(async move {
             let target = Target::of(node).await?;
+            rename::check(&target, options)?;
             if !options.streams.is_empty() {
                 target.check_level("--stream")?;
             }
@@ -183,12 +194,16 @@ impl Job<'_> {
         if !options.streams.is_empty() {
             choice::narrow(&mut manifest, &mut state, &options.streams)?;
         }
+        if let Some(name) = &options.new_name {
+            self.rename(&manifest, &mut state, name, options)?;
+        }
+
         let mut replaced = Vec::new();
         match target.pending() {
             Some(_) => {}
             None if options.streams.is_empty() => replaced = self.check_empty(node, target, &manifest, &state).await?,
-            None => check_streams(node, &state, &options.streams).await.or_else(|error| {
-                let is_repeated = target.has_restored(id, &options.streams);
+            None => check_streams(node, &state, &options.names()).await.or_else(|error| {
+                let is_repeated = target.has_restored(id, &options.names());
                 if is_repeated { failed(format!("backup {id} is already restored: {error}")) } else { Err(error) }
             })?,
         }
@@ -235,7 +250,7 @@ impl Job<'_> {
         options: &RestoreOptions,
         skipped: &mut Skipped,
     ) -> Result<Restored, BackupError> {
-        let (backup, generation, names) = (manifest.id.clone(), restored.generation, options.streams.clone());
+        let (backup, generation, names) = (manifest.id.clone(), restored.generation, options.names());
         (self.report)(&format!("restoring backup {backup}"));
         match target.pending() {
             // A repeated call would begin another restore, if this one was cancelled meanwhile.
@@ -246,7 +261,7 @@ impl Job<'_> {
         if target.restores_streams && target.pending().is_none() {
             // An identical command may have begun this restore first, with its own generation.
             let begun = Target::of(node).await?.latest;
-            let begun = begun.filter(|begun| begun.backup == manifest.id && begun.streams == options.streams);
+            let begun = begun.filter(|begun| begun.backup == manifest.id && begun.streams == options.names());
             restored.generation = begun.map_or(generation, |begun| begun.generation);
         }
         let during = During { node, generation: restored.generation };

@@ -140,6 +140,9 @@ pub const SCALE_IN_LEVEL: u16 = 26;
 /// The forward and the log carry the small chunks of a put as one compressed bundle.
 pub const BUNDLES_LEVEL: u16 = 27;
 
+/// A restore can give a stream another name. Every node rejects a run that would continue it from another stream.
+pub const STREAM_COPY_LEVEL: u16 = 28;
+
 /// A stream uses one data group per node until it needs more.
 pub const GROUP_PER_NODE_LEVEL: u16 = 28;
 /// Stored blocks of records can use Zstandard, which older builds cannot read.

@@ -7,9 +7,11 @@ use crate::rows::load::LoadError;
 use crate::rows::{RowKey, decode_value, encode_value};
 use crate::shard_map::ShardMap;
 use crate::stream::attachment::{Attachment, AttachmentSettings};
+use crate::stream::consumer::Consumers;
+use crate::stream::policy::Policies;
 use crate::stream::reshard::ReshardHistory;
-use crate::stream::{StreamMap, StreamStatus};
-use anabranch_types::DataKeyId;
+use crate::stream::{Stream, StreamMap, StreamStatus};
+use anabranch_types::{DataKeyId, RequestId, StreamName};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -34,6 +36,13 @@ impl Image {
         let settled = map.with_stream(stream).with_round(None).with_history(history);
         let streams = std::iter::once(Arc::new(settled)).collect();
         Image::of(ShardMap { streams, ..ShardMap::default() }).with_secrets(|| TokenSecret::new([0; 32]))
+    }
+
+    /// The rows of a copy that can exist together with the stream. It has no policies, which name the original, and no
+    /// registered consumers, queues or channels, whose ids are the original's.
+    pub fn of_copy(map: &StreamMap, name: StreamName, request: RequestId) -> Self {
+        let renamed = map.with_stream(Stream { name, request, ..map.stream.clone() });
+        Image::of_stream(&renamed.with_consumers(Consumers::default()).with_policies(Policies::new()))
     }
 
     /// Gives each queue a secret from `generate`. A restore must do this, which also invalidates old receipt handles.

@@ -89,14 +89,16 @@ impl ReferenceImport<'_> {
         if is_outdated {
             job.warn("a node is older than 0.4.0, so the objects in the tier are only borrowed, and few are checked");
         }
-        let copies = !options.streams.is_empty() && manifest.cluster != self.cluster && !is_outdated;
+        let is_renamed = options.new_name.is_some();
+        let copies = is_renamed || (!options.streams.is_empty() && manifest.cluster != self.cluster && !is_outdated);
         let surviving = if copies { self.copy(skipped).await? } else { self.borrow().await? };
         restored.backup.missing.extend(surviving.missing);
         if surviving.shards.is_empty() {
             return Ok(());
         }
 
-        if !is_outdated {
+        // The original of a renamed stream keeps its newer records.
+        if !is_outdated && !is_renamed {
             self.warn_of_newer_objects(&surviving.shards).await;
         }
         restored.copied_from_tier = copies;

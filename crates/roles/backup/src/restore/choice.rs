@@ -26,7 +26,7 @@ impl Job<'_> {
                 let remedy = "run `anabranch backup cancel-restore` again";
                 return failed(format!("the restore of backup {backup} is partly cancelled: {remedy}"));
             }
-            if wanted != Some(backup) || pending.streams != options.streams {
+            if wanted != Some(backup) || pending.streams != options.names() {
                 let flags: String = pending.streams.iter().map(|name| format!(" --stream {name}")).collect();
                 return failed(format!(
                     "backup {backup} is partly restored (--id {backup}{flags}), and a cluster runs one restore at a \

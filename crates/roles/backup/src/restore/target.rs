@@ -3,8 +3,8 @@
 use crate::call::{Call, ClusterInfo, LatestRestore, RestoreInfo};
 use crate::error::{BackupError, failed};
 use crate::node::Node;
-use anabranch_catalog::{STREAM_RESTORE_LEVEL, UPGRADE_ADVICE};
-use anabranch_cluster::pack;
+use anabranch_catalog::{STREAM_COPY_LEVEL, STREAM_RESTORE_LEVEL, UPGRADE_ADVICE};
+use anabranch_cluster::{pack, unpack};
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use serde::Serialize;
@@ -14,21 +14,26 @@ pub(super) struct Target {
     pub cluster: ClusterInfo,
     pub restores_streams: bool,
     pub latest: Option<LatestRestore>,
+    copies_streams: bool,
 }
 
 impl Target {
     pub async fn of(node: &dyn Node) -> Result<Self, BackupError> {
         let (cluster, _) = node.query::<ClusterInfo>(Call::Describe, &[]).await?;
-        let RestoreInfo { restores_streams, latest } = match node.query(Call::DescribeRestore, &[]).await {
-            Ok((info, _)) => info,
+        let (RestoreInfo { restores_streams, latest }, level) = match node.query(Call::DescribeRestore, &[]).await {
+            Ok(reply) => reply,
             Err(BackupError::UnknownCall(_)) => {
                 let (generation, is_pending) = (cluster.generation, cluster.is_restoring);
                 let latest = |backup| LatestRestore { backup, generation, is_pending, ..LatestRestore::default() };
-                RestoreInfo { restores_streams: false, latest: cluster.restored_from.clone().map(latest) }
+                (
+                    RestoreInfo { restores_streams: false, latest: cluster.restored_from.clone().map(latest) },
+                    Bytes::new(),
+                )
             }
             Err(error) => return Err(error),
         };
-        Ok(Target { cluster, restores_streams, latest })
+        let copies_streams = unpack::<u16>(&level).is_ok_and(|(level, _)| level >= STREAM_COPY_LEVEL);
+        Ok(Target { cluster, restores_streams, latest, copies_streams })
     }
 
     pub fn pending(&self) -> Option<&LatestRestore> {
@@ -39,6 +44,13 @@ impl Target {
     pub fn has_restored(&self, backup: &str, streams: &BTreeSet<String>) -> bool {
         let finished = self.latest.as_ref().filter(|latest| !latest.is_pending && !latest.is_cancelled);
         finished.is_some_and(|latest| latest.backup == backup && latest.streams == *streams)
+    }
+
+    pub fn check_copy_level(&self) -> Result<(), BackupError> {
+        if self.copies_streams {
+            return Ok(());
+        }
+        failed(format!("--as needs feature level {STREAM_COPY_LEVEL}: {UPGRADE_ADVICE}"))
     }
 
     pub fn check_level(&self, what: &str) -> Result<(), BackupError> {

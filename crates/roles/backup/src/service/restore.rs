@@ -108,8 +108,8 @@ impl BackupService {
             is_pending: map.pending_restore().is_some(),
             is_cancelled: matches!(restore.stage, RestoreStage::Cancelling | RestoreStage::Cancelled),
         });
-        let restores_streams = self.view.load().feature_level >= STREAM_RESTORE_LEVEL;
-        Ok(pack(&RestoreInfo { restores_streams, latest }, &[]))
+        let level = self.view.load().feature_level;
+        Ok(pack(&RestoreInfo { restores_streams: level >= STREAM_RESTORE_LEVEL, latest }, &pack(&level, &[])))
     }
 
     fn qualified(&self, names: &BTreeSet<String>) -> Result<BTreeSet<(AccountId, StreamName)>, CallFailed> {
@@ -165,10 +165,16 @@ impl BackupService {
         let source = image.load().map_err(rejected)?;
         let map = self.change_catalog(&AdoptStream { image, retention_min: retention_min.min(RETENTION_MAX) }).await?;
         let mut hidden = map.hidden_streams().map(|hidden| &hidden.stream);
-        let adopted = hidden.find(|stream| source.stream_named(stream.account, &stream.name).is_some());
-        let uid = adopted.ok_or_else(|| rejected(RESTORE_ENDED))?.uid;
-        self.create_shards(uid).await?;
-        Ok(pack(&uid, &[]))
+        let found = hidden.find_map(|own| Some((own, &source.stream_named(own.account, &own.name)?.stream)));
+        let (adopted, wanted) = found.ok_or_else(|| rejected(RESTORE_ENDED))?;
+        // The catalog records only the new name of a copy.
+        if adopted.request != wanted.request {
+            let remedy = "use the --stream and --as with which its restore began";
+            return Err(rejected(format!("{} is partly restored from another stream: {remedy}", adopted.name)));
+        }
+
+        self.create_shards(adopted.uid).await?;
+        Ok(pack(&adopted.uid, &[]))
     }
 
     async fn import_coordination(&self, rows: &[u8]) -> Result<(), CallFailed> {

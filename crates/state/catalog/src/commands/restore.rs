@@ -107,7 +107,7 @@ command_errors! {
             reason: String,
         },
         /// A chosen stream has the name of one in the cluster.
-        #[error("stream {name} exists, and a restore never overwrites one: delete it, or restore into another cluster")]
+        #[error("stream {name} exists, and a restore never overwrites one: choose another name with --as, or delete it")]
         6 => Exists {
             name: StreamName,
         },

@@ -12,6 +12,7 @@ use anabranch_backup::{
     BackupError, CreateOptions, Created, Job, Keep, PruneOptions, Repository, RestoreOptions, S3Credentials, S3Options,
 };
 use anabranch_runtime::Env;
+use anabranch_types::StreamName;
 use anyhow::ensure;
 use clap::builder::BoolishValueParser;
 use clap::{Args, Subcommand, value_parser};
@@ -96,6 +97,9 @@ pub enum BackupCommand {
         /// Restore only this stream and its consumer groups, also into a cluster that is in use. Can be repeated.
         #[arg(long, value_name = "NAME")]
         stream: Vec<String>,
+        /// Restore the one --stream as a copy with this name, without its policies, registered consumers, queues and channel.
+        #[arg(long = "as", value_name = "NEW", requires = "stream", value_parser = |text: &str| StreamName::new(text))]
+        new_name: Option<StreamName>,
         /// Raise shorter retention periods to this one (24 to 8760), so that the records of an old backup do not expire.
         #[arg(long, value_name = "HOURS", value_parser = min_retention_hours)]
         min_retention: Option<u64>,
@@ -255,10 +259,16 @@ async fn execute(
             let pruned = job.prune(&PruneOptions { keep: keep.into(), cluster, ids: id }).await?;
             client.print(&pruned, &text::pruned(&pruned))
         }
-        BackupCommand::Restore { id, stream, min_retention, generation, allow_gaps, .. } => {
+        BackupCommand::Restore { id, stream, new_name, min_retention, generation, allow_gaps, .. } => {
             let retention_min = Duration::from_secs(min_retention.unwrap_or(0) * 3_600);
-            let options =
-                RestoreOptions { id, streams: stream.into_iter().collect(), generation, retention_min, allow_gaps };
+            let options = RestoreOptions {
+                id,
+                streams: stream.into_iter().collect(),
+                new_name,
+                generation,
+                retention_min,
+                allow_gaps,
+            };
             let restored = job.restore(&RetryingNode::new(client.client()?), &options).await?;
             text::warnings(&restored).iter().for_each(|warning| note(&format!("WARNING: {warning}")));
             client.print(&restored, &text::restored(&restored))?;

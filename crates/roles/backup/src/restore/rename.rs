@@ -1,0 +1,51 @@
+//! `--as`: restores a stream as a copy, which shares nothing with its original.
+
+use super::RestoreOptions;
+use super::target::Target;
+use crate::error::{BackupError, failed};
+use crate::job::Job;
+use crate::manifest::{Manifest, State, stream_of};
+use anabranch_catalog::Image;
+use anabranch_coordination::CHANNEL_ROWS;
+use anabranch_types::{RequestId, StreamName};
+
+/// Fails if `options` have a new name that cannot be used.
+pub(super) fn check(target: &Target, options: &RestoreOptions) -> Result<(), BackupError> {
+    let Some(name) = &options.new_name else { return Ok(()) };
+    if options.streams.len() != 1 {
+        return failed(format!("--as needs exactly one --stream (got {})", options.streams.len()));
+    }
+    if options.streams.contains(name.as_str()) {
+        return failed(format!("--as {name} is the stream's own name: choose another, or leave --as out"));
+    }
+    target.check_copy_level()
+}
+
+impl Job<'_> {
+    /// Turns the only stream of `state` into its copy, so that no call to the cluster names the original.
+    pub(super) fn rename(
+        &self,
+        manifest: &Manifest,
+        state: &mut State,
+        name: &StreamName,
+        options: &RestoreOptions,
+    ) -> Result<(), BackupError> {
+        let (uid, image) = state.streams.iter_mut().next().expect("one stream is chosen");
+        let source = stream_of(*uid, image)?;
+        // Identifies the backup and its stream, so that the node can tell whether a later run continues this one.
+        let request = RequestId((u128::from(manifest.created.as_millis()) << 64) | u128::from(uid.0));
+        *image = Image::of_copy(&source, name.clone(), request).encode();
+        state.coordination.rows.retain(|(key, _)| !key.starts_with(CHANNEL_ROWS));
+
+        let original = &source.stream.name;
+        self.warn(format!(
+            "{name} gets no resource policy, registered consumer, queue or channel of {original}. Rules that name \
+             {original} do not apply to it, including those that deny access"
+        ));
+        if options.id.is_none() && !source.stream.cuts.is_empty() {
+            let remedy = "to get the trimmed records, choose an earlier backup with --id";
+            self.warn(format!("backup {} is from after a trim of {original}: {remedy}", manifest.id));
+        }
+        Ok(())
+    }
+}
