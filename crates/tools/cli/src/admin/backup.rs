@@ -2,6 +2,7 @@
 
 mod node;
 mod salvage;
+mod steps;
 mod text;
 
 use super::ClientArgs;
@@ -259,7 +260,7 @@ async fn execute(
             let pruned = job.prune(&PruneOptions { keep: keep.into(), cluster, ids: id }).await?;
             client.print(&pruned, &text::pruned(&pruned))
         }
-        BackupCommand::Restore { id, stream, new_name, min_retention, generation, allow_gaps, .. } => {
+        BackupCommand::Restore { id, stream, new_name, min_retention, generation, allow_gaps, args } => {
             let retention_min = Duration::from_secs(min_retention.unwrap_or(0) * 3_600);
             let options = RestoreOptions {
                 id,
@@ -271,7 +272,7 @@ async fn execute(
             };
             let restored = job.restore(&RetryingNode::new(client.client()?), &options).await?;
             text::warnings(&restored).iter().for_each(|warning| note(&format!("WARNING: {warning}")));
-            client.print(&restored, &text::restored(&restored))?;
+            client.print(&restored, &(text::restored(&restored) + &steps::remaining(&restored, &options, &args)))?;
             let is_whole = restored.gaps.is_empty() && restored.undecryptable_streams.is_empty();
             let is_whole = is_whole && restored.backup.missing.is_empty();
             ensure!(is_whole, "the restore has finished and the cluster serves its streams, but records are missing");

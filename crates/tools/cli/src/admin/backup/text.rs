@@ -3,7 +3,6 @@
 use anabranch_backup::{
     Cancelled, CorruptObject, Created, Gap, MissingRange, Pruned, Restored, ShardGap, Summary, TierReferences, Verified,
 };
-use anabranch_types::Counter;
 
 /// How many shards of a gap are printed. The JSON output has all.
 const SHARDS_MAX: usize = 10;
@@ -97,9 +96,6 @@ pub(super) fn restored(restored: &Restored) -> String {
     }
     if let Some(time) = &restored.borrowed_until {
         text += &format!("they are borrowed until {time}; their owner may then delete those that it no longer needs\n");
-        if restored.generation < Counter::GENERATION_MAX {
-            text += "if this cluster replaces a lost one, run `anabranch backup adopt-tier`\n";
-        }
     }
     text += &first_missing(&restored.backup.missing, restored.backup.missing.len());
     text += &problems(&restored.backup.problems);
