@@ -1,5 +1,6 @@
 //! Sends the records of one stream from a backup to the cluster.
 
+use crate::budget::{Budget, SHARES};
 use crate::call::Call;
 use crate::error::{BackupError, Fault, survivable};
 use crate::gap::{Gap, Spans, holes, spans};
@@ -16,32 +17,12 @@ use futures::channel::mpsc;
 use futures::future::try_join;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::sync::Mutex;
 
 /// A restore holds the size of so many full segments. Two of the larger ones of a continuous backup fit.
 const HELD_SEGMENTS: u64 = 6;
 /// The bytes of records in flight to the cluster, which may be serving other streams.
 const SENT_BYTES: u64 = 12 << 20;
-/// The most objects, or calls, that a [`Budget`] admits at once.
-const SHARES: usize = 64;
-
-/// Bounds both the size and the number of the items that all streams hold.
-struct Budget {
-    shares: Semaphore,
-    share_bytes: u64,
-}
-
-impl Budget {
-    fn new(bytes: u64) -> Self {
-        Budget { shares: Semaphore::new(SHARES), share_bytes: bytes.div_ceil(SHARES as u64) }
-    }
-
-    /// An item that exceeds the budget gets all of it.
-    async fn take(&self, bytes: u64) -> SemaphorePermit<'_> {
-        let shares = bytes.div_ceil(self.share_bytes).clamp(1, SHARES as u64);
-        self.shares.acquire_many(shares as u32).await.expect("the semaphore is never closed")
-    }
-}
 
 /// The state that the imports of all streams share.
 pub(crate) struct Imports<'s> {

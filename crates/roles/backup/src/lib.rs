@@ -8,6 +8,7 @@
 //! Start with `create.rs` and `restore.rs`. The objects are described in docs/internals/formats/backup.md.
 
 mod bounds;
+mod budget;
 mod call;
 mod continuous;
 mod create;

@@ -155,11 +155,7 @@ impl Upload<'_> {
         let mut origin = base.as_ref().map(|base| base.origin.clone()).unwrap_or_default();
         self.queues = inherited.queues;
         self.queues.extend(base.iter().flat_map(|base| base.state.queues.clone()));
-        let mut shards = Vec::new();
-        for (nth, stream) in streams.values().enumerate() {
-            let label = format!("stream {} of {} ({})", nth + 1, streams.len(), stream.stream.name);
-            shards.extend(self.salvage_stream(reader, stream, &mut origin, &label).await?);
-        }
+        let shards = self.salvage_streams(reader, &mut origin).await?;
         problems.extend(report::shard_problems(&shards));
         problems.extend(streams::unknown_shards(survivors, streams));
 

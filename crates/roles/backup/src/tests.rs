@@ -16,7 +16,7 @@ mod round_trip;
 use crate::call::{Call, ClusterInfo};
 use crate::*;
 use anabranch_catalog::*;
-use anabranch_cluster::{ChunkPage, ReadablePage, pack, unpack};
+use anabranch_cluster::{ChunkPage, ReadablePage, TierRead, pack, unpack};
 use anabranch_coordination::{Snapshot, decode, encode};
 use anabranch_runtime::Env;
 use anabranch_shard::StoredChunk;
@@ -44,6 +44,8 @@ struct State {
     written: u64,
     /// The last record that the tier has of each shard.
     uploaded: BTreeMap<ShardId, RecordMark>,
+    /// How many objects precede the last one of such a shard.
+    earlier_objects: u64,
     calls: usize,
     /// The call with this number fails.
     fails_at: Option<usize>,
@@ -157,6 +159,7 @@ impl State {
             Call::CheckKeys => return pack(&None::<String>, &[]),
             Call::ExportTier(_, shard) => return references::export(self, shard),
             Call::CheckTier(_) => return pack(&true, payload),
+            Call::ReadTier(_, TierRead::Beyond(_)) => return pack(&Vec::<String>::new(), &[]),
             Call::ReadTier(..) => return references::headers(payload),
             Call::ImportTier(_, shard) => references::import(self, shard, payload),
             Call::SealShards(_) | Call::BorrowTier(..) => {}

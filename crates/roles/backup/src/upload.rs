@@ -69,7 +69,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    async fn reader(&self) -> SemaphorePermit<'_> {
+    pub async fn reader(&self) -> SemaphorePermit<'_> {
         self.readers.acquire().await.expect("the semaphore is never closed")
     }
 }
@@ -108,12 +108,17 @@ impl<'a> Upload<'a> {
         }
     }
 
+    /// The upload of one stream, which takes its records out of `base`.
+    pub fn part(&self, uid: StreamUid, base: &mut Streams) -> Self {
+        Upload { streams: base.remove_entry(&uid).into_iter().collect(), ..self.clone() }
+    }
+
     /// Uploads the new records of the cluster's streams concurrently. Returns their encoded images.
     pub async fn all_streams(&mut self) -> Result<BTreeMap<StreamUid, Vec<u8>>, BackupError> {
         let mut base = std::mem::take(&mut self.streams);
         let empty = self.clone();
         let parts = self.start.cluster.streams.iter().enumerate().map(|(nth, &uid)| {
-            let mut part = Upload { streams: base.remove_entry(&uid).into_iter().collect(), ..empty.clone() };
+            let mut part = empty.part(uid, &mut base);
             async move { part.stream(uid, nth).await.map(|image| (uid, image, part)) }
         });
         let mut parts = futures::stream::iter(parts).buffer_unordered(STREAMS_AT_ONCE);

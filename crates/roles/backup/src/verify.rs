@@ -1,5 +1,6 @@
 //! Reads every object of the backups, and records the corrupt segments for the next backup to replace.
 
+use crate::budget::{Budget, SHARES};
 use crate::error::{BackupError, Fault, failed, survivable, unreadable};
 use crate::gap::{Hole, Spans, holes, holes_around, spans};
 use crate::job::{Job, mebibytes};
@@ -94,14 +95,21 @@ impl Job<'_> {
 
     /// Reads every segment of `streams`, and returns the corrupt ones. The holes fit only `streams`, and are never `None`.
     pub(crate) async fn locate_corruption(&self, streams: &Streams) -> Result<CorruptObjects, BackupError> {
-        let mut left: u64 = streams.values().flat_map(|records| &records.segments).map(|of| of.object.bytes).sum();
+        let objects = streams.values().flat_map(|records| &records.segments).map(|segment| &segment.object);
+        let mut left: u64 = objects.clone().map(|object| object.bytes).sum();
+        let budget = &Budget::new(READS_AT_ONCE as u64 * self.segment_bytes);
+        let reads = objects.map(|object| async move {
+            let _memory = budget.take(object.bytes).await;
+            self.read_segment(object).await
+        });
+        let mut reads = futures::stream::iter(reads).buffered(SHARES);
+
         let mut corrupt = CorruptObjects::new();
         for records in streams.values() {
-            let reads = futures::stream::iter(&records.segments).map(|segment| self.read_segment(&segment.object));
-            let (mut reads, mut results) = (reads.buffered(READS_AT_ONCE), Vec::new());
-            while let Some(result) = reads.next().await {
-                left -= records.segments[results.len()].object.bytes;
-                results.push(result?);
+            let mut results = Vec::new();
+            for segment in &records.segments {
+                results.push(reads.next().await.expect("each segment has a read")?);
+                left -= segment.object.bytes;
                 self.progress(|| format!("verifying the records of the last backup: {} left", mebibytes(left)));
             }
             let spans: Vec<_> = results.iter().map(|result| result.as_ref().ok()).collect();

@@ -11,7 +11,7 @@ use crate::node::Node;
 use crate::restore::{RestoreOptions, Restored};
 use crate::verify::Verified;
 use anabranch_catalog::StreamMap;
-use anabranch_cluster::{TierRead, pack};
+use anabranch_cluster::pack;
 use anabranch_s3::{S3Options, open_tier};
 use anabranch_shard::{Target, counter_after};
 use anabranch_storage::TierObjects;

@@ -8,7 +8,7 @@ use super::{Origin, Survivors};
 use crate::call::{Call, best_page};
 use crate::error::{BackupError, failed, unreadable};
 use crate::manifest::Position;
-use crate::node::Node;
+use crate::node::{Node, STREAMS_AT_ONCE};
 use crate::references::exported_row;
 use crate::refill::split;
 use crate::upload::Upload;
@@ -20,8 +20,10 @@ use anabranch_shard::{ShardState, StoredChunk};
 use anabranch_types::{Counter, SequenceNumber, ShardId, StreamUid, Timestamp};
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
+use futures::{StreamExt, TryStreamExt};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 /// Serves the exports of an [`Upload`] from the survivors.
 pub(super) struct Reader<'a> {
@@ -136,7 +138,36 @@ impl Node for Reader<'_> {
 }
 
 impl Upload<'_> {
-    pub(super) async fn salvage_stream(
+    /// Salvages the streams concurrently, because a planned switch waits for it.
+    pub(super) async fn salvage_streams(
+        &mut self,
+        reader: &Reader<'_>,
+        origin: &mut Origin,
+    ) -> Result<Vec<ShardEnd>, BackupError> {
+        let mut base = std::mem::take(&mut self.streams);
+        let mut empty = self.clone();
+        empty.queues.clear();
+        let earlier = origin.replicas.clone();
+        let parts = reader.streams.iter().enumerate().map(|(nth, (&uid, stream))| {
+            let label = format!("stream {} of {} ({})", nth + 1, reader.streams.len(), stream.stream.name);
+            let mut part = empty.part(uid, &mut base);
+            let replicas = earlier.range((uid, ShardId(0))..=(uid, ShardId(u32::MAX))).map(|(key, end)| (*key, *end));
+            let mut own = Origin { replicas: replicas.collect(), ..Origin::default() };
+            async move { part.salvage_stream(reader, stream, &mut own, &label).await.map(|ends| (ends, part, own)) }
+        });
+        let mut parts = futures::stream::iter(parts).buffered(STREAMS_AT_ONCE);
+
+        let mut shards = Vec::new();
+        while let Some((ends, part, own)) = parts.try_next().await? {
+            shards.extend(ends);
+            self.streams.extend(part.streams);
+            self.queues.extend(part.queues);
+            origin.replicas.extend(own.replicas);
+        }
+        Ok(shards)
+    }
+
+    async fn salvage_stream(
         &mut self,
         reader: &Reader<'_>,
         stream: &StreamMap,
@@ -144,6 +175,8 @@ impl Upload<'_> {
         label: &str,
     ) -> Result<Vec<ShardEnd>, BackupError> {
         let uid = stream.stream.uid;
+        let shared = Rc::clone(&self.shared);
+        let memory = shared.reader().await;
         self.repair(stream, label).await?;
         let mut sources = BTreeMap::new();
         for (nth, shard) in stream.shards().iter().enumerate() {
@@ -151,6 +184,8 @@ impl Upload<'_> {
             sources.insert(shard.id, self.source(reader, uid, shard, origin).await?);
         }
         self.fill_gaps(stream).await?;
+        drop(memory);
+
         let is_ahead = |shard| matches!(sources[&shard], Source::Survivor | Source::Sealed);
         // A cursor is only valid with the records of its own replica.
         for (id, shard) in crate::queues::keys(stream).filter(|(_, shard)| is_ahead(*shard)) {

@@ -1,6 +1,7 @@
 //! Many streams and a distant store. Time is simulated, so a duration counts the requests in series.
 
 use super::continuous::{in_memory, run};
+use super::references::{REFERRING, set_tier, upload};
 use super::*;
 use crate::Node;
 use object_store::memory::InMemory;
@@ -35,8 +36,13 @@ impl Many {
     }
 
     fn with_chunks(count: u64, chunks: u64, seed: u64) -> Self {
+        Many::after(None, count, chunks, seed)
+    }
+
+    /// The streams are created after `command`.
+    fn after(command: Option<Bytes>, count: u64, chunks: u64, seed: u64) -> Self {
         let others = (2..=count).map(|nth| creation(&format!("s{nth}"), nth.into(), START).encode());
-        let map = map_after(&Vec::from_iter(others), START);
+        let map = map_after(&Vec::from_iter(command.into_iter().chain(others)), START);
         let streams = (1..=count).map(|uid| {
             let stream = Cluster::with_chunks(chunks + uid % 3);
             stream.0.borrow_mut().image = Image::of_stream(map.stream(StreamUid(uid)).expect("created")).encode();
@@ -64,7 +70,7 @@ impl Node for Many {
             let (uid, is_page) = match unpack::<Call>(&message).expect("a call") {
                 (Call::ExportReadable(uid, ..), _) => (uid, true),
                 (Call::ImportChunks(uid, _), chunks) => (uid, !chunks.is_empty()),
-                (Call::ExportStream(uid), _) => (uid, false),
+                (Call::ExportStream(uid) | Call::ExportTier(uid, _) | Call::ImportTier(uid, _), _) => (uid, false),
                 _ => (UID, false),
             };
             if is_page {
@@ -75,6 +81,30 @@ impl Node for Many {
             }
             self.env.sleep(Duration::from_millis(self.env.random.u64() % 3)).await;
             self.streams[uid.0 as usize - 1].call(message).await
+        })
+    }
+}
+
+/// A cluster whose calls about the tier take a round trip.
+struct DistantTier {
+    cluster: Many,
+    headers: Cell<usize>,
+    headers_max: Cell<usize>,
+}
+
+impl Node for DistantTier {
+    fn call(&self, message: Bytes) -> LocalBoxFuture<'_, Result<Bytes, BackupError>> {
+        let headers = match unpack::<Call>(&message).expect("a call").0 {
+            Call::ReadTier(_, TierRead::Headers { count, .. }) => TierRead::HEADERS_AT_ONCE.min(count.into()),
+            Call::ReadTier(..) | Call::CheckTier(_) | Call::BorrowTier(..) | Call::ImportTier(..) => 0,
+            _ => return self.cluster.call(message),
+        };
+        Box::pin(async move {
+            self.headers.update(|all| all + headers);
+            self.headers_max.update(|max| max.max(self.headers.get()));
+            self.cluster.env.sleep(LATENCY).await;
+            self.headers.update(|all| all - headers);
+            self.cluster.call(message).await
         })
     }
 }
@@ -102,6 +132,40 @@ async fn neither_many_streams_nor_many_small_segments_take_a_round_trip_each() {
         assert!(requests < 40, "{requests}");
         assert_eq!(target.visible(), source.visible());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_references_of_many_streams_or_objects_are_checked_together_within_a_bound() {
+    for (streams, earlier_objects) in [(100, 0), (1, 10_000)] {
+        let place = distant();
+        let source = Many::after(Some(set_tier()), streams, 3, 1);
+        for stream in &source.streams {
+            stream.0.borrow_mut().earlier_objects = earlier_objects;
+            (0..3).for_each(|shard| upload(stream, shard, u64::MAX));
+        }
+        place.job().create(&source, REFERRING).await.expect("a backup");
+
+        let target = DistantTier { cluster: Many::empty(streams, 2), headers: 0.into(), headers_max: 0.into() };
+        let requests = in_series(&place, place.job().restore(&target, &RestoreOptions::default())).await;
+        assert!(requests < 60, "{requests}");
+        assert!(target.headers_max.get() <= 256, "{:?}", target.headers_max);
+        for (restored, original) in target.cluster.streams.iter().zip(&source.streams) {
+            assert_eq!(restored.0.borrow().uploaded, original.0.borrow().uploaded);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_salvage_checks_the_segments_of_many_streams_together() {
+    let place = distant();
+    let job = Job::new(&place.repository, &place.env, &|_: &str| ());
+    let created = job.create(&Many::with_chunks(100, 1, 1), CreateOptions::default()).await.expect("a backup");
+    let streams = place.repository.manifest(&created.backup.id).await.expect("a manifest").streams;
+    assert_eq!(in_series(&place, job.locate_corruption(&streams)).await, 2);
+
+    let lost = &streams[&StreamUid(70)].segments[0].object.name;
+    place.repository.delete(lost).await.expect("deletable");
+    assert!(job.locate_corruption(&streams).await.expect("readable").keys().eq([lost]));
 }
 
 #[tokio::test(start_paused = true)]

@@ -10,17 +10,17 @@ use std::pin::pin;
 use std::time::Duration;
 
 const GRACE: Duration = Duration::from_secs(3_600);
-const REFERRING: CreateOptions =
+pub(super) const REFERRING: CreateOptions =
     CreateOptions { keep: Keep { count: None, duration: None }, take_over: false, refers_to_tier: true };
 
-/// The reply for a shard with one object, or none.
+/// The reply for a shard with or without objects.
 pub(super) fn export(state: &State, shard: ShardId) -> Bytes {
     let Some(last) = state.uploaded.get(&shard) else { return pack(&None::<()>, &[]) };
     let mut empty = TierRow::default().encode();
     // The row ends with three counts. The first is that of its runs.
     empty.splice(empty.len() - 3.., [&[1][..], &[0; 12]].concat());
     let mut row = TierRow::decode(&empty).expect("a run without objects");
-    row.next = 1;
+    row.next = state.earlier_objects + 1;
     row.uploaded = Some(*last);
     pack(&Some((state.visible_from, GRACE)), &row.encode())
 }
@@ -36,16 +36,21 @@ pub(super) fn import(state: &mut State, shard: ShardId, payload: &Bytes) {
     state.uploaded.insert(shard, TierRow::decode(&row).expect("a row").uploaded.expect("an object"));
 }
 
-fn tiered(chunks: u64) -> Cluster {
-    let cluster = Cluster::with_chunks(chunks);
+/// The command after which new streams are tiered.
+pub(super) fn set_tier() -> Bytes {
     let graces = [(anabranch_types::NodeId(1), GRACE)].into();
     let settings = TierSettings { marker: 1, location: "tier".to_owned(), graces, local_retention: Some(GRACE) };
-    cluster.0.borrow_mut().image = image_after(&[SetTier { replaces: None, settings }.encode()], START);
+    SetTier { replaces: None, settings }.encode()
+}
+
+fn tiered(chunks: u64) -> Cluster {
+    let cluster = Cluster::with_chunks(chunks);
+    cluster.0.borrow_mut().image = image_after(&[set_tier()], START);
     cluster
 }
 
 /// Uploads the shard's chunks up to the write with this number.
-fn upload(cluster: &Cluster, shard: u32, through: u64) {
+pub(super) fn upload(cluster: &Cluster, shard: u32, through: u64) {
     let state = &mut *cluster.0.borrow_mut();
     let chunks = state.shards.get(&ShardId(shard)).into_iter().flatten();
     let last = chunks.take_while(|chunk| chunk.last().log_index() <= through).last();
