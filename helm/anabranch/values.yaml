@@ -86,9 +86,13 @@ networkPolicy:
 backup:
   enabled: false
   schedule: "0 * * * *"
+  # An interval such as 5s runs a continuous backup instead of the schedule.
+  every: ""
+  referToTier: false
   suspend: false
-  # 0 keeps every backup.
+  # A backup stays if either of these keeps it. With 0 and "", all stay.
   keep: 24
+  keepFor: ""
   timeoutSeconds: 86400
   existingClaim: ""
   s3:

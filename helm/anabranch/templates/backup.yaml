@@ -12,13 +12,20 @@
 {{- if $backup.keep }}
 {{- $args = append $args (printf "--keep=%d" (int $backup.keep)) }}
 {{- end }}
+{{- with $backup.keepFor }}
+{{- $args = append $args (printf "--keep-for=%s" .) }}
+{{- end }}
+{{- if $backup.referToTier }}
+{{- $args = append $args "--refer-to-tier" }}
+{{- end }}
 {{- if and $s3.location $s3.instanceCredentials }}
 {{- $args = append $args "--s3-instance-credentials" }}
 {{- end }}
 {{- /* A backup carries every record. TLS needs the Service's name in the certificate, and its authority in ca.crt. */}}
 {{- $usesTls := and (not .Values.tls.existingSecret) (ne .Values.tls.peerMode "disabled") }}
 {{- $endpoint := ternary (printf "https://%s:4568" (include "anabranch.serviceHost" .)) "" $usesTls }}
-{{- $patch := include "anabranch.backupPatch" (dict "root" . "usesTls" $usesTls) -}}
+{{- $patch := include "anabranch.backupPatch" (dict "root" . "usesTls" $usesTls) }}
+{{- $command := dict "root" . "args" $args "endpoint" $endpoint "resources" $backup.resources "patch" $patch -}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -28,7 +35,8 @@ metadata:
 spec:
   schedule: {{ quote $backup.schedule }}
   timeZone: Etc/UTC
-  suspend: {{ $backup.suspend }}
+  {{- /* With a continuous backup, this is only the template of single Jobs, such as a restore. */}}
+  suspend: {{ or $backup.suspend (not (empty $backup.every)) }}
   concurrencyPolicy: Forbid
   jobTemplate:
     {{- with .Values.commonLabels }}
@@ -38,7 +46,32 @@ spec:
       backoffLimit: 2
       {{- /* A Job that never ends would prevent all later ones. */}}
       activeDeadlineSeconds: {{ int $backup.timeoutSeconds }}
-      template: {{- include "anabranch.commandPod" (dict "root" . "args" $args "endpoint" $endpoint "resources" $backup.resources "patch" $patch) | nindent 8 }}
+      template: {{- include "anabranch.commandPod" $command | nindent 8 }}
+
+{{- if $backup.every }}
+{{- $_ := set $command "args" (append $args (printf "--every=%s" $backup.every)) }}
+{{- $pod := include "anabranch.commandPod" $command | fromYaml }}
+{{- $selector := set (include "anabranch.commandSelector" . | fromYaml) "app.kubernetes.io/component" "backup" }}
+{{- include "anabranch.merge" (list $pod (dict "metadata" (dict "labels" $selector) "spec" (dict "restartPolicy" "Always"))) }}
+{{- /* By default, the pod of a lost machine is replaced only after five minutes. */}}
+{{- range list "not-ready" "unreachable" }}
+{{- $toleration := dict "key" (print "node.kubernetes.io/" .) "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 10 }}
+{{- $_ := set $pod.spec "tolerations" (append ($pod.spec.tolerations | default list) $toleration) }}
+{{- end }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ include "anabranch.name" . }}-backup
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "anabranch.labels" . | nindent 4 }}
+spec:
+  replicas: {{ ternary 0 1 $backup.suspend }}
+  {{- /* A location accepts only one series. */}}
+  strategy: {type: Recreate}
+  selector: {matchLabels: {{ toJson $selector }}}
+  template: {{- toYaml $pod | nindent 4 }}
+{{- end }}
 {{- end }}
 
 {{- define "anabranch.backupPatch" -}}

@@ -495,6 +495,27 @@ def the_backup_job_is_optional_and_gets_the_keys_of_the_cluster_and_the_store():
     assert "anabranch.ns.svc.cluster.local" in objects["Certificate/anabranch"]["spec"]["dnsNames"]
 
 
+def a_continuous_backup_runs_the_pod_of_the_suspended_job_in_one_deployment():
+    assert "Deployment/anabranch-backup" not in _render(EVERYTHING)
+    backup = EVERYTHING["backup"] | {"every": "5s", "keepFor": "48h", "referToTier": True}
+    objects = _render(EVERYTHING | {"backup": backup})
+    deployment = objects["Deployment/anabranch-backup"]["spec"]
+    assert (deployment["replicas"], deployment["strategy"]) == (1, {"type": "Recreate"})
+    assert _selected(objects, deployment["selector"]["matchLabels"]) == {"Deployment/anabranch-backup"}
+    assert objects["CronJob/anabranch-backup"]["spec"]["suspend"] is True
+
+    job = _pods(objects)["CronJob/anabranch-backup"]
+    pod = deployment["template"]
+    assert job["spec"]["containers"][0]["args"][3:] == ["--keep=7", "--keep-for=48h", "--refer-to-tier"]
+    assert pod["spec"]["containers"][0]["args"].pop() == "--every=5s"
+    assert [each["tolerationSeconds"] for each in pod["spec"].pop("tolerations")] == [10, 10]
+    assert pod["spec"] == job["spec"] | {"restartPolicy": "Always"}
+    assert job["metadata"]["labels"].items() < pod["metadata"]["labels"].items()
+
+    suspended = _render(OWN_SECRETS | {"backup": backup | {"suspend": True}})
+    assert suspended["Deployment/anabranch-backup"]["spec"]["replicas"] == 0
+
+
 def the_backup_job_backs_up_a_node_over_tls_to_its_claim(own_node, tmp_path):
     pod = _pods(_render({"backup": {"enabled": True, "existingClaim": "backups"}}))["CronJob/anabranch-backup"]
     [container] = pod["spec"]["containers"]
@@ -556,6 +577,7 @@ def the_longest_release_name_gives_valid_object_names():
         (OWN_SECRETS | {"backup": {"enabled": True, "s3": S3, "existingClaim": "a"}}, "one destination"),
         (OWN_SECRETS | {"backup": {"enabled": True, "s3": {"location": "s3://a"}}}, "backup.s3.existingSecret"),
         ({"backup": {"s3": {"location": "bucket/prefix"}}}, "location"),
+        ({"backup": {"every": "1s"}}, "every"),
         ({"streams": [{"name": "a b"}]}, "streams"),
         (OWN_SECRETS | {"upgradeWaitSeconds": "soon"}, "upgradeWaitSeconds"),
         (OWN_SECRETS | {"streams": [{"name": "a", "shards": 2, "onDemand": True}]}, "both shards and onDemand"),
