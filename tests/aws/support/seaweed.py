@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import signal
 import subprocess
 from pathlib import Path
 
@@ -29,11 +30,15 @@ class Seaweed(contextlib.AbstractContextManager):
             ports.add(free_address().rpartition(":")[2])
         self.ports = dict(zip(PORTS, ports, strict=True))
         self.endpoint = f"http://127.0.0.1:{self.ports['s3.port']}"
-        self.client = boto3.client(
+        self.client = self._client(ACCESS_KEY)
+        self.actions = {ACCESS_KEY: ["Admin", "Read", "Write", "List"]}
+
+    def _client(self, access_key):
+        return boto3.client(
             "s3",
             endpoint_url=self.endpoint,
             region_name=REGION,
-            aws_access_key_id=ACCESS_KEY,
+            aws_access_key_id=access_key,
             aws_secret_access_key=SECRET_KEY,
             config=Config(retries={"total_max_attempts": 1}),
         )
@@ -47,6 +52,34 @@ class Seaweed(contextlib.AbstractContextManager):
             "ANABRANCH_S3_SECRET_ACCESS_KEY": SECRET_KEY,
         }
 
+    def grant(self, access_key):
+        """Adds a key that may read and write, and returns its variables."""
+        self._set_actions(access_key, ["Read", "Write", "List"])
+        return self.variables() | {"ANABRANCH_S3_ACCESS_KEY_ID": access_key}
+
+    def revoke_writes(self, access_key):
+        self._set_actions(access_key, ["Read", "List"])
+
+    def _set_actions(self, access_key, actions):
+        self.actions[access_key] = actions
+        self._write_identities()
+        self.process.send_signal(signal.SIGHUP)
+        client = self._client(access_key)
+
+        def may_write():
+            with contextlib.suppress(ClientError):
+                return bool(client.delete_object(Bucket=BUCKET, Key="absent"))
+            return False
+
+        self._wait_for(lambda: may_write() == ("Write" in actions), "the new rights")
+
+    def _write_identities(self):
+        identities = [
+            {"name": key, "credentials": [{"accessKey": key, "secretKey": SECRET_KEY}], "actions": actions}
+            for key, actions in self.actions.items()
+        ]
+        (self.folder / "s3.json").write_text(json.dumps({"identities": identities}))
+
     def objects(self):
         """The size of each object, by key."""
         pages = self.client.get_paginator("list_objects_v2").paginate(Bucket=BUCKET)
@@ -54,9 +87,7 @@ class Seaweed(contextlib.AbstractContextManager):
 
     def __enter__(self):
         self.folder.mkdir()
-        credentials = [{"accessKey": ACCESS_KEY, "secretKey": SECRET_KEY}]
-        identity = {"name": "test", "credentials": credentials, "actions": ["Admin", "Read", "Write", "List"]}
-        (self.folder / "s3.json").write_text(json.dumps({"identities": [identity]}))
+        self._write_identities()
         options = self.ports | {
             "dir": self.folder,
             "ip": "127.0.0.1",

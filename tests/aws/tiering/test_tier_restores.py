@@ -1,6 +1,7 @@
 """Restores and verifications of backups whose objects another cluster deletes, or the store loses."""
 
 import json
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -125,3 +126,40 @@ def records_that_a_later_trim_has_erased_from_an_object_are_a_gap(start_node: An
     api = site.start()
     assert _missing(api, "restore", site.backups, "--stream=orders", "--allow-gaps") == gaps
     assert read(api, "orders") == kept
+
+
+def only_objects_with_records_that_the_backup_lacks_get_a_warning(start_node: Any, tmp_path: Path) -> None:
+    site = Site(start_node, tmp_path, "1h")
+    records = put_object(site.api, "orders")
+    site.run.output("stream", "retention", "orders", "--local=1h")
+    records |= put(site.api, "orders")
+    site.back_up()
+    site.run.output("stream", "retention", "orders", "--local=1s")
+    tiered.wait_for_release(site.api, "orders")
+
+    def restore() -> bytes:
+        api = site.start()
+        done = Commands(api).run("backup", "restore", site.backups)
+        assert read(api, "orders") == records
+        return done.stderr
+
+    assert b"WARNING" not in restore()
+    put_object(site.api, "orders")
+    assert b"to 000000000002" in restore()
+
+
+def only_a_real_switch_prints_the_take_over_that_keeps_the_old_cluster_out(start_node: Any, tmp_path: Path) -> None:
+    site = Site(start_node, tmp_path, "1h")
+    site.backups = tmp_path / "a team's $backups"
+    put_object(site.api, "orders")
+    site.back_up()
+    for flag in ("--generation=127", "--stream=orders"):
+        assert b"anabranch backup" not in Commands(site.start()).output("backup", "restore", site.backups, flag)
+
+    # The variable of these commands still names the old cluster.
+    api = site.start()
+    lines = site.run.output("backup", "restore", site.backups, "--endpoint", api).decode().splitlines()
+    take_over, adopt = (shlex.split(line)[1:] for line in lines if line.lstrip().startswith("anabranch "))
+    assert adopt == ["backup", "adopt-tier", "--endpoint", api]
+    assert "tier" in site.run.json(*take_over)
+    assert "another cluster" in site.run.error("backup", "create", site.backups)
