@@ -1,10 +1,10 @@
-"""Serves a directory as the bucket `backups`, 50 ms away. A real store would compete with the nodes for the CPU."""
+"""Serves a directory as the distant bucket `backups`. A real store would compete with the nodes for the CPU."""
 
 import contextlib
 import re
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -15,8 +15,12 @@ LATENCY_SECONDS = 0.05
 
 
 class _Server(ThreadingHTTPServer):
-    request_queue_size = 256
+    request_queue_size = 1024
     root: Path
+    latency: Callable[[], float]
+
+    def handle_error(self, *_request: object) -> None:
+        """A killed client closes its connections."""
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -25,7 +29,7 @@ class _Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def parse_request(self) -> bool:
-        time.sleep(LATENCY_SECONDS)
+        time.sleep(self.server.latency())
         return super().parse_request()
 
     def file(self) -> Path:
@@ -56,7 +60,15 @@ class _Handler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         if query := dict(parse_qsl(urlsplit(self.path).query)):
             paths = (self.server.root / query["prefix"]).glob("*" if "delimiter" in query else "**/*")
-            self.respond_with("ListBucketResult", [self.entry(path) for path in sorted(paths) if path.is_file()])
+            after = self.server.root / query.get("start-after", "")
+            listed = [path for path in sorted(paths) if path > after and ("delimiter" in query or path.is_file())]
+            self.respond_with("ListBucketResult", [self.entry(path) for path in listed])
+        elif self.file().exists() and "Range" in self.headers:
+            first, last = map(int, re.findall(r"\d+", self.headers["Range"]))
+            body = self.file().read_bytes()
+            part = body[first : last + 1]
+            self.respond(206, len(part), f"bytes {first}-{first + len(part) - 1}/{len(body)}")
+            self.wfile.write(part)
         elif self.file().exists():
             self.respond(200, self.file().stat().st_size)
             with self.file().open("rb") as file:
@@ -65,6 +77,8 @@ class _Handler(BaseHTTPRequestHandler):
             self.respond(404)
 
     def entry(self, path: Path) -> str:
+        if path.is_dir():
+            return f"<CommonPrefixes><Prefix>{path.relative_to(self.server.root)}/</Prefix></CommonPrefixes>"
         modified = datetime.fromtimestamp(path.stat().st_mtime, UTC).isoformat()
         details = f"<Size>{path.stat().st_size}</Size><LastModified>{modified}</LastModified>"
         return f"<Contents><Key>{path.relative_to(self.server.root)}</Key>{details}</Contents>"
@@ -74,9 +88,11 @@ class _Handler(BaseHTTPRequestHandler):
         self.respond(200, len(document))
         self.wfile.write(document)
 
-    def respond(self, status: int, size: int = 0) -> None:
+    def respond(self, status: int, size: int = 0, content_range: str = "") -> None:
         self.send_response(status)
         self.send_header("Content-Length", str(size))
+        if content_range:
+            self.send_header("Content-Range", content_range)
         self.send_header("ETag", '"1"')
         self.send_header("Last-Modified", self.date_time_string())
         self.end_headers()
@@ -86,10 +102,11 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def distant_store(root: Path) -> Iterator[dict[str, str]]:
+def distant_store(root: Path, latency: Callable[[], float] = lambda: LATENCY_SECONDS) -> Iterator[dict[str, str]]:
     """Yields the variables that the backup commands need."""
     with _Server(("127.0.0.1", 0), _Handler) as server:
         server.root = root
+        server.latency = latency
         threading.Thread(target=server.serve_forever).start()
         try:
             yield {

@@ -27,6 +27,7 @@ usage: cargo xtask <command>
   bench agent           measure the agent's memory with 100 files (1 minute)
   bench catalog         compare the CPU time of CreateStream at 100 and 10,000 streams (up to 5 minutes)
   bench backup          measure the lag of a continuous backup, and two restores
+  bench site            measure the time and the loss of a switch to a second site
   bench mirror          measure the rate, memory and lag of a mirror (2 minutes)
   bench isolation       measure a quiet team beside every mistake of a noisy one (5 minutes)
   bench scale           measure a stream on 3, 6 and 12 nodes (12 minutes); takes --server and --megabits
@@ -58,7 +59,7 @@ options of bench quick and bench compare:
     --trial             run each load and setting for a few seconds";
 
 /// The benchmarks that are one file for pytest, by name.
-const BENCH_SCRIPTS: [(&str, &str); 8] = [
+const BENCH_SCRIPTS: [(&str, &str); 9] = [
     ("agent", "tests/aws/agent/bench_agent.py"),
     ("backup", "tests/aws/backup/bench_backup.py"),
     ("catalog", "tests/aws/capacity/bench_catalog.py"),
@@ -67,6 +68,7 @@ const BENCH_SCRIPTS: [(&str, &str); 8] = [
     ("consumers", "tests/aws/consumer_groups/bench_consumers.py"),
     ("isolation", "tests/aws/capacity/bench_isolation.py"),
     ("mirror", "tests/aws/mirror/bench_mirror.py"),
+    ("site", "tests/aws/backup/bench_site.py"),
 ];
 
 #[derive(Debug, PartialEq, Eq)]
