@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::tier_store::{Contents, STORE};
 use anabranch_api::{Kinesis, UpdateLocalRetention};
 use anabranch_runtime::{Env, Holder, OnFailure};
-use anabranch_s3::{TierRequest, TierStore};
+use anabranch_s3::{StoreError, TierRequest, TierStore};
 use anabranch_storage::{StorageOptions, Tier, TierObjects, TierOptions};
 use anabranch_types::{ClusterId, Counter, GroupId, RequestId};
 use bytes::Bytes;
@@ -96,13 +96,13 @@ impl Client {
     }
 
     /// Carries a request or a response.
-    async fn travel(&self) -> Result<(), String> {
+    async fn travel(&self) -> Result<(), StoreError> {
         let usual = Duration::from_millis(self.0.random.u64() % LATENCY_MS_MAX);
         self.0.sleep(if self.has_fault(300) { SLOW_CALL } else { usual }).await;
-        if self.has_fault(100) { Err("connection reset".to_owned()) } else { Ok(()) }
+        if self.has_fault(100) { Err(StoreError::Failed("connection reset".to_owned())) } else { Ok(()) }
     }
 
-    async fn call<T>(&self, serve: impl FnOnce(&mut Contents) -> T) -> Result<T, String> {
+    async fn call<T>(&self, serve: impl FnOnce(&mut Contents) -> T) -> Result<T, StoreError> {
         self.travel().await?;
         let result = serve(&mut STORE.lock());
         self.travel().await?;
@@ -116,7 +116,7 @@ impl TierStore for Client {
     }
 
     fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> TierRequest<'a, Option<Bytes>> {
-        Box::pin(async move { self.call(move |store| store.get(key, range)).await? })
+        Box::pin(async move { self.call(move |store| store.get(key, range)).await?.map_err(StoreError::Failed) })
     }
 
     fn delete<'a>(&'a self, key: &'a str) -> TierRequest<'a, ()> {

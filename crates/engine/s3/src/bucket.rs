@@ -1,6 +1,7 @@
 //! A bucket to which a channel writes.
 
 use crate::clients::Clients;
+use crate::error::cause;
 use crate::options::S3Options;
 use anabranch_channel::{BucketCall, BucketClient, Presence};
 use anabranch_types::{KmsKeyId, S3Bucket, StorageClass};
@@ -13,7 +14,6 @@ use std::time::Duration;
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// Enough for a stale connection. The caller reports a longer failure, and tries again.
 const RETRIES_MAX: usize = 2;
-const CAUSE_CHARS_MAX: usize = 200;
 
 pub struct Bucket(Clients);
 
@@ -61,39 +61,5 @@ impl BucketClient for Bucket {
                 Err(error) => Err(cause(&error)),
             }
         })
-    }
-}
-
-/// The innermost error. Of an XML response it keeps only the code, because the rest can repeat the signed request.
-pub(crate) fn cause(mut error: &dyn std::error::Error) -> String {
-    while let Some(source) = error.source() {
-        error = source;
-    }
-    let text = error.to_string();
-    let text = text.split_once("<Code>").map_or(text.as_str(), |(_, code)| code);
-    let text: String = text.chars().take_while(|c| *c != '<' && !c.is_control()).take(CAUSE_CHARS_MAX).collect();
-    text.trim_end_matches([':', ' ']).to_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn cause_of(text: &str) -> String {
-        cause(&Error::Generic { store: "S3", source: text.into() })
-    }
-
-    #[test]
-    fn an_xml_error_shows_its_code_but_not_the_signed_request() {
-        let response = "403 Forbidden: <?xml version=\"1.0\"?>\n<Error><Code>SignatureDoesNotMatch</Code>\
-                        <CanonicalRequest>x-amz-security-token:secret</CanonicalRequest></Error>";
-        assert_eq!(cause_of(response), "SignatureDoesNotMatch");
-    }
-
-    #[test]
-    fn any_other_error_shows_one_short_line_without_markup() {
-        assert_eq!(cause_of("502 Bad Gateway: <html>the proxy's page</html>"), "502 Bad Gateway");
-        assert_eq!(cause_of("connection refused\nsecond line"), "connection refused");
-        assert_eq!(cause_of(&"é".repeat(1000)), "é".repeat(CAUSE_CHARS_MAX));
     }
 }

@@ -2,6 +2,7 @@
 
 mod bucket;
 mod clients;
+mod error;
 mod location;
 mod options;
 mod silence;
@@ -9,7 +10,8 @@ mod tier;
 
 pub use bucket::Bucket;
 pub use clients::Clients;
+pub use error::StoreError;
 pub use location::{Location, LocationError};
 pub use object_store::aws::AwsCredentialProvider;
 pub use options::{S3Credentials, S3Options, instance_credentials};
-pub use tier::{TierRequest, TierStore, is_overload, open_tier};
+pub use tier::{TierRequest, TierStore, open_tier};

@@ -1,7 +1,7 @@
 //! The store that holds the tier.
 
-use crate::bucket::cause;
 use crate::clients::Clients;
+use crate::error::{StoreError, cause};
 use crate::location::{Location, LocationError};
 use crate::options::S3Options;
 use bytes::Bytes;
@@ -18,8 +18,7 @@ const RETRIES_MAX: usize = 2;
 /// One page of S3's listing.
 const LISTED_MAX: usize = 1_000;
 
-/// An error has one short line with the cause, and proves nothing about the object.
-pub type TierRequest<'a, T> = BoxFuture<'a, Result<T, String>>;
+pub type TierRequest<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 
 pub trait TierStore: Send + Sync + 'static {
     /// Creates or replaces an object, atomically.
@@ -41,13 +40,6 @@ pub trait TierStore: Send + Sync + 'static {
     fn numbers<'a>(&'a self, folder: &'a str, from: u64) -> TierRequest<'a, Option<Range<u64>>>;
 }
 
-/// Whether the error of a request shows throttling or a slow path. MinIO reports a damaged object as `SlowDownRead`.
-pub fn is_overload(cause: &str) -> bool {
-    let cause = cause.to_ascii_lowercase().replace(' ', "");
-    let signs = ["throttl", "toomany", "limitexceeded", "busy", "timeout", "timedout"];
-    cause.ends_with("slowdown") || signs.iter().any(|sign| cause.contains(sign))
-}
-
 /// Opens a directory, or `s3://BUCKET/PREFIX`. This reads the system's certificates.
 ///
 /// # Errors
@@ -58,13 +50,13 @@ pub fn open_tier(text: &str, s3: &S3Options, may_create: bool) -> Result<impl Ti
     opened.map_err(|(LocationError::Settings(reason) | LocationError::Directory(reason))| reason)
 }
 
-fn path(key: &str) -> Result<Path, String> {
-    Path::parse(key).map_err(|error| cause(&error))
+fn path(key: &str) -> Result<Path, StoreError> {
+    Path::parse(key).map_err(|error| StoreError::Failed(cause(&error)))
 }
 
 impl TierStore for Clients {
     fn put<'a>(&'a self, key: &'a str, body: Bytes) -> TierRequest<'a, ()> {
-        Box::pin(async move { self.puts.put(&path(key)?, body.into()).await.map(drop).map_err(|error| cause(&error)) })
+        Box::pin(async move { self.puts.put(&path(key)?, body.into()).await.map(drop).map_err(StoreError::from) })
     }
 
     fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> TierRequest<'a, Option<Bytes>> {
@@ -80,7 +72,7 @@ impl TierStore for Clients {
             if may_be_short && self.others.head(&path).await.is_ok_and(|object| object.size <= range.start) {
                 return Ok(Some(Bytes::new()));
             }
-            Err(cause(&error))
+            Err(error.into())
         })
     }
 
@@ -88,14 +80,14 @@ impl TierStore for Clients {
         Box::pin(async move {
             match self.others.delete(&path(key)?).await {
                 Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-                Err(error) => Err(cause(&error)),
+                Err(error) => Err(error.into()),
             }
         })
     }
 
     fn folders<'a>(&'a self, folder: &'a str) -> TierRequest<'a, Vec<String>> {
         Box::pin(async move {
-            let listed = self.others.list_with_delimiter(Some(&path(folder)?)).await.map_err(|error| cause(&error))?;
+            let listed = self.others.list_with_delimiter(Some(&path(folder)?)).await?;
             Ok(listed.common_prefixes.iter().filter_map(Path::filename).map(str::to_owned).collect())
         })
     }
@@ -109,7 +101,7 @@ impl TierStore for Clients {
                 None => self.others.list(Some(&prefix)),
             };
             let mut found: Option<Range<u64>> = None;
-            while let Some(object) = objects.try_next().await.map_err(|error| cause(&error))? {
+            while let Some(object) = objects.try_next().await? {
                 let name = object.location.filename().filter(|name| name.len() == 12);
                 if let Some(number) = name.and_then(|name| name.parse::<u64>().ok()).filter(|number| *number >= from) {
                     let known = found.unwrap_or(number..number);
@@ -123,7 +115,7 @@ impl TierStore for Clients {
     fn list<'a>(&'a self, folder: &'a str) -> TierRequest<'a, Vec<String>> {
         Box::pin(async move {
             let objects = self.others.list(Some(&path(folder)?)).take(LISTED_MAX);
-            objects.map_ok(|object| object.location.to_string()).try_collect().await.map_err(|error| cause(&error))
+            objects.map_ok(|object| object.location.to_string()).try_collect().await.map_err(StoreError::from)
         })
     }
 }

@@ -9,6 +9,7 @@ use super::{Tier, TierObjects};
 use crate::hosting::Hosting;
 use anabranch_catalog::{ShardMap, TierSettings};
 use anabranch_cluster::Adoption;
+use anabranch_s3::StoreError;
 use anabranch_types::{ClusterId, Monotonic, Timestamp};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,7 +37,7 @@ enum Writer {
     Own(Timestamp),
 }
 
-async fn read_text(objects: &TierObjects, key: &str) -> Result<Option<String>, String> {
+async fn read_text(objects: &TierObjects, key: &str) -> Result<Option<String>, StoreError> {
     Ok(objects.get(key, 0..NOTE_BYTES_MAX).await?.map(|text| String::from_utf8_lossy(&text).into_owned()))
 }
 
@@ -49,7 +50,7 @@ impl Note {
         format!("{folder}/{}", if matches!(self, Note::Claim) { "claim" } else { "heir" })
     }
 
-    async fn writer(self, objects: &TierObjects, folder: ClusterId) -> Result<Writer, String> {
+    async fn writer(self, objects: &TierObjects, folder: ClusterId) -> Result<Writer, StoreError> {
         let Some(text) = read_text(objects, &self.key(folder)).await?.filter(|text| text != REJECTED) else {
             return Ok(Writer::Nobody);
         };
@@ -57,7 +58,7 @@ impl Note {
         Ok(time.map_or(Writer::Other, |millis| Writer::Own(Timestamp::from_millis(millis))))
     }
 
-    async fn write(self, objects: &TierObjects, folder: ClusterId, time: Timestamp) -> Result<(), String> {
+    async fn write(self, objects: &TierObjects, folder: ClusterId, time: Timestamp) -> Result<(), StoreError> {
         objects.put(&self.key(folder), format!("{} {}", objects.cluster, time.as_millis()).into()).await
     }
 }
@@ -101,7 +102,7 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
 }
 
 /// Rejects the notes of others that endanger this cluster's records. Returns the clusters that it has adopted.
-async fn check(objects: &TierObjects, map: &ShardMap) -> Result<BTreeMap<ClusterId, Timestamp>, String> {
+async fn check(objects: &TierObjects, map: &ShardMap) -> Result<BTreeMap<ClusterId, Timestamp>, StoreError> {
     let claims = lenders(map).into_iter().chain([objects.cluster]).map(|folder| (Note::Claim, folder));
     for (note, folder) in Vec::from_iter(claims.chain([(Note::Heir, objects.cluster)])) {
         if note.writer(objects, folder).await? == Writer::Other {
@@ -140,7 +141,7 @@ impl Tier {
         Ok(states)
     }
 
-    async fn adopt_one(&self, cluster: ClusterId, own_grace: Duration) -> Result<Adoption, String> {
+    async fn adopt_one(&self, cluster: ClusterId, own_grace: Duration) -> Result<Adoption, StoreError> {
         let objects = &self.objects;
         if let Writer::Own(_) = Note::Heir.writer(objects, cluster).await? {
             return Ok(Adoption::Done);

@@ -7,7 +7,7 @@
 //! fit in the free space, and in the shard's equal part of the cache.
 
 use super::lookup::Lookup;
-use super::objects::{Fault, TierObjects};
+use super::objects::{Fault, PageRead, TierObjects};
 use anabranch_cluster::ShardKey;
 use anabranch_runtime::{Charge, Env, Holder, MemoryBudget, OnFailure, Pool, PoolUnit, PressureKind, Share};
 use anabranch_shard::{ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, Target};
@@ -462,7 +462,7 @@ impl Cache {
         let used_at = now();
         let mut contents = self.contents.lock();
         match loaded {
-            Ok(pages) => {
+            PageRead::Intact(pages) => {
                 for (nth, ((page, chunks), charge)) in pages.into_iter().zip(charges).enumerate() {
                     let fetched = FetchedPage::new(page, chunks, charge);
                     let cached = Cached { fetched, used_at, is_read: false, is_ahead: nth >= needed };
@@ -470,7 +470,7 @@ impl Cache {
                 }
                 contents.evict_to(self.bytes_max, used_at);
             }
-            Err(replaced) => contents.add_header(replaced, used_at),
+            PageRead::Replaced(replaced) => contents.add_header(replaced, used_at),
         }
         Ok(())
     }

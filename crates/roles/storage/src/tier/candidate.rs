@@ -178,7 +178,7 @@ impl Candidate<'_> {
     /// Reads only the last page, which has the newest key.
     async fn lacks_key(&self, lookup: &Lookup, name: ObjectName) -> Result<bool, String> {
         let objects = &self.leader.tier.objects;
-        let Ok(header) = objects.header(name).await? else { return Ok(false) };
+        let Some(header) = objects.header(name).await?.ok() else { return Ok(false) };
         let Some(page) = header.pages().last().filter(|page| lookup.target.is_reached_by(page.last())) else {
             return Ok(false);
         };

@@ -1,6 +1,7 @@
 //! Lists the objects after those of a row, and follows their headers back to it.
 
 use super::objects::{Fault, TierObjects};
+use anabranch_s3::StoreError;
 use anabranch_shard::{Extension, ObjectHeader, ObjectName, Run, Source, TierRow, plain_chunk_bytes, tier_folder};
 use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
 use std::fmt;
@@ -46,7 +47,7 @@ fn follows(later: &ObjectHeader, next: u64, last: Option<RecordMark>) -> bool {
 
 impl TierObjects {
     /// The objects of `source` that could continue `row`, by ascending generation.
-    pub(super) async fn newer(&self, source: Source, shard: ShardId, row: &TierRow) -> Result<Vec<Listed>, String> {
+    pub(super) async fn newer(&self, source: Source, shard: ShardId, row: &TierRow) -> Result<Vec<Listed>, StoreError> {
         let (cluster, stream) = source;
         let names = self.folders(&tier_folder(cluster, stream, Some(shard))).await?;
 
@@ -61,7 +62,7 @@ impl TierObjects {
         Ok(found)
     }
 
-    pub(super) async fn list_from(&self, from: ObjectName) -> Result<Option<Listed>, String> {
+    pub(super) async fn list_from(&self, from: ObjectName) -> Result<Option<Listed>, StoreError> {
         let numbers = self.numbers(&from.folder(), from.number).await?;
         Ok(numbers.map(|numbers| Listed { first: ObjectName { number: numbers.start, ..from }, end: numbers.end }))
     }
@@ -121,7 +122,7 @@ impl TierObjects {
     }
 
     /// Removes the generations that ended before an earlier one did. A copy of the disks wrote them beside its original.
-    pub(super) async fn without_copies(&self, listed: &[Listed]) -> Result<Vec<Listed>, String> {
+    pub(super) async fn without_copies(&self, listed: &[Listed]) -> Result<Vec<Listed>, StoreError> {
         let mut kept = Vec::new();
         let mut latest = Timestamp::EPOCH;
         for folder in listed {
@@ -138,9 +139,9 @@ impl TierObjects {
         &self,
         folder: &Listed,
         numbers: impl Iterator<Item = u64> + Send,
-    ) -> Result<Option<ObjectHeader>, String> {
+    ) -> Result<Option<ObjectHeader>, StoreError> {
         for number in numbers.take(UNREADABLE_MAX) {
-            if let Ok(header) = self.header(folder.name(number)).await? {
+            if let Some(header) = self.header(folder.name(number)).await?.ok() {
                 return Ok(Some(header));
             }
         }

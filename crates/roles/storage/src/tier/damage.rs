@@ -1,7 +1,7 @@
 //! Tells a damaged object from an outage. Stores report both with a cut response, a 500, a 503 or a 403.
 
 use super::objects::TierObjects;
-use anabranch_s3::is_overload;
+use anabranch_s3::StoreError;
 use anabranch_shard::ObjectName;
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -14,21 +14,38 @@ const CONTROLS: usize = 8;
 /// No shard has an object of this number.
 const UNUSED_NUMBER: u64 = 999_999_999_999;
 
+/// What a working store has of an object.
+pub(super) enum Stored<T> {
+    Intact(T),
+    /// It is missing, corrupt or keeps failing, for this reason.
+    Unreadable(String),
+}
+
+impl<T> Stored<T> {
+    pub fn ok(self) -> Option<T> {
+        match self {
+            Stored::Intact(value) => Some(value),
+            Stored::Unreadable(_) => None,
+        }
+    }
+}
+
 impl TierObjects {
-    /// The inner error states that the object is missing or damaged.
-    pub(super) async fn read(&self, name: ObjectName, range: Range<u64>) -> Result<Result<Bytes, String>, String> {
+    pub(super) async fn read(&self, name: ObjectName, range: Range<u64>) -> Result<Stored<Bytes>, StoreError> {
         let key = name.key();
         let mut failures = 0;
         loop {
             let cause = match self.get(&key, range.clone()).await {
-                Ok(found) => return Ok(found.ok_or_else(|| format!("{key} is missing"))),
-                Err(cause) => cause,
+                Ok(Some(bytes)) => return Ok(Stored::Intact(bytes)),
+                Ok(None) => return Ok(Stored::Unreadable(format!("{key} is missing"))),
+                Err(cause @ StoreError::Overloaded(_)) => return Err(cause),
+                Err(cause @ StoreError::Failed(_)) => cause,
             };
-            if is_overload(&cause) || (failures > 0 && !self.serves_others(name, CONTROLS).await) {
+            if failures > 0 && !self.serves_others(name, CONTROLS).await {
                 return Err(cause);
             }
             if failures == REPEATS {
-                return Ok(Err(format!("{cause}, although the store serves other objects")));
+                return Ok(Stored::Unreadable(format!("{cause}, although the store serves other objects")));
             }
             failures += 1;
         }

@@ -10,6 +10,7 @@ use super::verify::confirmed_tier;
 use super::{FETCH_WAIT, Leader, RETRY_AFTER, ROUND, TierReplica};
 use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap, TakeGeneration, Tiering};
 use anabranch_cluster::{NodeError, PutRequest, ShardKey};
+use anabranch_s3::StoreError;
 use anabranch_shard::{Extension, Shard, ShardSet, TierRow, TierStep};
 use anabranch_types::{Counter, Monotonic, StreamUid};
 use futures::future::{join_all, try_join_all};
@@ -173,7 +174,7 @@ async fn list_folders(leader: Leader<'_>) -> Result<(), String> {
 }
 
 /// The highest generation of the objects that the shard's row lacks.
-async fn unknown_generation(leader: Leader<'_>, key: ShardKey) -> Result<Option<u8>, String> {
+async fn unknown_generation(leader: Leader<'_>, key: ShardKey) -> Result<Option<u8>, StoreError> {
     let objects = &leader.tier.objects;
     let (row, generation) = row_of(leader.replica, key);
     let Some(newest) = objects.newer((objects.cluster, key.stream), key.shard, &row).await?.pop() else {

@@ -1,9 +1,10 @@
 //! Reads, writes and deletes a cluster's objects. Nothing is cached here.
 
+use super::damage::Stored;
 use crate::metrics;
 use anabranch_cluster::ShardKey;
 use anabranch_runtime::blocking;
-use anabranch_s3::TierStore;
+use anabranch_s3::{StoreError, TierStore};
 use anabranch_shard::{
     BuiltObject, HEADER_BYTES_MAX, ObjectHeader, ObjectName, ObjectSearch, Page, StoredChunk, Target, TierRow,
     counter_after,
@@ -39,6 +40,30 @@ impl From<String> for Fault {
     }
 }
 
+impl From<StoreError> for Fault {
+    fn from(error: StoreError) -> Self {
+        Fault::Unreachable(error.to_string())
+    }
+}
+
+/// The result of reading pages by a header that may be outdated.
+pub(super) enum PageRead<T> {
+    Intact(T),
+    /// The object has this header now, as after a trim.
+    Replaced(ObjectHeader),
+}
+
+impl<T> PageRead<T> {
+    fn unless_replaced(self) -> Result<T, Fault> {
+        match self {
+            PageRead::Intact(read) => Ok(read),
+            PageRead::Replaced(header) => {
+                Err(Fault::Unreachable(format!("{} was replaced while it was read", header.name.key())))
+            }
+        }
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UploadError {
     #[error(
@@ -46,6 +71,8 @@ pub(super) enum UploadError {
          Stop any copy. If this lasts, run `anabranch upgrade finish`"
     )]
     Conflict { key: String },
+    #[error(transparent)]
+    Store(#[from] StoreError),
     #[error("{0}")]
     Other(String),
 }
@@ -63,9 +90,9 @@ pub struct TierObjects {
     pub(super) found_marker: Arc<Mutex<Option<u128>>>,
 }
 
-fn listing<T>(folder: &str, result: Result<T, String>) -> Result<T, String> {
+fn listing<T>(folder: &str, result: Result<T, StoreError>) -> Result<T, StoreError> {
     metrics::tier_request("list", result.is_ok().then_some(0));
-    result.map_err(|cause| format!("LIST {folder} failed: {cause}"))
+    result.map_err(|error| error.in_request("LIST", folder))
 }
 
 impl TierObjects {
@@ -77,33 +104,34 @@ impl TierObjects {
         row.name((self.cluster, key.stream), key.shard, number)
     }
 
-    pub(super) async fn get(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>, String> {
+    pub(super) async fn get(&self, key: &str, range: Range<u64>) -> Result<Option<Bytes>, StoreError> {
         if range.is_empty() {
             return Ok(Some(Bytes::new()));
         }
         let result = self.store.get(key, range).await;
         metrics::tier_request("get", result.as_ref().ok().map(|found| found.as_ref().map_or(0, Bytes::len)));
-        result.map_err(|cause| format!("GET {key} failed: {cause}"))
+        result.map_err(|error| error.in_request("GET", key))
     }
 
-    pub(super) async fn put(&self, key: &str, body: Bytes) -> Result<(), String> {
+    pub(super) async fn put(&self, key: &str, body: Bytes) -> Result<(), StoreError> {
         let bytes = body.len();
         let result = self.store.put(key, body).await;
         metrics::tier_request("put", result.is_ok().then_some(bytes));
-        result.map_err(|cause| format!("PUT {key} failed: {cause}"))
+        result.map_err(|error| error.in_request("PUT", key))
     }
 
-    pub(super) async fn delete(&self, key: &str) -> Result<(), String> {
+    pub(super) async fn delete(&self, key: &str) -> Result<(), StoreError> {
         let result = self.store.delete(key).await;
         metrics::tier_request("delete", result.is_ok().then_some(0));
-        result.map_err(|cause| format!("DELETE {key} failed: {cause}"))
+        result.map_err(|error| error.in_request("DELETE", key))
     }
 
-    /// The inner error states that the object is missing or corrupt.
-    pub(super) async fn header(&self, name: ObjectName) -> Result<Result<ObjectHeader, String>, String> {
-        let decode =
-            |bytes: Bytes| ObjectHeader::decode(name, &bytes).map_err(|error| format!("{} has a {error}", name.key()));
-        Ok(self.read(name, 0..HEADER_BYTES_MAX).await?.and_then(decode))
+    pub(super) async fn header(&self, name: ObjectName) -> Result<Stored<ObjectHeader>, StoreError> {
+        let corrupt = |error| Stored::Unreadable(format!("{} has a {error}", name.key()));
+        Ok(match self.read(name, 0..HEADER_BYTES_MAX).await? {
+            Stored::Intact(bytes) => ObjectHeader::decode(name, &bytes).map_or_else(corrupt, Stored::Intact),
+            Stored::Unreadable(reason) => Stored::Unreadable(reason),
+        })
     }
 
     /// Runs `search` to its end, and passes each header to `seen`.
@@ -122,7 +150,7 @@ impl TierObjects {
                 match self.get(&name.key(), 0..HEADER_BYTES_MAX).await {
                     Ok(found) => bytes = found,
                     Err(cause) if failing.len() == FAILING_MAX || !self.serves_others(name, 2).await => {
-                        return Err(Fault::Unreachable(cause));
+                        return Err(cause.into());
                     }
                     Err(cause) => drop(failing.insert(number, cause)),
                 }
@@ -145,7 +173,7 @@ impl TierObjects {
         key: ShardKey,
         row: &TierRow,
         search: &ObjectSearch,
-        mut failing: BTreeMap<u64, String>,
+        mut failing: BTreeMap<u64, StoreError>,
     ) -> Result<ObjectHeader, Fault> {
         // The part of the store that has the marker may be the only one that works.
         if failing.len() as u64 == (row.next - row.first).max(2)
@@ -159,15 +187,15 @@ impl TierObjects {
         };
         failing.retain(|number, _| search.candidates().contains(number) && *number > search.lowest());
         for number in failing.into_keys() {
-            if let Ok(header) = self.header(self.name(key, row, number)).await? {
+            if let Stored::Intact(header) = self.header(self.name(key, row, number)).await? {
                 return came_back(header);
             }
         }
         let name = self.name(key, row, search.lowest());
         match self.header(name).await? {
-            Err(reason) => Err(Fault::Unreadable { counters: search.remaining(), reason }),
-            Ok(header) if counter_after(header.previous) <= search.remaining().start => came_back(header),
-            Ok(_) => {
+            Stored::Unreadable(reason) => Err(Fault::Unreadable { counters: search.remaining(), reason }),
+            Stored::Intact(header) if counter_after(header.previous) <= search.remaining().start => came_back(header),
+            Stored::Intact(_) => {
                 let reason = format!("{} does not continue the object before it", name.key());
                 Err(Fault::Unreadable { counters: search.remaining(), reason })
             }
@@ -186,12 +214,12 @@ impl TierObjects {
         while !numbers.is_empty() {
             let mut header = self.header(self.name(key, &row, probe)).await?;
             // One lost object must not pass for the end of the deleted ones.
-            if header.is_err() && probe > numbers.start {
+            if matches!(header, Stored::Unreadable(_)) && probe > numbers.start {
                 header = self.header(self.name(key, &row, probe - 1)).await?;
             }
             match header {
-                Ok(header) => numbers.end = oldest.insert(header).name.number,
-                Err(_) => numbers.start = probe + 1,
+                Stored::Intact(header) => numbers.end = oldest.insert(header).name.number,
+                Stored::Unreadable(_) => numbers.start = probe + 1,
             }
             probe = numbers.start.midpoint(numbers.end);
         }
@@ -211,8 +239,8 @@ impl TierObjects {
         let mut probe = row.next - 1;
         while !numbers.is_empty() {
             match self.header(self.name(key, row, probe)).await? {
-                Ok(header) => (newest, numbers.start) = ((probe, header.last()), probe + 1),
-                Err(_) => numbers.end = probe,
+                Stored::Intact(header) => (newest, numbers.start) = ((probe, header.last()), probe + 1),
+                Stored::Unreadable(_) => numbers.end = probe,
             }
             probe = numbers.start.midpoint(numbers.end);
         }
@@ -242,24 +270,21 @@ impl TierObjects {
         Ok(chunks.iter().any(|chunk| (chunk.last(), chunk.arrival()) == (last.counter, last.arrival)))
     }
 
-    /// Reads a page. `Ok(Err(_))` has the new header of an object that was replaced, as after a trim.
-    pub(super) async fn page(
-        &self,
-        header: &ObjectHeader,
-        page: Page,
-    ) -> Result<Result<Vec<StoredChunk>, ObjectHeader>, Fault> {
+    pub(super) async fn page(&self, header: &ObjectHeader, page: Page) -> Result<PageRead<Vec<StoredChunk>>, Fault> {
         let key = header.name.key();
         let reason = match self.read(header.name, page.stored()).await? {
-            Err(reason) => reason,
-            Ok(stored) => match blocking(move || page.decode(stored)).await.map_err(|error| error.to_string())? {
-                Ok(chunks) => return Ok(Ok(chunks)),
-                Err(error) => format!("{key} has a {error}"),
-            },
+            Stored::Unreadable(reason) => reason,
+            Stored::Intact(stored) => {
+                match blocking(move || page.decode(stored)).await.map_err(|error| error.to_string())? {
+                    Ok(chunks) => return Ok(PageRead::Intact(chunks)),
+                    Err(error) => format!("{key} has a {error}"),
+                }
+            }
         };
         match self.header(header.name).await? {
-            Ok(current) if current != *header => Ok(Err(current)),
-            Ok(_) => Err(Fault::Unreadable { counters: page.counters(), reason }),
-            Err(reason) => {
+            Stored::Intact(current) if current != *header => Ok(PageRead::Replaced(current)),
+            Stored::Intact(_) => Err(Fault::Unreadable { counters: page.counters(), reason }),
+            Stored::Unreadable(reason) => {
                 let counters = counter_after(header.previous)..header.last().counter.next();
                 Err(Fault::Unreadable { counters, reason })
             }
@@ -272,7 +297,7 @@ impl TierObjects {
         &self,
         header: &ObjectHeader,
         run: Vec<Page>,
-    ) -> Result<Result<Vec<PageChunks>, ObjectHeader>, Fault> {
+    ) -> Result<PageRead<Vec<PageChunks>>, Fault> {
         let first = *run.first().expect("a run has a page");
         let start = first.stored().start;
         if let [_, .., last] = run[..]
@@ -286,38 +311,36 @@ impl TierObjects {
             let run = run.clone();
             let intact = blocking(move || Vec::from_iter(run.into_iter().map_while(decode))).await.unwrap_or_default();
             if !intact.is_empty() {
-                return Ok(Ok(intact));
+                return Ok(PageRead::Intact(intact));
             }
         }
         let mut intact = match self.page(header, first).await? {
-            Ok(chunks) => vec![(first, chunks)],
-            Err(replaced) => return Ok(Err(replaced)),
+            PageRead::Intact(chunks) => vec![(first, chunks)],
+            PageRead::Replaced(replaced) => return Ok(PageRead::Replaced(replaced)),
         };
         // Some stores fail any request that includes a corrupt byte. The next run would fail in the same way.
         for page in run.into_iter().skip(1) {
-            let Ok(Ok(chunks)) = self.page(header, page).await else { break };
+            let Ok(PageRead::Intact(chunks)) = self.page(header, page).await else { break };
             intact.push((page, chunks));
         }
-        Ok(Ok(intact))
+        Ok(PageRead::Intact(intact))
     }
 
     /// Like [`TierObjects::pages`], for about 2 MiB from `first` on, and a caller that starts over if the object was replaced.
     pub(super) async fn run_from(&self, header: &ObjectHeader, first: Page) -> Result<Vec<PageChunks>, Fault> {
-        let replaced = |_| Fault::Unreachable(format!("{} was replaced while it was read", header.name.key()));
-        self.pages(header, header.run_from(first)).await?.map_err(replaced)
+        self.pages(header, header.run_from(first)).await?.unless_replaced()
     }
 
     /// Like [`TierObjects::page`], for a caller that starts over if the object was replaced.
     pub(super) async fn chunks(&self, header: &ObjectHeader, page: Page) -> Result<Vec<StoredChunk>, Fault> {
-        let replaced = |_| Fault::Unreachable(format!("{} was replaced while it was read", header.name.key()));
-        self.page(header, page).await?.map_err(replaced)
+        self.page(header, page).await?.unless_replaced()
     }
 
     /// Uploads an object and reads it back. It replaces only an object with the same range, or a corrupt one.
     pub(super) async fn upload(&self, object: &BuiltObject) -> Result<(), UploadError> {
         let BuiltObject { header, bytes, .. } = object;
         let key = header.name.key();
-        if let Ok(found) = self.header(header.name).await?
+        if let Stored::Intact(found) = self.header(header.name).await?
             && (found.previous, found.last()) != (header.previous, header.last())
         {
             return Err(UploadError::Conflict { key });
@@ -332,12 +355,17 @@ impl TierObjects {
         Ok(())
     }
 
-    pub(super) async fn delete_numbers(&self, key: ShardKey, row: &TierRow, numbers: Range<u64>) -> Result<(), String> {
+    pub(super) async fn delete_numbers(
+        &self,
+        key: ShardKey,
+        row: &TierRow,
+        numbers: Range<u64>,
+    ) -> Result<(), StoreError> {
         self.delete_keys(numbers.map(|number| self.name(key, row, number).key())).await
     }
 
     /// One object that cannot be deleted does not keep the others.
-    async fn delete_keys(&self, mut keys: impl Iterator<Item = String> + Send) -> Result<(), String> {
+    async fn delete_keys(&self, mut keys: impl Iterator<Item = String> + Send) -> Result<(), StoreError> {
         let mut result = Ok(());
         loop {
             let some = Vec::from_iter(keys.by_ref().take(DELETES_AT_ONCE));
@@ -351,22 +379,22 @@ impl TierObjects {
     }
 
     /// Some keys of records in `folder` and below it.
-    pub(super) async fn list(&self, folder: &str) -> Result<Vec<String>, String> {
+    pub(super) async fn list(&self, folder: &str) -> Result<Vec<String>, StoreError> {
         let mut keys = listing(folder, self.store.list(folder).await)?;
         keys.retain(|key| ObjectName::is_key(key));
         Ok(keys)
     }
 
-    pub(super) async fn folders(&self, folder: &str) -> Result<Vec<String>, String> {
+    pub(super) async fn folders(&self, folder: &str) -> Result<Vec<String>, StoreError> {
         listing(folder, self.store.folders(folder).await)
     }
 
-    pub(super) async fn numbers(&self, folder: &str, from: u64) -> Result<Option<Range<u64>>, String> {
+    pub(super) async fn numbers(&self, folder: &str, from: u64) -> Result<Option<Range<u64>>, StoreError> {
         listing(folder, self.store.numbers(folder, from).await)
     }
 
     /// Deletes the objects of records in a folder that this cluster owns. Anything else was put there by someone else.
-    pub(super) async fn empty_folder(&self, folder: &str) -> Result<(), String> {
+    pub(super) async fn empty_folder(&self, folder: &str) -> Result<(), StoreError> {
         let mut deleted = Vec::new();
         loop {
             let keys = self.list(folder).await?;
@@ -374,7 +402,7 @@ impl TierObjects {
                 return Ok(());
             }
             if keys == deleted {
-                return Err(format!("the store still lists the deleted objects of {folder}"));
+                return Err(StoreError::Failed(format!("the store still lists the deleted objects of {folder}")));
             }
             self.delete_keys(keys.clone().into_iter()).await?;
             deleted = keys;
@@ -397,11 +425,11 @@ impl TierObjects {
         Ok(is_found)
     }
 
-    pub(super) async fn put_marker(&self, marker: u128) -> Result<(), String> {
+    pub(super) async fn put_marker(&self, marker: u128) -> Result<(), StoreError> {
         self.put(&self.marker_key(marker), Bytes::from_static(MARKER_TEXT.as_bytes())).await
     }
 
-    pub(super) async fn delete_marker(&self, marker: u128) -> Result<(), String> {
+    pub(super) async fn delete_marker(&self, marker: u128) -> Result<(), StoreError> {
         self.delete(&self.marker_key(marker)).await
     }
 }

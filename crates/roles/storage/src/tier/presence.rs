@@ -6,6 +6,7 @@
 use super::status::Activity;
 use super::{Tier, TierObjects};
 use crate::hosting::Hosting;
+use anabranch_s3::StoreError;
 use anabranch_types::Monotonic;
 use std::time::Duration;
 
@@ -85,7 +86,7 @@ impl Notes {
         }
     }
 
-    async fn check(&mut self, objects: &TierObjects, now: impl Fn() -> Monotonic) -> Result<(), String> {
+    async fn check(&mut self, objects: &TierObjects, now: impl Fn() -> Monotonic) -> Result<(), StoreError> {
         self.doubt();
         let has_waited = self.undone_at.is_none_or(|at| now() >= at + PROOF_TIME);
         let found = objects.get(&self.key, 0..self.own.len() as u64).await?;

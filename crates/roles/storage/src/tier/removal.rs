@@ -3,6 +3,7 @@
 //! Only a committed [`Removal`] deletes an object (D8), so a deposed leader can do no harm.
 
 use super::chain::Listed;
+use super::damage::Stored;
 use super::lookup::Lookup;
 use super::objects::{Fault, TierObjects};
 use super::status::Activity;
@@ -180,7 +181,10 @@ async fn erase(leader: Leader<'_>, name: ObjectName, kept_from: Counter) -> Resu
     let tier = leader.tier;
     let _slot = tier.uploads.acquire().await.expect("the semaphore is never closed");
     let unreadable = |reason: String| Fault::Unreadable { counters: Counter::ZERO..kept_from, reason };
-    let header = tier.objects.header(name).await?.map_err(unreadable)?;
+    let header = match tier.objects.header(name).await? {
+        Stored::Intact(header) => header,
+        Stored::Unreadable(reason) => return Err(unreadable(reason)),
+    };
     let pages: Vec<_> = header.pages().collect();
     let charge =
         tier.memory.charge(pages.iter().map(|page| page.list_bytes()).sum::<usize>().min(tier.object_bytes as usize));

@@ -2,6 +2,7 @@
 //!
 //! Nothing replaces an object that may have the only copy of a visible record, unless an operator has given that up.
 
+use super::damage::Stored;
 use super::lookup::Lookup;
 use super::objects::{Fault, READ_BACK_BYTES};
 use super::upload::add_local_records;
@@ -115,7 +116,7 @@ async fn bytes_before(tier: &Tier, Lookup { key, row, .. }: &Lookup, bad: &BadOb
     if bad.numbers.start == row.first {
         return Ok(row.hidden_bytes);
     }
-    let Ok(header) = tier.objects.header(tier.objects.name(*key, row, bad.numbers.start - 1)).await? else {
+    let Stored::Intact(header) = tier.objects.header(tier.objects.name(*key, row, bad.numbers.start - 1)).await? else {
         return Ok(row.hidden_bytes);
     };
     Ok(header.earlier_bytes + tier.objects.plain_bytes(&header).await?)

@@ -8,6 +8,7 @@ use super::{RETRY_AFTER, Tier};
 use crate::hosting::Hosting;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, NoteTierFolders, TierFolder, Tiering};
 use anabranch_cluster::{ViewWatch, propose};
+use anabranch_s3::StoreError;
 use anabranch_shard::tier_folder;
 use anabranch_types::StreamUid;
 use std::collections::BTreeSet;
@@ -80,7 +81,7 @@ impl Tier {
     ///
     /// # Errors
     /// The store's failure.
-    pub async fn unexpected_folders(&self, view: &ViewWatch) -> Result<BTreeSet<StreamUid>, String> {
+    pub async fn unexpected_folders(&self, view: &ViewWatch) -> Result<BTreeSet<StreamUid>, StoreError> {
         let cluster = self.objects.cluster;
         let names = self.objects.folders(&cluster.to_string()).await?;
         let map = view.load().map.clone();

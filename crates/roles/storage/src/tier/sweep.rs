@@ -61,7 +61,7 @@ async fn sweep(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
                 tracing::info!(folder, "deleted the objects of a deleted stream or an expired shard");
                 emptied.push(garbage);
             }
-            Err(cause) => result = Err(cause),
+            Err(cause) => result = Err(cause.into()),
         }
     }
     if has_undated || !emptied.is_empty() {

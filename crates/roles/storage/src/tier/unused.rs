@@ -7,6 +7,7 @@ use super::verify::confirmed_tier;
 use super::{Tier, TierReplica};
 use anabranch_catalog::ShardMap;
 use anabranch_cluster::{MetadataNode, NodeError, ShardKey, UnknownFolder, ViewWatch};
+use anabranch_s3::StoreError;
 use anabranch_shard::{TierRow, tier_folder};
 use anabranch_types::{ShardId, StreamUid};
 use futures::future::try_join_all;
@@ -33,7 +34,7 @@ pub(super) async fn describe(replica: TierReplica<'_>, key: ShardKey) -> Result<
     let map = view.load().map.clone();
     let Some((settings, stream)) = map.active_tier().zip(map.stream(key.stream)) else { return Ok(Vec::new()) };
     let tier = confirmed_tier(replica).await?;
-    let unreachable = |cause: String| unreachable_error(&cause);
+    let unreachable = |error: StoreError| unreachable_error(&error.to_string());
 
     let own = (tier.objects.cluster, key.stream);
     let listed = tier.objects.newer(own, key.shard, &TierRow::default()).await.map_err(unreachable)?;
@@ -50,7 +51,8 @@ pub(super) async fn describe(replica: TierReplica<'_>, key: ShardKey) -> Result<
     if stream.shards().first().is_some_and(|first| first.id == key.shard) {
         let metadata = tier.metadata.get().and_then(Weak::upgrade);
         let metadata = metadata.ok_or_else(|| NodeError::unavailable("the node is starting or stopping"))?;
-        for (shard, folder) in tier.lost_shards(&*metadata, view, key.stream).await.map_err(unreachable)? {
+        let lost = tier.lost_shards(&*metadata, view, key.stream).await.map_err(|cause| unreachable_error(&cause))?;
+        for (shard, folder) in lost {
             lines.push(format!("the lost {shard}: {folder}: {LOST_SHARD_DELETION}"));
         }
     }
@@ -64,7 +66,7 @@ async fn deletion(
     row: &TierRow,
     objects: Listed,
     (retention, grace): (Duration, Duration),
-) -> Result<String, String> {
+) -> Result<String, StoreError> {
     if row.is_stale {
         return Ok("kept while the shard is still looking for its objects; see `anabranch health`".to_owned());
     }
@@ -88,7 +90,7 @@ impl Tier {
     ///
     /// # Errors
     /// The store's failure.
-    pub async fn unknown_folders(&self, map: &ShardMap) -> Result<Vec<UnknownFolder>, String> {
+    pub async fn unknown_folders(&self, map: &ShardMap) -> Result<Vec<UnknownFolder>, StoreError> {
         let names = self.objects.folders(&self.objects.cluster.to_string()).await?;
         let streams = Vec::from_iter(names.iter().filter_map(|name| name.parse().ok().map(StreamUid)));
         let mut folders = Vec::new();
@@ -99,7 +101,7 @@ impl Tier {
         Ok(folders)
     }
 
-    async fn unknown_folders_of(&self, map: &ShardMap, stream: StreamUid) -> Result<Vec<UnknownFolder>, String> {
+    async fn unknown_folders_of(&self, map: &ShardMap, stream: StreamUid) -> Result<Vec<UnknownFolder>, StoreError> {
         let path_of = |shard| tier_folder(self.objects.cluster, stream, shard);
         let mut candidates = vec![None];
         if map.stream(stream).is_some() {

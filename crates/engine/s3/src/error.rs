@@ -1,0 +1,103 @@
+//! Classifies the failures of a store, and shortens them to one line.
+
+const CAUSE_CHARS_MAX: usize = 200;
+
+/// A failed request, with its cause. By itself, it proves nothing about the object.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    /// The store throttles, or the path to it is too slow. No number of these shows that an object is corrupt.
+    #[error("{0}")]
+    Overloaded(String),
+    /// An outage, a missing permission or a corrupt object. Only other requests can distinguish them.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl StoreError {
+    /// Names the request in the message. Its key has no effect on the variant.
+    #[must_use]
+    pub fn in_request(mut self, method: &str, key: &str) -> Self {
+        let (StoreError::Overloaded(cause) | StoreError::Failed(cause)) = &mut self;
+        *cause = format!("{method} {key} failed: {cause}");
+        self
+    }
+}
+
+impl From<object_store::Error> for StoreError {
+    /// The library gives a response's status and code only as text, and each store has its own codes.
+    fn from(error: object_store::Error) -> Self {
+        let cause = cause(&error);
+        let code = cause.to_ascii_lowercase().replace(' ', "");
+        let signs = ["throttl", "toomany", "limitexceeded", "busy", "timeout", "timedout"];
+        // MinIO reports a corrupt object as `SlowDownRead`.
+        let is_overload = code.ends_with("slowdown") || signs.iter().any(|sign| code.contains(sign));
+        if is_overload { StoreError::Overloaded(cause) } else { StoreError::Failed(cause) }
+    }
+}
+
+/// For callers that only report the failure.
+impl From<StoreError> for String {
+    fn from(error: StoreError) -> Self {
+        error.to_string()
+    }
+}
+
+/// The innermost error. Of an XML response it keeps only the code, because the rest can repeat the signed request.
+pub(crate) fn cause(mut error: &dyn std::error::Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    let text = error.to_string();
+    let text = text.split_once("<Code>").map_or(text.as_str(), |(_, code)| code);
+    let text: String = text.chars().take_while(|c| *c != '<' && !c.is_control()).take(CAUSE_CHARS_MAX).collect();
+    text.trim_end_matches([':', ' ']).to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use anabranch_runtime::Stalled;
+    use object_store::Error;
+    use std::time::Duration;
+
+    fn is_overload(text: &str) -> bool {
+        let error = StoreError::from(Error::Generic { store: "S3", source: text.into() });
+        matches!(error.in_request("GET", "busy/timeout"), StoreError::Overloaded(_))
+    }
+
+    #[test]
+    fn throttling_and_stalls_are_overload() {
+        for code in ["SlowDown", "ThrottlingException", "RequestLimitExceeded", "ServerBusy", "RequestTimeout"] {
+            assert!(is_overload(&format!("503 Service Unavailable: <Error><Code>{code}</Code></Error>")), "{code}");
+        }
+        for text in ["429 Too Many Requests: ", "504 Gateway Timeout: <html>", &Stalled(Duration::ZERO).to_string()] {
+            assert!(is_overload(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_responses_for_a_corrupt_object_are_no_overload_whatever_its_key_is() {
+        for code in ["SlowDownRead", "InternalError", "AccessDenied"] {
+            assert!(!is_overload(&format!("<Error><Code>{code}</Code><Key>busy</Key></Error>")), "{code}");
+        }
+        assert!(!is_overload("end of file before message length reached"));
+    }
+
+    fn cause_of(text: &str) -> String {
+        cause(&Error::Generic { store: "S3", source: text.into() })
+    }
+
+    #[test]
+    fn an_xml_error_shows_its_code_but_not_the_signed_request() {
+        let response = "403 Forbidden: <?xml version=\"1.0\"?>\n<Error><Code>SignatureDoesNotMatch</Code>\
+                        <CanonicalRequest>x-amz-security-token:secret</CanonicalRequest></Error>";
+        assert_eq!(cause_of(response), "SignatureDoesNotMatch");
+    }
+
+    #[test]
+    fn any_other_error_shows_one_short_line_without_markup() {
+        assert_eq!(cause_of("502 Bad Gateway: <html>the proxy's page</html>"), "502 Bad Gateway");
+        assert_eq!(cause_of("connection refused\nsecond line"), "connection refused");
+        assert_eq!(cause_of(&"é".repeat(1000)), "é".repeat(CAUSE_CHARS_MAX));
+    }
+}
