@@ -2,6 +2,7 @@
 //!
 //! A group's leader runs `upload`, `release`, `removal` and `extension`. Each node runs `marker`, `presence` and
 //! `adoption`, and one runs `sweep`. Readers start with a [`Lookup`], and get its page from the `cache`.
+//! The decisions that can cost a copy of a record are in `plan`.
 
 mod absent;
 mod adoption;
@@ -10,10 +11,12 @@ mod cache;
 mod candidate;
 mod chain;
 mod damage;
+mod deletion;
 pub(crate) mod extension;
 mod lookup;
 mod marker;
 mod objects;
+mod plan;
 mod presence;
 pub(crate) mod references;
 mod release;

@@ -37,6 +37,15 @@ enum Writer {
     Own(Timestamp),
 }
 
+/// Only a claim that nobody has replaced or deleted for the whole wait succeeds.
+fn claim_outcome(writer: &Writer, waited: Duration) -> Adoption {
+    match writer {
+        Writer::Own(_) if waited >= CLAIM_WAIT => Adoption::Done,
+        Writer::Own(_) => Adoption::Pending,
+        Writer::Nobody | Writer::Other => Adoption::InUse,
+    }
+}
+
 async fn read_text(objects: &TierObjects, key: &str) -> Result<Option<String>, StoreError> {
     Ok(objects.get(key, 0..NOTE_BYTES_MAX).await?.map(|text| String::from_utf8_lossy(&text).into_owned()))
 }
@@ -153,15 +162,15 @@ impl Tier {
             return Ok(Adoption::Pending);
         };
         // The time is read first, so that the claim is seen to have lasted that long.
-        let has_waited = self.env.clock.monotonic() >= claimed_at + CLAIM_WAIT;
-        let is_kept = matches!(Note::Claim.writer(objects, cluster).await?, Writer::Own(_));
-        if is_kept && !has_waited {
-            return Ok(Adoption::Pending);
+        let waited = self.env.clock.monotonic().saturating_sub(claimed_at);
+        let outcome = claim_outcome(&Note::Claim.writer(objects, cluster).await?, waited);
+        if outcome != Adoption::Pending {
+            self.adoptions.claims.lock().remove(&cluster);
         }
-        self.adoptions.claims.lock().remove(&cluster);
-        if !is_kept {
-            return Ok(Adoption::InUse);
+        if outcome != Adoption::Done {
+            return Ok(outcome);
         }
+
         let seconds = read_text(objects, &grace_key(cluster)).await?.and_then(|text| text.parse::<u32>().ok());
         let grace = Duration::from_secs(seconds.unwrap_or_default().into()).max(own_grace);
         Note::Heir.write(objects, cluster, self.env.now().plus(grace)).await?;

@@ -1,49 +1,13 @@
 //! Lists the objects after those of a row, and follows their headers back to it.
 
 use super::objects::{Fault, TierObjects};
+use super::plan::chain::{Chain, Listed, without_copies};
 use anabranch_s3::StoreError;
-use anabranch_shard::{Extension, ObjectHeader, ObjectName, Run, Source, TierRow, plain_chunk_bytes, tier_folder};
-use anabranch_types::{Counter, RecordMark, ShardId, Timestamp};
-use std::fmt;
+use anabranch_shard::{Extension, ObjectHeader, ObjectName, Source, TierRow, plain_chunk_bytes, tier_folder};
+use anabranch_types::{Counter, ShardId};
 
 /// So many unreadable headers are passed at each end of a folder.
 const UNREADABLE_MAX: usize = 1_000;
-
-/// Objects of one generation. Some of them may be missing.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Listed {
-    pub first: ObjectName,
-    pub end: u64,
-}
-
-impl Listed {
-    pub fn name(&self, number: u64) -> ObjectName {
-        ObjectName { number, ..self.first }
-    }
-}
-
-impl fmt::Display for Listed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} to {:012}", self.first.key(), self.end - 1)
-    }
-}
-
-/// Stands for the unknown last record of an object whose header is unreadable.
-fn generation_end(generation: u8) -> Counter {
-    if generation < Counter::GENERATION_MAX { Counter::new(generation + 1, 0, 0) } else { Counter::END }.previous()
-}
-
-/// Whether `later` can be of the same history as the objects below `next`, which end with `last`.
-fn follows(later: &ObjectHeader, next: u64, last: Option<RecordMark>) -> bool {
-    let is_unknown = |own: &RecordMark| (0..later.name.generation).map(generation_end).any(|end| end == own.counter);
-    if let Some(own) = later.previous.filter(is_unknown) {
-        return last.is_none_or(|last| last.counter <= own.counter);
-    }
-    if later.name.number == next {
-        return later.previous == last;
-    }
-    last.zip(later.previous).is_none_or(|(last, own)| last.counter <= own.counter && last.arrival <= own.arrival)
-}
 
 impl TierObjects {
     /// The objects of `source` that could continue `row`, by ascending generation.
@@ -67,72 +31,34 @@ impl TierObjects {
         Ok(numbers.map(|numbers| Listed { first: ObjectName { number: numbers.start, ..from }, end: numbers.end }))
     }
 
-    /// The chain from `row` to the newest object below `end`. Of two objects with one number, the later generation has
-    /// replaced the other. `own` is the folder of a shard that was `created` at this time.
-    pub(super) async fn chain(
+    /// Reads the headers that an empty `chain` needs to lead from the newest of `listed` back to `row`.
+    pub(super) async fn follow(
         &self,
-        (own, created): (Source, Timestamp),
+        mut chain: Chain,
         row: &TierRow,
         listed: &[Listed],
-        end: u64,
     ) -> Result<Option<Extension>, String> {
-        let mut runs: Vec<Run> = Vec::new();
-        let mut oldest: Option<ObjectHeader> = None;
-        let mut newest = None;
         for folder in listed.iter().rev() {
-            let numbers = folder.first.number..folder.end.min(runs.first().map_or(end, |run| run.first));
-            let Some(last) = self.first_readable(folder, numbers.clone().rev()).await? else { continue };
-            let generation = folder.first.generation;
-            let source = Some((folder.first.cluster, folder.first.stream)).filter(|source| *source != own);
-            let fits = match &oldest {
-                Some(later) => {
-                    generation < later.name.generation && follows(later, last.name.number + 1, Some(last.last()))
-                }
-                // Only an own object shows where the borrowed ones end. An older one is of another shard with this name.
-                None => source.is_none() && last.last().arrival >= created,
-            };
-            if fits {
-                runs.insert(0, Run { first: numbers.start, generation, source });
-                oldest = Some(self.first_readable(folder, numbers.clone()).await?.unwrap_or(last.clone()));
-                newest.get_or_insert((last, numbers.end));
+            let numbers = chain.wanted(folder);
+            let last = self.first_readable(folder, numbers.clone().rev()).await?;
+            if let Some(last) = last.filter(|last| chain.fits(last)) {
+                let first = self.first_readable(folder, numbers.clone()).await?.unwrap_or(last.clone());
+                chain.prepend(numbers, first, last);
             }
         }
 
-        let Some((oldest, (newest, next))) =
-            oldest.filter(|oldest| follows(oldest, row.next, row.uploaded)).zip(newest)
-        else {
-            return Ok(None);
-        };
-        let starts_later = row.next == 0 && runs[0].first > 0;
-        runs[0].first = if starts_later { oldest.name.number } else { row.next };
-        // Readers must meet the unreadable objects at the end too.
-        let mut uploaded = newest.last();
-        if next > newest.name.number + 1 {
-            uploaded.counter = generation_end(newest.name.generation);
-        }
-        Ok(Some(Extension {
-            runs,
-            previous: if starts_later { oldest.previous } else { row.uploaded },
-            earlier_bytes: if starts_later { oldest.earlier_bytes } else { row.uploaded_bytes },
-            oldest: oldest.last(),
-            next,
-            uploaded,
-            uploaded_bytes: newest.earlier_bytes.saturating_add(self.plain_bytes(&newest).await?),
-        }))
+        let Some((mut extension, newest)) = chain.join(row) else { return Ok(None) };
+        extension.uploaded_bytes = extension.uploaded_bytes.saturating_add(self.plain_bytes(&newest).await?);
+        Ok(Some(extension))
     }
 
-    /// Removes the generations that ended before an earlier one did. A copy of the disks wrote them beside its original.
     pub(super) async fn without_copies(&self, listed: &[Listed]) -> Result<Vec<Listed>, StoreError> {
-        let mut kept = Vec::new();
-        let mut latest = Timestamp::EPOCH;
+        let mut ends = Vec::new();
         for folder in listed {
             let newest = self.first_readable(folder, (folder.first.number..folder.end).rev()).await?;
-            if let Some(arrival) = newest.map(|header| header.last().arrival).filter(|arrival| *arrival >= latest) {
-                latest = arrival;
-                kept.push(*folder);
-            }
+            ends.extend(newest.map(|header| (*folder, header.last().arrival)));
         }
-        Ok(kept)
+        Ok(without_copies(ends))
     }
 
     async fn first_readable(

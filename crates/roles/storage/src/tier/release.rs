@@ -3,37 +3,22 @@
 //! A store can lose an object after its upload, so records are read from it once more before they leave the disks.
 
 use super::lookup::Lookup;
+use super::plan::release::Checks;
 use super::status::Activity;
 use super::upload::backlog_bytes;
 use super::verify::{Check, check};
-use super::{Leader, RETRY_AFTER, ROUND, live_stream};
+use super::{Leader, ROUND, live_stream};
 use crate::metrics;
 use anabranch_catalog::{CHECKED_TIER_LEVEL, ShardMap};
-use anabranch_cluster::{NodeError, ShardKey};
-use anabranch_shard::{Checked, GroupState, TierStep, counter_after};
-use anabranch_types::{Counter, Monotonic, ShardId, StreamUid, Timestamp};
+use anabranch_cluster::NodeError;
+use anabranch_shard::{GroupState, TierStep};
+use anabranch_types::{Counter, Timestamp};
 use futures::{StreamExt, stream};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 const SHARDS_AT_ONCE: usize = 16;
 /// Between two parts of a check.
 const PAUSE: Duration = Duration::from_millis(20);
-/// A stream's check starts over if it has made no progress for this long, because the store may have changed meanwhile.
-const STALE_AFTER: Duration = Duration::from_secs(15);
-
-/// The check of the records that a stream releases next.
-#[derive(Default)]
-struct StreamCheck {
-    /// The tier had each shard's records below this counter.
-    intact_below: BTreeMap<ShardId, Counter>,
-    advanced_at: Monotonic,
-    /// The other shards wait for this one, because they release together.
-    failure: Option<(ShardId, String)>,
-    retry_at: Monotonic,
-}
-
-type Checks = BTreeMap<StreamUid, StreamCheck>;
 
 pub(super) async fn run(leader: Leader<'_>) {
     futures::future::join(copy_settings(leader), release(leader)).await;
@@ -78,7 +63,7 @@ pub(super) fn changed_settings(state: &GroupState, map: &ShardMap) -> Vec<TierSt
 
 async fn release(leader: Leader<'_>) {
     let Leader { replica, tier, .. } = leader;
-    let mut checks = Checks::new();
+    let mut checks = Checks::default();
     loop {
         let mut has_progress = false;
         // A store that has lost its contents must not get the only copy.
@@ -89,11 +74,10 @@ async fn release(leader: Leader<'_>) {
                 tracing::debug!(group = %replica.id(), %error, "failed to release records; will retry");
             }
         } else if !replica.is_leader() {
-            checks.clear();
+            checks = Checks::default();
         }
 
-        let failure = checks.values().find_map(|of| Some(of.failure.as_ref()?.1.clone()));
-        tier.status.set(Activity::Release(replica.id()), failure);
+        tier.status.set(Activity::Release(replica.id()), checks.failure());
         if has_progress {
             replica.env().sleep(PAUSE).await;
         } else {
@@ -111,25 +95,12 @@ async fn advance(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> boo
     let ended_at = replica.env().clock.monotonic();
     let mut has_progress = false;
     for (lookup, result) in results {
-        let ShardKey { stream, shard } = lookup.key;
-        let of = checks.entry(stream).or_default();
-        match result {
-            Ok(below) => {
-                of.intact_below.insert(shard, below);
-                of.failure.take_if(|(failed, _)| *failed == shard);
-                of.advanced_at = ended_at;
-                has_progress = true;
-            }
-            Err(error) => {
-                of.failure = Some((shard, format!("the records of {} stay on disk: {error}", lookup.stream)));
-                of.retry_at = ended_at + RETRY_AFTER;
-            }
-        }
+        has_progress |= result.is_ok();
+        checks.record(&lookup, result, ended_at);
     }
     has_progress
 }
 
-/// The shards to check now, each from its first unchecked record to the end of its release.
 fn unchecked(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> Vec<(Lookup, Counter)> {
     let view = leader.view.load();
     let shared = leader.replica.shared();
@@ -138,34 +109,7 @@ fn unchecked(leader: Leader<'_>, now: Timestamp, checks: &mut Checks) -> Vec<(Lo
     let mut ends = state.release_plan(now, None).ends(&state);
     // A repair must add nothing to a folder that the catalog is about to delete.
     ends.retain(|(stream, _), _| live_stream(&view.map, *stream).is_some());
-
-    checks.retain(|stream, of| {
-        let is_fresh = clock < of.advanced_at + STALE_AFTER;
-        of.intact_below.retain(|shard, _| is_fresh && ends.contains_key(&(*stream, *shard)));
-        of.failure.take_if(|(shard, _)| {
-            ends.get(&(*stream, *shard)).is_none_or(|end| of.intact_below.get(shard) >= Some(end))
-        });
-        !of.intact_below.is_empty() || of.failure.is_some()
-    });
-
-    let of_shard = |((stream, id), end): ((StreamUid, ShardId), Counter)| {
-        let shard = state.shard(stream, id)?;
-        let of = checks.entry(stream).or_default();
-        let local_from = counter_after(shard.released());
-        // A verification may have found a bad object since.
-        if let Some(bad) = leader.tier.status.unreadable_range(ShardKey { stream, shard: id })
-            && bad.end > local_from.max(shard.kept_from())
-        {
-            of.intact_below.entry(id).and_modify(|below| *below = bad.start.min(*below));
-        }
-        let from = of.intact_below.get(&id).map_or(local_from, |below| local_from.max(*below));
-        let has_turn = of.failure.as_ref().is_none_or(|(failed, _)| *failed == id && of.retry_at <= clock);
-        if from >= end || !has_turn {
-            return None;
-        }
-        Some((Lookup::of(&state, shard, state.target(shard, from, Timestamp::EPOCH))?, end))
-    };
-    ends.into_iter().filter_map(of_shard).collect()
+    checks.due(&state, ends, clock, |key| leader.tier.status.unreadable_range(key))
 }
 
 /// Returns the counter below which the tier has the records. It is at most `end`.
@@ -183,19 +127,7 @@ async fn check_shard(leader: Leader<'_>, mut lookup: Lookup, end: Counter) -> (L
 }
 
 fn step(leader: Leader<'_>, now: Timestamp, checks: &Checks) -> Option<TierStep> {
-    let mut checked = Checked::new();
-    for (stream, of) in checks {
-        checked.extend(of.intact_below.iter().map(|(shard, below)| ((*stream, *shard), *below)));
-    }
-    let shared = leader.replica.shared();
-    let state = shared.state.read();
-    let plan = state.release_plan(now, Some(&checked));
-    if plan.is_empty() || !leader.may_use_store() {
-        return None;
-    }
-    if leader.view.load().feature_level >= CHECKED_TIER_LEVEL {
-        return Some(TierStep::ReleaseChecked { now, checked });
-    }
-    // The older step releases everything that is due, so it waits for the checks of all streams.
-    (plan.ends(&state) == state.release_plan(now, None).ends(&state)).then_some(TierStep::Release { now })
+    let has_checked_step = leader.view.load().feature_level >= CHECKED_TIER_LEVEL;
+    let step = checks.step(&leader.replica.shared().state.read(), now, has_checked_step);
+    step.filter(|_| leader.may_use_store())
 }

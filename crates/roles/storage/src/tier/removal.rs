@@ -2,14 +2,14 @@
 //!
 //! Only a committed [`Removal`] deletes an object (D8), so a deposed leader can do no harm.
 
-use super::chain::Listed;
 use super::damage::Stored;
 use super::lookup::Lookup;
-use super::objects::{Fault, TierObjects};
+use super::objects::Fault;
+use super::plan::removal::{Deletions, expiry};
 use super::status::Activity;
 use super::{Leader, RETRY_AFTER, ROUND, Tier, live_stream};
 use anabranch_catalog::TierSettings;
-use anabranch_shard::{ObjectBuilder, ObjectName, ObjectSearch, ObjectStep, Removal, TierRow, TierStep, is_older};
+use anabranch_shard::{ObjectName, ObjectStep, Removal, TierStep, is_older};
 use anabranch_types::{Counter, Timestamp};
 use futures::future::join_all;
 use std::time::Duration;
@@ -122,43 +122,16 @@ async fn expiry_despite_failure(
 
 /// Finds the first object that may have a visible record. An unreadable one counts as such.
 async fn expire(leader: Leader<'_>, lookup: &Lookup, at: Timestamp) -> Result<ObjectStep, String> {
-    let Lookup { key, row, target, .. } = lookup;
-    let (below, hidden, oldest, bytes) = match ObjectSearch::new(row, *target) {
-        None => (row.next, row.uploaded, None, row.uploaded_bytes),
-        Some(mut search) => match leader.tier.objects.search(*key, row, &mut search, |_| {}).await {
-            Ok(header) => (header.name.number, header.previous, Some(header.last()), header.earlier_bytes),
-            Err(Fault::Unreadable { .. }) => (search.lowest(), search.after(), Some(search.through()), 0),
-            Err(Fault::Unreachable(cause)) => return Err(cause),
-        },
-    };
-    Ok(ObjectStep::Expire { removal: Removal { at, below, kept_from: target.from }, hidden, oldest, bytes })
+    Ok(expiry(lookup, leader.tier.objects.first_visible(lookup).await?, at))
 }
 
 async fn remove(leader: Leader<'_>, lookup: &Lookup, removal: Removal, now: Timestamp) -> Result<(), String> {
-    let Lookup { key, row, .. } = lookup;
-    let objects = &leader.tier.objects;
-    for (run, numbers) in Vec::from_iter(row.runs()) {
-        let due = numbers.start.max(row.deleted)..numbers.end.min(removal.below);
-        let name = objects.name(*key, row, due.start);
-        if due.is_empty() || !leader.tier.owns(name.cluster, now) {
-            continue;
-        }
-        objects.delete_numbers(*key, row, due.clone()).await?;
-        // Earlier generations can have objects that no extension could use. No row names them.
-        for generation in (0..name.generation).filter(|_| due.start == numbers.start) {
-            delete_unused(objects, objects.list_from(ObjectName { generation, number: 0, ..name }).await?).await?;
-        }
-        // The same holds for the objects that a source uploaded after the backup.
-        let is_continued = row.runs().any(|(later, _)| later.first > run.first && later.source == run.source);
-        if run.source.is_some() && due.end == numbers.end && !is_continued {
-            delete_unused(objects, objects.newer((name.cluster, name.stream), name.shard, &TierRow::default()).await?)
-                .await?;
-        }
-    }
-    if removal.kept_from == Counter::ZERO || removal.below == row.next {
-        return Ok(());
-    }
-    match erase(leader, objects.name(*key, row, removal.below), removal.kept_from).await {
+    let tier = leader.tier;
+    let plan = Deletions::plan(tier.objects.cluster, lookup, removal, |cluster| tier.owns(cluster, now));
+    tier.objects.delete_planned(lookup, &plan).await?;
+
+    let Some((name, kept_from)) = plan.erasure else { return Ok(()) };
+    match erase(leader, name, kept_from).await {
         Ok(()) => Ok(()),
         Err(Fault::Unreachable(cause)) => Err(cause),
         Err(Fault::Unreadable { reason, .. }) => {
@@ -168,46 +141,18 @@ async fn remove(leader: Leader<'_>, lookup: &Lookup, removal: Removal, now: Time
     }
 }
 
-async fn delete_unused(objects: &TierObjects, folders: impl IntoIterator<Item = Listed>) -> Result<(), String> {
-    for folder in Vec::from_iter(folders) {
-        tracing::warn!(objects = %folder, "deleting objects that a restore or a recovery has left unused");
-        objects.empty_folder(&folder.first.folder()).await?;
-    }
-    Ok(())
-}
-
 /// Replaces an object by one without the records below `kept_from`.
 async fn erase(leader: Leader<'_>, name: ObjectName, kept_from: Counter) -> Result<(), Fault> {
     let tier = leader.tier;
     let _slot = tier.uploads.acquire().await.expect("the semaphore is never closed");
-    let unreadable = |reason: String| Fault::Unreadable { counters: Counter::ZERO..kept_from, reason };
     let header = match tier.objects.header(name).await? {
         Stored::Intact(header) => header,
-        Stored::Unreadable(reason) => return Err(unreadable(reason)),
+        Stored::Unreadable(reason) => return Err(Fault::Unreadable { counters: Counter::ZERO..kept_from, reason }),
     };
-    let pages: Vec<_> = header.pages().collect();
-    let charge =
-        tier.memory.charge(pages.iter().map(|page| page.list_bytes()).sum::<usize>().min(tier.object_bytes as usize));
+
+    let bytes: usize = header.pages().map(|page| page.list_bytes()).sum();
+    let charge = tier.memory.charge(bytes.min(tier.object_bytes as usize));
     let _charge = charge.map_err(|spent| spent.to_string())?;
-    let mut builder = ObjectBuilder::new(name, header.previous, header.earlier_bytes);
-    let mut is_changed = false;
-    let mut rest = pages.as_slice();
-    while let Some(&page) = rest.first() {
-        if !is_changed && page.counters().start >= kept_from {
-            return Ok(());
-        }
-        if page.is_gap() {
-            builder.add_gap(page.last().counter);
-        }
-        let mut kept = Vec::new();
-        let run = tier.objects.run_from(&header, page).await?;
-        rest = &rest[run.len()..];
-        for chunk in run.into_iter().flat_map(|(_, chunks)| chunks) {
-            is_changed |= chunk.first() < kept_from;
-            kept.extend(chunk.starting_at(kept_from).map_err(|error| unreadable(error.to_string()))?);
-        }
-        builder.add(&kept);
-    }
-    let Some(object) = builder.finish(header.last()).filter(|_| is_changed) else { return Ok(()) };
+    let Some(object) = tier.objects.without_records(&header, kept_from).await? else { return Ok(()) };
     Ok(tier.objects.upload(&object).await.map_err(|error| error.to_string())?)
 }

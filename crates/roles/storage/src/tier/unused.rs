@@ -1,8 +1,8 @@
 //! Finds the objects that a recovery or a restored directory has left unused, and tells when `removal` deletes them.
 
-use super::chain::Listed;
 use super::extension::{REQUESTS_AT_ONCE, row_of};
 use super::lookup::unreachable_error;
+use super::plan::chain::Listed;
 use super::verify::confirmed_tier;
 use super::{Tier, TierReplica};
 use anabranch_catalog::ShardMap;
