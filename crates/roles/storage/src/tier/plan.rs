@@ -7,3 +7,6 @@ pub(super) mod chain;
 pub(super) mod release;
 pub(super) mod removal;
 pub(super) mod takeover;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,80 @@
+//! Runs the plans on a real group state and real objects, in random histories with corruption and lost disks.
+
+mod leader;
+mod store;
+mod world;
+
+use anabranch_runtime::BlockingInPlace;
+use leader::{Flaw, Work};
+use proptest::prelude::*;
+use proptest::test_runner::{Config, RngSeed, TestError, TestRunner};
+use store::Harm;
+use world::{Event, World};
+
+const LOSS: &str = "dropped the last copy";
+
+#[derive(Debug, Clone)]
+enum Step {
+    Event(Event),
+    Work(Work),
+}
+
+fn any_step() -> impl Strategy<Value = Step> {
+    let harm = prop::sample::select(&[Harm::Missing, Harm::Header, Harm::LastPage]);
+    let event = prop_oneof![
+        3 => Just(Event::Put),
+        8 => (0..3usize).prop_map(|puts| Event::Upload { puts }),
+        1 => (0..200u64).prop_map(|seconds| Event::Wait { seconds }),
+        2 => any::<usize>().prop_map(|nth| Event::Trim { nth }),
+        2 => (0..4usize, harm, any::<bool>()).prop_map(|(age, harm, is_reported)| Event::Harm { age, harm, is_reported }),
+        3 => Just(Event::Save),
+        2 => prop::sample::select(&[0, 0, 1, 2]).prop_map(|puts| Event::RollBack { puts }),
+        1 => Just(Event::RestoreBackup),
+    ];
+    let work = prop_oneof![
+        (1..6usize, any::<bool>()).prop_map(|(pages, has_checked_step)| Work::Release { pages, has_checked_step }),
+        any::<bool>().prop_map(|has_whole_catalog| Work::TakeOver { has_whole_catalog }),
+        (0..4usize).prop_map(|due| Work::Remove { due }),
+    ];
+    prop_oneof![event.prop_map(Step::Event), work.prop_map(Step::Work)]
+}
+
+async fn run(steps: Vec<Step>, flaw: Option<Flaw>) -> Result<World, TestCaseError> {
+    let mut world = World::new(flaw);
+    for step in steps {
+        match step {
+            Step::Event(event) => world.undergo(event),
+            Step::Work(work) => {
+                let before = world.live_records();
+                world.work(work).await;
+                let lost = &before - &world.live_records();
+                prop_assert!(lost.is_empty(), "{work:?} has {LOSS} of {lost:?}");
+            }
+        }
+    }
+    Ok(world)
+}
+
+/// `PROPTEST_CASES` sets the number of histories.
+fn explore(flaw: Option<Flaw>) -> Result<(), TestError<Vec<Step>>> {
+    let _in_place = BlockingInPlace::on_this_thread();
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let max_shrink_iters = if flaw.is_some() { 0 } else { 10_000 };
+    let config =
+        Config { rng_seed: RngSeed::Fixed(1), failure_persistence: None, max_shrink_iters, ..Config::default() };
+    let histories = prop::collection::vec(any_step(), 0..120);
+    TestRunner::new(config).run(&histories, |steps| runtime.block_on(run(steps, flaw)).map(drop))
+}
+
+#[test]
+fn no_plan_drops_the_last_intact_copy_of_a_live_record() {
+    explore(None).unwrap();
+}
+
+#[test]
+fn the_same_histories_expose_each_wrong_plan() {
+    for flaw in Flaw::ALL {
+        let result = explore(Some(flaw));
+        assert!(result.as_ref().is_err_and(|error| error.to_string().contains(LOSS)), "{flaw:?}: {result:?}");
+    }
+}
