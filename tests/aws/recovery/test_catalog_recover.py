@@ -363,7 +363,7 @@ def the_objects_of_a_lost_reshard_are_kept_and_named_by_the_plan_the_log_and_tie
     tiered.put_object(member.api, STREAM)
     verified = _commands(member).output("tier", "verify", STREAM).decode()
     for folder in folders:
-        assert f"{folder}/0/{0:012} to {0:012}: deleted with {folder}/3/{0:012}, from 20" in verified
+        assert f"{folder}/0/{0:012} to {0:012}: deleted with the shard's later records, from 20" in verified
     assert_restorable(member.api, tmp_path / "backups")
 
 

@@ -99,7 +99,7 @@ def a_restored_directory_that_has_accepted_puts_keeps_them_and_names_the_other_o
     assert unused in capfd.readouterr().err
 
     # The default retention is a day, and the default grace period a week.
-    deletion = f"unused: {SHARD}: {unused}: deleted with {tiered.objects(tier)[-1].relative_to(tier)}, from "
+    deletion = f"unused: {SHARD}: {unused}: deleted with the shard's later records, from "
     line, _ = Commands(node.api).output("tier", "verify", "orders").decode().splitlines()
     time = datetime.fromisoformat(line.removeprefix(deletion).split()[0])
     assert timedelta(days=7, hours=23) < time - datetime.now(UTC) <= timedelta(days=8)
@@ -285,6 +285,36 @@ def a_restore_gives_the_state_of_its_backup_and_names_newer_objects(node, start_
     assert done.returncode == 0 and bytes(tiered.objects(tier)[1].relative_to(tier)) in done.stderr, done
     target.stop()
     assert read(target.restart().api, "orders") == records
+
+
+def objects_that_are_newer_than_a_restored_backup_stay_until_a_trim_covers_them(start_node, tier, tmp_path):
+    node = start_node("--no-limits", f"--tier={tier}", "--tier-grace=1h", LOCAL, "--stream=orders:1")
+    run = Commands(node.api)
+    put_object(node.api, "orders")
+    run.output("stream", "retention", "orders", "--local=1h")
+    local = put(node.api, "orders")
+    run.output("backup", "create", tmp_path / "backups", "--refer-to-tier")
+    run.output("stream", "retention", "orders", "--local=1s")
+    newer = put_object(node.api, "orders")
+    clients.kinesis(node.api).delete_stream(StreamName="orders")
+    run.output("backup", "restore", tmp_path / "backups", "--stream=orders")
+    run.output("stream", "retention", "orders", "--local=1s")
+    wait_for_release(node.api, "orders")
+    node.stop()
+    node.arguments[node.arguments.index("--tier-grace=1h")] = "--tier-grace=1s"
+    run = Commands(node.restart().api)
+
+    restored, *_, own = tiered.objects(tier)
+    size = own.stat().st_size
+    run.output("stream", "trim", "orders", "--before-sequence-number", max(local.values()), "--yes")
+    wait_until(lambda: own.stat().st_size < size, "the erasure, which ends a removal")
+    assert not restored.exists()
+    assert in_tier(tier, newer) == newer
+
+    _, kept = (put_object(node.api, "orders") for _ in range(2))
+    run.output("stream", "trim", "orders", "--before-sequence-number", min(kept.values()), "--yes")
+    wait_until(lambda: not in_tier(tier, local | newer), "the deletion of the unused objects")
+    assert read(node.api, "orders") == kept
 
 
 @pytest.mark.parametrize("has_survivor", [False, True])

@@ -7,26 +7,34 @@ use anabranch_shard::{Extension, ObjectHeader, ObjectName, Source, TierRow, plai
 use anabranch_types::{Counter, ShardId};
 
 /// So many unreadable headers are passed at each end of a folder.
-const UNREADABLE_MAX: usize = 1_000;
+pub(super) const UNREADABLE_MAX: usize = 1_000;
 
 impl TierObjects {
     /// The objects of `source` that could continue `row`, by ascending generation.
     pub(super) async fn newer(&self, source: Source, shard: ShardId, row: &TierRow) -> Result<Vec<Listed>, StoreError> {
-        let (cluster, stream) = source;
-        let names = self.folders(&tier_folder(cluster, stream, Some(shard))).await?;
-
         let lowest = row.next.checked_sub(1).map_or(0, |last| row.run_of(last).generation);
+        self.generations(source, shard, row.next, |generation| generation >= lowest).await
+    }
+
+    /// The objects from `number` on, in each wanted generation.
+    pub(super) async fn generations(
+        &self,
+        (cluster, stream): Source,
+        shard: ShardId,
+        number: u64,
+        is_wanted: impl Fn(u8) -> bool,
+    ) -> Result<Vec<Listed>, StoreError> {
+        let names = self.folders(&tier_folder(cluster, stream, Some(shard))).await?;
         let mut found = Vec::new();
-        for generation in lowest..=Counter::GENERATION_MAX {
-            if names.contains(&generation.to_string()) {
-                found
-                    .extend(self.list_from(ObjectName { cluster, stream, shard, number: row.next, generation }).await?);
+        for generation in 0..=Counter::GENERATION_MAX {
+            if names.contains(&generation.to_string()) && is_wanted(generation) {
+                found.extend(self.list_from(ObjectName { cluster, stream, shard, number, generation }).await?);
             }
         }
         Ok(found)
     }
 
-    pub(super) async fn list_from(&self, from: ObjectName) -> Result<Option<Listed>, StoreError> {
+    async fn list_from(&self, from: ObjectName) -> Result<Option<Listed>, StoreError> {
         let numbers = self.numbers(&from.folder(), from.number).await?;
         Ok(numbers.map(|numbers| Listed { first: ObjectName { number: numbers.start, ..from }, end: numbers.end }))
     }

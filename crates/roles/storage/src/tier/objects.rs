@@ -365,7 +365,7 @@ impl TierObjects {
     }
 
     /// One object that cannot be deleted does not keep the others.
-    async fn delete_keys(&self, mut keys: impl Iterator<Item = String> + Send) -> Result<(), StoreError> {
+    pub(super) async fn delete_keys(&self, mut keys: impl Iterator<Item = String> + Send) -> Result<(), StoreError> {
         let mut result = Ok(());
         loop {
             let some = Vec::from_iter(keys.by_ref().take(DELETES_AT_ONCE));

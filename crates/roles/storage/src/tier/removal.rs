@@ -127,7 +127,10 @@ async fn expire(leader: Leader<'_>, lookup: &Lookup, at: Timestamp) -> Result<Ob
 
 async fn remove(leader: Leader<'_>, lookup: &Lookup, removal: Removal, now: Timestamp) -> Result<(), String> {
     let tier = leader.tier;
-    let plan = Deletions::plan(tier.objects.cluster, lookup, removal, |cluster| tier.owns(cluster, now));
+    let own = tier.objects.cluster;
+    let folders = leader.view.load().map.tier_folders(lookup.key.stream, None);
+    let folders = Vec::from_iter(folders.iter().map(|folder| (folder.cluster.unwrap_or(own), folder.stream)));
+    let plan = Deletions::plan(own, lookup, removal, &folders, |cluster| tier.owns(cluster, now));
     tier.objects.delete_planned(lookup, &plan).await?;
 
     let Some((name, kept_from)) = plan.erasure else { return Ok(()) };

@@ -15,9 +15,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 const LOST_SHARD_DELETION: &str =
-    "deleted with the stream, or with the first object of a new shard that reuses the ID, after the grace period";
-const NEXT_OBJECT_DELETION: &str =
-    "deleted with the shard, or with the first object that it uploads next, after the retention and the grace period";
+    "deleted with the stream, or with the later records of a new shard that reuses the ID, after the grace period";
 
 /// The objects of `folder` after those that `row` has, or is uploading.
 pub(super) fn unused_part(folder: Listed, row: &TierRow) -> Option<Listed> {
@@ -43,8 +41,8 @@ pub(super) async fn describe(replica: TierReplica<'_>, key: ShardKey) -> Result<
     let (row, _) = row_of(replica, key);
     let mut lines = Vec::new();
     for objects in Vec::from_iter(listed.into_iter().filter_map(|folder| unused_part(folder, &row))) {
-        let periods = (stream.stream.retention, settings.grace());
-        let deletion = deletion(tier, key, &row, objects, periods).await.map_err(unreachable)?;
+        let kept_for = stream.stream.retention + settings.grace();
+        let deletion = deletion(tier, &row, objects, kept_for).await.map_err(unreachable)?;
         lines.push(format!("{}: {objects}: {deletion}", key.shard));
     }
 
@@ -59,30 +57,16 @@ pub(super) async fn describe(replica: TierReplica<'_>, key: ShardKey) -> Result<
     Ok(lines)
 }
 
-/// Unused objects are deleted with the first object of a later generation.
-async fn deletion(
-    tier: &Tier,
-    key: ShardKey,
-    row: &TierRow,
-    objects: Listed,
-    (retention, grace): (Duration, Duration),
-) -> Result<String, StoreError> {
+async fn deletion(tier: &Tier, row: &TierRow, objects: Listed, kept_for: Duration) -> Result<String, StoreError> {
     if row.is_stale {
         return Ok("kept while the shard is still looking for its objects; see `anabranch health`".to_owned());
     }
-    let mut uploaded = row.runs().filter(|(_, numbers)| !numbers.is_empty()).map(|(run, _)| run);
-    let later = uploaded.find(|run| run.generation > objects.first.generation && run.first >= row.deleted);
-    let Some(run) = later else {
-        return Ok(NEXT_OBJECT_DELETION.to_owned());
-    };
 
-    let name = tier.objects.name(key, row, run.first);
-    let hidden_at = match row.removals.iter().find(|removal| removal.below > run.first) {
-        Some(removal) => Some(removal.at),
-        None => tier.objects.header(name).await?.ok().map(|header| header.last().arrival.plus(retention)),
-    };
-    let time = hidden_at.map(|at| format!(", from {} on", at.plus(grace).to_rfc3339())).unwrap_or_default();
-    Ok(format!("deleted with {}{time}; a trim or a shorter retention makes that earlier", name.key()))
+    let oldest = tier.objects.header(objects.first).await?.ok();
+    let time = oldest
+        .map(|header| format!(", from {} on", header.last().arrival.plus(kept_for).to_rfc3339()))
+        .unwrap_or_default();
+    Ok(format!("deleted with the shard's later records{time}; a trim or a shorter retention makes that earlier"))
 }
 
 impl Tier {

@@ -19,7 +19,7 @@ const STREAMS_LISTED_MAX: usize = 20;
 const EXPIRY_ADVICE: &str = "No record expires for an hour from the start of the recovery. If a stream has lost a longer \
                              retention, set it again in that time.";
 const LOST_FOLDERS_ADVICE: &str = "Copy them to keep them. The folder of a lost shard is deleted with its stream, or with \
-                                   the first object of a new shard that reuses its ID, after the tier's grace period. \
+                                   the later records of a new shard that reuses its ID, after the tier's grace period. \
                                    That of a lost stream stays.";
 const VERIFY_ADVICE: &str = "After the recovery, `anabranch tier verify STREAM` lists all objects that a stream no longer \
                              uses, and when they are deleted.";

@@ -9,7 +9,7 @@ use leader::{Flaw, Work};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestError, TestRunner};
 use store::Harm;
-use world::{Event, World};
+use world::{Event, RETENTION, World};
 
 const LOSS: &str = "dropped the last copy";
 
@@ -39,7 +39,7 @@ fn any_step() -> impl Strategy<Value = Step> {
     prop_oneof![event.prop_map(Step::Event), work.prop_map(Step::Work)]
 }
 
-async fn run(steps: Vec<Step>, flaw: Option<Flaw>) -> Result<World, TestCaseError> {
+async fn run(steps: Vec<Step>, flaw: Option<Flaw>) -> Result<(), TestCaseError> {
     let mut world = World::new(flaw);
     for step in steps {
         match step {
@@ -52,7 +52,7 @@ async fn run(steps: Vec<Step>, flaw: Option<Flaw>) -> Result<World, TestCaseErro
             }
         }
     }
-    Ok(world)
+    Ok(())
 }
 
 /// `PROPTEST_CASES` sets the number of histories.
@@ -63,7 +63,7 @@ fn explore(flaw: Option<Flaw>) -> Result<(), TestError<Vec<Step>>> {
     let config =
         Config { rng_seed: RngSeed::Fixed(1), failure_persistence: None, max_shrink_iters, ..Config::default() };
     let histories = prop::collection::vec(any_step(), 0..120);
-    TestRunner::new(config).run(&histories, |steps| runtime.block_on(run(steps, flaw)).map(drop))
+    TestRunner::new(config).run(&histories, |steps| runtime.block_on(run(steps, flaw)))
 }
 
 #[test]
@@ -76,5 +76,26 @@ fn the_same_histories_expose_each_wrong_plan() {
     for flaw in Flaw::ALL {
         let result = explore(Some(flaw));
         assert!(result.as_ref().is_err_and(|error| error.to_string().contains(LOSS)), "{flaw:?}: {result:?}");
+    }
+}
+
+#[tokio::test]
+async fn unused_objects_stay_until_a_later_record_has_expired_and_its_grace_period_has_ended() {
+    let upload = Event::Upload { puts: 1 };
+    for loss in [Event::RestoreBackup, Event::RollBack { puts: 1 }] {
+        let mut world = World::new(None);
+        for event in [upload, Event::Save, upload, upload, loss] {
+            world.undergo(event);
+        }
+        world.work(Work::TakeOver { has_whole_catalog: false }).await;
+        world.undergo(upload);
+        world.undergo(Event::Trim { nth: 0 });
+        world.work(Work::Remove { due: 0 }).await;
+        world.undergo(Event::Wait { seconds: RETENTION.as_secs() });
+
+        for left in [3, 0] {
+            world.work(Work::Remove { due: 1 }).await;
+            assert_eq!(world.store.0.lock().len(), left, "{loss:?}");
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::world::{KEY, World};
 use crate::tier::plan::chain::Chain;
-use crate::tier::plan::removal::{Deletions, expiry};
+use crate::tier::plan::removal::{Deletions, expiry, is_unused};
 use crate::tier::plan::takeover::{LocalRecords, Takeover};
 use crate::tier::{Lookup, TierObjects};
 use anabranch_cluster::NodeError;
@@ -32,15 +32,17 @@ pub enum Flaw {
     TakesOverUnread,
     TakesOverOtherHistory,
     DeletesOneMore,
+    DeletesAllUnused,
     ErasesAll,
 }
 
 impl Flaw {
-    pub const ALL: [Flaw; 5] = [
+    pub const ALL: [Flaw; 6] = [
         Flaw::ReleasesUnchecked,
         Flaw::TakesOverUnread,
         Flaw::TakesOverOtherHistory,
         Flaw::DeletesOneMore,
+        Flaw::DeletesAllUnused,
         Flaw::ErasesAll,
     ];
 }
@@ -142,9 +144,16 @@ impl World {
         let objects = self.objects();
         let Some(lookup) = self.first_visible() else { return };
         let Some(removal) = lookup.row.removals.iter().copied().take(due).reduce(Removal::merge) else { return };
-        let mut plan = Deletions::plan(objects.cluster, &lookup, removal, |_| true);
+        let folders = [&self.sources[..], &[self.own()]].concat();
+        let mut plan = Deletions::plan(objects.cluster, &lookup, removal, &folders, |_| true);
         match self.flaw {
             Some(Flaw::DeletesOneMore) => plan.numbers.push(removal.below..removal.below + 1),
+            Some(Flaw::DeletesAllUnused) => self.store.0.lock().retain(|_, object| {
+                let name = object.header.name;
+                let folder = (name.cluster, name.stream);
+                !plan.searched.contains(&folder)
+                    || !is_unused(&lookup.row, self.own(), removal.below, folder, name.generation)
+            }),
             Some(Flaw::ErasesAll) => plan.erasure = plan.erasure.map(|(name, _)| (name, Counter::END)),
             _ => {}
         }

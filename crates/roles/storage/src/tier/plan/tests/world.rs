@@ -115,13 +115,10 @@ impl World {
         self.disk.chunks.iter().filter(|chunk| extents.iter().any(|own| (own.first..=own.last).contains(&chunk.last())))
     }
 
-    /// The records that have an intact copy, and have neither expired nor been trimmed.
+    /// The records that have an intact copy, and have neither expired nor been trimmed. Unused objects count too.
     pub fn live_records(&self) -> BTreeSet<Timestamp> {
-        let row = self.row();
-        let is_used = |name: ObjectName| name.number < row.next && name == row.name(self.own(), KEY.shard, name.number);
         let objects = self.store.0.lock();
-        let used = objects.values().filter(|object| is_used(object.header.name));
-        let tiered = used.flat_map(|object| object.intact.iter().copied());
+        let tiered = objects.values().flat_map(|object| object.intact.iter().copied());
         let all = self.local_chunks().map(StoredChunk::arrival).chain(tiered);
         all.filter(|arrival| *arrival > self.trimmed && arrival.plus(RETENTION) >= self.now).collect()
     }
