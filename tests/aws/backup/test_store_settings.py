@@ -1,0 +1,44 @@
+"""The variables of the AWS SDKs that the S3 client reads."""
+
+import hashlib
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+from data_commands import Commands
+
+KEYS = {"ANABRANCH_S3_ACCESS_KEY_ID": "key", "ANABRANCH_S3_SECRET_ACCESS_KEY": "secret"}
+
+
+class _Recorder(BaseHTTPRequestHandler):
+    def do_PUT(self):
+        self.body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        self.server.puts.append(self)
+        self.send_error(403)
+
+
+@pytest.fixture
+def mock():
+    with HTTPServer(("127.0.0.1", 0), _Recorder) as server:
+        server.puts = []
+        server.url = f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        yield server
+        server.shutdown()
+
+
+def _back_up(node, mock, code=1, **variables):
+    return Commands(node.api, **variables).error("backup", "create", "s3://bucket", "--s3-endpoint", mock.url, code=code)
+
+
+@pytest.mark.parametrize("value", ["when_required", "WHEN_REQUIRED"])
+def a_put_without_optional_checksums_still_signs_its_body(node, mock, value):
+    _back_up(node, mock, AWS_REQUEST_CHECKSUM_CALCULATION=value, **KEYS)
+    [put] = mock.puts
+    assert "checksum" not in str(put.headers).lower()
+    assert put.headers["x-amz-content-sha256"] == hashlib.sha256(put.body).hexdigest()
+
+
+def an_unknown_checksum_setting_is_a_usage_error(node, mock):
+    error = _back_up(node, mock, code=2, AWS_REQUEST_CHECKSUM_CALCULATION="never", **KEYS)
+    assert 'must be when_supported or when_required (got "never")' in error
