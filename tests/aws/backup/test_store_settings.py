@@ -8,6 +8,7 @@ import pytest
 from data_commands import Commands
 
 KEYS = {"ANABRANCH_S3_ACCESS_KEY_ID": "key", "ANABRANCH_S3_SECRET_ACCESS_KEY": "secret"}
+FALLBACK = "without AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE, so the AWS credentials come from the machine's role"
 
 
 class _Recorder(BaseHTTPRequestHandler):
@@ -42,3 +43,24 @@ def a_put_without_optional_checksums_still_signs_its_body(node, mock, value):
 def an_unknown_checksum_setting_is_a_usage_error(node, mock):
     error = _back_up(node, mock, code=2, AWS_REQUEST_CHECKSUM_CALCULATION="never", **KEYS)
     assert 'must be when_supported or when_required (got "never")' in error
+
+
+def _half_configured(mock):
+    # The proxy keeps requests from the real metadata address, even if the endpoint is ignored.
+    proxy = {"http_proxy": mock.url, "HTTP_PROXY": mock.url, "no_proxy": "127.0.0.1", "NO_PROXY": "127.0.0.1"}
+    return proxy | {
+        "ANABRANCH_S3_INSTANCE_CREDENTIALS": "true",
+        "AWS_EC2_METADATA_SERVICE_ENDPOINT": f"{mock.url}/metadata/",
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{mock.url}/container",
+    }
+
+
+def a_backup_with_half_of_a_credential_source_names_the_one_that_it_uses(node, mock):
+    assert _back_up(node, mock, **_half_configured(mock)).count(FALLBACK) == 1
+    assert {put.path for put in mock.puts} == {"/metadata/latest/api/token"}
+    assert FALLBACK not in _back_up(node, mock, **_half_configured(mock), **KEYS)
+
+
+def a_node_with_half_of_a_credential_source_warns_at_its_start(capfd, start_node, mock):
+    start_node(f"--s3-endpoint={mock.url}", environment=_half_configured(mock)).stop()
+    assert capfd.readouterr().err.count(FALLBACK) == 1

@@ -5,6 +5,7 @@ mod clients;
 mod error;
 mod location;
 mod options;
+mod platform;
 mod silence;
 mod tier;
 

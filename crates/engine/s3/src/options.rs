@@ -1,19 +1,8 @@
 //! The address of a store and its credentials.
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use crate::platform;
+use object_store::aws::AmazonS3Builder;
 use std::fmt;
-
-/// The settings by which a platform supplies credentials. Each is read from its name in upper case. The variables of
-/// static keys are not among them, because they hold the cluster's credentials.
-const PLATFORM_SETTINGS: [AmazonS3ConfigKey; 7] = [
-    AmazonS3ConfigKey::WebIdentityTokenFile,
-    AmazonS3ConfigKey::RoleArn,
-    AmazonS3ConfigKey::RoleSessionName,
-    AmazonS3ConfigKey::StsEndpoint,
-    AmazonS3ConfigKey::ContainerCredentialsRelativeUri,
-    AmazonS3ConfigKey::ContainerCredentialsFullUri,
-    AmazonS3ConfigKey::ContainerAuthorizationTokenFile,
-];
 
 /// An endpoint whose host starts like this uses virtual-hosted addressing.
 const BUCKET_IN_HOST: &str = "://{bucket}.";
@@ -43,6 +32,13 @@ pub enum S3Credentials {
     },
     /// From web identity, the container's credential service or the instance metadata service.
     Instance,
+}
+
+impl S3Credentials {
+    /// Names the source in use, if the environment sets only half of a preferred one.
+    pub fn warning(&self) -> Option<String> {
+        platform::warning(|name| platform::variable(name).is_some()).filter(|_| *self == S3Credentials::Instance)
+    }
 }
 
 impl fmt::Debug for S3Credentials {
@@ -121,19 +117,14 @@ fn with_credentials(builder: AmazonS3Builder, credentials: &S3Credentials) -> Re
             let builder = builder.with_access_key_id(id).with_secret_access_key(secret);
             Ok(token.iter().fold(builder, |builder, token| builder.with_token(token)))
         }
-        S3Credentials::Instance => Ok(PLATFORM_SETTINGS.into_iter().fold(builder, |builder, key| {
-            let name: &str = key.as_ref();
-            match std::env::var(name.to_ascii_uppercase()) {
-                Ok(value) if !value.is_empty() => builder.with_config(key, value),
-                _ => builder,
-            }
-        })),
+        S3Credentials::Instance => Ok(platform::configure(builder)),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use object_store::aws::AmazonS3ConfigKey;
 
     fn options(id: &str, token: &str) -> S3Options {
         let token = Some(token.to_owned());

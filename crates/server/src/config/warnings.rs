@@ -24,6 +24,7 @@ impl NodeConfig {
             self.data_dir_warning(),
             // The S3 settings of `dev` may be for its channels.
             self.tier.as_ref().filter(|_| !self.is_dev).and_then(|tier| tier.warning()),
+            self.channels.store.credentials.warning().or_else(|| self.tier.as_ref()?.store.credentials.warning()),
             self.cap_warning(),
             self.unlisted_warning(&environment.host_name),
         ];

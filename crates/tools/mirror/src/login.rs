@@ -5,7 +5,7 @@ mod process;
 use crate::endpoint::EndpointConfig;
 use crate::retry::{CallError, NO_CREDENTIALS};
 use anabranch_client::{Client, ClientConfig, Credentials, Role};
-use anabranch_s3::{AwsCredentialProvider, instance_credentials};
+use anabranch_s3::{AwsCredentialProvider, S3Credentials, instance_credentials};
 use anyhow::Context;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -128,6 +128,11 @@ impl Cache {
     }
 
     async fn instance_key(&mut self, region: &str) -> anyhow::Result<Key> {
+        if self.instance.is_none()
+            && let Some(warning) = S3Credentials::Instance.warning()
+        {
+            tracing::warn!("{warning}");
+        }
         let provider = self.instance.take().map_or_else(|| instance_credentials(region), Ok);
         let key = self.instance.insert(provider.map_err(anyhow::Error::msg)?).get_credential().await?;
         Ok(Key::new(&key.key_id, &key.secret_key, key.token.clone()))

@@ -198,7 +198,11 @@ pub(super) async fn run(command: &BackupCommand) -> anyhow::Result<()> {
         BackupCommand::AdoptTier(client) => return adopt_tier(client).await,
     };
     let may_create = matches!(command, Create { .. } | Salvage { .. });
-    let repository = match Repository::open(&args.location, &args.s3_options()?, may_create) {
+    let s3 = args.s3_options()?;
+    if let Some(warning) = s3.credentials.warning() {
+        note(&format!("WARNING: {warning}"));
+    }
+    let repository = match Repository::open(&args.location, &s3, may_create) {
         Err(BackupError::Settings(reason)) => return Err(InvalidStore(reason).into()),
         opened => opened?,
     };
