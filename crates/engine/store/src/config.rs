@@ -45,18 +45,10 @@ pub struct SharedOptions {
     pub flush_threads: u16,
     /// The number of concurrent compactions, across all stores. Each store runs one at a time. Default 1.
     pub compaction_threads: u16,
-    /// The write rate limit for flushes and compactions, across all stores. Default none.
-    pub write_bytes_per_second: Option<u32>,
 }
 
 impl Default for SharedOptions {
     fn default() -> Self {
-        Self {
-            block_cache_bytes: 64 << 20,
-            memtable_bytes_max: 256 << 20,
-            flush_threads: 2,
-            compaction_threads: 1,
-            write_bytes_per_second: None,
-        }
+        Self { block_cache_bytes: 64 << 20, memtable_bytes_max: 256 << 20, flush_threads: 2, compaction_threads: 1 }
     }
 }

@@ -26,9 +26,6 @@ const UNWRAPPED_SETTINGS: &str = "avoid_flush_during_shutdown=true;max_bgerror_r
 const ROUTINE_WARNINGS: [&str; 4] =
     ["Tail prefetch size", "opened without unique ID", "Estimated tail size", "Unable to delete options file"];
 
-const RATE_REFILL_PERIOD_US: i64 = 100_000;
-/// One in this many requests to the rate limiter ignores priority.
-const RATE_FAIRNESS: i32 = 10;
 /// The memtable arena block size. Entries below a quarter of it share blocks. With RocksDB's default, a column family
 /// with a single entry would use 1 MiB.
 const ARENA_BLOCK_BYTES: usize = 64 << 10;
@@ -37,7 +34,7 @@ pub(super) const BUCKET_FILES_MAX: i32 = 64;
 /// High enough that a bucket's file count never stalls writes.
 const FILES_NEVER: i32 = 1 << 20;
 
-/// The block cache, memory budget, background threads and rate limiter of all stores. Create one per process.
+/// The block cache, memory budget and background threads of all stores. Create one per process.
 pub struct SharedResources {
     block_cache: Cache,
     pub(super) budget: Arc<Budget>,
@@ -60,9 +57,6 @@ impl SharedResources {
         env.set_low_priority_background_threads(i32::from(options.compaction_threads.max(1)));
         let mut base = Options::default().get_options_from_string(UNWRAPPED_SETTINGS).map_err(to_open_error)?;
         base.set_env(&env);
-        if let Some(bytes_per_second) = options.write_bytes_per_second {
-            base.set_ratelimiter(i64::from(bytes_per_second), RATE_REFILL_PERIOD_US, RATE_FAIRNESS);
-        }
         Ok(Self {
             // An estimated entry charge of 0 lets the cache's table grow with its content.
             block_cache: Cache::new_hyper_clock_cache(options.block_cache_bytes, 0),
