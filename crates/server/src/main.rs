@@ -12,14 +12,27 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// jemalloc's settings. The memory budget depends on them (docs/internals/adr/0008-memory.md).
 ///
-/// Small allocations have four arenas, and buffers of 64 KiB or more share one with huge pages. A background thread
+/// Small allocations have four arenas, and large buffers share one with huge pages. A background thread
 /// returns free pages to the system within ten seconds. Until then, new buffers reuse them, and the kernel need not
 /// clear fresh ones. jemalloc reads this symbol as a C string before `main`.
 #[cfg(target_env = "gnu")] // The background thread does not work with musl.
 #[allow(unsafe_code, reason = "an exported symbol is the only way to configure jemalloc for every kind of install")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static MALLOC_CONF: &[u8; 165] = b"narenas:4,oversize_threshold:65536,huge_arena_pac_thp:true,metadata_thp:always,\
-    background_thread:true,max_background_threads:1,dirty_decay_ms:10000,muzzy_decay_ms:0\0";
+static MALLOC_CONF: &u8 = {
+    macro_rules! settings {
+        ($oversize_bytes:literal) => {
+            concat!(
+                "narenas:4,oversize_threshold:",
+                $oversize_bytes,
+                ",huge_arena_pac_thp:true,metadata_thp:always,background_thread:true,max_background_threads:1,",
+                "dirty_decay_ms:10000,muzzy_decay_ms:0\0"
+            )
+        };
+    }
+    // jemalloc ignores a threshold below four pages, and assumes pages of 64 KiB on arm64.
+    let settings = if cfg!(target_arch = "aarch64") { settings!(262144) } else { settings!(65536) };
+    &settings.as_bytes()[0]
+};
 
 const FAILED: u8 = 1;
 const WRONG_USAGE: u8 = 2;

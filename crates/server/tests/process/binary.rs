@@ -33,7 +33,8 @@ fn the_version_goes_to_stdout_with_exit_code_0() {
 fn the_allocator_settings_are_built_in() {
     let mut command = node::command();
     let report = text(&command.arg("--version").env("_RJEM_MALLOC_CONF", "stats_print:true").output().unwrap().stderr);
-    for setting in ["opt.oversize_threshold: 65536", "opt.background_thread: true", "opt.huge_arena_pac_thp: true"] {
+    let threshold = format!("opt.oversize_threshold: {}", if cfg!(target_arch = "aarch64") { 262144 } else { 65536 });
+    for setting in [threshold.as_str(), "opt.background_thread: true", "opt.huge_arena_pac_thp: true"] {
         assert!(report.contains(setting), "{report}");
     }
 }
