@@ -22,19 +22,23 @@ jobs:
       # The tests mount small disks, and need an init process that reaps orphans.
       options: --privileged --init --shm-size 1g
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: 22
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - uses: actions/cache@v4
+      - uses: actions/cache@v6
         with:
           path: ~/.cache/anabranch/target
           key: target-${{ hashFiles('Cargo.*', 'tests/tooling/Cargo.*', '.github/workflows/ci.yml') }}
       # Git rejects a checkout that belongs to another user.
       - run: chown root . .git
+      # xtask checks advisories only if it finds their database. The version is that of its deny.rs.
+      - run: |
+          micromamba create --yes --prefix "$RUNNER_TEMP/deny" --channel conda-forge cargo-deny=0.19.0
+          "$RUNNER_TEMP/deny/bin/cargo-deny" fetch db
       - run: .ci/run
