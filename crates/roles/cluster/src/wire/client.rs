@@ -7,6 +7,7 @@
 mod append_codec;
 mod bulk;
 mod call;
+mod call_stream;
 mod connection;
 mod dial;
 mod epochs;

@@ -5,6 +5,7 @@
 
 mod accept;
 mod appends;
+mod call_streams;
 mod fetches;
 mod gate;
 mod joining_calls;
@@ -41,11 +42,10 @@ use anabranch_proto::peer::v1::storage_puts_server::StoragePutsServer;
 use anabranch_proto::peer::v1::storage_reads_server::StorageReadsServer;
 use anabranch_runtime::Env;
 use appends::Appends;
+use call_streams::CallStreams;
 use fetches::Fetches;
 use joining_calls::LocalJoining;
 use messages::Messages;
-use put_streams::PutStreams;
-use read_streams::ReadStreams;
 use slots::Slots;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -63,8 +63,8 @@ pub struct PeerServer {
     messages: ReplicaMessagesServer<Messages>,
     appends: ReplicaAppendsServer<Appends>,
     fetches: ReplicaSnapshotsServer<Fetches>,
-    puts: StoragePutsServer<PutStreams>,
-    reads: StorageReadsServer<ReadStreams>,
+    puts: StoragePutsServer<CallStreams>,
+    reads: StorageReadsServer<CallStreams>,
     joining: JoiningServer<LocalJoining>,
 }
 
@@ -94,14 +94,8 @@ impl PeerServer {
         let messages = Messages::new(served.replicas.clone(), &options, Arc::clone(&env.clock));
         let fetches = Fetches::new(served.replicas.clone());
         let appends = Appends::new(served.replicas.clone(), env.tasks.stopping());
-        let puts = PutStreams {
-            storage: served.storage.clone(),
-            peers: Arc::clone(&peers),
-            options: options.clone(),
-            tasks: env.tasks.clone(),
-        };
         let served = Arc::new(served);
-        let reads = ReadStreams {
+        let streams = CallStreams {
             served: Arc::clone(&served),
             peers: Arc::clone(&peers),
             options: options.clone(),
@@ -117,8 +111,8 @@ impl PeerServer {
             messages: ReplicaMessagesServer::new(messages).max_decoding_message_size(message_max),
             appends: ReplicaAppendsServer::new(appends).max_decoding_message_size(append_max),
             fetches: ReplicaSnapshotsServer::new(fetches).max_decoding_message_size(message_max),
-            puts: StoragePutsServer::new(puts).max_decoding_message_size(STREAMED_PUT_BYTES_MAX),
-            reads: StorageReadsServer::new(reads).max_decoding_message_size(message_max),
+            puts: StoragePutsServer::new(streams.clone()).max_decoding_message_size(STREAMED_PUT_BYTES_MAX),
+            reads: StorageReadsServer::new(streams).max_decoding_message_size(message_max),
             joining: JoiningServer::new(LocalJoining(served.joining.clone())),
             served,
             options,
