@@ -171,7 +171,8 @@ def every_kind_of_reader_gets_the_tip_from_its_own_zone(zoned):
             _wait_local(zoned, pages, name)
 
 
-def reads_leave_a_lagging_paused_or_dead_replica_once_and_return_when_it_recovers(zoned):
+@pytest.mark.parametrize("read", [_get_records, _subscribe])
+def reads_leave_a_lagging_paused_or_dead_replica_once_and_return_when_it_recovers(zoned, read):
     follower = zoned.follower
 
     def delay():
@@ -183,7 +184,7 @@ def reads_leave_a_lagging_paused_or_dead_replica_once_and_return_when_it_recover
         "pause": (lambda: follower.signal(signal.SIGSTOP), lambda: follower.signal(signal.SIGCONT)),
         "death": (follower.kill, follower.start),
     }
-    pages = _get_records(zoned.gateway.api, None)
+    pages = read(zoned.gateway.api, "reader")
     assert next(pages) == []
     _wait_local(zoned, pages, "the first reads")
 

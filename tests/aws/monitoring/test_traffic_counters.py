@@ -34,7 +34,7 @@ def the_counters_have_each_put_once_and_each_record_once_per_reader(start_node):
     with contextlib.ExitStack() as stack:
         subscriptions = (_subscribe(client, arn, f"reader-{n}", shard) for n in range(SUBSCRIBERS))
         subscribers = [_records(stack.enter_context(contextlib.closing(events))) for events in subscriptions]
-        # Every subscriber is at the tip before each put, so they share their reads.
+        # Every subscriber is at the tip before each put, so one feed serves them.
         for _ in range(RECORDS):
             client.put_record(StreamName=STREAM, **RECORD)
             received += map(next, subscribers)

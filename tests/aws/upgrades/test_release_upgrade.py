@@ -3,6 +3,7 @@
 The levels come from the two binaries. When a release adds a stored format, use it in `_write` and `_check`.
 """
 
+import contextlib
 import re
 from pathlib import Path
 
@@ -196,6 +197,41 @@ def a_release_is_upgraded_under_load_rolled_back_upgraded_again_and_finished(mak
             roll(release, first)
         assert not writers.take_errors()
     writers.assert_stored(client)
+
+
+def _subscribe(member, arn, name):
+    client = clients.kinesis(member.api, attempts=5)
+    consumer = client.register_stream_consumer(StreamARN=arn, ConsumerName=name)["Consumer"]["ConsumerARN"]
+    start = {"Type": "LATEST"}
+    events = client.subscribe_to_shard(ConsumerARN=consumer, ShardId="shardId-000000000000", StartingPosition=start)
+    return contextlib.closing(events["EventStream"])
+
+
+def _data(events):
+    return (record["Data"] for event in events for record in event["SubscribeToShardEvent"]["Records"])
+
+
+def subscribers_on_both_versions_get_each_record_whichever_version_leads(make_cluster, release):
+    cluster = make_cluster()
+    old, *new = members = _start(cluster, release, 3)
+    for member in new:
+        _restart(cluster, member, nodes.binary())
+    client = traffic.default_client(old.api, KEYS)
+    client.create_stream(StreamName=STREAM, ShardCount=1)
+    arn = client.describe_stream_summary(StreamName=STREAM)["StreamDescriptionSummary"]["StreamARN"]
+
+    with contextlib.ExitStack() as stack:
+        subscriptions = (_subscribe(member, arn, f"reader-{n}") for n, member in enumerate(members * 2))
+        readers = [_data(stack.enter_context(events)) for events in subscriptions]
+        for turn, drained in enumerate([[old], new, [old]]):
+            for member in drained:
+                operator(member).output("node", "drain", member.id, "--wait")
+            for number in range(10):
+                data = f"{turn}.{number}".encode()
+                client.put_record(StreamName=STREAM, PartitionKey="k", Data=data)
+                assert [next(reader) for reader in readers] == [data] * len(readers)
+            for member in drained:
+                operator(member).output("node", "undrain", member.id)
 
 
 def a_single_node_returns_to_the_release_after_a_crash_and_then_waits_again(make_cluster, release):

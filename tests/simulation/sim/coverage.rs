@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// The name of each path, and the parts of the line that it logs.
-const PATHS: [(&str, &[&str]); 44] = [
+const PATHS: &[(&str, &[&str])] = &[
     ("catch-ups from a log that was kept", &["a lagging voter caught up from the log"]),
     ("snapshots that reused data", &["reusing data that this replica has"]),
     ("replicas that corruption stopped", &["a corrupt replica has stopped"]),
@@ -25,8 +25,10 @@ const PATHS: [(&str, &[&str]); 44] = [
     ("returns of reads to a follower", &["reads use the nearby follower again"]),
     ("reads of compressed chunks", &["a worker received compressed chunks"]),
     ("runs with bundles", &["a replica applied a bundle"]),
-    ("reads that subscribers shared", &["two subscribers shared a read"]),
-    ("reads that Follow calls shared", &["two Follow calls shared a read"]),
+    ("feeds that subscribers shared", &["two subscribers shared a feed"]),
+    ("feeds that Follow calls shared", &["two Follow calls shared a feed"]),
+    ("lost replies of a feed", &["a feed's reply is lost"]),
+    ("repeated replies of a feed", &["a feed's reply is repeated"]),
     ("rebalances", &["stream is rebalanced"]),
     ("detected restores", &["the restored node is detected"]),
     ("receives with redeliveries", &["received records again", "dead_letters=false"]),

@@ -1,4 +1,4 @@
-//! Two subscribers and two Follow calls that read the same shard through the same node, and so share their reads.
+//! Two subscribers and two Follow calls that read the same shard through the same node, and so share a feed.
 
 use crate::client::{RESPONSE_TIMEOUT, World, context, sequence, stream};
 use crate::node::Serving;
@@ -18,9 +18,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const FIRST_READER: u64 = 100;
-/// Each call has its own length, so some are cancelled during a read that others await.
+/// Each call has its own length, so some leave a feed while others remain.
 const CALL_MS: std::ops::RangeInclusive<u64> = 500..=3_000;
-/// The time that a client needs for a message. A reply is too old to share after the longest.
+/// The time that a client needs for a message. Puts race with its join meanwhile, and its pages queue.
 const PAUSES_MS: [u64; 4] = [0, 0, 20, 150];
 const FOLLOW_WAIT: Duration = Duration::from_secs(1);
 
@@ -83,7 +83,7 @@ impl World {
         }
         for (kind, pair) in ["subscribers", "Follow calls"].into_iter().zip(calls.chunks(2)) {
             if pair[0].has_shared_with(&pair[1]) {
-                tracing::info!("two {kind} shared a read");
+                tracing::info!("two {kind} shared a feed");
             }
         }
         calls
@@ -148,7 +148,7 @@ impl Call {
         tokio::time::sleep(self.pause).await;
     }
 
-    /// Separate reads copy their records, so only a shared one gives both calls the same buffer.
+    /// Separate reads copy their records, so only a page of a feed gives both calls the same buffer.
     fn has_shared_with(&self, other: &Call) -> bool {
         let buffers: BTreeSet<*const u8> = self.records.iter().map(|record| record.data.as_ptr()).collect();
         other.records.iter().any(|record| buffers.contains(&record.data.as_ptr()))

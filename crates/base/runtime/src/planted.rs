@@ -68,6 +68,8 @@ pub enum Bug {
     TombstoneBeforeLookup,
     /// A gateway takes the records that its zone's replica has so far for all that the leader has found.
     TrustsZoneReplica,
+    /// A reader joins a feed at the tip, whatever was written since its own read.
+    JoinSkipsRecords,
     /// After a restart, a shard whose records are all in the tier looks empty.
     ForgetsReleasedRecords,
     /// A leader does not check whether a release has overtaken its scan.
@@ -79,7 +81,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    pub const ALL: [Bug; 34] = [
+    pub const ALL: [Bug; 35] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -110,6 +112,7 @@ impl Bug {
         Bug::FrozenGroupAdvances,
         Bug::TombstoneBeforeLookup,
         Bug::TrustsZoneReplica,
+        Bug::JoinSkipsRecords,
         Bug::ForgetsReleasedRecords,
         Bug::ScansReleasedBucket,
         Bug::FollowerSkipsTier,

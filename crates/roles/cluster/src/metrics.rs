@@ -26,7 +26,7 @@ pub fn overload_throttled(records: u64) {
     overloaded_records().increment(records);
 }
 
-/// Counts one reader's records. A replica counts the reads that it serves, and a gateway each further reader of one.
+/// Counts one reader's records. A replica counts the reads that it serves, and a gateway the pages of its feeds.
 pub fn read_served(records: usize, bytes: u64) {
     records_read().increment(records as u64);
     read_bytes().increment(bytes);

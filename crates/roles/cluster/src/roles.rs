@@ -2,6 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod calls;
+pub(crate) mod feed;
 pub(crate) mod joining;
 pub(crate) mod metadata;
 pub(crate) mod recovery;

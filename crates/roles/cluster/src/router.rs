@@ -5,9 +5,11 @@ pub(crate) mod leader_calls;
 
 use crate::call_deadline;
 use crate::error::{Cause, NodeError};
+use crate::roles::feed::{FeedPoll, FeedReply};
 use crate::roles::metadata::{CreateStreamReply, MetadataNode, propose};
+use crate::roles::referral::LeaderRead;
 use crate::roles::storage::{Attempt, ReadReply, ReadRequest, StorageNode};
-use crate::router::follower_reads::Follower;
+use crate::router::follower_reads::{Follower, ReadOf};
 use crate::router::leader_calls::{LeaderCalls, Nodes};
 use crate::view::{ClusterView, ViewWatch};
 use crate::wire::PeerLinks;
@@ -57,6 +59,28 @@ impl Router {
             // Boxed, so that the reads without a follower stay small.
             Some(follower) => Box::pin(self.follower_reads.read(leader, follower, request)).await,
             None => leader.read(request).await,
+        }
+    }
+
+    /// One attempt of a feed's poll on `leader`. A follower in this zone may supply the records.
+    ///
+    /// # Errors
+    /// Those of [`StorageNode::feed`].
+    pub fn feed<'a>(
+        &'a self,
+        leader: &'a Arc<dyn StorageNode>,
+        group: GroupId,
+        poll: FeedPoll,
+        read_of: ReadOf<'a>,
+    ) -> BoxFuture<'a, Result<Option<FeedReply<ReadReply>>, NodeError>> {
+        let near = leader.remote_node().and_then(|leader| self.nodes.in_zone(group, leader));
+        match near.and_then(|node| Some((node, self.node(node)?))) {
+            Some(follower) => Box::pin(self.follower_reads.feed(leader, follower, group, poll, read_of)),
+            None => {
+                Box::pin(
+                    async move { Ok(leader.feed(group, poll).await?.map(|reply| reply.convert(LeaderRead::served))) },
+                )
+            }
         }
     }
 

@@ -1,18 +1,18 @@
 //! Operations on registered consumers, and their subscriptions.
 
+mod feed;
 mod list_stream_consumers;
 pub(crate) mod lookup;
 mod register_stream_consumer;
 mod shard_reader;
-mod shared_reads;
 mod spacing;
 mod subscribe_to_shard;
 mod subscription;
 
+pub(crate) use feed::Feeds;
 pub(crate) use list_stream_consumers::list_stream_consumers;
 pub(crate) use register_stream_consumer::register_stream_consumer;
 pub(crate) use shard_reader::ShardReader;
-pub(crate) use shared_reads::SharedReads;
 pub(crate) use spacing::Spacing;
 pub(crate) use subscribe_to_shard::{check_subscription, subscribe_to_shard};
 

@@ -1,7 +1,7 @@
 //! The gateway's state and options, and the helpers that all operations use.
 
 use crate::call_rates::{CallRates, CallsPerSecond};
-use crate::consumers::{SharedReads, Spacing};
+use crate::consumers::{Feeds, Spacing};
 use crate::coordination::CoordinationCache;
 use crate::encryption::DataKeys;
 use crate::groups::LagMetrics;
@@ -139,7 +139,7 @@ pub struct GatewayState {
     pub(crate) coordination: CoordinationCache,
     pub(crate) lag_metrics: Arc<LagMetrics>,
     pub(crate) queue_watches: QueueWatches,
-    pub(crate) shared_reads: SharedReads,
+    pub(crate) feeds: Feeds,
     pub(crate) spacing: Spacing,
     pub(crate) started: Monotonic,
     pub(crate) env: Env,
@@ -173,7 +173,7 @@ impl Gateway {
             coordination: Default::default(),
             lag_metrics: Arc::default(),
             queue_watches: QueueWatches::default(),
-            shared_reads: SharedReads::default(),
+            feeds: Feeds::default(),
             spacing: Spacing::default(),
             started: env.clock.monotonic(),
             env,

@@ -12,6 +12,7 @@ use crate::maintenance::erase::ErasureRequest;
 use crate::put::Puts;
 use crate::queues::LedQueues;
 use crate::read::barrier::LastBarrier;
+use crate::read::feed::Feeds;
 use crate::split::Splits;
 use crate::tier::extension::suspect_restore;
 use anabranch_catalog::ReplicaCondition;
@@ -35,6 +36,7 @@ pub struct HostedGroup {
     replica: Arc<LocalReplica>,
     puts: Puts,
     last_barrier: LastBarrier,
+    feeds: Feeds,
     budgets: Arc<Budgets>,
     loads: Loads,
     subscriptions: Subscriptions,
@@ -116,6 +118,7 @@ impl HostedGroup {
             replica,
             puts,
             last_barrier: LastBarrier::default(),
+            feeds: Feeds::default(),
             budgets: Arc::default(),
             loads: Loads::default(),
             subscriptions: Subscriptions::default(),
@@ -150,6 +153,10 @@ impl HostedGroup {
 
     pub(crate) fn last_barrier(&self) -> &LastBarrier {
         &self.last_barrier
+    }
+
+    pub(crate) fn feeds(&self) -> &Feeds {
+        &self.feeds
     }
 
     pub(crate) fn budgets(&self) -> &Arc<Budgets> {

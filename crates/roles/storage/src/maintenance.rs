@@ -40,6 +40,7 @@ pub(crate) async fn upkeep(host: Arc<HostedGroup>) {
     while host.env().every(host.options().flush_check_interval).await {
         let now = host.monotonic();
         host.check_log(now);
+        host.feeds().forget_idle(now);
         host.tip().advance(host.shared().published(), now);
         host.traffic().update(now);
 

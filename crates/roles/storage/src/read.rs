@@ -8,6 +8,7 @@ pub(crate) mod barrier;
 mod budget;
 mod collected;
 pub(crate) mod corrupt_range;
+pub(crate) mod feed;
 pub(crate) mod follower;
 pub(crate) mod grant;
 mod own_copy;
@@ -34,7 +35,7 @@ use anabranch_shard::{Shard, ShardNo, ShardState};
 use anabranch_types::{Chunks, Counter, RecordMark};
 use std::sync::Arc;
 
-#[tracing::instrument(name = "storage.read", skip_all, fields(group = %host.id(), shard = %request.shard.shard))]
+#[tracing::instrument(level = "debug", name = "storage.read", skip_all, fields(group = %host.id(), shard = %request.shard.shard))]
 pub(crate) async fn read(host: &HostedGroup, request: ReadRequest) -> Result<ReadReply, NodeError> {
     host.unless_moved(request.shard, read_as_leader(host, request).await)
 }

@@ -15,9 +15,10 @@ use crate::usage::ShardTraffic;
 use crate::{create_shards, drop_stream, locate, maintenance, metrics, put, read, scrub, seal, set_retention};
 use anabranch_catalog::{Ending, ReplicaCondition};
 use anabranch_cluster::{
-    Attempt, GrantedRead, GroupReport, LeaderRead, NewRetention, NewShards, NodeError, NodeUsage, PutReply, PutRequest,
-    ReadGrant, ReadReply, ReadRequest, ReadStart, Router, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode,
-    StoredShards, StreamLoad, TierCall, TierReply, TrimCall, UsageDetail, WallTimes,
+    Attempt, FeedId, FeedPoll, FeedReply, GrantedRead, GroupReport, LeaderRead, NewRetention, NewShards, NodeError,
+    NodeUsage, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest, ReadStart, Router, ShardKey, SplitCall,
+    SplitVerdict, StateHash, StorageNode, StoredShards, StreamLoad, TierCall, TierReply, TrimCall, UsageDetail,
+    WallTimes,
 };
 use anabranch_consensus::GroupOptions;
 use anabranch_metric_store::{Minute, decode, encode};
@@ -292,6 +293,14 @@ impl StorageNode for Storage {
 
     fn charge_read(&self, request: ReadRequest, bytes: u64) -> BoxFuture<'_, Result<(), NodeError>> {
         Box::pin(async move { read::grant::charge(&*self.host_of(request.group)?, &request, bytes) })
+    }
+
+    fn feed(&self, group: GroupId, poll: FeedPoll) -> BoxFuture<'_, Result<Option<FeedReply>, NodeError>> {
+        Box::pin(async move { read::feed::poll(&*self.host_of(group)?, poll).await })
+    }
+
+    fn wake_feed(&self, group: GroupId, feed: FeedId) -> BoxFuture<'_, Result<(), NodeError>> {
+        Box::pin(async move { self.host_of(group).map(|host| host.feeds().wake(feed)) })
     }
 
     fn locate(&self, group: GroupId, shard: ShardKey, start: ReadStart) -> BoxFuture<'_, Result<Counter, NodeError>> {

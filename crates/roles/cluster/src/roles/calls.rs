@@ -19,6 +19,12 @@ macro_rules! storage_calls {
             /// Charges the bytes of a granted read to its limit (I8).
             ChargeRead(ChargeReadRequest) [on calls for read.group]
                 charge_read(read: ReadRequest, bytes: u64) -> () = not_leader(read.group);
+            /// Reads for the members of a feed. `None` if the feed has ended, or this node is too old to have feeds.
+            Feed(FeedRequest) [custom]
+                feed(group: GroupId, poll: FeedPoll) -> Option<FeedReply> = Ok(None);
+            /// Ends the wait of a feed's current poll, or else of its next one.
+            WakeFeed(WakeFeedRequest) [on calls for group]
+                wake_feed(group: GroupId, feed: FeedId) -> () = not_leader(group);
             /// Finds the counter to start reading at.
             Locate(LocateRequest) [on calls for group]
                 locate(group: GroupId, shard: ShardKey, start: ReadStart) -> Counter;

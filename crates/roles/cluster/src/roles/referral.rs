@@ -10,6 +10,15 @@ pub enum LeaderRead {
     Referred(Referral),
 }
 
+impl LeaderRead {
+    pub fn served(self) -> Option<ReadReply> {
+        match self {
+            LeaderRead::Served(reply) => Some(reply),
+            LeaderRead::Referred(_) => None,
+        }
+    }
+}
+
 /// An admitted read, without its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Referral {
@@ -63,6 +72,8 @@ pub struct GrantedRead {
     pub grant: ReadGrant,
     /// A record that the follower must apply before it scans. Without one, it serves what it has.
     pub awaited: Option<Counter>,
+    /// Whether it is a page of a feed. The gateway then counts its records, once for each reader.
+    pub is_for_feed: bool,
 }
 
 /// Whether the simulator has planted that bug.

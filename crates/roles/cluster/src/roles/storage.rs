@@ -2,6 +2,7 @@
 
 use crate::error::NodeError;
 use crate::roles::calls::{storage_calls, trait_methods};
+use crate::roles::feed::{FeedId, FeedPoll, FeedReply};
 use crate::roles::referral::{GrantedRead, LeaderRead};
 use crate::roles::reports::{GroupReport, NodeUsage, StoredShards, StreamLoad, UsageDetail, WallTimes};
 use crate::roles::split::{SplitCall, SplitVerdict};

@@ -5,10 +5,12 @@
 
 use crate::error::NodeError;
 use crate::metrics;
+use crate::roles::feed::{FeedPage, FeedPoll, FeedReply, MemberId};
 use crate::roles::referral::{GrantedRead, LeaderRead, ReadOutline, Referral, trusts_zone_replica};
 use crate::roles::storage::{Attempt, ReadReply, ReadRequest, StorageNode};
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_types::{Chunks, GroupId, Monotonic, NodeId};
+use futures::future::join_all;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +28,9 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_FACTOR: u32 = 10;
 /// Keeps a long poll from being charged as a GetRecords call.
 const WAIT_MIN: Duration = Duration::from_millis(1);
+
+/// Returns the request of any of these members of a feed, unless all have left.
+pub(super) type ReadOf<'a> = &'a (dyn Fn(&[MemberId]) -> Option<ReadRequest> + Sync);
 
 /// A replica that is nearer to this node than the leader.
 pub enum Follower {
@@ -65,7 +70,7 @@ impl FollowerReads {
         follower: Follower,
         request: ReadRequest,
     ) -> Result<ReadReply, NodeError> {
-        if self.avoided.lock().contains_key(&request.group) {
+        if self.is_avoided(request.group) {
             let reply = leader.read(request).await?;
             if !reply.records.is_empty() {
                 self.probe_if_due(
@@ -88,7 +93,8 @@ impl FollowerReads {
         };
         // The leader has admitted the read, so it must not throttle or hold it again.
         let request = ReadRequest { attempt: Attempt::Retry, wait_max: request.wait_max.min(WAIT_MIN), ..request };
-        let read = GrantedRead { request, grant, awaited: awaited.filter(|_| !trusts_zone_replica()) };
+        let read =
+            GrantedRead { request, grant, awaited: awaited.filter(|_| !trusts_zone_replica()), is_for_feed: false };
         let reply = match outline {
             Some(outline) => self.fill(&*leader, &follower, read, outline).await,
             None => self.catch_up(&*leader, &follower, read).await?,
@@ -97,6 +103,53 @@ impl FollowerReads {
             Some(reply) => Ok(reply),
             None => leader.read(request).await,
         }
+    }
+
+    /// Returns what a poll of `leader` without a follower would.
+    pub(super) async fn feed(
+        &self,
+        leader: &Arc<dyn StorageNode>,
+        (node, role): (NodeId, Arc<dyn StorageNode>),
+        group: GroupId,
+        poll: FeedPoll,
+        read_of: ReadOf<'_>,
+    ) -> Result<Option<FeedReply<ReadReply>>, NodeError> {
+        let follower = Follower::InZone(node, role);
+        let is_avoided = self.is_avoided(group);
+        let poll = FeedPoll { follower: (!is_avoided).then_some(node), ..poll };
+        let Some(reply) = leader.feed(group, poll).await? else { return Ok(None) };
+
+        let mut fills = reply.pages.iter().map(|page| self.fill_page(&**leader, &follower, page, read_of));
+        // The first page waits until the follower has applied it. The others then rarely need a timer or a signal.
+        let first = join_all(fills.next()).await;
+        let mut filled = first.into_iter().chain(join_all(fills).await);
+        let reply = reply.convert(|read| filled.next().flatten().or(read.served()));
+
+        if is_avoided
+            && let Some(FeedPage { members, read }) = reply.pages.first()
+            && let Some(request) = read_of(members)
+        {
+            let request = ReadRequest { bytes_max: read.records.counted_bytes(), ..request };
+            self.probe_if_due(Arc::clone(leader), follower, request);
+        }
+        Ok(Some(reply))
+    }
+
+    async fn fill_page(
+        &self,
+        leader: &dyn StorageNode,
+        follower: &Follower,
+        page: &FeedPage,
+        read_of: ReadOf<'_>,
+    ) -> Option<ReadReply> {
+        let LeaderRead::Referred(Referral { grant, awaited, outline }) = page.read else { return None };
+        let request = ReadRequest { wait_max: WAIT_MIN, ..read_of(&page.members)? };
+        let awaited = awaited.filter(|_| !trusts_zone_replica());
+        self.fill(leader, follower, GrantedRead { request, grant, awaited, is_for_feed: true }, outline?).await
+    }
+
+    fn is_avoided(&self, group: GroupId) -> bool {
+        self.avoided.lock().contains_key(&group)
     }
 
     /// Gets the records that the leader has found and charged.
@@ -109,7 +162,8 @@ impl FollowerReads {
     ) -> Option<ReadReply> {
         read.request =
             ReadRequest { from: outline.first, records_max: outline.count, bytes_max: outline.bytes, ..read.request };
-        match self.fetch(follower, read).await.and_then(|found| outline.fill(found.records)) {
+        let found = if self.is_avoided(read.request.group) { None } else { self.fetch(follower, read).await };
+        match found.and_then(|found| outline.fill(found.records)) {
             Some(reply) => Some(reply),
             // A new read would be charged again.
             None => outline.fill(leader.read_granted(read).await.ok()?.records),
@@ -176,7 +230,7 @@ impl FollowerReads {
             let probe = async {
                 let grant = timeout(TIMEOUT, leader.grant_read(request)).await.ok()?.ok()??;
                 let awaited = grant.newest.filter(|_| matches!(follower, Follower::InZone(..)));
-                reads.fetch(&follower, GrantedRead { request, grant, awaited }).await
+                reads.fetch(&follower, GrantedRead { request, grant, awaited, is_for_feed: false }).await
             };
             if probe.await.is_some() {
                 reads.avoided.lock().remove(&group);

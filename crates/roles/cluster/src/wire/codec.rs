@@ -3,6 +3,7 @@
 //! Incoming messages are validated like any other input (I10). A bad one is a [`CodecError`].
 
 mod error;
+mod feed;
 mod fields;
 mod loads;
 mod membership;
@@ -20,7 +21,7 @@ use error::{error_in, error_out};
 pub(super) use membership::{join_in, join_out, join_reply_in, join_reply_out};
 pub(super) use put::{put_in, put_out, put_reply_in, put_reply_out};
 pub(super) use read::{read_in, read_out, read_reply_in, read_reply_out};
-pub(super) use referral::{granted_read_in, granted_read_out, referral_in, referral_out};
+pub(super) use referral::{granted_read_in, granted_read_out, leader_read_in, leader_read_out};
 pub(super) use streams::{create_shards_in, create_shards_out, set_retention_in, set_retention_out};
 pub(super) use usage::{usage_in, usage_out};
 

@@ -17,7 +17,7 @@ use tokio::sync::SetOnce;
 pub(super) const STREAMED_PUT_BYTES_MAX: usize = 64 << 10;
 
 /// The methods of the storage role that a read stream carries.
-pub(super) const STREAMED_READS: [&str; 4] = ["Read", "ReadGranted", "GrantRead", "ChargeRead"];
+pub(super) const STREAMED_READS: [&str; 6] = ["Read", "ReadGranted", "GrantRead", "ChargeRead", "Feed", "WakeFeed"];
 /// Maximum size of a piece of a reply on a read stream. It is part of the peer protocol.
 pub(super) const REPLY_PIECE_BYTES_MAX: usize = 64 << 10;
 

@@ -9,7 +9,7 @@ use crate::target::Target;
 use anabranch_api::*;
 use anabranch_runtime::Holder;
 use anabranch_types::{AttachmentArn, ConsumerArn, StreamName};
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, MaybeDone};
 use futures::{StreamExt, TryStreamExt, stream};
 use std::time::Duration;
 
@@ -103,19 +103,42 @@ impl AuthorizedGateway {
 
 /// A subscription that ends once its caller may no longer subscribe.
 pub(super) struct RevocableSubscription {
-    pub gateway: AuthorizedGateway,
-    pub context: RequestContext,
-    pub consumer: ConsumerArn,
-    pub events: Box<dyn Subscription>,
+    gateway: AuthorizedGateway,
+    context: RequestContext,
+    consumer: ConsumerArn,
+    events: Box<dyn Subscription>,
+    /// Outlasts the events, so that each needs neither a check nor a timer. It stays complete until a check passes.
+    check_due: MaybeDone<BoxFuture<'static, ()>>,
+}
+
+impl RevocableSubscription {
+    pub fn new(
+        gateway: AuthorizedGateway,
+        context: RequestContext,
+        consumer: ConsumerArn,
+        events: Box<dyn Subscription>,
+    ) -> Self {
+        RevocableSubscription { gateway, context, consumer, events, check_due: MaybeDone::Done(()) }
+    }
 }
 
 impl Subscription for RevocableSubscription {
     fn next_event(&mut self) -> Call<'_, Option<SubscribeToShardEvent>> {
+        let RevocableSubscription { gateway, context, consumer, events, check_due } = self;
         Box::pin(async move {
-            let right = Right::Subscribe(&self.consumer);
-            // A busy subscription never waits long enough for the periodic check.
-            self.gateway.recheck(&self.context, right).await?;
-            self.gateway.until_revoked(&self.context, right, self.events.next_event()).await
+            let revoked = async {
+                loop {
+                    (&mut *check_due).await;
+                    Box::pin(gateway.recheck(context, Right::Subscribe(consumer))).await?;
+                    let env = gateway.gateway.env.clone();
+                    *check_due = MaybeDone::Future(Box::pin(async move { env.tick(CHECK_INTERVAL).await }));
+                }
+            };
+            tokio::select! {
+                biased;
+                denial = revoked => denial,
+                event = events.next_event() => event,
+            }
         })
     }
 

@@ -254,8 +254,7 @@ impl Kinesis for AuthorizedGateway {
             let consumer = request.consumer.clone();
             self.authorize_right(context, Right::Subscribe(&consumer)).await?;
             let events = self.gateway.subscribe_to_shard(context, request).await?;
-            Ok(Box::new(RevocableSubscription { gateway: self.clone(), context: context.clone(), consumer, events })
-                as _)
+            Ok(Box::new(RevocableSubscription::new(self.clone(), context.clone(), consumer, events)) as _)
         })
     }
 

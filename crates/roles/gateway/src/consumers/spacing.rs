@@ -1,4 +1,4 @@
-//! Spaces the reads at the tip while a node is busy, so that an event holds the records of several puts.
+//! Spaces the polls of the feeds while a node is busy, so that an event holds the records of several puts.
 //!
 //! An event costs about the same whether it has one small record or twenty.
 
@@ -46,16 +46,16 @@ struct Load {
 }
 
 impl Spacing {
-    /// Counts an event that has reached the tip, and returns the earliest time of its reader's next read. That is a
-    /// multiple of the interval, so that readers share their reads and their frames between nodes.
-    pub(super) fn next_read_at(&self, read_at: Monotonic, bytes: u64) -> Monotonic {
-        self.0.lock().count(read_at, bytes, worker_time)
+    /// Counts the events of a feed's reply, and returns the earliest time of its next poll. That is a multiple of the
+    /// interval, so that the events of all feeds share their packets.
+    pub(super) fn next_poll_at(&self, now: Monotonic, events: u64, bytes: u64) -> Monotonic {
+        if events == 0 { now } else { self.0.lock().count(now, events, bytes, worker_time) }
     }
 }
 
 impl Window {
-    fn count(&mut self, at: Monotonic, bytes: u64, measure: impl FnOnce() -> Duration) -> Monotonic {
-        self.events += 1;
+    fn count(&mut self, at: Monotonic, events: u64, bytes: u64, measure: impl FnOnce() -> Duration) -> Monotonic {
+        self.events += u128::from(events);
         self.bytes += u128::from(bytes);
         let elapsed = at.saturating_sub(self.begun);
         if elapsed >= WINDOW {
@@ -127,10 +127,10 @@ mod tests {
             for _ in 0..4 * per_second {
                 self.now += step;
                 self.worked += step * busy_percent / 100;
-                let next = self.window.count(self.now, event_bytes, || self.worked);
+                let next = self.window.count(self.now, 1, event_bytes, || self.worked);
                 let interval = self.window.interval;
                 assert!(next - self.now <= interval);
-                assert_eq!(next.since_start().as_nanos() % interval.as_nanos().max(1), 0, "readers wake together");
+                assert_eq!(next.since_start().as_nanos() % interval.as_nanos().max(1), 0, "feeds wake together");
             }
             self.window.interval
         }
@@ -163,6 +163,6 @@ mod tests {
         let mut node = Node::default();
         assert_eq!(node.run(95, 2_000, 5_000), SATURATED_INTERVAL_MAX);
         let later = node.now + Duration::from_secs(10);
-        assert_eq!(node.window.count(later, 5_000, || node.worked), later);
+        assert_eq!(node.window.count(later, 1, 5_000, || node.worked), later);
     }
 }

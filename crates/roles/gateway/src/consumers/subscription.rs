@@ -4,8 +4,8 @@
 //! consumer's slot. A subscription survives leader changes and group splits, because the next read depends only on
 //! what was already delivered (I5).
 
+use super::feed::Page;
 use super::shard_reader::ShardReader;
-use super::shared_reads::Page;
 use crate::encryption;
 use crate::gateway::Gateway;
 use crate::monitoring::record_event;

@@ -184,7 +184,7 @@ impl Reader {
             attempt: Attempt::First,
         });
         let deadline = gateway.deadline(context, READ_WAIT + gateway.options.read_timeout);
-        let reply = self.reads.read(gateway, read, deadline).await.map(|page| page.reply);
+        let reply = self.reads.read(gateway, read, deadline).await.map(|page| page.into_reply());
         // Throttling only paces a group. Its workers never see that as an error.
         if !matches!(reply, Err(NodeError::Throttled { .. })) {
             record_read(gateway, &map, shard.id, &reply, None);

@@ -25,7 +25,7 @@ pub(crate) enum Caller<'a> {
     /// Sees a shard's end only on a page without records, because Telegraf discards a page that has no next iterator.
     Aws,
     Grpc,
-    /// Its long polls may be shared.
+    /// Its long polls may come from a feed.
     Follow(&'a mut ShardReader),
 }
 
@@ -106,7 +106,9 @@ async fn read_shard(
     let timeout = gateway.options.read_timeout;
     let deadline = gateway.deadline(context, timeout.saturating_add(request.wait_max));
     match caller {
-        Caller::Follow(reader) if !read.wait_max.is_zero() => Ok(reader.read(gateway, read, deadline).await?.reply),
+        Caller::Follow(reader) if !read.wait_max.is_zero() => {
+            Ok(reader.read(gateway, read, deadline).await?.into_reply())
+        }
         _ => gateway.read_until(read, deadline.minus(timeout), deadline).await,
     }
 }

@@ -2,36 +2,54 @@
 
 use super::world::{START, ScriptedReads, World, context};
 use anabranch_api::{
-    ErrorCode, FollowState, GetRecords, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext, ShardIterator,
+    ErrorCode, FollowState, GetRecords, IteratorStart, Kinesis, RegisterStreamConsumer, RequestContext,
     SubscribeToShard, Subscription,
 };
-use anabranch_catalog::{FEATURE_LEVEL, NodeLimits, SetNodeLimits, SetStreamLimits};
-use anabranch_cluster::{NodeError, ReadReply, RecordOut};
-use anabranch_types::{ConsumerName, Counter, RequestId, ShardLimits, StreamArn, StreamLimits, Tags};
-use bytes::Bytes;
+use anabranch_catalog::FEATURE_LEVEL;
+use anabranch_cluster::{FEED_CHECK_INTERVAL, FeedPage, FeedReply, LeaderRead, NodeError, ReadReply, RecordOut};
+use anabranch_types::{ConsumerName, Counter, RequestId, StreamArn, Tags};
 use futures::FutureExt;
 use futures::future::join;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 const FIRST: RequestId = RequestId(101);
 const SECOND: RequestId = RequestId(102);
+const RECORD_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Each read waits 10 ms for the record of the next log entry. Only the first read of `taken_over` succeeds.
-fn shard(record_bytes: usize, taken_over: Option<RequestId>) -> Arc<ScriptedReads> {
-    ScriptedReads::scripted(move |nth, request| {
-        let wait = Duration::from_millis(10);
-        if request.subscription.is_some_and(|read| !read.begins && Some(read.subscription) == taken_over) {
-            return (wait, Err(NodeError::SubscriptionTakenOver));
-        }
-        let counter = Counter::new(0, request.from.log_index() + 1, 0);
-        let partition_key = Some(Bytes::from_static(b"k"));
-        let record = RecordOut { counter, arrival: START, partition_key, data: vec![7; record_bytes - 1].into() };
-        // Other shards advance the position too, so it differs between reads.
-        let next = Counter::from_bits(counter.bits() + 1 + nth as u64).unwrap();
-        let records = [record].into_iter().collect();
-        (wait, Ok(ReadReply { records, next, millis_behind_latest: 0, ended: false, trimmed: None }))
+/// The record of the log entry after `position`.
+fn record_after(position: Counter) -> ReadReply {
+    let counter = Counter::new(0, position.log_index() + 1, 0);
+    let record = RecordOut { counter, arrival: START, partition_key: Some("k".into()), data: "data".into() };
+    let records = [record].into_iter().collect();
+    ReadReply { records, next: counter.next(), millis_behind_latest: 0, ended: false, trimmed: None }
+}
+
+/// Each read returns one record. Only the first read of `taken_over` succeeds.
+fn shard(taken_over: Option<RequestId>) -> Arc<ScriptedReads> {
+    ScriptedReads::scripted(move |_, request| {
+        let is_over = request.subscription.is_some_and(|read| !read.begins && Some(read.subscription) == taken_over);
+        (RECORD_INTERVAL, if is_over { Err(NodeError::SubscriptionTakenOver) } else { Ok(record_after(request.from)) })
     })
+}
+
+/// Adds a feed whose members join together. Each poll returns one record, in a reply that `alter` may change.
+fn fed(reads: Arc<ScriptedReads>, alter: fn(FeedReply) -> Option<FeedReply>) -> Arc<ScriptedReads> {
+    let mut members = Vec::new();
+    let mut position = Counter::ZERO;
+    *reads.feed.lock() = Some(Box::new(move |poll| {
+        if poll.round == 0 {
+            members = poll.joined.iter().map(|(id, _)| *id).collect();
+            position = poll.joined[0].1.from;
+        }
+        members.retain(|id| !poll.left.contains(id));
+        let read = record_after(position);
+        position = read.next;
+        let pages = vec![FeedPage { members: members.clone(), read: LeaderRead::Served(read) }];
+        (RECORD_INTERVAL, alter(FeedReply { pages, ..FeedReply::empty(poll.round) }))
+    }));
+    reads
 }
 
 /// The subscriptions [`FIRST`] and [`SECOND`] of two consumers, after record 1.
@@ -60,160 +78,94 @@ async fn next(subscription: &mut Box<dyn Subscription>) -> Result<u64, ErrorCode
 }
 
 #[tokio::test(start_paused = true)]
-async fn subscribers_share_a_running_or_fresh_read_but_no_older_one() {
-    let reads = shard(100, None);
-    let (world, [mut first, mut second]) = subscribers(&reads).await;
-    assert_eq!(join(next(&mut first), next(&mut second)).await, (Ok(2), Ok(2)));
-    assert_eq!((next(&mut second).await, next(&mut first).await), (Ok(3), Ok(3)));
-    assert_eq!(reads.seen().len(), 4);
+async fn subscribers_at_the_tip_make_no_reads_and_share_their_encoding() {
+    let reads = fed(shard(None), Some);
+    let (_world, [mut first, mut second]) = subscribers(&reads).await;
+    let (one, other) = join(first.next_event(), second.next_event()).await;
+    assert_eq!(one, other);
+    let [one, other] = [one, other].map(|event| event.unwrap().unwrap().encoded.unwrap());
+    assert!(Arc::ptr_eq(&one, &other));
 
+    assert_eq!(join(next(&mut first), next(&mut second)).await, (Ok(3), Ok(3)));
+    drop(second);
     assert_eq!(next(&mut first).await, Ok(4));
-    world.pass(Duration::from_millis(100)).await;
-    assert_eq!(next(&mut second).await, Ok(4));
-    assert_eq!(reads.seen().len(), 6);
+    assert_eq!(first.next_event().await.unwrap().unwrap().encoded, None, "a lone subscriber stores none");
+    assert_eq!(reads.seen().len(), 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stalled_subscriber_delays_no_other_and_loses_nothing() {
-    let reads = shard(100, None);
-    let (_world, [mut first, mut second]) = subscribers(&reads).await;
-    let mut stalled = Box::pin(next(&mut first));
-    assert!((&mut stalled).now_or_never().is_none());
+async fn a_stalled_subscriber_delays_no_other_holds_no_memory_and_loses_nothing() {
+    let reads = fed(shard(None), Some);
+    let (world, [mut first, mut second]) = subscribers(&reads).await;
+    assert!(next(&mut first).now_or_never().is_none());
     for index in 2..10 {
         assert_eq!(next(&mut second).await, Ok(index));
     }
-    assert_eq!(reads.seen().len(), 10, "the other subscriber has finished the stalled one's read");
+    assert_eq!(first.next_event().await.unwrap().unwrap().records.len(), 8, "its pages become one event");
 
-    assert_eq!(stalled.await, Ok(2));
-    assert_eq!(next(&mut first).await, Ok(3));
-}
-
-#[tokio::test(start_paused = true)]
-async fn shared_bytes_count_against_the_limit_of_the_subscriber_that_took_them() {
-    let reads = shard(100_000, None);
-    let (_world, [mut first, mut second]) = subscribers(&reads).await;
-    for index in 2..6 {
-        assert_eq!((next(&mut first).await, next(&mut second).await), (Ok(index), Ok(index)));
+    for index in 10..300 {
+        assert_eq!(next(&mut second).await, Ok(index));
     }
-    let charges = reads.charges.lock().clone();
-    let charges: Vec<_> =
-        charges.iter().map(|(read, bytes)| (read.subscription.unwrap().subscription, *bytes)).collect();
-    assert_eq!(charges, [(SECOND, 300_000)]);
-    assert_eq!(reads.seen().last().unwrap().subscription.unwrap().subscription, SECOND, "the leader can throttle it");
+    assert_eq!((reads.seen().len(), world.gateway.options.memory.usage().taken_bytes), (2, 0));
+    assert_eq!(next(&mut first).await, Ok(10));
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_error_of_a_shared_read_ends_only_its_own_subscription() {
-    let (_world, [mut first, mut second]) = subscribers(&shard(100, Some(FIRST))).await;
-    assert_eq!(join(next(&mut first), next(&mut second)).await, (Err(ErrorCode::ResourceInUse), Ok(2)));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_subscriber_that_only_shares_still_notices_a_takeover() {
-    let (_world, [mut first, mut second]) = subscribers(&shard(100, Some(SECOND))).await;
-    let ended = loop {
-        assert!(next(&mut first).await.unwrap() <= 102, "a second has 100 records");
-        if let Err(code) = next(&mut second).await {
-            break code;
-        }
-    };
-    assert_eq!(ended, ErrorCode::ResourceInUse);
-}
-
-#[tokio::test(start_paused = true)]
-async fn equal_events_share_their_encoding_and_a_lone_subscriber_stores_none() {
-    let (_world, [mut first, mut second]) = subscribers(&shard(100, None)).await;
-    let one = first.next_event().await.unwrap().unwrap();
-    let other = second.next_event().await.unwrap().unwrap();
-    assert_eq!(one, other);
-    assert!(Arc::ptr_eq(&one.encoded.unwrap(), &other.encoded.unwrap()));
-
-    drop(second);
-    assert_eq!(first.next_event().await.unwrap().unwrap().encoded, None);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_large_reply_is_not_kept_for_a_subscriber_that_does_not_await_it() {
-    let reads = shard(200_000, None);
+async fn a_dismissed_subscriber_learns_the_cause_from_its_own_read() {
+    let reads = fed(shard(Some(FIRST)), |mut reply| {
+        reply.dismissed.extend(reply.pages[0].members.extract_if(.., |id| id.0 == 0));
+        Some(reply)
+    });
     let (_world, [mut first, mut second]) = subscribers(&reads).await;
-    assert_eq!((next(&mut first).await, next(&mut second).await), (Ok(2), Ok(2)));
-    assert_eq!(reads.seen().len(), 4);
+    assert_eq!(join(next(&mut first), next(&mut second)).await, (Err(ErrorCode::ResourceInUse), Ok(2)));
+    assert_eq!(reads.seen().len(), 3);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_reply_is_not_shared_if_the_catalog_changes_during_its_read() {
-    let reads = shard(100, None);
-    let (mut world, [mut first, mut second]) = subscribers(&reads).await;
-    let mut both = Box::pin(join(next(&mut first), next(&mut second)));
-    assert!((&mut both).now_or_never().is_none());
-    world.active("other", 1);
-    assert_eq!(both.await, (Ok(2), Ok(2)));
-    assert_eq!(reads.seen().len(), 4);
-}
-
-/// Reads as Follow does, and returns the log index of the record.
-async fn follow(world: &World, call: &mut (ShardIterator, FollowState), wait_max: Duration) -> u64 {
-    let request = GetRecords { iterator: call.0.clone(), limit: None, stream_arn: None, bytes_max: None, wait_max };
-    let page = world.gateway.follow_chunks(&context(), request, &mut call.1).await.unwrap();
-    call.0 = page.next.unwrap();
-    page.records.last().unwrap().counter.log_index()
+async fn subscribers_lose_nothing_with_a_feed_that_ends_or_a_leader_that_has_none() {
+    let ending = fed(shard(None), |reply| (reply.round < 2).then_some(reply));
+    for (reads, own_reads) in [(ending, 8), (shard(None), 20)] {
+        let (_world, [mut first, mut second]) = subscribers(&reads).await;
+        for index in 2..=10 {
+            assert_eq!(join(next(&mut first), next(&mut second)).await, (Ok(index), Ok(index)));
+        }
+        assert_eq!(reads.seen().len(), own_reads);
+    }
 }
 
 #[tokio::test(start_paused = true)]
-async fn follow_calls_share_only_their_waiting_reads_and_the_shard_is_charged_for_each() {
+async fn a_heartbeat_needs_the_leaders_confirmation_and_a_join_wakes_its_poll() {
+    for (tip, own_reads) in [(Some(ScriptedReads::TIP), 2), (None, 3)] {
+        let reads = shard(None);
+        *reads.feed.lock() = Some(Box::new(move |poll| {
+            (FEED_CHECK_INTERVAL * u32::from(poll.waits), Some(FeedReply { tip, ..FeedReply::empty(poll.round) }))
+        }));
+        let (world, [mut first, mut second]) = subscribers(&reads).await;
+        for subscription in [&mut second, &mut first] {
+            assert!(subscription.next_event().now_or_never().is_none());
+            world.pass(RECORD_INTERVAL).await;
+        }
+        assert_eq!(reads.wakes.load(Ordering::Relaxed), 1);
+
+        let event = first.next_event().await.unwrap().unwrap();
+        assert_eq!((event.records.is_empty(), reads.seen().len()), (tip.is_some(), own_reads));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_waiting_reads_of_a_follow_call_use_the_feed() {
     const WAIT: Duration = Duration::from_secs(1);
-    let reads = shard(100_000, None);
+    let reads = fed(shard(None), Some);
     let mut world = World::over(FEATURE_LEVEL, reads.clone());
     world.active("orders", 1);
-    let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.unwrap();
-    let mut first = (iterator.clone(), FollowState::default());
-    let mut second = (iterator, FollowState::default());
+    let mut iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.unwrap();
+    let mut state = FollowState::default();
 
-    let rounds = [(WAIT, 2), (WAIT, 3), (WAIT, 4), (Duration::ZERO, 6), (WAIT, 8), (WAIT, 9), (WAIT, 11)];
-    for (index, (wait, reads_so_far)) in (1_u64..).zip(rounds) {
-        assert_eq!(join(follow(&world, &mut first, wait), follow(&world, &mut second, wait)).await, (index, index));
-        assert_eq!(reads.seen().len(), reads_so_far, "after record {index}");
+    let rounds = [(WAIT, 1), (WAIT, 1), (WAIT, 1), (Duration::ZERO, 2), (WAIT, 3)];
+    for (index, (wait_max, own_reads)) in (1_u64..).zip(rounds) {
+        let request = GetRecords { iterator, limit: None, stream_arn: None, bytes_max: None, wait_max };
+        let page = world.gateway.follow_chunks(&context(), request, &mut state).await.unwrap();
+        assert_eq!((page.records.last().unwrap().counter.log_index(), reads.seen().len()), (index, own_reads));
+        iterator = page.next.unwrap();
     }
-    let charges = reads.charges.lock().clone();
-    assert!(matches!(charges[..], [(read, 300_000)] if read.subscription.is_none()), "{charges:?}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn follow_calls_under_a_common_limit_never_share() {
-    const WAIT: Duration = Duration::from_secs(1);
-    let custom = StreamLimits::Custom { rates: ShardLimits::default() };
-    for (of_node, limits, expected_reads) in [
-        (NodeLimits::Enforced, StreamLimits::Default, 6),
-        (NodeLimits::Off, custom, 6),
-        (NodeLimits::Enforced, StreamLimits::Off, 4),
-    ] {
-        let reads = shard(100, None);
-        let mut world = World::over(FEATURE_LEVEL, reads.clone());
-        let uid = world.active("orders", 1).stream.uid;
-        let view = world.gateway.view.load();
-        let node = view.map.nodes().next().unwrap();
-        world.apply(SetNodeLimits { node: node.id, incarnation: node.incarnation, limits: of_node });
-        world.apply(SetStreamLimits { uid, limits, request: FIRST });
-        let iterator = world.iterator("orders", IteratorStart::TrimHorizon).await.unwrap();
-        let mut first = (iterator.clone(), FollowState::default());
-        let mut second = (iterator, FollowState::default());
-
-        for _ in 0..3 {
-            join(follow(&world, &mut first, WAIT), follow(&world, &mut second, WAIT)).await;
-        }
-        assert_eq!(reads.seen().len(), expected_reads, "{of_node:?}, {limits:?}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_consumer_with_a_low_limit_has_little_credit() {
-    let reads = shard(1_000, None);
-    let (mut world, [mut first, mut second]) = subscribers(&reads).await;
-    let rates = ShardLimits { consumer_read_bytes_per_second: 12_000.try_into().unwrap(), ..ShardLimits::default() };
-    let uid = reads.seen()[0].shard.stream;
-    world.apply(SetStreamLimits { uid, limits: StreamLimits::Custom { rates }, request: FIRST });
-    for index in 2..5 {
-        assert_eq!((next(&mut first).await, next(&mut second).await), (Ok(index), Ok(index)));
-    }
-    assert!(matches!(reads.charges.lock()[..], [(_, 2_000)]));
 }

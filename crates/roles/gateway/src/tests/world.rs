@@ -10,9 +10,9 @@ use anabranch_catalog::{
     FEATURE_LEVEL, NodeAddresses, ReshardStep, RotateTokenKey, SealParents, StreamMap, TokenSecret,
 };
 use anabranch_cluster::{
-    Attempt, ClusterView, CreateStreamReply, GroupReport, MetadataNode, NewRetention, NewShards, NodeError, PutItem,
-    PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordOut, RecordResult, Router, ShardKey, StateHash,
-    StorageNode, ViewWatch, WallTimes,
+    Attempt, ClusterView, CreateStreamReply, FeedId, FeedPoll, FeedReply, GroupReport, MetadataNode, NewRetention,
+    NewShards, NodeError, PutItem, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, RecordOut, RecordResult,
+    Router, ShardKey, StateHash, StorageNode, ViewWatch, WallTimes,
 };
 use anabranch_limiter::Bucket;
 use anabranch_queue::{Call, Counts, QueueKey, Settled, decode, encode};
@@ -353,14 +353,17 @@ impl StorageNode for FakeStorage {
     }
 }
 
+type FeedScript = dyn FnMut(FeedPoll) -> (Duration, Option<FeedReply>) + Send;
 type ReadScript = dyn Fn(usize, &ReadRequest) -> (Duration, Result<ReadReply, NodeError>) + Send + Sync;
 
 /// Fake storage with scripted reads. Everything else is as in [`FakeStorage`].
 pub struct ScriptedReads {
     env: Env,
     seen: Mutex<Vec<ReadRequest>>,
-    /// The bytes of each call of `charge_read`.
-    pub charges: Mutex<Vec<(ReadRequest, u64)>>,
+    /// Gives the delay and the reply of each poll. Without it, the leader has no feeds.
+    pub feed: Mutex<Option<Box<FeedScript>>>,
+    /// The number of calls that woke a feed.
+    pub wakes: AtomicU32,
     answer: Box<ReadScript>,
 }
 
@@ -379,7 +382,8 @@ impl ScriptedReads {
         Arc::new(ScriptedReads {
             env: Env::simulated(START, 1),
             seen: Mutex::default(),
-            charges: Mutex::default(),
+            feed: Mutex::default(),
+            wakes: AtomicU32::new(0),
             answer: Box::new(answer),
         })
     }
@@ -405,8 +409,18 @@ impl StorageNode for ScriptedReads {
         })
     }
 
-    fn charge_read(&self, read: ReadRequest, bytes: u64) -> BoxFuture<'_, Result<(), NodeError>> {
-        self.charges.lock().push((read, bytes));
+    fn feed(&self, _: GroupId, poll: FeedPoll) -> BoxFuture<'_, Result<Option<FeedReply>, NodeError>> {
+        let Some((after, reply)) = self.feed.lock().as_mut().map(|script| script(poll)) else {
+            return Box::pin(ready(Ok(None)));
+        };
+        Box::pin(async move {
+            self.env.sleep(after).await;
+            Ok(reply)
+        })
+    }
+
+    fn wake_feed(&self, _: GroupId, _: FeedId) -> BoxFuture<'_, Result<(), NodeError>> {
+        self.wakes.fetch_add(1, Ordering::Relaxed);
         Box::pin(ready(Ok(())))
     }
 

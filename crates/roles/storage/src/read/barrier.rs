@@ -33,8 +33,12 @@ impl LastBarrier {
 /// Confirms that this replica may serve `request`.
 pub(crate) async fn pass(host: &HostedGroup, request: &ReadRequest) -> Result<(), NodeError> {
     let term = host.group().term();
+    pass_or_share(host, term, is_continued(host, term, request)).await
+}
+
+pub(super) async fn pass_or_share(host: &HostedGroup, term: u64, may_share: bool) -> Result<(), NodeError> {
     let now = host.monotonic();
-    if is_continued(host, term, request) && host.last_barrier().is_recent(term, now) {
+    if may_share && host.last_barrier().is_recent(term, now) {
         return host.check_leader();
     }
     host.leader_barrier().await?;

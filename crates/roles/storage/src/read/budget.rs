@@ -39,13 +39,21 @@ impl ReadBudget {
     }
 
     pub fn admit(&self, host: &HostedGroup, no: ShardNo) -> Result<(), NodeError> {
+        self.check(host, no).map_err(|throttle| self.reject(host, no, throttle))
+    }
+
+    /// Admits and charges a page of a feed. After a failure, the reader's own read reports and counts the cause.
+    pub fn try_charge(&self, host: &HostedGroup, no: ShardNo, bytes: u64) -> bool {
+        (bytes == 0 || self.check(host, no).is_ok()) && self.charge(host, no, bytes).is_ok()
+    }
+
+    fn check(&self, host: &HostedGroup, no: ShardNo) -> Result<(), NodeError> {
         let now = host.monotonic();
-        let admitted = match self {
+        match self {
             ReadBudget::Polling => host.budgets().admit_read(no, now).map_err(throttled),
             ReadBudget::LongPoll => host.budgets().admit_following_read(no, now).map_err(throttled),
             ReadBudget::Subscription(subscription, _) => host.subscriptions().admit(no, subscription.consumer, now),
-        };
-        admitted.map_err(|throttle| self.reject(host, no, throttle))
+        }
     }
 
     /// The error for a throttled read. A throttled subscription waits and continues, so it claims its slot here, or

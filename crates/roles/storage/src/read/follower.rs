@@ -4,7 +4,7 @@
 //! returns none (docs/internals/adr/0021-follower-reads.md).
 
 use super::backlog::Backlog;
-use super::own_copy::{permits_for, scan_with_permit};
+use super::own_copy::{permits_for, scan_in_memory, scan_with_permit};
 use super::{cut_from, scan_permits};
 use crate::hosted_group::HostedGroup;
 use crate::metrics;
@@ -27,24 +27,26 @@ fn is_faulty(host: &HostedGroup) -> bool {
 }
 
 pub(crate) async fn read(host: &HostedGroup, read: GrantedRead) -> Result<ReadReply, NodeError> {
-    let GrantedRead { request, grant, awaited } = read;
+    let GrantedRead { request, grant, awaited, is_for_feed } = read;
     if is_faulty(host) {
         return Err(NodeError::unavailable("the replica is corrupt, or its log hangs"));
     }
-    if let Some(record) = awaited {
+    if let Some(record) = awaited.filter(|record| host.shared().published() <= *record) {
         let applied = tokio::time::timeout(LAG_MAX, until_applied(host, ShardNo(grant.shard_no), record));
         applied.await.map_err(|_| NodeError::unavailable("the replica lags"))?;
     }
 
     // The leader reports a move.
-    let Ok(Some(reply)) = host.unless_moved(request.shard, Ok(scan(host, request, &grant).await?)) else {
+    let Ok(Some(reply)) = host.unless_moved(request.shard, Ok(scan(host, &read).await?)) else {
         let records = Chunks::default();
         return Ok(ReadReply { records, next: request.from, millis_behind_latest: 1, ended: false, trimmed: None });
     };
 
     let bytes = reply.records.counted_bytes();
     host.count_read(request.shard, bytes);
-    metrics::read_served(reply.records.len(), bytes);
+    if !is_for_feed {
+        metrics::read_served(reply.records.len(), bytes);
+    }
     if !host.is_leader() {
         metrics::follower_read_bytes().increment(bytes);
     }
@@ -62,16 +64,23 @@ async fn until_applied(host: &HostedGroup, no: ShardNo, record: Counter) {
 }
 
 /// Scans this replica. `None` if the leader must serve the read.
-async fn scan(host: &HostedGroup, request: ReadRequest, grant: &ReadGrant) -> Result<Option<ReadReply>, NodeError> {
+async fn scan(host: &HostedGroup, read: &GrantedRead) -> Result<Option<ReadReply>, NodeError> {
+    let GrantedRead { request, ref grant, is_for_feed, .. } = *read;
     let shared = host.shared();
     let no = ShardNo(grant.shard_no);
     if !has_prefix(&shared, no, request.from, grant) {
         return Ok(None);
     }
 
-    let permit = scan_permits::next(permits_for(host, request.from), request.shard.stream).await;
-    let permit = permit.ok_or_else(|| NodeError::unavailable("the replica's disk is busy"))?;
-    match scan_with_permit(host, &shared, no, request, grant.now, permit).await {
+    // A wait for one stream's permit would delay the whole feed.
+    let scanned = if is_for_feed && let Some(reply) = scan_in_memory(host, &shared, no, request, grant.now) {
+        Ok(Some(reply))
+    } else {
+        let permit = scan_permits::next(permits_for(host, request.from), request.shard.stream).await;
+        let permit = permit.ok_or_else(|| NodeError::unavailable("the replica's disk is busy"))?;
+        scan_with_permit(host, &shared, no, request, grant.now, permit).await
+    };
+    match scanned {
         // The leader reports the gap.
         Ok(_) if cut_from(&shared, no, request.from).is_some() => Ok(None),
         // This replica may not know yet that its first records have expired or are trimmed (I11).

@@ -4,7 +4,7 @@ use super::backlog::Backlog;
 use super::{ClientRead, ReadBudget, count_served, cut_from};
 use crate::hosted_group::HostedGroup;
 use crate::shared_state::SharedState;
-use anabranch_cluster::{LeaderRead, NodeError, ReadGrant, ReadOutline, ReadRequest, Referral};
+use anabranch_cluster::{LeaderRead, NodeError, ReadGrant, ReadOutline, ReadReply, ReadRequest, Referral};
 use anabranch_shard::{ShardNo, ShardState};
 use anabranch_types::NodeId;
 
@@ -22,18 +22,25 @@ pub(crate) async fn grant(host: &HostedGroup, request: ReadRequest) -> Result<Re
 }
 
 /// Serves `request` like a read, but leaves its records to the replica on `follower`, unless they are very few.
-#[tracing::instrument(name = "storage.read", skip_all, fields(group = %host.id(), shard = %request.shard.shard))]
+#[tracing::instrument(level = "debug", name = "storage.read", skip_all, fields(group = %host.id(), shard = %request.shard.shard))]
 pub(crate) async fn read_or_refer(
     host: &HostedGroup,
     request: ReadRequest,
     follower: NodeId,
 ) -> Result<LeaderRead, NodeError> {
     let read = host.unless_moved(request.shard, refer(host, request).await)?;
-    if let LeaderRead::Referred(Referral { awaited: Some(record), grant, .. }) = read {
-        // A restored record has the index of another log.
-        host.group().hurry_commit(follower, record.log_index().min(grant.published.log_index()));
+    if let LeaderRead::Referred(referral) = &read {
+        hurry(host, follower, referral);
     }
     Ok(read)
+}
+
+/// Notifies `follower` of the commit that it needs for `referral`.
+pub(super) fn hurry(host: &HostedGroup, follower: NodeId, referral: &Referral) {
+    if let Some(record) = referral.awaited {
+        // A restored record has the index of another log.
+        host.group().hurry_commit(follower, record.log_index().min(referral.grant.published.log_index()));
+    }
 }
 
 async fn refer(host: &HostedGroup, request: ReadRequest) -> Result<LeaderRead, NodeError> {
@@ -54,13 +61,24 @@ async fn refer(host: &HostedGroup, request: ReadRequest) -> Result<LeaderRead, N
     // A small scan costs less than a second round trip, which would have to charge the follower's bytes.
     let reply = read.scan_and_charge(host).await?;
     let is_local = !super::tiered::is_released(shared, no, request.from);
-    let Some(outline) = ReadOutline::of(&reply).filter(|outline| outline.bytes >= REFERRED_BYTES_MIN && is_local)
-    else {
-        count_served(host, &request, &reply);
-        return Ok(LeaderRead::Served(reply));
-    };
-    let grant = describe(host, shared, no, &request)?;
-    Ok(LeaderRead::Referred(Referral { grant, awaited: Some(outline.last), outline: Some(outline) }))
+    if is_local && let Some(referral) = outline(host, shared, no, &request, &reply) {
+        return Ok(LeaderRead::Referred(referral));
+    }
+    count_served(host, &request, &reply);
+    Ok(LeaderRead::Served(reply))
+}
+
+/// The referral that replaces `reply`, unless the leader should send its records.
+pub(super) fn outline(
+    host: &HostedGroup,
+    shared: &SharedState,
+    no: ShardNo,
+    request: &ReadRequest,
+    reply: &ReadReply,
+) -> Option<Referral> {
+    let outline = ReadOutline::of(reply).filter(|outline| outline.bytes >= REFERRED_BYTES_MIN)?;
+    let grant = describe(host, shared, no, request).ok()?;
+    Some(Referral { grant, awaited: Some(outline.last), outline: Some(outline) })
 }
 
 fn describe(

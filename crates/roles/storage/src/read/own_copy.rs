@@ -67,6 +67,20 @@ pub(crate) fn permits_for(replica: &LocalReplica, from: Counter) -> &Pool {
     if replica.tip().holds(from) { &replica.options().tip_scans } else { &replica.options().scans }
 }
 
+/// Makes a small scan on this thread, which costs less than a task and a blocking thread. `None` if it could block.
+pub(super) fn scan_in_memory(
+    replica: &LocalReplica,
+    shared: &SharedState,
+    no: ShardNo,
+    request: ReadRequest,
+    now: Timestamp,
+) -> Option<ReadReply> {
+    let caller = Arc::new(());
+    let limit = ScanLimit::new(Arc::clone(&replica.env().clock), Arc::downgrade(&caller));
+    let reply = scan_held(shared, no, request, now, &replica.options().memory, limit)?;
+    (!tiered::is_released(shared, no, request.from)).then_some(reply)
+}
+
 pub(super) async fn scan_with_permit(
     replica: &LocalReplica,
     shared: &Arc<SharedState>,
@@ -75,18 +89,13 @@ pub(super) async fn scan_with_permit(
     now: Timestamp,
     permit: Share,
 ) -> Result<Option<ReadReply>, NodeError> {
-    // Dropped with this future, which signals the detached scan to stop.
-    let caller = Arc::new(());
-    let waiting = Arc::downgrade(&caller);
-
-    // A task and a blocking thread cost more than a small scan.
-    let limit = ScanLimit::new(Arc::clone(&replica.env().clock), waiting.clone());
-    if let Some(reply) = scan_held(shared, no, request, now, &replica.options().memory, limit)
-        && !tiered::is_released(shared, no, request.from)
-    {
+    if let Some(reply) = scan_in_memory(replica, shared, no, request, now) {
         return Ok(Some(reply));
     }
 
+    // Dropped with this future, which signals the detached scan to stop.
+    let caller = Arc::new(());
+    let waiting = Arc::downgrade(&caller);
     let state = Arc::clone(shared);
     let memory = replica.options().memory.clone();
     let clock = Arc::clone(&replica.env().clock);

@@ -6,6 +6,7 @@ mod compression;
 mod corruption;
 mod doubles;
 mod expired_shards;
+mod feeds;
 mod follower_reads;
 mod idempotence;
 mod limits;

@@ -5,6 +5,7 @@ use super::put_stream;
 use super::role_call::{RoleCall, remote_methods};
 use crate::error::NodeError;
 use crate::roles::calls::storage_calls;
+use crate::roles::feed::{FeedId, FeedPoll, FeedReply};
 use crate::roles::referral::{GrantedRead, LeaderRead};
 use crate::roles::reports::{GroupReport, NodeUsage, StoredShards, StreamLoad, UsageDetail, WallTimes};
 use crate::roles::split::{SplitCall, SplitVerdict};
@@ -139,7 +140,7 @@ impl StorageNode for RemoteStorage {
     fn read_or_refer(&self, request: ReadRequest, follower: NodeId) -> BoxFuture<'_, Result<LeaderRead, NodeError>> {
         let encode = move |request| proto::ReadRequest { follower_node: Some(follower.0), ..codec::read_out(request) };
         let decode = |reply: proto::ReadReply, charge: &MessageCharge| match reply.outcome {
-            Some(Outcome::Referral(referral)) => Ok(Ok(LeaderRead::Referred(codec::referral_in(referral)?))),
+            Some(Outcome::Referral(_)) => codec::leader_read_in(reply),
             _ => Ok(charged(reply, charge)?.map(LeaderRead::Served)),
         };
         Box::pin(self.call_read("Read", request, encode, decode))
@@ -148,6 +149,17 @@ impl StorageNode for RemoteStorage {
     fn read_granted(&self, read: GrantedRead) -> BoxFuture<'_, Result<ReadReply, NodeError>> {
         let encode = move |request| codec::granted_read_out(GrantedRead { request, ..read });
         Box::pin(self.call_read("ReadGranted", read.request, encode, charged))
+    }
+
+    fn feed(&self, group: GroupId, poll: FeedPoll) -> BoxFuture<'_, Result<Option<FeedReply>, NodeError>> {
+        Box::pin(async move {
+            let mut call =
+                self.prepare("Feed", group, proto::FeedRequest { group: group.0, poll: poll.field_out() })?;
+            // The node pays while the reply arrives. The gateway then charges each page to its readers.
+            call.charge = Some(MessageCharge::new(self.links.common.options.memory.open()));
+            call.is_optional = true;
+            call.run(&self.links.link(self.node).held_reads, Reply::reply_in).await
+        })
     }
 
     fn remote_node(&self) -> Option<NodeId> {

@@ -4,7 +4,7 @@ use super::packed::call_in;
 use super::{
     CodecError, Field, counter_in, needed, read_in, read_out, shard_key_in, shard_key_out, uint128, uint128_in,
 };
-use crate::{ReadRequest, ReadStart, ShardKey, SplitCall, TierCall, TrimCall, pack};
+use crate::{FeedId, ReadRequest, ReadStart, ShardKey, SplitCall, TierCall, TrimCall, pack};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_proto::peer::v1::locate_request::Start;
 use anabranch_types::{AccountId, GroupId, ReplicaId, RequestId, ShardId, StreamName, StreamUid, Timestamp};
@@ -35,6 +35,7 @@ fields! {
     u64 as u64: |number| number, |number| Ok(number);
     Bytes as Bytes: |bytes| bytes, |bytes| Ok(bytes);
 
+    FeedId as u64: |id| id.0, |id| Ok(FeedId(id));
     GroupId as u32: |id| id.0, |id| Ok(GroupId(id));
     ReplicaId as u64: |id| id.0, |id| Ok(ReplicaId(id));
     ShardId as u32: |id| id.0, |id| Ok(ShardId(id));

@@ -1,5 +1,6 @@
 //! Every message round-trips, and no input panics.
 
+use super::referral::{referral_in, referral_out};
 use super::*;
 use crate::error::NodeError;
 use crate::roles::metadata::CreateStreamReply;
@@ -8,6 +9,7 @@ use crate::roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart,
     RecordResult, RoutedBy, SubscriptionRead,
 };
+use crate::{FeedId, FeedPage, FeedPoll, FeedReply, LeaderRead, MemberId};
 use anabranch_catalog::{Closed, Ending, Parents, Shard};
 use anabranch_limiter::{Bucket, Cut, HeaviestKey, LoadRate, ShardLoad};
 use anabranch_types::{
@@ -280,8 +282,28 @@ proptest! {
         let attempt = if again { Attempt::Retry } else { Attempt::First };
         let request = ReadRequest { group, shard, from, records_max, bytes_max, wait_max, subscription, attempt };
         same(read_in(over_the_wire(read_out(request))).unwrap(), request);
-        let granted = crate::GrantedRead { request, grant, awaited };
+        let granted = crate::GrantedRead { request, grant, awaited, is_for_feed: again };
         same(granted_read_in(over_the_wire(granted_read_out(granted))).unwrap(), granted);
+
+        let joined = vec![(MemberId(3), request)];
+        let follower = again.then_some(NodeId(5));
+        let poll = FeedPoll { feed: FeedId(bytes_max), round: 2, joined, left: vec![MemberId(4)], waits: again, follower };
+        same(FeedPoll::field_in(poll.clone().field_out().map(over_the_wire)).unwrap(), poll);
+    }
+
+    #[test]
+    fn feed_replies_survive_the_wire(
+        reads in result(option::of(vec(read_reply(), 0..3))),
+        ids in vec(any::<u64>().prop_map(MemberId), 1..4),
+        (round, tip, has_more) in (any::<u64>(), option::of(counter()), any::<bool>()),
+    ) {
+        let page = |read| FeedPage { members: ids.clone(), read: LeaderRead::Served(read) };
+        let reply_of = |reads: Vec<_>| {
+            let pages = reads.into_iter().map(page).collect();
+            FeedReply { round, pages, dismissed: ids[1..].to_vec(), tip, has_more }
+        };
+        let reply = reads.map(|reads| reads.map(reply_of));
+        same(Option::<FeedReply>::reply_in(over_the_wire(Reply::reply_out(reply.clone()))).unwrap(), reply);
     }
 
     #[test]

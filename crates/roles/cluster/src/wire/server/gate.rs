@@ -139,7 +139,8 @@ impl PeerServer {
             SNAPSHOTS => self.fetches.clone().call(request).await,
             STORAGE => {
                 let charge = MessageCharge::new(self.options.memory.open());
-                let is_read = matches!(request.uri().path().rsplit_once('/'), Some((_, "Read" | "ReadGranted")));
+                let is_read =
+                    matches!(request.uri().path().rsplit_once('/'), Some((_, "Read" | "ReadGranted" | "Feed")));
                 let on_exhaustion = if is_read { OnExhaustion::Reject } else { OnExhaustion::SendUncharged };
                 let request = request.map(|body| Body::new(Charged::arriving(body, charge.clone(), call_cost)));
                 let response = self.call_role(storage_handler, request).await;

@@ -126,13 +126,7 @@ async fn read(roles: &PeerServices, request: proto::ReadRequest) -> Result<proto
         Some(follower) => roles.storage.get()?.read_or_refer(request, follower).await,
         None => roles.storage.get()?.read(request).await.map(LeaderRead::Served),
     };
-    Ok(match read {
-        Ok(LeaderRead::Referred(referral)) => {
-            proto::ReadReply { outcome: Some(proto::read_reply::Outcome::Referral(codec::referral_out(referral))) }
-        }
-        Ok(LeaderRead::Served(reply)) => codec::read_reply_out(Ok(reply), accepts_chunks),
-        Err(error) => codec::read_reply_out(Err(error), accepts_chunks),
-    })
+    Ok(codec::leader_read_out(read, accepts_chunks))
 }
 
 async fn read_granted(roles: &PeerServices, request: proto::GrantedRead) -> Result<proto::ReadReply, Status> {

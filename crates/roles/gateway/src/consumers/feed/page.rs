@@ -1,0 +1,92 @@
+//! Records that several readers share, while each pays for them from its own account.
+
+use anabranch_api::EncodedEvent;
+use anabranch_cluster::ReadReply;
+use anabranch_runtime::Charge;
+use anabranch_types::{ChunkList, Chunks, Counter, InvalidChunk};
+use bytes::Bytes;
+use std::sync::{Arc, OnceLock};
+
+/// A page of a feed. It has no charge of its own.
+pub(super) struct SharedPage {
+    pub reply: ReadReply,
+    expanded: OnceLock<Result<Chunks, InvalidChunk>>,
+    encoded: OnceLock<Arc<EncodedEvent>>,
+}
+
+impl SharedPage {
+    /// Without the copy, a slow reader would keep the feed's whole reply, or the charge of another reader.
+    pub fn copy_of(reply: ReadReply) -> Option<Arc<Self>> {
+        let lists = reply.records.into_lists();
+        let copies = lists.into_iter().map(|list| ChunkList::parse(Bytes::copy_from_slice(list.bytes())).ok());
+        let records = Chunks::from_lists(copies.collect::<Option<_>>()?);
+        let reply = ReadReply { records, ..reply };
+        Some(Arc::new(SharedPage { reply, expanded: OnceLock::new(), encoded: OnceLock::new() }))
+    }
+}
+
+/// A reader's claim to a shared page.
+pub(super) struct Claim {
+    pub page: Arc<SharedPage>,
+    pub charge: Arc<Charge>,
+    /// Whether other readers got the page too.
+    pub is_shared: bool,
+}
+
+/// The result of a reader's long poll.
+pub(crate) struct Page {
+    /// Without the records of `claims`.
+    reply: ReadReply,
+    claims: Vec<Claim>,
+}
+
+impl From<ReadReply> for Page {
+    fn from(reply: ReadReply) -> Self {
+        Page { reply, claims: Vec::new() }
+    }
+}
+
+impl Page {
+    pub(super) fn of(claims: Vec<Claim>, next: Counter, millis_behind_latest: u64) -> Self {
+        let reply = ReadReply { records: Chunks::default(), next, millis_behind_latest, ended: false, trimmed: None };
+        Page { reply, claims }
+    }
+
+    pub(super) fn count_served(&self) {
+        for records in self.claims.iter().map(|claim| &claim.page.reply.records) {
+            anabranch_cluster::metrics::read_served(records.len(), records.counted_bytes());
+        }
+    }
+
+    pub fn into_reply(mut self) -> ReadReply {
+        for claim in &self.claims {
+            append(&mut self.reply, claim.page.reply.records.clone(), &claim.charge);
+        }
+        self.reply
+    }
+
+    /// Expands shared records once for all their readers. Those with an equal reply also get common messages.
+    pub fn into_parts(mut self) -> Result<(ReadReply, Option<Arc<EncodedEvent>>), InvalidChunk> {
+        for Claim { page, charge, .. } in &self.claims {
+            let expanded = page.expanded.get_or_init(|| page.reply.records.clone().expand());
+            append(&mut self.reply, expanded.clone()?, charge);
+        }
+        let encoded = match &self.claims[..] {
+            [Claim { page, is_shared: true, .. }] if self.reply.millis_behind_latest == 0 => {
+                Some(Arc::clone(page.encoded.get_or_init(Arc::default)))
+            }
+            _ => None,
+        };
+        Ok((self.reply, encoded))
+    }
+}
+
+fn append(reply: &mut ReadReply, mut records: Chunks, charge: &Arc<Charge>) {
+    records.hold_with(|| Arc::clone(charge));
+    if !reply.records.is_empty() {
+        let mut lists = std::mem::take(&mut reply.records).into_lists();
+        lists.extend(records.into_lists());
+        records = Chunks::from_lists(lists);
+    }
+    reply.records = records;
+}
