@@ -13,7 +13,7 @@ use bytes::{Buf, BufMut};
 use std::io::Cursor;
 use std::sync::{Mutex, PoisonError};
 use zstd::bulk::{Compressor, Decompressor};
-use zstd::zstd_safe::compress_bound;
+use zstd::zstd_safe::{MAGICNUMBER, compress_bound, find_frame_compressed_size};
 
 const LEVEL: i32 = 1;
 const SIZES_BYTES: usize = 8;
@@ -126,9 +126,20 @@ pub fn write_frame(plain: &[u8], out: &mut Vec<u8>) -> bool {
 /// # Errors
 /// [`InvalidChunk`] unless they hold exactly `plain_bytes`.
 pub fn expand_frames(frames: &[u8], plain_bytes: usize, out: &mut Vec<u8>) -> Result<(), InvalidChunk> {
+    check_standard(frames)?;
     out.reserve_exact(plain_bytes);
     let written = with_context(&DECOMPRESSORS, |context| context.decompress_to_buffer(frames, &mut end_of(out)));
     if written.ok() == Some(plain_bytes) { Ok(()) } else { Err(InvalidChunk("compressed frame")) }
+}
+
+/// RocksDB's crate adds the decoders of Zstandard's early formats to the library, which selects one by each frame's
+/// magic number. We never wrote those formats, so no input may reach that code.
+fn check_standard(mut frames: &[u8]) -> Result<(), InvalidChunk> {
+    while frames.starts_with(&MAGICNUMBER.to_le_bytes()) {
+        let rest = find_frame_compressed_size(frames).ok().and_then(|bytes| frames.get(bytes..));
+        frames = rest.ok_or(InvalidChunk("compressed frame"))?;
+    }
+    if frames.is_empty() { Ok(()) } else { Err(InvalidChunk("compressed frame")) }
 }
 
 /// Checks `count` plain records, and returns their data and key bytes.

@@ -207,3 +207,15 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_frame_in_an_early_format_of_zstandard_is_rejected_in_any_position() {
+    // Version 0.7: the magic number, a header, a raw block of two bytes and the end mark.
+    let early = [0x27, 0xb5, 0x2f, 0xfd, 0, 0, 0x40, 0, 2, b'h', b'i', 0xc0, 0, 0];
+    let mut standard = Vec::new();
+    assert!(write_frame(&[7; 100], &mut standard));
+
+    assert!(expand_frames(&standard.repeat(2), 200, &mut Vec::new()).is_ok());
+    assert!(expand_frames(&early, 2, &mut Vec::new()).is_err());
+    assert!(expand_frames(&[&standard[..], &early].concat(), 102, &mut Vec::new()).is_err());
+}

@@ -14,7 +14,7 @@ use crate::chunk::{is_compressed, is_encrypted, plain_chunk_bytes};
 use crate::codec::{Malformed, Reader};
 use crate::group_state::shard::{read_cut, write_cut};
 use crate::stored_chunk::StoredChunk;
-use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid};
+use anabranch_types::{ClusterId, Counter, RecordMark, ShardId, StreamUid, expand_frames};
 use bytes::{BufMut, Bytes};
 use std::ops::Range;
 
@@ -251,7 +251,8 @@ impl Page {
         if self.entry.kind != PageKind::Zstandard {
             return StoredChunk::read_list(&stored);
         }
-        let list = zstd::bulk::decompress(&stored, self.list_bytes()).map_err(|_| invalid("compressed page"))?;
+        let mut list = Vec::new();
+        expand_frames(&stored, self.list_bytes(), &mut list).map_err(|_| invalid("compressed page"))?;
         StoredChunk::read_list(&list.into())
     }
 }
