@@ -37,7 +37,7 @@ impl Puts {
     }
 }
 
-#[tracing::instrument(name = "storage.put", skip_all, fields(group = %host.id(), request_id = %request.request_id))]
+#[tracing::instrument(name = "storage.put", level = "debug", skip_all, fields(group = %host.id(), request_id = %request.request_id))]
 pub(crate) async fn put(
     host: &Arc<HostedGroup>,
     request: Arc<PutRequest>,
