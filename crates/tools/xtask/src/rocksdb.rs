@@ -17,14 +17,19 @@ use std::thread;
 /// The version that `librocksdb-sys` bundles. The bindings come from the bundled headers, so the two must match.
 const VERSION: &str = "11.8.1";
 const LIBRARY: &str = "librocksdb.so";
+/// Part of the compiled library's path, so that one with other codecs is not reused.
+const CODECS: &str = "lz4-zstd";
+/// The parts of Zstandard that RocksDB calls.
+const ZSTD_FOLDERS: [&str; 4] = ["common", "compress", "decompress", "dictBuilder"];
 /// Larger units save little more time, and need more memory.
 const FILES_PER_UNIT: usize = 30;
 /// A compiler needs up to 2 GB.
 const COMPILERS_MAX: usize = 4;
 /// What that build script defines on Linux, with the crate's features that we enable.
-const DEFINES: [&str; 11] = [
+const DEFINES: [&str; 12] = [
     "NDEBUG",
     "LZ4",
+    "ZSTD",
     "HAVE_ALIGNED_NEW",
     "HAVE_UINT128_EXTENSION",
     "OS_LINUX",
@@ -45,7 +50,7 @@ pub fn library(workspace: &Workspace) -> Option<PathBuf> {
             return None;
         }
         // Keep the library that is there, because a switch rebuilds every crate.
-        let folder = workspace.target().join("tools").join(format!("rocksdb-{VERSION}-compiled"));
+        let folder = workspace.target().join("tools").join(format!("rocksdb-{VERSION}-{CODECS}"));
         if folder.join(LIBRARY).is_file() {
             return Some(folder);
         }
@@ -82,8 +87,8 @@ fn compiled(workspace: &Workspace, folder: PathBuf) -> anyhow::Result<PathBuf> {
 
 /// Writes the files that include the sources, and returns their names.
 fn write_units(workspace: &Workspace, work: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let [bundle, lz4] = package_folders(workspace, ["librocksdb-sys", "lz4-sys"])?;
-    for (link, folder) in [("bundle", &bundle), ("lz4", &lz4.join("liblz4/lib"))] {
+    let [bundle, lz4, zstd] = package_folders(workspace, ["librocksdb-sys", "lz4-sys", "zstd-sys"])?;
+    for (link, folder) in [("bundle", &bundle), ("lz4", &lz4.join("liblz4/lib")), ("zstd", &zstd.join("zstd/lib"))] {
         if !work.join(link).is_symlink() {
             std::os::unix::fs::symlink(folder, work.join(link))?;
         }
@@ -94,6 +99,11 @@ fn write_units(workspace: &Workspace, work: &Path) -> anyhow::Result<Vec<PathBuf
     let source = |file| if file == "util/build_version.cc" { "bundle/build_version.cc" } else { file };
     let sources: Vec<&str> = listing.split_whitespace().map(source).collect();
     let units = sources.chunks(FILES_PER_UNIT).map(|files| ("cc", files));
+    let zstd_sources = zstd_sources(work).context("list Zstandard's files")?;
+    let zstd_sources: Vec<&str> = zstd_sources.iter().map(String::as_str).collect();
+    // Zstandard's files reuse private names, so each is a unit.
+    let units = units.chain(zstd_sources.chunks(1).map(|file| ("c", file)));
+
     let mut names = Vec::new();
     for (number, (language, files)) in units.chain([("c", &["lz4.c", "lz4hc.c"][..])]).enumerate() {
         let name = PathBuf::from(format!("unit-{number}.{language}"));
@@ -101,6 +111,18 @@ fn write_units(workspace: &Workspace, work: &Path) -> anyhow::Result<Vec<PathBuf
         names.push(name);
     }
     Ok(names)
+}
+
+fn zstd_sources(work: &Path) -> std::io::Result<Vec<String>> {
+    let mut sources = Vec::new();
+    for folder in ZSTD_FOLDERS {
+        for entry in work.join("zstd").join(folder).read_dir()? {
+            sources.push(format!("zstd/{folder}/{}", entry?.file_name().display()));
+        }
+    }
+    sources.retain(|file| file.ends_with(".c"));
+    sources.sort();
+    Ok(sources)
 }
 
 fn package_folders<const N: usize>(workspace: &Workspace, names: [&str; N]) -> anyhow::Result<[PathBuf; N]> {
@@ -139,19 +161,29 @@ fn compiler(workspace: &Workspace, unit: &Path) -> Command {
     let is_c = unit.extension().is_some_and(|extension| extension == "c");
     let mut compiler = workspace.command(if is_c { "cc" } else { "c++" });
     if is_c {
-        compiler.args(["-O3", "-w", "-fPIC", "-fno-semantic-interposition"]);
+        compiler.args(["-O3", "-w", "-fPIC", "-fno-semantic-interposition", "-DZSTD_DISABLE_ASM"]);
     } else {
         compiler.args(CODE_FLAGS).args(["-std=c++20", "-include", "cstdint"]);
         compiler.args(DEFINES.map(|name| format!("-D{name}")));
     }
     let includes =
-        ["bundle/rocksdb/include", "bundle/rocksdb", "bundle/rocksdb/third-party/gtest-1.8.1/fused-src", "lz4"];
+        ["bundle/rocksdb/include", "bundle/rocksdb", "bundle/rocksdb/third-party/gtest-1.8.1/fused-src", "lz4", "zstd"];
     compiler.args(includes.map(|folder| format!("-I{folder}"))).arg("-c").arg(unit);
     compiler
 }
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn the_library_has_the_codecs_of_the_bundled_one() {
+        let manifest = include_str!("../../../../Cargo.toml");
+        let dependency = manifest.lines().find(|line| line.starts_with("rocksdb = ")).unwrap();
+        for codec in ["bzip2", "lz4", "snappy", "zlib", "zstd"] {
+            let is_defined = super::DEFINES.contains(&codec.to_uppercase().as_str());
+            assert_eq!([is_defined, super::CODECS.contains(codec)], [dependency.contains(codec); 2], "{codec}");
+        }
+    }
+
     #[test]
     fn the_version_is_the_bundled_one() {
         let lock = include_str!("../../../../Cargo.lock");
