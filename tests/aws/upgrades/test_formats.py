@@ -227,6 +227,12 @@ def a_directory_of_feature_level_26_keeps_its_scale_in(start_node, tmp_path):
     assert (own["state"], own["state_before_scale_in"]) == ("decommissioning", "draining")
 
 
+def a_bucket_with_files_of_both_codecs_keeps_its_records(start_node, tmp_path):
+    """`lz4` was flushed at feature level 27, and `zstd` at level 28."""
+    run = Commands(start_node(data_dir=_unpack("28-blocks", tmp_path)).api)
+    assert run.output("tail", "orders", "--exit-at-end").split() == [b"lz4" * 200, b"zstd" * 200]
+
+
 def a_directory_of_feature_level_27_replays_its_bundles(start_node, tmp_path):
     """Each part was one call to 64 shards. A kill followed `logged`."""
     run = Commands(start_node(data_dir=_unpack(27, tmp_path)).api)

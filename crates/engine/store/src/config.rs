@@ -17,7 +17,7 @@ pub struct StoreOptions {
     /// A compaction writes up to a whole bucket, and running out of space stops the store. A bucket is compacted only
     /// while 1.5 times its size is free in addition to this.
     pub compaction_reserve_bytes: u64,
-    /// Whether to compress SST files with LZ4. Default true. Disable it for incompressible payloads.
+    /// Whether to compress SST files. Default true. Disable it for incompressible payloads.
     pub compress: bool,
 }
 

@@ -10,6 +10,7 @@
 //! Lock order: `flushing`, `compaction_disabled`, `state`.
 
 mod budget;
+mod codec;
 mod families;
 mod files;
 mod filtered;
@@ -42,6 +43,7 @@ use parking_lot::Mutex;
 use rocksdb::Options;
 
 use self::budget::Charge;
+use self::codec::CodecSwitch;
 use self::files::Files;
 pub use self::inspect::Witness;
 use self::ledger::FamilyNumber;
@@ -67,6 +69,7 @@ pub struct RocksStore {
     state: Mutex<State>,
     db: Db,
     bucket_options: Options,
+    codec: CodecSwitch,
     compaction_reserve_bytes: u64,
     ingest_from_bytes: u64,
     /// Column families whose automatic compaction is off.

@@ -51,6 +51,7 @@ impl Startup<'_> {
         let wait = Wait::open(config, directory).await;
         let mut files = self.open_files().await?;
         let catalog = groups::open_catalog(&files.stores, &files.log, config.feature_level).await?;
+        files.stores.follow_level(catalog.view(), &work);
         let catalog_store = self.node.catalog_store.insert(catalog.store()).clone();
         self.node.frontends.limit_connections(config, identity.node, catalog.view());
 

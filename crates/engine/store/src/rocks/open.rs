@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use rocksdb::{ColumnFamilyDescriptor, FlushOptions};
 
 use super::budget::Charge;
+use super::codec::{Codec, CodecSwitch};
 use super::files::Files;
 use super::held::Column;
 use super::inspect::{Contents, Witness, inspect};
@@ -32,9 +33,11 @@ pub(super) fn open(
         durable::create_dir(dir).map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
     }
     let files = Files::in_dir(dir);
+    let codec = if options.compress { shared.codec.clone() } else { CodecSwitch::default() };
+    let found_codec = codec.current();
     // RocksDB would immediately retry a compaction that hit corruption or a full disk, and stop the store again. The
     // space that each bucket needs is known only after opening, so a flush enables its compaction.
-    let mut found_options = shared.bucket(options);
+    let mut found_options = found_codec.applied_to(&shared.bucket(options));
     found_options.set_disable_auto_compactions(true);
     let descriptors = [LEDGER_FAMILY, META_FAMILY]
         .map(|name| ColumnFamilyDescriptor::new(name, shared.metadata(options)))
@@ -47,6 +50,7 @@ pub(super) fn open(
     let store = RocksStore {
         db,
         bucket_options: shared.bucket(options),
+        codec,
         compaction_reserve_bytes: options.compaction_reserve_bytes,
         ingest_from_bytes: options.ingest_from_bytes,
         compaction_disabled: Mutex::new(families),
@@ -59,7 +63,9 @@ pub(super) fn open(
         failure: OnceLock::new(),
         files,
     };
-    columns.into_iter().chain([Column::Ledger, Column::Meta]).for_each(|column| store.add_family(column));
+    columns.into_iter().for_each(|column| store.add_family(column, found_codec));
+    store.add_family(Column::Ledger, Codec::Initial);
+    store.add_family(Column::Meta, Codec::Initial);
     store.measure_tables();
     Ok(store)
 }

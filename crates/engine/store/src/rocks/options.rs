@@ -9,6 +9,7 @@ use rocksdb::{
 };
 
 use super::budget::Budget;
+use super::codec::CodecSwitch;
 use super::ingest::{anabranch_headers_match_library, record_positions};
 use crate::{Family, OpenError, SharedOptions, StoreOptions};
 
@@ -38,6 +39,7 @@ const FILES_NEVER: i32 = 1 << 20;
 pub struct SharedResources {
     block_cache: Cache,
     pub(super) budget: Arc<Budget>,
+    pub(super) codec: CodecSwitch,
     base: Options,
 }
 
@@ -61,8 +63,15 @@ impl SharedResources {
             // An estimated entry charge of 0 lets the cache's table grow with its content.
             block_cache: Cache::new_hyper_clock_cache(options.block_cache_bytes, 0),
             budget: Budget::new(options.memtable_bytes_max as u64),
+            codec: CodecSwitch::default(),
             base,
         })
+    }
+
+    /// Lets all stores, including the open ones, compress their buckets' new files with Zstandard. Builds up to 0.4.0
+    /// cannot read those files.
+    pub fn allow_zstandard(&self) {
+        self.codec.allow_zstandard();
     }
 
     /// Bytes the block cache holds now.
