@@ -1,4 +1,4 @@
-"""A stream whose limits fit easily in one replication group stays in one."""
+"""A stream whose limits fit easily in one replication group stays in one. A larger one has one per node."""
 
 from cluster import wait_until
 from data_commands import Commands
@@ -19,7 +19,7 @@ def _group_count(anabranch, stream):
 def a_small_stream_has_one_group_until_the_limits_are_off(start_node):
     limited = start_node("--stream", "small:8", "--stream", "large:9")
     with Commands(limited.api) as anabranch:
-        assert (_group_count(anabranch, "small"), _group_count(anabranch, "large")) == (1, 3)
+        assert (_group_count(anabranch, "small"), _group_count(anabranch, "large")) == (1, 1)
         assert anabranch.json("stream", "rebalance", "small")["moves"] == []
     limited.stop()
 
@@ -38,6 +38,20 @@ def a_cluster_spreads_a_small_stream_when_it_outgrows_its_group(start_cluster):
         assert _group_count(anabranch, "s") == 1
         anabranch.output("stream", "split", "s", 1)
         assert _group_count(anabranch, "s") == 3
+
+
+def each_node_leads_one_group_of_a_large_stream_even_without_traffic(start_cluster):
+    cluster = start_cluster()
+    with Commands(cluster.nodes[2].api) as anabranch:
+        for stream in ("a", "b"):
+            anabranch.output("stream", "create", stream, "--shards", 24)
+            assert _group_count(anabranch, stream) == 3
+
+    def is_spread():
+        leaders = cluster.leaders()
+        return all({leaders.get(group) for group in cluster.shard_groups(name).values()} == {1, 2, 3} for name in "ab")
+
+    wait_until(is_spread, lambda: f"a leader of each stream on each node: {cluster.leaders()}")
 
 
 def a_rebalance_spreads_a_small_stream_with_high_limits(start_node):

@@ -77,7 +77,7 @@ def a_rebalance_gives_a_new_node_a_share_of_the_traffic(make_cluster):
             stop.set()
         count = writer.result()
 
-        assert sorted(move["to_group"] for move in moves) == [8] * 4 + [9] * 4
+        assert (len(moves), len({move["to_group"] for move in moves})) == (SHARDS // 4, 1)
         assert _open_ranges(anabranch) == ranges
         assert anabranch.json("stream", "rebalance", "s")["moves"] == []
 

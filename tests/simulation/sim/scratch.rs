@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// With this many shards per group, a stream is placed in every group.
+/// With this many shards per group, a stream is placed in every group, unless the nodes report limits.
 const SHARDS_PER_GROUP: u32 = 4;
 const RETENTION_HOURS: i64 = 7 * 24;
 const RECORD: &[u8] = &[b'x'; 2_000];

@@ -40,7 +40,7 @@ pub(crate) async fn rebalance_stream(
     }
     let leaders: BTreeMap<GroupId, NodeId> =
         leaders_of(&reports).into_iter().map(|(group, (node, _))| (group, node)).collect();
-    let moves = rebalance_moves(&map, &stream, &responsive, &leaders);
+    let moves = rebalance_moves(&map, gateway.view.load().feature_level, &stream, &responsive, &leaders);
     let command = Command { uid: stream.stream.uid, moves, request: context.request_id };
     if !command.moves.is_empty() {
         let begun = gateway.propose(&command).await?.map_err(|rejection| to_api_error(context, &stream, &rejection))?;

@@ -73,7 +73,7 @@ impl LeaderBalancer {
             assignment.balance_traffic();
             self.requested.extend(assignment.moves().iter().map(|step| (step.group, leaders[&step.group])));
         }
-        assignment.balance_counts();
+        assignment.balance_counts(map);
         assignment.moves()
     }
 }

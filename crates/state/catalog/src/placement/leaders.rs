@@ -1,15 +1,17 @@
 //! Plans leadership transfers: first off nodes that should not lead, then off nodes that serve too much traffic, and
-//! last off nodes that lead too many groups. Only idle groups move for the last reason, so the two never conflict.
+//! last off nodes that lead too many groups, of one large stream or in all. Only idle groups move for their count, so
+//! that never conflicts with traffic.
 //!
 //! The group's leader performs a transfer, and rejects it if the target lags. A leader that must step down then tries
 //! the fallbacks.
 
+use super::shards::large_stream_by_group;
 use super::usage::Usage;
 use crate::cluster::group::{Group, Replica};
 use crate::cluster::node::NodeState;
 use crate::cluster::roles::NodeRole;
 use crate::shard_map::ShardMap;
-use anabranch_types::{GroupId, NodeId, ReplicaId};
+use anabranch_types::{GroupId, NodeId, ReplicaId, StreamUid};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -75,6 +77,8 @@ pub(super) fn overloaded_groups(
 enum Measure {
     Traffic(Tolerance),
     Groups,
+    /// The groups in which this is the largest stream.
+    GroupsOf(StreamUid),
 }
 
 /// The groups that one node leads.
@@ -112,6 +116,8 @@ pub(super) struct LeaderAssignment<'a> {
     traffic_mean: u64,
     /// It is not counted, because its leader would then lead fewer shards than the other nodes.
     coordination_group: Option<GroupId>,
+    /// Empty until counts are balanced.
+    large_streams: BTreeMap<GroupId, StreamUid>,
 }
 
 impl<'a> LeaderAssignment<'a> {
@@ -130,6 +136,7 @@ impl<'a> LeaderAssignment<'a> {
             groups: BTreeMap::new(),
             traffic_mean: usage.total_weight().traffic / storing.max(1) as u64,
             coordination_group: map.coordination_group(),
+            large_streams: BTreeMap::new(),
         };
         for (&id, &leader) in leaders {
             let Some(group) = map.group(id) else { continue };
@@ -198,7 +205,15 @@ impl<'a> LeaderAssignment<'a> {
     }
 
     /// Balances until no node leads two more groups than one to which it could pass an idle group.
-    pub fn balance_counts(&mut self) {
+    ///
+    /// The same holds for the groups of each large stream, so that its first load already finds every node leading a part.
+    pub fn balance_counts(&mut self, map: &ShardMap) {
+        self.large_streams = large_stream_by_group(map);
+        let idle = self.groups.iter().filter(|(_, group)| self.is_idle(group));
+        let streams: BTreeSet<StreamUid> = idle.filter_map(|(id, _)| self.large_streams.get(id).copied()).collect();
+        for stream in streams {
+            self.even_out(Measure::GroupsOf(stream), RELIEFS_PER_NODE_MAX);
+        }
         self.even_out(Measure::Groups, RELIEFS_PER_NODE_MAX);
     }
 
@@ -249,6 +264,9 @@ impl<'a> LeaderAssignment<'a> {
                 let weight = self.weight(group, measure);
                 let is_new = |to: &&NodeId| **to != at && chain.iter().all(|(_, node)| node != *to);
                 for &to in self.groups[&group].targets.iter().filter(is_new) {
+                    if matches!(measure, Measure::Groups) && self.concentrates_stream(group, at, to) {
+                        continue;
+                    }
                     let load = self.load(to, measure) + weight - if to == from { given } else { 0 };
                     if load <= limit {
                         ends.push((load.max(limit + excess - weight), load, group, to));
@@ -264,6 +282,12 @@ impl<'a> LeaderAssignment<'a> {
         None
     }
 
+    /// Whether the transfer would make the leaders of a large stream less even.
+    fn concentrates_stream(&self, group: GroupId, from: NodeId, to: NodeId) -> bool {
+        let measure = self.large_streams.get(&group).copied().map(Measure::GroupsOf);
+        measure.is_some_and(|measure| self.load(to, measure) >= self.load(from, measure))
+    }
+
     /// The load to which transfers must lower `node`. `None` if it needs none.
     fn relieved_load(&self, node: NodeId, measure: Measure) -> Option<u64> {
         let load = self.load(node, measure);
@@ -272,7 +296,10 @@ impl<'a> LeaderAssignment<'a> {
                 let gain = (self.traffic_mean * tolerance.gain / 100).max(1);
                 (load > self.traffic_mean * tolerance.load / 100).then(|| load - gain)
             }
-            Measure::Groups => self.nodes.values().any(|led| self.count(led) + 2 <= load).then(|| load - 1),
+            Measure::Groups | Measure::GroupsOf(_) => {
+                let most = load.checked_sub(2)?;
+                self.nodes.keys().any(|other| self.load(*other, measure) <= most).then(|| load - 1)
+            }
         }
     }
 
@@ -280,6 +307,10 @@ impl<'a> LeaderAssignment<'a> {
         match measure {
             Measure::Traffic(_) => self.nodes[&node].traffic,
             Measure::Groups => self.count(&self.nodes[&node]),
+            Measure::GroupsOf(stream) => {
+                self.nodes[&node].groups.iter().filter(|group| self.large_streams.get(group) == Some(&stream)).count()
+                    as u64
+            }
         }
     }
 
@@ -292,7 +323,8 @@ impl<'a> LeaderAssignment<'a> {
         match measure {
             Measure::Traffic(_) => self.groups[&group].traffic,
             Measure::Groups if Some(group) == self.coordination_group => 0,
-            Measure::Groups => self.is_idle(&self.groups[&group]).into(),
+            Measure::GroupsOf(stream) if self.large_streams.get(&group) != Some(&stream) => 0,
+            Measure::Groups | Measure::GroupsOf(_) => self.is_idle(&self.groups[&group]).into(),
         }
     }
 

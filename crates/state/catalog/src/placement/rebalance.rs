@@ -1,10 +1,10 @@
 //! Chooses the open shards that a rebalance moves, and their groups.
 //!
-//! A stream is balanced when it uses as many groups as a new stream would, its shard counts in them are within one of
-//! each other, and none of them is much more crowded than an unused group. Leaders only break ties, because they change
-//! and are cheaper to move than shards.
+//! A stream is balanced when it uses at least as many groups as a new stream would, its shard counts in them are within
+//! one of each other, and none of them is much more crowded than an unused group. Leaders only break ties, because they
+//! change and are cheaper to move than shards.
 
-use super::shards::{MEMBERS_COUNTED, SHARDS_PER_GROUP, fits_one_group, groups_wanted};
+use super::shards::{MEMBERS_COUNTED, SHARDS_PER_GROUP, fits_one_group, groups_by_capacity, groups_wanted};
 use crate::cluster::group::Group;
 use crate::shard_map::ShardMap;
 use crate::stream::StreamMap;
@@ -19,9 +19,10 @@ use std::iter;
 type Placed<'a> = BTreeMap<GroupId, Vec<&'a Shard>>;
 
 /// The fewest moves that balance `stream`, by shard id. Empty if it is balanced. Shards move only to groups with a
-/// majority on `responsive` nodes.
+/// majority on `responsive` nodes. `level` is the cluster's feature level.
 pub fn rebalance_moves(
     map: &ShardMap,
+    level: u16,
     stream: &StreamMap,
     responsive: &BTreeSet<NodeId>,
     leaders: &BTreeMap<GroupId, NodeId>,
@@ -31,7 +32,7 @@ pub fn rebalance_moves(
         placed.entry(shard.group).or_default().push(shard);
     }
     let count = |group: GroupId| placed.get(&group).map_or(0, Vec::len);
-    let mut chosen = choose_groups(map, stream, &placed, responsive, leaders);
+    let mut chosen = choose_groups(map, level, stream, &placed, responsive, leaders);
     // The fullest groups get the larger shares, which saves moves.
     chosen.sort_by_key(|group| (Reverse(count(*group)), *group));
     let (open, groups) = (stream.open_shards().len(), chosen.len());
@@ -51,6 +52,7 @@ pub fn rebalance_moves(
 /// The groups that the stream should use. There is at least one, and at most one per shard.
 fn choose_groups(
     map: &ShardMap,
+    level: u16,
     stream: &StreamMap,
     placed: &Placed<'_>,
     responsive: &BTreeSet<NodeId>,
@@ -74,11 +76,14 @@ fn choose_groups(
     for shard in others.flat_map(|other| other.open_after_round()) {
         candidates.entry(shard.group).and_modify(|open| *open += 1);
     }
-    let wanted = if fits_one_group(map, &candidates, stream.open_count(), stream.stream.retention, stream.stream.limits)
-    {
+    let count = stream.open_count();
+    let wanted = if fits_one_group(map, &candidates, count, stream.stream.retention, stream.stream.limits) {
         1
     } else {
-        groups_wanted(map, &candidates, stream.open_count()).max(placed.len()).min(stream.open_shards().len())
+        let of_new_stream = groups_by_capacity(map, level, &candidates, count, stream.stream.limits)
+            .unwrap_or_else(|| groups_wanted(map, &candidates, count));
+        // Fewer groups would undo the splits that the stream's load has caused.
+        of_new_stream.max(placed.len()).min(stream.open_shards().len())
     };
     let mut chosen: Vec<GroupId> = Vec::new();
     let mut led: BTreeMap<NodeId, usize> = BTreeMap::new();

@@ -3,24 +3,24 @@
 use crate::catalog::Catalog;
 use crate::cluster::group::{Group, Replica};
 use crate::cluster::node::NodeState;
-use crate::feature_level::{FEW_GROUPS_LEVEL, GROUPS_LEVEL, PLACEMENT_LEVEL};
+use crate::feature_level::{FEW_GROUPS_LEVEL, GROUP_PER_NODE_LEVEL, GROUPS_LEVEL, PLACEMENT_LEVEL};
 use crate::shard_map::ShardMap;
 use crate::stream::StreamMap;
 use crate::stream::shard::Shard;
-use anabranch_types::{GroupId, NodeId, ShardId, ShardLimits, StreamLimits, is_majority};
+use anabranch_types::{GroupId, NodeId, ShardId, ShardLimits, StreamLimits, StreamUid, is_majority};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::time::Duration;
 
-/// The most shards whose limits fit easily in one group. Source: together they accept 8,000 records and 8 MiB a second,
-/// a tenth of what one group carried with three nodes on two cores.
+/// The most shards whose limits fit easily in one group. They are about a tenth of [`FULL_SHARDS_PER_GROUP`].
 const ONE_GROUP_SHARDS_MAX: u32 = 8;
 /// The longest retention of a stream that is kept in one group. Eight full shards then store 4.6 TiB on each of its
 /// nodes.
 const ONE_GROUP_RETENTION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// A larger stream's shards per group before it uses another group. Each group that a put touches costs an entry in
-/// three logs, so shards should share groups.
+/// The full shards that one group carries with their readers. Source: docs/internals/adr/0007-membership.md.
+const FULL_SHARDS_PER_GROUP: u32 = 96;
+/// With raised or no limits, a stream's shards per group before it uses another group.
 pub(super) const SHARDS_PER_GROUP: u32 = 4;
 
 /// Members beyond this number do not make a group stronger. Otherwise a group with an extra member during a move would
@@ -34,6 +34,8 @@ pub(crate) fn place_stream(catalog: &Catalog, count: u32, retention: Duration, l
         candidates.len()
     } else if fits_one_group(&catalog.map, &candidates, count, retention, limits) {
         1
+    } else if let Some(wanted) = groups_by_capacity(&catalog.map, catalog.feature_level(), &candidates, count, limits) {
+        return spread_evenly(&catalog.map, candidates, &[], wanted, count);
     } else {
         groups_wanted(&catalog.map, &candidates, count)
     };
@@ -67,6 +69,10 @@ pub(crate) fn place_children(
         };
         let (.., group) = candidates.iter().map(rank).min().expect("a bootstrapped cluster has a data group");
         return vec![group; count as usize];
+    }
+    let level = catalog.feature_level();
+    if let Some(wanted) = groups_by_capacity(&catalog.map, level, &candidates, target, stream.stream.limits) {
+        return spread_evenly(&catalog.map, candidates, &staying, wanted, count);
     }
     let wanted = groups_wanted(&catalog.map, &candidates, after);
     let used: BTreeSet<GroupId> = staying.into_iter().filter(|group| candidates.contains_key(group)).collect();
@@ -104,9 +110,6 @@ fn strength(catalog: &Catalog, group: &Group) -> (bool, bool, usize, bool, bool)
 
 /// Whether one group easily carries a stream of `count` shards at their limits. Its puts then share entries, and none
 /// waits for the slowest of several groups.
-///
-/// The default limits depend on a group's leader, so every node that could lead must have reported that it enforces
-/// them. None has below [`crate::feature_level::NODE_LIMITS_LEVEL`].
 pub(super) fn fits_one_group(
     map: &ShardMap,
     candidates: &BTreeMap<GroupId, u32>,
@@ -114,15 +117,30 @@ pub(super) fn fits_one_group(
     retention: Duration,
     limits: StreamLimits,
 ) -> bool {
-    let has_low_limits = match limits {
-        StreamLimits::Default => nodes_of(map, candidates).is_subset(&map.limited_nodes),
+    count <= ONE_GROUP_SHARDS_MAX
+        && retention <= ONE_GROUP_RETENTION_MAX
+        && is_limited_to(map, candidates, count, limits, ONE_GROUP_SHARDS_MAX)
+}
+
+/// Whether `count` shards with `limits` can move no more than `full_shards` with the default limits.
+///
+/// The default limits depend on a group's leader, so every node that could lead must have reported that it enforces
+/// them. None has below [`crate::feature_level::NODE_LIMITS_LEVEL`].
+fn is_limited_to(
+    map: &ShardMap,
+    candidates: &BTreeMap<GroupId, u32>,
+    count: u32,
+    limits: StreamLimits,
+    full_shards: u32,
+) -> bool {
+    match limits {
+        StreamLimits::Default => count <= full_shards && nodes_of(map, candidates).is_subset(&map.limited_nodes),
         StreamLimits::Custom { rates } => {
-            let most = total_rates(&ShardLimits::default(), ONE_GROUP_SHARDS_MAX);
+            let most = total_rates(&ShardLimits::default(), full_shards);
             total_rates(&rates, count).into_iter().zip(most).all(|(total, most)| total <= most)
         }
         StreamLimits::Off => false,
-    };
-    has_low_limits && count <= ONE_GROUP_SHARDS_MAX && retention <= ONE_GROUP_RETENTION_MAX
+    }
 }
 
 /// The bytes and records that `count` shards may move per second. Read calls cost little, and are left out.
@@ -136,10 +154,43 @@ fn total_rates(limits: &ShardLimits, count: u32) -> [u64; 4] {
     rates.map(|rate| rate.get().saturating_mul(u64::from(count)))
 }
 
-/// The number of groups for a stream of `count` shards that does not fit in one: one per candidate node, so that every
-/// node can lead a part, and more once each has [`SHARDS_PER_GROUP`].
+/// The fewest groups that carry `count` full shards, in a number that the nodes can lead evenly. Each group that a put
+/// touches costs an entry in three logs.
+///
+/// `None` if the limits are raised or off, or the cluster's `level` is too low. [`groups_wanted`] applies then.
+pub(super) fn groups_by_capacity(
+    map: &ShardMap,
+    level: u16,
+    candidates: &BTreeMap<GroupId, u32>,
+    count: u32,
+    limits: StreamLimits,
+) -> Option<usize> {
+    if level < GROUP_PER_NODE_LEVEL || !is_limited_to(map, candidates, count, limits, count) {
+        return None;
+    }
+    let needed = count.div_ceil(FULL_SHARDS_PER_GROUP) as usize;
+    needed.checked_next_multiple_of(nodes_of(map, candidates).len())
+}
+
+/// The number of groups for `count` shards of unknown load: one per candidate node, so that every node can lead a part,
+/// and more once each has [`SHARDS_PER_GROUP`].
 pub(super) fn groups_wanted(map: &ShardMap, candidates: &BTreeMap<GroupId, u32>, count: u32) -> usize {
     nodes_of(map, candidates).len().max(count.div_ceil(SHARDS_PER_GROUP) as usize)
+}
+
+/// The largest stream in each group, among those with several groups of more than [`SHARDS_PER_GROUP`] open shards.
+pub(super) fn large_stream_by_group(map: &ShardMap) -> BTreeMap<GroupId, StreamUid> {
+    let mut streams: Vec<_> = map.streams().filter(|stream| stream.open_count() > 2 * SHARDS_PER_GROUP).collect();
+    streams.sort_by_key(|stream| stream.open_count());
+
+    let mut largest = BTreeMap::new();
+    for stream in streams {
+        let groups: BTreeSet<GroupId> = stream.open_shards().map(|shard| shard.group).collect();
+        if groups.len() > 1 && stream.open_shards().len() > groups.len() * SHARDS_PER_GROUP as usize {
+            largest.extend(groups.into_iter().map(|group| (group, stream.stream.uid)));
+        }
+    }
+    largest
 }
 
 fn nodes_of(map: &ShardMap, candidates: &BTreeMap<GroupId, u32>) -> BTreeSet<NodeId> {
@@ -152,6 +203,46 @@ fn emptiest(map: &ShardMap, open_by_group: &BTreeMap<GroupId, u32>, wanted: usiz
     let mut ranked: Vec<(GroupId, u32)> = open_by_group.iter().map(|(group, open)| (*group, *open)).collect();
     ranked.sort_unstable_by_key(|(group, open)| (map.busy_groups().contains(group), *open, *group));
     ranked.into_iter().take(wanted).collect()
+}
+
+/// Assigns `count` shards so that their stream has equal parts in `wanted` groups. `staying` has the group of each of
+/// its other shards.
+///
+/// Further groups are ranked as in [`emptiest`]. Ties go to the nodes with the fewest of the stream's replicas, because
+/// a node without one cannot lead a part.
+fn spread_evenly(
+    map: &ShardMap,
+    mut candidates: BTreeMap<GroupId, u32>,
+    staying: &[GroupId],
+    wanted: usize,
+    count: u32,
+) -> Vec<GroupId> {
+    let mut own: BTreeMap<GroupId, u32> = BTreeMap::new();
+    for group in staying.iter().filter(|group| candidates.contains_key(group)) {
+        *own.entry(*group).or_default() += 1;
+    }
+    candidates.retain(|group, _| !own.contains_key(group));
+
+    let nodes = |group: GroupId| map.group(group).into_iter().flat_map(Group::members).map(|member| member.node);
+    let mut replicas: BTreeMap<NodeId, u32> = BTreeMap::new();
+    own.keys().copied().flat_map(nodes).for_each(|node| *replicas.entry(node).or_default() += 1);
+
+    let entry = |(group, open)| Reverse((map.busy_groups().contains(&group), open, 0, group));
+    let mut ranked: BinaryHeap<_> = candidates.into_iter().map(entry).collect();
+    let wanted = wanted.min(own.len() + count as usize);
+    while own.len() < wanted
+        && let Some(Reverse((is_busy, open, known_overlap, group))) = ranked.pop()
+    {
+        // Overlaps only grow, so it suffices to update that of the first group.
+        let overlap: u32 = nodes(group).filter_map(|node| replicas.get(&node)).sum();
+        if overlap > known_overlap {
+            ranked.push(Reverse((is_busy, open, overlap, group)));
+            continue;
+        }
+        own.insert(group, 0);
+        nodes(group).for_each(|node| *replicas.entry(node).or_default() += 1);
+    }
+    choose_groups(&own, count)
 }
 
 /// Assigns each of `count` shards to the group that is then emptiest. Ties go to the lowest id.

@@ -79,6 +79,26 @@ fn leaders_are_balanced_within_one_and_then_stay() {
 }
 
 #[test]
+fn from_any_leaders_each_node_gets_one_group_of_each_large_stream_and_two_in_all() {
+    let mut world = World::limited();
+    for name in ["first", "second"] {
+        world.active(name, 24, START);
+        let map = world.catalog.shard_map();
+        for start in 0..3_u64.pow(5) {
+            let mut leaders: Leaders =
+                (0..6).map(|nth| (GroupId(nth + 1), NodeId(start / 3_u64.pow(nth) % 3 + 1))).collect();
+            settle(&map, &mut leaders, &BTreeSet::new());
+
+            assert!(counts(&map, &leaders, &BTreeSet::new()).values().all(|count| *count == 2), "{leaders:?}");
+            for stream in map.streams() {
+                let nodes: BTreeSet<NodeId> = stream.open_shards().map(|shard| leaders[&shard.group]).collect();
+                assert_eq!(nodes.len(), 3, "{leaders:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn few_leaders_move_at_a_time_for_balance() {
     let world = world(3, 30, |_, _| true);
     let map = world.catalog.shard_map();

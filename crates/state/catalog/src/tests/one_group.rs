@@ -1,4 +1,4 @@
-//! A stream whose limits fit easily in one group stays in one.
+//! A stream whose limits fit easily in one group stays in one. A larger one uses one per node until it needs more.
 
 use super::resharding::*;
 use super::stream_limits::writing_mib;
@@ -11,11 +11,21 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
+/// The most shards that three groups get.
+const THREE_FULL_GROUPS: u32 = 288;
 
 impl World {
     /// Three nodes that enforce the limits, each with a replica of six groups.
-    fn limited() -> Self {
-        let mut world = World::of_nodes_and_groups(3, 6);
+    pub fn limited() -> Self {
+        World::limited_at(FEATURE_LEVEL)
+    }
+
+    fn limited_at(feature_level: u16) -> Self {
+        let mut world = World::default();
+        world.apply(Bootstrap { feature_level, ..bootstrap(6) }).expect("the first bootstrap");
+        for incarnation in [12, 13] {
+            world.apply(register(incarnation)).expect("a new node");
+        }
         for node in 1..=3 {
             world.set_limits(node, NodeLimits::Enforced);
         }
@@ -67,7 +77,8 @@ impl World {
     fn rebalance(&mut self, uid: StreamUid) -> usize {
         let map = self.catalog.shard_map();
         let responsive = map.nodes().map(|node| node.id).collect();
-        let moves = rebalance_moves(&map, &self.stream(uid), &responsive, &BTreeMap::new());
+        let moves =
+            rebalance_moves(&map, self.catalog.feature_level(), &self.stream(uid), &responsive, &BTreeMap::new());
         let (count, request) = (moves.len(), RequestId(map.version().0.into()));
         if count > 0 {
             self.apply(RebalanceStream { uid, moves, request }).expect("planned");
@@ -84,7 +95,54 @@ impl World {
 #[test]
 fn a_stream_of_up_to_eight_shards_gets_one_group() {
     let mut world = World::limited();
-    assert_eq!([1, 4, 8, 9, 24].map(|shards| world.groups_of_new_stream(shards)), [1, 1, 1, 3, 6]);
+    assert_eq!([1, 4, 8, 9].map(|shards| world.groups_of_new_stream(shards)), [1, 1, 1, 3]);
+}
+
+#[test]
+fn creation_and_rebalance_agree_on_one_group_per_node_from_its_level_until_the_groups_are_full() {
+    for (level, expected) in [(GROUP_PER_NODE_LEVEL - 1, [4, 6, 6]), (GROUP_PER_NODE_LEVEL, [3, 3, 6])] {
+        for (shards, groups) in [16, THREE_FULL_GROUPS, THREE_FULL_GROUPS + 1].into_iter().zip(expected) {
+            let mut world = World::limited_at(level);
+            let uid = world.active("s", shards, START);
+            assert_eq!((world.groups_of(uid).len(), world.rebalance(uid)), (groups, 0), "{shards} at level {level}");
+        }
+    }
+}
+
+#[test]
+fn a_stream_gets_equal_parts_however_full_its_groups_are() {
+    let mut world = World::limited();
+    world.active("large", 90, START);
+    world.active("small", 8, START);
+    world.active("s", 12, START);
+    assert_eq!(world.open_by_group(), [30, 30, 30, 12, 4, 4]);
+}
+
+#[test]
+fn a_rebalance_adds_groups_for_raised_limits_and_removes_none() {
+    let mut world = World::limited();
+    let uid = world.active("s", 24, START);
+    for (request, (limits, groups)) in (1..).zip([(writing_mib(1), 3), (writing_mib(2), 6), (StreamLimits::Default, 6)])
+    {
+        world.apply(SetStreamLimits { uid, limits, request: RequestId(request) }).expect("an active stream");
+        world.rebalance(uid);
+        assert_eq!(world.groups_of(uid).len(), groups, "{limits:?}");
+    }
+}
+
+#[test]
+fn a_scaling_adds_groups_only_if_its_target_needs_them() {
+    let full = THREE_FULL_GROUPS;
+    for (shards, target, groups) in [(8, 16, 3), (24, 36, 3), (full, full / 4 * 3, 3), (full / 3 * 2, full / 3 * 4, 6)]
+    {
+        let mut world = World::limited();
+        let uid = world.active("s", shards, START);
+        let target = NonZeroU32::new(target).expect("from 1");
+        let command = UpdateShardCount { uid, target, now: at(1), shard_limit: 1_000, request: RequestId(1) };
+        world.apply(command).expect("in range");
+        world.finish_scaling(uid, 64);
+        assert_eq!((world.groups_of(uid).len(), world.rebalance(uid)), (groups, 0), "{shards} to {target}");
+    }
 }
 
 #[test]

@@ -190,6 +190,22 @@ fn a_small_stream_stays_in_one_group_on_three_nodes_until_its_limits_are_raised(
 }
 
 #[test]
+fn traffic_gives_each_node_one_group_of_a_stream_without_a_split_or_a_copy() {
+    for (nodes, idle_streams) in [(3, 0), (3, 1), (3, 2), (3, 3), (6, 0)] {
+        let mut model = Model::new(nodes, 3, 1);
+        // These shift the groups that the stream gets, and so their first leaders.
+        for _ in 0..idle_streams {
+            model.stream(1, GroupUsage::default());
+        }
+        let uid = model.stream(48, SHARD);
+
+        let work = model.settle();
+        assert_eq!((groups_of(&model, uid), work.splits, work.copies), (nodes as usize, 0, 0), "{nodes} nodes");
+        assert!(model.led() <= 1.01, "{nodes} nodes: {}", model.led());
+    }
+}
+
+#[test]
 fn one_hot_shard_causes_no_split() {
     let mut model = Model::new(6, 0, 1);
     model.stream(1, times(100));
