@@ -1,4 +1,4 @@
-//! `cargo xtask bench quick | compare`: benchmarks Anabranch and its rivals on this machine.
+//! `cargo xtask bench turns | quick | compare`: benchmarks Anabranch and its rivals on this machine.
 //!
 //! `rows.rs` lists the figures and their targets, and `loads.rs` the loads that measure them.
 //! docs/benchmarks/README.md describes the method. It gets the results of a comparison, but no targets.
@@ -28,6 +28,7 @@ mod settings;
 mod tables;
 pub mod tier;
 mod traffic;
+mod turns;
 
 use crate::build::{Builder, Profile};
 use crate::prerequisites::{self, Purpose};
@@ -64,7 +65,26 @@ struct Harness<'a> {
 }
 
 /// Runs a suite, and prints and saves its tables. Fails if a sample is missing or a target is missed.
-pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Result<()> {
+pub fn bench(workspace: &Workspace, suite: Suite, mut options: Options) -> anyhow::Result<()> {
+    if suite == Suite::Turns {
+        ensure!(
+            !options.is_for_samples(),
+            "bench turns takes neither --resume nor --seconds; --repeats sets its length"
+        );
+        return turns::run(workspace, suite, options);
+    }
+
+    let mut by_turns = options.clone();
+    by_turns.only = options.only.extract_if(.., |name| turns::SHARED_NAMES.contains(&name.as_str())).collect();
+    match (by_turns.only.is_empty(), options.only.is_empty()) {
+        (true, _) => take_samples(workspace, suite, options),
+        (false, true) => turns::run(workspace, suite, by_turns),
+        // A missed target of the first does not skip the second.
+        (false, false) => turns::run(workspace, suite, by_turns).and(take_samples(workspace, suite, options)),
+    }
+}
+
+fn take_samples(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::Result<()> {
     let is_shaped = options.links.are_shaped();
     ensure!(suite == Suite::Quick || !is_shaped, "the rivals' links cannot be shaped: use `bench quick`");
     let published = page::published_parts(suite, &options);
@@ -80,7 +100,7 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
     let path = harness.folder.join(format!("{}.md", suite.name()));
     let mut journal = Journal::open(&path.with_extension("jsonl"), &harness.conditions()?, harness.options.resume)?;
     if loads.iter().any(|load| load.1.has_events()) {
-        harness.write_events()?;
+        harness.write_events(EVENTS)?;
     }
     if loads.iter().any(|load| load.1.is_job()) {
         job::write_certificate(&harness.folder)?;
@@ -89,7 +109,7 @@ pub fn bench(workspace: &Workspace, suite: Suite, options: Options) -> anyhow::R
     match suite {
         _ if harness.options.trial => {}
         // `quick` is run back to back, and the load average would still show the previous run.
-        Suite::Quick => idle_machine::wait_for_cpus()?,
+        Suite::Quick | Suite::Turns => idle_machine::wait_for_cpus()?,
         Suite::Compare => idle_machine::wait_for_cpus_and_load_average()?,
     }
     let before = probe::text(&harness.folder)?;
@@ -125,14 +145,15 @@ impl<'a> Harness<'a> {
     /// Builds the programs that the options do not provide.
     fn prepare(workspace: &'a Workspace, suite: Suite, options: Options) -> anyhow::Result<Harness<'a>> {
         let release = Builder::new(workspace, Profile::Release);
+        let builder = || Builder::new(workspace, if suite == Suite::Turns { Profile::Quick } else { Profile::Release });
         if !options.as_built && options.server.is_none() {
             prerequisites::ensure(workspace, Purpose::Build)?;
-            release.server()?;
+            builder().server()?;
         }
         if !options.as_built && options.client.is_none() {
             build_client(&release)?;
         }
-        let server = options.server.clone().unwrap_or_else(|| release.program("anabranch"));
+        let server = options.server.clone().unwrap_or_else(|| builder().program("anabranch"));
         let client = options.client.clone().unwrap_or_else(|| release.tooling_program("anabranch-bench"));
         for program in [&server, &client].into_iter().chain(&options.baseline) {
             ensure!(program.is_file(), "{} does not exist: build it, or correct the path", program.display());
@@ -148,17 +169,17 @@ impl<'a> Harness<'a> {
         if !options.resume {
             deployment::recreate(&folder.join("logs"))?;
         }
-        let space = disk::Space::check(&folder, options.trial)?;
+        let space = disk::Space::check(&folder, options.trial || suite == Suite::Turns)?;
         Ok(Harness { workspace, suite, options, server, client, proxy, folder, space, event_bytes: 0.0 })
     }
 
-    fn write_events(&mut self) -> anyhow::Result<()> {
+    fn write_events(&mut self, count: u32) -> anyhow::Result<()> {
         let path = self.folder.join("events.jsonl");
         workspace::run(
-            Command::new(&self.client).args(["events", "--count", &EVENTS.to_string(), "--events"]).arg(&path),
+            Command::new(&self.client).args(["events", "--count", &count.to_string(), "--events"]).arg(&path),
         )?;
         // A line's end is not part of its event.
-        self.event_bytes = path.metadata()?.len() as f64 / f64::from(EVENTS) - 1.0;
+        self.event_bytes = path.metadata()?.len() as f64 / f64::from(count) - 1.0;
         Ok(())
     }
 

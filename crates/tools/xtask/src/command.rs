@@ -19,6 +19,7 @@ usage: cargo xtask <command>
   release build         build this platform's packages; on Linux with Docker, for glibc 2.28
   release assemble      collect target/platforms into target/dist, and add a two-architecture image
   release draft         attach the assembled files to a draft release on GitHub
+  bench turns           compare the CPU time of two servers for the same work, also on a busy machine
   bench quick           measure throughput, latency and CPU on one and three nodes (30 minutes)
   bench compare         the same against ferrokinesis, JetStream and Kafka (over 2 hours; alias: full)
   bench connections     measure the memory of idle connections (10 minutes)
@@ -45,16 +46,16 @@ usage: cargo xtask <command>
   layers                check that each crate uses only lower layers (alias: floors)
   tidy                  check file sizes, indexes, links and documented metrics
 
-options of bench quick and bench compare:
+options of bench turns, bench quick and bench compare:
     --only ROW[,ROW]    measure only these rows, or the part whole-job or single-loads
     --repeats N         measure each load N times instead of 3
-    --seconds N         write for N seconds instead of 60, or 10 in quick
-    --resume            take only the samples that the last run lacks
+    --seconds N         write for N seconds instead of 60, or 10 in quick; not in turns
+    --resume            take only the samples that the last run lacks; not in turns
     --baseline PATH     also measure this server, by turns
     --server PATH       use this server instead of building one
     --client PATH       use this load generator instead of building one
-    --round-trip MS     delay the links between nodes; quick only
-    --megabits N        limit each link to N Mbit/s; quick only
+    --round-trip MS     delay the links between nodes; not in compare
+    --megabits N        limit each link to N Mbit/s; not in compare
     --as-built          use the server and the load generator of the last build
     --trial             run each load and setting for a few seconds";
 

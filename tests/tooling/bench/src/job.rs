@@ -5,8 +5,8 @@
 
 mod aws;
 mod grpc;
-pub mod poll;
 mod progress;
+pub mod turns;
 
 pub use aws::Aws;
 pub use grpc::Grpc;
@@ -71,10 +71,7 @@ pub async fn run<A: Api>(args: &Args) -> anyhow::Result<()> {
     let pool = events::read(args.text("events")?)?;
     ensure!((1..=pool.len()).contains(&records), "--records must be from 1 to {}", pool.len());
     let callers: usize = args.value_or("callers", 1)?;
-    let mut writers = Vec::new();
-    for address in args.addresses()?.into_iter().cycle().take(args.value("connections")?) {
-        writers.push(A::writer(args, address).await?);
-    }
+    let writers = open_writers::<A>(args).await?;
     let readers = open_readers::<A>(args, applications).await?;
 
     let window = Window::open(args)?;
@@ -105,6 +102,14 @@ pub async fn run<A: Api>(args: &Args) -> anyhow::Result<()> {
     late.latencies_us = vec![FAILED_US; failed as usize * applications.max(1)];
     counts.extend([late, progress.finish()]);
     Report::new(window.measured(), counts, meter.finish()?).print()
+}
+
+async fn open_writers<A: Api>(args: &Args) -> anyhow::Result<Vec<A::Writer>> {
+    let mut writers = Vec::new();
+    for address in args.addresses()?.into_iter().cycle().take(args.value("connections")?) {
+        writers.push(A::writer(args, address).await?);
+    }
+    Ok(writers)
 }
 
 /// Each reader uses a random node, as behind a load balancer. Every run chooses the same ones.
@@ -150,10 +155,7 @@ async fn write(
         wait_for_backlog_below(BACKLOG_RECORDS_MAX, progress).await;
         let Some(due) = pace.next().await else { return Ok(counts) };
         let due_us = progress.micros(due);
-        let first = progress.sending(records);
-        let mut random = StdRng::seed_from_u64(first as u64);
-        let record = |number: usize| (progress::key(due_us, random.random()), pool[number % pool.len()].clone());
-        let errors = writer.put((first..first + records).map(record).collect()).await?;
+        let errors = writer.put(batch(pool, progress.sending(records), records, due_us)).await?;
 
         progress.acknowledged(due_us, records, errors.len());
         if pace.counts(due) {
@@ -162,6 +164,13 @@ async fn write(
         }
         counts.first_error = counts.first_error.take().or(errors.into_iter().next());
     }
+}
+
+/// The keys and data of `count` records, from the job's record number `first` on.
+fn batch(pool: &[Bytes], first: usize, count: usize, due_us: u64) -> Vec<(String, Bytes)> {
+    let mut random = StdRng::seed_from_u64(first as u64);
+    let record = |number: usize| (progress::key(due_us, random.random()), pool[number % pool.len()].clone());
+    (first..first + count).map(record).collect()
 }
 
 async fn wait_for_backlog_below(records: u64, progress: &Progress) {

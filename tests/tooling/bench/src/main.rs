@@ -18,7 +18,8 @@
 //!                    [--callers N]                  each connection has N puts of --records in flight
 //!                    [--buffer-bytes B] [--buffer-ms T]    the producer's max_buffer_bytes and max_buffer_time
 //! aws-job                                           the same with PutRecords and SubscribeToShard
-//! poll               --shards S --ca-file FILE      empty GetRecords over TLS, with --connections and --seconds
+//! turns, aws-turns   [--rounds N] [--callers C]     for each line of input, N rounds of C puts of those two jobs
+//! poll-turns         --rounds N --shards S --ca-file FILE    for each line of input, N empty GetRecords
 //! queue              --records N                    workers receive and acknowledge up to N records a call
 //!                    --backlog B                    measure the rate at which they drain B records
 //!                    | --records-per-second R       or the time from a put to its receive
@@ -74,7 +75,7 @@ fn main() -> ExitCode {
 
 fn execute(command: &str, args: &Args) -> anyhow::Result<()> {
     // Writers get one thread, because the servers need the other cores. Readers must decode what they receive.
-    let is_read = matches!(command, "read" | "follow" | "job" | "aws-job");
+    let is_read = matches!(command, "read" | "follow" | "job" | "aws-job" | "turns" | "aws-turns" | "poll-turns");
     let mut runtime = if is_read { Builder::new_multi_thread() } else { Builder::new_current_thread() };
     runtime.enable_all().build()?.block_on(async {
         match command {
@@ -86,7 +87,9 @@ fn execute(command: &str, args: &Args) -> anyhow::Result<()> {
             "follow" => follow::run(args).await,
             "job" => job::run::<job::Grpc>(args).await,
             "aws-job" => job::run::<job::Aws>(args).await,
-            "poll" => job::poll::run(args).await,
+            "turns" => job::turns::put::<job::Grpc>(args).await,
+            "aws-turns" => job::turns::put::<job::Aws>(args).await,
+            "poll-turns" => job::turns::poll(args).await,
             "queue" => queue::run::<queue::GrpcQueue>(args).await,
             "jetstream-queue" => queue::run::<jetstream::WorkQueue>(args).await,
             "jetstream-create" => jetstream::create(args).await,

@@ -2,13 +2,14 @@
 //!
 //! The configuration has only keys that the release with feature level 8 knows, so that it can be the baseline.
 
-use super::deployment::{Deployment, START_TIMEOUT};
+use super::deployment::{Deployment, START_TIMEOUT, file_sizes};
 use super::job::{self, Job};
-use super::loads::{Load, System, Work};
+use super::loads::{Load, Stage, System, Work};
 use super::relay::Relay;
 use super::{Harness, metrics};
 use anyhow::{Context, ensure};
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -23,6 +24,9 @@ const GROUPS: usize = 2 * NODES;
 const BALANCE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The smallest value that a node accepts.
 const SMALL_FLUSHES: (&str, &str) = ("ANABRANCH_SERVER_MEMORY_MEMTABLE_BYTES", "8388608");
+/// A pause must cause no election, and a short row must include its own flushes.
+const FOR_TURNS: [(&str, &str); 2] =
+    [("ANABRANCH_SERVER_CLUSTER_ELECTION_TIMEOUT_MS", "5000"), ("ANABRANCH_SERVER_MEMORY_MEMTABLE_BYTES", "33554432")];
 /// A bucket is compacted at 64 files, and the loads add more.
 const AGED_FILES_PER_GROUP: usize = 40;
 const WARM_UP_SECONDS: u32 = 10;
@@ -34,9 +38,9 @@ pub fn start(harness: &Harness, Load(system, work): Load, binary: &Path) -> anyh
     if work.is_delayed() && !harness.options.links.are_shaped() {
         deployment.advertised = deployment.relay.insert(Relay::start(&deployment.peers)?).addresses.clone();
     }
-    if work.is_job() {
-        deployment.is_for_job = true;
-        age(harness, &mut deployment, binary).context("age the nodes")?;
+    deployment.is_for_job = work.is_job();
+    if work.is_job() && work.stage() != Stage::StoredJob {
+        age(harness, &mut deployment, system, binary).context("age the nodes")?;
         return Ok(deployment);
     }
     launch(harness, &mut deployment, system, binary, &[])?;
@@ -44,6 +48,21 @@ pub fn start(harness: &Harness, Load(system, work): Load, binary: &Path) -> anyh
     if system == System::OneGroup {
         deployment.run("stream --stream idle --shards 1000")?;
     }
+    Ok(deployment)
+}
+
+/// Starts three nodes with TLS that tolerate pauses, and creates their stream.
+pub fn start_for_turns(
+    harness: &Harness,
+    system: System,
+    name: &str,
+    binary: &Path,
+    shards: u32,
+) -> anyhow::Result<Deployment> {
+    let mut deployment = Deployment::named(harness, system, NODES, name)?;
+    deployment.is_for_job = true;
+    launch(harness, &mut deployment, system, binary, &FOR_TURNS)?;
+    deployment.run(&format!("stream --shards {shards}"))?;
     Ok(deployment)
 }
 
@@ -85,12 +104,13 @@ fn launch(
 
 /// Fills the buckets with files, as on nodes that have run for a while. Small flushes take seconds for that. The nodes
 /// then restart with the default size, and warm up.
-fn age(harness: &Harness, deployment: &mut Deployment, binary: &Path) -> anyhow::Result<()> {
-    let system = System::ThreeNodes;
+fn age(harness: &Harness, deployment: &mut Deployment, system: System, binary: &Path) -> anyhow::Result<()> {
     launch(harness, deployment, system, binary, &[SMALL_FLUSHES])?;
     deployment.run("stream")?;
+    deployment.wait_until("the status lists the stream", START_TIMEOUT, |node| groups_with_shards(node) > 0)?;
+    let groups = groups_with_shards(deployment.addresses[0]).max(1);
     let stores = deployment.data.join("node-1/groups");
-    let wanted = GROUPS * if harness.options.trial { 3 } else { AGED_FILES_PER_GROUP };
+    let wanted = groups * if harness.options.trial { 3 } else { AGED_FILES_PER_GROUP };
     let deadline = Instant::now() + START_TIMEOUT;
     while sst_files(&stores) < wanted {
         ensure!(Instant::now() < deadline, "a node has only {} of {wanted} SST files", sst_files(&stores));
@@ -103,15 +123,18 @@ fn age(harness: &Harness, deployment: &mut Deployment, binary: &Path) -> anyhow:
     let load = Load(system, Work::Job(Job::Native));
     let command = job::command(deployment, load, "--connections 6 --records 3000 --applications 0");
     deployment.run(&format!("{command} --seconds {}", harness.options.seconds(WARM_UP_SECONDS)))?;
-    eprintln!("        aged nodes: {} SST files for each data group", sst_files(&stores) / GROUPS);
+    eprintln!("        aged nodes: {} SST files for each group of the stream", sst_files(&stores) / groups);
     Ok(())
 }
 
 fn sst_files(path: &Path) -> usize {
-    match path.read_dir() {
-        Ok(entries) => entries.flatten().map(|entry| sst_files(&entry.path())).sum(),
-        Err(_) => usize::from(path.extension().is_some_and(|extension| extension == "sst")),
-    }
+    file_sizes(path, "sst").len()
+}
+
+fn groups_with_shards(node: SocketAddr) -> usize {
+    let status = status(node);
+    let shards = status["shards"].as_array().into_iter().flatten();
+    shards.filter_map(|shard| shard["group"].as_u64()).collect::<BTreeSet<_>>().len()
 }
 
 /// The default configuration, except for the zones, the limits, TLS and a quieter log.
@@ -133,8 +156,9 @@ fn config(harness: &Harness, deployment: &Deployment, system: System, index: usi
         String::new()
     };
     format!(
-        "data_dir = {data:?}\nlisten = \"{listen}\"\nlimits = \"{limits}\"\ngroups = {groups}\n{tls}\n\
-         [[credentials]]\n{CREDENTIAL}\n\n[cluster]\n{cluster}\n\n[telemetry]\nlog_filter = \"warn,openraft=error\"\n"
+        "data_dir = {data:?}\nlisten = \"{listen}\"\nlimits = \"{limits}\"\ncall_limits = \"off\"\n\
+         groups = {groups}\n{tls}\n[[credentials]]\n{CREDENTIAL}\n\n\
+         [cluster]\n{cluster}\n\n[telemetry]\nlog_filter = \"warn,openraft=error\"\n"
     )
 }
 

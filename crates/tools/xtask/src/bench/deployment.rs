@@ -6,6 +6,7 @@ use super::relay::Relay;
 use super::{Harness, job};
 use crate::workspace;
 use anyhow::{Context, bail, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -28,6 +29,8 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// A running system. Dropping it kills the processes and removes their data.
 pub struct Deployment {
     system: System,
+    /// Names its folder and its logs.
+    name: String,
     /// Where clients connect, on loopback.
     pub addresses: Vec<SocketAddr>,
     /// Where the servers listen for each other, on loopback.
@@ -53,6 +56,11 @@ pub struct Deployment {
 impl Deployment {
     /// Chooses the ports and the folder of `count` servers.
     pub fn new(harness: &Harness, system: System, count: usize) -> anyhow::Result<Deployment> {
+        Deployment::named(harness, system, count, &system.name().replace(',', "").replace(' ', "-"))
+    }
+
+    /// Like [`Deployment::new`], for a system that runs twice.
+    pub fn named(harness: &Harness, system: System, count: usize, name: &str) -> anyhow::Result<Deployment> {
         // All listeners are open at once, so that no port repeats.
         let listeners: Vec<TcpListener> =
             (0..3 * count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect::<Result<_, _>>()?;
@@ -62,10 +70,11 @@ impl Deployment {
         let proxied = harness.proxy.as_ref().map(|program| Proxy::start(program, harness.options.links, &peers));
         let (proxy, advertised) = proxied.transpose()?.unzip();
         let advertised = advertised.unwrap_or_else(|| peers.clone());
-        let data = harness.folder.join("data").join(file_name(system));
+        let data = harness.folder.join("data").join(name);
         recreate(&data)?;
         Ok(Deployment {
             system,
+            name: name.to_owned(),
             addresses,
             peers,
             advertised,
@@ -90,7 +99,7 @@ impl Deployment {
 
     /// Starts the next server.
     pub fn spawn(&mut self, command: &mut Command) -> anyhow::Result<()> {
-        let name = format!("logs/{}-{}.log", file_name(self.system), self.servers.len() + 1);
+        let name = format!("logs/{}-{}.log", self.name, self.servers.len() + 1);
         let log = File::options().create(true).append(true).open(self.folder.join(name))?;
         let server = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn();
         self.servers.push(server.with_context(|| format!("start {}", workspace::spelled(command)))?);
@@ -104,6 +113,43 @@ impl Deployment {
             server.wait()?;
         }
         Ok(())
+    }
+
+    pub fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        Ok(self.servers.iter().try_for_each(|server| kill_process(Pid::from_child(server), signal))?)
+    }
+
+    pub fn server_pids(&self) -> Vec<u32> {
+        self.servers.iter().map(Child::id).collect()
+    }
+
+    /// The bytes in the first server's files of records. One of ours is stopped, because only that flushes everything.
+    pub fn stored_bytes(&mut self) -> anyhow::Result<u64> {
+        self.wait_for_idle()?;
+        if self.system.is_kafka() {
+            let folders = self.data.join("broker-1").read_dir()?.flatten();
+            let partitions = folders.filter(|folder| folder.file_name().to_string_lossy().starts_with("bench-"));
+            return Ok(partitions.flat_map(|folder| file_sizes(&folder.path(), "log")).sum());
+        }
+
+        kill_process(Pid::from_child(&self.servers[0]), Signal::TERM)?;
+        let status = self.servers.remove(0).wait()?;
+        ensure!(status.success(), "a node stopped with {status}, so it may not have flushed");
+        Ok(file_sizes(&self.data.join("node-1/groups"), "sst").iter().sum())
+    }
+
+    /// Starts a command of the load generator that serves [`Deployment::request`].
+    pub fn spawn_generator(&mut self, command: &str) -> anyhow::Result<()> {
+        let line = self.with_common_flags(command);
+        self.spawn_client(Command::new(&self.client).args(line.split_whitespace()))
+    }
+
+    pub fn client_pid(&self) -> Option<u32> {
+        self.resident_client.as_ref().map(Child::id)
+    }
+
+    pub fn kill_client(&mut self) {
+        self.resident_client.take().iter_mut().for_each(kill);
     }
 
     /// Starts a client that runs all later commands.
@@ -154,6 +200,14 @@ impl Deployment {
 
     /// Runs a command of the load generator against the servers, and returns its output.
     pub fn run(&mut self, command: &str) -> anyhow::Result<String> {
+        let line = self.with_common_flags(command);
+        if self.resident_client.is_some() {
+            return self.request(&line);
+        }
+        workspace::stdout_of(Command::new(&self.client).current_dir(&self.folder).args(line.split_whitespace()))
+    }
+
+    fn with_common_flags(&self, command: &str) -> String {
         let addresses = joined(&self.addresses);
         let pids: Vec<String> = self.servers.iter().map(|server| server.id().to_string()).collect();
         let pids = pids.join(",");
@@ -164,12 +218,12 @@ impl Deployment {
         };
         // The command's own flags come last, so that they override these.
         let (name, flags) = command.split_once(' ').unwrap_or((command, ""));
-        let line = format!("{name} --address {addresses} --pids {pids} --stream bench {shape} {flags}");
-        let Some(client) = &mut self.resident_client else {
-            return workspace::stdout_of(
-                Command::new(&self.client).current_dir(&self.folder).args(line.split_whitespace()),
-            );
-        };
+        format!("{name} --address {addresses} --pids {pids} --stream bench {shape} {flags}")
+    }
+
+    /// Sends a line to the running client, and returns its response.
+    pub fn request(&mut self, line: &str) -> anyhow::Result<String> {
+        let client = self.resident_client.as_mut().context("no client is running")?;
         let (stdin, stdout) = client.stdin.as_mut().zip(client.stdout.as_mut()).context("the client has no pipes")?;
         writeln!(stdin, "{line}").context("the client has exited")?;
         let mut output = String::new();
@@ -180,13 +234,15 @@ impl Deployment {
 
 impl Drop for Deployment {
     fn drop(&mut self) {
-        // A process may have exited already.
-        for process in self.resident_client.iter_mut().chain(&mut self.servers) {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.resident_client.iter_mut().chain(&mut self.servers).for_each(kill);
         let _ = fs::remove_dir_all(&self.data);
     }
+}
+
+fn kill(process: &mut Child) {
+    // It may have exited already.
+    let _ = process.kill();
+    let _ = process.wait();
 }
 
 /// The value of a client's `--address`.
@@ -194,8 +250,15 @@ pub fn joined(addresses: &[SocketAddr]) -> String {
     addresses.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",")
 }
 
-fn file_name(system: System) -> String {
-    system.name().replace(',', "").replace(' ', "-")
+/// The size of each file below `path` that has `extension`.
+pub fn file_sizes(path: &Path, extension: &str) -> Vec<u64> {
+    match path.read_dir() {
+        Ok(entries) => entries.flatten().flat_map(|entry| file_sizes(&entry.path(), extension)).collect(),
+        Err(_) if path.extension().is_some_and(|own| own == extension) => {
+            path.metadata().iter().map(|file| file.len()).collect()
+        }
+        Err(_) => Vec::new(),
+    }
 }
 
 /// Replaces `folder` with an empty one.

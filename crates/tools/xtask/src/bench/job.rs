@@ -3,10 +3,9 @@
 use super::deployment::{self, Deployment};
 use super::loads::{Load, Stage, Work};
 use super::samples::{Figure, Metric, Samples, Step, TRYOUT};
-use super::{Harness, Options, Suite, measure};
+use super::{Harness, Options, Suite};
 use crate::workspace;
 use anyhow::{Context, ensure};
-use serde_json::Value;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -18,13 +17,11 @@ pub const CERTIFICATE: &str = "tls.crt";
 pub const KEY: &str = "tls.key";
 /// Both in one file, for Kafka.
 pub const KEY_STORE: &str = "tls.pem";
-/// The field that keeps the client's figure in a report of [`isolate_subscriber`].
-const TOTAL_CPU: &str = "total_cpu_us_per_record";
 const TRYOUT_SECONDS: u32 = 6;
 /// The first records of many new shards can take over a second.
 const TRIAL_SECONDS: u32 = 3;
 
-/// The whole job, or one of its costs over the AWS API.
+/// The whole job, or one of its costs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Job {
     /// The highest rate at which readers keep up, over the system's streaming protocol.
@@ -33,18 +30,17 @@ pub enum Job {
     /// The same at half the rate of the slowest system.
     PacedNative,
     PacedAws,
-    EmptyPolls,
-    NoSubscriber,
-    /// These two report the CPU time that each subscriber adds to the previous load.
-    TwoSubscribers,
-    FourSubscribers,
-    Shards8,
-    Shards64,
+    /// Single records, at a rate that leaves the machine mostly idle.
+    LightNative,
+    LightAws,
+    /// The job with one application, after which the files are measured.
+    StoredNative,
+    StoredAws,
     Shards100,
-    SubscribedShards100,
-    Shards500,
     Shards1000,
-    SubscribedShards1000,
+    /// Shards at their limit, so that each event is large.
+    FullShards,
+    SubscribedFullShards,
 }
 
 impl Job {
@@ -54,24 +50,24 @@ impl Job {
             Job::Aws => ("Whole job, AWS API", "aws-job --applications 3"),
             Job::PacedNative => ("Paced job", "job --applications 3"),
             Job::PacedAws => ("Paced job, AWS API", "aws-job --applications 3"),
-            Job::EmptyPolls => ("Empty GetRecords", "poll"),
-            Job::NoSubscriber => ("64 shards, paced", "aws-job --applications 0 --records-per-second 5000"),
-            Job::TwoSubscribers => ("Subscriber 1 or 2", "aws-job --applications 2 --records-per-second 5000"),
-            Job::FourSubscribers => ("Subscriber 3 or 4", "aws-job --applications 4 --records-per-second 5000"),
-            Job::Shards8 => ("8 shards", "aws-job --applications 0"),
-            Job::Shards64 => ("64 shards", "aws-job --applications 0"),
+            Job::LightNative => ("Light job", "job --applications 3 --records-per-second 100"),
+            Job::LightAws => ("Light job, AWS API", "aws-job --applications 3 --records-per-second 100"),
+            Job::StoredNative => ("Stored job", "job --applications 1"),
+            Job::StoredAws => ("Stored job, AWS API", "aws-job --applications 1"),
             Job::Shards100 => ("100 shards", "aws-job --applications 0"),
-            Job::SubscribedShards100 => ("100 shards, 1 subscriber", "aws-job --applications 1"),
-            Job::Shards500 => ("500 shards", "aws-job --applications 0"),
             Job::Shards1000 => ("1,000 shards", "aws-job --applications 0"),
-            Job::SubscribedShards1000 => ("1,000 shards, 1 subscriber", "aws-job --applications 1"),
+            Job::FullShards => ("9 full shards", "aws-job --applications 0 --records-per-second 9000"),
+            Job::SubscribedFullShards => {
+                ("9 full shards, 1 subscriber", "aws-job --applications 1 --records-per-second 9000")
+            }
         }
     }
 
     pub fn stage(self) -> Stage {
         match self {
             Job::Native | Job::Aws => Stage::Job,
-            Job::PacedNative | Job::PacedAws => Stage::PacedJob,
+            Job::PacedNative | Job::PacedAws | Job::LightNative | Job::LightAws => Stage::PacedJob,
+            Job::StoredNative | Job::StoredAws => Stage::StoredJob,
             _ => Stage::JobCosts,
         }
     }
@@ -81,8 +77,6 @@ impl Job {
         let sustained = options.sustained_seconds(suite);
         match self {
             Job::PacedNative | Job::PacedAws => sustained,
-            // Their CPU times are subtracted, so by default each includes one periodic flush of every replica.
-            Job::NoSubscriber | Job::TwoSubscribers | Job::FourSubscribers => options.sustained_seconds(Suite::Compare),
             _ => (sustained / 3).max(10),
         }
     }
@@ -90,12 +84,10 @@ impl Job {
     /// The shards of its stream, unless it uses that of the whole job.
     fn own_shards(self) -> Option<u32> {
         match self {
-            Job::Native | Job::Aws | Job::PacedNative | Job::PacedAws | Job::EmptyPolls => None,
-            Job::NoSubscriber | Job::TwoSubscribers | Job::FourSubscribers | Job::Shards64 => Some(64),
-            Job::Shards8 => Some(8),
-            Job::Shards100 | Job::SubscribedShards100 => Some(100),
-            Job::Shards500 => Some(500),
-            Job::Shards1000 | Job::SubscribedShards1000 => Some(1000),
+            Job::Shards100 => Some(100),
+            Job::Shards1000 => Some(1000),
+            Job::FullShards | Job::SubscribedFullShards => Some(9),
+            _ => None,
         }
     }
 }
@@ -114,7 +106,7 @@ pub fn prepare(
         deployment.run(&format!("stream{stream}"))?;
         line += &stream;
     }
-    if job.stage() == Stage::PacedJob {
+    if matches!(job, Job::PacedNative | Job::PacedAws) {
         let rate = slowest_rate(samples).context("the maximum rate is missing")?;
         line += &format!(" --records-per-second {:.0}", rate / 2.0);
     }
@@ -140,20 +132,6 @@ fn slowest_rate(samples: &Samples) -> Option<f64> {
     figures.filter_map(|figure| samples.spread(figure)).map(|spread| spread.median).min_by(f64::total_cmp)
 }
 
-/// Replaces the CPU time in `report` with that of one subscriber. The step has two more than its prerequisite.
-pub fn isolate_subscriber(report: &mut Value, step: &Step, samples: &Samples) -> anyhow::Result<()> {
-    let fewer = Step { load: step.load.prerequisite().context("the load has no prerequisite")?, ..step.clone() };
-    let fewer = samples.0.iter().find(|sample| sample.step == fewer);
-    let fewer = &fewer.context("the sample with fewer subscribers is missing")?.report;
-
-    let field = Metric::Cpu.field_and_unit().0;
-    let before = measure::number(fewer, TOTAL_CPU).or_else(|_| measure::number(fewer, field))?;
-    let total = measure::number(report, field)?;
-    report[TOTAL_CPU] = total.into();
-    report[field] = ((total - before) / 2.0).into();
-    Ok(())
-}
-
 pub fn write_certificate(folder: &Path) -> anyhow::Result<()> {
     const REQUEST: &str = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost \
         -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1,DNS:localhost";
@@ -168,26 +146,6 @@ pub fn write_certificate(folder: &Path) -> anyhow::Result<()> {
 mod tests {
     use super::super::{plan, rows};
     use super::*;
-
-    #[test]
-    fn subscribers_are_measured_for_a_minute_unless_seconds_are_given() {
-        let seconds = |words: &[&str]| Job::TwoSubscribers.seconds(&Options::parse(words).unwrap(), Suite::Quick);
-        assert_eq!((seconds(&[]), seconds(&["--seconds", "20"])), (60, 20));
-    }
-
-    #[test]
-    fn a_subscriber_costs_half_of_what_two_add() {
-        let options = Options::parse(&["--only", "fan-out"]).unwrap();
-        let loads = rows::loads(&rows::select(Suite::Quick, &options).unwrap(), Suite::Quick);
-        let steps = plan::steps(&loads, Suite::Quick, &options);
-        let mut samples = Samples::filled(&steps[..1], |_| 10.0);
-        for (step, total, each) in [(&steps[1], 50.0, 20.0), (&steps[2], 60.0, 5.0)] {
-            let mut sample = Samples::filled(std::slice::from_ref(step), |_| total).0.remove(0);
-            isolate_subscriber(&mut sample.report, step, &samples).unwrap();
-            assert_eq!(sample.get(Metric::Cpu), Some(each));
-            samples.0.push(sample);
-        }
-    }
 
     #[test]
     fn the_paced_job_follows_the_repeats_of_the_slowest_system() {

@@ -14,7 +14,7 @@ pub enum System {
     /// One node with a single data group, which also holds a stream that nothing writes to.
     OneGroup,
     ThreeNodes,
-    /// Three nodes that enforce the shard limits, which keeps the stream in one data group.
+    /// Three nodes that enforce the shard limits, which keeps the stream in fewer data groups.
     DefaultLimits,
     /// Plain files, which show what the disk allows.
     Disk,
@@ -83,7 +83,9 @@ pub enum Stage {
     Reads(Work),
     /// Each sample has a new stream.
     Writes(Work),
-    /// The whole job at its highest rate. From here on, clients use TLS and our nodes are aged.
+    /// The job on empty servers. From here on, clients use TLS.
+    StoredJob,
+    /// The whole job at its highest rate. From here on, our nodes are aged.
     Job,
     PacedJob,
     JobCosts,
@@ -232,14 +234,12 @@ impl Load {
         }
     }
 
-    /// The load that must run first, to find the rate or the cost with fewer subscribers.
+    /// The load that must run first, to find the rate.
     pub fn prerequisite(self) -> Option<Load> {
         let work = match self.1 {
             Work::Quarter => Work::Put100,
             Work::Job(Job::PacedNative) => Work::Job(Job::Native),
             Work::Job(Job::PacedAws) => Work::Job(Job::Aws),
-            Work::Job(Job::TwoSubscribers) => Work::Job(Job::NoSubscriber),
-            Work::Job(Job::FourSubscribers) => Work::Job(Job::TwoSubscribers),
             _ => return None,
         };
         Some(Load(self.0, work))

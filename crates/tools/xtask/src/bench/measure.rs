@@ -2,7 +2,7 @@
 
 use super::deployment::Deployment;
 use super::disk::{self, MIB, STOP_FILE};
-use super::job::{self, Job};
+use super::job;
 use super::loads::{Load, Stage, System, Work};
 use super::relay::Relay;
 use super::samples::{Figure, Metric, Samples, Step, TRYOUT};
@@ -41,17 +41,22 @@ pub fn sample(harness: &Harness, deployment: &mut Deployment, step: &Step, sampl
     let mut report = match work.stage() {
         _ if work == Work::Nothing => json!({ "server_cores": deployment.cores_during(length)? }),
         Stage::Bursts => run(harness, deployment, &command)?,
-        _ if work == Work::Job(Job::EmptyPolls) => run(harness, deployment, &command)?,
         _ => run_and_count_bytes(harness, deployment, work, &command)?,
     };
-    if matches!(work, Work::Job(Job::TwoSubscribers | Job::FourSubscribers)) {
-        job::isolate_subscriber(&mut report, step, samples)?;
-    }
     let increases = metrics::increases(&before, metrics::scrape(&nodes)?);
+    if work.stage() == Stage::StoredJob {
+        let share = stored_share(harness, deployment, number(&report, "total_records")?)?;
+        report[Metric::StoredBytes.field_and_unit().0] = share.into();
+    }
     if work.is_open_loop() && system.is_ours() {
         eprintln!("        slowest bucket: {}", metrics::slowest(&increases));
     }
     Ok(json!({ "command": command, "report": report, "metrics": increases }))
+}
+
+/// The bytes in one replica's files per byte of these JSON events and their keys. No load can follow.
+pub fn stored_share(harness: &Harness, deployment: &mut Deployment, records: f64) -> anyhow::Result<f64> {
+    Ok(deployment.stored_bytes()? as f64 / (records * (KEY_BYTES + harness.event_bytes)))
 }
 
 /// Writes the same number of records to every system.

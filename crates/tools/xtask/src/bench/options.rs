@@ -8,7 +8,9 @@ use std::path::PathBuf;
 /// A benchmark suite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Suite {
-    /// Anabranch alone, for tuning.
+    /// Two builds of Anabranch by short turns, for tuning.
+    Turns,
+    /// Anabranch alone, under sustained loads.
     Quick,
     /// Anabranch and its rivals, each with its best setting.
     Compare,
@@ -40,15 +42,17 @@ impl Suite {
     /// Parses a suite's name.
     pub fn parse(word: &str) -> Result<Suite, String> {
         match word {
+            "turns" => Ok(Suite::Turns),
             "quick" => Ok(Suite::Quick),
             "compare" | "full" => Ok(Suite::Compare),
-            other => Err(format!("bench: {other:?} is not a suite; use quick or compare")),
+            other => Err(format!("bench: {other:?} is not a suite; use turns, quick or compare")),
         }
     }
 
     /// The name on the command line and of the result files.
     pub fn name(self) -> &'static str {
         match self {
+            Suite::Turns => "turns",
             Suite::Quick => "quick",
             Suite::Compare => "compare",
         }
@@ -83,6 +87,11 @@ impl Options {
             }
         }
         Ok(options)
+    }
+
+    /// Whether an option applies only to sustained loads.
+    pub fn is_for_samples(&self) -> bool {
+        self.resume || self.sustained_seconds.is_some()
     }
 
     /// How often each load is measured.

@@ -6,7 +6,7 @@ use super::loads::System::{
     DefaultLimits, Disk, Ferrokinesis, JetStream, Kafka, OneGroup, OneNode, SyncedKafka, ThreeNodes,
 };
 use super::loads::{Load, System, Work};
-use super::samples::Metric::{Cpu, DiskBytes, DiskRate, P50, P99, PeerBytes, Rate, ServerCores};
+use super::samples::Metric::{Cpu, DiskBytes, DiskRate, P50, P99, PeerBytes, Rate, ServerCores, StoredBytes};
 use super::samples::{Build, Figure, Metric, Samples, Spread};
 use super::{Options, Suite};
 use anyhow::ensure;
@@ -50,13 +50,42 @@ impl Part {
     }
 
     pub fn rows(self) -> Vec<Row> {
-        comparison().into_iter().filter(|row| row.figure.load.1.is_job() == (self == Part::WholeJob)).collect()
+        match self {
+            Part::WholeJob => whole_job(),
+            Part::SingleLoads => single_loads(),
+        }
     }
 }
 
 /// The rows of the benchmarks page. A target against the baseline assumes that it is commit 7e1020c8. The chart needs
 /// the rivals of one figure in adjacent rows.
 fn comparison() -> Vec<Row> {
+    [whole_job(), single_loads()].concat()
+}
+
+fn whole_job() -> Vec<Row> {
+    let ours = |name, job| row(name, DefaultLimits, Work::Job(job));
+    let mut rows = Vec::new();
+    for (job, target) in [(Job::Native, 1.0), (Job::Aws, 0.45)] {
+        rows.push(ours("job", job).against(SyncedKafka(Best), Work::Job(Job::Native)).at_least(target));
+        rows.push(ours("job-no-fsync", job).against(Kafka(Best), Work::Job(Job::Native)));
+    }
+    for (name, native, aws) in
+        [("job-paced", Job::PacedNative, Job::PacedAws), ("job-light", Job::LightNative, Job::LightAws)]
+    {
+        for (job, metric) in [(native, P50), (native, P99), (aws, P50), (aws, P99)] {
+            let latency = ours(name, job).of(metric);
+            rows.extend([SyncedKafka(Best), Kafka(Best)].map(|kafka| latency.against(kafka, Work::Job(native))));
+        }
+    }
+    for job in [Job::StoredNative, Job::StoredAws] {
+        let stored = ours("job-stored", job).of(StoredBytes);
+        rows.extend([stored.against(Kafka(Best), Work::Job(Job::StoredNative)), stored.at_most(0.31)]);
+    }
+    rows
+}
+
+fn single_loads() -> Vec<Row> {
     let json = row("json", ThreeNodes, Work::Json);
     let bulk = row("bulk", ThreeNodes, Work::Bulk);
     let single = row("rate-5000", DefaultLimits, Work::Single5000).of(P50);
@@ -64,16 +93,7 @@ fn comparison() -> Vec<Row> {
     let follow = row("follow", ThreeNodes, Work::Follow);
     let cold = row("cold", ThreeNodes, Work::ColdFollow);
     let put = row("put-1", OneNode, Work::PutRecord);
-    let whole = |job| job_row("job", job).against(SyncedKafka(Best), Work::Job(Job::Native));
-    let paced =
-        |job, metric| job_row("job-paced", job).of(metric).against(SyncedKafka(Best), Work::Job(Job::PacedNative));
     vec![
-        whole(Job::Native).at_least(2.0),
-        whole(Job::Aws).at_least(1.0),
-        paced(Job::PacedNative, P50),
-        paced(Job::PacedNative, P99),
-        paced(Job::PacedAws, P50),
-        paced(Job::PacedAws, P99),
         json.on(SyncedKafka(Plain)).at_least(1.5),
         json.on(SyncedKafka(Compressed)).at_least(1.1),
         json.on(Kafka(Best)),
@@ -109,20 +129,12 @@ fn tuning() -> Vec<Row> {
     let puts = row("rate-1000", ThreeNodes, Work::Put1000);
     let idempotent = |work, plain| row("idempotence", ThreeNodes, work).against(ThreeNodes, plain);
     let queue = |work| row("queue", ThreeNodes, work);
-    let cost = |name, job| job_row(name, job).of(Cpu);
-    let fan_out = |job| cost("fan-out", job).against(ThreeNodes, Work::Job(Job::Shards64));
+    let capacity = |job| row("capacity", ThreeNodes, Work::Job(job)).of(Cpu);
     vec![
-        job_row("job-no-fsync", Job::Native).on(Kafka(Best)),
-        fan_out(Job::TwoSubscribers).at_most(1.5),
-        fan_out(Job::FourSubscribers).at_most(0.5),
-        // This target assumes that the baseline is 0.3.0.
-        cost("empty-poll", Job::EmptyPolls).baseline().at_most(0.5),
-        cost("shards", Job::Shards500).against(ThreeNodes, Work::Job(Job::Shards8)).at_most(1.6),
-        job_row("shards", Job::Shards500).of(PeerBytes).at_most(1.0),
-        cost("capacity", Job::Shards100),
-        cost("capacity", Job::SubscribedShards100),
-        cost("capacity", Job::Shards1000),
-        cost("capacity", Job::SubscribedShards1000),
+        capacity(Job::Shards100),
+        capacity(Job::Shards1000),
+        capacity(Job::FullShards),
+        capacity(Job::SubscribedFullShards),
         row("bulk-32", ThreeNodes, Work::SmallBulk).baseline().at_least(0.97),
         row("cluster-100", ThreeNodes, Work::Put100).baseline().at_least(0.97),
         row("follow-random", ThreeNodes, Work::RandomFollow).baseline().at_least(0.97),
@@ -178,10 +190,6 @@ pub fn loads(rows: &[Row], suite: Suite) -> BTreeSet<Load> {
 fn row(name: &'static str, system: System, work: Work) -> Row {
     let figure = Figure { build: Build::Current, load: Load(system, work), metric: Rate };
     Row { name, figure, reference: None, target: None, is_alternative: false }
-}
-
-fn job_row(name: &'static str, job: Job) -> Row {
-    row(name, ThreeNodes, Work::Job(job))
 }
 
 impl Row {
@@ -282,7 +290,7 @@ mod tests {
     #[test]
     fn released_row_names_still_select_a_load() {
         let names = "bulk bulk-32 cluster-100 rate-5000 rate-1000 cluster follow catch-up queue put-1 put-100 put-500 \
-                     quarter idempotence idle idle-cluster";
+                     quarter idempotence idle idle-cluster job job-paced job-no-fsync capacity";
         for name in names.split(' ') {
             assert!(!loads_of(Suite::Quick, name).is_empty() && !loads_of(Suite::Compare, name).is_empty(), "{name}");
         }

@@ -52,7 +52,7 @@ impl Run<'_> {
         let is_job = step.load.1.is_job();
         let shares_stream = match step.load.1.stage() {
             Stage::Bursts | Stage::Reads(_) => true,
-            Stage::Writes(_) => false,
+            Stage::Writes(_) | Stage::StoredJob => false,
             // Ageing our nodes is slow. Kafka's fetchers are set with a new topic.
             Stage::Job | Stage::PacedJob | Stage::JobCosts => step.load.0.is_ours(),
         };

@@ -28,6 +28,8 @@ pub enum Metric {
     DiskRate,
     /// Bytes between the servers per record byte.
     PeerBytes,
+    /// Bytes in one replica's files per record byte.
+    StoredBytes,
     Failed,
 }
 
@@ -81,6 +83,7 @@ impl Metric {
             Metric::DiskBytes => ("disk_bytes_per_byte", "disk bytes"),
             Metric::DiskRate => ("disk_mib_per_second", "disk MiB/s"),
             Metric::PeerBytes => ("peer_bytes_per_byte", "bytes between nodes"),
+            Metric::StoredBytes => ("stored_bytes_per_byte", "stored bytes"),
             Metric::Failed => ("failed", "failed"),
         }
     }

@@ -41,7 +41,9 @@ pub fn of(Load(system, work): Load) -> Vec<String> {
         (_, Work::Job(Job::PacedNative)) => return vec![setting(3, &["--callers 16 --buffer-ms 0"])],
         (_, Work::Job(Job::Aws)) => &[24, 6, 72],
         (_, Work::Job(Job::PacedAws)) => &[48],
-        (_, Work::Job(Job::EmptyPolls)) => &[18],
+        (_, Work::Job(Job::LightNative)) => return vec![setting(3, &["--records 1 --callers 4 --buffer-ms 0"])],
+        (_, Work::Job(Job::LightAws)) => return vec![setting(3, &["--records 1 --callers 4"])],
+        (_, Work::Job(Job::StoredNative)) => return of(Load(system, Work::Job(Job::Native)))[..1].to_vec(),
         (_, Work::Job(_)) => &[6],
         (_, Work::QueueLatency) => &[6],
         (_, Work::Queue10 | Work::Queue100) => &[50],
@@ -106,6 +108,9 @@ fn kafka(codec: Codec, work: Work) -> Vec<String> {
 fn kafka_job(work: Work) -> Vec<String> {
     let tuned = |producers: u32, flags: &[&str]| setting(producers, &[flags.join(" ").as_str(), MANY_PARTITIONS]);
     let one_request = "--max.in.flight.requests.per.connection 1";
+    if work == Work::Job(Job::LightNative) {
+        return vec![setting(1, &["--records 1"]), setting(1, &["--records 1 --linger.ms 0"])];
+    }
     if work.is_open_loop() {
         let at_once = "--batch.size 131072 --linger.ms 0";
         // The defaults are left out, because they can fall so far behind that no measured record is sent.
@@ -117,6 +122,9 @@ fn kafka_job(work: Work) -> Vec<String> {
         ];
     }
     let batches = "--batch.size 262144 --linger.ms 100 --fetch.min.bytes 1048576 --fetch.max.wait.ms 100";
+    if work == Work::Job(Job::StoredNative) {
+        return vec![tuned(1, &[batches, one_request, ZSTD])];
+    }
     // The backlog includes the records in flight, so the usual one limits the records of a sync.
     let deep = "--batch.size 524288 --linger.ms 500 --fetch.min.bytes 1048576 --backlog 400000";
     vec![

@@ -3,14 +3,14 @@
 use super::loads::{Load, Stage, System, Work};
 use super::rows::{Row, Target};
 use super::samples::Metric::{
-    ClientCores, Cpu, DiskBytes, DiskRate, Failed, P50, P99, PeerBytes, Rate, Seconds, ServerCores,
+    ClientCores, Cpu, DiskBytes, DiskRate, Failed, P50, P99, PeerBytes, Rate, Seconds, ServerCores, StoredBytes,
 };
 use super::samples::{Build, Figure, Metric, Sample, Samples, Spread, Step, TRYOUT};
 use super::settings::NAMED;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub const METRICS: [Metric; 11] =
-    [Rate, Seconds, P50, P99, Cpu, ServerCores, ClientCores, DiskBytes, DiskRate, PeerBytes, Failed];
+pub const METRICS: [Metric; 12] =
+    [Rate, Seconds, P50, P99, Cpu, ServerCores, ClientCores, DiskBytes, DiskRate, PeerBytes, StoredBytes, Failed];
 /// The columns of the table of costs.
 pub const COSTS: [Metric; 7] = [Seconds, P99, Cpu, ClientCores, DiskBytes, PeerBytes, Failed];
 
@@ -31,7 +31,7 @@ pub fn for_page(rows: &[Row], loads: &BTreeSet<Load>, samples: &Samples) -> Stri
 
 /// Whether the page shows [`COSTS`] for a load.
 pub fn has_costs(load: Load) -> bool {
-    load.1.stage() != Stage::Bursts && load.0 != System::Disk
+    !matches!(load.1.stage(), Stage::Bursts | Stage::StoredJob) && load.0 != System::Disk
 }
 
 /// Each row with its reference and verdict, and with the baseline if one was measured.
@@ -151,7 +151,7 @@ fn reference_name(figure: Figure, reference: Figure) -> &'static str {
     }
 }
 
-fn table(head: &[&str], lines: impl Iterator<Item = Vec<String>>) -> String {
+pub fn table(head: &[&str], lines: impl Iterator<Item = Vec<String>>) -> String {
     let mut text = format!("| {} |\n|{}\n", head.join(" | "), "---|".repeat(head.len()));
     for line in lines {
         text += &format!("| {} |\n", line.join(" | "));

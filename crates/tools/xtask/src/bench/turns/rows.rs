@@ -1,0 +1,110 @@
+//! The loads of `bench turns`, with their targets.
+
+use crate::bench::deployment::{self, Deployment};
+use crate::bench::job;
+use crate::bench::loads::System;
+use anyhow::ensure;
+use std::collections::BTreeSet;
+
+/// The release that the targets assume as the baseline.
+pub const BASELINE_VERSION: &str = "0.4.0";
+/// The rows that `--only` also selects in `bench quick` and `bench compare`.
+pub const SHARED_NAMES: [&str; 3] = ["empty-poll", "fan-out", "shards"];
+/// The load generator counts deliveries only for `--seconds`, so no row may reach them.
+const DEFAULT_FLAGS: &str = "--events events.jsonl --records 500 --connections 6 --buffer-ms 0 --seconds 86400";
+const STORED: &str = "stored";
+
+#[derive(Debug, Clone, Copy)]
+pub struct Row {
+    /// The name for `--only`. Related rows share one.
+    pub name: &'static str,
+    pub title: &'static str,
+    /// The load generator's command for one turn.
+    pub turn: &'static str,
+    /// The turns of each repeat.
+    pub turns: usize,
+    pub system: System,
+    pub shards: u32,
+    /// The highest ratio of the CPU times.
+    pub target: Option<f64>,
+}
+
+/// Most of its turns include a flush, so its target allows for Zstandard.
+pub const PUT: Row = row("put", "PutRecords of 500", "aws-turns --callers 6 --rounds 2", 4).at_most(1.25);
+
+const ROWS: &[Row] = &[
+    PUT,
+    row("burst", "Three of them, 3 subscribers", "aws-turns --callers 3 --applications 3", 7).at_most(0.75),
+    row("paced", "One of them, 3 subscribers", "aws-turns --applications 3", 12).at_most(0.6),
+    row("small", "PutRecords of 10", "aws-turns --records 10 --rounds 6", 14).at_most(0.7),
+    row("empty-poll", "Empty GetRecords", "poll-turns --rounds 54", 12).at_most(0.65),
+    row("light", "Single records, 3 subscribers", "aws-turns --records 1 --rounds 12 --applications 3", 14),
+    row("grpc-put", "Producer, 6,000 records", "turns --records 2000 --callers 3", 4),
+    row("grpc-burst", "The same, 3 applications", "turns --records 2000 --callers 3 --applications 3", 4),
+    row("grpc-paced", "Producer, 500 records, 3 applications", "turns --applications 3", 12),
+    row("grpc-light", "Producer, single records, 3 applications", "turns --records 1 --rounds 12 --applications 3", 14),
+    row(STORED, "PutRecords of 500, new nodes", PUT.turn, 2),
+    row("fan-out", "64 shards, no subscriber", "aws-turns", 12).unlimited(64),
+    row("fan-out", "64 shards, 2 subscribers", "aws-turns --applications 2", 12).unlimited(64),
+    row("fan-out", "64 shards, 4 subscribers", "aws-turns --applications 4", 12).unlimited(64),
+    row("shards", "8 shards", PUT.turn, 4).unlimited(8),
+    row("shards", "500 shards", PUT.turn, 4).unlimited(500),
+];
+
+/// The rows with these names. Without names, those on the stream of the whole job.
+pub fn select(only: &[String]) -> anyhow::Result<Vec<Row>> {
+    let names: BTreeSet<&str> = ROWS.iter().map(|row| row.name).collect();
+    for name in only {
+        ensure!(names.contains(name.as_str()), "bench turns has no row {name:?}; use {names:?}");
+    }
+    let is_selected =
+        |row: &&Row| if only.is_empty() { row.shards == job::SHARDS } else { only.iter().any(|name| name == row.name) };
+    Ok(ROWS.iter().filter(is_selected).copied().collect())
+}
+
+const fn row(name: &'static str, title: &'static str, turn: &'static str, turns: usize) -> Row {
+    Row { name, title, turn, turns, system: System::DefaultLimits, shards: job::SHARDS, target: None }
+}
+
+impl Row {
+    pub fn command(&self, cluster: &Deployment) -> String {
+        let (name, flags) = self.turn.split_once(' ').unwrap_or((self.turn, ""));
+        let addresses = deployment::joined(&cluster.extra);
+        format!("{name} --address {addresses} --shards {} {DEFAULT_FLAGS} {flags}", self.shards)
+    }
+
+    /// Whether it measures the stored bytes, for which its clusters must hold no other records.
+    pub fn counts_files(&self) -> bool {
+        self.name == STORED
+    }
+
+    pub fn shares_clusters(&self, next: &Row) -> bool {
+        (self.system, self.shards) == (next.system, next.shards) && !self.counts_files() && !next.counts_files()
+    }
+
+    const fn at_most(self, ratio: f64) -> Row {
+        Row { target: Some(ratio), ..self }
+    }
+
+    const fn unlimited(self, shards: u32) -> Row {
+        Row { system: System::ThreeNodes, shards, ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn released_row_names_select_rows_and_an_unknown_one_gets_the_list() {
+        assert_eq!(SHARED_NAMES.map(|name| select(&[name.to_owned()]).unwrap().len()), [1, 3, 2]);
+        let error = select(&["pace".to_owned()]).unwrap_err().to_string();
+        assert!(error.contains("\"pace\"") && error.contains("\"grpc-paced\""), "{error}");
+    }
+
+    #[test]
+    fn by_default_only_the_stored_bytes_need_clusters_of_their_own() {
+        let rows = select(&[]).unwrap();
+        assert_eq!(Vec::from_iter(rows.chunk_by(Row::shares_clusters).map(|rows| rows[0].name)), ["put", "stored"]);
+    }
+}
