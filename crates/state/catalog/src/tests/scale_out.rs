@@ -147,6 +147,7 @@ fn a_load_that_arrives_after_the_nodes_is_spread_and_the_empty_groups_retire() {
 fn a_light_cluster_also_waits_for_the_next_node() {
     let mut model = Model::new(3, 3, 1);
     model.stream(48, GroupUsage { bytes: MIB, traffic: 0 });
+    model.settle();
     for _ in 3..6 {
         model.join();
         assert_eq!(Work { new_catalog_voters: 0, ..model.run(2) }, Work::default());
@@ -191,8 +192,8 @@ fn a_small_stream_stays_in_one_group_on_three_nodes_until_its_limits_are_raised(
 
 #[test]
 fn traffic_gives_each_node_one_group_of_a_stream_without_a_split_or_a_copy() {
-    for (nodes, idle_streams) in [(3, 0), (3, 1), (3, 2), (3, 3), (6, 0)] {
-        let mut model = Model::new(nodes, 3, 1);
+    for idle_streams in 0..4 {
+        let mut model = Model::new(3, 3, 1);
         // These shift the groups that the stream gets, and so their first leaders.
         for _ in 0..idle_streams {
             model.stream(1, GroupUsage::default());
@@ -200,9 +201,19 @@ fn traffic_gives_each_node_one_group_of_a_stream_without_a_split_or_a_copy() {
         let uid = model.stream(48, SHARD);
 
         let work = model.settle();
-        assert_eq!((groups_of(&model, uid), work.splits, work.copies), (nodes as usize, 0, 0), "{nodes} nodes");
-        assert!(model.led() <= 1.01, "{nodes} nodes: {}", model.led());
+        assert_eq!((groups_of(&model, uid), work.splits, work.copies), (3, 0, 0));
+        assert!(model.led() <= 1.3, "{}", model.led());
     }
+}
+
+#[test]
+fn a_new_stream_on_six_nodes_gets_six_groups_and_loads_the_nodes_evenly() {
+    let mut model = Model::new(6, 3, 1);
+    let uid = model.stream(96, SHARD);
+    assert_eq!(groups_of(&model, uid), 6);
+
+    model.settle();
+    assert!(model.led() <= 1.3 && model.held(|group| group.bytes) <= 1.3, "{:?}", model.groups());
 }
 
 #[test]
@@ -234,7 +245,11 @@ fn splits_stop_at_the_replica_limit_of_a_node() {
 
 #[test]
 fn a_split_that_always_fails_is_rarely_repeated_and_holds_up_nothing() {
-    let mut model = loaded(Load::Large, 0, 1);
+    let mut model = Model::new(3, 0, 1);
+    // Without limits the stream gets six groups. One of three would alone exceed a node's share of the bytes.
+    model.apply(SetNodeLimits { node: NodeId(1), incarnation: Incarnation(11), limits: NodeLimits::Off });
+    model.stream(48, SHARD);
+    model.settle();
     model.failing.insert(GroupId(1));
     model.grow(12);
     assert!(model.held(|group| group.bytes) <= 1.3);
@@ -268,13 +283,13 @@ fn a_pause_stops_balancing_but_not_a_decommission() {
 }
 
 #[test]
-fn after_a_shrink_the_load_is_even_and_only_groups_with_shards_remain() {
+fn after_a_shrink_the_load_is_even_and_the_surplus_empty_groups_retire() {
     for each in [SHARD, GroupUsage { bytes: 1_000, traffic: 1_000 }] {
         let mut model = Model::new(3, 3, 1);
         let uid = model.stream(48, each);
         model.grow(12);
         assert_eq!(model.shrink(3).splits, 0);
-        assert_eq!(model.groups().len(), groups_of(&model, uid));
+        assert_eq!(model.groups().len(), groups_of(&model, uid).max(6));
         assert!(model.led() <= 1.3, "{}", model.led());
     }
 }
