@@ -25,6 +25,8 @@ pub struct StreamStorage {
     pub is_protected: bool,
     /// `None` unless the stream is or was tiered. `stored_bytes` and the cap count only the records on disk.
     pub tier: Option<StreamTier>,
+    /// How long the oldest records can outlive the retention period, after a shutdown or a clock step.
+    pub expiry_delay: Duration,
 }
 
 pub(crate) fn reference(stream: &str) -> Option<StreamRef> {
@@ -50,6 +52,7 @@ impl Client {
             cap_bytes,
             is_protected: storage.is_protected,
             tier,
+            expiry_delay: storage.expiry_delay.and_then(|delay| delay.try_into().ok()).unwrap_or_default(),
         })
     }
 

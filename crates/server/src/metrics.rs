@@ -25,6 +25,8 @@ anabranch_telemetry::declare_metrics! {
     gauge disk_free_for_puts_bytes = "anabranch_disk_free_for_puts_bytes",
         "space that can fill before the node rejects puts";
     gauge disk_size_bytes = "anabranch_disk_size_bytes", "size of the data directory's file system";
+    gauge deletion_delay = "anabranch_clock_deletion_delay_seconds",
+        "Longest delay of expiry in this node's replicas";
     gauge disk_puts_rejected = "anabranch_disk_puts_refused", "1 while puts are rejected because the disk is full";
     gauge disk_slow = "anabranch_disk_slow", "1 while the node should not lead because its disk is slow";
     gauge issuers_failing = "anabranch_issuers_failing",

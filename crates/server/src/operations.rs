@@ -4,8 +4,8 @@
 //! starts a change. Clients poll to follow its progress.
 
 use anabranch_admin_api::{
-    ClusterHealth, Comparison, GroupStatus, HotShards, NodeList, NodeState, RecoverGroups, RecoveryStatus, Split,
-    SplitGroup, SplitState, UpgradeFinished,
+    ClockPlan, ClusterHealth, Comparison, GroupStatus, HotShards, NodeList, NodeState, RecoverGroups, RecoveryStatus,
+    Split, SplitGroup, SplitState, UpgradeFinished,
 };
 use anabranch_types::{GroupId, NodeId, Timestamp};
 use std::future::Future;
@@ -61,8 +61,8 @@ pub trait Operations: Send + Sync {
     /// Lists the overloaded shards, as their leaders see them now.
     fn hot_shards(&self) -> OperationFuture<'_, HotShards>;
 
-    /// Lets data expire by this node's clock, if that agrees with the caller's time `now`. Its peers follow.
-    fn confirm_clock(&self, now: Timestamp) -> Result<(), OperationError>;
+    /// Counts past shutdowns for the expiry of unprotected streams, if this node's clock agrees with the caller's `now`.
+    fn confirm_clock(&self, now: Timestamp, is_dry_run: bool) -> OperationFuture<'_, ClockPlan>;
 
     /// Raises the cluster's feature level to that of its nodes. All must respond, and run builds of one level.
     fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished>;

@@ -421,11 +421,6 @@ impl Cluster {
                 }
                 Downtime::Down { back_at } if back_at <= now => {
                     self.downtimes.remove(&number);
-                    // Two clocks that are far ahead could be a majority. That hides records, which the checker reports.
-                    let mut others = self.nodes.iter().filter(|other| other.number != number);
-                    if !self.has_history_ended && node.has_far_clock() && others.any(SimulatedNode::has_far_clock) {
-                        node.faults.lock().wall_ms = 0;
-                    }
                     self.sim.bounce(host(number));
                 }
                 Downtime::Down { .. } | Downtime::Gone => {}

@@ -6,7 +6,9 @@ use crate::cluster::Cluster;
 use crate::node::Serving;
 use crate::plan::Plan;
 use crate::run::until;
-use anabranch_api::{GetRecords, GetShardIterator, IteratorStart, Kinesis, PutEntry, PutRecords, RequestContext};
+use anabranch_api::{
+    GetRecords, GetShardIterator, IteratorStart, Kinesis, PutEntry, PutRecords, RequestContext, StreamSelector,
+};
 use anabranch_catalog::Shard;
 use anabranch_types::{PartitionKey, RequestId, SequenceNumber};
 use anyhow::Context;
@@ -70,6 +72,7 @@ impl Caller<'_> {
 
     pub fn read_every_shard(&self, cluster: &mut Cluster) -> anyhow::Result<Ledger> {
         let shards = cluster.stream().context("no node serves")?.shards().to_vec();
+        let read = |serving, shard| read(serving, stream(), shard);
         Ok(self.call_each(cluster, "every shard is read", shards, read)?.into_iter().flatten().collect())
     }
 }
@@ -79,17 +82,24 @@ pub fn new_context(serving: &Serving) -> RequestContext {
 }
 
 pub async fn put(serving: Arc<Serving>, shard: Shard) -> anyhow::Result<(SequenceNumber, Bytes)> {
+    put_to(serving, stream(), shard).await
+}
+
+pub async fn put_to(
+    serving: Arc<Serving>,
+    stream: StreamSelector,
+    shard: Shard,
+) -> anyhow::Result<(SequenceNumber, Bytes)> {
     let data = Bytes::from(serving.env.random.u64().to_string());
     let partition_key = PartitionKey::new("ledger".to_owned())?;
     let entries = vec![PutEntry { data: data.clone(), partition_key, explicit_hash_key: Some(shard.range.start()) }];
-    let mut output =
-        serving.gateway.put_records(&new_context(&serving), PutRecords { stream: stream(), entries }).await?;
+    let mut output = serving.gateway.put_records(&new_context(&serving), PutRecords { stream, entries }).await?;
     Ok((output.results.remove(0)?.sequence_number, data))
 }
 
 /// A closed shard must end, which shows that its group has the seal.
-async fn read(serving: Arc<Serving>, shard: Shard) -> anyhow::Result<Ledger> {
-    let get = GetShardIterator { stream: stream(), shard: shard.id.to_string(), start: IteratorStart::TrimHorizon };
+pub async fn read(serving: Arc<Serving>, stream: StreamSelector, shard: Shard) -> anyhow::Result<Ledger> {
+    let get = GetShardIterator { stream, shard: shard.id.to_string(), start: IteratorStart::TrimHorizon };
     let mut next = Some(serving.gateway.get_shard_iterator(&new_context(&serving), get).await?);
     let mut ledger = Ledger::new();
     while let Some(iterator) = next {

@@ -18,6 +18,7 @@ mod catalog_recovery;
 mod channel;
 mod client;
 mod client_port;
+mod clock_steps;
 mod cluster;
 mod counter;
 mod coverage;

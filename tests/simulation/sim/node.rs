@@ -41,7 +41,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The master key file, in the run's directory.
 pub const KEY_FILE: &str = "keys";
 const SUBSCRIPTION_DURATION: Duration = Duration::from_secs(2);
-const RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// How often a scheduled clock jump is checked for.
 const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Part of the error that a removed node gets.
@@ -87,6 +86,8 @@ pub struct NodeFaults {
     pub leaves: bool,
     /// The sum of the wall clock's jumps.
     pub wall_ms: i64,
+    /// The node is to follow its wall clock now, as it would after its wait.
+    pub accepts_clock: bool,
 }
 
 /// The components of a serving node.
@@ -157,11 +158,6 @@ impl SimulatedNode {
         Timestamp::from_millis(steady.as_millis().saturating_add_signed(self.faults.lock().wall_ms))
     }
 
-    /// Whether the wall clock is so far off that it would expire records.
-    pub fn has_far_clock(&self) -> bool {
-        self.faults.lock().wall_ms.unsigned_abs() > RETENTION.as_millis() as u64 / 2
-    }
-
     /// Applies injected clock jumps.
     fn apply_clock_jumps(&self, clock: Arc<SimulatedClock>, env: &Env) {
         let (node, task_env, mut known_ms) = (self.clone(), env.clone(), self.faults.lock().wall_ms);
@@ -172,6 +168,9 @@ impl SimulatedNode {
                 if wall_ms != known_ms {
                     known_ms = wall_ms;
                     clock.set_wall(node.wall());
+                }
+                if std::mem::take(&mut node.faults.lock().accepts_clock) {
+                    task_env.wall.accept(&*clock);
                 }
             }
         });
@@ -202,7 +201,7 @@ impl SimulatedNode {
         let storage = Arc::new(Storage::new(work.clone(), self.storage_options(&identity, &view, &work), options));
         let local: Arc<dyn StorageNode> = Arc::clone(&storage) as _;
         let router = Router::for_cluster(identity.node, Arc::clone(&local), links.clone(), view.clone(), work.clone());
-        self.keep_time(&router, &view, &work);
+        self.keep_time(&view, &work);
         let service = metadata.service(router.clone());
         let own: Arc<dyn MetadataNode> = Arc::new(service.clone());
         let leaders = MetadataRouter::for_cluster(identity.node, Arc::clone(&own), links, view.clone(), work.clone());
@@ -250,12 +249,12 @@ impl SimulatedNode {
         Ok((listener, serving))
     }
 
-    fn keep_time(&self, router: &Router, view: &ViewWatch, env: &Env) {
+    fn keep_time(&self, view: &ViewWatch, env: &Env) {
         let file = ClockFile::new(Arc::clone(&env.fs), self.dir());
         let is_new_cluster = view.load().map.nodes().count() == 1;
         let timeline = file.read().or_else(|| is_new_cluster.then(|| Timeline::at(env.clock.wall())));
         env.wall.resume(&*env.clock, timeline.unwrap_or_default());
-        env.tasks.spawn("clock", OnFailure::ShutDown, keep_time(file, router.clone(), view.clone(), env.clone()));
+        env.tasks.spawn("clock", OnFailure::ShutDown, keep_time(file, view.clone(), env.clone()));
     }
 
     /// Returns the node's identity. Without one, the first node bootstraps the cluster and the others join it.

@@ -102,7 +102,7 @@ pub struct Plan {
     pub has_queue: bool,
     /// Whether a node is restored from an old image of its disk, after the other faults.
     pub restores: bool,
-    /// Whether all nodes start with a wrong clock at the end.
+    /// Whether clocks are stepped at the end, and all nodes start with a wrong one.
     pub has_wrong_clocks: bool,
     /// Whether a group loses its majority at the end, if the cluster is large enough.
     pub loses_majority: bool,

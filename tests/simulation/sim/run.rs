@@ -2,6 +2,7 @@
 //! limit, first without one node and then with all.
 
 use crate::catalog_recovery::recover_the_catalog;
+use crate::clock_steps::step_clocks;
 use crate::cluster::Cluster;
 use crate::crashes::{check_nothing_is_left, crash_at_each_step};
 use crate::full_links::fill_links;
@@ -155,6 +156,7 @@ fn meet_disasters(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
         lead_with_a_stale_catalog(cluster, plan)?;
     }
     if plan.has_wrong_clocks && !plan.has_clock_jumps() {
+        step_clocks(cluster, plan)?;
         start_with_wrong_clocks(cluster, plan)?;
     }
     // The replacement of the survivor would begin before the loss.

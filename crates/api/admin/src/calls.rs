@@ -10,6 +10,8 @@ pub const NODE_STATE: &str = "/admin/v1/node/state";
 pub const NODE_SCALE_IN: &str = "/admin/v1/node/scale-in";
 pub const NODE_REJOIN: &str = "/admin/v1/node/rejoin";
 pub const NODE_CONFIRM_CLOCK: &str = "/admin/v1/node/confirm-clock";
+/// A path of its own, so that no older node can mistake it for the confirmation.
+pub const NODE_CLOCK_PLAN: &str = "/admin/v1/node/clock-plan";
 pub const GROUP_LIST: &str = "/admin/v1/group/list";
 pub const GROUP_VERIFY: &str = "/admin/v1/group/verify";
 pub const GROUP_MOVE: &str = "/admin/v1/group/move";
@@ -28,6 +30,29 @@ pub struct Empty {}
 pub struct ConfirmClock {
     /// The caller's time, in milliseconds since 1970. The node's clock must agree with it.
     pub now_ms: u64,
+}
+
+/// What a [`ConfirmClock`] would delete.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClockPlan {
+    pub deleted: Vec<OverdueRecords>,
+    /// Those of protected streams. Below feature level 28, also those that share a group with one.
+    pub spared: Vec<OverdueRecords>,
+    /// The groups whose leader did not report its records.
+    pub unknown_groups: Vec<u32>,
+    /// A recovery has paused expiry, so a confirmation deletes nothing.
+    pub is_paused: bool,
+}
+
+/// The records of a stream that have expired if the clock is right.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OverdueRecords {
+    pub account: String,
+    pub stream: String,
+    /// They arrived before this time, in milliseconds since 1970.
+    pub before_ms: u64,
+    /// An upper bound on the bytes of one copy on disk, before compression.
+    pub bytes_max: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,6 +10,7 @@
 //! POST /admin/v1/node/scale-in {"node": 3}                          {}
 //! POST /admin/v1/node/rejoin  {}                                    {}
 //! POST /admin/v1/node/confirm-clock {"now_ms": 1742000000000}       {}
+//! POST /admin/v1/node/clock-plan {"now_ms": 1742000000000}          {"deleted": [records, …], …}
 //! POST /admin/v1/group/list   {}                                    {"groups": [group, …]}
 //! POST /admin/v1/group/verify {}                                    {"groups": [comparison, …]}
 //! POST /admin/v1/group/move   {"group": 4, "from": 1, "to": 3}      {}

@@ -70,12 +70,6 @@ impl Env {
         self.wall.now(&*self.clock)
     }
 
-    /// The time that has provably passed. Use it for every decision that cannot be undone.
-    pub fn proven_time(&self) -> Timestamp {
-        let (now, delay) = self.wall.now_and_delay(&*self.clock);
-        now.minus(delay.deletion)
-    }
-
     /// Waits for `span` of the async runtime's time, which tests may pause. Cancel-safe.
     pub async fn sleep(&self, span: Duration) {
         tokio::time::sleep(span).await;

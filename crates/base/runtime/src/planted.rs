@@ -52,6 +52,8 @@ pub enum Bug {
     SkipsAncestors,
     /// A new leader measures a queue's deadlines by its own wall clock.
     QueueByWallClock,
+    /// Records expire by their timestamps alone, whatever the running time.
+    ExpiresByWallClock,
     /// A queue stops reading a shard when it closes.
     QueueSkipsClosedShards,
     /// An append times out while its bytes are still moving.
@@ -81,7 +83,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    pub const ALL: [Bug; 35] = [
+    pub const ALL: [Bug; 36] = [
         Bug::AcknowledgesBeforeDurable,
         Bug::PurgesBeforeFlush,
         Bug::ForgetsRequests,
@@ -104,6 +106,7 @@ impl Bug {
         Bug::KeepsHighestNumber,
         Bug::SkipsAncestors,
         Bug::QueueByWallClock,
+        Bug::ExpiresByWallClock,
         Bug::QueueSkipsClosedShards,
         Bug::AppendTimesOutBySize,
         Bug::DropsLateHeartbeats,

@@ -1,7 +1,7 @@
 //! A node's time, and the parts of it that the node did not see pass (D5).
 //!
-//! A long shutdown looks like a clock that is ahead. Both leave a gap, which counts for timestamps at once, but for
-//! deletion only after a wait. A clock that is set back meanwhile closes the gap again.
+//! A long shutdown looks like a clock that is ahead. Both leave a gap, into which a corrected clock may return at once.
+//! These gaps also delay expiry, until the cluster's feature level lets each group count its own running time.
 
 use crate::JUMP_TOLERATED;
 use anabranch_types::Timestamp;
@@ -33,16 +33,16 @@ pub struct Timeline {
     pub gaps: Vec<Gap>,
 }
 
-/// How far expiry lags behind a node's timestamps.
+/// The sums of a node's gaps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ExpiryDelay {
-    /// For everything that cannot be undone.
+    /// All gaps.
     pub deletion: Duration,
-    /// For hiding records from new readers. At most `deletion`.
-    pub hiding: Duration,
-    /// The age of the newest correction. Zero without one.
+    /// The corrections among them.
+    pub stepped: Duration,
+    /// The age of the newest correction. Zero without one. Only 0.4.0 reads it.
     pub correction_age: Duration,
-    /// An operator has just confirmed this node's clock.
+    /// An operator has just confirmed this node's clock. Only older builds read it.
     pub is_confirmed: bool,
 }
 
@@ -59,14 +59,15 @@ impl Timeline {
         let corrections = || self.gaps.iter().filter(|gap| gap.is_correction);
         ExpiryDelay {
             deletion: self.gaps.iter().map(|gap| gap.length).sum(),
-            hiding: corrections().map(|gap| gap.length).sum(),
+            stepped: corrections().map(|gap| gap.length).sum(),
             correction_age: corrections().map(|gap| gap.age).min().unwrap_or_default(),
             is_confirmed: false,
         }
     }
 
-    pub(crate) fn proven(&self) -> Timestamp {
-        self.now.minus(self.delay().deletion)
+    /// The time without the gaps of the last day of uptime.
+    pub fn proven(&self) -> Timestamp {
+        self.now.minus(self.gaps.iter().filter(|gap| gap.age < PROVEN_AFTER).map(|gap| gap.length).sum())
     }
 
     /// Whether `wall` shows a time that has provably passed.
@@ -102,26 +103,9 @@ impl Timeline {
         self.gaps.push(gap);
     }
 
-    /// Accepts the time that another node has proven. Corrections stay, because their records are misdated even so.
-    pub(crate) fn prove(&mut self, time: Timestamp) {
-        let span = Duration::from_millis(time.millis_since(self.proven()));
-        shorten(self.gaps.iter_mut().filter(|gap| !gap.is_correction), span);
-        self.gaps.retain(|gap| gap.length > GAP_TOLERATED);
-    }
-
-    /// Turns downtime into a correction of this `age`, until the corrections add up to `length`.
-    pub(crate) fn inherit(&mut self, length: Duration, age: Duration) {
-        let own = self.delay();
-        let missed = length.min(own.deletion).saturating_sub(own.hiding);
-        if missed > GAP_TOLERATED {
-            self.prove(self.proven().plus(missed));
-            self.add(Gap { length: missed, age, is_correction: true });
-        }
-    }
-
-    /// Ends the waits that are over. A correction waits until every record from before it has had its `retention`.
+    /// Forgets a gap once every record from before it has had its `retention`.
     pub(crate) fn release(&mut self, retention: Duration) {
-        self.gaps.retain(|gap| gap.age < PROVEN_AFTER || (gap.is_correction && gap.age < retention));
+        self.gaps.retain(|gap| gap.age < retention.max(PROVEN_AFTER));
     }
 }
 

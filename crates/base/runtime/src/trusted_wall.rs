@@ -8,7 +8,7 @@ use anabranch_types::{Monotonic, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 use std::time::Duration;
 
-/// How long other nodes can learn of an operator's confirmation.
+/// How long older builds can learn of an operator's confirmation.
 const CONFIRMED_FOR: Duration = Duration::from_secs(60);
 
 /// The source of timestamps, shared by all components of a node.
@@ -26,7 +26,6 @@ struct Reading {
     /// Set while the clock has been behind the stored time since the start.
     behind_since: Option<Monotonic>,
     confirmed_until: Monotonic,
-    hiding_time: Option<Timestamp>,
     expects_sleep: bool,
 }
 
@@ -42,13 +41,19 @@ impl TrustedWall {
         self.0.lock().expects_sleep = true;
     }
 
+    /// Whether this is a development node, which hides records from new readers by its own clock.
+    pub fn expects_sleep(&self) -> bool {
+        self.0.lock().expects_sleep
+    }
+
     /// Continues the timeline of the node's previous process.
     pub fn resume(&self, clock: &dyn Clock, stored: Timeline) {
         let mut reading = self.read(clock);
         reading.timeline = stored;
         if reading.timeline.has_passed(reading.wall) {
             let proven = reading.timeline.proven();
-            reading.timeline = Timeline { expected: Some(proven), ..Timeline::at(proven) };
+            reading.timeline.step_to(proven);
+            reading.timeline.expected = Some(proven);
             reading.behind_since = Some(reading.monotonic);
         } else {
             reading.follow_clock();
@@ -60,7 +65,7 @@ impl TrustedWall {
         self.read(clock).timeline.now
     }
 
-    /// [`TrustedWall::now`], and how far expiry lags behind it.
+    /// [`TrustedWall::now`], and the gaps in it.
     pub fn now_and_delay(&self, clock: &dyn Clock) -> (Timestamp, ExpiryDelay) {
         let reading = self.read(clock);
         let is_confirmed = reading.monotonic < reading.confirmed_until;
@@ -83,47 +88,19 @@ impl TrustedWall {
         self.read(clock).timeline.release(retention);
     }
 
-    /// Takes an operator's word that the clock is right, and that data may expire by it. A correction keeps its delay,
-    /// because new records from before it look old.
-    pub fn confirm(&self, clock: &dyn Clock) {
+    /// Takes an operator's word that the clock is right. A jump that has not settled becomes a correction.
+    pub fn accept(&self, clock: &dyn Clock) {
         let mut reading = self.read(clock);
-        reading.accept_clock();
+        reading.timeline.expected = Some(reading.timeline.now);
+        reading.follow_clock();
+        reading.timeline.expected = None;
+    }
+
+    /// Forgets the gaps of shutdowns. A correction stays, because new records from before it look old.
+    pub fn confirm_shutdowns(&self, clock: &dyn Clock) {
+        let mut reading = self.read(clock);
+        reading.timeline.gaps.retain(|gap| gap.is_correction);
         reading.confirmed_until = reading.monotonic + CONFIRMED_FOR;
-    }
-
-    /// Adopts the corrections of other nodes that this node may have missed while it was down, or before it joined.
-    /// The wait ends together with theirs, so a chain of new nodes cannot prolong it.
-    pub fn inherit_correction(&self, clock: &dyn Clock, length: Duration, age: Duration) {
-        let mut reading = self.read(clock);
-        // A jump of this node's own clock becomes a correction when it settles.
-        if reading.timeline.now == reading.wall {
-            reading.timeline.inherit(length, age);
-        }
-    }
-
-    /// Adopts what another node has proven, if its time `now` agrees with this node's clock.
-    pub fn learn(&self, clock: &dyn Clock, now: Timestamp, delay: ExpiryDelay) {
-        let mut reading = self.read(clock);
-        if now.plus(JUMP_TOLERATED) < reading.wall || now > reading.wall.plus(JUMP_TOLERATED) {
-            return;
-        }
-        if delay.is_confirmed {
-            reading.accept_clock();
-        } else if reading.behind_since.is_some() && delay.deletion.is_zero() {
-            reading.follow_clock();
-        } else if reading.timeline.now == reading.wall {
-            reading.timeline.prove(now.minus(delay.deletion));
-        }
-    }
-
-    /// The time by which new readers skip expired records. `None` unless their deletion is delayed.
-    pub fn hiding_time(&self) -> Option<Timestamp> {
-        self.0.lock().hiding_time
-    }
-
-    /// A majority of the nodes must have reached `time`.
-    pub fn set_hiding_time(&self, time: Option<Timestamp>) {
-        self.0.lock().hiding_time = time;
     }
 
     fn read(&self, clock: &dyn Clock) -> MutexGuard<'_, Reading> {
@@ -178,14 +155,6 @@ impl Reading {
         }
         self.jumps = ClockJump::new();
         self.jumps.observe(self.wall, self.monotonic);
-    }
-
-    fn accept_clock(&mut self) {
-        // A jump that has not settled becomes a correction.
-        self.timeline.expected = Some(self.timeline.now);
-        self.follow_clock();
-        self.timeline.expected = None;
-        self.timeline.gaps.retain(|gap| gap.is_correction);
     }
 }
 

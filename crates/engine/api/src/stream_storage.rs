@@ -4,6 +4,7 @@ use crate::stream_selector::StreamSelector;
 use crate::tier::StreamTier;
 use anabranch_types::StreamCap;
 use std::num::NonZeroU64;
+use std::time::Duration;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DescribeStreamStorage {
@@ -20,6 +21,8 @@ pub struct StreamStorage {
     pub is_protected: bool,
     /// `None` unless the stream is or was tiered. `stored_bytes` and the cap count only local records.
     pub tier: Option<StreamTier>,
+    /// How long the oldest records can outlive the retention period.
+    pub expiry_delay: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

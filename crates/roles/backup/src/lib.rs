@@ -14,6 +14,7 @@ mod continuous;
 mod create;
 mod divergence;
 mod error;
+mod expiring;
 mod gap;
 mod history;
 mod import;

@@ -266,6 +266,7 @@ impl Job<'_> {
         }
         let during = During { node, generation: restored.generation };
         let node: &dyn Node = if target.restores_streams { &during } else { node };
+        self.announce_expiry(&manifest, &state, options.retention_min)?;
         let uids = self.add_streams((node, target), &state, options.retention_min).await?;
         let cluster = target.cluster.id;
         ReferenceImport { job: self, node, tier, cluster, manifest: &manifest, state: &state, uids: &uids, options }

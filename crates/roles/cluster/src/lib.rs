@@ -27,6 +27,7 @@ mod writable;
 pub use anabranch_shard::{Bundle, PutChunks};
 pub use anabranch_types::RecordOut;
 pub use call_deadline::call_within;
+pub use collect::clocks::AgreedTime;
 pub use collect::loads::{Loads, collect_loads, shards_with_loads};
 pub use collect::metrics::collect_metrics;
 pub use collect::reports::{ReportPoll, collect_reports, confirmed_leader, leaders_of};
@@ -47,6 +48,7 @@ pub use roles::referral::{GrantedRead, LeaderRead, ReadOutline, Referral};
 pub use roles::reports::{
     GroupReport, MemberReport, NodeUsage, ReplicaUsage, StoredShards, StreamLoad, UsageDetail, WallTimes,
 };
+pub use roles::running_time::{ExpiryCall, ExpiryReply, Overdue};
 pub use roles::split::{SplitCall, SplitVerdict};
 pub use roles::storage::{
     Attempt, NewRetention, NewShards, PutItem, PutRecordIn, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest,
@@ -58,7 +60,7 @@ pub use roles::upgrade::{UpgradeCall, UpgradeNode, UpgradeReport};
 pub use router::follower_reads::{Follower, FollowerReads};
 pub use router::leader_calls::{LeaderCalls, Nodes};
 pub use router::{MetadataRouter, Router};
-pub use timekeeper::{CONFIRM_CLOCK_ADVICE, ClockFile, keep_time};
+pub use timekeeper::{ClockFile, keep_time};
 pub use view::{ClusterView, ViewWatch};
 pub use vitals::{
     NodeCondition, NodeVitals, PeerPath, PoolShortage, SurveySummary, TierAccess, UsersFileState, Vitals,

@@ -1,8 +1,6 @@
 //! Metrics of the traffic between nodes and roles, listed in docs/reference/metrics.md.
 
 anabranch_telemetry::declare_metrics! {
-    gauge deletion_delay = "anabranch_clock_deletion_delay_seconds",
-        "Time that does not count for deletion yet on this node";
     counter checksum_failures = "anabranch_peer_checksum_failures_total",
         "Peer connections closed because corrupt bytes arrived";
     counter follower_fallbacks = "anabranch_follower_read_fallbacks_total",

@@ -8,6 +8,7 @@ pub(crate) mod metadata;
 pub(crate) mod recovery;
 pub(crate) mod referral;
 pub(crate) mod reports;
+pub(crate) mod running_time;
 pub(crate) mod split;
 pub(crate) mod storage;
 pub(crate) mod tier;

@@ -21,7 +21,7 @@ pub(crate) use delete_stream::delete_stream;
 pub(crate) use describe_stream::describe_stream;
 pub(crate) use describe_stream_storage::describe_stream_storage;
 pub(crate) use describe_stream_summary::describe_stream_summary;
-pub(crate) use list_shards::{list_shards, listing_time};
+pub(crate) use list_shards::{list_shards, listing_time, shown_as_of};
 pub(crate) use list_streams::list_streams;
 pub(crate) use measure_shard_load::measure_shard_load;
 pub(crate) use rebalance_stream::rebalance_stream;

@@ -15,7 +15,7 @@ pub(crate) use state::CoordinationState;
 use crate::error::unknown;
 use crate::hosted_group::HostedGroup;
 use anabranch_catalog::TABLE_WORK_LEVEL;
-use anabranch_cluster::{NodeError, Router, ViewWatch};
+use anabranch_cluster::{NodeError, ViewWatch};
 use anabranch_coordination::{Command, Executed, Query, Reply, Request, decode, encode};
 use anabranch_lease::{Coordinator, GroupKey, Leases, WorkerId};
 use anabranch_runtime::OnFailure;
@@ -49,7 +49,7 @@ pub(crate) struct Coordination {
 }
 
 /// Lets `host` serve as the coordination group until the replica stops.
-pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
+pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch) {
     let (batcher, proposals) = Batcher::new(Arc::clone(host), view.clone());
     host.start_coordination(Coordination {
         batcher,
@@ -63,7 +63,7 @@ pub(crate) fn start(host: &Arc<HostedGroup>, view: ViewWatch, router: Router) {
     });
     let (host, env) = (Arc::clone(host), host.env().clone());
     env.tasks.spawn_until_stopped("coordination", OnFailure::ShutDown, async move {
-        let timers = futures::future::join(timers::assign_leases(&host, view), timers::expire_items(&host, router));
+        let timers = futures::future::join(timers::assign_leases(&host, view), timers::expire_items(&host));
         futures::future::join(proposals, timers).await;
     });
 }

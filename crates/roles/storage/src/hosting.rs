@@ -215,7 +215,7 @@ impl Hosting {
         let parts = self.files.open(row, own, map).await.map_err(HostingError::Files)?;
         let host = self.storage.host(parts, self.router.clone()).await?;
         if map.coordination_group() == Some(row.id) {
-            crate::coordination::start(&host, self.view.clone(), self.router.clone());
+            crate::coordination::start(&host, self.view.clone());
         }
         self.connect(&host);
         Ok(())

@@ -15,6 +15,7 @@ mod create_shards;
 mod digests;
 mod drop_stream;
 mod error;
+mod expiry;
 mod forget_shards;
 mod hosted_group;
 mod hosting;

@@ -5,6 +5,7 @@
 
 use crate::config::StorageOptions;
 use crate::error::{corrupt, join_failed, unknown};
+use crate::expiry::stopwatch::Stopwatch;
 use crate::read::tip::Tip;
 use crate::shared_state::{CurrentState, SharedState};
 use crate::split::WriteGate;
@@ -49,6 +50,7 @@ impl LocalReplica {
         env: Env,
         options: StorageOptions,
     ) -> Self {
+        current.stopwatch.start(&env.clock, current.load().state.read().ticks());
         LocalReplica {
             group,
             current,
@@ -83,6 +85,10 @@ impl LocalReplica {
 
     pub(crate) fn tip(&self) -> &Tip {
         &self.tip
+    }
+
+    pub(crate) fn stopwatch(&self) -> &Stopwatch {
+        &self.current.stopwatch
     }
 
     pub(crate) fn traffic(&self) -> &Traffic {

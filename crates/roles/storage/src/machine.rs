@@ -112,7 +112,7 @@ impl ShardMachine {
                 shared.record_digest(entry.id.index);
             }
         }
-        let latest = shared.state.read().latest();
+        let latest = self.observe(&shared.state.read(), &effects);
         #[cfg(feature = "planted-bugs")]
         let latest = planted::position(&shared.state.read(), &applied).unwrap_or(latest);
         if pins {
@@ -128,6 +128,12 @@ impl ShardMachine {
         shared.publish(latest, changes);
         shared.count_departed(effects.departed_bytes);
         Ok(outcomes)
+    }
+
+    /// Shows a batch's ticks and puts to the stopwatch. Returns the position after the batch.
+    fn observe(&self, state: &GroupState, effects: &Effects) -> Counter {
+        self.current.stopwatch.observe(state.ticks(), effects.appended.iter().map(|put| put.arrival).min());
+        state.latest()
     }
 
     fn install_snapshot(&mut self, dir: &Path) -> Result<(), OpenError> {

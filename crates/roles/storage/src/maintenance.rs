@@ -7,27 +7,26 @@ pub(crate) mod indexing;
 pub(crate) mod receipts;
 pub(crate) mod reclaim;
 mod repair;
-pub(crate) mod trimming;
 
 use crate::error::store_failed;
+use crate::expiry;
 use crate::hosted_group::HostedGroup;
 use crate::local_replica::LocalReplica;
 use crate::metrics;
-use crate::queues::expiry::Undelivered;
 use anabranch_catalog::FUTURE_RECORDS_LEVEL;
 use anabranch_cluster::{NodeError, Router};
 use anabranch_runtime::{GAP_TOLERATED, JUMP_TOLERATED};
-use anabranch_shard::{BucketId, Outcome, Tick};
-use anabranch_types::{Monotonic, Timestamp};
+use anabranch_shard::BucketId;
+use anabranch_types::Timestamp;
 use flush_schedule::FlushSchedule;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The agreed time is refreshed at this age even if nothing is due, because many clocks may be wrong at boot.
-const AGREED_TIME_AGE_MAX: Duration = Duration::from_secs(3600);
-/// How long a tick waits for the count of the records that queues lose by it.
-const COUNT_TIME: Duration = Duration::from_secs(10);
+/// The first check of expiry comes this soon after the start, to log the downtime. Later pauses double.
+const FIRST_TICK_AFTER: Duration = Duration::from_secs(1);
+/// So many failed ticks in a row are more than a change of leader.
+const FAILED_TICKS_MAX: u32 = 6;
 /// How often [`wait_flushed`] checks, and requests a flush again.
 const FLUSH_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const FLUSH_CHECKS_MAX: u32 = 30;
@@ -144,17 +143,32 @@ async fn hand_over_after_failed_checkpoint(host: &HostedGroup) {
 pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
     // Take the baseline for clock jump detection now, not at the first tick.
     host.env().now();
-    let mut agreed = None;
+    let mut proven = None;
+    let mut failures = 0u32;
+    let mut pause = FIRST_TICK_AFTER;
     loop {
+        pause = pause.min(host.options().tick_every);
         tokio::select! {
-            is_running = host.env().after(host.options().tick_every) => if !is_running { return },
+            is_running = host.env().after(pause) => if !is_running { return },
             () = host.erasure().trim_due.notified() => {}
         }
+        pause = pause.saturating_mul(2);
         if let Some(Err(error)) = host.env().tasks.until_stopped(crate::trim::catch_up(&host)).await {
             tracing::warn!(group = %host.id(), %error, "failed to apply a trim; will retry");
         }
-        expire(&host, &router, &mut agreed).await;
-        tracing::debug!(group = %host.id(), leads = host.is_leader(), "retention checked");
+
+        let ticked = if expiry::counts_running_time(&host) {
+            host.env().tasks.until_stopped(expiry::tick_if_due(&host)).await.unwrap_or(Ok(()))
+        } else {
+            expiry::proven::tick_if_due(&host, &router, &mut proven).await
+        };
+        failures = if ticked.is_ok() { 0 } else { failures.saturating_add(1) };
+        match ticked {
+            Ok(()) => tracing::debug!(group = %host.id(), leads = host.is_leader(), "retention checked"),
+            Err(error) if failures < FAILED_TICKS_MAX => tracing::debug!(group = %host.id(), %error, "a tick failed"),
+            Err(error) => tracing::warn!(group = %host.id(), %error, "retention is paused"),
+        }
+
         if let Some(Err(error)) = host.env().tasks.until_stopped(crate::forget_shards::forget_shards(&host)).await {
             tracing::warn!(group = %host.id(), %error, "failed to remove expired shards; will retry");
         }
@@ -162,49 +176,8 @@ pub(crate) async fn tick(host: Arc<HostedGroup>, router: Router) {
 }
 
 /// Whether a clock that was ahead has stamped `time`, and the cluster knows the commands that limit the harm.
-pub(crate) fn is_misdated(host: &HostedGroup, time: Timestamp, now: Timestamp) -> bool {
+pub(crate) fn is_misdated(host: &LocalReplica, time: Timestamp, now: Timestamp) -> bool {
     // A node that does not follow its clock is more likely to be behind itself.
     let follows_clock = || (now.minus(JUMP_TOLERATED)..now.plus(JUMP_TOLERATED)).contains(&host.env().clock.wall());
     time > now.plus(GAP_TOLERATED) && follows_clock() && host.has_level(FUTURE_RECORDS_LEVEL)
-}
-
-/// Proposes a tick if this replica leads and something is due. The tick carries the time that a majority has proven,
-/// because one wrong clock would delete data on every replica (D5).
-///
-/// `agreed` holds the last agreed time and the monotonic time of that reading. It is extrapolated while too few nodes
-/// respond. Followers refresh it too, because most nodes may be down by the time they lead.
-async fn expire(host: &HostedGroup, router: &Router, agreed: &mut Option<(Timestamp, Monotonic)>) {
-    let is_due = |now: Timestamp| trimming::is_due(&host.shared().state.read(), now);
-    let since = |at: Monotonic| host.monotonic().saturating_sub(at);
-    let own = host.env().now();
-    let is_wanted = host.is_leader() && is_due(own);
-    if !is_wanted && agreed.is_some_and(|(_, at)| since(at) < AGREED_TIME_AGE_MAX) {
-        return;
-    }
-    if let Some(now) = router.agreed_time(host.id()).await {
-        *agreed = Some((now, host.monotonic()));
-    }
-    if !is_wanted {
-        return;
-    }
-    let Some((time, at)) = *agreed else {
-        tracing::warn!(group = %host.id(), "retention is paused: no clock reading from a majority of nodes");
-        return;
-    };
-    // Use the earlier time: the clocks may have been corrected since.
-    let now = time.plus(since(at)).min(own);
-    if !is_due(now) {
-        return;
-    }
-    let undelivered = Undelivered::count(host.for_queues(), |stream| stream.visible_from(now), COUNT_TIME).await;
-    let newest = host.shared().state.read().buckets().map(|bucket| bucket.last_arrival).max().unwrap_or_default();
-    let tick = Tick { now };
-    let command = if is_misdated(host, newest, own) { tick.encode_despite_future() } else { tick.encode() };
-    match host.propose(command).await.inspect(|_| undelivered.report(host.for_queues())) {
-        Ok(Outcome::Ticked { dropped_buckets, .. }) if dropped_buckets > 0 => {
-            tracing::info!(group = %host.id(), dropped_buckets, "expired buckets dropped");
-        }
-        Ok(_) => {}
-        Err(error) => tracing::warn!(group = %host.id(), %error, "failed to apply retention tick"),
-    }
 }

@@ -15,7 +15,11 @@ const COUNT_TIME: Duration = Duration::from_secs(1);
 pub(crate) async fn set_retention(replica: &LocalReplica, new: NewRetention) -> Result<(), NodeError> {
     let NewRetention { stream, retention, change } = new;
     replica.check_leader()?;
-    let hidden_before = replica.shared().state.read().trim_clock().minus(retention);
+    let hidden_before = {
+        let shared = replica.shared();
+        let state = shared.state.read();
+        state.time_for(retention, Duration::ZERO, state.stream(stream)).minus(retention)
+    };
     let is_changed = |own: &Stream| own.uid == stream && own.retention_change < change.0;
     let horizon = |own: &Stream| if is_changed(own) { hidden_before } else { Timestamp::EPOCH };
     let undelivered = Undelivered::count(replica.for_queues(), horizon, COUNT_TIME).await;

@@ -2,6 +2,7 @@
 
 use crate::coordination::CoordinationState;
 use crate::digests::Digests;
+use crate::expiry::stopwatch::Stopwatch;
 use crate::read::waiters::{Changes, Waiters};
 use anabranch_cluster::StateHash;
 use anabranch_queue::Queues;
@@ -15,21 +16,25 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::OnceCell;
 
 /// The current state. Installing a snapshot replaces it as a whole.
-pub(crate) struct CurrentState(ArcSwap<SharedState>);
+pub(crate) struct CurrentState {
+    state: ArcSwap<SharedState>,
+    pub stopwatch: Stopwatch,
+}
 
 impl CurrentState {
     pub fn new(state: SharedState) -> Self {
-        CurrentState(ArcSwap::from_pointee(state))
+        CurrentState { state: ArcSwap::from_pointee(state), stopwatch: Stopwatch::default() }
     }
 
     /// The current state. Read related values from one result: a later call may return a state with different buckets.
     pub fn load(&self) -> Arc<SharedState> {
-        self.0.load_full()
+        self.state.load_full()
     }
 
     /// Replaces the state for all later readers, and wakes those that wait on the old one.
     pub fn replace(&self, state: SharedState) {
-        let old = self.0.swap(Arc::new(state));
+        self.stopwatch.restart(state.state.read().ticks());
+        let old = self.state.swap(Arc::new(state));
         old.publish(old.published(), Changes::of(&Effects::new(), true));
     }
 }

@@ -15,10 +15,10 @@ use crate::usage::ShardTraffic;
 use crate::{create_shards, drop_stream, locate, maintenance, metrics, put, read, scrub, seal, set_retention};
 use anabranch_catalog::{Ending, ReplicaCondition};
 use anabranch_cluster::{
-    Attempt, FeedId, FeedPoll, FeedReply, GrantedRead, GroupReport, LeaderRead, NewRetention, NewShards, NodeError,
-    NodeUsage, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest, ReadStart, Router, ShardKey, SplitCall,
-    SplitVerdict, StateHash, StorageNode, StoredShards, StreamLoad, TierCall, TierReply, TrimCall, UsageDetail,
-    WallTimes,
+    Attempt, ExpiryCall, ExpiryReply, FeedId, FeedPoll, FeedReply, GrantedRead, GroupReport, LeaderRead, NewRetention,
+    NewShards, NodeError, NodeUsage, PutReply, PutRequest, ReadGrant, ReadReply, ReadRequest, ReadStart, Router,
+    ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode, StoredShards, StreamLoad, TierCall, TierReply, TrimCall,
+    UsageDetail, WallTimes,
 };
 use anabranch_consensus::GroupOptions;
 use anabranch_metric_store::{Minute, decode, encode};
@@ -143,6 +143,17 @@ impl Storage {
         let Some(options) = self.options.scrub.clone() else { return };
         let scrub = scrub::run(Arc::clone(self), options, self.env.clone());
         self.env.tasks.spawn_until_stopped("scrub", OnFailure::Log, scrub);
+    }
+
+    /// How long the oldest records in this node's replicas can outlive their retention.
+    pub fn expiry_delay(&self) -> Duration {
+        let hosts = Vec::from_iter(self.groups.read().values().cloned());
+        let delays = hosts.iter().filter_map(|host| {
+            let shared = host.shared();
+            let state = shared.state.read();
+            state.streams().map(|stream| crate::expiry::delay(host, &state, stream)).max()
+        });
+        delays.max().unwrap_or_default()
     }
 
     /// The node's object storage, if it has one.
@@ -359,6 +370,10 @@ impl StorageNode for Storage {
 
     fn trim(&self, group: GroupId, call: TrimCall) -> BoxFuture<'_, Result<Option<RecordMark>, NodeError>> {
         Box::pin(async move { crate::trim::serve(&*self.host_of(group)?, call).await })
+    }
+
+    fn expiry(&self, group: GroupId, call: ExpiryCall) -> BoxFuture<'_, Result<ExpiryReply, NodeError>> {
+        Box::pin(crate::expiry::calls::serve(&self.env, self.host_of(group).map(|host| host.replica()), call))
     }
 
     fn tier(&self, group: GroupId, call: TierCall) -> BoxFuture<'_, Result<TierReply, NodeError>> {

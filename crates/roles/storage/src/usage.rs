@@ -118,7 +118,12 @@ impl LocalReplica {
         let shared = self.shared();
         let state = shared.state.read();
         let own = state.shard_bytes().filter(|(shard, _)| shard.stream == stream);
-        StoredShards { is_current, shards: own.map(|(shard, bytes)| (shard.epoch.shard, bytes)).collect() }
+        let expiry_delay = state.stream(stream).map(|of| crate::expiry::delay(self, &state, of)).unwrap_or_default();
+        StoredShards {
+            is_current,
+            shards: own.map(|(shard, bytes)| (shard.epoch.shard, bytes)).collect(),
+            expiry_delay,
+        }
     }
 
     /// With `with_streams`, this takes time proportional to the number of streams.

@@ -1,6 +1,7 @@
 //! Implements the admin operations on a node, mostly through the catalog.
 
 mod balancing;
+mod confirm_clock;
 mod hot_shards;
 mod recovery;
 mod report;
@@ -14,8 +15,9 @@ use super::monitor::{Diagnosis, Survey, Surveyor};
 use super::upgrade::Upgrade;
 use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove};
 use anabranch_admin_api::{
-    AppliedState, COMPARE_MAX, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList, NodeState,
-    RecoverGroups, RecoveryStatus, ReplicaEntry, ReplicaState, Split, SplitGroup, SplitState, UpgradeFinished,
+    AppliedState, COMPARE_MAX, ClockPlan, ClusterHealth, Comparison, GroupStatus, HotShards, NodeEntry, NodeList,
+    NodeState, RecoverGroups, RecoveryStatus, ReplicaEntry, ReplicaState, Split, SplitGroup, SplitState,
+    UpgradeFinished,
 };
 use anabranch_catalog::{Command, Group, MoveReplica, NodeRole, Replica, ReplicaState as ReplicaPlace, SetNodeState};
 use anabranch_catalog::{SCALE_IN_LEVEL, UPGRADE_ADVICE};
@@ -25,7 +27,7 @@ use anabranch_cluster::{
 };
 use anabranch_gateway::Gateway;
 use anabranch_metadata::Metadata;
-use anabranch_runtime::{Env, GAP_TOLERATED};
+use anabranch_runtime::Env;
 use anabranch_types::{GroupId, NodeId, Timestamp};
 use hot_shards::hot_shards;
 use report::{group_status, node_entry};
@@ -172,18 +174,8 @@ impl Operations for NodeOperations {
         })
     }
 
-    fn confirm_clock(&self, now: Timestamp) -> Result<(), OperationError> {
-        let clock = self.env.clock.wall();
-        if Duration::from_millis(clock.as_millis().abs_diff(now.as_millis())) > GAP_TOLERATED {
-            return Err(OperationError::Rejected(format!(
-                "the clock of node {} shows {}, which differs from the caller's: correct the wrong clock first",
-                self.this,
-                clock.to_rfc3339()
-            )));
-        }
-        self.env.wall.confirm(&*self.env.clock);
-        tracing::info!(clock = clock.to_rfc3339(), "an operator confirmed the clock");
-        Ok(())
+    fn confirm_clock(&self, now: Timestamp, is_dry_run: bool) -> OperationFuture<'_, ClockPlan> {
+        Box::pin(self.confirm(now, is_dry_run))
     }
 
     fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished> {

@@ -1,11 +1,16 @@
-//! Continues the node's time from its data directory.
+//! Continues the node's time from its data directory, and reports a delay of expiry.
 
 use crate::data_dir::DataDir;
-use anabranch_cluster::{ClockFile, Router, ViewWatch, keep_time};
+use crate::metrics;
+use anabranch_cluster::{ClockFile, ViewWatch, keep_time};
 use anabranch_runtime::{Env, OnFailure, Timeline};
+use anabranch_storage::Storage;
 use anabranch_types::Timestamp;
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, UNIX_EPOCH};
+
+const REPORT_EVERY: Duration = Duration::from_secs(2);
 
 pub(super) struct StoredClock {
     file: ClockFile,
@@ -33,9 +38,25 @@ impl StoredClock {
         env.wall.resume(&*env.clock, self.timeline.clone().unwrap_or_else(|| Timeline::at(env.clock.wall())));
     }
 
-    pub fn keep(self, router: &Router, view: &ViewWatch, env: &Env) {
-        env.tasks.spawn("clock", OnFailure::ShutDown, keep_time(self.file, router.clone(), view.clone(), env.clone()));
+    pub fn keep(self, view: &ViewWatch, env: &Env) {
+        env.tasks.spawn("clock", OnFailure::ShutDown, keep_time(self.file, view.clone(), env.clone()));
     }
+}
+
+/// Keeps the gauge and `is_delayed` up to date until the node stops.
+pub(super) fn report_delay(storage: Arc<Storage>, is_delayed: Arc<AtomicBool>, env: &Env) {
+    let timer = env.clone();
+    env.tasks.spawn("expiry-delay", OnFailure::ShutDown, async move {
+        metrics::deletion_delay().set(Duration::ZERO);
+        while timer.every(REPORT_EVERY).await {
+            let delay = storage.expiry_delay();
+            metrics::deletion_delay().set(delay);
+            if !is_delayed.swap(!delay.is_zero(), Ordering::Relaxed) && !delay.is_zero() {
+                let delay_seconds = delay.as_secs();
+                tracing::info!(delay_seconds, "records from before a shutdown or a clock step expire that much later");
+            }
+        }
+    });
 }
 
 /// When the log was last written. It dates a directory of an older build, or one whose file is corrupt.

@@ -6,20 +6,21 @@
 use super::disk_space::FileSystem;
 use crate::config::NodeConfig;
 use crate::metrics;
-use anabranch_cluster::{CONFIRM_CLOCK_ADVICE, WallTimes, Writable};
+use anabranch_cluster::Writable;
 use anabranch_consensus::ReservedSpace;
 use anabranch_runtime::{Env, OnFailure};
 use anabranch_storage::Tier;
 use anabranch_walog::{Space, Walog};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// At 1 GiB/s, 200 MiB are written between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Watches the file system of `data_dir` until the node stops. The log's free-space reserve is for the flushes that
-/// must precede a purge.
+/// must precede a purge. Returns a flag that adds a delay of expiry to the reason for rejected puts.
 pub(super) fn start(
     config: &NodeConfig,
     env: &Env,
@@ -27,8 +28,9 @@ pub(super) fn start(
     log: &Walog,
     writable: &Writable,
     tier: Option<Arc<Tier>>,
-) {
+) -> Arc<AtomicBool> {
     env.disk_space.watch(&env.fs, data_dir);
+    let is_expiry_delayed = Arc::default();
     let watch = DiskWatch {
         env: env.clone(),
         is_dev: config.is_dev,
@@ -36,8 +38,10 @@ pub(super) fn start(
         log: log.clone(),
         writable: writable.clone(),
         tier,
+        is_expiry_delayed: Arc::clone(&is_expiry_delayed),
     };
     env.tasks.spawn_until_stopped("disk-watch", OnFailure::ShutDown, watch.run());
+    is_expiry_delayed
 }
 
 /// Returns the space that snapshot transfers must leave free: enough for puts to resume and for one more log segment.
@@ -62,6 +66,7 @@ struct DiskWatch {
     log: Walog,
     writable: Writable,
     tier: Option<Arc<Tier>>,
+    is_expiry_delayed: Arc<AtomicBool>,
 }
 
 impl DiskWatch {
@@ -77,11 +82,8 @@ impl DiskWatch {
         let shortage = self.shortage();
         metrics::disk_puts_rejected().set(u8::from(shortage.is_some()));
         if let Some(mut reason) = shortage {
-            let delay = WallTimes::of(&self.env).delay;
-            if !delay.hiding.is_zero() {
-                reason += "; expiry is delayed, because the clock was set forward: see docs/operations/clocks.md";
-            } else if !delay.deletion.is_zero() {
-                reason += &format!("; the deletion of expired records is delayed: {CONFIRM_CLOCK_ADVICE}");
+            if self.is_expiry_delayed.load(Ordering::Relaxed) {
+                reason += "; expiry is delayed after a shutdown or a clock step: see docs/operations/clocks.md";
             }
             // Clients see this reason, so it names no location.
             if self.tier.as_ref().is_some_and(|tier| tier.fault().is_some()) {

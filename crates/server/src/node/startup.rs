@@ -59,7 +59,8 @@ impl Startup<'_> {
         membership_watch::recall_removal(directory, &net);
         let metadata = self.start_metadata(catalog, &files, &net).await?;
         let tier = tier::open(config, identity.cluster, &self.node.memory.requests, &work)?;
-        disk_watch::start(config, &work, directory.path(), &files.log, &files.writable, tier.clone());
+        let is_expiry_delayed =
+            disk_watch::start(config, &work, directory.path(), &files.log, &files.writable, tier.clone());
 
         self.bootstrap_if_founder(&metadata).await?;
         join::advertise_addresses(config, &identity, bound, &metadata.view(), &net.options, &work)?;
@@ -71,8 +72,9 @@ impl Startup<'_> {
         let metrics = Arc::clone(&options.metrics);
         let storage = self.start_storage(options, &files.stores, &metadata);
         clock.resume(&work);
+        super::clock::report_delay(Arc::clone(&storage), is_expiry_delayed, &work);
         let roles = Roles::start(identity, net, metadata, storage, work.clone());
-        clock.keep(&roles.router, &roles.view, &work);
+        clock.keep(&roles.view, &work);
         membership_watch::watch(&roles, config, directory, &self.node.health, self.node.frontends.calls());
 
         let upgrade = Upgrade::new(config, bound, wait, &roles)?;

@@ -16,6 +16,7 @@ pub(crate) mod put;
 pub(crate) mod put_builder;
 pub(crate) mod put_chunks;
 pub(crate) mod put_outcome;
+pub(crate) mod running_tick;
 pub(crate) mod seal;
 pub(crate) mod set_retention;
 pub(crate) mod split;
@@ -31,6 +32,7 @@ use self::import::{ImportChunks, PrepareImport};
 use self::index_bucket::IndexBucket;
 use self::init::Init;
 use self::put::Put;
+use self::running_tick::RunningTick;
 use self::seal::Seal;
 use self::set_retention::SetRetention;
 use self::split::Split;
@@ -75,12 +77,15 @@ pub(crate) const BUNDLES_VERSION: u8 = 4;
 /// The version of a Tick in which no extent waits for a record with a future date.
 pub(crate) const FUTURE_RECORDS_VERSION: u8 = 2;
 
+/// The version of a Tick that counts running time.
+pub(crate) const RUNNING_TIME_VERSION: u8 = 3;
+
 /// The newest version of a command that this node reads.
 const fn newest_version(kind: u8) -> u8 {
     match kind {
         CREATE_SHARDS | SET_RETENTION => CHANGE_VERSION,
         PUT => BUNDLES_VERSION,
-        TICK => FUTURE_RECORDS_VERSION,
+        TICK => RUNNING_TIME_VERSION,
         _ => VERSION,
     }
 }
@@ -119,6 +124,7 @@ pub enum Command {
     Tick(Tick),
     /// See [`Tick::encode_despite_future`].
     TickDespiteFuture(Tick),
+    RunningTick(RunningTick),
     /// Changes how long a stream keeps records.
     SetRetention(SetRetention),
     Put(Put),
@@ -194,6 +200,7 @@ impl Command {
             DROP_STREAM => DropStream::read(reader).map(Command::DropStream),
             SEAL => Seal::read(reader).map(Command::Seal),
             TICK if version == FUTURE_RECORDS_VERSION => Tick::read(reader).map(Command::TickDespiteFuture),
+            TICK if version == RUNNING_TIME_VERSION => RunningTick::read(reader).map(Command::RunningTick),
             TICK => Tick::read(reader).map(Command::Tick),
             SET_RETENTION => SetRetention::read(reader, version).map(Command::SetRetention),
             PUT if version == BUNDLES_VERSION => bundle::read(reader).map(Command::Put),

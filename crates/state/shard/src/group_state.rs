@@ -13,6 +13,7 @@ pub(crate) mod receipt;
 pub(crate) mod receipts;
 pub(crate) mod requests;
 pub(crate) mod row_key;
+pub(crate) mod running_time;
 pub(crate) mod shard;
 pub(crate) mod split;
 pub(crate) mod stream;
@@ -24,6 +25,7 @@ use self::digest::Digest;
 use self::policy::Policy;
 use self::receipts::{Recalled, ReceiptLimits, ReceiptTable};
 use self::requests::RequestTable;
+use self::running_time::RunningTime;
 use self::shard::Shard;
 use self::split::LatestSplit;
 use self::stream::Stream;
@@ -49,10 +51,11 @@ pub struct GroupState {
     pub(crate) applied: u64,
     pub(crate) generation: u8,
     pub(crate) policy: Option<Policy>,
-    /// Only ticks advance it, and it never decreases.
+    /// Only ticks advance it. No new record is dated before it.
     pub(crate) trim_clock: Timestamp,
-    /// [`Shard::trimmed`] covers the records that expired after the trim clock had this value. Not stored.
-    pub(crate) trims_known_from: Timestamp,
+    pub(crate) running: RunningTime,
+    /// [`Shard::trimmed`] covers the records that expired after their stream had this horizon. Not stored.
+    pub(crate) trims_known_from: BTreeMap<StreamUid, Timestamp>,
     pub(crate) last_trim: u64,
     pub(crate) next_shard: u32,
     pub(crate) streams: BTreeMap<StreamUid, Stream>,
@@ -105,6 +108,7 @@ impl GroupState {
             Command::Seal(seal) => seal.apply(self, effects).encode(),
             Command::Tick(tick) => tick.apply(self, log_index, effects).encode(),
             Command::TickDespiteFuture(tick) => tick.apply_despite_future(self, log_index, effects).encode(),
+            Command::RunningTick(tick) => tick.apply(self, log_index, effects).encode(),
             Command::SetRetention(set) => set.apply(self, effects).encode(),
             Command::EnableExtents(enable) => enable.apply(self, log_index, effects).encode(),
             Command::IndexBucket(index) => index.apply(self, effects).encode(),
@@ -139,7 +143,7 @@ impl GroupState {
         self.policy.as_ref()
     }
 
-    /// The time that expiry is based on.
+    /// The time of the last tick.
     pub fn trim_clock(&self) -> Timestamp {
         self.trim_clock
     }

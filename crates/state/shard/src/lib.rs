@@ -33,6 +33,7 @@ pub use command::put::{PUT_RECORDS_MAX, Put, PutChunk, PutItem, PutRequest};
 pub use command::put_builder::{PutBuilder, PutFull};
 pub use command::put_chunks::{PutChunks, PutRecordRef, RecordInfo};
 pub use command::put_outcome::{ItemOutcome, RequestOutcome, decode_put_outcome};
+pub use command::running_tick::RunningTick;
 pub use command::seal::Seal;
 pub use command::set_retention::SetRetention;
 pub use command::split::Split;

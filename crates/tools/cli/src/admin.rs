@@ -3,6 +3,7 @@
 mod backup;
 mod balance;
 mod client;
+mod confirm_clock;
 mod group;
 mod health;
 mod node;

@@ -24,6 +24,7 @@ pub(super) async fn describe_stream_storage(
         cap_mode: cap_mode.into(),
         cap_bytes: storage.cap_bytes.map(NonZeroU64::get),
         is_protected: storage.is_protected,
+        expiry_delay: storage.expiry_delay.try_into().ok().filter(|_| !storage.expiry_delay.is_zero()),
         tier: storage.tier.map(|tier| StreamTier {
             local_retention: tier.local_retention.and_then(|span| span.try_into().ok()),
             tiered_bytes: tier.tiered_bytes,

@@ -42,15 +42,15 @@ impl Node {
         self.wall.release(&self.clock, hours(48));
     }
 
-    fn learn_from(&self, other: &Node) {
-        let (now, delay) = other.wall.now_and_delay(&other.clock);
-        self.wall.learn(&self.clock, now, delay);
+    fn confirm(&self) {
+        self.wall.accept(&self.clock);
+        self.wall.confirm_shutdowns(&self.clock);
     }
 
-    /// The times for stamping, hiding and deleting.
+    /// The time with all gaps, without the corrections, and without any gap.
     fn times(&self) -> [Timestamp; 3] {
         let (now, delay) = self.wall.now_and_delay(&self.clock);
-        [now, now.minus(delay.hiding), now.minus(delay.deletion)]
+        [now, now.minus(delay.stepped), now.minus(delay.deletion)]
     }
 }
 
@@ -84,13 +84,13 @@ fn a_restart_does_not_turn_a_jump_into_a_shutdown() {
 }
 
 #[test]
-fn each_shutdown_counts_for_deletion_after_a_day_of_uptime() {
+fn each_shutdown_counts_for_deletion_after_the_longest_retention() {
     let node = Node::start(hour(100));
-    node.run(hours(23));
-    assert_eq!(node.times(), [123, 123, 23].map(hour));
+    node.run(hours(47));
+    assert_eq!(node.times(), [147, 147, 47].map(hour));
     let node = node.restart(hour(YEAR));
     node.run(hours(1));
-    assert_eq!(node.times(), [YEAR + 1, YEAR + 1, 124].map(hour));
+    assert_eq!(node.times(), [YEAR + 1, YEAR + 1, 148].map(hour));
 }
 
 #[test]
@@ -113,36 +113,11 @@ fn a_clock_behind_the_stored_time_is_ignored_until_it_is_corrected() {
 }
 
 #[test]
-fn a_stored_time_in_the_future_yields_to_a_day_of_uptime_a_peer_or_an_operator() {
-    let [alone, member, confirmed] = [(); 3].map(|()| Node::resume(Timeline::at(hour(YEAR)), START));
+fn a_stored_time_in_the_future_yields_to_a_day_of_uptime_or_an_operator() {
+    let [alone, confirmed] = [(); 2].map(|()| Node::resume(Timeline::at(hour(YEAR)), START));
     alone.run(hours(24));
-    member.learn_from(&Node::start(START));
-    confirmed.wall.confirm(&confirmed.clock);
-    assert_eq!([alone, member, confirmed].map(|node| node.times()), [[hour(24); 3], [START; 3], [START; 3]]);
-}
-
-#[test]
-fn only_a_peer_that_stayed_up_and_agrees_proves_a_shutdown() {
-    let node = Node::start(hour(100));
-    node.learn_from(&Node::start(hour(100)));
-    node.learn_from(&Node::resume(Timeline::at(hour(YEAR)), hour(YEAR)));
-    assert_eq!(node.times()[2], START);
-    let witness = Node::start(START);
-    witness.run(hours(100));
-    node.learn_from(&witness);
-    assert_eq!(node.times(), [hour(100); 3]);
-}
-
-#[test]
-fn a_peer_does_not_end_the_wait_of_a_correction_even_with_a_confirmation() {
-    let node = Node::start(Timestamp::EPOCH).restart(hour(50));
-    node.run(hours(24));
-    let peer = Node::resume(Timeline::at(hour(74)), hour(74));
-    node.learn_from(&peer);
-    assert_eq!(node.times()[2], hour(24));
-    peer.wall.confirm(&peer.clock);
-    node.learn_from(&peer);
-    assert_eq!(node.times(), [74, 24, 24].map(hour));
+    confirmed.confirm();
+    assert_eq!([alone, confirmed].map(|node| node.times()), [[hour(24); 3], [START; 3]]);
 }
 
 #[test]
@@ -151,13 +126,12 @@ fn a_confirmation_ends_the_delay_of_a_shutdown_but_spares_misdated_records() {
         let node = Node::start(hour(100));
         node.clock.set_wall(hour(162));
         node.run(hours(waited));
-        node.wall.confirm(&node.clock);
-        node.learn_from(&node);
+        node.confirm();
         let expected = [162, 100, 100].map(|count| hour(count + waited));
         assert_eq!(node.times(), expected);
 
         let node = node.restart(expected[0]);
-        node.wall.confirm(&node.clock);
+        node.confirm();
         assert_eq!(node.times(), expected);
     }
 }
@@ -170,7 +144,7 @@ fn daily_confirmations_leave_misdated_records_their_whole_retention() {
         node.clock.set_wall(hour(step));
         let [misdated, ..] = node.times();
         for _ in 0..7 {
-            node.wall.confirm(&node.clock);
+            node.confirm();
             node.wall.release(&node.clock, retention);
             node.clock.advance(hours(24));
             assert!(node.times()[2] <= misdated.plus(retention), "a step of {step} hours");
@@ -179,42 +153,6 @@ fn daily_confirmations_leave_misdated_records_their_whole_retention() {
         node.wall.release(&node.clock, retention);
         assert_eq!(node.times(), [hour(step).plus(retention); 3]);
     }
-}
-
-#[test]
-fn an_inherited_correction_outlasts_a_confirmation_and_ends_with_the_original() {
-    let witness = Node::start(START);
-    witness.clock.set_wall(hour(64));
-    witness.wall.confirm(&witness.clock);
-    witness.run(hours(10));
-    let (now, delay) = witness.wall.now_and_delay(&witness.clock);
-
-    for node in [Node::start(now), Node::resume(Timeline::default(), now)] {
-        for _ in 0..2 {
-            node.wall.inherit_correction(&node.clock, delay.hiding, delay.correction_age);
-        }
-        node.wall.confirm(&node.clock);
-        node.run(hours(37));
-        assert_eq!(node.times(), [111, 47, 47].map(hour));
-        node.run(hours(1));
-        assert_eq!(node.times(), [hour(112); 3]);
-    }
-}
-
-#[test]
-fn a_node_inherits_no_more_than_its_downtime() {
-    let node = Node::start(hour(2));
-    node.wall.inherit_correction(&node.clock, hours(64), Duration::ZERO);
-    assert_eq!(node.times(), [2, 0, 0].map(hour));
-}
-
-#[test]
-fn a_node_does_not_inherit_a_step_that_it_has_seen() {
-    let node = Node::start(hour(100));
-    node.clock.set_wall(hour(164));
-    node.wall.inherit_correction(&node.clock, hours(64), Duration::ZERO);
-    node.wall.confirm(&node.clock);
-    assert_eq!(node.times(), [164, 100, 100].map(hour));
 }
 
 #[test]

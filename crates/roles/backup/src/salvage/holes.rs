@@ -77,7 +77,7 @@ impl Losses {
                 false
             }
             // A hole may have extended a retention.
-            Ok(Command::Tick(_)) => false,
+            Ok(Command::Tick(_) | Command::TickDespiteFuture(_) | Command::RunningTick(_)) => false,
             _ => true,
         }
     }

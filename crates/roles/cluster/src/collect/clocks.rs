@@ -1,8 +1,12 @@
 //! Derives a time from the clocks of several nodes, so that one wrong clock cannot delete data (D5).
 
 use crate::roles::reports::WallTimes;
+use crate::roles::running_time::{ExpiryCall, ExpiryReply};
 use crate::router::Router;
-use anabranch_types::{GroupId, NodeId, Timestamp, majority};
+use anabranch_catalog::Stream;
+use anabranch_runtime::JUMP_TOLERATED;
+use anabranch_types::limits::RETENTION_MAX;
+use anabranch_types::{GroupId, Monotonic, NodeId, Timestamp, majority};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,6 +15,42 @@ use std::time::Duration;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// With fewer clocks a wrong one cannot be outvoted.
 const CLOCKS_MIN: usize = 3;
+/// A new node proves 1970 plus its uptime, until it forgets that gap.
+const JOINED_BEFORE: Timestamp = Timestamp::EPOCH.plus(RETENTION_MAX);
+
+/// What the clocks of several nodes show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AgreedTime {
+    /// The latest time that a majority stamps on records.
+    pub now: Timestamp,
+    /// The furthest that a node with the majority's time has seen its clock step forward.
+    pub stepped: Duration,
+    /// The time without the nodes' gaps. Data expires by it until its group counts running time.
+    pub proven: Option<Timestamp>,
+}
+
+impl AgreedTime {
+    /// `times` are those of `count` nodes that have responded.
+    fn of(times: &[WallTimes], count: usize) -> Option<Self> {
+        let now = reached_by_majority(times.iter().map(|one| one.stamped).collect(), count)?;
+        let is_near = |time: Timestamp| (now.minus(JUMP_TOLERATED)..=now.plus(JUMP_TOLERATED)).contains(&time);
+        let steps = times.iter().filter_map(|one| {
+            if is_near(one.stamped) {
+                return Some(one.delay.stepped);
+            }
+            // The step has not settled on this node.
+            is_near(one.shown).then(|| one.delay.stepped + Duration::from_millis(now.millis_since(one.stamped)))
+        });
+        let stepped = steps.max().unwrap_or_default();
+
+        // The gap of a node that has joined recently reaches back to 1970. It has seen no time pass, so it abstains.
+        let witnesses = times.iter().filter(|one| one.stamped.minus(one.delay.deletion) > JOINED_BEFORE);
+        let proofs = Vec::from_iter(witnesses.map(|one| one.shown.min(one.stamped.minus(one.delay.deletion))));
+        let voters = count - (times.len() - proofs.len());
+        let proven = reached_by_majority(proofs, voters).map(|time| time.min(now.minus(stepped)));
+        Some(AgreedTime { now, stepped, proven })
+    }
+}
 
 impl Router {
     /// Reads the clocks of `nodes` within one second, omitting nodes that do not respond.
@@ -23,23 +63,37 @@ impl Router {
         futures::future::join_all(queries).await.into_iter().flatten().collect()
     }
 
-    /// The time by which data of `group` may be deleted: the latest that a majority of nodes has proven. `None` if too
-    /// few nodes respond. While expiry is paused, it is the epoch, by which nothing is due.
+    /// `None` if too few nodes respond, or while expiry is paused.
     ///
     /// The clocks are those of the voters of `group` and the catalog, or of all nodes if there are too few voters.
-    pub async fn agreed_time(&self, group: GroupId) -> Option<Timestamp> {
+    pub async fn agreed_time(&self, group: GroupId) -> Option<AgreedTime> {
         if self.pauses_expiry() {
-            return Some(Timestamp::EPOCH);
+            return None;
         }
         let voters = [group, GroupId::METADATA].map(|voted_on| self.candidates(voted_on));
         let nodes = counted_nodes(&voters.into_iter().flatten().collect(), self.present());
         let count = nodes.len();
         let times = self.wall_times(nodes).await;
-        // Use each node's earlier time: expiring late loses no data.
-        reached_by_majority(
-            times.values().map(|one| one.shown.min(one.stamped.minus(one.delay.deletion))).collect(),
-            count,
-        )
+        AgreedTime::of(&Vec::from_iter(times.into_values()), count)
+    }
+
+    /// The earliest horizon of `stream` in `groups`, after `ahead` more running time. `None` if a leader does not
+    /// respond. Needs feature level 28.
+    pub async fn horizon(
+        &self,
+        stream: &Stream,
+        groups: BTreeSet<GroupId>,
+        ahead: Duration,
+        deadline: Monotonic,
+    ) -> Option<Timestamp> {
+        let call = &ExpiryCall::Horizon { stream: stream.uid, retention: stream.max_retention(), ahead };
+        let query = |group| async move {
+            match self.call(group, deadline, |node| async move { node.expiry(group, call.clone()).await }).await {
+                Ok(ExpiryReply::Horizon(horizon)) => Some(horizon),
+                _ => None,
+            }
+        };
+        futures::future::join_all(groups.into_iter().map(query)).await.into_iter().min().flatten()
     }
 }
 
@@ -51,7 +105,7 @@ fn counted_nodes(voters: &BTreeSet<NodeId>, present: BTreeSet<NodeId>) -> BTreeS
 }
 
 /// The latest time that more than half of `count` clocks have reached, given the known `readings`.
-pub(crate) fn reached_by_majority(mut readings: Vec<Timestamp>, count: usize) -> Option<Timestamp> {
+fn reached_by_majority(mut readings: Vec<Timestamp>, count: usize) -> Option<Timestamp> {
     readings.sort_unstable_by_key(|time| Reverse(*time));
     readings.get(majority(count) - 1).copied()
 }
@@ -84,6 +138,30 @@ mod tests {
         assert_eq!(agreed(&[9_000, 5], 2), Some(5));
         assert_eq!(agreed(&[9_000, 5], 3), Some(5), "the third does not respond");
         assert_eq!(agreed(&[9_000], 1), Some(9_000));
+    }
+
+    #[test]
+    fn new_nodes_do_not_outvote_the_node_that_saw_a_shutdown_or_a_step() {
+        let now = Timestamp::from_millis(1_742_000_000_000);
+        let gap = Duration::from_secs(200_000);
+        let node = |deletion, stepped| {
+            let delay = anabranch_runtime::ExpiryDelay { deletion, stepped, ..Default::default() };
+            WallTimes { delay, ..WallTimes::steady(now) }
+        };
+        let new = node(Duration::from_millis(now.as_millis()), Duration::ZERO);
+        let steady = WallTimes::steady(now);
+        let unsettled = WallTimes { stamped: now.minus(gap), ..steady };
+        let ahead = WallTimes { shown: now.plus(gap), ..steady };
+
+        for (times, stepped, delay) in [
+            ([steady, new, new], Duration::ZERO, Duration::ZERO),
+            ([node(gap, Duration::ZERO), new, new], Duration::ZERO, gap),
+            ([node(gap, gap), steady, steady], gap, gap),
+            ([unsettled, new, new], gap, gap),
+            ([ahead, steady, steady], Duration::ZERO, Duration::ZERO),
+        ] {
+            assert_eq!(AgreedTime::of(&times, 3), Some(AgreedTime { now, stepped, proven: Some(now.minus(delay)) }));
+        }
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub struct StreamSize {
     pub leaderless: Vec<GroupId>,
     /// Those of them of which no replica responded.
     pub silent: Vec<GroupId>,
+    /// The longest of any group.
+    pub expiry_delay: Duration,
 }
 
 impl StreamSize {
@@ -31,6 +33,7 @@ impl StreamSize {
 
     /// Only a leader lowers a size, because another replica may lag.
     fn add(&mut self, reply: StoredShards) {
+        self.expiry_delay = self.expiry_delay.max(reply.expiry_delay);
         for (shard, bytes) in reply.shards {
             let known = self.shards.entry(shard).or_default();
             *known = if reply.is_current { bytes } else { bytes.max(*known) };

@@ -58,6 +58,9 @@ macro_rules! storage_calls {
             /// Takes a step of a trim in one shard.
             Trim(TrimRequest) [on calls for group]
                 trim(group: GroupId, message: TrimCall) -> Option<RecordMark> = not_leader(group);
+            /// Reads the running time or a stream's horizon, or confirms the clock. 0.4.0 fails this call.
+            Expiry(ExpiryRequest) [on calls for group]
+                expiry(group: GroupId, message: crate::ExpiryCall) -> crate::ExpiryReply = not_leader(group);
             /// Measures, verifies or gives up records in the tier. Needs feature level 22.
             Tier(TierRequest) [on calls for group]
                 tier(group: GroupId, message: TierCall) -> TierReply = not_leader(group);

@@ -37,6 +37,8 @@ pub struct StoredShards {
     pub is_current: bool,
     /// The shards that have had records, with the bytes of their chunks before compression.
     pub shards: Vec<(ShardId, u64)>,
+    /// How long the stream's oldest records can outlive its retention.
+    pub expiry_delay: Duration,
 }
 
 /// One replica of a group, as another one sees it.

@@ -243,9 +243,13 @@ impl StorageNode for Script {
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {
         let done = self.record("time".to_owned(), &self.done);
-        let [deletion, hiding] = [7, 5].map(std::time::Duration::from_secs);
-        let delay =
-            anabranch_runtime::ExpiryDelay { deletion, hiding, correction_age: deletion + hiding, is_confirmed: true };
+        let [deletion, stepped] = [7, 5].map(std::time::Duration::from_secs);
+        let delay = anabranch_runtime::ExpiryDelay {
+            deletion,
+            stepped,
+            correction_age: deletion + stepped,
+            is_confirmed: true,
+        };
         let times = WallTimes { shown: Timestamp::from_millis(u64::MAX), stamped: Timestamp::EPOCH, delay };
         async move { done.await.map(|()| times) }.boxed()
     }

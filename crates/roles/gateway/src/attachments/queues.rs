@@ -26,10 +26,11 @@ pub(crate) async fn create_queue(
     }
     let map = resolve::latest_stream(gateway, context, &stream).await?;
     let now = gateway.now();
-    let oldest = map.stream.created.max(now.minus(map.stream.retention));
+    // Older records can still be served after a shutdown, so only the creation limits a timestamp.
+    let from = timestamp.unwrap_or(now.minus(map.stream.retention)).max(map.stream.created);
     let settings = QueueSettings {
         position,
-        start: if position == QueuePosition::Latest { now } else { timestamp.unwrap_or(oldest).max(oldest) },
+        start: if position == QueuePosition::Latest { now } else { from },
         visibility_timeout: attributes.visibility_timeout.unwrap_or(VISIBILITY_TIMEOUT_DEFAULT),
         max_receive_count: attributes.max_receive_count.unwrap_or(MAX_RECEIVE_COUNT_DEFAULT),
     };

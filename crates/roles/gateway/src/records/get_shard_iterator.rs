@@ -4,6 +4,7 @@ use super::arrival::is_genuine;
 use super::resume;
 use crate::gateway::{Gateway, token_keys};
 use crate::resolve;
+use crate::streams::shown_as_of;
 use crate::tokens::iterator::Position;
 use anabranch_api::{ApiError, ErrorCode, GetShardIterator, IteratorStart, RequestContext, ShardIterator, messages};
 use anabranch_catalog::{Shard, StreamMap};
@@ -50,8 +51,9 @@ pub(crate) async fn known_shard(
     Ok((map, shard))
 }
 
-/// Like [`first_counter`], but skips the expired records whose deletion is delayed. The clocks may be wrong, so a
-/// reader that continues from a sequence number skips nothing. Never use it for a position that the cluster stores.
+/// Like [`first_counter`], but a development node skips the records that have expired while it was stopped. Its clock
+/// may be wrong, so a reader that continues from a sequence number skips nothing. Never use it for a position that the
+/// cluster stores.
 pub(crate) async fn first_shown(
     gateway: &Gateway,
     context: &RequestContext,
@@ -59,10 +61,9 @@ pub(crate) async fn first_shown(
     shard: &Shard,
     start: IteratorStart,
 ) -> Result<Counter, ApiError> {
-    let (now, delay) = gateway.env.wall.now_and_delay(&*gateway.env.clock);
-    // The hiding time may be a second old, and the clock may have been corrected since.
-    let time = gateway.env.wall.hiding_time().filter(|_| !delay.deletion.is_zero() && !gateway.router.pauses_expiry());
-    let horizon = time.map(|time| time.min(now).minus(map.stream.max_retention()));
+    let was_stopped = !gateway.env.wall.now_and_delay(&*gateway.env.clock).1.deletion.is_zero();
+    let horizon = shown_as_of(gateway).minus(map.stream.max_retention());
+    let horizon = Some(horizon).filter(|horizon| was_stopped && *horizon > map.stream.created);
     let start = match (start, horizon) {
         (IteratorStart::TrimHorizon, Some(horizon)) => IteratorStart::AtTimestamp(horizon),
         (IteratorStart::AtTimestamp(at), Some(horizon)) => IteratorStart::AtTimestamp(at.max(horizon)),

@@ -13,14 +13,14 @@ pub(crate) async fn describe_stream_storage(
 ) -> Result<StreamStorage, ApiError> {
     let map = resolve::stream(gateway, context, &request.stream).await?;
     let view = gateway.view.load();
-    let stored_bytes = if view.feature_level >= STORAGE_LIMITS_LEVEL {
-        let size = measure_stream(&gateway.router, &view.map, &map, &StreamSize::default()).await;
-        size.silent.is_empty().then(|| size.bytes())
+    let size = if view.feature_level >= STORAGE_LIMITS_LEVEL {
+        Some(measure_stream(&gateway.router, &view.map, &map, &StreamSize::default()).await)
     } else {
         None
     };
     Ok(StreamStorage {
-        stored_bytes,
+        stored_bytes: size.as_ref().filter(|size| size.silent.is_empty()).map(StreamSize::bytes),
+        expiry_delay: size.map(|size| size.expiry_delay).unwrap_or_default(),
         cap: map.stream.cap,
         cap_bytes: gateway.cap_of(&map),
         is_protected: map.stream.is_protected,

@@ -59,10 +59,20 @@ pub(crate) async fn list_shards(
     Ok(ListShardsOutput { shards: list.shards.into_iter().map(convert::shard).collect(), next_token })
 }
 
-/// Closed shards stay listed while their records are shown, as after a recovery or when the clock was set forward.
-pub(crate) fn listing_time(gateway: &Gateway, filter: CatalogFilter) -> Timestamp {
+/// The time by which a development node hides old records and closed shards from new readers. A server hides nothing,
+/// because a reader would store a checkpoint beyond it.
+pub(crate) fn shown_as_of(gateway: &Gateway) -> Timestamp {
+    if !gateway.env.wall.expects_sleep() || gateway.router.pauses_expiry() {
+        return Timestamp::EPOCH;
+    }
     let (now, delay) = gateway.env.wall.now_and_delay(&*gateway.env.clock);
-    let earliest = if gateway.router.pauses_expiry() { Timestamp::EPOCH } else { now.minus(delay.hiding) };
+    now.minus(delay.stepped).min(gateway.env.clock.wall())
+}
+
+/// Closed shards stay listed while their records are shown.
+pub(crate) fn listing_time(gateway: &Gateway, filter: CatalogFilter) -> Timestamp {
+    let now = gateway.now();
+    let earliest = shown_as_of(gateway).min(now);
     match filter {
         CatalogFilter::AtTimestamp(at) | CatalogFilter::FromTimestamp(at) => at.clamp(earliest, now),
         _ => earliest,

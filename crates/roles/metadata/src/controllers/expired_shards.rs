@@ -4,12 +4,14 @@
 
 use crate::metadata::MetadataService;
 use crate::propose::propose;
-use anabranch_catalog::{CommandKind, RemoveShards};
-use anabranch_types::GroupId;
+use anabranch_catalog::{CommandKind, RUNNING_TIME_LEVEL, RemoveShards, StreamMap};
+use anabranch_types::{GroupId, Timestamp};
 use std::time::Duration;
 
 /// How often closed shards are checked. Retention is measured in hours.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
+/// How long the leaders of a stream's groups may take.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum shards per command.
 const SHARDS_MAX: usize = 1_000;
 
@@ -29,8 +31,14 @@ async fn forget_expired(service: &MetadataService) {
         return;
     }
     // Do not trust the local clock: a shard removed from the catalog can no longer be read.
-    let Some(now) = service.router.agreed_time(GroupId::METADATA).await else { return };
+    let Some(agreed) = service.router.agreed_time(GroupId::METADATA).await else { return };
     for map in view.map.streams() {
+        let now = if view.feature_level < RUNNING_TIME_LEVEL {
+            agreed.proven
+        } else {
+            passed(service, map, agreed.now).await
+        };
+        let Some(now) = now else { continue };
         let mut shards = map.expired_shards(now);
         shards.truncate(SHARDS_MAX);
         if shards.is_empty() {
@@ -46,4 +54,13 @@ async fn forget_expired(service: &MetadataService) {
             }
         }
     }
+}
+
+/// The time up to which the groups have expired the shards that look expired at `now`. One time holds for all of them,
+/// because a listing omits every shard that closed before a removed one.
+async fn passed(service: &MetadataService, map: &StreamMap, now: Timestamp) -> Option<Timestamp> {
+    let groups = map.expired_shards(now).into_iter().filter_map(|id| Some(map.shard(id)?.group)).collect();
+    let deadline = service.metadata.env.clock.monotonic() + QUERY_TIMEOUT;
+    let horizon = service.router.horizon(&map.stream, groups, Duration::ZERO, deadline).await?;
+    Some(horizon.plus(map.stream.max_retention()).min(now))
 }

@@ -29,7 +29,7 @@ pub(crate) async fn rotate_daily(metadata: Metadata) {
 async fn rotate_aged(metadata: &Metadata) {
     let now = metadata.env.clock.wall();
     // A key with a future date would not be replaced until then.
-    let proven = metadata.env.proven_time().min(now);
+    let proven = metadata.env.wall.timeline(&*metadata.env.clock).proven().min(now);
     let aged = metadata.view.load().keys.as_ref().is_some_and(|keys| proven > keys.current.created.plus(ROTATE_AFTER));
     if aged && metadata.group.is_leader() {
         let command = RotateTokenKey { secret: new_secret(metadata), now };

@@ -5,9 +5,9 @@ use anabranch_catalog::{
     ReshardStep, StreamMap, UpdateNode, Zone,
 };
 use anabranch_cluster::{
-    Attempt, ClusterView, CreateStreamReply, GroupReport, MetadataNode, NewRetention, NewShards, NodeError, PutReply,
-    PutRequest, ReadReply, ReadRequest, ReadStart, Router, ShardKey, SplitCall, SplitVerdict, StateHash, StorageNode,
-    ViewWatch, WallTimes, Writable,
+    Attempt, ClusterView, CreateStreamReply, ExpiryCall, ExpiryReply, GroupReport, MetadataNode, NewRetention,
+    NewShards, NodeError, PutReply, PutRequest, ReadReply, ReadRequest, ReadStart, Router, ShardKey, SplitCall,
+    SplitVerdict, StateHash, StorageNode, ViewWatch, WallTimes, Writable,
 };
 use anabranch_consensus::{Group, GroupOptions};
 use anabranch_metadata::{CatalogMachine, FirstNode, Metadata, MetadataService, announce};
@@ -406,6 +406,11 @@ impl StorageNode for Groups {
             }
             reports.await
         })
+    }
+
+    fn expiry(&self, _: GroupId, call: ExpiryCall) -> BoxFuture<'_, Result<ExpiryReply, NodeError>> {
+        let ExpiryCall::Horizon { retention, .. } = call else { panic!("the catalog sends no {call:?}") };
+        Box::pin(ready(Ok(ExpiryReply::Horizon(self.env.now().minus(retention)))))
     }
 
     fn wall_times(&self) -> BoxFuture<'_, Result<WallTimes, NodeError>> {

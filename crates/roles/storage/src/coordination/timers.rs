@@ -1,10 +1,12 @@
 //! The leader's own writes: it assigns and expires leases, and removes expired items.
 
 use super::with_coordinator;
+use crate::expiry::{WaitTimes, wait_times};
 use crate::hosted_group::HostedGroup;
-use anabranch_cluster::{NodeError, Router, ViewWatch, lineage};
+use anabranch_cluster::{NodeError, ViewWatch, lineage};
 use anabranch_coordination::{Command, Request, encode};
 use anabranch_lease::{Change, Command as LeaseCommand, GroupKey};
+use anabranch_runtime::{GAP_TOLERATED, PROVEN_AFTER};
 use anabranch_types::Timestamp;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,15 +64,16 @@ fn log(key: &GroupKey, command: &LeaseCommand) {
     }
 }
 
-/// Like records, items expire by the time that a majority of the nodes has reached, never by one clock (I11).
-pub(super) async fn expire_items(host: &HostedGroup, router: Router) {
+/// Items expire by the time that a majority of the nodes has reached, never by one clock (I11). They have no retention,
+/// so they wait a day for each gap in the running time.
+pub(super) async fn expire_items(host: &HostedGroup) {
     loop {
         host.env().sleep(ITEM_CHECK_EVERY).await;
         super::export::drop_abandoned(host);
         if !host.is_leader() || !has_expired(host, host.env().now()).await {
             continue;
         }
-        let Some(now) = router.agreed_time(host.id()).await else { continue };
+        let Some(WaitTimes { passed: now, .. }) = wait_times(host, PROVEN_AFTER, GAP_TOLERATED).await else { continue };
         while has_expired(host, now).await && submit(host, Command::Expire(now)).await.is_ok() {}
     }
 }

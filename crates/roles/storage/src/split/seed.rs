@@ -111,6 +111,7 @@ impl Hosting {
                 return Err(format!("the group was not frozen within {FOLLOW_MAX:?}").into());
             }
         };
+        machine.current().stopwatch.continue_from(parent.stopwatch());
         let (flushed, last) = flushed.zip(machine.applied().last).ok_or("the group has no entries")?;
         let members = split.child.replicas.iter().map(|replica| (replica.id, replica.node)).collect();
         let leader = split.child.replicas[child.0 as usize % split.child.replicas.len()].id;

@@ -213,9 +213,7 @@ async fn extend_stale_rows(leader: Leader<'_>) -> Result<(), String> {
         return Ok(());
     }
     // The group's clock is as old as its rows, and expired records must not return (I11).
-    let router = replica.router().ok_or("the replica is stopping")?;
-    let now = router.agreed_time(replica.id()).await.ok_or("too few nodes report their time")?.min(replica.env().now());
-    replica.tick(now).await.map_err(text)?;
+    replica.tick().await.map_err(text)?;
 
     let mut result = Ok(());
     for some in stale.chunks(REQUESTS_AT_ONCE) {

@@ -8,6 +8,7 @@ use super::objects::Fault;
 use super::plan::removal::{Deletions, expiry};
 use super::status::Activity;
 use super::{Leader, RETRY_AFTER, ROUND, Tier, live_stream};
+use crate::expiry::WaitTimes;
 use anabranch_catalog::TierSettings;
 use anabranch_shard::{ObjectName, ObjectStep, Removal, TierStep, is_older};
 use anabranch_types::{Counter, Timestamp};
@@ -69,9 +70,10 @@ async fn round(leader: Leader<'_>) -> Result<(), String> {
     let replica = leader.replica;
     let Some(grace) = leader.view.load().map.tier().map(TierSettings::grace) else { return Ok(()) };
     let due = due(leader, grace, replica.env().now());
-    let Some(router) = replica.router().filter(|_| !due.is_empty()) else { return Ok(()) };
-    // One wrong clock must neither end a grace period nor backdate its start (D5).
-    let Some(agreed) = router.agreed_time(replica.id()).await else { return Ok(()) };
+    if due.is_empty() {
+        return Ok(());
+    }
+    let Some(agreed) = replica.grace_times(grace).await else { return Ok(()) };
     let mut result = Ok(());
     for some in due.chunks(SHARDS_AT_ONCE) {
         let work = Vec::from_iter(some.iter().map(|lookup| next_step(leader, lookup, grace, agreed)));
@@ -96,14 +98,18 @@ async fn next_step(
     leader: Leader<'_>,
     lookup: &Lookup,
     grace: Duration,
-    agreed: Timestamp,
+    agreed: WaitTimes,
 ) -> Result<Option<ObjectStep>, String> {
     let now = leader.replica.env().now();
-    if let Some(removal) = due_removal(leader.tier, lookup, grace, agreed.min(now)) {
-        remove(leader, lookup, removal, agreed.min(now)).await?;
+    if let Some(removal) = due_removal(leader.tier, lookup, grace, agreed.passed) {
+        remove(leader, lookup, removal, agreed.passed).await?;
         return Ok(Some(ObjectStep::Removed(removal)));
     }
-    if is_expiry_due(lookup, grace, now) { expire(leader, lookup, agreed.max(now)).await.map(Some) } else { Ok(None) }
+    if is_expiry_due(lookup, grace, now) {
+        expire(leader, lookup, agreed.start.max(now)).await.map(Some)
+    } else {
+        Ok(None)
+    }
 }
 
 /// A removal that keeps failing, as in a store that rejects puts, must not keep later objects. Each is logged only once
@@ -112,11 +118,11 @@ async fn expiry_despite_failure(
     leader: Leader<'_>,
     lookup: &Lookup,
     grace: Duration,
-    agreed: Timestamp,
+    agreed: WaitTimes,
 ) -> Option<TierStep> {
     let now = leader.replica.env().now();
-    let is_due = lookup.row.removals.last()?.at.plus(grace) <= agreed.min(now) && is_expiry_due(lookup, grace, now);
-    let step = if is_due { expire(leader, lookup, agreed.max(now)).await.ok() } else { None };
+    let is_due = lookup.row.removals.last()?.at.plus(grace) <= agreed.passed && is_expiry_due(lookup, grace, now);
+    let step = if is_due { expire(leader, lookup, agreed.start.max(now)).await.ok() } else { None };
     Some(TierStep::Shard(lookup.key.stream, lookup.key.shard, step?))
 }
 

@@ -2,14 +2,15 @@
 
 use super::extension::Unlisted;
 use super::{FETCH_WAIT, Tier};
+use crate::expiry::{WaitTimes, wait_times};
 use crate::local_replica::LocalReplica;
-use crate::queues::expiry::Undelivered;
 use crate::shared_state::SharedState;
-use anabranch_cluster::{NodeError, ReadablePage, Router, ShardKey, ViewWatch};
+use anabranch_cluster::{NodeError, ReadablePage, ShardKey, ViewWatch};
 use anabranch_runtime::Env;
-use anabranch_shard::{Outcome, StoredChunk, Tick, TierStep};
-use anabranch_types::{Counter, GroupId, Timestamp};
+use anabranch_shard::{Outcome, StoredChunk, TierStep};
+use anabranch_types::{Counter, GroupId};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The tier's interface to a replica. It reads state and chunks, and proposes only tier steps and ticks.
 #[derive(Clone, Copy)]
@@ -32,10 +33,6 @@ impl<'a> TierReplica<'a> {
 
     pub(super) fn view(self) -> Option<&'a ViewWatch> {
         self.0.view()
-    }
-
-    pub(super) fn router(self) -> Option<Arc<Router>> {
-        self.0.router()
     }
 
     /// `None` if this node has no tier in its configuration.
@@ -83,12 +80,13 @@ impl<'a> TierReplica<'a> {
         }
     }
 
-    /// Advances the group's clock to `now`, and reports the records that expire before a queue has delivered them.
-    pub(super) async fn tick(self, now: Timestamp) -> Result<(), NodeError> {
-        let queues = self.0.for_queues();
-        let undelivered = Undelivered::count(queues, |stream| stream.visible_from(now), FETCH_WAIT).await;
-        self.0.propose(Tick { now }.encode()).await?;
-        undelivered.report(queues);
-        Ok(())
+    /// Advances the group's clock, and reports the records that expire before a queue has delivered them.
+    pub(super) async fn tick(self) -> Result<(), NodeError> {
+        crate::expiry::tick(self.0, FETCH_WAIT).await
+    }
+
+    /// One wrong clock must neither end a grace period nor backdate its start (D5), and a shutdown is no part of it.
+    pub(super) async fn grace_times(self, grace: Duration) -> Option<WaitTimes> {
+        wait_times(self.0, grace, Duration::ZERO).await
     }
 }

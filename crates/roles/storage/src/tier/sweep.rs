@@ -4,11 +4,13 @@
 
 use super::status::Activity;
 use super::{RETRY_AFTER, ROUND, Tier};
+use crate::hosted_group::HostedGroup;
 use crate::hosting::Hosting;
 use anabranch_catalog::{ShardMap, SweepTier, TierFolder};
 use anabranch_cluster::propose;
 use anabranch_shard::tier_folder;
-use anabranch_types::{GroupId, Timestamp};
+use anabranch_types::Timestamp;
+use std::sync::Arc;
 
 const FOLDERS_PER_ROUND_MAX: usize = 64;
 
@@ -22,9 +24,9 @@ pub(super) async fn run(hosting: &Hosting, tier: &Tier) {
 }
 
 /// The catalog's leader may have no tier, so the leader of one data group does this. Two at once do no harm.
-fn is_responsible(hosting: &Hosting, map: &ShardMap) -> bool {
+fn responsible(hosting: &Hosting, map: &ShardMap) -> Option<Arc<HostedGroup>> {
     let first = map.data_groups().find(|group| map.is_available(group.id));
-    first.and_then(|group| hosting.storage.hosted(group.id)).is_some_and(|replica| replica.is_leader())
+    first.and_then(|group| hosting.storage.hosted(group.id)).filter(|replica| replica.is_leader())
 }
 
 fn due(tier: &Tier, map: &ShardMap, now: Timestamp) -> Vec<TierFolder> {
@@ -39,18 +41,16 @@ fn due(tier: &Tier, map: &ShardMap, now: Timestamp) -> Vec<TierFolder> {
 async fn sweep(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
     let view = hosting.view.load();
     let map = &view.map;
-    if !tier.status.may_delete() || !is_responsible(hosting, map) {
-        return Ok(());
-    }
+    let Some(replica) = responsible(hosting, map).filter(|_| tier.status.may_delete()) else { return Ok(()) };
     let has_undated = map.tier_garbage().values().any(Option::is_none);
     if !has_undated && due(tier, map, tier.env.now()).is_empty() {
         return Ok(());
     }
-    // One wrong clock must neither end a grace period nor backdate its start (D5).
-    let Some(agreed) = hosting.router.agreed_time(GroupId::METADATA).await else { return Ok(()) };
+    let Some(settings) = map.tier() else { return Ok(()) };
+    let Some(agreed) = replica.for_tier().grace_times(settings.grace()).await else { return Ok(()) };
     let mut emptied = Vec::new();
     let mut result = Ok(());
-    for garbage in due(tier, map, agreed.min(tier.env.now())) {
+    for garbage in due(tier, map, agreed.passed) {
         // A restore may have taken it back meanwhile.
         if !hosting.view.load().map.tier_garbage().contains_key(&garbage) {
             continue;
@@ -65,7 +65,7 @@ async fn sweep(hosting: &Hosting, tier: &Tier) -> Result<(), String> {
         }
     }
     if has_undated || !emptied.is_empty() {
-        let command = SweepTier { now: agreed.max(tier.env.now()), emptied };
+        let command = SweepTier { now: agreed.start.max(tier.env.now()), emptied };
         if let Err(error) = propose(&*hosting.metadata, &command).await {
             tracing::debug!(%error, "failed to record a sweep of the tier; will retry");
         }

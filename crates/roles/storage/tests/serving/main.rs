@@ -17,6 +17,7 @@ mod puts;
 mod reads;
 mod retention;
 mod routing;
+mod running_time;
 mod seals;
 mod space;
 mod splits;

@@ -1,8 +1,8 @@
 use super::*;
 use crate::health::{Health, Phase};
 use anabranch_admin_api::{
-    ClusterHealth, Comparison, ErrorBody, GroupStatus, HotShards, NodeList, NodeState, Split, SplitGroup, SplitState,
-    UpgradeFinished,
+    ClockPlan, ClusterHealth, Comparison, ErrorBody, GroupStatus, HotShards, NodeList, NodeState, Split, SplitGroup,
+    SplitState, UpgradeFinished,
 };
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
@@ -43,8 +43,8 @@ impl Operations for RecordingCluster {
         Box::pin(ready(Ok(HotShards { shards: Vec::new(), unknown: 2 })))
     }
 
-    fn confirm_clock(&self, _: Timestamp) -> Result<(), OperationError> {
-        Ok(())
+    fn confirm_clock(&self, _: Timestamp, _: bool) -> OperationFuture<'_, ClockPlan> {
+        Box::pin(ready(Ok(ClockPlan::default())))
     }
 
     fn finish_upgrade(&self) -> OperationFuture<'_, UpgradeFinished> {

@@ -89,7 +89,7 @@ impl CreateShards {
         let has_moved = |shard: &NewShard| state.has_moved(self.stream, shard.epoch.shard);
         let has_left = !self.shards.is_empty() && self.shards.iter().all(has_moved);
         if !has_left && !state.streams.contains_key(&self.stream) {
-            let stream = Stream {
+            let mut stream = Stream {
                 uid: self.stream,
                 name: self.name,
                 account: self.account,
@@ -99,7 +99,10 @@ impl CreateShards {
                 retention_change: self.retention_change,
                 local_retention: None,
                 tiering_version: 0,
+                exemption: state.exemption_for(self.created),
+                delay: Duration::ZERO,
             };
+            stream.update_delay(&state.running);
             effects.put_row(RowKey::Stream(stream.uid).encode(), stream.encode());
             state.streams.insert(stream.uid, stream);
         }

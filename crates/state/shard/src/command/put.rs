@@ -102,6 +102,7 @@ impl Put {
             }
             return response.into();
         };
+        state.follow_leader(self.arrival, effects);
         let mut entry = Entry { log_index, arrival: self.arrival, policy, has_chunks: false };
         let entered = if self.has_future_floor { self.arrival.max(state.requests_from()) } else { self.arrival };
         for request in self.requests {
@@ -163,6 +164,7 @@ struct Entry {
 impl PutItem {
     fn apply(self, state: &mut GroupState, entry: &mut Entry, effects: &mut Effects) -> ItemOutcome {
         let start = Counter::new(state.generation, entry.log_index, 0);
+        let dates_from = state.dates_from(self.shard);
         let Some(shard) = state.shards.get_mut(&self.shard) else {
             let has_moved = state.tombstones.values().any(|no| *no == self.shard);
             return if has_moved { ItemOutcome::Closed } else { ItemOutcome::NotFound };
@@ -174,7 +176,7 @@ impl PutItem {
         if !shard.range.contains(self.hash_keys.start()) || !shard.range.contains(self.hash_keys.end()) {
             return ItemOutcome::OutOfRange;
         }
-        let arrival = entry.arrival.max(shard.earliest_arrival(state.trim_clock));
+        let arrival = entry.arrival.max(shard.earliest_arrival(dates_from));
         // Continue after an earlier item of the same shard in this entry.
         let first = shard.newest.map_or(start, |newest| newest.last.next().max(start));
         let rules = RetentionRules { policy: &entry.policy, streams: &state.streams };

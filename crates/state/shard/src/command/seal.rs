@@ -41,14 +41,16 @@ impl Seal {
     }
 
     pub(crate) fn apply(self, state: &mut GroupState, effects: &mut Effects) -> Outcome {
+        state.follow_leader(self.closed, effects);
         let no = state.numbers.get(&(self.stream, self.shard));
+        let dates_from = no.map(|no| state.dates_from(*no)).unwrap_or_default();
         let Some(shard) = no.and_then(|no| state.shards.get_mut(no)) else {
             return Outcome::Rejected(Rejection::NotFound);
         };
         let closed = match shard.state {
             ShardState::Sealed { closed } => closed,
             ShardState::Open => {
-                let closed = self.closed.max(shard.earliest_arrival(state.trim_clock));
+                let closed = self.closed.max(shard.earliest_arrival(dates_from));
                 shard.state = ShardState::Sealed { closed };
                 effects.put_row(RowKey::Shard(shard.no).encode(), shard.encode());
                 effects.sealed.push(shard.no);

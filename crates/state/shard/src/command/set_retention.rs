@@ -64,6 +64,7 @@ impl SetRetention {
             // Raise the floor under both retentions, so that no expired record becomes visible again.
             stream.trim_floor = stream.visible_from(trim_clock);
             stream.retention = self.retention;
+            stream.update_delay(&state.running);
             stream.trim_floor = stream.visible_from(trim_clock);
             stream.retention_change = self.change;
             effects.put_row(RowKey::Stream(stream.uid).encode(), stream.encode());

@@ -4,8 +4,8 @@
 //! kind u8 = 5 | version u8 = 1 or 2 | now ms u48
 //! ```
 //!
-//! Only ticks advance the trim clock, and it never goes back. A leader therefore agrees on the time with other nodes
-//! before it ticks (D5).
+//! These versions trust their time, so a leader logs only what a majority of nodes has proven (D5). They no longer move
+//! the clock after the first [`RunningTick`](crate::RunningTick).
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::command;
@@ -14,8 +14,9 @@ use crate::effects::Effects;
 use crate::group_state::GroupState;
 use crate::group_state::buckets::RetentionRules;
 use crate::group_state::receipts::ReceiptLimits;
-use anabranch_types::{Counter, Timestamp};
+use anabranch_types::{Counter, IDEMPOTENCE_WINDOW_MAX, Timestamp};
 use bytes::Bytes;
+use std::time::Duration;
 
 /// Advances the group's trim clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,17 +58,21 @@ impl Tick {
         let Some(policy) = state.policy else {
             return Outcome::Rejected(Rejection::NotInitialized);
         };
-        state.trim_clock = state.trim_clock.max(self.now);
-        state.receipts.evict(self.now, ReceiptLimits::NONE, effects);
+        if state.ticks() == 0 {
+            state.trim_clock = state.trim_clock.max(self.now);
+        }
+        let proven = self.now.min(state.time_for(IDEMPOTENCE_WINDOW_MAX, Duration::ZERO, None));
+        state.receipts.evict(proven, ReceiptLimits::NONE, effects);
         let end = Counter::new(state.generation, log_index, 0);
         let rules = RetentionRules { policy: &policy, streams: &state.streams };
         // Skip a bucket opened in the future by a leader whose clock is ahead, or every tick would close one. If that
         // clock is set back, the next put closes the bucket.
         state.buckets.close_if(end, effects, |open| open.bucket.opened <= self.now && open.is_aged(self.now, rules));
-        let horizon = state.trim_clock.minus(rules.kept_for());
+        let horizons = state.streams().map(|stream| stream.visible_from(state.trim_clock));
+        let horizon = horizons.fold(state.trim_clock.minus(rules.kept_for()), Timestamp::min);
         let dropped = state.buckets.drop_unindexed_before(horizon, effects);
         if !dropped.is_empty() {
-            state.trims_known_from = state.trim_clock;
+            state.forget_trims();
         }
         if let Some(bucket) = dropped.last().filter(|_| !state.has_extents()) {
             // Match what a restart would load, because the state hash covers it.

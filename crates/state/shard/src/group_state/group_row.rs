@@ -121,6 +121,9 @@ impl GroupState {
             digest.add(&log_index.to_be_bytes());
             digest.add(&stream.0.to_be_bytes());
         }
+        if self.ticks() > 0 {
+            digest.add(&self.running.encode());
+        }
         if self.last_trim > 0 {
             digest.add(&self.last_trim.to_be_bytes());
         }

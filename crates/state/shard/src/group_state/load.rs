@@ -16,6 +16,7 @@ use crate::group_state::policy::Policy;
 use crate::group_state::receipt::RECEIPT_ROW_VERSION;
 use crate::group_state::requests::REQUESTS_ROW_VERSION;
 use crate::group_state::row_key::RowKey;
+use crate::group_state::running_time::{RUNNING_TIME_ROW_VERSION, RunningTime};
 use crate::group_state::shard::{SHARD_ROW_VERSION, Shard};
 use crate::group_state::split::{LatestSplit, SPLIT_ROW_VERSION, read_key};
 use crate::group_state::stream::{STREAM_ROW_VERSION, Stream};
@@ -100,7 +101,8 @@ impl GroupState {
             shard.extents.sort_by_key(|extent| extent.last);
             shard.newest = shard.extents.last().map(|extent| Newest { last: extent.last, arrival: extent.arrival });
         }
-        state.trims_known_from = state.trim_clock;
+        state.streams.values_mut().for_each(|stream| stream.update_delay(&state.running));
+        state.forget_trims();
         state.check_relations()?;
         state.load_newest(&mut newest_chunk)?;
         state.load_newest_released();
@@ -140,6 +142,10 @@ impl GroupState {
             RowKey::Trim => {
                 self.last_trim = reader.u64("trim number")?;
                 reader.end("trim row")?;
+            }
+            RowKey::RunningTime => {
+                self.running = RunningTime::read(&mut reader)?;
+                reader.end("running time row")?;
             }
             RowKey::Split => {
                 self.split = Some(LatestSplit::read(&mut reader)?);
@@ -342,6 +348,7 @@ const fn known_version(key: RowKey) -> u8 {
         RowKey::Receipt(_) | RowKey::Evicted => RECEIPT_ROW_VERSION,
         RowKey::Split | RowKey::Tombstone(_) => SPLIT_ROW_VERSION,
         RowKey::Trim => TRIM_ROW_VERSION,
+        RowKey::RunningTime => RUNNING_TIME_ROW_VERSION,
         RowKey::Forgotten(_) => FORGOTTEN_ROW_VERSION,
     }
 }

@@ -13,6 +13,7 @@
 //! S v                  the time up to which receipts were evicted
 //! S f                  the latest split
 //! S c                  the number of the latest trim
+//! S u                  the gaps in the running time
 //! S m | number u32     the tombstone of a shard that has moved
 //! S r | uid u64        a stream's highest forgotten shard id
 //! ```
@@ -43,6 +44,7 @@ pub(crate) enum RowKey {
     Evicted,
     Split,
     Trim,
+    RunningTime,
     Tombstone(ShardNo),
     Forgotten(StreamUid),
 }
@@ -71,6 +73,7 @@ impl RowKey {
             RowKey::Evicted => key.push(b'v'),
             RowKey::Split => key.push(b'f'),
             RowKey::Trim => key.push(b'c'),
+            RowKey::RunningTime => key.push(b'u'),
             RowKey::Tombstone(no) => append(&mut key, b'm', &no.0.to_be_bytes()),
             RowKey::Forgotten(uid) => append(&mut key, b'r', &uid.0.to_be_bytes()),
             RowKey::Extent(no, id) => key.extend_from_slice(&RowKey::of_extent(no, id)[ROWS_FROM.len()..]),
@@ -95,6 +98,7 @@ impl RowKey {
             b'v' => id.is_empty().then_some(RowKey::Evicted),
             b'f' => id.is_empty().then_some(RowKey::Split),
             b'c' => id.is_empty().then_some(RowKey::Trim),
+            b'u' => id.is_empty().then_some(RowKey::RunningTime),
             b'm' => narrow().map(|no| RowKey::Tombstone(ShardNo(no))),
             b'r' => wide().map(|uid| RowKey::Forgotten(StreamUid(uid))),
             _ => None,
@@ -124,6 +128,7 @@ mod tests {
             RowKey::Extent(ShardNo(12), BucketId(13)),
             RowKey::Receipt(Counter::new(1, 14, 15)),
             RowKey::Evicted,
+            RowKey::RunningTime,
             RowKey::Forgotten(StreamUid(16)),
         ] {
             let bytes = key.encode();

@@ -117,10 +117,10 @@ impl Shard {
         })
     }
 
-    /// The earliest arrival time for a new record. No dropped record is later than both the trim clock and the cut, so
+    /// The earliest arrival time for a new record. No dropped record is later than both `dates_from` and the cut, so
     /// the result is the same after a restart.
-    pub(crate) fn earliest_arrival(&self, trim_clock: Timestamp) -> Timestamp {
-        let dropped = self.cut.map_or(trim_clock, |cut| cut.arrival.max(trim_clock));
+    pub(crate) fn earliest_arrival(&self, dates_from: Timestamp) -> Timestamp {
+        let dropped = self.cut.map_or(dates_from, |cut| cut.arrival.max(dates_from));
         self.newest.map_or(dropped, |newest| newest.arrival.max(dropped))
     }
 }

@@ -4,12 +4,14 @@
 
 use crate::codec::{Malformed, Reader, Writer};
 use crate::group_state::policy::{read_span, write_span};
+use crate::group_state::running_time::{Exemption, RunningTime};
 use anabranch_types::{AccountId, StreamName, StreamUid, Timestamp};
 use bytes::{BufMut, Bytes};
 use std::time::Duration;
 
-/// The newest version of a stream's row. Version 2 adds the retention change, and version 3 the local retention.
-pub(crate) const STREAM_ROW_VERSION: u8 = 3;
+/// The newest version of a stream's row. Version 2 adds the retention change, version 3 the local retention, and
+/// version 4 the exemption.
+pub(crate) const STREAM_ROW_VERSION: u8 = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stream {
@@ -20,7 +22,7 @@ pub struct Stream {
     pub created: Timestamp,
     /// How long it keeps records.
     pub retention: Duration,
-    /// Records that arrived before this had expired at the last retention change, and stay expired. Never decreases.
+    /// Records that arrived before this stay expired if the retention grows or the clock falls. Never decreases.
     pub trim_floor: Timestamp,
     /// The number of the change that set its retention. 0 for the initial retention. Never decreases.
     pub retention_change: u64,
@@ -28,12 +30,20 @@ pub struct Stream {
     pub local_retention: Option<Duration>,
     /// The version of the catalog that `local_retention` is from. 0 if it was never set.
     pub tiering_version: u64,
+    pub(crate) exemption: Exemption,
+    /// The sum of the gaps that its records wait for. Not stored.
+    pub(crate) delay: Duration,
 }
 
 impl Stream {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let version =
-            if self.tiering_version > 0 { STREAM_ROW_VERSION } else { 1 + u8::from(self.retention_change > 0) };
+        let version = if self.exemption != Exemption::default() {
+            STREAM_ROW_VERSION
+        } else if self.tiering_version > 0 {
+            3
+        } else {
+            1 + u8::from(self.retention_change > 0)
+        };
         let mut row = vec![version];
         write_name(&mut row, &self.name);
         write_account(&mut row, self.account);
@@ -46,6 +56,10 @@ impl Stream {
         if version > 2 {
             row.put_u64(self.tiering_version);
             write_span(&mut row, self.local_retention.unwrap_or_default());
+        }
+        if version > 3 {
+            row.put_u64(self.exemption.restored);
+            row.put_u64(self.exemption.confirmed);
         }
         row
     }
@@ -63,6 +77,8 @@ impl Stream {
             retention_change: 0,
             local_retention: None,
             tiering_version: 0,
+            exemption: Exemption::default(),
+            delay: Duration::ZERO,
         };
         if version > 1 {
             let invalid = reader.malformed("retention change (must not be 0)");
@@ -75,9 +91,13 @@ impl Stream {
             let invalid = reader.malformed("tiering version (must not be 0)");
             stream.tiering_version = reader.u64("tiering version")?;
             stream.local_retention = Some(read_span(&mut reader, "local retention")?).filter(|span| !span.is_zero());
-            if stream.tiering_version == 0 {
+            if stream.tiering_version == 0 && (version == 3 || stream.local_retention.is_some()) {
                 return Err(invalid);
             }
+        }
+        if version > 3 {
+            stream.exemption =
+                Exemption { restored: reader.u64("restored tick")?, confirmed: reader.u64("confirmed tick")? };
         }
         reader.end("stream row")?;
         Ok(stream)
@@ -90,7 +110,11 @@ impl Stream {
 
     /// Records that arrived before this are not served.
     pub fn visible_from(&self, trim_clock: Timestamp) -> Timestamp {
-        self.trim_floor.max(trim_clock.minus(self.retention))
+        self.trim_floor.max(trim_clock.minus(self.retention + self.delay))
+    }
+
+    pub(crate) fn update_delay(&mut self, running: &RunningTime) {
+        self.delay = running.delay(self.retention, self.exemption);
     }
 }
 

@@ -34,7 +34,30 @@ impl GroupState {
             || shard.trimmed >= Some(from)
             || shard.earliest_released(from).is_some_and(|arrival| arrival < visible_from)
             || self.extents_to_read(shard).any(|extent| extent.last >= from && is_old(extent.bucket));
-        if may_have_expired { visible_from } else { self.streams[&shard.stream].visible_from(self.trims_known_from) }
+        if may_have_expired {
+            return visible_from;
+        }
+        let known_from = self.trims_known_from.get(&shard.stream).copied().unwrap_or_default();
+        known_from.max(self.streams[&shard.stream].trim_floor).min(visible_from)
+    }
+
+    /// Call it when records have gone without a trace in [`Shard::trimmed`].
+    pub(crate) fn forget_trims(&mut self) {
+        self.trims_known_from =
+            self.streams().map(|stream| (stream.uid, stream.visible_from(self.trim_clock))).collect();
+    }
+
+    /// An upper bound on the local bytes of the visible records of `shard` that arrived before `horizon`. `None` if
+    /// neither a bucket nor the tier has one.
+    pub fn bytes_before(&self, shard: &Shard, horizon: Timestamp) -> Option<u64> {
+        let visible_from = self.visible_from(shard);
+        let is_old = |arrival: Timestamp| arrival.max(visible_from) < horizon;
+        let local = self.extents_to_read(shard).filter(|extent| {
+            extent.arrival >= visible_from && self.buckets.get(extent.bucket).is_some_and(|of| is_old(of.first_arrival))
+        });
+        let released = self.released_target(shard, Counter::ZERO, Timestamp::EPOCH);
+        let is_tiered = released.and_then(|target| shard.earliest_released(target.from)).is_some_and(is_old);
+        local.map(|extent| extent.bytes).reduce(u64::saturating_add).or(is_tiered.then_some(0))
     }
 
     /// Call it after every change that can hide records. Returns the number of dropped buckets. Does nothing before
@@ -66,8 +89,8 @@ impl GroupState {
     fn outlived_buckets(&self) -> BTreeSet<BucketId> {
         let outlived = self.shards.values().filter_map(|shard| {
             let bucket = self.buckets.get(shard.extents.last()?.bucket)?;
-            let retention = self.streams.get(&shard.stream)?.retention;
-            (bucket.first_arrival < self.trim_clock.minus(retention)).then_some(bucket.id)
+            let stream = self.streams.get(&shard.stream)?;
+            (bucket.first_arrival < self.trim_clock.minus(stream.retention + stream.delay)).then_some(bucket.id)
         });
         outlived.collect()
     }

@@ -171,7 +171,7 @@ proptest! {
 
     #[test]
     fn random_bytes_are_rejected_without_panic(
-        kind in 1u8..10, version in 1u8..3, noise in prop::collection::vec(any::<u8>(), 0..200), key in prop::collection::vec(any::<u8>(), 0..20),
+        kind in 1u8..10, version in 1u8..4, noise in prop::collection::vec(any::<u8>(), 0..200), key in prop::collection::vec(any::<u8>(), 0..20),
     ) {
         let command = [&[kind, version][..], &noise].concat();
         let _ = Command::decode(1, &command.into());

@@ -8,6 +8,7 @@ mod forgetting;
 mod import;
 mod receipts;
 mod records;
+mod running_time;
 mod splits;
 mod tier;
 mod tier_extension;

@@ -2,13 +2,12 @@
 
 use super::ClientArgs;
 use super::client::{AdminClient, CallError};
+use super::confirm_clock::{ConfirmClockArgs, confirm_clock};
 use super::scale_in::{ScaleInArgs, scale_in};
 use super::text::node_list_to_text;
 use super::waiting::{Progress, wait_at_most};
 use crate::output::note;
-use anabranch_admin_api::{
-    ConfirmClock, Empty, NODE_CONFIRM_CLOCK, NODE_LIST, NODE_STATE, NodeEntry, NodeList, NodeState, SetNodeState,
-};
+use anabranch_admin_api::{Empty, NODE_LIST, NODE_STATE, NodeEntry, NodeList, NodeState, SetNodeState};
 use anabranch_catalog::{NodeRole, PlacementOptions, REPLICAS_PER_NODE_MAX};
 use anabranch_runtime::Env;
 use clap::{Args, Subcommand};
@@ -26,8 +25,8 @@ pub enum NodeCommand {
     Decommission(NodeArgs),
     /// Decommission the nodes called PREFIX-N from some N on, and wait until they have left.
     ScaleIn(ScaleInArgs),
-    /// Confirm that the clocks are right after a long shutdown or a jump. Deletes the records that have expired by them.
-    ConfirmClock(ClientArgs),
+    /// Confirm that the clocks are right, and delete the records of unprotected streams that expired during a shutdown.
+    ConfirmClock(ConfirmClockArgs),
 }
 
 #[derive(Debug, Clone, Args)]
@@ -69,14 +68,7 @@ pub(super) async fn run(command: NodeCommand) -> anyhow::Result<()> {
         NodeCommand::Undrain(args) => set_state(&args, NodeState::Active).await,
         NodeCommand::Decommission(args) => set_state(&args, NodeState::Decommissioning).await,
         NodeCommand::ScaleIn(args) => scale_in(&args).await,
-        NodeCommand::ConfirmClock(args) => {
-            let now = Env::system().now();
-            let request = ConfirmClock { now_ms: now.as_millis() };
-            let Empty {} = args.client()?.call(NODE_CONFIRM_CLOCK, &request).await?;
-            let effect = "records now expire by it. Only `server`, not `dev`, still delays their expiry if its clock \
-                          was set forward within the longest retention of any stream";
-            args.print(&request, &format!("confirmed the time {}: {effect}", now.to_rfc3339()))
-        }
+        NodeCommand::ConfirmClock(args) => confirm_clock(&args).await,
     }
 }
 

@@ -155,6 +155,7 @@ fn to_text(stream: &Description) -> String {
         ("stored", cell(stream.storage.as_ref().map(Storage::usage))),
     ];
     settings.extend(tier.map(|tier| ("tiered", tier.usage())));
+    settings.extend(stream.storage.as_ref().and_then(Storage::expiry_delay).map(|delay| ("expiry", delay)));
     settings.extend([
         ("protected", cell(stream.storage.as_ref().map(|storage| if storage.protected { "yes" } else { "no" }))),
         ("open shards", stream.open_shard_count.to_string()),

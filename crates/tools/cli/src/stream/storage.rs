@@ -66,6 +66,8 @@ pub(super) struct Storage {
     pub protected: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tier: Option<Tier>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expiry_delay_seconds: Option<NonZeroU64>,
 }
 
 impl Storage {
@@ -82,6 +84,7 @@ impl Storage {
             cap_mode,
             cap_bytes: storage.cap_bytes,
             protected: storage.is_protected,
+            expiry_delay_seconds: NonZeroU64::new(storage.expiry_delay.as_secs()),
             tier: storage.tier.map(|tier| Tier {
                 local_retention_seconds: tier.local_retention.map(|span| span.as_secs()),
                 tiered_bytes: tier.tiered_bytes,
@@ -89,6 +92,11 @@ impl Storage {
                 has_borrowed_objects: tier.has_borrowed_objects,
             }),
         })
+    }
+
+    pub fn expiry_delay(&self) -> Option<String> {
+        let minutes = self.expiry_delay_seconds?.get().saturating_add(30) / 60;
+        Some(format!("delayed by up to {}h {}m, after a shutdown or a clock step", minutes / 60, minutes % 60))
     }
 
     pub fn has_cap(&self) -> bool {

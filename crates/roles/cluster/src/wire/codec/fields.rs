@@ -43,6 +43,7 @@ fields! {
     RequestId as Option<proto::Uint128>: |id| Some(uint128(id.0)), |id| uint128_in(id, "request id").map(RequestId);
     ShardKey as Option<proto::ShardKey>: |key| Some(shard_key_out(key)), |key| shard_key_in(key);
 
+    crate::ExpiryCall as Bytes: |call| pack(&call, &[]), |call| call_in(&call, "expiry");
     SplitCall as Bytes: |call| pack(&call, &[]), |call| call_in(&call, "split");
     TierCall as Bytes: |call| pack(&call, &[]), |call| call_in(&call, "tier");
     TrimCall as Bytes: |call| pack(&call, &[]), |call| call_in(&call, "trim");

@@ -36,7 +36,7 @@ replies! {
             shown_ms: shown.as_millis(),
             stamped_ms: stamped.as_millis(),
             deletion_delay_ms: delay.deletion.as_millis() as u64,
-            hiding_delay_ms: delay.hiding.as_millis() as u64,
+            hiding_delay_ms: delay.stepped.as_millis() as u64,
             correction_age_ms: delay.correction_age.as_millis() as u64,
             is_confirmed: delay.is_confirmed,
         },
@@ -45,7 +45,7 @@ replies! {
             stamped: Timestamp::from_millis(times.stamped_ms),
             delay: ExpiryDelay {
                 deletion: Duration::from_millis(times.deletion_delay_ms),
-                hiding: Duration::from_millis(times.hiding_delay_ms),
+                stepped: Duration::from_millis(times.hiding_delay_ms),
                 correction_age: Duration::from_millis(times.correction_age_ms),
                 is_confirmed: times.is_confirmed,
             },

@@ -1,7 +1,7 @@
 //! Calls and replies that [`pack`] encodes into one field.
 
 use super::{CodecError, Decoded, Reply};
-use crate::{NodeError, SplitVerdict, TierReply, pack, unpack};
+use crate::{ExpiryReply, NodeError, SplitVerdict, TierReply, pack, unpack};
 use anabranch_proto::peer::v1::ProposeReply;
 use anabranch_types::{Counter, RecordMark, Timestamp};
 use bytes::Bytes;
@@ -16,6 +16,7 @@ type PackedMark = Option<(Counter, Timestamp)>;
 
 trait Packed: Serialize + DeserializeOwned {}
 
+impl Packed for ExpiryReply {}
 impl Packed for PackedMark {}
 impl Packed for SplitVerdict {}
 

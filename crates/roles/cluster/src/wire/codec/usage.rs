@@ -5,6 +5,7 @@ use crate::roles::reports::{NodeUsage, ReplicaUsage, StoredShards, UsageDetail};
 use anabranch_catalog::{GroupUsage, ShardUsage};
 use anabranch_proto::peer::v1 as proto;
 use anabranch_types::{GroupId, ShardId, StreamUid};
+use std::time::Duration;
 
 replies! {
     NodeUsage as UsageReply(usage_reply::Usage):
@@ -20,13 +21,14 @@ replies! {
         };
 
     StoredShards as StoredBytesReply(stored_bytes_reply::Stored):
-        |StoredShards { is_current, shards }| {
+        |StoredShards { is_current, shards, expiry_delay }| {
             let shards = shards.into_iter().map(|(id, bytes)| proto::stored_shards::Shard { id: id.0, bytes });
-            proto::StoredShards { is_current, shards: shards.collect() }
+            let expiry_delay_ms = expiry_delay.as_millis() as u64;
+            proto::StoredShards { is_current, shards: shards.collect(), expiry_delay_ms }
         },
-        |proto::StoredShards { is_current, shards }| {
+        |proto::StoredShards { is_current, shards, expiry_delay_ms }| {
             let shards = shards.into_iter().map(|shard| (ShardId(shard.id), shard.bytes));
-            StoredShards { is_current, shards: shards.collect() }
+            StoredShards { is_current, shards: shards.collect(), expiry_delay: Duration::from_millis(expiry_delay_ms) }
         };
 }
 

@@ -1,0 +1,38 @@
+//! The messages of [`StorageNode::expiry`](crate::StorageNode::expiry), in the `postcard` encoding. Add variants at the
+//! end.
+
+use anabranch_types::{StreamUid, Timestamp};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Each call is safe to repeat.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ExpiryCall {
+    /// To any replica: its running time since the tick with this number. Zero unless that is its last tick.
+    Elapsed { ticks: u64 },
+    /// To the leader: the horizon of a stream, once the group has run for `ahead` after its last tick.
+    Horizon { stream: StreamUid, retention: Duration, ahead: Duration },
+    /// To any node, whatever the group: follow the wall clock if it shows `now`.
+    AcceptClock { now: Timestamp, confirms_shutdowns: bool },
+    /// To the leader: count the shutdowns before `until` for these streams.
+    Confirm { until: Timestamp, streams: BTreeSet<StreamUid>, is_dry_run: bool },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ExpiryReply {
+    Elapsed(Duration),
+    Horizon(Timestamp),
+    Accepted,
+    Confirmed(Vec<Overdue>),
+}
+
+/// The records of one shard that have expired if the clock is right.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overdue {
+    pub stream: StreamUid,
+    pub before: Timestamp,
+    /// An upper bound on their bytes on disk, before compression.
+    pub bytes: u64,
+    pub is_spared: bool,
+}

@@ -1,0 +1,203 @@
+//! Logs a group's running time, by which its records expire (docs/internals/adr/0033-running-time.md).
+
+pub(crate) mod calls;
+pub(crate) mod proven;
+pub(crate) mod stopwatch;
+
+use crate::local_replica::LocalReplica;
+use crate::maintenance::is_misdated;
+use crate::queues::expiry::Undelivered;
+use anabranch_catalog::RUNNING_TIME_LEVEL;
+use anabranch_cluster::{ExpiryCall, ExpiryReply, NodeError, Router};
+use anabranch_runtime::JUMP_TOLERATED;
+use anabranch_shard::{GroupState, Outcome, RunningTick, Stream};
+use anabranch_types::{Monotonic, Timestamp};
+use bytes::Bytes;
+use futures::future::join_all;
+use std::time::Duration;
+use stopwatch::Lap;
+
+/// A group without records ticks at the first check after this time. Only a shutdown can lose the time between ticks.
+const IDLE_TIME: Duration = Duration::from_secs(45);
+/// How long a tick waits for the count of the records that queues lose by it.
+const COUNT_TIME: Duration = Duration::from_secs(10);
+/// The same while a call waits. It is well within the caller's timeout.
+const HURRIED_COUNT_TIME: Duration = Duration::from_secs(1);
+/// How long another replica may take to report its running time.
+const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
+
+pub(crate) fn counts_running_time(replica: &LocalReplica) -> bool {
+    replica.has_level(RUNNING_TIME_LEVEL) || replica.shared().state.read().ticks() > 0
+}
+
+pub(crate) async fn tick_if_due(replica: &LocalReplica) -> Result<(), NodeError> {
+    let is_due = replica.is_leader() && !(can_wait(replica) && is_in_step(replica));
+    if is_due { tick(replica, COUNT_TIME).await } else { Ok(()) }
+}
+
+fn can_wait(replica: &LocalReplica) -> bool {
+    let is_full = replica.check_space().is_err();
+    let shared = replica.shared();
+    let state = shared.state.read();
+    let elapsed = lap(replica, &state).elapsed(replica.monotonic());
+    let tiered = state.shards().filter_map(|shard| Some(shard.tier.as_ref()?.since));
+    let oldest = state.buckets().map(|bucket| bucket.first_arrival).chain(tiered).min();
+    if !is_full {
+        return oldest.is_none() && elapsed < IDLE_TIME;
+    }
+
+    // The rest of the log is for the entries that free space.
+    let horizon = |of: &Stream| state.time_for(of.retention, elapsed, Some(of)).minus(of.retention);
+    oldest.is_none_or(|oldest| state.streams().all(|stream| horizon(stream) <= oldest))
+}
+
+/// Logs a gap at once, so that it precedes the caller's entry.
+pub(crate) async fn catch_up(replica: &LocalReplica) -> Result<(), NodeError> {
+    if !counts_running_time(replica) || is_in_step(replica) { Ok(()) } else { tick(replica, HURRIED_COUNT_TIME).await }
+}
+
+/// Does nothing while expiry is paused. The next tick counts that time.
+pub(crate) async fn tick(replica: &LocalReplica, count_time: Duration) -> Result<(), NodeError> {
+    let Some(router) = replica.router().filter(|router| !router.pauses_expiry()) else { return Ok(()) };
+    if !counts_running_time(replica) {
+        let agreed = router.agreed_time(replica.id()).await.and_then(|agreed| agreed.proven).ok_or_else(no_majority)?;
+        return proven::log(replica, agreed.min(replica.env().now()), count_time).await;
+    }
+
+    let _turn = replica.stopwatch().turn.lock().await;
+    let (tick, measured) = measure(replica, &router).await?;
+    log(replica, &tick, measured, count_time).await
+}
+
+/// The times for a wait that begins at a timestamp, such as a grace period.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct WaitTimes {
+    /// The date of a wait that begins now. No slow clock backdates it.
+    pub start: Timestamp,
+    /// The waits that end by this time are over, by the clocks and by the running time.
+    pub passed: Timestamp,
+}
+
+/// `None` if too few nodes report their time, or while expiry is paused. Gaps of up to `tolerated` delay nothing.
+pub(crate) async fn wait_times(replica: &LocalReplica, wait: Duration, tolerated: Duration) -> Option<WaitTimes> {
+    let agreed = replica.router()?.agreed_time(replica.id()).await?;
+    let own = replica.env().now();
+    let shared = replica.shared();
+    let state = shared.state.read();
+
+    let passed = if state.ticks() == 0 {
+        agreed.proven?
+    } else {
+        state.time_for(wait, lap(replica, &state).elapsed(replica.monotonic()), None).plus(tolerated)
+    };
+    Some(WaitTimes { start: agreed.now.max(own), passed: passed.min(agreed.now).min(own) })
+}
+
+/// How long the oldest records of `stream` can outlive its retention.
+pub(crate) fn delay(replica: &LocalReplica, state: &GroupState, stream: &Stream) -> Duration {
+    if state.ticks() > 0 { state.expiry_delay(stream) } else { proven::delay(replica, state, stream) }
+}
+
+fn lap(replica: &LocalReplica, state: &GroupState) -> Lap {
+    replica.stopwatch().observe(state.ticks(), None).expect("a replica starts its stopwatch")
+}
+
+/// Whether the running time explains this node's time.
+fn is_in_step(replica: &LocalReplica) -> bool {
+    let shared = replica.shared();
+    let state = shared.state.read();
+    let expected = state.trim_clock().plus(lap(replica, &state).elapsed(replica.monotonic()));
+    state.ticks() > 0 && (expected.minus(JUMP_TOLERATED)..expected.plus(JUMP_TOLERATED)).contains(&replica.env().now())
+}
+
+/// Returns the next tick, and the moment up to which it counts.
+async fn measure(replica: &LocalReplica, router: &Router) -> Result<(RunningTick, Monotonic), NodeError> {
+    // The lap must have seen the puts of earlier leaders.
+    replica.read_barrier().await?;
+    let shared = replica.shared();
+    let begun = lap(replica, &shared.state.read());
+    let missed = if begun.is_exact || begun.ticks == 0 { Duration::ZERO } else { missed(replica, router, begun).await };
+
+    let at = replica.monotonic();
+    let own = replica.env().now();
+    let agreed = router.agreed_time(replica.id()).await;
+    let has_future_records = has_future_records(replica);
+    let state = shared.state.read();
+    let clock = state.trim_clock();
+
+    let reached = if begun.ticks > 0 {
+        // Running time from before a put must not age it, even if a slow clock has dated it.
+        let lap = lap(replica, &state);
+        clock.plus(lap.elapsed(at)).min(own).min(lap.slowest_clock(at).unwrap_or(own))
+    } else {
+        let proven = agreed.ok_or_else(no_majority)?.proven;
+        // A new data group begins with a gap, which a clock that is ahead can still close.
+        let has_tables = replica.view().is_some_and(|view| view.load().map.coordination_group() == Some(replica.id()));
+        proven.filter(|_| has_tables || state.streams().next().is_some()).unwrap_or(clock)
+    };
+
+    let tick = RunningTick {
+        now: agreed.map_or(reached.max(clock), |agreed| agreed.now),
+        after: begun.ticks,
+        elapsed: begun.elapsed(at) + missed,
+        advance: Duration::from_millis(reached.millis_since(clock)),
+        stepped: agreed.map(|agreed| agreed.stepped).unwrap_or_default(),
+        has_future_records,
+        confirmed: None,
+    };
+    Ok((tick, begun.since + begun.elapsed(at)))
+}
+
+/// How much longer than this one another replica has run since the last tick, as after a rolling restart.
+async fn missed(replica: &LocalReplica, router: &Router, lap: Lap) -> Duration {
+    let members = replica.group().status().members;
+    let queries = members.iter().filter_map(|(_, node)| router.node(*node)).map(|node| async move {
+        let query = node.expiry(replica.id(), ExpiryCall::Elapsed { ticks: lap.ticks });
+        match tokio::time::timeout(QUERY_TIMEOUT, query).await {
+            Ok(Ok(ExpiryReply::Elapsed(elapsed))) => {
+                elapsed.saturating_sub(replica.monotonic().saturating_sub(lap.since))
+            }
+            _ => Duration::ZERO,
+        }
+    });
+    join_all(Vec::from_iter(queries)).await.into_iter().max().unwrap_or_default()
+}
+
+async fn log(
+    replica: &LocalReplica,
+    tick: &RunningTick,
+    measured: Monotonic,
+    count_time: Duration,
+) -> Result<(), NodeError> {
+    let horizons = tick.horizons(&replica.shared().state.read());
+    propose(replica, tick.encode(), horizons, count_time).await?;
+    replica.stopwatch().backdate(tick.after + 1, measured);
+    Ok(())
+}
+
+/// Proposes a tick, and reports the records that expire before a queue has delivered them.
+async fn propose(
+    replica: &LocalReplica,
+    tick: Bytes,
+    horizons: impl Fn(&Stream) -> Timestamp + Sync,
+    count_time: Duration,
+) -> Result<(), NodeError> {
+    let undelivered = Undelivered::count(replica.for_queues(), horizons, count_time).await;
+    let Outcome::Ticked { dropped_buckets, .. } = replica.propose(tick).await? else {
+        return Err(NodeError::Unknown { reason: "the group has rejected an outdated tick".to_owned() });
+    };
+    undelivered.report(replica.for_queues());
+    if dropped_buckets > 0 {
+        tracing::info!(group = %replica.id(), dropped_buckets, "expired buckets dropped");
+    }
+    Ok(())
+}
+
+fn has_future_records(replica: &LocalReplica) -> bool {
+    let newest = replica.shared().state.read().buckets().map(|bucket| bucket.last_arrival).max();
+    is_misdated(replica, newest.unwrap_or_default(), replica.env().now())
+}
+
+fn no_majority() -> NodeError {
+    NodeError::unavailable("no clock reading from a majority of nodes")
+}

@@ -1,0 +1,95 @@
+//! Serves the calls of other nodes about expiry.
+
+use super::{HURRIED_COUNT_TIME, counts_running_time, lap, log, measure, no_majority, proven};
+use crate::local_replica::LocalReplica;
+use anabranch_cluster::{ExpiryCall, ExpiryReply, NodeError, Overdue};
+use anabranch_runtime::{Env, JUMP_TOLERATED};
+use anabranch_shard::{GroupState, Stream};
+use anabranch_types::{StreamUid, Timestamp};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// `replica` is this node's replica of the call's group, or the error for its absence.
+pub(crate) async fn serve(
+    env: &Env,
+    replica: Result<Arc<LocalReplica>, NodeError>,
+    call: ExpiryCall,
+) -> Result<ExpiryReply, NodeError> {
+    match call {
+        ExpiryCall::Elapsed { ticks } => {
+            let replica = replica?;
+            let lap = lap(&replica, &replica.shared().state.read());
+            Ok(ExpiryReply::Elapsed(if lap.ticks == ticks { lap.elapsed(replica.monotonic()) } else { Duration::ZERO }))
+        }
+        ExpiryCall::Horizon { stream, retention, ahead } => {
+            let replica = replica?;
+            replica.read_barrier().await?;
+            let shared = replica.shared();
+            let state = shared.state.read();
+            Ok(ExpiryReply::Horizon(state.time_for(retention, ahead, state.stream(stream)).minus(retention)))
+        }
+        ExpiryCall::AcceptClock { now, confirms_shutdowns } => {
+            if (now.minus(JUMP_TOLERATED)..=now.plus(JUMP_TOLERATED)).contains(&env.clock.wall()) {
+                env.wall.accept(&*env.clock);
+                if confirms_shutdowns {
+                    env.wall.confirm_shutdowns(&*env.clock);
+                }
+            }
+            Ok(ExpiryReply::Accepted)
+        }
+        ExpiryCall::Confirm { until, streams, is_dry_run } => {
+            confirm(&*replica?, until, streams, is_dry_run).await.map(ExpiryReply::Confirmed)
+        }
+    }
+}
+
+async fn confirm(
+    replica: &LocalReplica,
+    until: Timestamp,
+    streams: BTreeSet<StreamUid>,
+    is_dry_run: bool,
+) -> Result<Vec<Overdue>, NodeError> {
+    replica.read_barrier().await?;
+    let router = replica.router().ok_or_else(|| NodeError::unavailable("the replica is stopping"))?;
+    let agreed = router.agreed_time(replica.id()).await.ok_or_else(no_majority)?;
+    let shared = replica.shared();
+    let all = BTreeSet::from_iter(shared.state.read().streams().map(|stream| stream.uid));
+
+    if !counts_running_time(replica) {
+        // The group has one time for all its streams, so one that is spared keeps the others too.
+        let streams = if all.is_subset(&streams) { all } else { BTreeSet::new() };
+        let now = agreed.now.min(until).minus(agreed.stepped);
+        let found = overdue(&shared.state.read(), |stream| stream.visible_from(now), &streams);
+        if !is_dry_run && !streams.is_empty() {
+            proven::log(replica, now, HURRIED_COUNT_TIME).await?;
+        }
+        return Ok(found);
+    }
+
+    let _turn = replica.stopwatch().turn.lock().await;
+    let (mut tick, measured) = measure(replica, &router).await?;
+    let streams = &all & &streams;
+    tick.now = tick.now.min(until);
+    tick.confirmed = Some(all);
+    let horizons = tick.horizons(&shared.state.read());
+    let found = overdue(&shared.state.read(), horizons, &streams);
+    if !is_dry_run {
+        tick.confirmed = Some(streams);
+        log(replica, &tick, measured, HURRIED_COUNT_TIME).await?;
+    }
+    Ok(found)
+}
+
+fn overdue(
+    state: &GroupState,
+    horizons: impl Fn(&Stream) -> Timestamp,
+    confirmed: &BTreeSet<StreamUid>,
+) -> Vec<Overdue> {
+    let shards = state.shards().filter_map(|shard| {
+        let before = horizons(state.stream(shard.stream)?);
+        let bytes = state.bytes_before(shard, before)?;
+        Some(Overdue { stream: shard.stream, before, bytes, is_spared: !confirmed.contains(&shard.stream) })
+    });
+    shards.collect()
+}

@@ -1,0 +1,84 @@
+//! `anabranch node confirm-clock`.
+
+use super::ClientArgs;
+use super::client::CallError;
+use super::text::size;
+use anabranch_admin_api::{ClockPlan, ConfirmClock, Empty, NODE_CLOCK_PLAN, NODE_CONFIRM_CLOCK};
+use anabranch_runtime::Env;
+use anabranch_types::Timestamp;
+use anyhow::bail;
+use clap::Args;
+use serde::Serialize;
+
+#[derive(Debug, Clone, Args)]
+pub struct ConfirmClockArgs {
+    /// Print what would be deleted, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// The command's JSON output.
+#[derive(Serialize)]
+struct Outcome {
+    now_ms: u64,
+    dry_run: bool,
+    /// `None` from a node before 0.5.0.
+    #[serde(flatten)]
+    plan: Option<ClockPlan>,
+}
+
+pub(super) async fn confirm_clock(args: &ConfirmClockArgs) -> anyhow::Result<()> {
+    let client = args.client.client()?;
+    let request = ConfirmClock { now_ms: Env::system().now().as_millis() };
+    let plan = match client.call(NODE_CLOCK_PLAN, &request).await {
+        Err(error) if is_unknown_path(&error) && args.dry_run => {
+            bail!("--dry-run needs a node of version 0.5.0 or later, and nothing was changed: {error}")
+        }
+        Err(error) if is_unknown_path(&error) => None,
+        plan => Some(plan?),
+    };
+    if !args.dry_run {
+        let Empty {} = client.call(NODE_CONFIRM_CLOCK, &request).await?;
+    }
+
+    let outcome = Outcome { now_ms: request.now_ms, dry_run: args.dry_run, plan };
+    args.client.print(&outcome, &to_text(&outcome))
+}
+
+fn is_unknown_path(error: &CallError) -> bool {
+    match error {
+        CallError::Rejected { code, .. } => code == "NotFound",
+        other => matches!(other, CallError::NotANode { .. }),
+    }
+}
+
+fn to_text(Outcome { now_ms, dry_run, plan }: &Outcome) -> String {
+    let date = |millis| Timestamp::from_millis(millis).to_rfc3339();
+    let [confirmed, deleted, spared] =
+        if *dry_run { ["would confirm", "would delete", "would spare"] } else { ["confirmed", "deleted", "spared"] };
+    let head = format!("{confirmed} the time {}", date(*now_ms));
+    let Some(plan) = plan else {
+        return format!("{head}: this older node expires all streams by it, and does not report their records");
+    };
+
+    let mut lines = vec![head];
+    for (verb, streams) in [(deleted, &plan.deleted), (spared, &plan.spared)] {
+        lines.extend(streams.iter().map(|of| {
+            let bytes = size(of.bytes_max);
+            format!("{verb} the records of {} from before {} (at most {bytes} on disk)", of.stream, date(of.before_ms))
+        }));
+    }
+    if !plan.spared.is_empty() {
+        lines.push("a protected stream is spared, and during an upgrade so are the others in its groups".to_owned());
+    }
+    if plan.is_paused {
+        lines.push(format!("{deleted} no records: a recovery has paused expiry, so repeat the command after it"));
+    } else if !plan.unknown_groups.is_empty() {
+        lines.push(format!("this omits the groups {:?}, whose leaders are down or older", plan.unknown_groups));
+    } else if plan.deleted.is_empty() {
+        lines.push(format!("{deleted} no records"));
+    }
+    lines.join("\n")
+}

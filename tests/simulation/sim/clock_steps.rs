@@ -1,0 +1,154 @@
+//! Steps clocks in both directions, on running and on stopped nodes, while a stream keeps its records for seconds.
+//!
+//! The simulated time is the true one. By it, no record may expire young, and all must expire in the end (I11).
+
+use crate::cluster::Cluster;
+use crate::ledger::{Caller, Ledger, new_context, put_to, read};
+use crate::node::Serving;
+use crate::plan::Plan;
+use crate::run::{pass, until};
+use anabranch_api::{CreateStream, DeleteStream, ErrorCode, Kinesis, StreamSelector};
+use anabranch_catalog::{Shard, StreamStatus};
+use anabranch_cluster::NewRetention;
+use anabranch_types::{AccountId, MapVersion, SequenceNumber, StreamName};
+use anyhow::{Context, ensure};
+use rand::Rng;
+use rand::rngs::StdRng;
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The API allows no less than an hour, so the group gets it directly.
+const RETENTION: Duration = Duration::from_secs(12);
+const DAY_MS: i64 = 24 * 3_600_000;
+/// A running node follows the first at once, and distrusts the others.
+const STEPS_MS: [i64; 3] = [40_000, DAY_MS, 50 * DAY_MS];
+const ROUNDS: i64 = 4;
+/// Every leader ticks in this time.
+const ONE_TICK: Duration = Duration::from_millis(2_500);
+/// Every running node has its new clock after this time.
+const STEP_TIME: Duration = Duration::from_millis(100);
+
+struct Checker<'a> {
+    caller: Caller<'a>,
+    shards: Vec<Shard>,
+    /// The true time before each record's put.
+    put_at: BTreeMap<SequenceNumber, Duration>,
+}
+
+/// # Errors
+/// A record expired early or late, the cluster did not serve in time, or [`Cluster::step`] failed.
+pub fn step_clocks(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
+    let mut rng = plan.random_for("clock steps");
+    let caller = Caller { plan, port: cluster.staying().next().context("no node stays")?.port.clone() };
+    let shards = caller.call_each(cluster, "the brief stream exists", vec![()], create)?.concat();
+    let mut checker = Checker { caller, shards, put_at: BTreeMap::new() };
+
+    checker.put(cluster)?;
+    for _ in 0..ROUNDS {
+        step_some(cluster, plan, &mut rng)?;
+        checker.put(cluster)?;
+        pass(cluster, ONE_TICK)?;
+        checker.count_served(cluster)?;
+    }
+
+    // No record has a future date by this clock.
+    until(cluster, "all nodes serve", plan.liveness, Cluster::has_converged)?;
+    set_all(cluster, (ROUNDS + 1) * STEPS_MS[2])?;
+    let deadline = cluster.elapsed() + RETENTION + ONE_TICK * 4;
+    loop {
+        let is_late = cluster.elapsed() > deadline;
+        match checker.count_served(cluster)? {
+            0 => break,
+            served => ensure!(!is_late, "expiry has not resumed: {served} old records are served"),
+        }
+        pass(cluster, Duration::from_secs(1))?;
+    }
+
+    set_all(cluster, 0)?;
+    checker.caller.call_each(cluster, "the brief stream is deleted", vec![()], delete)?;
+    tracing::info!("no record expired young, and expiry resumed");
+    Ok(())
+}
+
+fn step_some(cluster: &mut Cluster, plan: &Plan, rng: &mut StdRng) -> anyhow::Result<()> {
+    let by_ms = STEPS_MS[rng.random_range(0..STEPS_MS.len())] * if rng.random() { 1 } else { -1 };
+    let steps_all = rng.random_bool(0.7);
+    let is_stopped = rng.random();
+    let numbers = Vec::from_iter(cluster.staying().map(|node| node.number).filter(|_| steps_all || rng.random()));
+    tracing::info!(by_ms, is_stopped, ?numbers, "clocks are stepped");
+
+    if is_stopped {
+        numbers.iter().for_each(|number| cluster.crash(*number, Duration::from_millis(rng.random_range(300..2_000))));
+        pass(cluster, STEP_TIME)?;
+    }
+    numbers.iter().for_each(|number| cluster.nodes[number - 1].faults.lock().wall_ms += by_ms);
+    until(cluster, "all nodes serve", plan.liveness, Cluster::has_converged)?;
+    if rng.random_bool(0.7) { settle(cluster) } else { Ok(()) }
+}
+
+fn set_all(cluster: &mut Cluster, wall_ms: i64) -> anyhow::Result<()> {
+    cluster.staying().for_each(|node| node.faults.lock().wall_ms = wall_ms);
+    settle(cluster)
+}
+
+/// Skips the minutes for which a node distrusts its clock. It confirms no shutdown.
+fn settle(cluster: &mut Cluster) -> anyhow::Result<()> {
+    cluster.staying().for_each(|node| node.faults.lock().accepts_clock = true);
+    pass(cluster, STEP_TIME)
+}
+
+impl Checker<'_> {
+    fn put(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
+        let begun = cluster.elapsed();
+        let put = |serving, shard| put_to(serving, stream(), shard);
+        let records = self.caller.call_each(cluster, "the brief stream accepts records", self.shards.clone(), put)?;
+        self.put_at.extend(records.into_iter().map(|(number, _)| (number, begun)));
+        Ok(())
+    }
+
+    /// Fails if a young record is missing.
+    fn count_served(&self, cluster: &mut Cluster) -> anyhow::Result<usize> {
+        let read = |serving, shard| read(serving, stream(), shard);
+        let served = self.caller.call_each(cluster, "the brief stream is read", self.shards.clone(), read)?;
+        let served: Ledger = served.into_iter().flatten().collect();
+        for (number, put_at) in &self.put_at {
+            let age = cluster.elapsed() - *put_at;
+            ensure!(age >= RETENTION || served.contains_key(number), "I11: the record {number} expired within {age:?}");
+        }
+        Ok(served.len())
+    }
+}
+
+fn name() -> StreamName {
+    StreamName::new("brief").expect("a valid name")
+}
+
+fn stream() -> StreamSelector {
+    StreamSelector::by_name(name())
+}
+
+async fn create(serving: Arc<Serving>, (): ()) -> anyhow::Result<Vec<Shard>> {
+    let call = new_context(&serving);
+    match serving.gateway.create_stream(&call, CreateStream::provisioned(name(), NonZeroU32::MIN)).await {
+        Err(error) if error.code != ErrorCode::ResourceInUse => return Err(error.into()),
+        _ => {}
+    }
+
+    let map = serving.metadata.view().load().map.stream_named(AccountId::DEFAULT, &name()).cloned();
+    let map = map.filter(|map| map.stream.status == StreamStatus::Active).context("the stream is not active yet")?;
+    let new = NewRetention { stream: map.stream.uid, retention: RETENTION, change: MapVersion(u64::MAX) };
+    for group in map.groups() {
+        serving.router.call(group, call.deadline, |node| async move { node.set_retention(group, new).await }).await?;
+    }
+    Ok(map.shards().to_vec())
+}
+
+async fn delete(serving: Arc<Serving>, (): ()) -> anyhow::Result<()> {
+    let delete = DeleteStream { stream: stream(), enforce_consumer_deletion: true };
+    match serving.gateway.delete_stream(&new_context(&serving), delete).await {
+        Err(error) if error.code != ErrorCode::ResourceNotFound => Err(error.into()),
+        _ => Ok(()),
+    }
+}
