@@ -1,6 +1,7 @@
 """Data directories that earlier builds wrote still open. docs/internals/formats.md lists the fixtures."""
 
 import tarfile
+import time
 import uuid
 from pathlib import Path
 
@@ -12,6 +13,7 @@ import reading
 import servers
 import upgrading
 from channels.archive import Store, wait_for_delivery
+from clocks import shifted_clock
 from cluster import free_address, wait_until
 from data_commands import Commands
 from grpc_stubs import pb
@@ -231,6 +233,19 @@ def a_bucket_with_files_of_both_codecs_keeps_its_records(start_node, tmp_path):
     """`lz4` was flushed at feature level 27, and `zstd` at level 28."""
     run = Commands(start_node(data_dir=_unpack("28-blocks", tmp_path)).api)
     assert run.output("tail", "orders", "--exit-at-end").split() == [b"lz4" * 200, b"zstd" * 200]
+
+
+def a_directory_of_feature_level_28_keeps_its_gaps_and_its_confirmation(start_node, tmp_path):
+    """The node ran in 2077. A confirmed stop of 100 hours followed `old`. A later one of five is only in the log."""
+    killed_at = 3_377_104_520
+    clock = shifted_clock(tmp_path, (killed_at - time.time()) / 3600)
+    run = Commands(start_node(data_dir=_unpack(28, tmp_path), environment=clock).api)
+    for stream, hours, parts in [("plain", 5, ["flushed", "logged"]), ("guarded", 105, ["old", "flushed", "logged"])]:
+        delay = run.json("stream", "describe", stream)["storage"]["expiry_delay_seconds"]
+        assert round(delay / 3600) == hours
+        expected = [f"{part} {number:0500}" for part in parts for number in range(20)]
+        # A development node hides `old` from readers that store no position.
+        assert run.output("consume", stream, "--group=new", "--count", len(expected)).decode().splitlines() == expected
 
 
 def a_directory_of_feature_level_27_replays_its_bundles(start_node, tmp_path):

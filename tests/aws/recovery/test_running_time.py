@@ -1,0 +1,197 @@
+"""A record expires only when its timestamp and its group's running time both say so.
+
+To a node, time that is skipped while it is stopped looks like a clock that was corrected meanwhile.
+"""
+
+import re
+from collections import Counter
+
+import clients
+import programs
+import pytest
+import servers
+import tiered
+from cluster import wait_until
+from node import binary
+from skipped_time import DAY, HOUR, MINUTE, SkippedTime
+from upgrading import cluster_level, configure, level_of, operator
+
+LOGS_EXPIRY = '[telemetry]\nlog_filter = "info,openraft=error,anabranch_storage::maintenance=debug"\n'
+
+
+class _Site:
+    def __init__(self, cluster, time, count, program, settings):
+        self.cluster = cluster
+        self.time = time
+        self.members = configure(cluster, count, settings + LOGS_EXPIRY)
+        for member in self.members:
+            member.start_command[0] = program
+        servers.start(cluster, self.members)
+        cluster.wait_settled()
+        self.commands = operator(self.members[0])
+        self.run = self.commands.output
+
+    def create(self, stream, retention, shards=1):
+        self.run("stream", "create", stream, "--shards", shards)
+        self.run("stream", "retention", stream, retention)
+        self.run("put", stream, stdin=b"old")
+
+    def read(self, stream):
+        return self.run("tail", stream, "--from=start", "--exit-at-end").split()
+
+    def delay_hours(self, stream):
+        return round(self.commands.json("stream", "describe", stream)["storage"].get("expiry_delay_seconds", 0) / HOUR)
+
+    def stop_for(self, seconds, program=None):
+        [member] = self.members
+        member.stop()
+        self.time.skip(seconds)
+        member.start_command[0] = program or binary()
+        member.start()
+        self.run_for(0)
+
+    def log(self):
+        return "".join(path.read_text() for path in self.cluster.directory.glob("*.log"))
+
+    def passes(self):
+        return Counter(map(int, re.findall(r"retention checked group=(\d+) leads=true", self.log())))
+
+    def run_for(self, seconds):
+        """Also waits for two passes of expiry in each group, because the first may have begun before the skip."""
+        groups = {shard["group"] for shard in self.commands.json("status")["shards"]}
+        for step in (max(seconds, 10), 10):
+            before = self.passes()
+            self.time.skip(step)
+            wait_until(lambda before=before: groups <= set(self.passes() - before), "a pass of expiry")
+
+
+@pytest.fixture
+def start(monkeypatch, make_cluster, tmp_path):
+    time = SkippedTime(tmp_path, monkeypatch)
+    time.apply_to_all_processes()
+
+    def start(count=1, program=None, settings=""):
+        return _Site(make_cluster(groups=1), time, count, program or binary(), settings)
+
+    return start
+
+
+def records_and_closed_shards_get_their_own_retention_of_running_time(start):
+    site = start()
+    site.create("week", "7d")
+    site.create("hour", "1h")
+    site.run("stream", "split", "week", "shardId-000000000000")
+    site.stop_for(10 * DAY)
+    site.create("later", "7d")
+    assert [site.delay_hours(stream) for stream in ("week", "hour", "later")] == [240, 240, 0]
+    assert b"delayed by up to 240h" in site.run("stream", "describe", "week")
+    assert site.read("hour") == [b"old"]
+
+    site.run_for(7 * DAY - HOUR)
+    assert [site.read("week"), site.read("hour")] == [[b"old"], []]
+    site.run_for(HOUR)
+    assert site.read("week") == site.read("later") == []
+    site.run_for(MINUTE)
+    client = clients.kinesis(site.members[0].api)
+    wait_until(lambda: len(client.list_shards(StreamName="week")["Shards"]) == 2, "the removal of the parent")
+    assert "confirm-clock" not in site.log()
+
+
+def a_confirmation_names_what_it_deletes_and_spares_protected_streams(start):
+    site = start()
+    for stream, retention in [("plain", "24h"), ("guarded", "24h"), ("long", "30d")]:
+        site.create(stream, retention)
+    site.run("stream", "protect", "guarded")
+    site.stop_for(10 * DAY)
+    site.run("put", "plain", stdin=b"new")
+
+    plan = site.commands.json("node", "confirm-clock", "--dry-run")
+    assert [[own["stream"] for own in plan[kind]] for kind in ("deleted", "spared")] == [["plain"], ["guarded"]]
+    site.run_for(MINUTE)
+    assert site.read("plain") == [b"old", b"new"]
+
+    assert b"deleted the records of plain from before" in site.run("node", "confirm-clock")
+    site.stop_for(0)
+    assert [site.read(stream) for stream in ("plain", "guarded", "long")] == [[b"new"], [b"old"], [b"old"]]
+    assert [site.delay_hours(stream) for stream in ("guarded", "long")] == [240, 0]
+
+
+def a_shutdown_is_no_part_of_the_grace_period_of_the_tier(start, tmp_path):
+    tier = tmp_path / "tier"
+    tier.mkdir()
+    site = start(settings=f'[tier]\nlocation = "{tier}"\ngrace_seconds = {3 * DAY}\n')
+    records = {}
+    for stream in ("deleted", "expired"):
+        site.create(stream, "1h")
+        site.run("stream", "retention", stream, "--local", "1s")
+        records |= tiered.put_object(site.members[0].api, stream)
+    site.run("stream", "delete", "deleted")
+    site.run_for(2 * HOUR)
+    wait_until(lambda: not tiered.metric(site.members[0].api, "anabranch_tier_stored_bytes"), "the start of the grace")
+
+    site.stop_for(10 * DAY)
+    site.run_for(2 * DAY)
+    site.run_for(MINUTE)
+    assert tiered.in_tier(tier, records) == records
+    site.run_for(DAY)
+    wait_until(lambda: not tiered.in_tier(tier, records), "the deletion")
+
+
+def restored_records_expire_by_their_timestamps_after_a_notice(start, tmp_path):
+    site = start()
+    for stream in ("lost", "kept"):
+        site.create(stream, "24h")
+    site.stop_for(10 * DAY)
+    site.run("backup", "create", tmp_path / "backups")
+    for stream in ("lost", "kept"):
+        site.run("stream", "delete", stream)
+
+    notes = site.commands.run("backup", "restore", tmp_path / "backups", "--stream=lost").stderr.decode()
+    [hours] = re.findall(r"still served any records of lost .* --min-retention (\d+)", notes)
+    site.run("backup", "restore", tmp_path / "backups", "--stream=kept", "--min-retention", hours)
+    site.run_for(23 * HOUR)
+    assert [site.read("lost"), site.read("kept")] == [[], [b"old"]]
+    site.run_for(2 * HOUR)
+    assert site.read("kept") == []
+
+
+def failovers_restarts_and_a_split_lose_no_running_time(start):
+    site = start(count=3)
+    site.create("orders", "1h", shards=2)
+    site.run("put", "orders", stdin=b"old\n" * 40)
+    put_at = site.time.now()
+    for member in site.members * 2:
+        member.kill()
+        site.time.skip(5 * MINUTE)
+        member.start()
+        site.cluster.wait_settled()
+    site.run("group", "split", site.commands.json("status")["shards"][0]["group"], "--wait")
+
+    site.run_for(HOUR - 2 * MINUTE - (site.time.now() - put_at).seconds)
+    assert len(site.read("orders")) == 41
+    site.run_for(HOUR + 20 - (site.time.now() - put_at).seconds)
+    assert site.read("orders") == []
+
+
+def a_pending_lag_of_the_last_release_survives_an_upgrade_a_rollback_and_another_upgrade(start):
+    release = programs.setting("ANABRANCH_TEST_RELEASE_BIN", "the binary of the last release")
+    site = start(program=release)
+    site.create("orders", "7d")
+    site.run("stream", "protect", "orders")
+    site.stop_for(10 * DAY, release)
+    assert "nothing was changed" in site.commands.error("node", "confirm-clock", "--dry-run")
+
+    site.stop_for(0)
+    assert b"spared the records of orders" in site.run("node", "confirm-clock")
+    site.run("put", "orders", stdin=b"new")
+    site.stop_for(0, release)
+    site.stop_for(0)
+    assert cluster_level(site.members[0]) == level_of(release)
+    site.run("upgrade", "finish")
+    site.run_for(MINUTE)
+    assert site.delay_hours("orders") == 240
+
+    site.run_for(7 * DAY - HOUR)
+    assert site.read("orders") == [b"old", b"new"]
+    site.run_for(HOUR)
+    assert site.read("orders") == []
