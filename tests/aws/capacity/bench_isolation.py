@@ -31,7 +31,8 @@ CPU_SHARE_MAX = 0.9
 MEMORY_LIMIT_BYTES, BUDGET_BYTES = 1 << 30, 384 << 20
 
 FROZEN, REPLAYED, TAILED, LEAKED = "noisy.frozen", "noisy.replayed", "noisy.tailed", "noisy.leaked"
-SHARDS = {FROZEN: 64, REPLAYED: 200, TAILED: 1000, LEAKED: 1, quiet_team.STREAM: 1, quiet_team.GRPC_STREAM: 1}
+# The tails want just more calls than a user gets. They poll the other shards, and 900 such polls would saturate two cores.
+SHARDS = {FROZEN: 64, REPLAYED: 200, TAILED: 825, LEAKED: 1, quiet_team.STREAM: 1, quiet_team.GRPC_STREAM: 1}
 BACKLOG_BYTES_PER_SHARD, BACKLOG_RECORD_BYTES = 2 << 20, 16 << 10
 LINK_BYTES_PER_SECOND = 5e6
 TAILS, PRODUCERS, DASHBOARDS = 5, 300, 40
