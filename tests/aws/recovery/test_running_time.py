@@ -165,7 +165,7 @@ def failovers_restarts_and_a_split_lose_no_running_time(start):
         site.time.skip(5 * MINUTE)
         member.start()
         site.cluster.wait_settled()
-    site.run("group", "split", site.commands.json("status")["shards"][0]["group"], "--wait")
+    site.run("group", "split", site.commands.json("status")["shards"][0]["group"])
 
     site.run_for(HOUR - 2 * MINUTE - (site.time.now() - put_at).seconds)
     assert len(site.read("orders")) == 41

@@ -1,8 +1,8 @@
 //! Serves the calls of other nodes about expiry.
 
-use super::{HURRIED_COUNT_TIME, counts_running_time, lap, log, measure, no_majority, proven};
+use super::{HURRIED_COUNT_TIME, counts_running_time, lap, log, measure, proven};
 use crate::local_replica::LocalReplica;
-use anabranch_cluster::{ExpiryCall, ExpiryReply, NodeError, Overdue};
+use anabranch_cluster::{AgreedTime, ExpiryCall, ExpiryReply, NodeError, Overdue, WallTimes};
 use anabranch_runtime::{Env, JUMP_TOLERATED};
 use anabranch_shard::{GroupState, Stream};
 use anabranch_types::{StreamUid, Timestamp};
@@ -51,8 +51,12 @@ async fn confirm(
     is_dry_run: bool,
 ) -> Result<Vec<Overdue>, NodeError> {
     replica.read_barrier().await?;
-    let router = replica.router().ok_or_else(|| NodeError::unavailable("the replica is stopping"))?;
-    let agreed = router.agreed_time(replica.id()).await.ok_or_else(no_majority)?;
+    let router = replica.router().filter(|router| !router.pauses_expiry());
+    let router = router.ok_or_else(|| NodeError::unavailable("expiry is paused"))?;
+    // Without a majority, the operator's clock checks the leader's.
+    let own = WallTimes::of(replica.env());
+    let alone = AgreedTime { now: own.stamped, stepped: own.delay.stepped, proven: None };
+    let agreed = router.agreed_time(replica.id()).await.unwrap_or(alone);
     let shared = replica.shared();
     let all = BTreeSet::from_iter(shared.state.read().streams().map(|stream| stream.uid));
 
@@ -70,7 +74,8 @@ async fn confirm(
     let _turn = replica.stopwatch().turn.lock().await;
     let (mut tick, measured) = measure(replica, &router).await?;
     let streams = &all & &streams;
-    tick.now = tick.now.min(until);
+    tick.now = tick.now.max(agreed.now).min(until);
+    tick.stepped = tick.stepped.max(agreed.stepped);
     tick.confirmed = Some(all);
     let horizons = tick.horizons(&shared.state.read());
     let found = overdue(&shared.state.read(), horizons, &streams);
