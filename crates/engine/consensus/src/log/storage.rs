@@ -292,7 +292,9 @@ fn completion_for(waiting: &PendingAppend, syncs: AppendSyncs) -> (FullReason, D
     let done: Done = Box::new(move |result| match result {
         Err(LogError::Full(reason)) => *of_done.lock() = Some(reason),
         result => {
-            let (callback, _held) = waiting.lock().take().expect("an append completes once");
+            let (callback, mut held) = waiting.lock().take().expect("an append completes once");
+            // The spans must end before the commit, which the callback can cause on another thread.
+            held.iter_mut().for_each(|(_, spans)| *spans = Spans::default());
             syncs.end();
             callback.io_completed(result.map_err(log_failed));
         }
