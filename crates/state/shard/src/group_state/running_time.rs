@@ -161,16 +161,16 @@ impl GroupState {
     /// How long the oldest records of `stream` can outlive its retention. Zero up to a minute.
     pub fn expiry_delay(&self, stream: &Stream) -> Duration {
         // A gap from before the stream delays none of its records. The dates of a gap's ends are inexact.
-        let mut wait = stream.retention;
+        let mut exemption = stream.exemption;
         let mut later_gaps = Duration::ZERO;
         for gap in self.running.gaps.iter().rev() {
             let middle = self.trim_clock.minus(gap.age + later_gaps + gap.length / 2);
             if middle < stream.created {
-                wait = wait.min(gap.age);
+                exemption.restored = exemption.restored.max(gap.tick);
             }
             later_gaps += gap.length;
         }
-        Some(self.running.delay(wait, stream.exemption)).filter(|delay| *delay > SKEW_MAX).unwrap_or_default()
+        Some(self.running.delay(stream.retention, exemption)).filter(|delay| *delay > SKEW_MAX).unwrap_or_default()
     }
 
     /// A restored stream is older than its row here, and its records expire by their timestamps. Any other stream waits
