@@ -4,7 +4,9 @@ import hashlib
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
+import distant_store
 import pytest
+import tiered
 from data_commands import Commands
 
 KEYS = {"ANABRANCH_S3_ACCESS_KEY_ID": "key", "ANABRANCH_S3_SECRET_ACCESS_KEY": "secret"}
@@ -35,14 +37,43 @@ def _back_up(node, mock, code=1, **variables):
 @pytest.mark.parametrize("value", ["when_required", "WHEN_REQUIRED"])
 def a_put_without_optional_checksums_still_signs_its_body(node, mock, value):
     _back_up(node, mock, AWS_REQUEST_CHECKSUM_CALCULATION=value, **KEYS)
-    [put] = mock.puts
+    put = mock.puts[0]
     assert "checksum" not in str(put.headers).lower()
     assert put.headers["x-amz-content-sha256"] == hashlib.sha256(put.body).hexdigest()
 
 
-def an_unknown_checksum_setting_is_a_usage_error(node, mock):
-    error = _back_up(node, mock, code=2, AWS_REQUEST_CHECKSUM_CALCULATION="never", **KEYS)
-    assert 'must be when_supported or when_required (got "never")' in error
+def an_unknown_checksum_setting_is_ignored(node, mock):
+    _back_up(node, mock, AWS_REQUEST_CHECKSUM_CALCULATION="never", **KEYS)
+    [put] = mock.puts
+    assert put.headers["x-amz-checksum-sha256"]
+
+
+@pytest.mark.parametrize(("needs_checksums", "status"), [(True, 400), (True, 403), (False, 400)])
+def a_backup_and_the_tier_send_checksums_only_to_a_store_that_requires_them(
+    start_node, tmp_path, monkeypatch, needs_checksums, status
+):
+    def do_put(request):
+        if ("x-amz-sdk-checksum-algorithm" in request.headers) == needs_checksums:
+            return accept(request)
+        request.body()
+        rejected.append(request.path.split("/")[2])
+        return request.respond(status)
+
+    rejected = []
+    accept = distant_store._Handler.do_PUT
+    monkeypatch.setattr(distant_store._Handler, "do_PUT", do_put)
+    with distant_store.distant_store(tmp_path / "store", lambda: 0) as store:
+        store["AWS_REQUEST_CHECKSUM_CALCULATION"] = "when_required"
+        node = start_node("--tier=s3://backups/tier", tiered.LOCAL, "--stream=orders:1", environment=store)
+        tiered.put_object(node.api, "orders")
+        assert ("tier" in rejected) == needs_checksums
+        rejected.clear()
+
+        records = tiered.put_object(node.api, "orders")
+        Commands(node.api, **store).output("backup", "create", "s3://backups/saved")
+        assert tiered.read(node.api, "orders").items() > records.items()
+        assert rejected == (["saved"] if needs_checksums else []), "a process learns it from its first put"
+        node.stop()
 
 
 def _half_configured(mock):

@@ -47,7 +47,7 @@ impl BucketClient for Bucket {
         }
         Box::pin(async move {
             let path = Path::parse(key).map_err(|error| cause(&error))?;
-            self.0.puts.put_opts(&path, body.into(), options).await.map(drop).map_err(|error| cause(&error))
+            self.0.put(&path, body.into(), options).await.map_err(|error| cause(&error))
         })
     }
 

@@ -1,24 +1,32 @@
 //! The HTTP clients of one bucket.
 
+use crate::error::is_rejection;
 use crate::options::S3Options;
+use crate::platform::variable;
 use crate::silence::SilenceLimit;
 use http::HeaderValue;
 use object_store::aws::{AmazonS3Builder, Checksum};
-use object_store::{ClientOptions, ObjectStore};
+use object_store::path::Path;
+use object_store::prefix::PrefixStore;
+use object_store::{ClientOptions, ObjectStore, PutOptions, PutPayload};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const CHECKSUM_VARIABLE: &str = "AWS_REQUEST_CHECKSUM_CALCULATION";
 
 pub struct Clients {
-    /// Adds headers that S3 defines only for puts.
-    pub puts: Arc<dyn ObjectStore>,
+    /// For all requests except puts.
     pub others: Arc<dyn ObjectStore>,
+    /// Adds checksum headers, which S3 defines only for puts.
+    with_checksums: Arc<dyn ObjectStore>,
+    /// Some compatible stores reject those headers. The signature covers the body without them too.
+    omits_checksums: AtomicBool,
 }
 
 impl Clients {
     pub fn of(store: Arc<dyn ObjectStore>) -> Self {
-        Clients { puts: Arc::clone(&store), others: store }
+        Clients { with_checksums: Arc::clone(&store), others: store, omits_checksums: AtomicBool::new(false) }
     }
 
     /// Completes a builder of `s3`. A request fails after `silence_max` without progress.
@@ -38,25 +46,41 @@ impl Clients {
             Ok(store) => Ok(Arc::new(store)),
             Err(error) => Err(format!("cannot create the S3 client: {error}")),
         };
-        if !sends_checksums()? {
-            return Ok(Clients::of(build(builder.with_client_options(client))?));
-        }
 
-        // A bucket with Object Lock rejects a put without a checksum. Source: PutObject in the S3 API reference.
         let mut headers = client.get_default_headers().cloned().unwrap_or_default();
         headers.insert("x-amz-sdk-checksum-algorithm", HeaderValue::from_static("SHA256"));
         let for_puts = client.clone().with_default_headers(headers);
-        let puts = build(builder.clone().with_checksum_algorithm(Checksum::SHA256).with_client_options(for_puts))?;
-        Ok(Clients { puts, others: build(builder.with_client_options(client))? })
+        let omits = variable(CHECKSUM_VARIABLE).is_some_and(|value| value.eq_ignore_ascii_case("when_required"));
+        Ok(Clients {
+            with_checksums: build(
+                builder.clone().with_checksum_algorithm(Checksum::SHA256).with_client_options(for_puts),
+            )?,
+            others: build(builder.with_client_options(client))?,
+            omits_checksums: AtomicBool::new(omits),
+        })
     }
-}
 
-/// Some compatible stores reject the checksum headers. The signature covers the body without them too.
-fn sends_checksums() -> Result<bool, String> {
-    let value = std::env::var_os(CHECKSUM_VARIABLE).unwrap_or_default();
-    match value.to_ascii_lowercase().to_str() {
-        Some("" | "when_supported") => Ok(true),
-        Some("when_required") => Ok(false),
-        _ => Err(format!("{CHECKSUM_VARIABLE} must be when_supported or when_required (got {value:?})")),
+    pub(crate) fn below(self, prefix: &Path) -> Self {
+        let prefixed = |store| Arc::new(PrefixStore::new(store, prefix.clone()));
+        Clients { others: prefixed(self.others), with_checksums: prefixed(self.with_checksums), ..self }
+    }
+
+    /// Creates or replaces an object. If the store accepts it only with a checksum, all later puts have one.
+    ///
+    /// # Errors
+    /// The store's. If it rejects both forms, that of the form without a checksum.
+    pub async fn put(&self, path: &Path, payload: PutPayload, options: PutOptions) -> object_store::Result<()> {
+        if !self.omits_checksums.load(Ordering::Relaxed) {
+            return self.with_checksums.put_opts(path, payload, options).await.map(drop);
+        }
+        let rejection = match self.others.put_opts(path, payload.clone(), options.clone()).await {
+            Err(error) if is_rejection(&error) => error,
+            result => return result.map(drop),
+        };
+
+        // A bucket with Object Lock rejects a put without a checksum. Source: PutObject in the S3 API reference.
+        self.with_checksums.put_opts(path, payload, options).await.map_err(|_| rejection)?;
+        self.omits_checksums.store(false, Ordering::Relaxed);
+        Ok(())
     }
 }

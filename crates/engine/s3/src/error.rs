@@ -42,6 +42,11 @@ impl From<StoreError> for String {
     }
 }
 
+/// Whether the store has responded with the status 400 or 403. The library gives the first only as text.
+pub(crate) fn is_rejection(error: &object_store::Error) -> bool {
+    matches!(error, object_store::Error::PermissionDenied { .. }) || error.to_string().contains("status code: 400")
+}
+
 /// The innermost error. Of an XML response it keeps only the code, because the rest can repeat the signed request.
 pub(crate) fn cause(mut error: &dyn std::error::Error) -> String {
     while let Some(source) = error.source() {

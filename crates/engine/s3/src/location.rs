@@ -4,7 +4,6 @@ use crate::clients::Clients;
 use crate::options::S3Options;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
-use object_store::prefix::PrefixStore;
 use object_store::{ClientOptions, RetryConfig};
 use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
@@ -62,8 +61,6 @@ impl Location<'_> {
         let (bucket, prefix) = bucket_and_prefix.split_once('/').unwrap_or((bucket_and_prefix, ""));
         let prefix = Path::parse(prefix).map_err(|error| format!("{prefix:?} is not a valid prefix: {error}"))?;
         let builder = self.s3.builder(bucket)?.with_retry(self.retry);
-        let Clients { puts, others } = Clients::open(builder, ClientOptions::new(), self.s3, self.silence_max)?;
-        let prefixed = |store| Arc::new(PrefixStore::new(store, prefix.clone()));
-        Ok(Clients { puts: prefixed(puts), others: prefixed(others) })
+        Ok(Clients::open(builder, ClientOptions::new(), self.s3, self.silence_max)?.below(&prefix))
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
-use object_store::{Error, ObjectStoreExt, RetryConfig};
+use object_store::{Error, ObjectStoreExt, PutOptions, RetryConfig};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ fn path(key: &str) -> Result<Path, StoreError> {
 
 impl TierStore for Clients {
     fn put<'a>(&'a self, key: &'a str, body: Bytes) -> TierRequest<'a, ()> {
-        Box::pin(async move { self.puts.put(&path(key)?, body.into()).await.map(drop).map_err(StoreError::from) })
+        Box::pin(async move { Ok(Clients::put(self, &path(key)?, body.into(), PutOptions::default()).await?) })
     }
 
     fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> TierRequest<'a, Option<Bytes>> {

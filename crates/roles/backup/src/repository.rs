@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::TryStreamExt;
 use futures::future::LocalBoxFuture;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutPayload};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutOptions, PutPayload};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -220,7 +220,11 @@ impl Repository {
 
     /// Writes an object of no bytes, which needs no free block.
     pub(crate) async fn touch(&self, name: &str) -> Result<(), BackupError> {
-        self.store.puts.put(&Path::from(name), PutPayload::new()).await.map(drop).map_err(|error| self.failed(&error))
+        self.put(name, PutPayload::new()).await
+    }
+
+    async fn put(&self, name: &str, payload: PutPayload) -> Result<(), BackupError> {
+        self.store.put(&Path::from(name), payload, PutOptions::default()).await.map_err(|error| self.failed(&error))
     }
 
     pub(crate) async fn exists(&self, name: &str) -> Result<bool, BackupError> {
@@ -257,7 +261,7 @@ impl Repository {
         let (bytes, checksum) = ((HEADER_BYTES + body.len()) as u64, crc_fast::crc32_iscsi(&body));
         let header = [&MAGIC[..], &[version][..], &checksum.to_be_bytes()[..]].concat();
         let payload = PutPayload::from_iter([Bytes::from(header), body]);
-        self.store.puts.put(&Path::from(name.as_str()), payload).await.map_err(|error| self.failed(&error))?;
+        self.put(&name, payload).await?;
         Ok(ObjectRef { name, bytes, checksum })
     }
 
