@@ -103,8 +103,9 @@ def an_unfinished_copy_continues_only_from_its_own_source(start_node, tmp_path):
     segment.write_bytes(intact[:-1] + bytes([intact[-1] ^ 1]))
     assert "unfinished" in run.error("backup", "restore", backups, *AS_COPY)
     assert read(api, "orders") == records
-    for wrong in (["--stream=other", "--as=copy"], ["--stream=copy"]):
-        assert "from another stream" in run.error("backup", "restore", backups, *wrong)
+    for wrong in (["--stream=other", "--as=copy"], ["--stream=copy"], ["--stream=orders", "--as=new"], []):
+        error = run.error("backup", "restore", backups, *wrong)
+        assert " --stream orders --as copy)" in error and "unfinished" not in error
 
     segment.write_bytes(intact)
     run.output("backup", "restore", backups, *AS_COPY)

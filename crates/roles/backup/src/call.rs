@@ -35,7 +35,8 @@ pub(crate) enum Call {
     FinishRestore { backup: String },
     /// Unwraps the data keys of the image in the payload. The reply is an `Option<String>`: why one of them failed.
     CheckKeys,
-    /// The reply is a [`RestoreInfo`]. From version 0.5.0, its payload is the feature level, as a `u16`.
+    /// The reply is a [`RestoreInfo`]. From version 0.5.0, its payload is the feature level, as a `u16`, and then the
+    /// request id of a hidden stream, as an `Option<u128>`.
     DescribeRestore,
     /// Fails unless the cluster can take streams of these names, with so many open shards and on-demand streams.
     CheckStreams { names: BTreeSet<String>, shards: u32, on_demand: u32 },

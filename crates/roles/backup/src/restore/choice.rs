@@ -26,8 +26,11 @@ impl Job<'_> {
                 let remedy = "run `anabranch backup cancel-restore` again";
                 return failed(format!("the restore of backup {backup} is partly cancelled: {remedy}"));
             }
-            if wanted != Some(backup) || pending.streams != options.names() {
-                let flags: String = pending.streams.iter().map(|name| format!(" --stream {name}")).collect();
+            let original = self.original_of(target, backup).await;
+            let has_other_original = original.as_ref().is_some_and(|name| !options.streams.contains(name));
+            if wanted != Some(backup) || pending.streams != options.names() || has_other_original {
+                let flag = original.map_or("--stream".to_owned(), |name| format!("--stream {name} --as"));
+                let flags: String = pending.streams.iter().map(|name| format!(" {flag} {name}")).collect();
                 return failed(format!(
                     "backup {backup} is partly restored (--id {backup}{flags}), and a cluster runs one restore at a \
                      time: wait for it, or {RESTORE_REMEDY}"

@@ -7,7 +7,7 @@ use crate::job::Job;
 use crate::manifest::{Manifest, State, stream_of};
 use anabranch_catalog::Image;
 use anabranch_coordination::CHANNEL_ROWS;
-use anabranch_types::{RequestId, StreamName};
+use anabranch_types::{RequestId, StreamName, StreamUid};
 
 /// Fails if `options` have a new name that cannot be used.
 pub(super) fn check(target: &Target, options: &RestoreOptions) -> Result<(), BackupError> {
@@ -21,7 +21,22 @@ pub(super) fn check(target: &Target, options: &RestoreOptions) -> Result<(), Bac
     target.check_copy_level()
 }
 
+/// Identifies the backup and its stream, which shows whether a later run continues a copy.
+fn request_of(manifest: &Manifest, original: StreamUid) -> RequestId {
+    RequestId((u128::from(manifest.created.as_millis()) << 64) | u128::from(original.0))
+}
+
 impl Job<'_> {
+    /// The name of the original, if the unfinished restore of `backup` creates a copy. The catalog has only the new name.
+    pub(super) async fn original_of(&self, target: &Target, backup: &str) -> Option<String> {
+        let request = target.hidden_request?;
+        // The steps that need these objects report their errors.
+        let manifest = self.repository.manifest(backup).await.ok()?;
+        let uid = *manifest.streams.keys().find(|uid| request_of(&manifest, **uid) == request)?;
+        let state = self.repository.state(&manifest).await.ok()?;
+        Some(stream_of(uid, state.streams.get(&uid)?).ok()?.stream.name.to_string())
+    }
+
     /// Turns the only stream of `state` into its copy, so that no call to the cluster names the original.
     pub(super) fn rename(
         &self,
@@ -32,9 +47,7 @@ impl Job<'_> {
     ) -> Result<(), BackupError> {
         let (uid, image) = state.streams.iter_mut().next().expect("one stream is chosen");
         let source = stream_of(*uid, image)?;
-        // Identifies the backup and its stream, so that the node can tell whether a later run continues this one.
-        let request = RequestId((u128::from(manifest.created.as_millis()) << 64) | u128::from(uid.0));
-        *image = Image::of_copy(&source, name.clone(), request).encode();
+        *image = Image::of_copy(&source, name.clone(), request_of(manifest, *uid)).encode();
         state.coordination.rows.retain(|(key, _)| !key.starts_with(CHANNEL_ROWS));
 
         let original = &source.stream.name;

@@ -5,6 +5,7 @@ use crate::error::{BackupError, failed};
 use crate::node::Node;
 use anabranch_catalog::{STREAM_COPY_LEVEL, STREAM_RESTORE_LEVEL, UPGRADE_ADVICE};
 use anabranch_cluster::{pack, unpack};
+use anabranch_types::RequestId;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use serde::Serialize;
@@ -14,13 +15,15 @@ pub(super) struct Target {
     pub cluster: ClusterInfo,
     pub restores_streams: bool,
     pub latest: Option<LatestRestore>,
+    /// The request id of a stream that is being restored. That of a copy identifies its original.
+    pub hidden_request: Option<RequestId>,
     copies_streams: bool,
 }
 
 impl Target {
     pub async fn of(node: &dyn Node) -> Result<Self, BackupError> {
         let (cluster, _) = node.query::<ClusterInfo>(Call::Describe, &[]).await?;
-        let (RestoreInfo { restores_streams, latest }, level) = match node.query(Call::DescribeRestore, &[]).await {
+        let (RestoreInfo { restores_streams, latest }, more) = match node.query(Call::DescribeRestore, &[]).await {
             Ok(reply) => reply,
             Err(BackupError::UnknownCall(_)) => {
                 let (generation, is_pending) = (cluster.generation, cluster.is_restoring);
@@ -32,8 +35,12 @@ impl Target {
             }
             Err(error) => return Err(error),
         };
-        let copies_streams = unpack::<u16>(&level).is_ok_and(|(level, _)| level >= STREAM_COPY_LEVEL);
-        Ok(Target { cluster, restores_streams, latest, copies_streams })
+
+        // Older nodes send neither value.
+        let (level, more) = unpack::<u16>(&more).unwrap_or_default();
+        let (request, _) = unpack::<Option<u128>>(&more).unwrap_or_default();
+        let hidden_request = request.map(RequestId);
+        Ok(Target { cluster, restores_streams, latest, hidden_request, copies_streams: level >= STREAM_COPY_LEVEL })
     }
 
     pub fn pending(&self) -> Option<&LatestRestore> {

@@ -109,7 +109,9 @@ impl BackupService {
             is_cancelled: matches!(restore.stage, RestoreStage::Cancelling | RestoreStage::Cancelled),
         });
         let level = self.view.load().feature_level;
-        Ok(pack(&RestoreInfo { restores_streams: level >= STREAM_RESTORE_LEVEL, latest }, &pack(&level, &[])))
+        let request = map.hidden_streams().next().map(|hidden| hidden.stream.request.0);
+        let info = RestoreInfo { restores_streams: level >= STREAM_RESTORE_LEVEL, latest };
+        Ok(pack(&info, &pack(&level, &pack(&request, &[]))))
     }
 
     fn qualified(&self, names: &BTreeSet<String>) -> Result<BTreeSet<(AccountId, StreamName)>, CallFailed> {
