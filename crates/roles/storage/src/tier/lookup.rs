@@ -138,26 +138,27 @@ impl Lookup {
         self.target.is_reached_by(RecordMark { counter: chunk.last(), arrival: chunk.arrival() })
     }
 
-    /// The last record below `below`, which must be the counter of this lookup.
+    /// The last record below `below`, which must be the counter of this lookup. A lost record gets its earliest possible
+    /// time. A later one would move a reader that has passed it back into the gap.
     pub async fn record_below(
         &self,
         replica: TierReplica<'_>,
         below: Counter,
         wait: Duration,
     ) -> Result<Option<RecordMark>, NodeError> {
+        let lost = |counter| RecordMark { counter, arrival: self.row.earliest_arrival(counter) };
         let fetched = match self.fetch(replica, Need::Chunks, wait).await {
             Ok(fetched) => fetched,
-            // A trim needs only a position, and a time at or before its last record.
             Err(Miss::Fault(Fault::Unreadable { .. })) => {
-                let last = (below > Counter::ZERO).then(|| below.previous());
-                return Ok(last.map(|counter| RecordMark { counter, arrival: self.row.earliest_arrival(counter) }));
+                return Ok((below > Counter::ZERO).then(|| lost(below.previous())));
             }
             Err(miss) => return Err(self.error(miss)),
         };
         let last = fetched.chunks.iter().rfind(|chunk| chunk.first() < below);
         let last =
             last.map(|chunk| RecordMark { counter: chunk.last().min(below.previous()), arrival: chunk.arrival() });
-        Ok(last.or(fetched.page.previous).filter(|last| last.counter < below))
+        let previous = fetched.page.previous.map(|own| if fetched.page.follows_gap { lost(own.counter) } else { own });
+        Ok(last.or(previous).filter(|last| last.counter < below))
     }
 
     /// A page for a backup, from the chunk with the record. A missing or corrupt object is a gap, and so is a lasting outage.

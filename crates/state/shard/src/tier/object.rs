@@ -103,6 +103,8 @@ pub struct Page {
     pub object: ObjectName,
     /// The last record before it.
     pub previous: Option<RecordMark>,
+    /// If set, `previous` has a later record's arrival time, because its own is unknown.
+    pub follows_gap: bool,
     offset: u64,
     entry: PageEntry,
 }
@@ -115,10 +117,12 @@ impl ObjectHeader {
     pub fn pages(&self) -> impl Iterator<Item = Page> + '_ {
         let mut offset = self.encode().len() as u64;
         let mut previous = self.previous;
+        let mut follows_gap = false;
         self.pages.iter().map(move |entry| {
-            let page = Page { object: self.name, previous, offset, entry: *entry };
+            let page = Page { object: self.name, previous, follows_gap, offset, entry: *entry };
             offset += u64::from(entry.stored_bytes);
             previous = Some(entry.last);
+            follows_gap = page.is_gap();
             page
         })
     }
