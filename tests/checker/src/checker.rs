@@ -146,6 +146,7 @@ impl Checker {
             }
             Event::Probe { client } => self.progress.begin(client),
             Event::Clock { now_ms, majority_is_well } => self.progress.tick(line, now_ms, majority_is_well, findings),
+            Event::Expired { before_ms } => self.reads.expired_before_ms = before_ms,
             Event::Final => self.reads.is_final = true,
             Event::Replica { group, applied, hash } => {
                 let first = *self.replicas.entry((group, applied)).or_insert(hash);

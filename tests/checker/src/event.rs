@@ -163,6 +163,9 @@ pub enum Event {
         /// A majority of every group's replicas is running, connected and has working disks.
         majority_is_well: bool,
     },
+    /// From here on, responses may lack the records that arrived before this time. A record that no read has returned
+    /// has no known arrival time, so it must not be missing.
+    Expired { before_ms: u64 },
     /// From here on, reads from the oldest record define the final contents of a shard.
     Final,
     /// A replica's applied index and the hash of its state (I9).

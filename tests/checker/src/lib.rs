@@ -4,8 +4,8 @@
 //! A history is a file of JSON lines. Start reading at [`Event`] for its format, and at [`Checker`], which reads it in
 //! one pass and keeps a few hundred bytes per record.
 //!
-//! It does not check read limits. No history lasts as long as a retention period, so a record that expires
-//! early (I11) is reported as lost (I1).
+//! It does not check read limits. A record that expires before [`Event::Expired`] allows it (I11) is reported as
+//! lost (I1).
 
 mod catalog;
 mod checker;

@@ -33,6 +33,8 @@ pub(crate) struct Reads {
     pub received: u64,
     /// Whether reads that start now are final reads.
     pub is_final: bool,
+    /// Records that arrived before this time may have expired.
+    pub expired_before_ms: u64,
 }
 
 impl Reads {
@@ -70,7 +72,8 @@ impl Reads {
             puts.check_position(line, read.shard, record.sequence, &entry, findings);
             shard.note(line, read.shard, record.sequence, entry, findings);
         }
-        let due = shard.highest_seen_before(read.begun);
+        let expired_before_ms = self.expired_before_ms;
+        let due = shard.highest_seen_before(read.begun).filter(|due| !shard.has_expired(*due, expired_before_ms));
         let tip = tip || ended;
         // A response that reaches the tip must include everything that any client saw before the read started.
         if tip && due > last {
@@ -85,7 +88,7 @@ impl Reads {
         if let ([first, ..], Some(last)) = (&records[..], last) {
             let (first, records) = (first.sequence, records.len() as u64);
             shard.observe(line, last);
-            shard.slices.push(Slice { line, from: read.from, first, last, records });
+            shard.slices.push(Slice { line, from: read.from, first, last, records, expired_before_ms });
             self.check_monotonic(line, op, read, last, findings);
         }
         if ended {
@@ -93,7 +96,7 @@ impl Reads {
         }
         if let (true, ReadStart::After(after)) = (read.is_final, read.from) {
             let sequences = records.iter().map(|record| record.sequence);
-            shard.found.entry(read.reader).or_default().take(after, sequences, tip);
+            shard.found.entry(read.reader).or_default().take(after, sequences, tip, expired_before_ms);
         }
     }
 

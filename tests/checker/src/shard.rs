@@ -14,6 +14,12 @@ pub(crate) struct Entry {
     pub arrival_ms: Option<u64>,
 }
 
+impl Entry {
+    fn arrived_before(&self, moment_ms: u64) -> bool {
+        self.arrival_ms.is_some_and(|arrival_ms| arrival_ms < moment_ms)
+    }
+}
+
 /// Where a read begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReadStart {
@@ -41,6 +47,8 @@ pub(crate) struct Slice {
     pub first: Sequence,
     pub last: Sequence,
     pub records: u64,
+    /// The read may have skipped the records that arrived before this time.
+    pub expired_before_ms: u64,
 }
 
 /// Everything that was seen of a shard.
@@ -64,14 +72,22 @@ pub(crate) struct Shard {
 pub(crate) struct FinalReads {
     seen: BTreeSet<Sequence>,
     at_tip: bool,
+    expired_before_ms: u64,
 }
 
 impl FinalReads {
     /// Adds a response if it continues where the previous one ended.
-    pub fn take(&mut self, after: Option<Sequence>, sequences: impl Iterator<Item = Sequence>, tip: bool) {
+    pub fn take(
+        &mut self,
+        after: Option<Sequence>,
+        sequences: impl Iterator<Item = Sequence>,
+        tip: bool,
+        expired_before_ms: u64,
+    ) {
         if after == self.seen.last().copied() {
             self.seen.extend(sequences);
             self.at_tip = tip;
+            self.expired_before_ms = expired_before_ms;
         }
     }
 }
@@ -131,12 +147,16 @@ impl Shard {
         before.checked_sub(1).map(|at| self.highest_seen[at].1)
     }
 
+    pub fn has_expired(&self, sequence: Sequence, expired_before_ms: u64) -> bool {
+        self.entries.get(&sequence).is_some_and(|entry| entry.arrived_before(expired_before_ms))
+    }
+
     /// Returns the arrival time in milliseconds and the put number of each record that was read.
     pub fn arrived(&self) -> impl Iterator<Item = (u64, u64)> {
         self.entries.values().filter_map(|entry| Some((entry.arrival_ms?, entry.op)))
     }
 
-    /// Runs the checks that need the whole history. With `is_final`, no record has expired.
+    /// Runs the checks that need the whole history. With `is_final`, the history declares every expiry.
     pub fn finish(&self, shard: u32, line: u64, is_final: bool, findings: &mut Findings) {
         self.arrivals(shard, line, findings);
         if let Some((sequence, last)) = self.entries.last_key_value().map(|(last, _)| *last).zip(self.last)
@@ -156,7 +176,9 @@ impl Shard {
                 ReadStart::Since(moment) => self.arrived_since(moment, &numbers),
             };
             let to = numbers.partition_point(|number| *number <= slice.last);
-            let due = to.saturating_sub(from) as u64;
+            let skipped = numbers[from..].iter().take_while(|number| **number < slice.first);
+            let expired = skipped.take_while(|number| self.has_expired(**number, slice.expired_before_ms)).count();
+            let due = to.saturating_sub(from + expired) as u64;
             if due != slice.records {
                 let what = format!(
                     "a read of shard {shard} has {} records up to {}, but there are {due}",
@@ -180,7 +202,8 @@ impl Shard {
             return findings.add(Invariant::Format, line, what);
         }
         for found in complete {
-            for (sequence, entry) in self.entries.iter().filter(|(sequence, _)| !found.seen.contains(sequence)) {
+            let missing = self.entries.iter().filter(|(sequence, _)| !found.seen.contains(sequence));
+            for (sequence, entry) in missing.filter(|(_, entry)| !entry.arrived_before(found.expired_before_ms)) {
                 let what = format!("the record of put {} at {sequence} in shard {shard} is gone", entry.op);
                 findings.add(Invariant::I1, line, what);
             }

@@ -102,6 +102,34 @@ fn i1_a_lost_record_is_found() {
     assert!(history.violated().contains(&Invariant::I1));
 }
 
+/// Shard 0 loses its oldest `lost` records of three, and the oldest `expired` ones were due.
+fn after_expiry(expired: usize, lost: usize, was_read: bool) -> Vec<Invariant> {
+    let mut history = History::new();
+    (0..3).for_each(|_| history.stored(0));
+    if was_read {
+        history.read(1, 0, None);
+    }
+    history.events.push(Event::Expired { before_ms: history.log[0][expired - 1].arrival_ms + 1 });
+    history.log[0].drain(..lost);
+    history.end();
+    history.violated()
+}
+
+#[test]
+fn only_expired_records_may_be_missing() {
+    for expired in 1..=3 {
+        for lost in 0..=3 {
+            let wanted: &[Invariant] = if lost > expired { &[Invariant::I1, Invariant::I5] } else { &[] };
+            assert_eq!(after_expiry(expired, lost, true), wanted, "{expired} expired, {lost} lost");
+        }
+    }
+}
+
+#[test]
+fn i1_a_record_that_no_reader_received_is_lost_at_any_age() {
+    assert!(after_expiry(3, 1, false).contains(&Invariant::I1));
+}
+
 #[test]
 fn i2_a_changed_record_is_found() {
     let mut history = correct();
