@@ -1,8 +1,10 @@
 """The clients: boto3, the AWS CLI, and signed requests whose bytes the test chooses."""
 
+import functools
 import http.client
 import json
 import os
+import ssl
 import subprocess
 import sys
 from pathlib import Path
@@ -126,13 +128,24 @@ def send(endpoint, method, body, headers, path="/"):
         connection.close()
 
 
+@functools.cache
+def tls_context():
+    """Trusts only the CAs of AWS_CA_BUNDLE, which boto3 reads too."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(os.environ["AWS_CA_BUNDLE"])
+    return context
+
+
 class Kept:
     """Signed calls over one connection that is kept. One thread's at a time."""
 
     def __init__(self, endpoint, seconds_max=CALL_SECONDS_MAX):
         self.endpoint = endpoint
         address = urlsplit(endpoint)
-        self.connection = http.client.HTTPConnection(address.hostname, address.port, timeout=seconds_max)
+        connect = http.client.HTTPConnection
+        if address.scheme == "https":
+            connect = functools.partial(http.client.HTTPSConnection, context=tls_context())
+        self.connection = connect(address.hostname, address.port, timeout=seconds_max)
 
     def begin(self, operation, body):
         """Sends the call; `finish` reads its answer."""

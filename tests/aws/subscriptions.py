@@ -50,6 +50,8 @@ class Subscription:
         sent = self.http.send(call) + self.http.send(h11.Data(data=body)) + self.http.send(h11.EndOfMessage())
         try:
             self.socket = socket.create_connection((address.hostname, address.port), CONNECT_SECONDS_MAX)
+            if address.scheme == "https":
+                self.socket = clients.tls_context().wrap_socket(self.socket, server_hostname=address.hostname)
             self.socket.sendall(sent)
         except OSError as error:
             self.end(str(error))

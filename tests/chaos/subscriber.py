@@ -27,6 +27,8 @@ REFUSALS = {
 class Subscriber(subscriptions.Subscription):
     """Follows one shard from its oldest record on, subscribed to one node or another: used as `history.Reader`."""
 
+    listens_seconds = LISTENS_SECONDS
+
     def __init__(self, told, cluster, consumer, number, shard, seed):
         super().__init__([], 0, consumer, f"shardId-{shard:012}", "TRIM_HORIZON")
         self.history, self.cluster, self.number, self.shard_number = told, cluster, number, shard
@@ -44,7 +46,7 @@ class Subscriber(subscriptions.Subscription):
         self.history.tell(event="read", op=op, reader=self.number, shard=self.shard_number, after=self.last)
         if self.apis:
             self.nth = self.rng.randrange(len(self.apis))
-            self._listen(time.monotonic() + self.rng.uniform(*LISTENS_SECONDS))
+            self._listen(time.monotonic() + self.rng.uniform(*self.listens_seconds))
         if not self.heard:
             time.sleep(history.BACKOFF_SECONDS)
             return None

@@ -26,6 +26,7 @@ import slow_network
 import splitter as splitters
 import subscriber
 from chaos import SECONDS, SEED
+from follower import Follower
 from probe import Probe
 from racers import Racers
 
@@ -38,8 +39,6 @@ PROBE_EVERY_SECONDS = 0.25
 CLOCK_EVERY_SECONDS = 0.1
 # A stream of so many shards, and parents that still have an end to be read.
 THREADS_PER_FOLLOWER = 3 * (SHARDS + 2)
-# How long who has read all of a shard waits before it asks again: five calls a second are allowed.
-AT_TIP_SECONDS = 0.2
 RESHARD_EVERY_SECONDS = 5
 CHANGE_EVERY_SECONDS = 7
 RACE_EVERY_SECONDS = 0.5
@@ -78,47 +77,6 @@ def _write_and_read_in_chaos(readers, writers, paced, harm, duration):
 def _every(seconds, stop, act):
     while not stop.wait(seconds):
         act()
-
-
-class Follower:
-    """Reads a whole stream, each shard for itself: children once one of their parents has ended. `reader` makes what
-    reads a shard."""
-
-    def __init__(self, reader, stop, pool, running):
-        self.reader = reader
-        self.stop, self.pool, self.running = stop, pool, running
-        self.known, self.places = set(), []
-        self.lock = threading.Lock()
-
-    def follow(self, shards):
-        with self.lock:
-            # The pool takes nothing more once it is over.
-            if self.stop.is_set():
-                return
-            for shard in set(shards) - self.known:
-                self.known.add(shard)
-                self.places.append(self.reader(shard))
-                self.running.append(self.pool.submit(self._read, self.places[-1]))
-
-    def _read(self, reader):
-        while not self.stop.is_set():
-            at_tip = reader.read()
-            if reader.has_ended():
-                return self.follow(reader.children)
-            if at_tip:
-                self.stop.wait(AT_TIP_SECONDS)
-
-    def arrive(self, shards, pool):
-        """Reads on until it has come to all of `shards`, by what it was given to go on with."""
-
-        def is_there():
-            list(pool.map(lambda reader: reader.has_ended() or reader.to_tip(), self.places))
-            children = {child for reader in self.places if reader.has_ended() for child in reader.children}
-            self.places += [self.reader(shard) for shard in children - self.known]
-            self.known |= children
-            return self.known >= shards
-
-        clusters.wait_until(is_there, lambda: f"{sorted(shards)}, and who read all along came to {sorted(self.known)}")
 
 
 def _summary(cluster):

@@ -2,7 +2,8 @@
 
 use crate::workspace::Workspace;
 use crate::{
-    bench, build, chaos, dist, fix, fuzz, last_release, layers, python, release, run, show, sim, test, tidy, verify,
+    bench, build, chaos, dist, fix, fuzz, last_release, layers, python, release, run, show, sim, soak, test, tidy,
+    verify,
 };
 
 /// What `cargo xtask` and a misused command print.
@@ -39,6 +40,7 @@ usage: cargo xtask <command>
     --slow-network      add changing delay, bandwidth and packet loss
     --splits            split replication groups every few seconds
     --server PATH       use this server instead of building one
+  soak [--minutes M]    upgrade, reshard and kill three nodes with most features on (2 hours); takes --seed and --server
   fuzz [TARGET...]      fuzz the parsers; --minutes M sets the time, --grow keeps inputs that reach new code
   screenshot            regenerate the README's picture of the web console
   verify [--quick]      check formatting, lints and project rules; never edits
@@ -89,6 +91,7 @@ pub enum Command {
     Show { name: Option<String> },
     Sim { words: Vec<String> },
     Chaos { words: Vec<String> },
+    Soak { words: Vec<String> },
     Fuzz { words: Vec<String> },
     Screenshot,
     Verify { quick: bool },
@@ -152,6 +155,7 @@ impl Command {
             ["show", name] => Ok(Command::Show { name: Some((*name).to_owned()) }),
             ["sim", ..] => Ok(Command::Sim { words: args[1..].to_vec() }),
             ["chaos", ..] => Ok(Command::Chaos { words: args[1..].to_vec() }),
+            ["soak", ..] => Ok(Command::Soak { words: args[1..].to_vec() }),
             ["fuzz", ..] => Ok(Command::Fuzz { words: args[1..].to_vec() }),
             ["screenshot"] => Ok(Command::Screenshot),
             ["verify"] => Ok(Command::Verify { quick: false }),
@@ -180,6 +184,7 @@ impl Command {
             Command::Show { name } => show::show(workspace, name.as_deref()),
             Command::Sim { words } => sim::sim(workspace, &words),
             Command::Chaos { words } => chaos::chaos(workspace, &words),
+            Command::Soak { words } => soak::soak(workspace, &words),
             Command::Fuzz { words } => fuzz::fuzz(workspace, &words),
             Command::Screenshot => test::screenshot(workspace),
             Command::Verify { quick } => verify::verify(workspace, quick),

@@ -28,6 +28,7 @@ mod scripts;
 mod show;
 mod sim;
 mod skips;
+mod soak;
 mod steps;
 mod suites;
 mod test;

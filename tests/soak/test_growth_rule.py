@@ -1,0 +1,14 @@
+"""The rule by which the soak decides that a figure has levelled off."""
+
+import levels
+
+
+def a_constant_leak_is_found_but_a_plateau_and_a_sawtooth_are_not():
+    shapes = {
+        "never freed": lambda minute: 10 * minute,
+        "leak above a base": lambda minute: 200 + 3 * minute,
+        "plateau": lambda minute: 25 * min(minute, 65),
+        "sawtooth": lambda minute: 250 + 25 * (minute % 10),
+    }
+    samples = {name: [(step / 6, shape(step / 6)) for step in range(720)] for name, shape in shapes.items()}
+    assert levels.growing(samples, 120) == ["never freed", "leak above a base"]
