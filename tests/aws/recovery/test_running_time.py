@@ -5,6 +5,7 @@ To a node, time that is skipped while it is stopped looks like a clock that was 
 
 import re
 from collections import Counter
+from datetime import timedelta
 
 import clients
 import programs
@@ -13,6 +14,7 @@ import servers
 import tiered
 from cluster import wait_until
 from node import binary
+from queue_client import Queue, numbers
 from skipped_time import DAY, HOUR, MINUTE, SkippedTime
 from upgrading import cluster_level, configure, level_of, operator
 
@@ -116,6 +118,44 @@ def a_confirmation_names_what_it_deletes_and_spares_protected_streams(start):
     assert [site.delay_hours(stream) for stream in ("guarded", "long")] == [240, 0]
 
 
+def a_confirmation_succeeds_without_a_majority_and_names_the_groups_that_it_omits(start):
+    site = start(count=3)
+    site.create("orders", "24h")
+    group = site.commands.json("status")["shards"][0]["group"]
+    for member in site.members:
+        member.kill()
+    site.time.skip(10 * DAY)
+    servers.start(site.cluster, site.members)
+    site.cluster.wait_settled()
+
+    for member in site.members[1:]:
+        member.kill()
+    outcome = site.commands.json("node", "confirm-clock")
+    assert group in outcome["unknown_groups"] and outcome["deleted"] == []
+
+    servers.start(site.cluster, site.members[1:])
+    site.cluster.wait_settled()
+    assert b"deleted the records of orders" in site.run("node", "confirm-clock")
+    assert site.read("orders") == []
+
+
+def a_queue_reports_a_start_within_the_retention_but_gets_the_older_records_that_are_served(start):
+    site = start()
+    queue = Queue(site.members[0].api)
+    queue.put([1])
+    site.run_for(HOUR)
+    queue.put([2])
+    between = site.time.now() - timedelta(minutes=30)
+    site.stop_for(10 * DAY)
+
+    queue.connect(site.members[0].api)
+    queue.create("AT_TIMESTAMP", Timestamp=between)
+    [source] = queue.kinesis.describe_queue(QueueARN=queue.arn)["QueueDescription"]["StreamConfigurationList"]
+    assert round((site.time.now() - source["StartingPosition"]["Timestamp"]) / timedelta(hours=1)) == 24
+    assert numbers(queue.take(1)) == [2]
+    assert queue.receive() == []
+
+
 def a_shutdown_is_no_part_of_the_grace_period_of_the_tier(start, tmp_path):
     tier = tmp_path / "tier"
     tier.mkdir()
@@ -165,6 +205,8 @@ def failovers_restarts_and_a_split_lose_no_running_time(start):
         site.time.skip(5 * MINUTE)
         member.start()
         site.cluster.wait_settled()
+        # Only the replicas' memory has the time since the last tick.
+        site.run_for(0)
     site.run("group", "split", site.commands.json("status")["shards"][0]["group"])
 
     site.run_for(HOUR - 2 * MINUTE - (site.time.now() - put_at).seconds)

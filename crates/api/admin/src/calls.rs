@@ -10,7 +10,7 @@ pub const NODE_STATE: &str = "/admin/v1/node/state";
 pub const NODE_SCALE_IN: &str = "/admin/v1/node/scale-in";
 pub const NODE_REJOIN: &str = "/admin/v1/node/rejoin";
 pub const NODE_CONFIRM_CLOCK: &str = "/admin/v1/node/confirm-clock";
-/// A path of its own, so that no older node can mistake it for the confirmation.
+/// A path of its own, so that no older node can mistake a dry run for the confirmation.
 pub const NODE_CLOCK_PLAN: &str = "/admin/v1/node/clock-plan";
 pub const GROUP_LIST: &str = "/admin/v1/group/list";
 pub const GROUP_VERIFY: &str = "/admin/v1/group/verify";
@@ -32,13 +32,23 @@ pub struct ConfirmClock {
     pub now_ms: u64,
 }
 
-/// What a [`ConfirmClock`] would delete.
+/// Like [`ConfirmClock`], but the response is a [`ClockPlan`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PlanClock {
+    pub now_ms: u64,
+    /// Without it, nothing changes.
+    #[serde(default)]
+    pub confirm: bool,
+}
+
+/// What a confirmation of the clock deletes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockPlan {
     pub deleted: Vec<OverdueRecords>,
     /// Those of protected streams. Below feature level 28, also those that share a group with one.
     pub spared: Vec<OverdueRecords>,
-    /// The groups whose leader did not report its records.
+    /// The groups that the call did not reach.
     pub unknown_groups: Vec<u32>,
     /// A recovery has paused expiry, so a confirmation deletes nothing.
     pub is_paused: bool,

@@ -5,7 +5,7 @@ use crate::operations::{OperationError, OperationFuture, Operations, ReplicaMove
 use anabranch_admin_api::{
     BALANCE_STATE, CLUSTER_HEALTH, Comparisons, ConfirmClock, Empty, GROUP_LIST, GROUP_MOVE, GROUP_RECOVER,
     GROUP_SPLIT, GROUP_SPLIT_STATE, GROUP_VERIFY, GroupList, MoveReplica, NODE_CLOCK_PLAN, NODE_CONFIRM_CLOCK,
-    NODE_LIST, NODE_REJOIN, NODE_SCALE_IN, NODE_STATE, SHARD_HOT, ScaleInNode, SetBalancing, SetNodeState,
+    NODE_LIST, NODE_REJOIN, NODE_SCALE_IN, NODE_STATE, PlanClock, SHARD_HOT, ScaleInNode, SetBalancing, SetNodeState,
     UPGRADE_FINISH,
 };
 use anabranch_backup::CallFailed;
@@ -43,8 +43,8 @@ pub(super) fn find(endpoints: &Endpoints, path: &str) -> Option<AdminHandler> {
         NODE_CONFIRM_CLOCK => Some(call(endpoints, |request: ConfirmClock, operations| async move {
             operations.confirm_clock(Timestamp::from_millis(request.now_ms), false).await.map(|_| Empty {})
         })),
-        NODE_CLOCK_PLAN => Some(call(endpoints, |request: ConfirmClock, operations| async move {
-            operations.confirm_clock(Timestamp::from_millis(request.now_ms), true).await
+        NODE_CLOCK_PLAN => Some(call(endpoints, |request: PlanClock, operations| async move {
+            operations.confirm_clock(Timestamp::from_millis(request.now_ms), !request.confirm).await
         })),
         GROUP_LIST => {
             Some(call(

@@ -4,7 +4,7 @@ use super::find;
 use super::starts::starts;
 use crate::gateway::Gateway;
 use crate::{convert, tags};
-use anabranch_api::{ApiError, RequestContext, messages};
+use anabranch_api::{ApiError, IteratorStart, RequestContext, messages};
 use anabranch_catalog::{
     Attachment, AttachmentChange, AttachmentError, AttachmentSettings, Command, CommandKind, CreateAttachment,
     DeleteAttachment, Recorded, StreamMap, UpdateAttachment,
@@ -21,6 +21,7 @@ pub(super) async fn create(
     name: ConsumerName,
     tags: Tags,
     settings: AttachmentSettings,
+    start: IteratorStart,
 ) -> Result<Attachment, ApiError> {
     gateway.check_level(CommandKind::CreateAttachment)?;
     tags::rules::check(&tags, &map.stream.name, context.account)?;
@@ -29,7 +30,7 @@ pub(super) async fn create(
         AttachmentKind::Queue => gateway.consumers_max(context.account),
         AttachmentKind::Channel => CHANNELS_PER_STREAM_MAX,
     };
-    let starts = starts(gateway, context, map, &settings).await?;
+    let starts = starts(gateway, context, map, start).await?;
     let (uid, id, request) = (map.stream.uid, AttachmentId(gateway.env.random.u128()), context.request_id);
     let command = CreateAttachment { uid, id, name, now, tags, settings, starts, limit, request };
     let version = commit(gateway, map, kind, &command).await?;

@@ -5,8 +5,8 @@ use crate::delivery::ChannelHandle;
 use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{
-    ApiError, Channel, ChannelDescription, CreateChannel, DeleteChannel, DescribeChannel, ErrorCode, RequestContext,
-    UpdateChannel, messages,
+    ApiError, Channel, ChannelDescription, CreateChannel, DeleteChannel, DescribeChannel, ErrorCode, IteratorStart,
+    RequestContext, UpdateChannel, messages,
 };
 use anabranch_catalog::{Attachment, AttachmentChange, AttachmentSettings, StreamMap};
 use anabranch_channel::Destination;
@@ -37,7 +37,7 @@ pub(crate) async fn create_channel(
         return Err(ApiError::new(ErrorCode::InvalidArgument, format!("Channel {name}: {error}.")));
     }
     let settings = AttachmentSettings::Channel { settings: Box::new(settings) };
-    let created = change::create(gateway, context, &map, name, tags, settings).await?;
+    let created = change::create(gateway, context, &map, name, tags, settings, IteratorStart::Latest).await?;
     description(context, &map, &created)
 }
 

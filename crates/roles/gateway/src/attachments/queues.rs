@@ -4,7 +4,8 @@ use super::{change, describe, find};
 use crate::gateway::Gateway;
 use crate::resolve;
 use anabranch_api::{
-    ApiError, CreateQueue, DeleteQueue, DescribeQueue, Queue, QueueAttributes, RequestContext, UpdateQueue, messages,
+    ApiError, CreateQueue, DeleteQueue, DescribeQueue, IteratorStart, Queue, QueueAttributes, RequestContext,
+    UpdateQueue, messages,
 };
 use anabranch_catalog::{Attachment, AttachmentChange, AttachmentSettings, StreamMap, TokenSecret};
 use anabranch_types::{AttachmentKind, QueuePosition, QueueSettings};
@@ -26,18 +27,23 @@ pub(crate) async fn create_queue(
     }
     let map = resolve::latest_stream(gateway, context, &stream).await?;
     let now = gateway.now();
-    // Older records can still be served after a shutdown, so only the creation limits a timestamp.
-    let from = timestamp.unwrap_or(now.minus(map.stream.retention)).max(map.stream.created);
+    let oldest = map.stream.created.max(now.minus(map.stream.retention));
     let settings = QueueSettings {
         position,
-        start: if position == QueuePosition::Latest { now } else { from },
+        start: if position == QueuePosition::Latest { now } else { timestamp.unwrap_or(oldest).max(oldest) },
         visibility_timeout: attributes.visibility_timeout.unwrap_or(VISIBILITY_TIMEOUT_DEFAULT),
         max_receive_count: attributes.max_receive_count.unwrap_or(MAX_RECEIVE_COUNT_DEFAULT),
     };
     let mut secret = [0; 32];
     gateway.env.random.fill(&mut secret);
     let settings = AttachmentSettings::Queue { settings, secret: TokenSecret::new(secret) };
-    let created = change::create(gateway, context, &map, name, tags, settings).await?;
+    // Records from before `oldest` are still served after a shutdown, so it limits only the reported start.
+    let start = match timestamp {
+        Some(at) => IteratorStart::AtTimestamp(at),
+        None if position == QueuePosition::Latest => IteratorStart::Latest,
+        None => IteratorStart::TrimHorizon,
+    };
+    let created = change::create(gateway, context, &map, name, tags, settings, start).await?;
     description(context, &map, &created)
 }
 

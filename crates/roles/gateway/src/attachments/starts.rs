@@ -3,8 +3,8 @@
 use crate::gateway::Gateway;
 use crate::records::get_shard_iterator::first_counter;
 use anabranch_api::{ApiError, ErrorCode, IteratorStart, RequestContext};
-use anabranch_catalog::{AttachmentSettings, Shard, StreamMap};
-use anabranch_types::{Counter, QueuePosition, ShardId};
+use anabranch_catalog::{Shard, StreamMap};
+use anabranch_types::{Counter, ShardId};
 use futures::future::try_join_all;
 use std::collections::BTreeMap;
 
@@ -16,19 +16,14 @@ pub(super) async fn starts(
     gateway: &Gateway,
     context: &RequestContext,
     map: &StreamMap,
-    settings: &AttachmentSettings,
+    start: IteratorStart,
 ) -> Result<BTreeMap<ShardId, Counter>, ApiError> {
-    let start = match settings {
-        AttachmentSettings::Channel { .. } => IteratorStart::Latest,
-        AttachmentSettings::Queue { settings, .. } => match settings.position {
-            QueuePosition::Latest => IteratorStart::Latest,
-            QueuePosition::TrimHorizon => return Ok(BTreeMap::new()),
-            // The stream's creation and its records are dated by different clocks.
-            QueuePosition::AtTimestamp if settings.start <= map.stream.created => return Ok(BTreeMap::new()),
-            QueuePosition::AtTimestamp => IteratorStart::AtTimestamp(settings.start),
-        },
-    };
-    first_counters(gateway, context, map, map.shards(), start).await
+    match start {
+        IteratorStart::TrimHorizon => Ok(BTreeMap::new()),
+        // The stream's creation and its records are dated by different clocks.
+        IteratorStart::AtTimestamp(at) if at <= map.stream.created => Ok(BTreeMap::new()),
+        _ => first_counters(gateway, context, map, map.shards(), start).await,
+    }
 }
 
 /// Queries each shard. The tip of one does not hold for the others of its group, which a split may have taken away.

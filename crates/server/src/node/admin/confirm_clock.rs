@@ -3,7 +3,7 @@
 use super::{CHANGE_TIMEOUT, NodeOperations, REPORT_TIMEOUT};
 use crate::operations::OperationError;
 use anabranch_admin_api::{ClockPlan, OverdueRecords};
-use anabranch_catalog::{RUNNING_TIME_LEVEL, ShardMap};
+use anabranch_catalog::ShardMap;
 use anabranch_cluster::{ClusterView, ExpiryCall, ExpiryReply, MetadataNode, Overdue, StorageNode};
 use anabranch_runtime::GAP_TOLERATED;
 use anabranch_types::{GroupId, Monotonic, Timestamp};
@@ -39,15 +39,16 @@ impl NodeOperations {
             return Ok(ClockPlan { is_paused, ..ClockPlan::default() });
         }
 
-        let unavailable =
-            |cause| OperationError::Unavailable(format!("{cause}: check `anabranch health`, and repeat the command"));
-        let view =
-            view.ok_or_else(|| unavailable("the catalog does not report which streams are protected".to_owned()))?;
-        let plan = self.confirm_in_groups(&view.map, clock.plus(TIMEOUT), is_dry_run, deadline).await;
-        // Older leaders lack the call, and follow the nodes' gaps.
-        let needs_groups = !is_dry_run && (view.feature_level >= RUNNING_TIME_LEVEL || !spares_none);
-        if needs_groups && !plan.unknown_groups.is_empty() {
-            return Err(unavailable(format!("the confirmation reached all groups except {:?}", plan.unknown_groups)));
+        let plan = match view {
+            Some(view) => self.confirm_in_groups(&view.map, clock.plus(TIMEOUT), is_dry_run, deadline).await,
+            // Any stream may have been protected meanwhile.
+            None => {
+                let unknown_groups = groups_of(&self.view.load().map).map(|group| group.0).collect();
+                ClockPlan { unknown_groups, ..ClockPlan::default() }
+            }
+        };
+        if !is_dry_run && !plan.unknown_groups.is_empty() {
+            tracing::warn!(groups = ?plan.unknown_groups, "the confirmation missed groups that are down or older");
         }
         Ok(plan)
     }
@@ -80,7 +81,7 @@ impl NodeOperations {
     ) -> ClockPlan {
         let streams = BTreeSet::from_iter(map.streams().filter(|of| !of.stream.is_protected).map(|of| of.stream.uid));
         let call = &ExpiryCall::Confirm { until, streams, is_dry_run };
-        let groups = Vec::from_iter(map.data_groups().map(|group| group.id).chain(map.coordination_group()));
+        let groups = Vec::from_iter(groups_of(map));
         let confirm = |group| async move {
             let send = |node: Arc<dyn StorageNode>, _| async move { node.expiry(group, call.clone()).await };
             (group, self.router.call_long_poll(group, deadline, REPORT_TIMEOUT * 3, send).await)
@@ -97,6 +98,10 @@ impl NodeOperations {
         let (spared, deleted) = overdue.into_iter().partition(|shard| shard.is_spared);
         ClockPlan { deleted: by_stream(map, deleted), spared: by_stream(map, spared), unknown_groups, is_paused: false }
     }
+}
+
+fn groups_of(map: &ShardMap) -> impl Iterator<Item = GroupId> {
+    map.data_groups().map(|group| group.id).chain(map.coordination_group())
 }
 
 fn by_stream(map: &ShardMap, shards: Vec<Overdue>) -> Vec<OverdueRecords> {

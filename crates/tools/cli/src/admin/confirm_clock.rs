@@ -3,7 +3,7 @@
 use super::ClientArgs;
 use super::client::CallError;
 use super::text::size;
-use anabranch_admin_api::{ClockPlan, ConfirmClock, Empty, NODE_CLOCK_PLAN, NODE_CONFIRM_CLOCK};
+use anabranch_admin_api::{ClockPlan, ConfirmClock, Empty, NODE_CLOCK_PLAN, NODE_CONFIRM_CLOCK, PlanClock};
 use anabranch_runtime::Env;
 use anabranch_types::Timestamp;
 use anyhow::bail;
@@ -31,19 +31,19 @@ struct Outcome {
 
 pub(super) async fn confirm_clock(args: &ConfirmClockArgs) -> anyhow::Result<()> {
     let client = args.client.client()?;
-    let request = ConfirmClock { now_ms: Env::system().now().as_millis() };
-    let plan = match client.call(NODE_CLOCK_PLAN, &request).await {
+    let now_ms = Env::system().now().as_millis();
+    let plan = match client.call(NODE_CLOCK_PLAN, &PlanClock { now_ms, confirm: !args.dry_run }).await {
         Err(error) if is_unknown_path(&error) && args.dry_run => {
             bail!("--dry-run needs a node of version 0.5.0 or later, and nothing was changed: {error}")
         }
-        Err(error) if is_unknown_path(&error) => None,
+        Err(error) if is_unknown_path(&error) => {
+            let Empty {} = client.call(NODE_CONFIRM_CLOCK, &ConfirmClock { now_ms }).await?;
+            None
+        }
         plan => Some(plan?),
     };
-    if !args.dry_run {
-        let Empty {} = client.call(NODE_CONFIRM_CLOCK, &request).await?;
-    }
 
-    let outcome = Outcome { now_ms: request.now_ms, dry_run: args.dry_run, plan };
+    let outcome = Outcome { now_ms, dry_run: args.dry_run, plan };
     args.client.print(&outcome, &to_text(&outcome))
 }
 
@@ -76,7 +76,11 @@ fn to_text(Outcome { now_ms, dry_run, plan }: &Outcome) -> String {
     if plan.is_paused {
         lines.push(format!("{deleted} no records: a recovery has paused expiry, so repeat the command after it"));
     } else if !plan.unknown_groups.is_empty() {
-        lines.push(format!("this omits the groups {:?}, whose leaders are down or older", plan.unknown_groups));
+        lines.push(format!(
+            "this omits the groups {:?}, because their leaders or the catalog are down or older: \
+             repeat the command once `anabranch health` passes",
+            plan.unknown_groups
+        ));
     } else if plan.deleted.is_empty() {
         lines.push(format!("{deleted} no records"));
     }
