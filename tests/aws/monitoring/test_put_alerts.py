@@ -23,28 +23,28 @@ REJECTED = "AnabranchStreamPutsRejected"
 THROTTLED = "AnabranchStreamThrottled"
 
 
-def _http_one(api, stream, data):
-    clients.kinesis(api).put_record(StreamName=stream, PartitionKey="key", Data=data)
+def _http_one(api, stream, data, key="key"):
+    clients.kinesis(api).put_record(StreamName=stream, PartitionKey=key, Data=data)
 
 
-def _http_many(api, stream, data):
-    clients.kinesis(api).put_records(StreamName=stream, Records=[{"PartitionKey": "key", "Data": data}])
+def _http_many(api, stream, data, key="key"):
+    clients.kinesis(api).put_records(StreamName=stream, Records=[{"PartitionKey": key, "Data": data}])
 
 
-def _grpc_one(api, stream, data):
+def _grpc_one(api, stream, data, key="key"):
     with grpc.insecure_channel(api.removeprefix("http://")) as channel:
-        request = pb.PutRecordRequest(stream={"name": stream}, entry={"partition_key": "key", "data": data})
+        request = pb.PutRecordRequest(stream={"name": stream}, entry={"partition_key": key, "data": data})
         rpc.RecordsStub(channel).PutRecord(request)
 
 
-def _grpc_many(api, stream, data):
+def _grpc_many(api, stream, data, key="key"):
     with grpc.insecure_channel(api.removeprefix("http://")) as channel:
-        request = pb.PutRecordsRequest(stream={"name": stream}, entries=[{"partition_key": "key", "data": data}])
+        request = pb.PutRecordsRequest(stream={"name": stream}, entries=[{"partition_key": key, "data": data}])
         rpc.RecordsStub(channel).PutRecords(request)
 
 
-def _produce(api, stream, data):
-    batch = {"records": [{"number": 0, "entry": {"partition_key": "key", "data": data}}]}
+def _produce(api, stream, data, key="key"):
+    batch = {"records": [{"number": 0, "entry": {"partition_key": key, "data": data}}]}
     requests = [pb.ProduceRequest(open={"stream": {"name": stream}}), pb.ProduceRequest(batch=batch)]
     with grpc.insecure_channel(api.removeprefix("http://")) as channel:
         if any(response.failed for response in list(rpc.RecordsStub(channel).Produce(iter(requests)))):
@@ -52,8 +52,7 @@ def _produce(api, stream, data):
 
 
 # Each way to put has a stream of this name.
-CALLS = {put.__name__.strip("_"): put for put in (_http_one, _http_many, _grpc_one, _grpc_many)}
-PUTS = CALLS | {"produce": _produce}
+PUTS = {put.__name__.strip("_"): put for put in (_http_one, _http_many, _grpc_one, _grpc_many, _produce)}
 
 
 def _fails(put, *arguments):
@@ -90,12 +89,12 @@ def cluster(tmp_path):
     cluster.end()
 
 
-def _record_failures(time, node, puts, data=b"x"):
+def _record_failures(time, node, puts, data=b"x", key="key"):
     """For 20 minutes, each of `puts` fails on its stream, and succeeds on the stream `healthy`."""
 
     def work():
         for stream, put in puts.items():
-            assert _fails(put, node.api, stream, data), stream
+            assert _fails(put, node.api, stream, data, key), stream
             put(node.api, "healthy", b"x")
 
     recording = Recording(time, [node])
@@ -128,8 +127,9 @@ def a_stream_whose_policy_denies_puts_is_named_for_every_way_to_put(time, node):
     assert _streams_by_alert(_record_failures(time, node, PUTS)) == {REJECTED: set(PUTS)}
 
 
-def a_stream_whose_records_are_too_large_is_named(time, node):
-    assert _streams_by_alert(_record_failures(time, node, CALLS, bytes(2 << 20))) == {REJECTED: set(CALLS)}
+@pytest.mark.parametrize(("data", "key"), [(bytes(2 << 20), "key"), (b"x", "k" * 257)], ids=["data", "key"])
+def a_stream_whose_records_are_invalid_is_named_for_every_way_to_put(time, node, data, key):
+    assert _streams_by_alert(_record_failures(time, node, PUTS, data, key)) == {REJECTED: set(PUTS)}
 
 
 def a_stream_is_named_if_its_calls_succeed_and_the_records_of_one_shard_fail(time, cluster, tmp_path):

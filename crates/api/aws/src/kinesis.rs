@@ -12,6 +12,7 @@ mod encryption;
 mod get_records;
 mod get_shard_iterator;
 mod input;
+mod invalid_put;
 mod monitoring;
 mod output;
 mod policies;

@@ -58,6 +58,9 @@ macro_rules! service_trait {
             /// no I/O.
             fn record_bytes_max(&self, context: &RequestContext, stream: &StreamSelector) -> Option<u64>;
 
+            /// Counts a put that a frontend has rejected as invalid, if the stream is in this node's view. Does no I/O.
+            fn count_rejected_put(&self, _context: &RequestContext, _stream: &StreamSelector) {}
+
             /// The stream's open shards, if the stream is in this node's view. Does no I/O.
             fn routes(&self, _context: &RequestContext, _stream: &StreamSelector) -> Option<Arc<dyn Routes>> {
                 None

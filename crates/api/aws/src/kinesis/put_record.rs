@@ -3,7 +3,7 @@
 use super::input::{checked, name_of, stream};
 use super::output;
 use super::record::{Data, FastEntry, Text, decode_fast, entry, object, stream_fast};
-use super::{Operation, dry_run};
+use super::{Operation, dry_run, invalid_put};
 use crate::encoding::{Encoded, Encoding};
 use crate::model::Fields;
 use anabranch_api::{ApiError, DryRun, Kinesis, PutRecord, PutRecordOutput, RequestContext, messages};
@@ -15,11 +15,12 @@ pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body:
     let request = match read_fast(&body) {
         Some(request) => request,
         None => {
-            let fields = checked(Operation::PutRecord, &body)?;
+            let count = |_: &ApiError| invalid_put::count(service, context, &body);
+            let fields = checked(Operation::PutRecord, &body).inspect_err(count)?;
             if dry_run::is_requested(&fields) {
                 return dry_run::serve(service, context, DryRun::PutRecord(read_checked(context, fields)?)).await;
             }
-            read_checked(context, fields)?
+            read_checked(context, fields).inspect_err(count)?
         }
     };
     let encoding = body.encoding;

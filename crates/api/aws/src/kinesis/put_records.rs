@@ -4,7 +4,7 @@
 use super::input::{checked, stream};
 use super::output;
 use super::record::{FastEntry, Object, Text, decode_fast, entry, object, stream_fast};
-use super::{Operation, dry_run};
+use super::{Operation, dry_run, invalid_put};
 use crate::encoding::{Encoded, Encoding};
 use crate::model::Fields;
 use anabranch_api::{
@@ -21,11 +21,12 @@ pub(super) async fn serve(service: &dyn Kinesis, context: &RequestContext, body:
     let request = match read_fast(&body) {
         Some(request) => request,
         None => {
-            let fields = checked(Operation::PutRecords, &body)?;
+            let count = |_: &ApiError| invalid_put::count(service, context, &body);
+            let fields = checked(Operation::PutRecords, &body).inspect_err(count)?;
             if dry_run::is_requested(&fields) {
                 return dry_run::serve(service, context, DryRun::PutRecords(read_checked(fields)?)).await;
             }
-            read_checked(fields)?
+            read_checked(fields).inspect_err(count)?
         }
     };
     let encoding = body.encoding;

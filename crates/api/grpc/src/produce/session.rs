@@ -296,6 +296,7 @@ impl Session {
         let bytes_max = self.record_bytes_max();
         let mut count = 0;
         let mut bytes = 0;
+        let mut has_invalid = false;
         for record in records.take(BATCH_RECORDS_MAX + 1) {
             let record = record?;
             if self.last_record.replace(record.number).is_some_and(|last| record.number <= last) {
@@ -305,6 +306,7 @@ impl Session {
             let id = writers.id_of(&record).map_err(|error| error.within(&format!("{list}[{count}]")))?;
             let checked = record.entry.and_then(|entry| check(&entry, bytes_max, rules).map(|()| entry));
             let checked = checked.map_err(|error| error.within(&format!("{list}[{count}]{entry}")));
+            has_invalid |= checked.is_err();
 
             let mut queued =
                 QueuedRecord { id, ..QueuedRecord::new(record.number, batch, record.key, checked, deadline) };
@@ -316,6 +318,9 @@ impl Session {
             bytes += record.bytes;
         }
 
+        if has_invalid {
+            self.call.service.count_rejected_put(&self.call.context(), &self.stream);
+        }
         if !(1..=BATCH_RECORDS_MAX).contains(&count) {
             return Err(CallError::field(list, "must have 1 to 5,000 records"));
         }

@@ -7,6 +7,7 @@ use crate::produce;
 use crate::streaming::{self, StreamResult};
 use crate::wire;
 use anabranch_api::{ApiError, GetRecords, GetShardIterator, PutEntry, PutRecord, PutRecords, ShardIterator, messages};
+use anabranch_proto::latest::PutEntry as SentEntry;
 use anabranch_proto::latest::put_result::Result as Outcome;
 use anabranch_proto::latest::*;
 use anabranch_types::{SequenceNumber, limits};
@@ -25,24 +26,34 @@ fn put_failed(error: ApiError, keyless: Option<usize>) -> CallError {
     wire::key_missing().within(&keyless.map_or_else(|| "entry".to_owned(), |at| format!("entries[{at}]")))
 }
 
-pub(super) async fn put_record(call: &Call, request: PutRecordRequest) -> Result<PutRecordResponse, CallError> {
-    let stream = wire::stream_in(request.stream)?;
-    let entry = request.entry.ok_or_else(|| CallError::field("entry", "must be set"))?;
+fn read_put(entry: Option<SentEntry>, above: Option<String>) -> Result<(PutEntry, Option<SequenceNumber>), CallError> {
+    let entry = entry.ok_or_else(|| CallError::field("entry", "must be set"))?;
     let entry = wire::entry_in(Some(entry)).map_err(|error| error.within("entry"))?;
     let invalid_field = |_| CallError::field("sequence_number_for_ordering", "must be a sequence number");
-    let above = request.sequence_number_for_ordering;
     let above = above.map(|text| SequenceNumber::parse_minimum(&text).map_err(invalid_field)).transpose()?.flatten();
+    Ok((entry, above))
+}
+
+fn read_entries(entries: Vec<SentEntry>) -> Result<Vec<PutEntry>, CallError> {
+    if !(1..=limits::PUT_RECORDS_COUNT_MAX).contains(&entries.len()) {
+        return Err(CallError::field("entries", "must have 1 to 500 entries"));
+    }
+    let entry = |(at, entry)| wire::entry_in(Some(entry)).map_err(|error| error.within(&format!("entries[{at}]")));
+    entries.into_iter().enumerate().map(entry).collect()
+}
+
+pub(super) async fn put_record(call: &Call, request: PutRecordRequest) -> Result<PutRecordResponse, CallError> {
+    let stream = wire::stream_in(request.stream)?;
+    let read = read_put(request.entry, request.sequence_number_for_ordering);
+    let (entry, above) = read.inspect_err(|_| call.service.count_rejected_put(&call.context(), &stream))?;
     let stored = call.service.put_record(&call.context(), PutRecord { stream, entry, above }).await;
     stored.map(wire::stored_out).map_err(|error| put_failed(error, None))
 }
 
 pub(super) async fn put_records(call: &Call, request: PutRecordsRequest) -> Result<PutRecordsResponse, CallError> {
     let stream = wire::stream_in(request.stream)?;
-    if !(1..=limits::PUT_RECORDS_COUNT_MAX).contains(&request.entries.len()) {
-        return Err(CallError::field("entries", "must have 1 to 500 entries"));
-    }
-    let entry = |(at, entry)| wire::entry_in(Some(entry)).map_err(|error| error.within(&format!("entries[{at}]")));
-    let entries = request.entries.into_iter().enumerate().map(entry).collect::<Result<Vec<PutEntry>, _>>()?;
+    let read = read_entries(request.entries);
+    let entries = read.inspect_err(|_| call.service.count_rejected_put(&call.context(), &stream))?;
     let keyless = entries.iter().position(|entry| entry.partition_key.is_none());
     let written = call.service.put_records(&call.context(), PutRecords { stream, entries }).await;
     let written = written.map_err(|error| put_failed(error, keyless))?;

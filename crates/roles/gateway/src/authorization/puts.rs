@@ -16,14 +16,19 @@ impl AuthorizedGateway {
         stream: &StreamSelector,
     ) -> Result<(), ApiError> {
         let authorized = self.authorize(context, operation, Target::Stream(stream)).await;
-        // Only an existing stream gets a series, so callers cannot add any number of them.
-        if authorized.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied)
-            && let Ok(name) = resolve::stream_name(context, stream)
+        if authorized.as_ref().is_err_and(|error| error.code == ErrorCode::AccessDenied) {
+            self.count_rejected(context, stream);
+        }
+        authorized
+    }
+
+    /// Only an existing stream gets a series, so callers cannot add any number of them.
+    pub(super) fn count_rejected(&self, context: &RequestContext, stream: &StreamSelector) {
+        if let Ok(name) = resolve::stream_name(context, stream)
             && let Some(map) = self.gateway.view.load().map.stream_named(context.account, &name)
         {
             record_rejected_put(&self.gateway, map);
         }
-        authorized
     }
 }
 

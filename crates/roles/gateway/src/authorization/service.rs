@@ -348,6 +348,11 @@ impl Kinesis for AuthorizedGateway {
         self.gateway.record_bytes_max(context, stream)
     }
 
+    /// Not authorized here: a denied put counts too.
+    fn count_rejected_put(&self, context: &RequestContext, stream: &StreamSelector) {
+        self.count_rejected(context, stream);
+    }
+
     /// Not authorized here: no frontend reveals the routes.
     fn routes(&self, context: &RequestContext, stream: &StreamSelector) -> Option<Arc<dyn Routes>> {
         self.gateway.routes(context, stream)

@@ -102,7 +102,7 @@ impl PutMeter {
     }
 }
 
-/// Records a put that a policy or a check of the stream has rejected. AWS's own metrics leave those out.
+/// Records a put that is denied or invalid. AWS's own metrics leave those out.
 pub(crate) fn record_rejected_put(gateway: &Gateway, map: &StreamMap) {
     let samples = [(Metric::RejectedPuts, 1.0)];
     gateway.options.metrics.record(&map.stream.name, Scope::Stream, samples, Minute::of(gateway.now()));
