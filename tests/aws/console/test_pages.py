@@ -95,7 +95,8 @@ def a_group_is_reset_and_deleted(start_node, new_tab):
 
 
 def a_kcl_application_is_found_by_its_lease_table(start_node, new_tab):
-    node = start_node("--stream", "orders:1")
+    # Without a checkpoint, an application may read either stream.
+    node = start_node("--stream", "orders:1", "--stream", "refunds:1")
     put = clients.kinesis(node.api).put_record(StreamName="orders", PartitionKey="k", Data=b"a")
     keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
     tables = boto3.client("dynamodb", endpoint_url=node.api, region_name=clients.REGION, **keys)

@@ -27,3 +27,8 @@ def a_stopped_application_shows_its_time_left_on_every_page(monkeypatch, start_n
     expect(tab.page.get_by_role("definition").nth(1)).to_have_text("5 huntil it loses records, without progress")
     tab.open()
     expect(tab.link("billing is 19 h behind")).to_contain_text("it loses records within 5 h")
+
+    time.skip(10 * HOUR)
+    tab.open("consumers/kcl/billing?stream=orders")
+    expect(tab.page.get_by_role("heading", name="Lost records")).to_be_visible()
+    expect(tab.page.get_by_role("table").last.get_by_role("row")).to_have_count(2)

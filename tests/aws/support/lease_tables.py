@@ -5,6 +5,7 @@ import clients
 from botocore.config import Config
 
 FIRST_SHARD = "shardId-000000000000"
+STREAM_TAG = "aws:anabranch:stream"
 
 
 class LeaseTable:
@@ -33,6 +34,16 @@ class LeaseTable:
         item = {"leaseKey": key, "checkpoint": position, "leaseOwner": "worker"}
         self.tables.put_item(TableName=self.name, Item={name: {"S": value} for name, value in item.items()})
         return self
+
+    def stored_stream(self) -> str | None:
+        tags = self.tables.list_tags_of_resource(ResourceArn=self._arn())["Tags"]
+        return next((str(tag["Value"]) for tag in tags if tag["Key"] == STREAM_TAG), None)
+
+    def store_stream(self, stream: str) -> None:
+        self.tables.tag_resource(ResourceArn=self._arn(), Tags=[{"Key": STREAM_TAG, "Value": stream}])
+
+    def _arn(self) -> str:
+        return str(self.tables.describe_table(TableName=self.name)["Table"]["TableArn"])
 
     def delete(self) -> None:
         self.tables.delete_table(TableName=self.name)

@@ -65,10 +65,11 @@ export function consumerFindings(consumers) {
     const left = consumer.progress ? timeLeftOf(consumer.progress) : null;
     const workers = plural(consumer.progress?.workers.length ?? 0, 'worker');
     const loss = left === null ? '' : ` Without progress, it loses records within ${duration(left)}.`;
+    const lost = consumer.progress?.gaps?.length ? ' It may already have lost some.' : '';
     return lag < LAG_WARNING_MILLIS ? [] : [{
       tone: left !== null && left < lag ? 'bad' : 'warn',
       title: `${consumer.name} is ${consumer.lag === null ? 'at least ' : ''}${duration(lag)} behind`,
-      detail: `It reads ${consumer.stream} with ${workers}.${loss}`,
+      detail: `It reads ${consumer.stream} with ${workers}.${loss}${lost}`,
       href: consumerHref(consumer),
     }];
   });

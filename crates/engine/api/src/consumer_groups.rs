@@ -103,6 +103,15 @@ pub struct GroupDescription {
     pub workers: Vec<String>,
     /// The unfinished shards.
     pub shards: Vec<ShardProgress>,
+    pub gaps: Vec<ExpiryGap>,
+}
+
+/// The records that arrived in this period have expired unprocessed. There were none if the shard was idle.
+#[derive(Debug, Clone, Copy)]
+pub struct ExpiryGap {
+    pub shard: ShardId,
+    pub start: Timestamp,
+    pub end: Timestamp,
 }
 
 #[derive(Debug, Clone)]

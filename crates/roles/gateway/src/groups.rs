@@ -1,6 +1,7 @@
 //! Consumer groups: resolves names, validates requests and forwards them to the coordination group.
 
 mod describe;
+mod gaps;
 mod kcl;
 mod lag_metrics;
 mod largest_lag;

@@ -7,7 +7,7 @@ use crate::args::Listing;
 use crate::output::{self, cell, escape, lag, print, table};
 use crate::times::{self, FROM, StartArg, start};
 use anabranch_client::proto::*;
-use anabranch_client::{Client, Error, ErrorKind, Start, group_ref, stream_ref};
+use anabranch_client::{Client, Error, ErrorKind, ExpiryGap, Start, group_ref, stream_ref};
 use anabranch_types::SequenceNumber;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
@@ -107,6 +107,23 @@ struct Group {
     /// The time until a record expires unprocessed, if the workers make no progress.
     time_left_millis: Option<u64>,
     shards: Vec<GroupShard>,
+    /// Only `describe` has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gaps: Option<Vec<Gap>>,
+}
+
+/// A period whose records, if any, have expired unprocessed.
+#[derive(Serialize)]
+struct Gap {
+    shard_id: String,
+    start: String,
+    end: String,
+}
+
+impl From<ExpiryGap> for Gap {
+    fn from(gap: ExpiryGap) -> Self {
+        Gap { shard_id: gap.shard_id, start: output::timestamp(gap.start), end: output::timestamp(gap.end) }
+    }
 }
 
 impl Group {
@@ -138,7 +155,9 @@ pub(crate) async fn run(args: ConsumerArgs) -> anyhow::Result<()> {
                 }
                 described => described,
             };
-            let described = described?.with_retention(retention_millis(client, &group.stream).await);
+            let mut described = described?.with_retention(retention_millis(client, &group.stream).await);
+            let gaps = client.expiry_gaps(&group.stream, group.name(), described.generation.is_none()).await?;
+            described.gaps = Some(gaps.into_iter().map(Gap::from).collect());
             output::list(listing, &described, to_text)
         }
         Command::Reset { group, from, kcl } => {
@@ -231,6 +250,7 @@ async fn describe(client: &Client, stream: &str, name: &str, kcl: bool) -> Resul
         retention_millis: None,
         time_left_millis: None,
         shards,
+        gaps: None,
     })
 }
 
@@ -244,7 +264,16 @@ fn to_text(group: &Group) -> String {
         [shard.shard_id.clone(), cell(shard.owner.as_ref()), lag(shard.lag_millis), cell(checkpoint)]
     };
     let shards = table(["SHARD", "OWNER", "LAG", "CHECKPOINT"], group.shards.iter().map(row));
-    format!("name     {}\nkind     {kind}\nworkers  {workers}\nexpiry   {}\n\n{shards}", group.name, expiry(group))
+    let head = format!("name     {}\nkind     {kind}\nworkers  {workers}\nexpiry   {}", group.name, expiry(group));
+    let gaps = group.gaps.as_deref().unwrap_or_default();
+    if gaps.is_empty() {
+        return format!("{head}\n\n{shards}");
+    }
+
+    let row = |gap: &Gap| [gap.shard_id.clone(), gap.start.clone(), gap.end.clone()];
+    let gaps = table(["SHARD", "LOST FROM", "UNTIL"], gaps.iter().map(row));
+    let lost = "any records that arrived in these periods have already expired unprocessed";
+    format!("{head}\nlost     {lost}\n\n{gaps}\n\n{shards}")
 }
 
 /// A shard whose lag is unknown may lose records sooner.

@@ -3,8 +3,8 @@
 use crate::input::{Stream, invalid};
 use crate::service::ConsoleBackend;
 use anabranch_api::{
-    ApiError, Application, ConsumerGroups, ErrorCode, GroupSelector, GroupStart, GroupUpdate, RequestContext,
-    ShardProgress, StreamSelector,
+    ApiError, Application, ConsumerGroups, ErrorCode, ExpiryGap, GroupSelector, GroupStart, GroupUpdate,
+    RequestContext, ShardProgress, StreamSelector,
 };
 use anabranch_types::{ConsumerName, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -51,6 +51,14 @@ pub(crate) struct ProgressOut {
     retention_millis: u128,
     workers: Vec<String>,
     shards: Vec<LeaseOut>,
+    gaps: Vec<GapOut>,
+}
+
+#[derive(Serialize)]
+struct GapOut {
+    shard: u32,
+    start: u64,
+    end: u64,
 }
 
 #[derive(Serialize)]
@@ -121,10 +129,13 @@ pub(crate) async fn describe(
         checkpoint: progress.checkpoint.map(|checkpoint| checkpoint.sequence_number.to_string()),
         lag_millis: progress.lag.map(|lag| lag.as_millis()),
     };
+    let gap_out =
+        |gap: ExpiryGap| GapOut { shard: gap.shard.0, start: gap.start.as_millis(), end: gap.end.as_millis() };
     Ok(ProgressOut {
         retention_millis: description.retention.as_millis(),
         workers: description.workers,
         shards: description.shards.into_iter().map(out).collect(),
+        gaps: description.gaps.into_iter().map(gap_out).collect(),
     })
 }
 

@@ -3,13 +3,13 @@
 import { needs } from '../api/access.js';
 import { call, dynamodb, now } from '../api/client.js';
 import { knownLag, lagOf } from '../api/consumers.js';
-import { count, duration, localTime } from '../format.js';
+import { count, dateTime, duration, localTime } from '../format.js';
 import { changed, href } from '../router.js';
 import { Action, ConfirmName, Field, useSubmit } from '../ui/dialog.js';
 import { usePoll } from '../ui/hooks.js';
 import { Card, Page, Stats, badge } from '../ui/parts.js';
 import { Empty, Stale, when } from '../ui/states.js';
-import { pagedTable } from '../ui/table.js';
+import { pagedTable, table } from '../ui/table.js';
 import { html, useState } from '../view.js';
 import { kindOf, lagMeter, timeLeft } from './consumers.js';
 
@@ -87,6 +87,20 @@ function ChooseStream() {
   <//><//>`;
 }
 
+/** @param {{ gaps: Gap[] }} props */
+function Gaps({ gaps }) {
+  /** @type {Column<Gap>[]} */
+  const columns = [
+    { title: 'Shard', style: 'whole', cell: gap => gap.shard },
+    { title: 'From', cell: gap => dateTime(gap.start) },
+    { title: 'Until', cell: gap => dateTime(gap.end) },
+  ];
+  return html`<${Card} title="Lost records"
+    note="Any records that arrived in these periods have already expired unprocessed">
+    ${table(columns, gaps, gap => gap.shard)}
+  <//>`;
+}
+
 /** @param {{ application: Application, params: Params }} props */
 function Leases({ application, params }) {
   const progress = usePoll(() => call('DescribeApplication', application), [], 2000);
@@ -115,7 +129,8 @@ function Leases({ application, params }) {
       ]} />
       <${Card} title="Shards" note="Finished shards are not listed">
         ${pagedTable(columns, data.shards, lease => lease.shard, params)}
-      <//>`;
+      <//>
+      ${data.gaps?.length ? html`<${Gaps} gaps=${data.gaps} />` : null}`;
   })}`;
 }
 

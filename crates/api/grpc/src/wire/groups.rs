@@ -1,11 +1,11 @@
 //! Conversions for consumer groups.
 
-use super::{consumer_name_in, duration_out, records_out, stream_in, time_in};
+use super::{consumer_name_in, duration_out, records_out, stream_in, time_in, time_out};
 use crate::errors::{CallError, error_message};
 use anabranch_api::group_limits::{LEASE_TIMES, WORKER_NAME_BYTES_MAX};
 use anabranch_api::{
-    Checkpoint, Consume, Epoch, GroupDescription, GroupEvent, GroupSelector, GroupStart, GroupSummary, GroupUpdate,
-    LeaseId, ReadRecords, Release, ShardProgress, StreamSelector,
+    Checkpoint, Consume, Epoch, ExpiryGap, GroupDescription, GroupEvent, GroupSelector, GroupStart, GroupSummary,
+    GroupUpdate, LeaseId, ReadRecords, Release, ShardProgress, StreamSelector,
 };
 use anabranch_proto::latest::consume_response::{Event, Granted, Heartbeat, Records, Trimmed, Unreadable};
 use anabranch_proto::latest::group_start::At;
@@ -156,10 +156,16 @@ pub(crate) fn description_out(group: GroupDescription) -> proto::DescribeConsume
         checkpoint: progress.checkpoint.map(checkpoint_out),
         lag: progress.lag.and_then(duration_out),
     };
+    let gap_out = |gap: ExpiryGap| describe_consumer_group_response::ExpiryGap {
+        shard_id: gap.shard.to_string(),
+        start: time_out(gap.start),
+        end: time_out(gap.end),
+    };
     proto::DescribeConsumerGroupResponse {
         generation: group.generation,
         lease_time: group.lease_time.and_then(duration_out),
         workers: group.workers,
         shards: group.shards.into_iter().map(shard_out).collect(),
+        gaps: group.gaps.into_iter().map(gap_out).collect(),
     }
 }

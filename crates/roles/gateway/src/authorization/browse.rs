@@ -130,7 +130,7 @@ impl AuthorizedGateway {
                 let read = Read { table: name.clone(), limit: Some(LEASES_EXAMINED), ..Read::default() };
                 if let Some(Response::Page(page)) = self.query_if_allowed(context, TableQuery::Scan(read, None)).await?
                 {
-                    let streams = groups::kcl_streams(&page, &self.gateway.view.load().map, context.account);
+                    let streams = groups::kcl_streams(&self.gateway, context, &name, &page).await;
                     let application = |stream| Application { name: name.clone(), is_kcl: true, stream };
                     applications.extend(streams.into_iter().map(application));
                 }

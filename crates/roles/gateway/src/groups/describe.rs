@@ -1,16 +1,18 @@
 //! The owner, checkpoint and lag of each shard in a group.
 
 use super::Resolved;
+use super::gaps::{Unread, gaps};
 use super::reader::{next_counter, read_budget};
 use crate::coordination::unexpected_reply;
 use crate::gateway::Gateway;
 use anabranch_api::{ApiError, GroupDescription, GroupSelector, RequestContext, ShardProgress};
-use anabranch_catalog::StreamMap;
-use anabranch_cluster::{Attempt, ReadRequest, ShardKey, lineage};
+use anabranch_catalog::{Shard, StreamMap};
+use anabranch_cluster::{Attempt, ReadReply, ReadRequest, ShardKey, lineage};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
-use anabranch_types::ShardId;
+use anabranch_types::{Counter, ShardId};
 use futures::StreamExt;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Shards whose lag is measured at the same time.
@@ -24,11 +26,23 @@ pub(crate) async fn describe(
     context: &RequestContext,
     group: &GroupSelector,
 ) -> Result<GroupDescription, ApiError> {
+    let (described, map, unread) = describe_lags(gateway, context, group).await?;
+    Ok(GroupDescription { gaps: gaps(gateway, context, &map, unread).await, ..described })
+}
+
+/// The description without its gaps, and the input for finding those.
+pub(super) async fn describe_lags(
+    gateway: &Gateway,
+    context: &RequestContext,
+    group: &GroupSelector,
+) -> Result<(GroupDescription, Arc<StreamMap>, Vec<Unread>), ApiError> {
     let resolved = Resolved::of(gateway, context, group).await?;
     let query = Query::DescribeGroup(resolved.key.clone());
     let Reply::Group(group, leases) = resolved.query(gateway, context, query).await? else {
         return Err(unexpected_reply());
     };
+    let checkpoints = leases.iter().filter_map(|(_, lease)| lease.position.checkpoint());
+    let unread = checkpoints.map(|checkpoint| Unread::After(checkpoint.sequence_number)).collect();
     let group = group.with_leases(leases);
     // An older catalog would show a finished parent as an open shard.
     gateway.refresh().await?;
@@ -42,13 +56,15 @@ pub(crate) async fn describe(
     let shards = with_lag(gateway, context, &map, progress.collect()).await;
     let workers = group.workers.into_values().collect();
     let retention = map.stream.retention;
-    Ok(GroupDescription {
+    let described = GroupDescription {
         generation: group.generation,
         lease_time: Some(group.lease_time),
         retention,
         workers,
         shards,
-    })
+        gaps: Vec::new(),
+    };
+    Ok((described, map, unread))
 }
 
 pub(super) async fn with_lag(
@@ -77,10 +93,27 @@ pub(super) async fn lag(
         Position::Checkpoint(checkpoint) => Position::Counter(checkpoint.sequence_number.counter.next()),
         other => other,
     };
+    let from = next_counter(gateway, context, map, shard, position).await.ok()?;
+    let reply = first_record(gateway, context, map, shard, from).await?;
+    let age = reply
+        .records
+        .first()
+        .map_or(reply.millis_behind_latest, |record| gateway.now().millis_since(record.arrival).max(1));
+    Some(Duration::from_millis(age))
+}
+
+/// Reads one record. `None` if the shard cannot be read now.
+pub(super) async fn first_record(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    shard: &Shard,
+    from: Counter,
+) -> Option<ReadReply> {
     let read = ReadRequest {
         group: shard.group,
         shard: ShardKey { stream: map.stream.uid, shard: shard.id },
-        from: next_counter(gateway, context, map, shard, position).await.ok()?,
+        from,
         records_max: 1,
         // See `ReadRequest::is_for_lag`.
         bytes_max: 0,
@@ -89,11 +122,5 @@ pub(super) async fn lag(
         subscription: Some(read_budget(0, 0)),
         attempt: Attempt::Retry,
     };
-    let deadline = gateway.deadline(context, gateway.options.read_timeout);
-    let reply = gateway.read_on_leader(read, deadline).await.ok()?;
-    let age = reply
-        .records
-        .first()
-        .map_or(reply.millis_behind_latest, |record| gateway.now().millis_since(record.arrival).max(1));
-    Some(Duration::from_millis(age))
+    gateway.read_on_leader(read, gateway.deadline(context, gateway.options.read_timeout)).await.ok()
 }

@@ -1,5 +1,6 @@
 //! KCL applications: reads their lease tables, and describes their progress.
 
+mod binding;
 mod identify;
 mod position;
 mod reset;
@@ -8,6 +9,7 @@ mod survey;
 pub(super) use survey::{ApplicationLag, Survey};
 
 use super::describe::{Unmeasured, with_lag};
+use super::gaps::{Unread, gaps};
 use crate::coordination::{self, unexpected_reply};
 use crate::gateway::Gateway;
 use crate::resolve;
@@ -17,7 +19,7 @@ use anabranch_catalog::{Parents, ShardMap, StreamMap};
 use anabranch_coordination::{Query, Reply};
 use anabranch_lease::Position;
 use anabranch_table::kcl::{self, Lease};
-use anabranch_table::{Page, Query as TableQuery, Read, Response};
+use anabranch_table::{Page, Query as TableQuery, Read, Response, TableDescription};
 use anabranch_types::{AccountId, Counter, ShardId, StreamName, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,32 +58,53 @@ pub(crate) async fn describe_kcl(
 ) -> Result<GroupDescription, ApiError> {
     gateway.refresh().await?;
     let map = resolve::served_stream(gateway, context, stream).await?;
-    let shards = unfinished(&read_leases(gateway, context, &table).await?, &map);
+    let leases = read_leases(gateway, context, &table).await?;
+    let shards = unfinished(&leases, &map);
     let workers: BTreeSet<String> = shards.iter().filter_map(|(progress, _)| progress.owner.clone()).collect();
-    let shards = with_lag(gateway, context, &map, shards).await;
-    let retention = map.stream.retention;
-    Ok(GroupDescription { retention, workers: workers.into_iter().collect(), shards, ..GroupDescription::default() })
+    Ok(GroupDescription {
+        retention: map.stream.retention,
+        workers: workers.into_iter().collect(),
+        shards: with_lag(gateway, context, &map, shards).await,
+        gaps: gaps(gateway, context, &map, unread(&leases, &map)).await,
+        ..GroupDescription::default()
+    })
 }
 
 /// The shards of `map` that the application has yet to finish, by id.
 fn unfinished(leases: &[Lease], map: &StreamMap) -> Vec<Unmeasured> {
-    let mut matches: BTreeMap<StreamMatch, Vec<&Lease>> = BTreeMap::new();
-    for lease in leases {
-        if lease.shard().is_some() && lease.may_belong_to(map.stream.name.as_str()) {
-            matches.entry(StreamMatch::of(lease, map)).or_default().push(lease);
-        }
-    }
-    let Some(leases) = matches.into_values().next_back() else { return Vec::new() };
-
-    let leased = leases.iter().filter_map(|lease| lease.shard()).collect();
-    let lineage = map.shards().iter().map(|shard| (shard.id, shard.parents)).collect();
-    let waiting = not_reached(&lineage, &leased).into_iter().map(|shard| {
+    let leases = best_match(leases, map);
+    let waiting = without_lease(&leases, map).into_iter().map(|shard| {
         let progress = ShardProgress { shard, owner: None, epoch: 0, checkpoint: None, lag: None };
         (progress, Some(Position::Counter(Counter::ZERO)))
     });
     let mut shards: Vec<_> = leases.iter().filter_map(|lease| progress(lease, map)).chain(waiting).collect();
     shards.sort_by_key(|(progress, _)| progress.shard);
     shards
+}
+
+fn unread(leases: &[Lease], map: &StreamMap) -> Vec<Unread> {
+    let leases = best_match(leases, map);
+    let checkpoints = leases.iter().filter_map(|lease| lease.sequence_number()).map(Unread::After);
+    checkpoints.chain(without_lease(&leases, map).into_iter().map(Unread::Whole)).collect()
+}
+
+fn best_match<'a>(leases: &'a [Lease], map: &StreamMap) -> Vec<&'a Lease> {
+    let mut matches: BTreeMap<StreamMatch, Vec<&Lease>> = BTreeMap::new();
+    for lease in leases {
+        if lease.shard().is_some() && lease.may_belong_to(map.stream.name.as_str()) {
+            matches.entry(StreamMatch::of(lease, map)).or_default().push(lease);
+        }
+    }
+    matches.into_values().next_back().unwrap_or_default()
+}
+
+fn without_lease(leases: &[&Lease], map: &StreamMap) -> BTreeSet<ShardId> {
+    if leases.is_empty() {
+        return BTreeSet::new();
+    }
+    let leased = leases.iter().filter_map(|lease| lease.shard()).collect();
+    let lineage = map.shards().iter().map(|shard| (shard.id, shard.parents)).collect();
+    not_reached(&lineage, &leased)
 }
 
 /// The shards that have no lease yet. KCL creates the lease of a child only when a worker finishes its parent, and later
@@ -113,13 +136,24 @@ async fn read_leases(gateway: &Gateway, context: &RequestContext, table: &str) -
 
 struct LeaseTable {
     created_millis: u64,
+    /// The value of [`binding::STREAM_TAG`].
+    stream: Option<String>,
     leases: Vec<Lease>,
 }
 
+async fn describe_table(
+    gateway: &Gateway,
+    context: &RequestContext,
+    table: &str,
+) -> Result<TableDescription, ApiError> {
+    match query(gateway, context, TableQuery::DescribeTable(table.to_owned())).await? {
+        Response::Table(described) => Ok(*described),
+        _ => Err(unexpected_reply()),
+    }
+}
+
 async fn read_table(gateway: &Gateway, context: &RequestContext, table: &str) -> Result<LeaseTable, ApiError> {
-    let Response::Table(described) = query(gateway, context, TableQuery::DescribeTable(table.to_owned())).await? else {
-        return Err(unexpected_reply());
-    };
+    let mut described = describe_table(gateway, context, table).await?;
     if described.definition.key.partition != kcl::KEY {
         let message = format!(
             "Table {table} is not a KCL lease table: its partition key is {:?}, not {:?}. \
@@ -138,7 +172,8 @@ async fn read_table(gateway: &Gateway, context: &RequestContext, table: &str) ->
         leases.extend(leases_in(&page));
         read.start_after = page.last_key;
         if read.start_after.is_none() {
-            return Ok(LeaseTable { created_millis: described.created_millis, leases });
+            let stream = described.definition.tags.remove(binding::STREAM_TAG);
+            return Ok(LeaseTable { created_millis: described.created_millis, stream, leases });
         }
     }
 }
@@ -156,13 +191,31 @@ async fn query(gateway: &Gateway, context: &RequestContext, query: TableQuery) -
 
 /// The streams that the leases in `page` belong to. Empty if there are no leases, and one `None` if the leases
 /// identify no stream.
-pub(crate) fn kcl_streams(page: &Page, map: &ShardMap, account: AccountId) -> BTreeSet<Option<StreamName>> {
+pub(crate) async fn kcl_streams(
+    gateway: &Gateway,
+    context: &RequestContext,
+    table: &str,
+    page: &Page,
+) -> BTreeSet<Option<StreamName>> {
     let leases: Vec<Lease> = leases_in(page).collect();
-    let mut streams: BTreeSet<_> = leases.iter().filter_map(|lease| stream_of(lease, map, account)).map(Some).collect();
+    let is_unnamed = |lease: &Lease| lease.identifier().is_none();
+    let stored =
+        if leases.iter().any(is_unnamed) { binding::stored_stream(gateway, context, table).await } else { None };
+
+    let view = gateway.view.load();
+    let stream = |lease: &Lease| match &stored {
+        Some(name) if is_unnamed(lease) => existing_stream(name, &view.map, context.account),
+        _ => stream_of(lease, &view.map, context.account),
+    };
+    let mut streams: BTreeSet<_> = leases.iter().filter_map(stream).map(Some).collect();
     if !leases.is_empty() && streams.is_empty() {
         streams.insert(None);
     }
     streams
+}
+
+fn existing_stream(name: &str, map: &ShardMap, account: AccountId) -> Option<StreamName> {
+    StreamName::new(name).ok().filter(|name| map.stream_named(account, name).is_some())
 }
 
 /// An application with one stream does not store its name. Its checkpoints contain only the shard's creation second,

@@ -3,6 +3,7 @@
 //!
 //! No name of a stream, group or table contains a character that a label would have to escape.
 
+use super::describe::describe_lags;
 use super::kcl::{ApplicationLag, Survey};
 use crate::coordination;
 use crate::gateway::Gateway;
@@ -12,6 +13,7 @@ use anabranch_coordination::{Query, Reply};
 use anabranch_types::{AccountId, ConsumerName, GroupId, Monotonic, Region, RequestId, StreamName};
 use parking_lot::Mutex;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const MEASURE_GROUPS_EVERY: Duration = Duration::from_secs(5);
@@ -44,7 +46,7 @@ pub(crate) async fn measure_lag(gateway: &Gateway, leads: &(dyn Fn(GroupId) -> b
 }
 
 async fn watch_groups(gateway: &Gateway, is_leader: &(dyn Fn() -> bool + Sync)) {
-    let mut lags = String::new();
+    let mut measured: BTreeMap<String, Duration> = BTreeMap::new();
     let mut due = Monotonic::ZERO;
     loop {
         gateway.env.sleep(MEASURE_GROUPS_EVERY).await;
@@ -56,15 +58,21 @@ async fn watch_groups(gateway: &Gateway, is_leader: &(dyn Fn() -> bool + Sync)) 
         };
 
         if due <= gateway.env.clock.monotonic() {
-            let (text, shards) = measure_groups(gateway, &groups).await;
-            lags = text;
+            let (lags, shards) = measure_groups(gateway, &groups).await;
+            measured = lags;
             due = gateway.env.clock.monotonic() + pause_after(shards);
         }
+
+        let help = "Age of the oldest record after the group's checkpoints.";
+        let mut lags = Gauge::new("anabranch_consumer_group_lag_seconds", help);
         let mut workers = Gauge::new("anabranch_consumer_group_workers", "Workers in the group.");
         for group in groups {
+            if let Some(lag) = measured.get(&group.labels) {
+                lags.set(group.labels.clone(), lag.as_secs_f64());
+            }
             workers.set(group.labels, group.workers);
         }
-        *gateway.lag_metrics.groups.lock() = format!("{lags}{}", workers.render());
+        *gateway.lag_metrics.groups.lock() = [lags, workers].map(|gauge| gauge.render()).concat();
     }
 }
 
@@ -129,20 +137,19 @@ async fn list_groups(gateway: &Gateway) -> Option<Vec<ListedGroup>> {
     Some(listed.collect())
 }
 
-/// Returns the gauge, and the number of shards that were read.
-async fn measure_groups(gateway: &Gateway, groups: &[ListedGroup]) -> (String, usize) {
-    let mut lags =
-        Gauge::new("anabranch_consumer_group_lag_seconds", "Age of the oldest record after the group's checkpoints.");
+/// Returns the lags by labels, and the number of shards that were read.
+async fn measure_groups(gateway: &Gateway, groups: &[ListedGroup]) -> (BTreeMap<String, Duration>, usize) {
+    let mut lags = BTreeMap::new();
     let mut shards = 0;
     for group in groups {
         let context = RequestContext { account: group.account, ..own_context() };
-        let Ok(described) = super::describe(gateway, &context, &group.selector).await else { continue };
+        let Ok((described, ..)) = describe_lags(gateway, &context, &group.selector).await else { continue };
         shards += described.shards.len();
         if let Some(lag) = described.shards.iter().filter_map(|shard| shard.lag).max() {
-            lags.set(group.labels.clone(), lag.as_secs_f64());
+            lags.insert(group.labels.clone(), lag);
         }
     }
-    (lags.render(), shards)
+    (lags, shards)
 }
 
 fn render_applications(mut measured: Vec<ApplicationLag>) -> String {
@@ -150,7 +157,7 @@ fn render_applications(mut measured: Vec<ApplicationLag>) -> String {
         Gauge::new("anabranch_kcl_lag_seconds", "Age of the oldest record after the application's checkpoints.");
     let mut retentions = Gauge::new(
         "anabranch_kcl_retention_seconds",
-        "For an application whose stream is unknown, the longest retention of the streams that it may read.",
+        "For an application whose stream is unknown, the shortest retention of the streams that it may read.",
     );
     measured.sort_by_key(|application| Reverse(application.lag));
     for ApplicationLag { table, stream, lag, retention } in measured.into_iter().take(KCL_SERIES_MAX) {

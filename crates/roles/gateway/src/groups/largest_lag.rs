@@ -28,6 +28,8 @@ struct Unread {
     since: Timestamp,
     /// Whether a read has found a record of that time.
     is_record: bool,
+    /// Whether that read belongs to this round.
+    is_fresh: bool,
 }
 
 /// The results of earlier reads. Readers at the same place share them.
@@ -41,6 +43,9 @@ impl LagReads {
     /// Forgets the places that no reader had in the round that ends.
     pub fn end_round(&mut self) {
         self.last_round = std::mem::take(&mut self.this_round);
+        for unread in self.last_round.values_mut() {
+            unread.is_fresh = false;
+        }
     }
 
     /// `None` if no shard has a known lag.
@@ -69,14 +74,18 @@ impl LagReads {
                 break;
             }
 
-            let reads: Vec<_> =
-                some.iter().map(|&(shard, position, _)| lag(gateway, context, map, shard, Some(position))).collect();
+            let mut reads = Vec::new();
+            for &(shard, position, known) in some {
+                reads.push(lag(gateway, context, map, shard, Some(position).filter(|_| !known.is_fresh)));
+            }
             for (&(shard, position, known), read) in some.iter().zip(join_all(reads).await) {
                 if let Some((place, lag)) = place_of(map, shard, position).zip(read) {
-                    self.this_round.insert(place, Unread { since: now.minus(lag), is_record: !lag.is_zero() });
+                    let unread = Unread { since: now.minus(lag), is_record: !lag.is_zero(), is_fresh: true };
+                    self.this_round.insert(place, unread);
                 }
                 // A record keeps aging while its shard cannot be read.
-                largest = largest.max(read.or(known.is_record.then(|| age(known))));
+                let recalled = known.is_record.then(|| age(known)).or(known.is_fresh.then_some(Duration::ZERO));
+                largest = largest.max(read.or(recalled));
             }
         }
         largest
@@ -94,7 +103,7 @@ impl LagReads {
             Position::Timestamp(time) => Some(time),
             Position::Counter(_) | Position::End => None,
         };
-        Unread { since: since.unwrap_or(Timestamp::EPOCH), is_record: false }
+        Unread { since: since.unwrap_or(Timestamp::EPOCH), is_record: false, is_fresh: false }
     }
 }
 

@@ -1,9 +1,7 @@
 //! Finds the stream of an application that has only one, and so does not store its name.
 
-use super::{Caller, read_leases, stream_of};
-use crate::browse;
-use crate::gateway::Gateway;
-use anabranch_api::{ApiError, Browse, BrowseService, BrowseStart, ErrorCode, IteratorStart, RequestContext};
+use super::{Caller, LeaseTable, existing_stream, read_table, stream_of};
+use anabranch_api::{ApiError, Browse, BrowseStart, ErrorCode, IteratorStart};
 use anabranch_catalog::StreamMap;
 use anabranch_table::kcl::Lease;
 use anabranch_types::{SequenceNumber, StreamName};
@@ -11,7 +9,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 /// Each probed checkpoint costs a read of each candidate.
-pub(super) const CANDIDATES_MAX: usize = 100;
+const CANDIDATES_MAX: usize = 100;
 const PROBES_MAX: usize = 8;
 
 /// Whether no lease contradicts the stream's shards.
@@ -25,10 +23,21 @@ pub(super) fn fits(leases: &[Lease], map: &StreamMap) -> bool {
     })
 }
 
+/// The newest checkpoints, whose records are the least likely to have expired.
+pub(super) fn probed_checkpoints(leases: &[Lease]) -> Vec<SequenceNumber> {
+    let mut checkpoints: Vec<SequenceNumber> = leases.iter().filter_map(Lease::sequence_number).collect();
+    checkpoints.sort_by_key(|number| Reverse(number.arrival_s));
+    checkpoints.truncate(PROBES_MAX);
+    checkpoints
+}
+
 impl Caller<'_> {
-    /// `None` until the application has stored a checkpoint that identifies one stream.
+    /// `None` until the table's tag or a checkpoint identifies one stream.
     pub async fn kcl_stream(&self, table: &str) -> Result<Option<StreamName>, ApiError> {
-        let leases = read_leases(self.gateway, self.context, table).await?;
+        let LeaseTable { stream, leases, .. } = read_table(self.gateway, self.context, table).await?;
+        if let Some(name) = stream {
+            return Ok(existing_stream(&name, &self.gateway.view.load().map, self.context.account));
+        }
         if leases.iter().all(|lease| lease.sequence_number().is_none()) {
             return Ok(None);
         }
@@ -44,26 +53,11 @@ impl Caller<'_> {
         }
         let candidates: Vec<Arc<StreamMap>> =
             view.map.streams().filter(|map| map.stream.account == account && fits(leases, map)).cloned().collect();
-        let probe = Probe { gateway: self.gateway, context: self.context, records: Some(self.records) };
-        Ok(probe.choose(&candidates, leases).await?.map(|map| map.stream.name.clone()))
-    }
-}
-
-/// Looks for the records of checkpoints in streams.
-pub(super) struct Probe<'a> {
-    gateway: &'a Gateway,
-    context: &'a RequestContext,
-    /// Authorizes the reads of a caller. `None` if the node reads for itself.
-    records: Option<&'a dyn BrowseService>,
-}
-
-impl<'a> Probe<'a> {
-    pub fn of_node(gateway: &'a Gateway, context: &'a RequestContext) -> Self {
-        Probe { gateway, context, records: None }
+        Ok(self.choose(&candidates, leases).await?.map(|map| map.stream.name.clone()))
     }
 
     /// The only candidate that the leases can belong to.
-    pub async fn choose(
+    async fn choose(
         &self,
         candidates: &[Arc<StreamMap>],
         leases: &[Lease],
@@ -74,11 +68,7 @@ impl<'a> Probe<'a> {
         if candidates.len() > CANDIDATES_MAX {
             return Ok(None);
         }
-        // The newest records are the least likely to have expired.
-        let mut checkpoints: Vec<SequenceNumber> = leases.iter().filter_map(Lease::sequence_number).collect();
-        checkpoints.sort_by_key(|number| Reverse(number.arrival_s));
-        checkpoints.truncate(PROBES_MAX);
-        for checkpoint in checkpoints {
+        for checkpoint in probed_checkpoints(leases) {
             if let Some(holder) = self.only_holder(candidates, checkpoint).await? {
                 return Ok(Some(holder));
             }
@@ -107,12 +97,7 @@ impl<'a> Probe<'a> {
     async fn has_record(&self, map: &StreamMap, checkpoint: SequenceNumber) -> Result<Option<bool>, ApiError> {
         let start = BrowseStart::Iterator(IteratorStart::AtSequenceNumber(checkpoint));
         let read = Browse { stream: map.stream.name.clone(), shard: checkpoint.epoch.shard, start, records_max: 1 };
-        let context = RequestContext { account: map.stream.account, ..self.context.clone() };
-        let browsed = match self.records {
-            Some(records) => records.browse(&context, read).await,
-            None => browse::read(self.gateway, &context, read).await,
-        };
-        let browsed = match browsed {
+        let browsed = match self.records.browse(self.context, read).await {
             Ok(browsed) => browsed,
             Err(error) if error.code == ErrorCode::InvalidArgument => return Ok(Some(false)),
             Err(error) if error.code == ErrorCode::AccessDenied => return Err(error),

@@ -1,5 +1,6 @@
 //! Resets a KCL application by replacing the leases of one stream, with ordinary table commands.
 
+use super::binding::store_stream;
 use super::identify::fits;
 use super::position::ShardSearch;
 use super::{Caller, read_leases};
@@ -52,7 +53,11 @@ impl Caller<'_> {
         for (shard, checkpoint) in shards.iter().zip(checkpoints) {
             writes.push(replace(table, new_lease(identifier.as_deref(), shard, checkpoint), &old));
         }
-        self.write(table, &writes).await
+        self.write(table, &writes).await?;
+        if identifier.is_none() {
+            store_stream(self.gateway, self.context, table, map.stream.name.as_str()).await;
+        }
+        Ok(())
     }
 
     async fn check_stream(&self, leases: &[Lease], map: &StreamMap, table: &str) -> Result<(), ApiError> {

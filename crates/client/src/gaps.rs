@@ -1,0 +1,35 @@
+//! The records that a consumer group or KCL application has lost. The response is newer than [`proto`](crate::proto).
+
+use crate::{Client, Connection, Error, group_ref, latest};
+use anabranch_proto::latest::DescribeConsumerGroupRequest;
+use anabranch_proto::latest::describe_consumer_group_response::ExpiryGap as Gap;
+use std::time::SystemTime;
+
+/// The records that arrived in this period have expired unprocessed. There were none if the shard was idle.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExpiryGap {
+    /// The shard, which may have expired too.
+    pub shard_id: String,
+    /// The start of the period.
+    pub start: SystemTime,
+    /// Its end.
+    pub end: SystemTime,
+}
+
+impl Client {
+    /// Returns the gaps after the checkpoints of a consumer group or, with `kcl`, of a KCL application.
+    /// A node before 0.5.0 reports none.
+    ///
+    /// # Errors
+    /// If the stream, the group or the lease table does not exist.
+    pub async fn expiry_gaps(&self, stream: &str, name: &str, kcl: bool) -> Result<Vec<ExpiryGap>, Error> {
+        let group = group_ref(stream, name).as_ref().map(latest::convert);
+        let send = |c: Connection, request| async move { c.latest_groups().describe_consumer_group(request).await };
+        let described = self.call(DescribeConsumerGroupRequest { group, kcl }, send).await?;
+        let gap = |Gap { shard_id, start, end }| {
+            Some(ExpiryGap { shard_id, start: start?.try_into().ok()?, end: end?.try_into().ok()? })
+        };
+        Ok(described.gaps.into_iter().filter_map(gap).collect())
+    }
+}

@@ -1,0 +1,69 @@
+//! The periods whose records have expired before a reader processed them.
+//!
+//! Nothing remains of expired records, so the gap of an idle shard is empty.
+
+use super::describe::{CONCURRENT_READS, first_record};
+use crate::gateway::Gateway;
+use anabranch_api::{ExpiryGap, RequestContext};
+use anabranch_catalog::StreamMap;
+use anabranch_types::limits::RETENTION_MIN;
+use anabranch_types::{Counter, MapVersion, SequenceNumber, ShardId, Timestamp};
+use futures::StreamExt;
+use std::time::Duration;
+
+/// The records of a shard that a reader has yet to process.
+#[derive(Clone, Copy)]
+pub(super) enum Unread {
+    After(SequenceNumber),
+    /// A child that the reader has not reached.
+    Whole(ShardId),
+}
+
+/// No younger record has ever expired. The catalog does not keep earlier periods.
+pub(super) fn shortest_retention(map: &StreamMap) -> Duration {
+    if map.stream.retention_changes.last == MapVersion(0) { map.stream.retention } else { RETENTION_MIN }
+}
+
+/// By shard. Leaves out the shards that cannot be read.
+pub(super) async fn gaps(
+    gateway: &Gateway,
+    context: &RequestContext,
+    map: &StreamMap,
+    unread: Vec<Unread>,
+) -> Vec<ExpiryGap> {
+    let checks = futures::stream::iter(unread).map(|unread| gap(gateway, context, map, unread));
+    let checked: Vec<_> = checks.buffered(CONCURRENT_READS).collect().await;
+    let mut gaps: Vec<ExpiryGap> = checked.into_iter().flatten().collect();
+    gaps.sort_by_key(|gap| gap.shard);
+    gaps
+}
+
+/// The shard decides, not the clock: expiry can be delayed, and a longer retention period brings no record back.
+async fn gap(gateway: &Gateway, context: &RequestContext, map: &StreamMap, unread: Unread) -> Option<ExpiryGap> {
+    let now = gateway.now();
+    let horizon = now.minus(map.stream.retention);
+    let latest = now.minus(shortest_retention(map));
+    let (id, processed, start) = match unread {
+        Unread::After(number) => {
+            let start = Timestamp::from_millis(number.arrival_s * 1_000);
+            let is_own = map.shard(number.epoch.shard).is_none_or(|shard| shard.epoch() == number.epoch);
+            let is_old = start < if number.counter == Counter::ZERO { horizon } else { latest };
+            (is_own && is_old).then_some((number.epoch.shard, number.counter, start))?
+        }
+        Unread::Whole(id) => (id, Counter::ZERO, Some(map.shard(id)?.opened).filter(|opened| *opened < horizon)?),
+    };
+    let Some(shard) = map.shard(id) else {
+        let has_expired = id < map.shards().last()?.id;
+        return has_expired.then_some(ExpiryGap { shard: id, start, end: latest });
+    };
+
+    let reply = first_record(gateway, context, map, shard, processed).await?;
+    let is_trimmed = reply.trimmed.is_some() && start >= horizon;
+    let end = match reply.records.first() {
+        Some(first) if first.counter <= processed.next() => return None,
+        Some(first) => first.arrival.min(latest),
+        None if reply.millis_behind_latest > 0 => return None,
+        None => latest,
+    };
+    (start < end && !is_trimmed).then_some(ExpiryGap { shard: id, start, end })
+}
