@@ -10,10 +10,11 @@ use crate::run::{pass, until};
 use anabranch_api::{CreateStream, DeleteStream, ErrorCode, Kinesis, StreamSelector};
 use anabranch_catalog::{Shard, StreamStatus};
 use anabranch_cluster::NewRetention;
-use anabranch_types::{AccountId, MapVersion, SequenceNumber, StreamName};
+use anabranch_types::{AccountId, SequenceNumber, StreamName};
 use anyhow::{Context, ensure};
 use rand::Rng;
 use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -24,15 +25,18 @@ const RETENTION: Duration = Duration::from_secs(12);
 const DAY_MS: i64 = 24 * 3_600_000;
 /// A running node follows the first at once, and distrusts the others.
 const STEPS_MS: [i64; 3] = [40_000, DAY_MS, 50 * DAY_MS];
-const ROUNDS: i64 = 4;
+/// More than the sum of a run's steps forward, so no record has a future date by this clock.
+const FAR_AHEAD_MS: i64 = 200 * DAY_MS;
 /// Every leader ticks in this time.
 const ONE_TICK: Duration = Duration::from_millis(2_500);
 /// Every running node has its new clock after this time.
 const STEP_TIME: Duration = Duration::from_millis(100);
 
-struct Checker<'a> {
-    caller: Caller<'a>,
-    shards: Vec<Shard>,
+/// A stream of one shard with the [`RETENTION`], and its checker.
+struct BriefStream<'a> {
+    caller: &'a Caller<'a>,
+    name: StreamName,
+    shard: Shard,
     /// The true time before each record's put.
     put_at: BTreeMap<SequenceNumber, Duration>,
 }
@@ -42,41 +46,42 @@ struct Checker<'a> {
 pub fn step_clocks(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
     let mut rng = plan.random_for("clock steps");
     let caller = Caller { plan, port: cluster.staying().next().context("no node stays")?.port.clone() };
-    let shards = caller.call_each(cluster, "the brief stream exists", vec![()], create)?.concat();
-    let mut checker = Checker { caller, shards, put_at: BTreeMap::new() };
+    let mut steps = [(1, false), (1, true), (-1, false), (-1, true)];
+    steps.shuffle(&mut rng);
 
-    checker.put(cluster)?;
-    for _ in 0..ROUNDS {
-        step_some(cluster, plan, &mut rng)?;
-        checker.put(cluster)?;
+    let mut stream = BriefStream::create(cluster, &caller, "stepped")?;
+    stream.put(cluster)?;
+    for (direction, is_stopped) in steps {
+        step_some(cluster, plan, &mut rng, direction, is_stopped)?;
+        stream.put(cluster)?;
         pass(cluster, ONE_TICK)?;
-        checker.count_served(cluster)?;
+        stream.count_served(cluster)?;
     }
+    set_all(cluster, FAR_AHEAD_MS)?;
+    stream.expire_and_delete(cluster)?;
 
-    // No record has a future date by this clock.
-    until(cluster, "all nodes serve", plan.liveness, Cluster::has_converged)?;
-    set_all(cluster, (ROUNDS + 1) * STEPS_MS[2])?;
-    let deadline = cluster.elapsed() + RETENTION + ONE_TICK * 4;
-    loop {
-        let is_late = cluster.elapsed() > deadline;
-        match checker.count_served(cluster)? {
-            0 => break,
-            served => ensure!(!is_late, "expiry has not resumed: {served} old records are served"),
-        }
-        pass(cluster, Duration::from_secs(1))?;
-    }
-
+    // The first stream's shard would keep its future date.
     set_all(cluster, 0)?;
-    checker.caller.call_each(cluster, "the brief stream is deleted", vec![()], delete)?;
+    let mut stream = BriefStream::create(cluster, &caller, "corrected")?;
+    stream.put(cluster)?;
+    stream.expire_and_delete(cluster)?;
     tracing::info!("no record expired young, and expiry resumed");
     Ok(())
 }
 
-fn step_some(cluster: &mut Cluster, plan: &Plan, rng: &mut StdRng) -> anyhow::Result<()> {
-    let by_ms = STEPS_MS[rng.random_range(0..STEPS_MS.len())] * if rng.random() { 1 } else { -1 };
-    let steps_all = rng.random_bool(0.7);
-    let is_stopped = rng.random();
-    let numbers = Vec::from_iter(cluster.staying().map(|node| node.number).filter(|_| steps_all || rng.random()));
+fn step_some(
+    cluster: &mut Cluster,
+    plan: &Plan,
+    rng: &mut StdRng,
+    direction: i64,
+    is_stopped: bool,
+) -> anyhow::Result<()> {
+    let by_ms = direction * STEPS_MS[rng.random_range(0..STEPS_MS.len())];
+    let mut numbers = Vec::from_iter(cluster.staying().map(|node| node.number));
+    if rng.random_bool(0.4) {
+        numbers.shuffle(rng);
+        numbers.truncate(rng.random_range(1..numbers.len()));
+    }
     tracing::info!(by_ms, is_stopped, ?numbers, "clocks are stepped");
 
     if is_stopped {
@@ -99,19 +104,29 @@ fn settle(cluster: &mut Cluster) -> anyhow::Result<()> {
     pass(cluster, STEP_TIME)
 }
 
-impl Checker<'_> {
+impl<'a> BriefStream<'a> {
+    fn create(cluster: &mut Cluster, caller: &'a Caller<'a>, name: &str) -> anyhow::Result<Self> {
+        let name = StreamName::new(name)?;
+        let shard = caller.call_each(cluster, "the brief stream exists", vec![name.clone()], create)?.remove(0);
+        Ok(BriefStream { caller, name, shard, put_at: BTreeMap::new() })
+    }
+
+    fn target(&self) -> Vec<(StreamSelector, Shard)> {
+        vec![(StreamSelector::by_name(self.name.clone()), self.shard)]
+    }
+
     fn put(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
         let begun = cluster.elapsed();
-        let put = |serving, shard| put_to(serving, stream(), shard);
-        let records = self.caller.call_each(cluster, "the brief stream accepts records", self.shards.clone(), put)?;
+        let put = |serving, (stream, shard)| put_to(serving, stream, shard);
+        let records = self.caller.call_each(cluster, "the brief stream accepts records", self.target(), put)?;
         self.put_at.extend(records.into_iter().map(|(number, _)| (number, begun)));
         Ok(())
     }
 
     /// Fails if a young record is missing.
     fn count_served(&self, cluster: &mut Cluster) -> anyhow::Result<usize> {
-        let read = |serving, shard| read(serving, stream(), shard);
-        let served = self.caller.call_each(cluster, "the brief stream is read", self.shards.clone(), read)?;
+        let read = |serving, (stream, shard)| read(serving, stream, shard);
+        let served = self.caller.call_each(cluster, "the brief stream is read", self.target(), read)?;
         let served: Ledger = served.into_iter().flatten().collect();
         for (number, put_at) in &self.put_at {
             let age = cluster.elapsed() - *put_at;
@@ -119,34 +134,41 @@ impl Checker<'_> {
         }
         Ok(served.len())
     }
+
+    /// The clocks must agree, and no record may have a future date by them.
+    fn expire_and_delete(self, cluster: &mut Cluster) -> anyhow::Result<()> {
+        let deadline = cluster.elapsed() + RETENTION + ONE_TICK * 4;
+        loop {
+            let is_late = cluster.elapsed() > deadline;
+            match self.count_served(cluster)? {
+                0 => break,
+                served => ensure!(!is_late, "expiry has not resumed: {} serves {served} old records", self.name),
+            }
+            pass(cluster, Duration::from_millis(500))?;
+        }
+        self.caller.call_each(cluster, "the brief stream is deleted", vec![self.name], delete).map(drop)
+    }
 }
 
-fn name() -> StreamName {
-    StreamName::new("brief").expect("a valid name")
-}
-
-fn stream() -> StreamSelector {
-    StreamSelector::by_name(name())
-}
-
-async fn create(serving: Arc<Serving>, (): ()) -> anyhow::Result<Vec<Shard>> {
+async fn create(serving: Arc<Serving>, name: StreamName) -> anyhow::Result<Shard> {
     let call = new_context(&serving);
-    match serving.gateway.create_stream(&call, CreateStream::provisioned(name(), NonZeroU32::MIN)).await {
+    match serving.gateway.create_stream(&call, CreateStream::provisioned(name.clone(), NonZeroU32::MIN)).await {
         Err(error) if error.code != ErrorCode::ResourceInUse => return Err(error.into()),
         _ => {}
     }
 
-    let map = serving.metadata.view().load().map.stream_named(AccountId::DEFAULT, &name()).cloned();
+    let map = serving.metadata.view().load().map.stream_named(AccountId::DEFAULT, &name).cloned();
     let map = map.filter(|map| map.stream.status == StreamStatus::Active).context("the stream is not active yet")?;
-    let new = NewRetention { stream: map.stream.uid, retention: RETENTION, change: MapVersion(u64::MAX) };
-    for group in map.groups() {
-        serving.router.call(group, call.deadline, |node| async move { node.set_retention(group, new).await }).await?;
-    }
-    Ok(map.shards().to_vec())
+    let shard = map.shards()[0];
+    let group = shard.group;
+    // A leader rejects puts while its catalog is older than the change.
+    let new = NewRetention { stream: map.stream.uid, retention: RETENTION, change: map.stream.version };
+    serving.router.call(group, call.deadline, |node| async move { node.set_retention(group, new).await }).await?;
+    Ok(shard)
 }
 
-async fn delete(serving: Arc<Serving>, (): ()) -> anyhow::Result<()> {
-    let delete = DeleteStream { stream: stream(), enforce_consumer_deletion: true };
+async fn delete(serving: Arc<Serving>, name: StreamName) -> anyhow::Result<()> {
+    let delete = DeleteStream { stream: StreamSelector::by_name(name), enforce_consumer_deletion: true };
     match serving.gateway.delete_stream(&new_context(&serving), delete).await {
         Err(error) if error.code != ErrorCode::ResourceNotFound => Err(error.into()),
         _ => Ok(()),

@@ -15,6 +15,7 @@ const PATHS: &[(&str, &[&str])] = &[
     ("repairs after a node stayed down", &["repair removes a failed replica", "is_corrupt=false"]),
     ("rewritten buckets", &["rewrote a bucket"]),
     ("buckets indexed after an upgrade", &["indexed a bucket of an earlier version"]),
+    ("runs with steps of clocks", &["no record expired young, and expiry resumed"]),
     ("starts with wrong clocks", &["all records outlived a wrong clock"]),
     ("recoveries of a lost majority", &["a lost majority is recovered"]),
     ("recoveries of the catalog", &["the catalog is recovered"]),

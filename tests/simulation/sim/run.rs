@@ -155,7 +155,7 @@ fn meet_disasters(cluster: &mut Cluster, plan: &Plan) -> anyhow::Result<()> {
     if plan.has_stale_leader {
         lead_with_a_stale_catalog(cluster, plan)?;
     }
-    if plan.has_wrong_clocks && !plan.has_clock_jumps() {
+    if plan.has_wrong_clocks {
         step_clocks(cluster, plan)?;
         start_with_wrong_clocks(cluster, plan)?;
     }
